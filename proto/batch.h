@@ -213,7 +213,7 @@ void batch_builder_close(struct batch_builder *b);
 void batch_builder_reset(struct batch_builder *b);
 /* Discards the records and offers `memory` for the next batch. The builder takes ownership of that buffer if
  * it is larger than its own. Only a reset or close may follow. */
-void batch_builder_give(struct batch_builder *b, struct bytes *memory);
+void batch_builder_recycle(struct batch_builder *b, struct bytes *memory);
 void batch_builder_add(struct batch_builder *b, int64_t timestamp_ms, const void *key, size_t key_size,
                        const void *value, size_t value_size, const struct record_header *headers,
                        size_t header_count);

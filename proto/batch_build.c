@@ -22,7 +22,7 @@ void batch_builder_reset(struct batch_builder *b)
     b->count = 0;
 }
 
-void batch_builder_give(struct batch_builder *b, struct bytes *memory)
+void batch_builder_recycle(struct batch_builder *b, struct bytes *memory)
 {
     if (memory->capacity > b->bytes.capacity) {
         bytes_close(&b->bytes);

@@ -24,7 +24,7 @@ int consumer_check_group(const struct flotilla_consumer *consumer, char *error, 
 /* Runs the rebalance callback for all pending events, waiting up to timeout_ms for the first. Returns true if
  * there was an event. */
 bool consumer_run_rebalances(struct flotilla_consumer *consumer, int timeout_ms);
-int consumer_leave(struct flotilla_consumer *consumer, bool keeps_place, int timeout_ms, char *error,
+int consumer_leave(struct flotilla_consumer *consumer, bool keeps_assignment, int timeout_ms, char *error,
                    size_t error_size);
 
 #endif

@@ -98,11 +98,11 @@ static void on_left(void *data, int status, const char *message)
     client_waiter_done(data, status, message);
 }
 
-int consumer_leave(struct flotilla_consumer *consumer, bool keeps_place, int timeout_ms, char *error,
+int consumer_leave(struct flotilla_consumer *consumer, bool keeps_assignment, int timeout_ms, char *error,
                    size_t error_size)
 {
     struct client_waiter waiter;
-    struct leave_args d = {consumer, {client_timeout_ns(timeout_ms), keeps_place, on_left, &waiter}};
+    struct leave_args d = {consumer, {client_timeout_ns(timeout_ms), keeps_assignment, on_left, &waiter}};
 
     client_waiter_init(&waiter);
     driver_call(consumer->client->driver, start_leave, &d);

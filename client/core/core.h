@@ -157,7 +157,7 @@ void core_consumer_join(struct core_consumer *consumer, const struct core_join *
  * and must not call the core. */
 struct core_leave {
     uint64_t timeout_ns;
-    bool keeps_place; /* Sends no LEAVE_GROUP, so a static member keeps its assignment. */
+    bool keeps_assignment; /* Sends no LEAVE_GROUP, so a static member keeps its assignment. */
     void (*cb)(void *data, int status, const char *message);
     void *data;
 };

@@ -39,7 +39,7 @@ static int listen_http(struct node *n, const struct address *bind, uint16_t *por
         .env = n->env,
         .host = bind->host,
         .port = bind->port,
-        .handler = endpoints_answer,
+        .handler = endpoints_handle,
         .data = &n->endpoints,
         .connections_max = n->files.http_connections / listener_list_count(&n->listeners, LISTENER_HTTP)};
     int rv = http_start(&options, &n->http[n->http_count]);

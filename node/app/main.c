@@ -32,7 +32,7 @@ enum { CLOSE_TIMEOUT_MS = 20000 };
 struct daemon {
     struct env *env;
     struct node *node;
-    struct slack_timer slack_timer;
+    struct heap_trim_timer heap_trim_timer;
     struct env_timer stop_timer;
     uint64_t stop_timeout_ms;
     bool stopping;
@@ -139,14 +139,14 @@ static int run(struct node_config *config)
         env_destroy(d.env);
         return EXIT_NOT_STARTED;
     }
-    slack_timer_start(&d.slack_timer, d.env, NS_PER_S);
+    heap_trim_timer_start(&d.heap_trim_timer, d.env, NS_PER_S);
     node_on_fatal(d.node, on_fatal, &d);
     env_on_signal(d.env, SIGTERM, on_signal, &d);
     env_on_signal(d.env, SIGINT, on_signal, &d);
     notify_systemd();
     while (d.node != NULL)
         env_run(d.env);
-    slack_timer_stop(&d.slack_timer);
+    heap_trim_timer_stop(&d.heap_trim_timer);
     env_destroy(d.env);
     return d.status;
 }

@@ -117,7 +117,8 @@ void node_stop(struct node *n, bool planned, void (*stopped)(void *data), void *
     if (planned && has_peers && n->cluster != NULL && n->config.shutdown_timeout_ms > 0 && !n->failed) {
         LOG(n->logger, LOG_INFO, "stopping: transferring leaderships", "timeout_ms=%" PRIu64,
             n->config.shutdown_timeout_ms);
-        cluster_hand_over(n->cluster, n->config.shutdown_timeout_ms, on_leaderships_transferred, n);
+        cluster_transfer_leaderships(n->cluster, n->config.shutdown_timeout_ms, on_leaderships_transferred,
+                                     n);
     } else {
         drain_clients(n, planned ? DRAIN_CLIENTS_MS : 0);
     }

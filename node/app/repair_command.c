@@ -40,7 +40,7 @@ static bool holds_data(const struct repair *r)
 {
     struct journal_group metadata;
     journal_get(r->journal, METADATA_GROUP_ID, &metadata);
-    bool found = metadata.commit_index != 0 || metadata.snapshot.size > 0 || metadata.damaged;
+    bool found = metadata.commit_index != 0 || metadata.snapshot.size > 0 || metadata.corrupt;
     journal_each(r->journal, note_partition, &found);
     return found;
 }
@@ -111,8 +111,8 @@ static void discard_if_stopped(void *data, uint64_t group_id)
     r->status = move_aside(r, group_id);
     if (r->status != 0)
         return;
-    journal_forget(r->journal, group_id);
-    r->sequence = journal_put_emptied(r->journal, group_id);
+    journal_delete_group(r->journal, group_id);
+    r->sequence = journal_put_wiped(r->journal, group_id);
     r->count++;
 }
 
@@ -160,7 +160,8 @@ static void on_journal_closed(void *data)
 
 static int sync_journal(struct repair *r)
 {
-    while (journal_durable(r->journal) < r->sequence && r->status == 0 && !journal_waits_for_room(r->journal))
+    while (journal_durable(r->journal) < r->sequence && r->status == 0 &&
+           !journal_waits_for_space(r->journal))
         env_run_once(r->env, true);
     if (journal_durable(r->journal) >= r->sequence)
         return 0;

@@ -20,7 +20,7 @@ static void run_steps(struct env_task *task)
     }
     if (c->phase == CLUSTER_RUNNING) {
         prepared_level_step(c);
-        metadata_log_trim(&c->group0);
+        metadata_log_trim(&c->metadata_log);
         membership_step(c);
         controller_step(c);
         requests_step(c);
@@ -151,8 +151,8 @@ static void destroy(struct cluster *c)
     free(c->self.rack);
     free(c->self.software);
     free(c->id);
-    if (c->group0.metadata != NULL) {
-        metadata_log_release(&c->group0);
+    if (c->metadata_log.metadata != NULL) {
+        metadata_log_release(&c->metadata_log);
     }
     free(c);
 }
@@ -161,7 +161,7 @@ static void destroy(struct cluster *c)
  * because such a node has loaded all of its metadata by this point. */
 static const char *explain_mismatch(struct cluster *c, const char *reason)
 {
-    const struct metadata *m = c->group0.metadata;
+    const struct metadata *m = c->metadata_log.metadata;
     size_t topics = metadata_topic_count(m) - (metadata_topic(m, OFFSETS_TOPIC) != NULL);
     (void)snprintf(
         c->start_message, sizeof c->start_message,
@@ -219,12 +219,12 @@ static int open_metadata_log(struct cluster *c)
         .data_dir = c->options.data_dir,
         .voters = voters,
         .voter_count = c->peer_count,
-        .campaign_at_once = should_campaign_first(c),
+        .campaign_immediately = should_campaign_first(c),
         .joined = on_metadata_joined,
         .changed = on_metadata_changed,
         .data = c,
     };
-    return metadata_log_open(&c->group0, &options, on_metadata_opened);
+    return metadata_log_open(&c->metadata_log, &options, on_metadata_opened);
 }
 
 static void on_peer_changed(void *data, uint32_t node_id, bool up)
@@ -308,11 +308,11 @@ static void on_metadata_closed(void *data)
 void cluster_replicas_closed(struct cluster *c)
 {
     c->phase = CLUSTER_CLOSED;
-    if (!metadata_log_is_open(&c->group0)) {
+    if (!metadata_log_is_open(&c->metadata_log)) {
         on_metadata_closed(c);
         return;
     }
-    metadata_log_close(&c->group0, c->close_clean, on_metadata_closed, c);
+    metadata_log_close(&c->metadata_log, c->close_clean, on_metadata_closed, c);
 }
 
 void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), void *data)
@@ -359,7 +359,7 @@ struct peer_state *cluster_peer_state(struct cluster *c, uint32_t node_id)
 
 const struct metadata *cluster_metadata(const struct cluster *c)
 {
-    return c->group0.metadata;
+    return c->metadata_log.metadata;
 }
 
 const char *cluster_id(const struct cluster *c)
@@ -400,7 +400,7 @@ bool cluster_node_alive(const struct cluster *c, uint32_t node_id)
 bool cluster_node_down_for(struct cluster *c, uint32_t node_id, uint64_t for_ns)
 {
     const struct peer_state *peer = cluster_peer_state(c, node_id);
-    if (cluster_node_alive(c, node_id) || !cluster_tables_current(c) ||
+    if (cluster_node_alive(c, node_id) || !cluster_metadata_current(c) ||
         consensus_in_sync(c->options.consensus, METADATA_GROUP_ID, node_id)) {
         return false;
     }
@@ -426,6 +426,6 @@ unsigned cluster_in_sync(const struct cluster *c, const struct partition_meta *p
 
 bool cluster_node_draining(const struct cluster *c, uint32_t node_id)
 {
-    const struct node_meta *node = metadata_node(c->group0.metadata, node_id);
+    const struct node_meta *node = metadata_node(c->metadata_log.metadata, node_id);
     return node != NULL && node->draining;
 }

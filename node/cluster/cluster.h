@@ -23,8 +23,8 @@ struct cluster;
 /* Options for starting a replica. This node runs one replica for each partition that the metadata assigns to
  * it. */
 struct replica_start {
-    bool campaign_at_once; /* The replica is new and is the preferred leader. */
-    bool is_blank;         /* The replica's directory has just been created and is empty. */
+    bool campaign_immediately; /* The replica is new and is the preferred leader. */
+    bool is_blank;             /* The replica's directory has just been created and is empty. */
 };
 
 struct cluster_replica_callbacks {
@@ -78,8 +78,8 @@ int cluster_start(const struct cluster_options *options, struct cluster **cluste
 /* Prepares a planned stop: transfers all leaderships to other nodes and waits until the new leaders are
  * ready, for at most `timeout_ms`. Then calls `cb` with the number of Raft groups that this node still leads.
  * The replicas keep running. */
-void cluster_hand_over(struct cluster *c, uint64_t timeout_ms, void (*cb)(void *data, unsigned still_leads),
-                       void *data);
+void cluster_transfer_leaderships(struct cluster *c, uint64_t timeout_ms,
+                                  void (*cb)(void *data, unsigned still_leads), void *data);
 /* Stops the reconciler, closes all replicas through the callbacks, closes the metadata log, frees the
  * cluster, and then calls `closed`. */
 void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), void *data);
@@ -128,10 +128,10 @@ bool cluster_partition_is_new(const struct cluster *c, const struct partition_me
 /* Returns true if this node knows the controller and has applied every entry that the controller has
  * announced as committed. Only then can the caller conclude that a topic missing from the local metadata does
  * not exist. Returns false just after startup and on a node that is cut off from the majority. */
-bool cluster_tables_current(const struct cluster *c);
+bool cluster_metadata_current(const struct cluster *c);
 /* Returns true if this node's metadata replica has failed in a multi-node cluster. The other nodes keep
  * changing the metadata, so the local copy stays stale until the replica is repaired. */
-bool cluster_tables_left_behind(const struct cluster *c);
+bool cluster_metadata_failed(const struct cluster *c);
 
 /* ---- Feature levels (base/feature_level.h). metadata_feature_level returns the current level. ---- */
 

@@ -11,7 +11,7 @@ struct gauge_entry {
 static double read_is_controller(void *data)
 {
     const struct cluster *c = data;
-    return c->group0.is_ready ? 1 : 0;
+    return c->metadata_log.is_ready ? 1 : 0;
 }
 
 static double read_controller(void *data)
@@ -22,13 +22,13 @@ static double read_controller(void *data)
 static double read_version(void *data)
 {
     const struct cluster *c = data;
-    return (double)metadata_version(c->group0.metadata);
+    return (double)metadata_version(c->metadata_log.metadata);
 }
 
 static double read_feature_level(void *data)
 {
     const struct cluster *c = data;
-    return metadata_feature_level(c->group0.metadata);
+    return metadata_feature_level(c->metadata_log.metadata);
 }
 
 static double read_feature_level_available(void *data)
@@ -45,7 +45,7 @@ static double read_feature_level_supported(void *data)
 static double read_nodes(void *data)
 {
     const struct cluster *c = data;
-    return (double)metadata_node_count(c->group0.metadata);
+    return (double)metadata_node_count(c->metadata_log.metadata);
 }
 
 struct alive_count {
@@ -63,20 +63,20 @@ static double read_nodes_alive(void *data)
 {
     const struct cluster *c = data;
     struct alive_count count = {.cluster = c};
-    metadata_each_node(c->group0.metadata, count_alive, &count);
+    metadata_each_node(c->metadata_log.metadata, count_alive, &count);
     return count.alive;
 }
 
 static double read_topics(void *data)
 {
     const struct cluster *c = data;
-    return (double)metadata_topic_count(c->group0.metadata);
+    return (double)metadata_topic_count(c->metadata_log.metadata);
 }
 
 static double read_partitions(void *data)
 {
     const struct cluster *c = data;
-    return (double)metadata_partition_count(c->group0.metadata);
+    return (double)metadata_partition_count(c->metadata_log.metadata);
 }
 
 struct leaderless_count {
@@ -97,7 +97,7 @@ static double read_leaderless(void *data)
 {
     const struct cluster *c = data;
     struct leaderless_count count = {.cluster = c};
-    metadata_each_topic(c->group0.metadata, count_leaderless, &count);
+    metadata_each_topic(c->metadata_log.metadata, count_leaderless, &count);
     return count.leaderless;
 }
 

@@ -93,8 +93,8 @@ static void visit_all(struct drain_scan *scan)
     }
     /* Transfer the metadata log last, so that this node can serve controller requests as long as possible. */
     if (scan->movable == 0) {
-        visit(scan, c->group0.group, &c->leadership.group0);
-    } else if (c->group0.is_ready) {
+        visit(scan, c->metadata_log.group, &c->leadership.metadata_log);
+    } else if (c->metadata_log.is_ready) {
         scan->leads++;
     }
 }
@@ -139,11 +139,11 @@ static void reset_moved_flags(struct cluster *c)
     HASH_ITER (hh, c->reconciler.replicas, replica, next) {
         replica->led.was_moved = false;
     }
-    c->leadership.group0.was_moved = false;
+    c->leadership.metadata_log.was_moved = false;
 }
 
-void cluster_hand_over(struct cluster *c, uint64_t timeout_ms, void (*cb)(void *data, unsigned still_leads),
-                       void *data)
+void cluster_transfer_leaderships(struct cluster *c, uint64_t timeout_ms,
+                                  void (*cb)(void *data, unsigned still_leads), void *data)
 {
     reset_moved_flags(c);
     c->leadership.transfer_all = (struct transfer_all){

@@ -98,7 +98,7 @@ struct leadership {
     bool was_draining;
     uint64_t transfers_total;
     uint64_t transfers_failed_total;
-    struct leader_state group0;
+    struct leader_state metadata_log;
     struct transfer_all transfer_all;
 };
 
@@ -167,7 +167,7 @@ struct cluster {
     struct peer_state peers[STATIC_NODES_MAX]; /* All nodes, including this one, sorted by id. */
     unsigned peer_count;
     struct rpc_observer peer_observer;
-    struct group0 group0;
+    struct metadata_log metadata_log;
     struct reconciler reconciler;
     struct leadership leadership;
     struct controller controller;
@@ -254,7 +254,7 @@ void transfer_all_step(struct cluster *c);
 
 /* ---- controller.c ---- */
 
-typedef void (*controller_response_cb)(void *data, int status, const Flotilla__ControllerAnswer *response);
+typedef void (*controller_response_cb)(void *data, int status, const Flotilla__ControllerResponse *response);
 
 /* Serves a packed ControllerRequest and calls `cb` exactly once, possibly before returning. With status 0,
  * `cb` receives a response that is valid only during the call. Otherwise the response is NULL: ERR_NOT_LEADER
@@ -289,7 +289,7 @@ int request_check_size(const Flotilla__ControllerRequest *request, char *reason,
 
 /* Receives status 0 and the controller's response, or the last error and NULL. `uncertain` is true if an
  * earlier attempt may have taken effect. It is never called from inside request_send. */
-typedef void (*request_done_cb)(void *data, int status, const Flotilla__ControllerAnswer *response,
+typedef void (*request_done_cb)(void *data, int status, const Flotilla__ControllerResponse *response,
                                 bool uncertain);
 
 /* Sends a request to the current controller. Retries across controller changes until a response arrives or

@@ -33,7 +33,7 @@ struct transfer {
 static struct leader_state *find_leader_state(struct cluster *c, uint64_t raft_group_id)
 {
     if (raft_group_id == METADATA_GROUP_ID) {
-        return &c->leadership.group0;
+        return &c->leadership.metadata_log;
     }
     struct replica *replica = NULL;
     HASH_FIND(hh, c->reconciler.replicas, &raft_group_id, sizeof raft_group_id, replica);
@@ -168,19 +168,19 @@ static void check_replica(struct cluster *c, struct replica *replica, uint64_t n
  * preferred leader. */
 static void check_metadata_log(struct cluster *c, uint64_t now)
 {
-    struct leader_state *led = &c->leadership.group0;
-    if (!c->group0.is_ready) {
+    struct leader_state *led = &c->leadership.metadata_log;
+    if (!c->metadata_log.is_ready) {
         reset_leader_state(led);
         return;
     }
     unsigned count;
-    const uint32_t *voters = raft_group_replicas(c->group0.group, &count);
+    const uint32_t *voters = raft_group_replicas(c->metadata_log.group, &count);
     uint32_t target = c->self.id;
-    if (must_step_down(c, c->group0.group)) {
-        target = choose_leader_node(c, c->group0.group, voters, count);
+    if (must_step_down(c, c->metadata_log.group)) {
+        target = choose_leader_node(c, c->metadata_log.group, voters, count);
     }
-    if (is_due(c, c->group0.group, led, target, now)) {
-        (void)leadership_move(c, c->group0.group, led, target);
+    if (is_due(c, c->metadata_log.group, led, target, now)) {
+        (void)leadership_move(c, c->metadata_log.group, led, target);
     }
 }
 

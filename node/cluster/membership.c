@@ -12,7 +12,7 @@ static const uint64_t first_registration_ns = 2000 * NS_PER_MS;
 
 static bool publishes_listeners(const struct cluster *c)
 {
-    return metadata_feature_level(c->group0.metadata) >= FEATURE_LISTENER_LISTS &&
+    return metadata_feature_level(c->metadata_log.metadata) >= FEATURE_LISTENER_LISTS &&
            !env_sabotaged(c->env, SABOTAGE_LISTENERS_UNPUBLISHED);
 }
 
@@ -20,7 +20,7 @@ static bool publishes_listeners(const struct cluster *c)
  * must not be compared, or the node would re-register forever. */
 static bool stores_level_ranges(const struct cluster *c)
 {
-    return metadata_feature_level(c->group0.metadata) >= FEATURE_NODE_LEVEL_RANGES;
+    return metadata_feature_level(c->metadata_log.metadata) >= FEATURE_NODE_LEVEL_RANGES;
 }
 
 static bool has_own_levels(const struct cluster *c, const struct node_meta *node)
@@ -32,7 +32,7 @@ static bool has_own_levels(const struct cluster *c, const struct node_meta *node
 static bool is_registered(const struct cluster *c)
 {
     const struct node_meta *self = &c->self;
-    const struct node_meta *node = metadata_node(c->group0.metadata, self->id);
+    const struct node_meta *node = metadata_node(c->metadata_log.metadata, self->id);
     return node != NULL && strcmp(node->peer_address, self->peer_address) == 0 &&
            strcmp(node->client_host, self->client_host) == 0 && strcmp(node->rack, self->rack) == 0 &&
            strcmp(node->software, self->software) == 0 && node->client_port == self->client_port &&
@@ -41,7 +41,7 @@ static bool is_registered(const struct cluster *c)
            node->replica_capacity == self->replica_capacity && has_own_levels(c, node);
 }
 
-static void on_response(void *data, int status, const Flotilla__ControllerAnswer *response, bool uncertain)
+static void on_response(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
 {
     (void)uncertain;
     struct cluster *c = data;
@@ -62,7 +62,7 @@ static void on_response(void *data, int status, const Flotilla__ControllerAnswer
 
 static bool has_own_address(const struct cluster *c)
 {
-    const struct node_meta *node = metadata_node(c->group0.metadata, c->self.id);
+    const struct node_meta *node = metadata_node(c->metadata_log.metadata, c->self.id);
     return node != NULL && strcmp(node->client_host, c->self.client_host) == 0 &&
            node->client_port == c->self.client_port && node->kafka_port == c->self.kafka_port;
 }
@@ -71,14 +71,14 @@ static bool has_own_address(const struct cluster *c)
  * where the nodes register one at a time. */
 static bool awaits_registration(const struct cluster *c, const struct peer_state *peer)
 {
-    const struct node_meta *node = metadata_node(c->group0.metadata, peer->id);
+    const struct node_meta *node = metadata_node(c->metadata_log.metadata, peer->id);
     return (node == NULL || node->client_port == 0) && peer->up_since_ns != 0 &&
            env_now_ns(c->env) - peer->up_since_ns < first_registration_ns;
 }
 
 void membership_check_loaded(struct cluster *c)
 {
-    if (c->membership.is_loaded || !cluster_tables_current(c) || !has_own_address(c)) {
+    if (c->membership.is_loaded || !cluster_metadata_current(c) || !has_own_address(c)) {
         return;
     }
     for (unsigned i = 0; i < c->peer_count; i++) {
@@ -87,7 +87,7 @@ void membership_check_loaded(struct cluster *c)
         }
     }
     c->membership.is_loaded = true;
-    c->membership.first_new_group_id = metadata_next_group_id(c->group0.metadata);
+    c->membership.first_new_group_id = metadata_next_group_id(c->metadata_log.metadata);
 }
 
 bool cluster_metadata_loaded(const struct cluster *c)
@@ -104,7 +104,7 @@ void membership_step(struct cluster *c)
 {
     membership_check_loaded(c);
     if (c->membership.is_registering || cluster_controller(c) == 0 || is_registered(c) ||
-        metadata_version(c->group0.metadata) < c->membership.version ||
+        metadata_version(c->metadata_log.metadata) < c->membership.version ||
         env_now_ns(c->env) < c->membership.not_before_ns) {
         return;
     }

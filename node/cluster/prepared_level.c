@@ -46,7 +46,7 @@ void prepared_level_start(struct cluster *c)
 void prepared_level_step(struct cluster *c)
 {
     struct prepared_level *p = &c->prepared;
-    raise_target_level(c, metadata_feature_level(c->group0.metadata));
+    raise_target_level(c, metadata_feature_level(c->metadata_log.metadata));
     if (p->is_writing || p->is_backing_off || data_dir_feature_level(c->options.data_dir) >= p->wanted) {
         return;
     }

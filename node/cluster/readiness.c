@@ -43,7 +43,7 @@ static struct raft_group *running_group(const struct cluster *c, const struct re
 
 unsigned readiness_failed(const struct cluster *c)
 {
-    unsigned failed = c->group0.has_failed ? 1 : 0;
+    unsigned failed = c->metadata_log.has_failed ? 1 : 0;
     for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
         failed += replica_failed(r, running_group(c, r)) ? 1 : 0;
     }
@@ -52,7 +52,7 @@ unsigned readiness_failed(const struct cluster *c)
 
 unsigned readiness_disk_full(const struct cluster *c)
 {
-    const struct raft_group *metadata = c->group0.group;
+    const struct raft_group *metadata = c->metadata_log.group;
     unsigned disk_full = metadata != NULL && raft_group_disk_is_full(metadata) ? 1 : 0;
     for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
         struct raft_group *group = running_group(c, r);
@@ -81,7 +81,8 @@ unsigned readiness_contradicted(const struct cluster *c)
 
 bool readiness_awaits_bootstrap(const struct cluster *c, char *peers, size_t peers_size)
 {
-    return c->group0.group != NULL && raft_group_awaits_bootstrap(c->group0.group, peers, peers_size);
+    return c->metadata_log.group != NULL &&
+           raft_group_awaits_bootstrap(c->metadata_log.group, peers, peers_size);
 }
 
 /* Reports replicas that a leader has contradicted. Returns true if there are any. */
@@ -118,10 +119,10 @@ static void check_failures(const struct cluster *c, struct problem_list *list)
             first = r;
         }
     }
-    if (c->group0.has_failed) {
-        problem_add(list, kind_of_failure(c->group0.failure),
+    if (c->metadata_log.has_failed) {
+        problem_add(list, kind_of_failure(c->metadata_log.failure),
                     "the metadata replica failed (%s), and %u of %u other replicas",
-                    error_text(c->group0.failure), failed, total);
+                    error_text(c->metadata_log.failure), failed, total);
     } else if (first != NULL) {
         char name[REPLICA_NAME_SIZE];
         const char *reason = "";
@@ -179,14 +180,15 @@ static void check_replicas(struct cluster *c, struct problem_list *list)
     }
 }
 
-bool cluster_tables_current(const struct cluster *c)
+bool cluster_metadata_current(const struct cluster *c)
 {
-    return c->phase == CLUSTER_RUNNING && cluster_controller(c) != 0 && metadata_log_caught_up(&c->group0);
+    return c->phase == CLUSTER_RUNNING && cluster_controller(c) != 0 &&
+           metadata_log_caught_up(&c->metadata_log);
 }
 
-bool cluster_tables_left_behind(const struct cluster *c)
+bool cluster_metadata_failed(const struct cluster *c)
 {
-    return c->group0.has_failed && c->group0.options.voter_count > 1;
+    return c->metadata_log.has_failed && c->metadata_log.options.voter_count > 1;
 }
 
 /* Resets the caught-up state of all replicas. A node that was cut off from the majority cannot know which
@@ -234,7 +236,7 @@ static void report_no_controller(const struct cluster *c, struct problem_list *l
                     peers);
     } else if (2 * reached <= c->peer_count) {
         problem_add(list, PROBLEM_NO_MAJORITY, "no controller: a majority of the nodes is unreachable");
-    } else if (!raft_group_joined(c->group0.group) && raft_group_catching_up(c->group0.group)) {
+    } else if (!raft_group_joined(c->metadata_log.group) && raft_group_catching_up(c->metadata_log.group)) {
         problem_add(list, PROBLEM_NO_CONTROLLER,
                     "no controller: this node has lost its disk and waits for a majority of intact nodes");
     } else {
@@ -247,11 +249,11 @@ static void report_no_controller(const struct cluster *c, struct problem_list *l
  * the reason to `list`. */
 static bool check_metadata(struct cluster *c, struct problem_list *list)
 {
-    const struct metadata *m = c->group0.metadata;
+    const struct metadata *m = c->metadata_log.metadata;
     membership_check_loaded(c);
     if (!has_controller(c)) {
         report_no_controller(c, list);
-    } else if (!update_caught_up(c->group0.group, &c->readiness.metadata_caught_up)) {
+    } else if (!update_caught_up(c->metadata_log.group, &c->readiness.metadata_caught_up)) {
         problem_add(list, PROBLEM_CATCHING_UP, "the metadata is catching up");
     } else if (!cluster_metadata_loaded(c)) {
         problem_add(list, PROBLEM_STARTING, "the nodes are not registered yet");
@@ -274,7 +276,7 @@ void readiness_check(struct cluster *c, struct problem_list *list)
     if (!check_contradictions(c, list)) {
         check_failures(c, list);
     }
-    if (!c->group0.has_failed && check_metadata(c, list)) {
+    if (!c->metadata_log.has_failed && check_metadata(c, list)) {
         check_replicas(c, list);
         c->readiness.was_ready = list->count == 0;
     }

@@ -56,7 +56,8 @@ static void drop(struct reconciler *r, struct replica *replica)
 const char *replica_name(const struct cluster *c, uint64_t raft_group_id, char name[REPLICA_NAME_SIZE])
 {
     const struct partition_meta *partition;
-    const struct topic_meta *topic = metadata_topic_by_group(c->group0.metadata, raft_group_id, &partition);
+    const struct topic_meta *topic =
+        metadata_topic_by_group(c->metadata_log.metadata, raft_group_id, &partition);
     if (topic != NULL) {
         snprintf(name, REPLICA_NAME_SIZE, "%s/%" PRIu32, topic->name, partition->index);
     } else {
@@ -132,7 +133,7 @@ static void prioritize_waiting(struct cluster *c)
     QUEUE_FOREACH (node, &r->waiting) {
         struct replica *replica = QUEUE_ENTRY(node, struct replica, node);
         const struct topic_meta *topic =
-            metadata_topic_by_group(c->group0.metadata, replica->raft_group_id, NULL);
+            metadata_topic_by_group(c->metadata_log.metadata, replica->raft_group_id, NULL);
         uint32_t rank = topic == NULL ? UINT32_MAX : topic->internal ? 0 : topic->partition_count;
         all[count++] = (struct ranked_replica){rank, replica};
     }
@@ -168,7 +169,7 @@ bool cluster_replica_is_contradicted(const struct cluster *c, uint64_t raft_grou
  * that a rolled-back majority has lost. */
 static bool may_erase(const struct cluster *c, uint64_t raft_group_id)
 {
-    return metadata_group_was_deleted(c->group0.metadata, raft_group_id) &&
+    return metadata_group_was_deleted(c->metadata_log.metadata, raft_group_id) &&
            !cluster_replica_is_contradicted(c, raft_group_id) &&
            !cluster_replica_is_contradicted(c, METADATA_GROUP_ID);
 }
@@ -256,7 +257,7 @@ static void on_directories_created(struct data_dir_make *make)
         replica->state = REPLICA_WAITING;
         replica->is_blank = make->is_blank[i];
         queue_push(&r->waiting, &replica->node);
-        if (metadata_topic_by_group(c->group0.metadata, make->ids[i], NULL) == NULL) {
+        if (metadata_topic_by_group(c->metadata_log.metadata, make->ids[i], NULL) == NULL) {
             r->has_run = false; /* The topic was deleted in the meantime, so force a full comparison. */
         }
     }
@@ -288,14 +289,14 @@ static bool should_campaign(const struct cluster *c, const struct partition_meta
 {
     struct journal_group state;
     journal_get(c->options.journal, partition->raft_group_id, &state);
-    return state.term == 0 && !state.damaged && partition->replicas[0] == c->self.id;
+    return state.term == 0 && !state.corrupt && partition->replicas[0] == c->self.id;
 }
 
 static void start(struct cluster *c, struct replica *replica)
 {
     const struct partition_meta *partition;
     const struct topic_meta *topic =
-        metadata_topic_by_group(c->group0.metadata, replica->raft_group_id, &partition);
+        metadata_topic_by_group(c->metadata_log.metadata, replica->raft_group_id, &partition);
     /* The topic was deleted while the replica was queued. The next reconciliation removes the replica. */
     if (topic == NULL) {
         (void)fail(c, replica, retry_pause_ns);
@@ -303,15 +304,14 @@ static void start(struct cluster *c, struct replica *replica)
     }
     if (cluster_replica_is_contradicted(c, replica->raft_group_id)) {
         char name[REPLICA_NAME_SIZE];
-        LOG(c->logger, LOG_ERROR,
-            "a contradicted replica stays stopped; see docs/how-to/lost-majority.md", "group=%s",
-            replica_name(c, replica->raft_group_id, name));
+        LOG(c->logger, LOG_ERROR, "a contradicted replica stays stopped; see docs/how-to/lost-majority.md",
+            "group=%s", replica_name(c, replica->raft_group_id, name));
         replica->state = REPLICA_FAILED;
         replica->retry_ns = UINT64_MAX;
         return;
     }
     replica->state = REPLICA_STARTING;
-    struct replica_start options = {.campaign_at_once = should_campaign(c, partition),
+    struct replica_start options = {.campaign_immediately = should_campaign(c, partition),
                                     .is_blank = replica->is_blank};
     replica->is_blank = false;
     replica->config = topic->config;
@@ -340,7 +340,7 @@ static void check_after_start(struct cluster *c, struct replica *replica)
 {
     const struct partition_meta *partition;
     const struct topic_meta *topic =
-        metadata_topic_by_group(c->group0.metadata, replica->raft_group_id, &partition);
+        metadata_topic_by_group(c->metadata_log.metadata, replica->raft_group_id, &partition);
     if (topic == NULL || !is_current(replica, topic, partition)) {
         c->reconciler.has_run = false;
     }
@@ -437,7 +437,7 @@ static bool was_deleted(const void *metadata, uint64_t raft_group_id)
 
 static void stop_deleted(struct cluster *c)
 {
-    const struct metadata *m = c->group0.metadata;
+    const struct metadata *m = c->metadata_log.metadata;
     struct replica *replica;
     struct replica *next;
     HASH_ITER (hh, c->reconciler.replicas, replica, next) {
@@ -448,14 +448,14 @@ static void stop_deleted(struct cluster *c)
             queue_stop(&c->reconciler, replica, may_erase(c, replica->raft_group_id));
         }
     }
-    consensus_forget_deleted(c->options.consensus, was_deleted, m);
+    consensus_evict_deleted_groups(c->options.consensus, was_deleted, m);
 }
 
 /* Reconciles only the topics that changed since the last run, because a cluster may have thousands. */
 static void compare(struct cluster *c)
 {
     struct reconciler *r = &c->reconciler;
-    const struct metadata *m = c->group0.metadata;
+    const struct metadata *m = c->metadata_log.metadata;
     uint64_t since = r->has_run ? r->version : 0;
     metadata_each_changed_topic(m, since, reconcile_topic, c);
     if (metadata_has_deleted_topics(m, since)) {
@@ -487,7 +487,8 @@ static void check_orphan(void *data, uint64_t raft_group_id)
  * up with the metadata. */
 static void check_orphans(struct cluster *c)
 {
-    if (c->reconciler.orphans_checked || cluster_controller(c) == 0 || !metadata_log_caught_up(&c->group0)) {
+    if (c->reconciler.orphans_checked || cluster_controller(c) == 0 ||
+        !metadata_log_caught_up(&c->metadata_log)) {
         return;
     }
     c->reconciler.orphans_checked = true;
@@ -507,11 +508,11 @@ static void mark_wiped(struct cluster *c, const struct partition_meta *partition
 {
     struct journal_group state;
     journal_get(c->options.journal, partition->raft_group_id, &state);
-    if (state.term != 0 || state.damaged) {
+    if (state.term != 0 || state.corrupt) {
         return;
     }
     if (partition->replica_count > 1) {
-        journal_put_emptied(c->options.journal, partition->raft_group_id);
+        journal_put_wiped(c->options.journal, partition->raft_group_id);
         return;
     }
     char name[REPLICA_NAME_SIZE];
@@ -533,7 +534,7 @@ static void mark_topic_wiped(void *data, const struct topic_meta *topic)
 
 void reconciler_mark_all_wiped(struct cluster *c)
 {
-    metadata_each_topic(c->group0.metadata, mark_topic_wiped, c);
+    metadata_each_topic(c->metadata_log.metadata, mark_topic_wiped, c);
 }
 
 /* ---- main loop ---- */
@@ -566,15 +567,15 @@ void reconciler_run(struct cluster *c)
     if (c->phase != CLUSTER_RUNNING) {
         return;
     }
-    if (!metadata_log_joined(&c->group0)) {
+    if (!metadata_log_joined(&c->metadata_log)) {
         return;
     }
-    if (metadata_version(c->group0.metadata) < r->version) {
+    if (metadata_version(c->metadata_log.metadata) < r->version) {
         /* The metadata is being reloaded. Topics that are still missing from it must not be treated as
          * deleted. */
         return;
     }
-    if (!r->has_run || r->version != metadata_version(c->group0.metadata)) {
+    if (!r->has_run || r->version != metadata_version(c->metadata_log.metadata)) {
         compare(c);
     }
     check_orphans(c);

@@ -39,7 +39,7 @@ uint32_t cluster_node_max_feature_level(const struct cluster *c, uint32_t node_i
 
 uint32_t cluster_available_feature_level(const struct cluster *c)
 {
-    uint32_t current = metadata_feature_level(c->group0.metadata);
+    uint32_t current = metadata_feature_level(c->metadata_log.metadata);
     uint32_t common = c->self.feature_levels.max;
     for (unsigned i = 0; i < c->peer_count; i++) {
         uint32_t max = cluster_node_max_feature_level(c, c->peers[i].id);
@@ -203,7 +203,7 @@ static void check_nodes(struct env_timer *timer)
     struct upgrade *u = container_of(timer, struct upgrade, timer);
     struct cluster *c = u->cluster;
     struct cluster_op *op = u->op;
-    op->previous_feature_level = metadata_feature_level(c->group0.metadata);
+    op->previous_feature_level = metadata_feature_level(c->metadata_log.metadata);
     op->feature_level = cluster_available_feature_level(c);
     bool can_rise = op->feature_level > op->previous_feature_level;
     if (!can_rise && highest_supported(c) > op->feature_level) {

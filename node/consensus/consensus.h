@@ -87,8 +87,9 @@ uint32_t consensus_leader_of(const struct consensus *c, uint64_t raft_group_id, 
  * while no leader is known. Works on every node, with or without a replica of the group. */
 bool consensus_in_sync(const struct consensus *c, uint64_t raft_group_id, uint32_t node_id);
 /* Removes the Raft groups for which `is_deleted` returns true from the table of leaders. */
-void consensus_forget_deleted(struct consensus *c,
-                              bool (*is_deleted)(const void *data, uint64_t raft_group_id), const void *data);
+void consensus_evict_deleted_groups(struct consensus *c,
+                                    bool (*is_deleted)(const void *data, uint64_t raft_group_id),
+                                    const void *data);
 
 /* consensus_guard_counts returns how often each guard has intervened, indexed by its bit number in enum
  * consensus_guard. */

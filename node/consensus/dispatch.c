@@ -85,7 +85,7 @@ static const struct {
     rpc_message_handler receive;
 } handlers[] = {
     {FRAME_PEER_RAFT, receive_raft},
-    {FRAME_PEER_BEATS, receive_heartbeats},
+    {FRAME_PEER_HEARTBEATS, receive_heartbeats},
     {FRAME_PEER_LEADERS, receive_leaders},
     {FRAME_PEER_CATCHUP, receive_catchup},
 };

@@ -234,8 +234,9 @@ static void drop(struct consensus *c, struct leadership *l)
     free(l);
 }
 
-void consensus_forget_deleted(struct consensus *c,
-                              bool (*is_deleted)(const void *data, uint64_t raft_group_id), const void *data)
+void consensus_evict_deleted_groups(struct consensus *c,
+                                    bool (*is_deleted)(const void *data, uint64_t raft_group_id),
+                                    const void *data)
 {
     struct leadership *l, *next;
     HASH_ITER (hh, c->leaders, l, next) {

@@ -56,8 +56,8 @@ static int count_dropped(struct consensus *c, int status)
 static int send_heartbeat(struct consensus *c, uint32_t to, const struct message *message)
 {
     unsigned char heartbeat[HEARTBEAT_MAX_SIZE];
-    return count_dropped(
-        c, rpc_send_batched(c->rpc, to, FRAME_PEER_BEATS, heartbeat, heartbeat_encode(message, heartbeat)));
+    return count_dropped(c, rpc_send_batched(c->rpc, to, FRAME_PEER_HEARTBEATS, heartbeat,
+                                             heartbeat_encode(message, heartbeat)));
 }
 
 static int send_frame(struct consensus *c, uint32_t to, struct rpc_body body)

@@ -40,7 +40,7 @@ struct raft_group_callbacks {
     int (*restore)(void *data, const void *state, size_t size, int64_t next_offset);
     /* Reports that a wiped replica has applied everything that was committed before its disk was replaced.
      * Records that this callback writes to the journal are durable before the replica counts as repaired.
-     * Used only with abstains_when_new; may be NULL. */
+     * Used only with detects_wiped_disk; may be NULL. */
     void (*joined)(void *data);
     /* Reports that the replica has stopped and that its log accepts no more writes. The owner should raise an
      * alarm or reopen the replica (raft_group_may_reopen). */
@@ -75,11 +75,11 @@ struct raft_group_options {
      * must not help to elect a leader that lacks them. With this option, it votes for no candidate whose log
      * extends beyond the first entry until a leader has brought it up to date, even across restarts. A new
      * Raft group forms once all replicas report that they are empty. */
-    bool abstains_when_new;
+    bool detects_wiped_disk;
     /* Sends each new commit index to the followers immediately, instead of with the next heartbeat. This is
      * for state machines that act on followers too. It costs one message per follower and commit. */
-    bool tells_commits;
-    bool campaign_at_once; /* True if the Raft group is new and this node is its preferred leader. */
+    bool pushes_commits;
+    bool campaign_immediately; /* True if the Raft group is new and this node is its preferred leader. */
     const struct raft_group_callbacks *callbacks; /* Must outlive the group. */
     void *data;
 };
@@ -136,9 +136,9 @@ void raft_group_add_backlog(const struct raft_group *g, struct raft_group_backlo
  * is valid until the group is closed. */
 int raft_group_failure(const struct raft_group *g, const char **message);
 /* Returns false while the replica is uninitialized, or is wiped and has not yet applied everything that was
- * committed before. Always returns true without abstains_when_new. */
+ * committed before. Always returns true without detects_wiped_disk. */
 bool raft_group_joined(const struct raft_group *g);
-/* With abstains_when_new: returns true while this replica is empty and may not bootstrap a cluster. `reason`
+/* With detects_wiped_disk: returns true while this replica is empty and may not bootstrap a cluster. `reason`
  * then names the peers that it waits for: "node 2 does not respond, node 3 holds data". */
 bool raft_group_awaits_bootstrap(struct raft_group *g, char *reason, size_t reason_size);
 

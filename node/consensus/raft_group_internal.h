@@ -41,7 +41,7 @@ struct raft_group {
     const struct raft_group_callbacks *callbacks;
     void *data;
     uint64_t entry_memory_bytes; /* See struct raft_group_options. Never 0. */
-    bool abstains_when_new;      /* See struct raft_group_options. */
+    bool detects_wiped_disk;     /* See struct raft_group_options. */
     bool running;                /* True while libraft is started. */
     struct libraft *libraft;
     struct log *log; /* NULL until the log is open. */

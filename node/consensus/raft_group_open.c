@@ -170,24 +170,24 @@ static void check_journal(struct raft_group *g, const struct journal_group *stat
         (unsigned long long)term);
     g->repair.is_corrupt = true;
     g->repair.known_end_index = 0;
-    journal_put_damaged(g->consensus->options.journal, g->id, true);
+    journal_put_corrupt(g->consensus->options.journal, g->id, true);
 }
 
 static void note_recovery(struct raft_group *g, const struct log_recovery *recovery,
                           const struct journal_group *state)
 {
     char quoted[300];
-    g->repair.is_corrupt = state->damaged || recovery->damaged;
-    g->uninitialized.is_wiped = state->emptied;
+    g->repair.is_corrupt = state->corrupt || recovery->corrupt;
+    g->uninitialized.is_wiped = state->wiped;
     g->repair.known_end_term = state->known_end_term;
-    g->repair.known_end_index = state->damaged ? state->known_end_index : 0;
-    if (!recovery->damaged)
+    g->repair.known_end_index = state->corrupt ? state->known_end_index : 0;
+    if (!recovery->corrupt)
         return;
     LOG(g->consensus->options.logger, LOG_ERROR, "the replica's log is corrupt",
-        "group=%s index=%llu reason=%s", g->name, (unsigned long long)recovery->damaged_index,
+        "group=%s index=%llu reason=%s", g->name, (unsigned long long)recovery->corrupt_index,
         logger_quote(quoted, sizeof quoted, recovery->message));
-    if (!state->damaged)
-        journal_put_damaged(g->consensus->options.journal, g->id, true);
+    if (!state->corrupt)
+        journal_put_corrupt(g->consensus->options.journal, g->id, true);
 }
 
 static void on_log_open(struct log_open_req *req, int status, struct log *log,
@@ -262,8 +262,8 @@ static struct raft_group *group_create(struct consensus *c, const struct raft_gr
     g->name = memory_strdup(o->name);
     g->callbacks = o->callbacks;
     g->data = o->data;
-    g->abstains_when_new = o->abstains_when_new;
-    g->leader.pushes_commits = o->tells_commits;
+    g->detects_wiped_disk = o->detects_wiped_disk;
+    g->leader.pushes_commits = o->pushes_commits;
     g->survey.began_ms = env_now_ms(c->options.env);
     g->life = (struct lifecycle){.directory = memory_strdup(o->directory),
                                  .segment_bytes = o->segment_bytes,
@@ -277,7 +277,7 @@ static struct raft_group *group_create(struct consensus *c, const struct raft_gr
     set_replicas(g, o->replicas, o->replica_count);
     raft_inbox_init(&g->inbox);
     raft_outbox_init(&g->outbox);
-    election_init(&g->election, o->campaign_at_once);
+    election_init(&g->election, o->campaign_immediately);
     proposals_init(&g->proposals);
     read_index_init(&g->reads);
     queue_init(&g->waiting);

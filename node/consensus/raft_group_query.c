@@ -94,7 +94,7 @@ bool raft_group_replica_can_take_over(const struct raft_group *g, uint32_t node_
 bool raft_group_disk_is_full(const struct raft_group *g)
 {
     return g->log != NULL &&
-           (log_writable(g->log) == ERR_NO_SPACE || journal_waits_for_room(g->consensus->options.journal));
+           (log_writable(g->log) == ERR_NO_SPACE || journal_waits_for_space(g->consensus->options.journal));
 }
 
 unsigned raft_group_in_sync_count(const struct raft_group *g)

@@ -75,9 +75,9 @@ void groups_connection_lost(struct groups *g, struct engine_connection *connecti
  * ERR_GROUP_NOT_EMPTY, ERR_UNKNOWN_GROUP or a replication error. A large deletion takes several batches and
  * removes the group itself last, so some offsets may be gone after an error. `group` and `offsets` are
  * copied. */
-struct group_forget_req {
+struct coordinator_delete_req {
     void *data;
-    void (*cb)(struct group_forget_req *req, int status); /* The remaining fields are private. */
+    void (*cb)(struct coordinator_delete_req *req, int status); /* The remaining fields are private. */
     struct outbox_req outbox;
     struct env_task task;
     int status;
@@ -88,8 +88,9 @@ struct group_forget_req {
     bool entire_group;
     bool complete; /* True if the batch in flight is the last one. */
 };
-void coordinator_forget(struct coordinator *c, const char *group, const struct partition_set *offsets,
-                        struct group_forget_req *req, void (*cb)(struct group_forget_req *req, int status));
+void coordinator_delete(struct coordinator *c, const char *group, const struct partition_set *offsets,
+                        struct coordinator_delete_req *req,
+                        void (*cb)(struct coordinator_delete_req *req, int status));
 
 /* ---- queries; the caller must have confirmed leadership ---- */
 

@@ -3,9 +3,9 @@
 #include "node/coordinator/coordinator_internal.h"
 #include <stdlib.h>
 
-static void delete_batch(struct group_forget_req *req);
+static void delete_batch(struct coordinator_delete_req *req);
 
-static void end(struct group_forget_req *req, int status)
+static void end(struct coordinator_delete_req *req, int status)
 {
     queue_remove(&req->node);
     partition_set_close(&req->offsets);
@@ -15,13 +15,13 @@ static void end(struct group_forget_req *req, int status)
 
 static void on_ended(struct env_task *task)
 {
-    struct group_forget_req *req = container_of(task, struct group_forget_req, task);
+    struct coordinator_delete_req *req = container_of(task, struct coordinator_delete_req, task);
     end(req, req->status);
 }
 
 static void on_replicated(struct outbox_req *outbox, int status, const char *message)
 {
-    struct group_forget_req *req = container_of(outbox, struct group_forget_req, outbox);
+    struct coordinator_delete_req *req = container_of(outbox, struct coordinator_delete_req, outbox);
     (void)message;
     if (status != 0 || req->complete)
         end(req, status);
@@ -63,7 +63,7 @@ static bool has_members(const struct coordinator *c, const char *group)
            (g != NULL && g->members != NULL) || !engine_is_idle(c->engine, group);
 }
 
-static bool is_in_use(const struct group_forget_req *req)
+static bool is_in_use(const struct coordinator_delete_req *req)
 {
     const struct coordinator *c = req->coordinator;
     struct group_subscriptions group;
@@ -79,7 +79,7 @@ static bool is_in_use(const struct group_forget_req *req)
     return subscribed;
 }
 
-static void end_soon(struct group_forget_req *req, int status)
+static void end_soon(struct coordinator_delete_req *req, int status)
 {
     req->status = status;
     env_defer(req->coordinator->service->options.env, &req->task, on_ended);
@@ -87,7 +87,7 @@ static void end_soon(struct group_forget_req *req, int status)
 
 /* Proposes the next batch of tombstones. Repeats the membership check, because a member may have joined since
  * the previous batch. */
-static void delete_batch(struct group_forget_req *req)
+static void delete_batch(struct coordinator_delete_req *req)
 {
     struct coordinator *c = req->coordinator;
     struct group_records records;
@@ -106,14 +106,15 @@ static void delete_batch(struct group_forget_req *req)
     group_records_close(&records);
 }
 
-void coordinator_forget(struct coordinator *c, const char *group, const struct partition_set *offsets,
-                        struct group_forget_req *req, void (*cb)(struct group_forget_req *req, int status))
+void coordinator_delete(struct coordinator *c, const char *group, const struct partition_set *offsets,
+                        struct coordinator_delete_req *req,
+                        void (*cb)(struct coordinator_delete_req *req, int status))
 {
-    *req = (struct group_forget_req){.data = req->data,
-                                     .cb = cb,
-                                     .coordinator = c,
-                                     .group = memory_strdup(group),
-                                     .entire_group = offsets == NULL};
+    *req = (struct coordinator_delete_req){.data = req->data,
+                                           .cb = cb,
+                                           .coordinator = c,
+                                           .group = memory_strdup(group),
+                                           .entire_group = offsets == NULL};
     if (offsets != NULL)
         partition_set_copy(&req->offsets, offsets);
     queue_push(&c->deletions, &req->node);
@@ -126,7 +127,8 @@ void coordinator_forget(struct coordinator *c, const char *group, const struct p
 void coordinator_detach_deletions(struct coordinator *c)
 {
     while (!queue_empty(&c->deletions)) {
-        struct group_forget_req *req = QUEUE_ENTRY(queue_first(&c->deletions), struct group_forget_req, node);
+        struct coordinator_delete_req *req =
+            QUEUE_ENTRY(queue_first(&c->deletions), struct coordinator_delete_req, node);
         queue_remove(&req->node);
         req->coordinator = NULL;
     }

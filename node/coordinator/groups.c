@@ -272,7 +272,7 @@ void coordinator_subscriptions(const struct coordinator *c, const char *group,
             if (m->value != NULL)
                 subscriptions_add_native(&out->topics, m->value);
     }
-    if (classic_look(classic_coordinator_groups(c->classic), group, &view)) {
+    if (classic_get_view(classic_coordinator_groups(c->classic), group, &view)) {
         add_classic_subscriptions(&view, out);
         classic_view_close(&view);
     }

@@ -10,8 +10,8 @@ void env_init(struct env *env, const struct env_ops *ops)
     timer_heap_init(&env->timers);
     queue_init(&env->deferred);
     env->sabotage = 0;
-    env->small_bounds = 0;
-    memset(env->bounds_passed, 0, sizeof(env->bounds_passed));
+    env->small_limits = 0;
+    memset(env->limits_exceeded, 0, sizeof(env->limits_exceeded));
 }
 
 void env_close(struct env *env)
@@ -24,14 +24,14 @@ bool env_sabotaged(const struct env *env, enum sabotage sabotage)
     return (env->sabotage >> sabotage & 1) != 0;
 }
 
-size_t env_bound(const struct env *env, enum scaled_limit scaled_limit, size_t usual, size_t small)
+size_t env_limit(const struct env *env, enum scaled_limit scaled_limit, size_t usual, size_t small)
 {
-    return (env->small_bounds >> scaled_limit & 1) != 0 ? small : usual;
+    return (env->small_limits >> scaled_limit & 1) != 0 ? small : usual;
 }
 
-void env_bound_passed(struct env *env, enum scaled_limit scaled_limit)
+void env_limit_exceeded(struct env *env, enum scaled_limit scaled_limit)
 {
-    env->bounds_passed[scaled_limit]++;
+    env->limits_exceeded[scaled_limit]++;
 }
 
 /* ---- clock and randomness ---- */
@@ -155,7 +155,7 @@ bool env_file_is_cached(struct env_file *file, uint64_t position, size_t size)
     return file->ops->is_cached(file, position, size);
 }
 
-void env_file_forget(struct env_file *file, uint64_t position, uint64_t size)
+void env_file_drop_cache(struct env_file *file, uint64_t position, uint64_t size)
 {
     file->ops->drop_cache(file, position, size);
 }

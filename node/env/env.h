@@ -119,7 +119,7 @@ bool env_file_is_cached(struct env_file *file, uint64_t position, size_t size);
 /* Evicts the clean pages of a range from the page cache, so the next read goes to the disk. Use it for data
  * that will not be read again, and to check whether corruption exists only in memory. */
 enum { ENV_TO_THE_END = 0 }; /* As `size`, selects the rest of the file. */
-void env_file_forget(struct env_file *file, uint64_t position, uint64_t size);
+void env_file_drop_cache(struct env_file *file, uint64_t position, uint64_t size);
 int env_file_write(struct env_file *file, const struct env_iovec *iov, unsigned n, uint64_t position);
 /* Calls fdatasync. After an error the state of the unsynced data is unknown, so the caller must not retry and
  * trust a later success. */

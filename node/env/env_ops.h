@@ -52,8 +52,8 @@ struct env {
     struct queue deferred; /* Queue of struct env_task. */
     uint64_t sabotage;     /* Bit mask indexed by enum sabotage; 0 outside the simulator. */
     /* Bit mask of the limits (limits.h) that are reduced; 0 outside the simulator. */
-    unsigned small_bounds;
-    uint64_t bounds_passed[BOUNDS];
+    unsigned small_limits;
+    uint64_t limits_exceeded[SCALED_LIMITS];
 };
 
 void env_init(struct env *env, const struct env_ops *ops);

@@ -4,7 +4,7 @@
 
 static void on_timer(struct env_timer *timer)
 {
-    struct slack_timer *t = container_of(timer, struct slack_timer, timer);
+    struct heap_trim_timer *t = container_of(timer, struct heap_trim_timer, timer);
     if (heap_trim_sample(&t->heap_trim, heap_unused_bytes())) {
         heap_trim_release();
         heap_trim_set_unreleasable(&t->heap_trim, heap_unused_bytes());
@@ -12,13 +12,13 @@ static void on_timer(struct env_timer *timer)
     env_timer_start(t->env, timer, t->interval_ns, on_timer);
 }
 
-void slack_timer_start(struct slack_timer *t, struct env *env, uint64_t interval_ns)
+void heap_trim_timer_start(struct heap_trim_timer *t, struct env *env, uint64_t interval_ns)
 {
-    *t = (struct slack_timer){.env = env, .interval_ns = interval_ns};
+    *t = (struct heap_trim_timer){.env = env, .interval_ns = interval_ns};
     env_timer_start(env, &t->timer, interval_ns, on_timer);
 }
 
-void slack_timer_stop(struct slack_timer *t)
+void heap_trim_timer_stop(struct heap_trim_timer *t)
 {
     env_timer_stop(t->env, &t->timer);
 }

@@ -6,7 +6,7 @@
 #include "node/base/heap_trim.h"
 #include "node/env/env.h"
 
-struct slack_timer {
+struct heap_trim_timer {
     struct env *env; /* private from here */
     uint64_t interval_ns;
     struct env_timer timer;
@@ -14,7 +14,7 @@ struct slack_timer {
 };
 
 /* Starts the timer. `t` must stay valid until the timer is stopped. */
-void slack_timer_start(struct slack_timer *t, struct env *env, uint64_t interval_ns);
-void slack_timer_stop(struct slack_timer *t);
+void heap_trim_timer_start(struct heap_trim_timer *t, struct env *env, uint64_t interval_ns);
+void heap_trim_timer_stop(struct heap_trim_timer *t);
 
 #endif

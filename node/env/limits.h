@@ -8,8 +8,8 @@
 #include "node/env/env.h"
 
 /* X(NAME, "name of the counter of times that the limit was exceeded") */
-#define BOUND_TABLE(X)                                                                                       \
-    X(APPEND_PIECE, "append_chunks")                                                                         \
+#define SCALED_LIMIT_TABLE(X)                                                                                \
+    X(APPEND_CHUNK, "append_chunks")                                                                         \
     X(CATCHUP_CHUNK, "catchup_chunks")                                                                       \
     X(LOAD_CHUNK, "load_chunks")                                                                             \
     X(INLINE_VALIDATION, "worker_validations")                                                               \
@@ -18,15 +18,15 @@
     X(METADATA_LOG, "metadata_log_trims")
 
 enum scaled_limit {
-#define X(name, text) BOUND_##name,
-    BOUND_TABLE(X)
+#define X(name, text) SCALED_LIMIT_##name,
+    SCALED_LIMIT_TABLE(X)
 #undef X
-        BOUNDS
+        SCALED_LIMITS
 };
 
-size_t env_bound(const struct env *env, enum scaled_limit scaled_limit, size_t usual, size_t small);
+size_t env_limit(const struct env *env, enum scaled_limit scaled_limit, size_t usual, size_t small);
 /* Counts an event that exceeded the limit, so the simulator can verify its coverage. Call it on the loop
  * only. */
-void env_bound_passed(struct env *env, enum scaled_limit scaled_limit);
+void env_limit_exceeded(struct env *env, enum scaled_limit scaled_limit);
 
 #endif

@@ -13,13 +13,13 @@
     X(SYNC_ERROR_IGNORED, "a failed sync is treated as successful")                                          \
     X(DIRECTORY_NOT_SYNCED, "new files are not made durable in their directory")                             \
     X(TORN_TAIL_ACCEPTED, "recovery accepts batches without verifying their checksums")                      \
-    X(DAMAGE_CUT_AWAY, "corruption in the middle of a log is silently truncated")                            \
+    X(CORRUPTION_TRUNCATED, "corruption in the middle of a log is silently truncated")                       \
     X(SHORT_LOG_SERVED, "a log that has lost its last entries is treated as complete")                       \
     X(ACK_BEFORE_QUORUM, "acks=all is acknowledged before a quorum has it")                                  \
     X(VOTE_FORGOTTEN, "a vote is lost at a restart")                                                         \
-    X(DAMAGED_VOTES, "a corrupt replica votes")                                                              \
-    X(NEWCOMER_VOTES, "a wiped replica votes")                                                               \
-    X(NEWCOMER_FORGETS, "a wiped replica loses its wiped flag at a restart")                                 \
+    X(CORRUPT_REPLICA_VOTES, "a corrupt replica votes")                                                      \
+    X(WIPED_REPLICA_VOTES, "a wiped replica votes")                                                          \
+    X(WIPED_FLAG_LOST, "a wiped replica loses its wiped flag at a restart")                                  \
     X(MAJORITY_BOOTSTRAPS, "a majority of empty nodes bootstraps a new cluster")                             \
     X(CONTRADICTION_IGNORED, "a replica follows a leader that contradicts its committed entries")            \
     X(COMMIT_INDEX_FORGOTTEN, "a replica loses its commit index at a restart")                               \
@@ -39,7 +39,7 @@
     X(UPGRADE_UNPREPARED, "the feature level is raised before all nodes have prepared for it")               \
     X(LISTENERS_UNPUBLISHED, "a node registers without its list of listeners")                               \
     X(METADATA_COMMAND_SKIPPED, "a follower skips a metadata command")                                       \
-    X(COMPLETED_AT_ONCE, "an append completes inside the submitting call")                                   \
+    X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
     X(APPEND_FAILS, "an append is reported to libraft as failed")                                            \
     X(TERM_FAILS, "storing a new term is reported to libraft as failed")                                     \

@@ -15,7 +15,8 @@ enum {
 
 void compaction_configure(const struct env *env, struct topic_config *config)
 {
-    uint64_t limit = env_bound(env, BOUND_COMPACTED_LOG, COMPACTION_SEGMENT_BYTES, SMALL_SEGMENT_BYTES);
+    uint64_t limit =
+        env_limit(env, SCALED_LIMIT_COMPACTED_LOG, COMPACTION_SEGMENT_BYTES, SMALL_SEGMENT_BYTES);
     if (config->segment_bytes > limit)
         config->segment_bytes = limit;
     config->max_message_bytes = COMPACTION_MESSAGE_BYTES;
@@ -29,9 +30,9 @@ void compaction_configure(const struct env *env, struct topic_config *config)
 void compaction_run(struct env *env, struct raft_group *group)
 {
     const struct log *log = raft_group_log(group);
-    uint64_t limit = env_bound(env, BOUND_COMPACTED_LOG, COMPACTION_LOG_BYTES, SMALL_LOG_BYTES);
+    uint64_t limit = env_limit(env, SCALED_LIMIT_COMPACTED_LOG, COMPACTION_LOG_BYTES, SMALL_LOG_BYTES);
     if (log_size_bytes(log) <= limit || raft_group_snapshot_index(group) <= log_first_index(log))
         return;
-    env_bound_passed(env, BOUND_COMPACTED_LOG);
+    env_limit_exceeded(env, SCALED_LIMIT_COMPACTED_LOG);
     (void)raft_group_trim(group, INT64_MAX); /* Trimming stops at the durable snapshot. */
 }

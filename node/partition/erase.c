@@ -26,7 +26,7 @@ static void on_removed(struct env_work *job)
     /* Remove the journal record last. Files without a record would look like a replica that has lost its
      * vote. */
     if (e->status == 0 || e->status == ERR_NOT_FOUND)
-        journal_forget(b->options.journal, e->raft_group_id);
+        journal_delete_group(b->options.journal, e->raft_group_id);
     else
         LOG(b->options.logger, LOG_WARN, "cannot remove a replica's files", "directory=%s error=%s",
             e->directory, error_name(e->status));

@@ -227,7 +227,7 @@ int partition_open(struct partition *p, const struct partition_meta *meta, struc
         .segment_bytes = p->config.segment_bytes,
         .segment_ms = p->config.segment_ms,
         .cache_bytes = b->options.cache_bytes,
-        .campaign_at_once = start.campaign_at_once,
+        .campaign_immediately = start.campaign_immediately,
         .callbacks = &partition_group_callbacks,
         .data = p,
     };

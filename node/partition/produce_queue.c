@@ -134,7 +134,7 @@ static bool fits_inline(struct broker *b, const struct slice *batch)
     struct produce_workers *w = &b->workers;
     struct batch_header header;
     if (batch->size >
-        env_bound(b->env, BOUND_INLINE_VALIDATION, INLINE_BATCH_BYTES, SMALL_INLINE_BATCH_BYTES))
+        env_limit(b->env, SCALED_LIMIT_INLINE_VALIDATION, INLINE_BATCH_BYTES, SMALL_INLINE_BATCH_BYTES))
         return false;
     if (batch_header_decode(batch->data, batch->size, batch->size, &header) != 0 ||
         batch_codec_of(&header) == BATCH_NONE)
@@ -252,7 +252,7 @@ static void start_job(struct partition *p)
     job->options = options_of(p, 0);
     p->produce_queue.state = PRODUCE_QUEUE_WORKING;
     b->workers.busy++;
-    env_bound_passed(b->env, BOUND_INLINE_VALIDATION);
+    env_limit_exceeded(b->env, SCALED_LIMIT_INLINE_VALIDATION);
     env_work(b->env, &job->work, job_work, job_done);
 }
 

@@ -22,12 +22,12 @@ bool view_is_loaded(const struct service *s)
 
 bool view_is_current(const struct service *s)
 {
-    return cluster_tables_current(s->cluster);
+    return cluster_metadata_current(s->cluster);
 }
 
 bool view_has_failed(const struct service *s)
 {
-    return cluster_tables_left_behind(s->cluster);
+    return cluster_metadata_failed(s->cluster);
 }
 
 /* Both terms only grow, so the sum never repeats after either has changed. */

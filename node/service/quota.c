@@ -83,7 +83,7 @@ uint32_t quota_charge(struct quota *q, uint64_t now_ns, const void *id, size_t i
     return wait_ms < QUOTA_WAIT_MAX_MS ? (uint32_t)wait_ms : QUOTA_WAIT_MAX_MS;
 }
 
-size_t quota_portion(const struct quota *q)
+size_t quota_burst_bytes(const struct quota *q)
 {
     uint64_t bytes = q->bytes_per_s * QUOTA_BURST_MS / 1000;
     return q->bytes_per_s == 0 || bytes > SIZE_MAX ? SIZE_MAX : (size_t)bytes;

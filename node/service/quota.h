@@ -39,6 +39,6 @@ void quota_close(struct quota *q);
 uint32_t quota_charge(struct quota *q, uint64_t now_ns, const void *id, size_t id_size, uint64_t bytes);
 /* Returns the size of one burst, which is the most that a client should receive at a time; SIZE_MAX if there
  * is no quota. */
-size_t quota_portion(const struct quota *q);
+size_t quota_burst_bytes(const struct quota *q);
 
 #endif

@@ -54,7 +54,7 @@ uint32_t session_charge(const struct session *session, enum quota_kind kind, uin
 
 size_t session_fetch_limit(const struct session *session)
 {
-    return quota_portion(&session->service->quotas[QUOTA_FETCH].clients);
+    return quota_burst_bytes(&session->service->quotas[QUOTA_FETCH].clients);
 }
 
 void session_peer_host(const struct session *session, char host[SESSION_PEER_SIZE])

@@ -55,7 +55,7 @@ int identity_read(struct env *env, const char *path, struct identity *id)
     status = identity_read_file(file, id);
     /* The corruption may exist only in the page cache, so read again from the disk. */
     if (status == ERR_CORRUPT) {
-        env_file_forget(file, 0, ENV_TO_THE_END);
+        env_file_drop_cache(file, 0, ENV_TO_THE_END);
         status = identity_read_file(file, id);
     }
     env_file_close(env, file);

@@ -15,13 +15,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 enum { MAX_BATCH = 64 * 1024, LENGTH_AT = 8, CRC_AT = 17, ATTRIBUTES_AT = 21 };
 
 /* Inspects and repairs the log. Returns the index of the log end, or -1 if recovery fails. */
-static int64_t recover(const struct scratch *s, uint64_t durable_index, bool *damaged)
+static int64_t recover(const struct scratch *s, uint64_t durable_index, bool *corrupt)
 {
     struct recovery r;
     recovery_init(&r, s->env, s->directory, MAX_BATCH, durable_index);
     recovery_inspect(&r);
     int64_t end = r.status == 0 ? (int64_t)r.end.index : -1;
-    *damaged = r.report.damaged;
+    *corrupt = r.report.corrupt;
     if (r.status == 0)
         recovery_repair(&r);
     if (r.status != 0)
@@ -34,16 +34,16 @@ static void check(const uint8_t *index, size_t index_size, const uint8_t *log, s
                   uint64_t durable_index)
 {
     const struct scratch *s = scratch_get();
-    bool damaged;
+    bool corrupt;
     scratch_clear(s);
     scratch_write(s, "00000000000000000001.log", log, log_size);
     if (index_size > 0)
         scratch_write(s, "00000000000000000001.idx", index, index_size);
-    int64_t end = recover(s, durable_index, &damaged);
+    int64_t end = recover(s, durable_index, &corrupt);
     if (end < 0)
         return;
-    int64_t again = recover(s, damaged ? 0 : durable_index, &damaged);
-    ASSERT(again == end && !damaged);
+    int64_t again = recover(s, corrupt ? 0 : durable_index, &corrupt);
+    ASSERT(again == end && !corrupt);
 }
 
 /* Corrects the CRC of each batch. A fuzzer cannot guess CRCs, and would never reach the code behind the

@@ -85,7 +85,7 @@ static bool start(struct sim_node *n)
     if (env == NULL)
         env = sim_host_restart(n->host);
     env->sabotage = n->cluster->sabotage;
-    env->small_bounds = n->cluster->small_bounds;
+    env->small_limits = n->cluster->small_limits;
     n->incarnation++;
     int rv = node_start(env, &n->config, &n->node, message, sizeof(message));
     if (rv == ERR_UNSUPPORTED_VERSION && n->config.max_feature_level < FEATURE_LEVEL_MAX) {
@@ -111,7 +111,7 @@ void cluster_init(struct sim_cluster *c, struct sim *sim, const struct sim_clust
     c->count = options->count;
     c->counters = counters;
     c->sabotage = options->sabotage;
-    c->small_bounds = options->small_bounds;
+    c->small_limits = options->small_limits;
     for (unsigned i = 0; i < c->count; i++) {
         struct sim_node *n = &c->nodes[i];
         char name[16];
@@ -127,9 +127,9 @@ void cluster_init(struct sim_cluster *c, struct sim *sim, const struct sim_clust
 
 /* ---- stopping ---- */
 
-static const char *const limit_names[BOUNDS] = {
+static const char *const limit_names[SCALED_LIMITS] = {
 #define X(name, text) text,
-    BOUND_TABLE(X)
+    SCALED_LIMIT_TABLE(X)
 #undef X
 };
 
@@ -155,8 +155,8 @@ static void count(struct sim_node *n)
     for (const struct metric_family *f = n->node->metrics.families; f != NULL; f = f->hh.next)
         QUEUE_FOREACH (q, &f->metrics)
             count_metric(n->cluster->counters, f->name, QUEUE_ENTRY(q, struct metric, node));
-    for (unsigned i = 0; i < BOUNDS; i++)
-        counters_add(n->cluster->counters, limit_names[i], n->node->env->bounds_passed[i]);
+    for (unsigned i = 0; i < SCALED_LIMITS; i++)
+        counters_add(n->cluster->counters, limit_names[i], n->node->env->limits_exceeded[i]);
 }
 
 void cluster_count(struct sim_cluster *c)
@@ -241,8 +241,8 @@ void cluster_step(struct sim_cluster *c)
             counters_add(c->counters, "node_fatal_errors", 1);
             cluster_kill(n, 50 * MS + sim_random(c->sim, 500) * MS);
         }
-        n->has_run = n->iterations != sim_host_turns(n->host);
-        n->iterations = sim_host_turns(n->host);
+        n->has_run = n->iterations != sim_host_iterations(n->host);
+        n->iterations = sim_host_iterations(n->host);
     }
 }
 
@@ -273,8 +273,9 @@ void cluster_each_group(struct sim_node *n,
                         void *data)
 {
     struct each_group e = {n, each, data};
-    if (n->node->cluster != NULL && n->node->cluster->group0.group != NULL && !n->node->cluster->is_opening)
-        each(data, n, n->node->cluster->group0.group, NULL);
+    if (n->node->cluster != NULL && n->node->cluster->metadata_log.group != NULL &&
+        !n->node->cluster->is_opening)
+        each(data, n, n->node->cluster->metadata_log.group, NULL);
     broker_each_partition(n->node->broker, on_partition, &e);
 }
 
@@ -282,7 +283,7 @@ struct sim_node *cluster_controller_node(struct sim_cluster *c)
 {
     for (unsigned i = 0; i < c->count; i++) {
         struct sim_node *n = &c->nodes[i];
-        if (cluster_node_is_up(n) && n->node->cluster != NULL && n->node->cluster->group0.is_ready)
+        if (cluster_node_is_up(n) && n->node->cluster != NULL && n->node->cluster->metadata_log.is_ready)
             return n;
     }
     return NULL;

@@ -48,7 +48,7 @@ struct sim_cluster {
     struct sim_node nodes[CLUSTER_MAX_NODES];
     struct counters *counters;
     uint64_t sabotage;
-    unsigned small_bounds;
+    unsigned small_limits;
 };
 
 struct sim_cluster_options {
@@ -61,7 +61,7 @@ struct sim_cluster_options {
     enum log_level log_level;
     unsigned guards_off;
     uint64_t sabotage;     /* A mask of 1 << enum sabotage. */
-    unsigned small_bounds; /* A mask of the limits in node/env/limits.h that are made small. */
+    unsigned small_limits; /* A mask of the limits in node/env/limits.h that are made small. */
     unsigned old_binaries; /* Nodes that start limited to feature level 1, as a mask of 1 << (id - 1). */
 };
 

@@ -99,12 +99,14 @@ static bool has_kafka_clients(const struct run_options *o)
 /* Returns the mask of limits to make small: one in three of every eight runs, and all in one of every eight.
  * It hashes the seed instead of drawing a random number, so the run's other choices are unaffected. Runs with
  * a sabotage use the normal limits. */
-static unsigned small_bounds(const struct run_options *o)
+static unsigned small_limits(const struct run_options *o)
 {
     const uint64_t mixed = o->seed * UINT64_C(0x9E3779B97F4A7C15) >> 32;
     if (o->sabotage != 0 || o->guards_off != 0)
         return 0;
-    return mixed % 8 == 0 ? (1u << BOUNDS) - 1 : mixed % 8 < 4 ? 1u << (mixed >> 3) % BOUNDS : 0;
+    return mixed % 8 == 0  ? (1u << SCALED_LIMITS) - 1
+           : mixed % 8 < 4 ? 1u << (mixed >> 3) % SCALED_LIMITS
+                           : 0;
 }
 
 /* Returns the mask of nodes that start with a binary of feature level 1. It is nonzero in every third run. */
@@ -142,7 +144,7 @@ static void set_up(struct run *r, struct run_result *result)
                                                 .log_level = r->options->verbose ? LOG_DEBUG : LOG_INFO,
                                                 .guards_off = r->options->guards_off,
                                                 .sabotage = r->options->sabotage,
-                                                .small_bounds = small_bounds(r->options),
+                                                .small_limits = small_limits(r->options),
                                                 .old_binaries = old_nodes};
     result->nodes = options.count;
     history_init(&r->history, r->counters);

@@ -18,7 +18,7 @@ static inline void on_wait_timeout(struct env_timer *timer)
 }
 
 /* Runs one loop iteration, which blocks for at most 2 ms. */
-static inline void helper_turn(struct env *env)
+static inline void helper_run_once(struct env *env)
 {
     struct env_timer timer = {0};
 
@@ -33,7 +33,7 @@ static inline void helper_turn(struct env *env)
         uint64_t run_until_end_ = env_clock_ns(env) + 60000 * MS;                                            \
         while (!(condition)) {                                                                               \
             assert_true(env_clock_ns(env) < run_until_end_);                                                 \
-            helper_turn(env);                                                                                \
+            helper_run_once(env);                                                                            \
         }                                                                                                    \
     } while (0)
 

@@ -171,8 +171,8 @@ static void print_journal_record_json(const struct inspect_journal_record *r)
     if (r->type == INSPECT_JOURNAL_HARD_STATE) {
         json_object_set_new(object, "term", json_integer((json_int_t)r->term));
         json_object_set_new(object, "vote", json_integer((json_int_t)r->vote));
-    } else if (r->type == INSPECT_JOURNAL_FLOOR) {
-        json_object_set_new(object, "index", json_integer((json_int_t)r->floor_index));
+    } else if (r->type == INSPECT_JOURNAL_DURABLE_INDEX) {
+        json_object_set_new(object, "index", json_integer((json_int_t)r->recorded_durable_index));
     } else if (r->type == INSPECT_JOURNAL_FETCHED) {
         json_object_set_new(object, "index", json_integer((json_int_t)r->fetched_from));
     } else if (r->type == INSPECT_JOURNAL_COMMIT) {
@@ -180,14 +180,14 @@ static void print_journal_record_json(const struct inspect_journal_record *r)
         json_object_set_new(object, "term", json_integer((json_int_t)r->commit_term));
     } else if (r->type == INSPECT_JOURNAL_MARK) {
         json_object_set_new(object, "mark", json_string(r->mark));
-    } else if (r->type == INSPECT_JOURNAL_DAMAGED) {
-        json_object_set_new(object, "damaged", json_boolean(r->damaged));
-        if (r->emptied)
+    } else if (r->type == INSPECT_JOURNAL_CORRUPT) {
+        json_object_set_new(object, "damaged", json_boolean(r->corrupt));
+        if (r->wiped)
             json_object_set_new(object, "emptied", json_true());
         if (r->known_end_index != 0) {
             json_object_set_new(object, "end_term", json_integer((json_int_t)r->known_end_term));
             json_object_set_new(object, "end_index", json_integer((json_int_t)r->known_end_index));
-            json_object_set_new(object, "at_rest", json_boolean(r->at_rest));
+            json_object_set_new(object, "at_rest", json_boolean(r->is_frozen));
         }
     }
     print_json(object);
@@ -208,14 +208,14 @@ static void print_journal_record(void *data, const struct inspect_journal_record
     case INSPECT_JOURNAL_SNAPSHOT:
         printf(" %zu bytes", r->snapshot_size);
         break;
-    case INSPECT_JOURNAL_FLOOR:
-        printf(" index %" PRIu64, r->floor_index);
+    case INSPECT_JOURNAL_DURABLE_INDEX:
+        printf(" index %" PRIu64, r->recorded_durable_index);
         break;
-    case INSPECT_JOURNAL_DAMAGED:
-        fputs(r->emptied ? " yes, disk replaced" : r->damaged ? " yes" : " no", stdout);
+    case INSPECT_JOURNAL_CORRUPT:
+        fputs(r->wiped ? " yes, disk replaced" : r->corrupt ? " yes" : " no", stdout);
         if (r->known_end_index != 0)
             printf(" end term %" PRIu64 " index %" PRIu64 "%s", r->known_end_term, r->known_end_index,
-                   r->at_rest ? ", at rest" : "");
+                   r->is_frozen ? ", at rest" : "");
         break;
     case INSPECT_JOURNAL_FETCHED:
         printf(" from index %" PRIu64, r->fetched_from);
@@ -226,7 +226,7 @@ static void print_journal_record(void *data, const struct inspect_journal_record
     case INSPECT_JOURNAL_MARK:
         printf(" %s", r->mark);
         break;
-    case INSPECT_JOURNAL_FORGET:
+    case INSPECT_JOURNAL_DELETE:
         break;
     }
     putchar('\n');
@@ -235,7 +235,7 @@ static void print_journal_record(void *data, const struct inspect_journal_record
 static void print_problem(void *data, const struct inspect_problem *p)
 {
     const struct printer *printer = data;
-    bool is_corrupt = p->severity == INSPECT_DAMAGE;
+    bool is_corrupt = p->severity == INSPECT_CORRUPTION;
     FILE *out = printer->problems_only ? stdout : stderr;
     if (printer->json) {
         print_json(json_pack("{s:s, s:s, s:I, s:s}", "kind", is_corrupt ? "damage" : "note", "path", p->path,
@@ -254,14 +254,14 @@ static void print_summary(const struct printer *p, const struct inspect_summary 
                ",\"control_batches\":%" PRIu64 ",\"records\":%" PRIu64 ",\"bytes\":%" PRIu64
                ",\"journal_records\":%" PRIu64 ",\"notes\":%" PRIu64 ",\"damages\":%" PRIu64 "}\n",
                s->segments, s->batches, s->control_batches, s->records, s->bytes, s->journal_records,
-               s->notes, s->damages);
+               s->notes, s->corruptions);
         return;
     }
     printf("%" PRIu64 " segments, %" PRIu64 " batches (%" PRIu64 " of them control), %" PRIu64
            " records, %" PRIu64 " journal records, %s; %s%" PRIu64 " corrupt regions%s, %" PRIu64 " notes\n",
            s->segments, s->batches, s->control_batches, s->records, s->journal_records,
            cli_bytes(bytes, sizeof(bytes), s->bytes),
-           cli_colour(stdout, s->damages > 0 ? CLI_RED : CLI_GREEN), s->damages,
+           cli_colour(stdout, s->corruptions > 0 ? CLI_RED : CLI_GREEN), s->corruptions,
            cli_colour(stdout, CLI_PLAIN), s->notes);
 }
 
@@ -278,7 +278,7 @@ static int inspect(const struct cli_command *self, const char *path, struct prin
         return CLI_FAILED;
     }
     print_summary(printer, &summary);
-    return summary.damages > 0 ? CLI_DATA_LOSS : CLI_OK;
+    return summary.corruptions > 0 ? CLI_DATA_LOSS : CLI_OK;
 }
 
 static int dump(const struct cli_command *self, int argc, char **argv)

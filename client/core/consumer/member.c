@@ -146,7 +146,7 @@ static void member_finish_leave(struct core_member *m)
     m->state = MEMBER_OUT;
     m->epoch = 0;
     core_timer_clear(&core_of(m)->timers, &m->timer);
-    if (!was_known || m->leave.keeps_place) {
+    if (!was_known || m->leave.keeps_assignment) {
         core_member_leave_end(m, 0, "");
         return;
     }

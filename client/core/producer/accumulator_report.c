@@ -192,7 +192,7 @@ int accumulator_fd(struct accumulator *a)
 static void batch_reclaim(struct core_batch *batch)
 {
     if (batch->wire != NULL && batch->wire->references == 1)
-        batch_builder_give(&batch->builder, &batch->wire->bytes);
+        batch_builder_recycle(&batch->builder, &batch->wire->bytes);
     core_wire_unref(batch->wire);
     batch->wire = NULL;
 }

@@ -35,7 +35,7 @@ static void propose(struct cluster *c, const Flotilla__MetadataCommand *command,
     task->cluster = c;
     task->in_flight = in_flight;
     task->proposal.data = task;
-    if (metadata_log_propose(&c->group0, &task->proposal, command, on_done) == 0) {
+    if (metadata_log_propose(&c->metadata_log, &task->proposal, command, on_done) == 0) {
         *in_flight = true;
     } else {
         free(task);
@@ -60,7 +60,7 @@ static void register_peer(struct cluster *c, const struct peer_state *peer)
 static const struct peer_state *first_unknown(const struct cluster *c)
 {
     for (unsigned i = 0; i < c->peer_count; i++) {
-        if (metadata_node(c->group0.metadata, c->peers[i].id) == NULL) {
+        if (metadata_node(c->metadata_log.metadata, c->peers[i].id) == NULL) {
             return &c->peers[i];
         }
     }
@@ -87,7 +87,7 @@ static void register_peers(struct cluster *c)
 static bool all_in_sync(const struct cluster *c)
 {
     for (unsigned i = 0; i < c->peer_count; i++) {
-        if (!raft_group_replica_in_sync(c->group0.group, c->peers[i].id)) {
+        if (!raft_group_replica_in_sync(c->metadata_log.group, c->peers[i].id)) {
             return false;
         }
     }
@@ -109,7 +109,7 @@ static bool upgrade_new_cluster(struct cluster *c)
     struct controller *controller = &c->controller;
     uint64_t waited_ns = env_now_ns(c->env) - controller->since_ns;
     if (!controller->is_upgrading && waited_ns < bootstrap_wait_ns &&
-        cluster_available_feature_level(c) > metadata_feature_level(c->group0.metadata)) {
+        cluster_available_feature_level(c) > metadata_feature_level(c->metadata_log.metadata)) {
         controller->is_upgrading = true;
         cluster_upgrade(c, &controller->first_upgrade, bootstrap_wait_ns / NS_PER_MS, on_first_upgrade_done);
     }
@@ -120,7 +120,7 @@ static void create_offsets_topic(struct cluster *c)
 {
     struct controller *controller = &c->controller;
     if (controller->is_creating_offsets || controller->is_placing ||
-        metadata_topic(c->group0.metadata, OFFSETS_TOPIC) != NULL || upgrade_new_cluster(c)) {
+        metadata_topic(c->metadata_log.metadata, OFFSETS_TOPIC) != NULL || upgrade_new_cluster(c)) {
         return;
     }
     if (!all_in_sync(c) && env_now_ns(c->env) - controller->since_ns < bootstrap_wait_ns) {
@@ -138,7 +138,7 @@ static void create_offsets_topic(struct cluster *c)
 void controller_step(struct cluster *c)
 {
     struct controller *controller = &c->controller;
-    if (!c->group0.is_ready) {
+    if (!c->metadata_log.is_ready) {
         controller->since_ns = 0;
         controller_close(c); /* The senders of queued requests retry on the next controller. */
         return;

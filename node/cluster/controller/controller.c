@@ -72,7 +72,7 @@ static void on_applied(struct metadata_log_proposal *p, int status)
 static bool propose(struct controller_request *r, const Flotilla__MetadataCommand *command)
 {
     r->proposal.data = r;
-    int rc = metadata_log_propose(&r->cluster->group0, &r->proposal, command, on_applied);
+    int rc = metadata_log_propose(&r->cluster->metadata_log, &r->proposal, command, on_applied);
     if (rc == ERR_UNSUPPORTED) {
         (void)controller_reject(r, rc, "this needs feature level %" PRIu32 ": run flotilla cluster upgrade",
                                 metadata_command_level(command));
@@ -86,7 +86,7 @@ static bool propose(struct controller_request *r, const Flotilla__MetadataComman
 /* Sends r->reply without proposing a command, for a request that was rejected or changes nothing. */
 static void respond_now(struct controller_request *r)
 {
-    r->reply.version = metadata_version(r->cluster->group0.metadata);
+    r->reply.version = metadata_version(r->cluster->metadata_log.metadata);
     finish(r, 0);
 }
 
@@ -176,7 +176,7 @@ static bool topic_id_matches(const struct controller_request *r, const struct to
 static void serve_delete(struct controller_request *r)
 {
     const char *name = r->request->delete_topic;
-    const struct topic_meta *topic = metadata_topic(r->cluster->group0.metadata, name);
+    const struct topic_meta *topic = metadata_topic(r->cluster->metadata_log.metadata, name);
     if (topic == NULL || !topic_id_matches(r, topic)) {
         (void)controller_reject(r, ERR_UNKNOWN_TOPIC, "there is no topic %.249s", name);
         respond_now(r);
@@ -202,7 +202,7 @@ static void serve_delete(struct controller_request *r)
 static void serve_drain(struct controller_request *r)
 {
     Flotilla__DrainNode *body = r->request->drain_node;
-    if (metadata_node(r->cluster->group0.metadata, body->node_id) == NULL) {
+    if (metadata_node(r->cluster->metadata_log.metadata, body->node_id) == NULL) {
         (void)controller_reject(r, ERR_NOT_FOUND, "there is no node %" PRIu32, body->node_id);
         respond_now(r);
         return;
@@ -242,7 +242,7 @@ static void serve_delete_records(struct controller_request *r)
 {
     Flotilla__DeleteRecords *body = r->request->delete_records;
     bool known = body->id.len == TOPIC_ID_SIZE &&
-                 metadata_topic_by_id(r->cluster->group0.metadata, body->id.data) != NULL;
+                 metadata_topic_by_id(r->cluster->metadata_log.metadata, body->id.data) != NULL;
     if (!known) {
         (void)controller_reject(r, ERR_UNKNOWN_TOPIC, "there is no such topic");
         respond_now(r);
@@ -263,7 +263,7 @@ static void serve_raise_level(struct controller_request *r)
                                 "node %" PRIu32 " is too old for feature level %" PRIu32, r->cluster->self.id,
                                 body->level);
     }
-    if (r->reply.error != 0 || body->level <= metadata_feature_level(r->cluster->group0.metadata)) {
+    if (r->reply.error != 0 || body->level <= metadata_feature_level(r->cluster->metadata_log.metadata)) {
         respond_now(r);
         return;
     }
@@ -318,7 +318,7 @@ static void serve(struct controller_request *r)
 void controller_serve(struct cluster *c, const void *request, size_t size, controller_response_cb cb,
                       void *data)
 {
-    if (!c->group0.is_ready || c->phase != CLUSTER_RUNNING) {
+    if (!c->metadata_log.is_ready || c->phase != CLUSTER_RUNNING) {
         cb(data, ERR_NOT_LEADER, NULL);
         return;
     }
@@ -332,7 +332,7 @@ void controller_serve(struct cluster *c, const void *request, size_t size, contr
     r->request = unpacked;
     r->cb = cb;
     r->data = data;
-    flotilla__controller_answer__init(&r->reply);
+    flotilla__controller_response__init(&r->reply);
     queue_init(&r->node);
     serve(r);
 }
@@ -346,7 +346,7 @@ void controller_close(struct cluster *c)
 
 /* ---- requests from other nodes ---- */
 
-static void respond(void *data, int status, const Flotilla__ControllerAnswer *response)
+static void respond(void *data, int status, const Flotilla__ControllerResponse *response)
 {
     rpc_respond(data, status, &(struct rpc_body){.header = status == 0 ? &response->base : NULL});
 }

@@ -11,7 +11,7 @@ struct controller_request {
     uint64_t queued_ns;
     struct cluster *cluster;
     Flotilla__ControllerRequest *request;
-    Flotilla__ControllerAnswer reply;
+    Flotilla__ControllerResponse reply;
     uint8_t topic_id[TOPIC_ID_SIZE]; /* Storage for reply.topic_id. */
     char message[256];
     char summary[320]; /* Text that is logged once the command is applied. */

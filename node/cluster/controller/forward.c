@@ -46,7 +46,7 @@ static void release_placement_slot(struct request *r)
 }
 
 /* Calls the request's callback. Frees the request unless an attempt is still in flight. */
-static void complete(struct request *r, int status, const Flotilla__ControllerAnswer *reply)
+static void complete(struct request *r, int status, const Flotilla__ControllerResponse *reply)
 {
     struct cluster *c = r->cluster;
     release_placement_slot(r);
@@ -115,7 +115,7 @@ static void on_attempt_failed(struct request *r, int error)
     wait_ns(r, RETRY_PAUSE_MS * NS_PER_MS);
 }
 
-static void on_response(void *data, int status, const Flotilla__ControllerAnswer *reply)
+static void on_response(void *data, int status, const Flotilla__ControllerResponse *reply)
 {
     struct request *r = data;
     if (r->cluster == NULL) {
@@ -134,13 +134,13 @@ static void on_response(void *data, int status, const Flotilla__ControllerAnswer
 static void on_forwarded(struct rpc_request *forward, int status, const struct rpc_received *response)
 {
     struct request *r = forward->data;
-    Flotilla__ControllerAnswer *reply = NULL;
+    Flotilla__ControllerResponse *reply = NULL;
     if (status == 0) {
-        reply = flotilla__controller_answer__unpack(NULL, response->header_size, response->header);
+        reply = flotilla__controller_response__unpack(NULL, response->header_size, response->header);
         status = reply == NULL ? ERR_PROTOCOL : 0;
     }
     on_response(r, status, reply);
-    flotilla__controller_answer__free_unpacked(reply, NULL);
+    flotilla__controller_response__free_unpacked(reply, NULL);
 }
 
 static void attempt(struct request *r, uint32_t controller)

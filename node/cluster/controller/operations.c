@@ -84,7 +84,7 @@ static void count_led(void *data, const struct topic_meta *topic)
 static struct leadership_count leadership_of(const struct cluster *c, uint32_t node_id)
 {
     struct leadership_count count = {.cluster = c, .node_id = node_id};
-    metadata_each_topic(c->group0.metadata, count_led, &count);
+    metadata_each_topic(c->metadata_log.metadata, count_led, &count);
     if (cluster_controller(c) == node_id) {
         count.led++;
         count.immovable += c->peer_count == 1 ? 1 : 0;
@@ -134,7 +134,7 @@ static bool have_leaders(struct operation *o, const struct topic_meta *topic)
 
 static void check_leaders(struct operation *o, bool is_late)
 {
-    const struct topic_meta *topic = metadata_topic_by_id(o->cluster->group0.metadata, o->op->topic_id);
+    const struct topic_meta *topic = metadata_topic_by_id(o->cluster->metadata_log.metadata, o->op->topic_id);
     if (topic == NULL) {
         finish(o, ERR_UNKNOWN_TOPIC, "topic %s was deleted during the operation", o->name);
         return;
@@ -151,8 +151,8 @@ static void check_leaders(struct operation *o, bool is_late)
 /* Finishes the operation if the change has taken effect, or if the deadline has passed (`is_late`). */
 static void check(struct operation *o, bool is_late)
 {
-    if (metadata_version(o->cluster->group0.metadata) < o->version) {
-        if (is_late || o->cluster->group0.has_failed) { /* A failed replica cannot catch up. */
+    if (metadata_version(o->cluster->metadata_log.metadata) < o->version) {
+        if (is_late || o->cluster->metadata_log.has_failed) { /* A failed replica cannot catch up. */
             finish(o, ERR_TIMED_OUT, "the change is committed, but this node has not caught up with it yet");
         }
         return;
@@ -230,7 +230,7 @@ static void explain_failure(struct operation *o, int status)
     }
 }
 
-static void on_response(void *data, int status, const Flotilla__ControllerAnswer *response, bool uncertain)
+static void on_response(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
 {
     struct operation *o = data;
     if (status != 0) {
@@ -372,7 +372,7 @@ void cluster_delete_topic(struct cluster *c, struct cluster_op *op, const char *
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_DELETE_TOPIC;
     request.delete_topic = (char *)name;
     /* Include the topic id: the request may be delayed, and the name may belong to a new topic by then. */
-    const struct topic_meta *topic = metadata_topic(c->group0.metadata, name);
+    const struct topic_meta *topic = metadata_topic(c->metadata_log.metadata, name);
     if (topic != NULL) {
         request.topic_id = (ProtobufCBinaryData){TOPIC_ID_SIZE, (uint8_t *)topic->id};
     }

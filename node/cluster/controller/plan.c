@@ -58,7 +58,7 @@ static void count_topic(void *data, const struct topic_meta *topic)
 /* Returns all nodes with their current replica and leader counts. The caller frees `nodes`. */
 static struct candidates list_candidates(const struct cluster *c)
 {
-    const struct metadata *m = c->group0.metadata;
+    const struct metadata *m = c->metadata_log.metadata;
     struct candidates candidates = {
         .cluster = c,
         .nodes = memory_zalloc((metadata_node_count(m) + 1) * sizeof *candidates.nodes),
@@ -73,7 +73,7 @@ static struct candidates list_candidates(const struct cluster *c)
 static int place_partitions(struct candidates *candidates, struct plan *plan, uint32_t first_index,
                             uint32_t count, uint32_t replicas)
 {
-    const struct metadata *m = candidates->cluster->group0.metadata;
+    const struct metadata *m = candidates->cluster->metadata_log.metadata;
     plan->partitions = memory_zalloc(count * sizeof *plan->partitions);
     int rc = placement_assign(candidates->nodes, candidates->count, replicas, plan->partitions, count);
     if (rc != 0) {
@@ -120,7 +120,7 @@ static int place_requested(struct controller_request *r, struct plan *plan, uint
     struct candidates candidates = list_candidates(c);
     /* In a new cluster, a client's topic may be created before __consumer_offsets, so reserve capacity for
      * that topic. */
-    if (metadata_topic(c->group0.metadata, OFFSETS_TOPIC) == NULL) {
+    if (metadata_topic(c->metadata_log.metadata, OFFSETS_TOPIC) == NULL) {
         for (unsigned i = 0; i < candidates.count; i++) {
             candidates.nodes[i].replicas += c->options.offsets_partitions;
         }
@@ -163,7 +163,7 @@ static int check_settings(struct controller_request *r, struct topic_config *con
 
 static int check_partition_count(struct controller_request *r, uint32_t partitions, uint32_t added)
 {
-    size_t total = metadata_partition_count(r->cluster->group0.metadata);
+    size_t total = metadata_partition_count(r->cluster->metadata_log.metadata);
     if (partitions < 1 || partitions > TOPIC_PARTITIONS_MAX) {
         return controller_reject(r, ERR_INVALID_PARTITIONS, "%" PRIu32 " partitions: a topic has 1 to %d",
                                  partitions, TOPIC_PARTITIONS_MAX);
@@ -178,7 +178,7 @@ static int check_partition_count(struct controller_request *r, uint32_t partitio
 
 static int check_replica_count(struct controller_request *r, uint32_t replicas)
 {
-    size_t nodes = metadata_node_count(r->cluster->group0.metadata);
+    size_t nodes = metadata_node_count(r->cluster->metadata_log.metadata);
     size_t most = nodes < PARTITION_REPLICAS_MAX ? nodes : PARTITION_REPLICAS_MAX;
     if (replicas < 1 || replicas > most) {
         return controller_reject(r, ERR_INVALID_REPLICATION,
@@ -192,7 +192,7 @@ static int check_replica_count(struct controller_request *r, uint32_t replicas)
 
 static uint32_t default_replicas(const struct cluster *c, uint32_t wanted)
 {
-    size_t nodes = metadata_node_count(c->group0.metadata);
+    size_t nodes = metadata_node_count(c->metadata_log.metadata);
     return wanted > nodes ? (uint32_t)nodes : wanted;
 }
 
@@ -261,7 +261,7 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
     if (check_create(r, request) != 0) {
         return PLAN_RESPOND;
     }
-    const struct topic_meta *existing = metadata_topic(c->group0.metadata, request->name);
+    const struct topic_meta *existing = metadata_topic(c->metadata_log.metadata, request->name);
     if (existing != NULL) {
         return respond_to_existing(r, existing);
     }
@@ -374,7 +374,7 @@ enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
                             Flotilla__MetadataCommand *command)
 {
     const Flotilla__AlterTopicPlan *request = r->request->alter_topic;
-    const struct topic_meta *topic = metadata_topic(r->cluster->group0.metadata, request->name);
+    const struct topic_meta *topic = metadata_topic(r->cluster->metadata_log.metadata, request->name);
     if (check_alter(r, topic) != 0 || plan_settings(r, topic, plan) != 0) {
         return PLAN_RESPOND;
     }

@@ -37,7 +37,7 @@ static void fail_all(struct cluster *c, int status, const char *message)
     }
 }
 
-static void on_block(void *data, int status, const Flotilla__ControllerAnswer *response, bool uncertain)
+static void on_block(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
 {
     (void)uncertain; /* Reserving an extra block is harmless. */
     struct cluster *c = data;

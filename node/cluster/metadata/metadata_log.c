@@ -31,7 +31,7 @@ static const uint64_t reopen_pause_ns = UINT64_C(500) * 1000 * 1000;
  * while the node keeps serving. Exposing that older state would hide existing topics and bring back deleted
  * ones, so the node keeps its previous metadata until then. A controller switches immediately, because it
  * must decide based on its own log. */
-static void switch_to_reloaded_if_ready(struct group0 *g)
+static void switch_to_reloaded_if_ready(struct metadata_log *g)
 {
     if (g->reloaded == NULL ||
         (metadata_version(g->reloaded) < metadata_version(g->metadata) && !g->is_ready)) {
@@ -42,14 +42,14 @@ static void switch_to_reloaded_if_ready(struct group0 *g)
     g->reloaded = NULL;
 }
 
-static struct metadata *apply_target(const struct group0 *g)
+static struct metadata *apply_target(const struct metadata_log *g)
 {
     return g->reloaded != NULL ? g->reloaded : g->metadata;
 }
 
 /* Returns the local proposal that created this entry, or NULL. The term must match too, because another
  * leader's entry can replace a lost proposal at the same index. */
-static struct metadata_log_proposal *proposal_at(struct group0 *g, uint64_t index, int32_t leader_epoch)
+static struct metadata_log_proposal *proposal_at(struct metadata_log *g, uint64_t index, int32_t leader_epoch)
 {
     QUEUE_FOREACH (node, &g->proposals) {
         struct metadata_log_proposal *p = QUEUE_ENTRY(node, struct metadata_log_proposal, node);
@@ -62,7 +62,7 @@ static struct metadata_log_proposal *proposal_at(struct group0 *g, uint64_t inde
 
 /* Fails the replica at an entry that this binary cannot interpret. Skipping the entry would make this node's
  * metadata diverge permanently. */
-static void stop_at_unknown_entry(struct group0 *g, uint64_t index, int error)
+static void stop_at_unknown_entry(struct metadata_log *g, uint64_t index, int error)
 {
     char message[200];
     (void)snprintf(message, sizeof message,
@@ -73,7 +73,7 @@ static void stop_at_unknown_entry(struct group0 *g, uint64_t index, int error)
     raft_group_fail(g->group != NULL ? g->group : g->reopened, ERR_UNSUPPORTED_VERSION, message);
 }
 
-static void apply_command(struct group0 *g, uint64_t index, const struct batch_header *header,
+static void apply_command(struct metadata_log *g, uint64_t index, const struct batch_header *header,
                           const struct record *record)
 {
     if (env_sabotaged(g->options.env, SABOTAGE_METADATA_COMMAND_SKIPPED) && !g->is_ready && index % 8 == 0) {
@@ -94,7 +94,7 @@ static void apply_command(struct group0 *g, uint64_t index, const struct batch_h
     }
 }
 
-bool metadata_log_joined(struct group0 *g)
+bool metadata_log_joined(struct metadata_log *g)
 {
     if (g->group != NULL) {
         g->is_joined = raft_group_joined(g->group);
@@ -104,14 +104,14 @@ bool metadata_log_joined(struct group0 *g)
 
 static void on_joined(void *data)
 {
-    struct group0 *g = data;
+    struct metadata_log *g = data;
     g->options.joined(g->options.data);
     g->options.changed(g->options.data);
 }
 
 static void on_apply(void *data, uint64_t index, const struct batch_header *header, const struct slice *bytes)
 {
-    struct group0 *g = data;
+    struct metadata_log *g = data;
     struct batch_reader reader;
     struct record record;
     if (g->has_unknown_entry) {
@@ -135,7 +135,7 @@ static void on_apply(void *data, uint64_t index, const struct batch_header *head
 
 static void on_role_changed(void *data, enum raft_group_role role, uint64_t term, bool ready)
 {
-    struct group0 *g = data;
+    struct metadata_log *g = data;
     bool was_ready = g->is_ready;
     g->is_ready = role == RAFT_GROUP_LEADER && ready;
     switch_to_reloaded_if_ready(g);
@@ -148,14 +148,14 @@ static void on_role_changed(void *data, enum raft_group_role role, uint64_t term
 
 static void on_snapshot(void *data, struct bytes *out)
 {
-    struct group0 *g = data;
+    struct metadata_log *g = data;
     metadata_snapshot(apply_target(g), out);
 }
 
 static int on_restore(void *data, const void *state, size_t size, int64_t next_offset)
 {
     (void)next_offset;
-    struct group0 *g = data;
+    struct metadata_log *g = data;
     if (g->reloaded == NULL) {
         g->reloaded = metadata_create();
     }
@@ -169,7 +169,7 @@ static void on_timer(struct env_timer *timer);
 
 static void on_failed(void *data, int status, const char *message)
 {
-    struct group0 *g = data;
+    struct metadata_log *g = data;
     char quoted[256];
     bool will_reopen = raft_group_may_reopen(status);
     g->has_failed = true;
@@ -210,7 +210,7 @@ static void on_reopened(void *data, struct raft_group *group, int status, const 
  * that the operator can query it for the problem. */
 static void on_opened(void *data, struct raft_group *group, int status, const char *message)
 {
-    struct group0 *g = data;
+    struct metadata_log *g = data;
     if (status == ERR_NO_SPACE) {
         g->has_failed = true;
         g->failure = status;
@@ -224,7 +224,7 @@ static void on_opened(void *data, struct raft_group *group, int status, const ch
     g->opened(g->options.data, status, message);
 }
 
-static int open_group(struct group0 *g, struct raft_group **group,
+static int open_group(struct metadata_log *g, struct raft_group **group,
                       void (*opened)(void *data, struct raft_group *group, int status, const char *message))
 {
     char directory[4096];
@@ -235,13 +235,15 @@ static int open_group(struct group0 *g, struct raft_group **group,
         .directory = directory,
         .replicas = g->voters,
         .replica_count = g->options.voter_count,
-        .segment_bytes = env_bound(g->options.env, BOUND_METADATA_LOG, SEGMENT_BYTES, SMALL_SEGMENT_BYTES),
-        .entry_memory_bytes = env_bound(g->options.env, BOUND_METADATA_LOG, 0, SMALL_ENTRY_MEMORY_BYTES),
+        .segment_bytes =
+            env_limit(g->options.env, SCALED_LIMIT_METADATA_LOG, SEGMENT_BYTES, SMALL_SEGMENT_BYTES),
+        .entry_memory_bytes =
+            env_limit(g->options.env, SCALED_LIMIT_METADATA_LOG, 0, SMALL_ENTRY_MEMORY_BYTES),
         .segment_ms = segment_ms,
         .cache_bytes = CACHE_BYTES,
-        .campaign_at_once = g->options.campaign_at_once,
-        .abstains_when_new = true,
-        .tells_commits = true,
+        .campaign_immediately = g->options.campaign_immediately,
+        .detects_wiped_disk = true,
+        .pushes_commits = true,
         .callbacks = &raft_group_callbacks,
         .data = g,
     };
@@ -252,15 +254,15 @@ static int open_group(struct group0 *g, struct raft_group **group,
  * starts nor erases any partition. */
 static void on_contradicted_at_start(struct env_timer *timer)
 {
-    struct group0 *g = container_of(timer, struct group0, timer);
+    struct metadata_log *g = container_of(timer, struct metadata_log, timer);
     on_failed(g, RAFT_GROUP_CONTRADICTED, "the replica was stopped in an earlier run");
     g->opened(g->options.data, 0, "");
 }
 
-int metadata_log_open(struct group0 *g, const struct metadata_log_options *options,
+int metadata_log_open(struct metadata_log *g, const struct metadata_log_options *options,
                       void (*opened)(void *data, int status, const char *message))
 {
-    *g = (struct group0){.metadata = metadata_create(), .options = *options, .opened = opened};
+    *g = (struct metadata_log){.metadata = metadata_create(), .options = *options, .opened = opened};
     memcpy(g->voters, options->voters, options->voter_count * sizeof g->voters[0]);
     queue_init(&g->proposals);
     int rc = open_group(g, &g->group, on_opened);
@@ -272,29 +274,29 @@ int metadata_log_open(struct group0 *g, const struct metadata_log_options *optio
     return rc;
 }
 
-bool metadata_log_is_open(const struct group0 *g)
+bool metadata_log_is_open(const struct metadata_log *g)
 {
     return g->is_open;
 }
 
-bool metadata_log_caught_up(const struct group0 *g)
+bool metadata_log_caught_up(const struct metadata_log *g)
 {
     return g->group != NULL && raft_group_caught_up(g->group);
 }
 
-void metadata_log_trim(struct group0 *g)
+void metadata_log_trim(struct metadata_log *g)
 {
     if (g->group == NULL || metadata_feature_level(g->metadata) < FEATURE_METADATA_TRIMMING) {
         return;
     }
     struct env *env = g->options.env;
-    if (raft_group_trim_to_size(g->group,
-                                env_bound(env, BOUND_METADATA_LOG, RETAINED_BYTES, SMALL_RETAINED_BYTES))) {
-        env_bound_passed(env, BOUND_METADATA_LOG);
+    if (raft_group_trim_to_size(
+            g->group, env_limit(env, SCALED_LIMIT_METADATA_LOG, RETAINED_BYTES, SMALL_RETAINED_BYTES))) {
+        env_limit_exceeded(env, SCALED_LIMIT_METADATA_LOG);
     }
 }
 
-void metadata_log_close(struct group0 *g, bool clean, void (*closed)(void *data), void *data)
+void metadata_log_close(struct metadata_log *g, bool clean, void (*closed)(void *data), void *data)
 {
     struct raft_group *group = g->group != NULL ? g->group : g->reopened;
     g->is_open = false;
@@ -311,7 +313,7 @@ void metadata_log_close(struct group0 *g, bool clean, void (*closed)(void *data)
     }
 }
 
-void metadata_log_release(struct group0 *g)
+void metadata_log_release(struct metadata_log *g)
 {
     ASSERT(g->group == NULL);
     metadata_destroy(g->metadata);
@@ -321,7 +323,7 @@ void metadata_log_release(struct group0 *g)
 
 /* ---- reopening after a failure ---- */
 
-static void pause_reopening(struct group0 *g)
+static void pause_reopening(struct metadata_log *g)
 {
     uint64_t pause_ns = retry_note_failure(&g->retry, env_now_ns(g->options.env), reopen_pause_ns);
     LOG(g->options.logger, LOG_WARN, "the metadata replica will be reopened after a backoff",
@@ -332,7 +334,7 @@ static void pause_reopening(struct group0 *g)
 
 static void on_closed_to_reopen(void *data)
 {
-    struct group0 *g = data;
+    struct metadata_log *g = data;
     g->reopened = NULL;
     if (g->closed != NULL) {
         g->closed(g->closed_data);
@@ -341,7 +343,7 @@ static void on_closed_to_reopen(void *data)
     }
 }
 
-static void close_to_reopen(struct group0 *g)
+static void close_to_reopen(struct metadata_log *g)
 {
     struct raft_group *group = g->group != NULL ? g->group : g->reopened;
     g->reopening = REOPEN_CLOSING;
@@ -352,7 +354,7 @@ static void close_to_reopen(struct group0 *g)
 
 static void on_reopened(void *data, struct raft_group *group, int status, const char *message)
 {
-    struct group0 *g = data;
+    struct metadata_log *g = data;
     char quoted[256];
     if (!g->is_open) {
         return; /* The metadata log is being closed. */
@@ -373,9 +375,9 @@ static void on_reopened(void *data, struct raft_group *group, int status, const 
     g->options.changed(g->options.data);
 }
 
-static void reopen(struct group0 *g)
+static void reopen(struct metadata_log *g)
 {
-    g->options.campaign_at_once = false;
+    g->options.campaign_immediately = false;
     g->reopening = REOPEN_OPENING;
     if (open_group(g, &g->reopened, on_reopened) != 0) {
         g->reopened = NULL;
@@ -385,7 +387,7 @@ static void reopen(struct group0 *g)
 
 static void on_timer(struct env_timer *timer)
 {
-    struct group0 *g = container_of(timer, struct group0, timer);
+    struct metadata_log *g = container_of(timer, struct metadata_log, timer);
     if (g->reopening == REOPEN_FAILED) {
         close_to_reopen(g);
     } else {
@@ -425,7 +427,7 @@ static struct slice command_batch(struct env *env, const Flotilla__MetadataComma
     return slice;
 }
 
-int metadata_log_propose(struct group0 *g, struct metadata_log_proposal *p,
+int metadata_log_propose(struct metadata_log *g, struct metadata_log_proposal *p,
                          const Flotilla__MetadataCommand *command,
                          void (*cb)(struct metadata_log_proposal *p, int status))
 {

@@ -19,7 +19,7 @@ struct metadata_log_options {
     struct data_dir *data_dir;
     const uint32_t *voters; /* The array is copied. */
     unsigned voter_count;
-    bool campaign_at_once;
+    bool campaign_immediately;
     /* Called on a node with a replaced disk, once the metadata includes everything that was committed before
      * the node rejoined. See raft_group_callbacks.joined. */
     void (*joined)(void *data);
@@ -38,7 +38,7 @@ enum metadata_log_reopening {
     REOPEN_OPENING
 };
 
-struct group0 {
+struct metadata_log {
     struct raft_group *group; /* NULL while the replica is closed or is being reopened. */
     struct metadata *metadata;
     /* True if this node is the leader and has applied all entries of earlier terms. Read-only. */
@@ -66,23 +66,23 @@ struct group0 {
 /* Opens the metadata replica. If the return value is nonzero, nothing was opened. Otherwise `opened` is
  * called exactly once; even if it reports an error, the caller must call metadata_log_close if
  * metadata_log_is_open. A replica that a leader has contradicted stays closed, with has_failed set. */
-int metadata_log_open(struct group0 *g, const struct metadata_log_options *options,
+int metadata_log_open(struct metadata_log *g, const struct metadata_log_options *options,
                       void (*opened)(void *data, int status, const char *message));
 /* Returns true if the caller must call metadata_log_close. */
-bool metadata_log_is_open(const struct group0 *g);
+bool metadata_log_is_open(const struct metadata_log *g);
 /* Returns true if this node has applied every entry that the leader has announced as committed. */
-bool metadata_log_caught_up(const struct group0 *g);
+bool metadata_log_caught_up(const struct metadata_log *g);
 /* Returns true if the replica has joined its Raft group. It returns false while the replica is uninitialized,
  * and on a replaced disk until the metadata includes everything that was committed before the node
  * rejoined. */
-bool metadata_log_joined(struct group0 *g);
+bool metadata_log_joined(struct metadata_log *g);
 /* Deletes the segments that the durable snapshot covers, except for the last 64 MiB of the log. Does nothing
  * below FEATURE_METADATA_TRIMMING. The call is cheap, but must not be made from a callback of the replica. */
-void metadata_log_trim(struct group0 *g);
+void metadata_log_trim(struct metadata_log *g);
 /* Closes the replica. Outstanding proposals complete before `closed` is called. */
-void metadata_log_close(struct group0 *g, bool clean, void (*closed)(void *data), void *data);
+void metadata_log_close(struct metadata_log *g, bool clean, void (*closed)(void *data), void *data);
 /* Frees the metadata. Call it after the replica is closed. */
-void metadata_log_release(struct group0 *g);
+void metadata_log_release(struct metadata_log *g);
 
 /* A proposed metadata command. The caller must keep the struct in place until the callback. */
 struct metadata_log_proposal {
@@ -103,7 +103,7 @@ struct metadata_log_proposal {
 
 /* Proposes a command. If the return value is nonzero, nothing was proposed and `cb` is not called.
  * ERR_UNSUPPORTED means that the command needs a higher feature level. */
-int metadata_log_propose(struct group0 *g, struct metadata_log_proposal *p,
+int metadata_log_propose(struct metadata_log *g, struct metadata_log_proposal *p,
                          const Flotilla__MetadataCommand *command,
                          void (*cb)(struct metadata_log_proposal *p, int status));
 

@@ -195,7 +195,7 @@ static const char *parse_format_version(const char *text, int64_t *value)
 #define FIELD(member)                                                                                        \
     .field_offset = offsetof(struct topic_config, member),                                                   \
     .field_size = sizeof(((struct topic_config *)0)->member)
-#define SUPPORTED(member, text) FIELD(member), .support = TOPIC_CONFIG_OBEYED, .help = (text)
+#define SUPPORTED(member, text) FIELD(member), .support = TOPIC_CONFIG_SUPPORTED, .help = (text)
 #define NO_EFFECT(reason)       .support = TOPIC_CONFIG_NO_EFFECT, .help = "No effect: " reason
 #define UNLISTED(reason)        .support = TOPIC_CONFIG_UNLISTED, .help = "No effect: " reason
 

@@ -47,7 +47,7 @@ enum topic_config_type {
 };
 
 enum topic_config_support {
-    TOPIC_CONFIG_OBEYED,
+    TOPIC_CONFIG_SUPPORTED,
     TOPIC_CONFIG_NO_EFFECT, /* The setting is validated, stored and described, but has no effect. */
     /* The setting has no effect and is described only if set. It is internal to Kafka or was removed in Kafka
      * 4.0. */

@@ -73,7 +73,7 @@ static void mark_corrupt(struct libraft *lr, const char *why)
     LOG(lr->consensus->options.logger, LOG_ERROR, "replica is corrupt and will be repaired from a leader",
         "group=%s cause=\"%s\"", lr->group->name, why);
     lr->group->repair.is_corrupt = true;
-    journal_put_damaged(lr->consensus->options.journal, lr->group->id, true);
+    journal_put_corrupt(lr->consensus->options.journal, lr->group->id, true);
 }
 
 static void plan_empty(struct libraft *lr, struct load_plan *plan)

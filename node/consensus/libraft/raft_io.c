@@ -216,7 +216,7 @@ static int io_append(struct raft_io *io, struct raft_io_append *req, const struc
     guard_match_accept(lr);
     if (lr->group->life.failed_status == 0)
         append_to_log(lr, op, entries, n);
-    if (should_sabotage(lr, SABOTAGE_COMPLETED_AT_ONCE))
+    if (should_sabotage(lr, SABOTAGE_COMPLETED_SYNCHRONOUSLY))
         complete_synchronously(lr, op);
     return 0;
 }

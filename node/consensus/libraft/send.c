@@ -39,7 +39,7 @@ static int send_chunk(struct libraft *lr, struct message *message, const struct 
     uint64_t prev = a->prev_log_index + from;
     struct log_entry *entries = message_encoder_scratch(&lr->consensus->encoder, n);
     if (from + n < a->n_entries)
-        env_bound_passed(lr->env, BOUND_APPEND_PIECE);
+        env_limit_exceeded(lr->env, SCALED_LIMIT_APPEND_CHUNK);
     for (unsigned i = 0; i < n; i++)
         entries[i] = entry_view(&a->entries[from + i], prev + 1 + i);
     message->append_entries = (struct append_entries){
@@ -90,7 +90,7 @@ static int send_append(struct libraft *lr, uint32_t to, const struct raft_append
     if (probes && a->n_entries > 0 && !is_probe_due(lr, to, a->prev_log_index + 1))
         return send_chunk(lr, &message, a, 0, 0);
     size_t max_bytes =
-        env_bound(lr->env, BOUND_APPEND_PIECE, probes ? PROBE_BYTES : CHUNK_BYTES, SMALL_CHUNK_BYTES);
+        env_limit(lr->env, SCALED_LIMIT_APPEND_CHUNK, probes ? PROBE_BYTES : CHUNK_BYTES, SMALL_CHUNK_BYTES);
     unsigned from = 0;
     int rv;
     do {

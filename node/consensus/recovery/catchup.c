@@ -23,7 +23,7 @@ static void request(struct catchup *u);
 
 static size_t chunk_bytes(const struct consensus *c)
 {
-    return env_bound(c->options.env, BOUND_CATCHUP_CHUNK, CHUNK_BYTES, SMALL_CHUNK_BYTES);
+    return env_limit(c->options.env, SCALED_LIMIT_CATCHUP_CHUNK, CHUNK_BYTES, SMALL_CHUNK_BYTES);
 }
 
 /* Returns the number of other in-sync replicas beyond a majority. At 0 or less, one more failure stops the
@@ -235,7 +235,7 @@ static void append_range(struct catchup *u, const struct log_entry *entries, uns
     u->next += n;
     u->bytes += bytes;
     if (u->next <= target_index(u))
-        env_bound_passed(raft_group_env(u->group), BOUND_CATCHUP_CHUNK);
+        env_limit_exceeded(raft_group_env(u->group), SCALED_LIMIT_CATCHUP_CHUNK);
     u->group->consensus->counts.catchup_bytes += bytes;
     append->req.journal_sequence = u->group->hard_sequence;
     append->req.drop_behind = true;

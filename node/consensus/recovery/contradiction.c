@@ -36,7 +36,7 @@ void contradiction_advance(struct raft_group *g)
 {
     enum { SAVE_INTERVAL_MS = 250 };
     if (libraft_commit_index(g->libraft) > g->contradiction.saved_commit &&
-        (g->abstains_when_new ||
+        (g->detects_wiped_disk ||
          env_now_ms(raft_group_env(g)) - g->contradiction.saved_commit_ms >= SAVE_INTERVAL_MS))
         contradiction_save_commit(g);
 }

@@ -11,7 +11,7 @@ static void accept_corruption(struct raft_group *g)
     LOG(g->consensus->options.logger, LOG_ERROR,
         "the only replica continues with the intact part of its corrupt log", "group=%s", g->name);
     g->repair.is_corrupt = g->uninitialized.is_wiped = false;
-    journal_put_damaged(g->consensus->options.journal, g->id, false);
+    journal_put_corrupt(g->consensus->options.journal, g->id, false);
 }
 
 static void put_snapshot(struct raft_group *g, const Flotilla__SnapshotRecord *record)

@@ -22,7 +22,7 @@ void repair_note_end(struct raft_group *g, uint64_t term, uint64_t index)
     struct journal *journal = g->consensus->options.journal;
     struct journal_group recorded;
     g->repair.is_corrupt = true;
-    g->repair.sequence = journal_put_damaged_before(journal, g->id, term, index);
+    g->repair.sequence = journal_put_corrupt_with_end(journal, g->id, term, index);
     journal_get(journal, g->id, &recorded);
     g->repair.known_end_term = recorded.known_end_term;
     g->repair.known_end_index = recorded.known_end_index;
@@ -84,7 +84,7 @@ static bool candidate_covers_known_end(const struct raft_group *g, const struct 
 
 bool repair_rejects(struct raft_group *g, const struct message *message)
 {
-    if (!g->repair.is_corrupt || env_sabotaged(raft_group_env(g), SABOTAGE_DAMAGED_VOTES))
+    if (!g->repair.is_corrupt || env_sabotaged(raft_group_env(g), SABOTAGE_CORRUPT_REPLICA_VOTES))
         return false;
     if (message->type == MESSAGE_REQUEST_VOTE && message->forced) {
         enable_voting(g);
@@ -157,7 +157,7 @@ void repair_advance(struct raft_group *g)
     uninitialized_note_repaired(g);
     g->repair.is_corrupt = false;
     g->repair.known_end_term = g->repair.known_end_index = 0;
-    g->repair.sequence = journal_put_damaged(g->consensus->options.journal, g->id, false);
+    g->repair.sequence = journal_put_corrupt(g->consensus->options.journal, g->id, false);
     LOG(g->consensus->options.logger, LOG_WARN, "replica is repaired", "group=%s term=%llu commit=%llu",
         g->name, (unsigned long long)libraft_term(g->libraft),
         (unsigned long long)libraft_commit_index(g->libraft));

@@ -151,9 +151,9 @@ static void accept_loss(struct raft_group *g)
     journal_get(journal, g->id, &state);
     bool reaches_snapshot = libraft_restored_index(g->libraft) == 0 &&
                             (state.snapshot.size == 0 || raft_group_snapshot_index(g) > 0);
-    if (g->abstains_when_new || g->fetched.from_index != 0 || !reaches_snapshot)
+    if (g->detects_wiped_disk || g->fetched.from_index != 0 || !reaches_snapshot)
         return;
-    journal_put_damaged(journal, g->id, false);
+    journal_put_corrupt(journal, g->id, false);
     raft_group_fail(g, ERR_CORRUPT,
                     "forced recovery: no replica is intact, so this one restarts with its remaining entries");
 }

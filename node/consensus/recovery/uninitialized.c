@@ -49,14 +49,14 @@ static void mark_wiped(struct raft_group *g)
     g->repair.is_corrupt = g->uninitialized.is_wiped = true;
     g->repair.known_end_term = g->repair.known_end_index = 0;
     g->repair.target_term = 0;
-    if (!env_sabotaged(raft_group_env(g), SABOTAGE_NEWCOMER_FORGETS))
-        g->repair.sequence = journal_put_emptied(g->consensus->options.journal, g->id);
+    if (!env_sabotaged(raft_group_env(g), SABOTAGE_WIPED_FLAG_LOST))
+        g->repair.sequence = journal_put_wiped(g->consensus->options.journal, g->id);
 }
 
 void uninitialized_note_opened(struct raft_group *g, bool has_snapshot)
 {
-    if (!g->abstains_when_new || g->replica_count == 1 ||
-        env_sabotaged(raft_group_env(g), SABOTAGE_NEWCOMER_VOTES))
+    if (!g->detects_wiped_disk || g->replica_count == 1 ||
+        env_sabotaged(raft_group_env(g), SABOTAGE_WIPED_REPLICA_VOTES))
         return;
     bool is_blank =
         !has_snapshot && log_last_index(g->log) <= FIRST_INDEX && !uninitialized_node_has_other_groups(g);

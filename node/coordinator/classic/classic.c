@@ -429,7 +429,7 @@ static void replacement_done(struct classic_group *g, const struct classic_trans
     /* The leader needs all subscriptions to watch their topics for new partitions (KIP-814). */
     struct classic_view view = {0};
     if (leads && transition->may_skip_assignment)
-        classic_look(g->classic, g->name, &view);
+        classic_get_view(g->classic, g->name, &view);
     const struct classic_joined response = {
         .generation = g->generation,
         .protocol_type = g->protocol_type,

@@ -107,7 +107,7 @@ struct classic_view {
 };
 /* Fills `view`, or returns false if the group does not exist. The view is valid until the next call that
  * affects the group. Free it with classic_view_close. */
-bool classic_look(const struct classic *c, const char *group, struct classic_view *view);
+bool classic_get_view(const struct classic *c, const char *group, struct classic_view *view);
 void classic_view_close(struct classic_view *view);
 /* Calls `each` for every group. The views have a member count but no member list. */
 void classic_each(const struct classic *c, void (*each)(void *data, const struct classic_view *view),

@@ -231,7 +231,7 @@ int16_t classic_coordinator_check_commit(struct classic_coordinator *c, const ch
 }
 
 /* Cancels the request. The member's session timeout starts running again. */
-void classic_coordinator_forget_request(struct classic_coordinator *c, const char *group, void *request)
+void classic_coordinator_cancel_request(struct classic_coordinator *c, const char *group, void *request)
 {
     classic_cancel_request(c->classic, group, request, now_ms(c->env));
     run_soon(c);

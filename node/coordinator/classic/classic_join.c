@@ -84,7 +84,7 @@ static void respond_current(const struct joining *j, struct classic_member *m)
     const struct classic_group *g = j->group;
     struct classic_view view;
     bool leads = strcmp(m->id, g->leader) == 0;
-    classic_look(j->classic, g->name, &view);
+    classic_get_view(j->classic, g->name, &view);
     const struct classic_joined response = {.generation = g->generation,
                                             .protocol_type = g->protocol_type,
                                             .protocol = g->protocol,

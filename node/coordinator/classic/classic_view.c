@@ -26,7 +26,7 @@ static void view_member(const struct classic_group *g, const struct classic_memb
     out->assignment = owned_bytes_view(&m->assignment);
 }
 
-bool classic_look(const struct classic *c, const char *group, struct classic_view *view)
+bool classic_get_view(const struct classic *c, const char *group, struct classic_view *view)
 {
     const struct classic_group *g = classic_group_find(c, group);
     if (g == NULL)

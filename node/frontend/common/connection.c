@@ -104,7 +104,7 @@ void connection_fail(struct connection *c, int error, const char *message)
     if (!connection_is_open(c))
         return;
     c->server->counters.protocol_errors++;
-    c->protocol->say_why(c, error, message);
+    c->protocol->send_error(c, error, message);
     connection_finish(c);
 }
 
@@ -112,7 +112,7 @@ static void finish_when_drained(struct connection *c)
 {
     if (!c->server->draining || !connection_is_open(c) || c->request_count > 0)
         return;
-    c->protocol->say_why(c, ERR_SHUTTING_DOWN, "this node is stopping; connect to another one");
+    c->protocol->send_error(c, ERR_SHUTTING_DOWN, "this node is stopping; connect to another one");
     connection_finish(c);
 }
 
@@ -311,7 +311,7 @@ static void pause_and_enqueue(struct connection *c, struct queue *queue)
 static void defer_input(struct connection *c)
 {
     struct server *s = c->server;
-    pause_and_enqueue(c, &s->input_line);
+    pause_and_enqueue(c, &s->deferred_input);
     if (!env_timer_running(&s->input_timer))
         env_timer_start(s->env, &s->input_timer, 0, on_input_timer);
 }
@@ -344,9 +344,9 @@ static void throttle_slow_sender(struct connection *c, size_t received)
     if (received >= SLOW_SENDER_BYTES || frame_reader_held(&c->input) == 0) {
         c->small_reads = 0;
     } else if (++c->small_reads >= SLOW_SENDER_READS && !c->paused) {
-        pause_and_enqueue(c, &s->trickle_line);
-        if (!env_timer_running(&s->trickle_timer))
-            env_timer_start(s->env, &s->trickle_timer, NS_PER_MS, on_slow_sender_timer);
+        pause_and_enqueue(c, &s->slow_senders);
+        if (!env_timer_running(&s->slow_sender_timer))
+            env_timer_start(s->env, &s->slow_sender_timer, NS_PER_MS, on_slow_sender_timer);
     }
 }
 
@@ -407,18 +407,18 @@ static void on_input_timer(struct env_timer *timer)
 {
     struct server *s = container_of(timer, struct server, input_timer);
     uint64_t end_ns = env_clock_ns(s->env) + INPUT_SLICE_MS * NS_PER_MS;
-    while (!queue_empty(&s->input_line) && env_clock_ns(s->env) <= end_ns)
-        resume_first(&s->input_line);
-    if (!queue_empty(&s->input_line))
+    while (!queue_empty(&s->deferred_input) && env_clock_ns(s->env) <= end_ns)
+        resume_first(&s->deferred_input);
+    if (!queue_empty(&s->deferred_input))
         env_timer_start(s->env, timer, 0, on_input_timer);
 }
 
 static void on_slow_sender_timer(struct env_timer *timer)
 {
-    struct server *s = container_of(timer, struct server, trickle_timer);
-    for (unsigned i = 0; i < SLOW_SENDER_READS_PER_MS && !queue_empty(&s->trickle_line); i++)
-        resume_first(&s->trickle_line);
-    if (!queue_empty(&s->trickle_line))
+    struct server *s = container_of(timer, struct server, slow_sender_timer);
+    for (unsigned i = 0; i < SLOW_SENDER_READS_PER_MS && !queue_empty(&s->slow_senders); i++)
+        resume_first(&s->slow_senders);
+    if (!queue_empty(&s->slow_senders))
         env_timer_start(s->env, timer, NS_PER_MS, on_slow_sender_timer);
 }
 

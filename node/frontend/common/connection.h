@@ -59,7 +59,7 @@ struct connection_protocol {
      * belong to if it is not this one, otherwise NULL. */
     const char *(*foreign)(const void *first);
     /* Sends the reason for closing the connection to the client, if the protocol has a message for that. */
-    void (*say_why)(struct connection *c, int error, const char *message);
+    void (*send_error)(struct connection *c, int error, const char *message);
     /* Called when a write has completed, so the protocol may be able to queue more output. */
     void (*output_ready)(struct connection *c);
     /* Called when the node stops. Ends subscriptions and other operations that would run indefinitely. */
@@ -143,7 +143,7 @@ size_t connection_read_limit(const struct connection *c, size_t wanted);
  *
  * connection_reserve_output instead queues `size` bytes and returns their address; the caller must fill them
  * immediately. Consecutive reservations share one buffer and are merged into one slice. */
-void connection_gather(struct connection *c, struct slice bytes);
+void connection_queue_output(struct connection *c, struct slice bytes);
 unsigned char *connection_reserve_output(struct connection *c, size_t size);
 /* Schedules a write of the queued output for the end of this loop iteration. A finishing connection that has
  * no output left is closed then. */

@@ -146,7 +146,7 @@ void connection_flush_later(struct connection *c)
 
 /* ---- buffering ---- */
 
-void connection_gather(struct connection *c, struct slice bytes)
+void connection_queue_output(struct connection *c, struct slice bytes)
 {
     if (c->out_count == c->out_capacity) {
         c->out_capacity = c->out_capacity == 0 ? OUT_FIRST_CAPACITY : c->out_capacity * 2;
@@ -170,7 +170,7 @@ unsigned char *connection_reserve_output(struct connection *c, size_t size)
         last->size += size;
         count_unsent(c, (ssize_t)size);
     } else {
-        connection_gather(c, slice_of(c->out_buf, at, size));
+        connection_queue_output(c, slice_of(c->out_buf, at, size));
     }
     return at;
 }

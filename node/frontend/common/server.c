@@ -16,8 +16,8 @@ void server_init(struct server *s)
     read_pool_init(&s->pool);
     queue_init(&s->connections);
     queue_init(&s->overflow);
-    queue_init(&s->input_line);
-    queue_init(&s->trickle_line);
+    queue_init(&s->deferred_input);
+    queue_init(&s->slow_senders);
     queue_init(&s->free_requests);
     server_metrics_add(s);
 }
@@ -59,8 +59,8 @@ void server_stop_listening(struct server *s)
 size_t server_fair_share(const struct server *s)
 {
     size_t share = s->config->clients_bytes / 2 / (s->connection_count + 1);
-    if (share > SERVER_MOST_SHARE_BYTES)
-        return SERVER_MOST_SHARE_BYTES;
+    if (share > SERVER_SHARE_MAX_BYTES)
+        return SERVER_SHARE_MAX_BYTES;
     return share < SERVER_SHARE_MIN_BYTES ? SERVER_SHARE_MIN_BYTES : share;
 }
 
@@ -123,7 +123,7 @@ void server_close(struct server *s)
 {
     ASSERT(s->connection_count == 0 && s->live_requests == 0 && s->unsent_bytes == 0);
     env_timer_stop(s->env, &s->input_timer);
-    env_timer_stop(s->env, &s->trickle_timer);
+    env_timer_stop(s->env, &s->slow_sender_timer);
     server_metrics_remove(s);
     for (unsigned i = 0; i < LISTENER_PROTOCOLS; i++)
         if (s->frontends[i].protocol != NULL)

@@ -16,7 +16,7 @@
 enum {
     /* Range of a connection's fair share: the memory that it may use regardless of the other connections. */
     SERVER_SHARE_MIN_BYTES = 32 * 1024,
-    SERVER_MOST_SHARE_BYTES = 1024 * 1024,
+    SERVER_SHARE_MAX_BYTES = 1024 * 1024,
 };
 
 struct server_counters {
@@ -68,11 +68,11 @@ struct server {
     unsigned admitted[ADMISSIONS]; /* Number of open connections of each admission class. */
     struct queue overflow;         /* Connections with ADMISSION_OVERFLOW, oldest first. */
     /* Connections whose input is deferred to a later loop iteration; see connection.c. */
-    struct queue input_line;
+    struct queue deferred_input;
     struct env_timer input_timer;
     /* Rate-limited connections that send a few bytes at a time and wait for their next read. */
-    struct queue trickle_line;
-    struct env_timer trickle_timer;
+    struct queue slow_senders;
+    struct env_timer slow_sender_timer;
     size_t unsent_bytes; /* Total unsent output of all connections. */
     /* Memory held by pending requests: their frames and their decoded messages. */
     size_t requests_bytes;

@@ -5,13 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void add_text(struct http_answer *response, const char *text)
+static void add_text(struct http_response *response, const char *text)
 {
     bytes_append(&response->body, text, strlen(text));
 }
 
 /* Serves /livez. It always succeeds, because being called proves that the event loop runs. */
-static bool serve_livez(struct endpoints *e, struct http_answer *response)
+static bool serve_livez(struct endpoints *e, struct http_response *response)
 {
     (void)e;
     add_text(response, "ok\n");
@@ -19,7 +19,7 @@ static bool serve_livez(struct endpoints *e, struct http_answer *response)
 }
 
 /* Serves /readyz. The first line of the body is the result, and each further line describes one problem. */
-static bool serve_readyz(struct endpoints *e, struct http_answer *response)
+static bool serve_readyz(struct endpoints *e, struct http_response *response)
 {
     struct problem_list list = {.count = 0};
     unsigned next = 0;
@@ -43,7 +43,7 @@ static bool serve_readyz(struct endpoints *e, struct http_answer *response)
     return true;
 }
 
-static bool serve_metrics(struct endpoints *e, struct http_answer *response)
+static bool serve_metrics(struct endpoints *e, struct http_response *response)
 {
     struct metrics_printer *printer = response->state;
     if (printer == NULL) {
@@ -66,10 +66,10 @@ static bool serve_metrics(struct endpoints *e, struct http_answer *response)
 
 static const struct {
     const char *path;
-    bool (*handler)(struct endpoints *e, struct http_answer *response);
+    bool (*handler)(struct endpoints *e, struct http_response *response);
 } paths[] = {{"/livez", serve_livez}, {"/readyz", serve_readyz}, {"/metrics", serve_metrics}};
 
-bool endpoints_answer(void *data, const char *path, struct http_answer *response)
+bool endpoints_handle(void *data, const char *path, struct http_response *response)
 {
     for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
         if (strcmp(paths[i].path, path) == 0)

@@ -13,6 +13,6 @@ struct endpoints {
 };
 
 /* Implements http_options.handler. `data` is the struct endpoints. */
-bool endpoints_answer(void *data, const char *path, struct http_answer *response);
+bool endpoints_handle(void *data, const char *path, struct http_response *response);
 
 #endif

@@ -52,7 +52,7 @@ struct http_call {
     struct http *http;
     struct MHD_Connection *connection;
     bool responded;
-    struct http_answer response;
+    struct http_response response;
     size_t held_bytes;
     char path[PATH_SIZE];
 };
@@ -175,7 +175,7 @@ static void set_busy(struct http *h, struct MHD_Connection *connection, bool bus
 }
 
 /* Queues the response for sending. On success libmicrohttpd takes ownership of the body. */
-static enum MHD_Result queue_response(struct MHD_Connection *connection, struct http_answer *response)
+static enum MHD_Result queue_response(struct MHD_Connection *connection, struct http_response *response)
 {
     struct MHD_Response *reply =
         MHD_create_response_from_buffer(response->body.size, response->body.data, MHD_RESPMEM_MUST_FREE);
@@ -190,7 +190,7 @@ static enum MHD_Result queue_response(struct MHD_Connection *connection, struct 
 
 static enum MHD_Result queue_text(struct MHD_Connection *connection, unsigned status, const char *text)
 {
-    struct http_answer response = {.status = status, .content_type = "text/plain; charset=utf-8"};
+    struct http_response response = {.status = status, .content_type = "text/plain; charset=utf-8"};
     bytes_init(&response.body);
     bytes_append(&response.body, text, strlen(text));
     enum MHD_Result rv = queue_response(connection, &response);

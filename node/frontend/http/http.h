@@ -12,7 +12,7 @@
 
 struct http;
 
-struct http_answer {
+struct http_response {
     unsigned status;          /* HTTP status code; 200 by default. */
     const char *content_type; /* Must point to a static string. */
     struct bytes body;
@@ -26,7 +26,7 @@ struct http_options {
     uint16_t port; /* 0 selects any free port. */
     /* Builds the response on the event loop. Returns true if the response is complete. After false it is
      * called again, in a later loop iteration if the current one has run for long. */
-    bool (*handler)(void *data, const char *path, struct http_answer *response);
+    bool (*handler)(void *data, const char *path, struct http_response *response);
     void *data;
     /* At least 2. Accepting the last allowed connection closes an older one. */
     unsigned connections_max;

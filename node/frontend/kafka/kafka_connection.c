@@ -156,7 +156,7 @@ void kafka_connection_mute(struct kafka_connection *c, uint32_t ms)
 
 /* ---- connection_protocol callbacks ---- */
 
-static void say_why(struct connection *base, int error, const char *message)
+static void send_error(struct connection *base, int error, const char *message)
 {
     /* Kafka has no message for connection errors. The node logs the reason, and the client only sees the
      * connection close. */
@@ -201,7 +201,7 @@ const struct connection_protocol kafka_protocol = {
     .open = open,
     .next_frame = next_frame,
     .foreign = frame_sniff_foreign_to_kafka,
-    .say_why = say_why,
+    .send_error = send_error,
     .output_ready = output_ready,
     .end_streams = end_streams,
     .end_waits = end_waits,

@@ -233,7 +233,7 @@ static void send_chunks(struct connection *c, struct request *r, size_t size)
     if (small)
         memcpy(out + LENGTH_SIZE, head->data, head->size);
     for (unsigned i = small ? 1 : 0; i < r->response_count; i++) {
-        connection_gather(c, r->response[i]);
+        connection_queue_output(c, r->response[i]);
         r->response[i] = slice_none();
     }
     connection_flush_later(c);

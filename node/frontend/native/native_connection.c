@@ -67,7 +67,7 @@ static int next_frame(struct connection *base)
     return 1;
 }
 
-static void say_why(struct connection *base, int error, const char *message)
+static void send_error(struct connection *base, int error, const char *message)
 {
     request_send_error(native_connection_of(base), 0, error, message);
 }
@@ -111,7 +111,7 @@ const struct connection_protocol native_protocol = {
     .open = open,
     .next_frame = next_frame,
     .foreign = frame_sniff_foreign,
-    .say_why = say_why,
+    .send_error = send_error,
     .output_ready = output_ready,
     .end_streams = end_streams,
     .end_waits = end_waits,
@@ -135,6 +135,6 @@ void native_send(struct native_connection *c, uint16_t type, uint16_t flags, uin
     frame_head_encode(out, type, flags, correlation, header_size, payload_size);
     protobuf_c_message_pack(header, out + FRAME_HEAD_SIZE);
     for (unsigned i = 0; i < payload_count; i++)
-        connection_gather(base, payload[i]);
+        connection_queue_output(base, payload[i]);
     connection_flush_later(base);
 }

@@ -123,7 +123,7 @@ static bool fill_config(struct request *r, const struct topic_meta *topic,
         return false;
     for (size_t i = 0; i < count; i++) {
         const char *value = topic_setting(topic, keys[i].name);
-        if (value == NULL && keys[i].support != TOPIC_CONFIG_OBEYED)
+        if (value == NULL && keys[i].support != TOPIC_CONFIG_SUPPORTED)
             continue;
         flotilla__config_entry__init(&entries[i]);
         entries[i].name = (char *)(uintptr_t)keys[i].name;

@@ -6,7 +6,7 @@
 
 static void abandon(struct group_req *req, struct coordinator *coordinator)
 {
-    classic_coordinator_forget_request(coordinator_classic(coordinator), req->group, req);
+    classic_coordinator_cancel_request(coordinator_classic(coordinator), req->group, req);
 }
 
 /* ---- join ---- */

@@ -115,14 +115,14 @@ bool group_find_offset(const struct group_read_req *req, const uint8_t *topic_id
 
 /* ---- delete ---- */
 
-static struct group_forget_req *create_deletion(struct group_delete_req *req)
+static struct coordinator_delete_req *create_deletion(struct group_delete_req *req)
 {
-    struct group_forget_req *deletion = memory_zalloc(sizeof(*deletion));
+    struct coordinator_delete_req *deletion = memory_zalloc(sizeof(*deletion));
     deletion->data = req;
     return deletion;
 }
 
-static void on_deleted(struct group_forget_req *deletion, int status)
+static void on_deleted(struct coordinator_delete_req *deletion, int status)
 {
     struct group_delete_req *req = deletion->data;
     free(deletion);
@@ -160,7 +160,7 @@ static void run_delete_offsets(struct group_req *base, struct partition *partiti
     if (req->skip_subscribed && !skip_subscribed(req, coordinator))
         group_req_finish(base, ERR_GROUP_NOT_EMPTY);
     else
-        coordinator_forget(coordinator, base->group, &req->partitions, create_deletion(req), on_deleted);
+        coordinator_delete(coordinator, base->group, &req->partitions, create_deletion(req), on_deleted);
 }
 
 void group_delete_offsets(const struct session *session, struct group_delete_req *req, group_cb cb)
@@ -173,7 +173,7 @@ static void run_delete(struct group_req *base, struct partition *partition, stru
 {
     struct group_delete_req *req = container_of(base, struct group_delete_req, base);
     (void)partition;
-    coordinator_forget(coordinator, base->group, NULL, create_deletion(req), on_deleted);
+    coordinator_delete(coordinator, base->group, NULL, create_deletion(req), on_deleted);
 }
 
 void group_delete(const struct session *session, struct group_delete_req *req, group_cb cb)

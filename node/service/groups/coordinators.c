@@ -72,7 +72,7 @@ static const struct engine_topics *topics(void *data, uint64_t *version)
 {
     struct coordinators *c = data;
     const struct cluster *cluster = c->service->cluster;
-    if (cluster == NULL || (c->version == 0 && !cluster_tables_current(cluster)))
+    if (cluster == NULL || (c->version == 0 && !cluster_metadata_current(cluster)))
         return NULL;
     const struct metadata *m = cluster_metadata(cluster);
     if (metadata_version(m) > c->version)
@@ -101,7 +101,7 @@ static bool topic_exists(void *data, const uint8_t topic_id[TOPIC_ID_SIZE])
 {
     const struct coordinators *c = data;
     const struct metadata *m = cluster_metadata(c->service->cluster);
-    bool may_be_behind = !cluster_tables_current(c->service->cluster) || metadata_version(m) < c->version;
+    bool may_be_behind = !cluster_metadata_current(c->service->cluster) || metadata_version(m) < c->version;
     return may_be_behind || metadata_topic_by_id(m, topic_id) != NULL;
 }
 

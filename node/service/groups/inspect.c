@@ -54,7 +54,7 @@ static void list_native(void *data, const struct group_info *info)
 {
     const struct listing *listing = data;
     struct classic_view view;
-    if (info->members == 0 && classic_look(classic_groups(listing->coordinator), info->name, &view)) {
+    if (info->members == 0 && classic_get_view(classic_groups(listing->coordinator), info->name, &view)) {
         classic_view_close(&view);
         return;
     }
@@ -168,7 +168,7 @@ static void describe(struct group_read_req *req)
     struct group_info native;
     struct classic_view classic;
     bool is_native = coordinator_find_group(coordinator, req->base.group, &native);
-    if (native.members == 0 && classic_look(classic_groups(coordinator), req->base.group, &classic)) {
+    if (native.members == 0 && classic_get_view(classic_groups(coordinator), req->base.group, &classic)) {
         describe_classic(req, &classic);
         classic_view_close(&classic);
     } else if (is_native) {

@@ -21,8 +21,8 @@ void inspect_problem(struct inspect *in, enum inspect_severity severity, const c
     va_start(arguments, format);
     vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
-    if (severity == INSPECT_DAMAGE)
-        in->summary->damages++;
+    if (severity == INSPECT_CORRUPTION)
+        in->summary->corruptions++;
     else
         in->summary->notes++;
     if (in->callbacks->problem != NULL)
@@ -44,7 +44,7 @@ struct listing {
     size_t group_count;
     bool has_identity;
     bool has_groups;
-    unsigned damaged; /* Number of *.damaged files left by earlier recoveries. */
+    unsigned corrupt; /* Number of *.damaged files left by earlier recoveries. */
 };
 
 static void list_number(uint64_t **numbers, size_t *count, uint64_t number)
@@ -70,7 +70,7 @@ static void list_entry(void *data, const char *name)
     else if (group_name_parse(name, &number))
         list_number(&l->groups, &l->group_count, number);
     else if (size > 8 && strcmp(name + size - 8, ".damaged") == 0)
-        l->damaged++;
+        l->corrupt++;
     l->has_identity = l->has_identity || strcmp(name, "identity") == 0;
     l->has_groups = l->has_groups || strcmp(name, "groups") == 0;
 }
@@ -95,15 +95,15 @@ static int inspect_group(struct inspect *in, const char *directory, const struct
 
     if (!group_name_parse(base_name(directory), &chain.raft_group_id))
         chain.raft_group_id = 0;
-    chain.floor_index = inspect_durable_index_of(in, chain.raft_group_id);
+    chain.recorded_durable_index = inspect_durable_index_of(in, chain.raft_group_id);
     chain.at = (struct log_position){.index = 1};
-    if (l->damaged > 0)
+    if (l->corrupt > 0)
         inspect_problem(in, INSPECT_NOTE, directory, 0, "an earlier recovery left %u *.damaged files",
-                        l->damaged);
+                        l->corrupt);
     for (size_t i = 0; i < l->segment_count && status == 0; i++) {
         chain.last = i + 1 == l->segment_count;
         if (chain.known && chain.at.index != l->segments[i]) {
-            inspect_problem(in, INSPECT_DAMAGE, directory, 0,
+            inspect_problem(in, INSPECT_CORRUPTION, directory, 0,
                             "entries %" PRIu64 " to %" PRIu64
                             " are missing: the next segment begins at %" PRIu64,
                             chain.at.index, l->segments[i] - 1, l->segments[i]);
@@ -111,10 +111,11 @@ static int inspect_group(struct inspect *in, const char *directory, const struct
         }
         status = inspect_segment(in, directory, l->segments[i], &chain);
     }
-    if (status == 0 && chain.floor_index >= chain.at.index && (chain.known || l->segment_count == 0))
-        inspect_problem(in, INSPECT_DAMAGE, directory, 0,
+    if (status == 0 && chain.recorded_durable_index >= chain.at.index &&
+        (chain.known || l->segment_count == 0))
+        inspect_problem(in, INSPECT_CORRUPTION, directory, 0,
                         "entries %" PRIu64 " to %" PRIu64 " had been synced and are missing at the end",
-                        chain.at.index, chain.floor_index);
+                        chain.at.index, chain.recorded_durable_index);
     return status;
 }
 
@@ -136,7 +137,7 @@ static int inspect_identity_file(struct inspect *in, const char *directory)
     format_path(path, directory, "identity");
     int status = identity_read(in->env, path, &id);
     if (status == ERR_CORRUPT || status == ERR_NOT_FOUND) {
-        inspect_problem(in, INSPECT_DAMAGE, path, 0, "the identity is %s",
+        inspect_problem(in, INSPECT_CORRUPTION, path, 0, "the identity is %s",
                         status == ERR_CORRUPT ? "corrupt: its checksum does not match" : "missing");
         return 0;
     }

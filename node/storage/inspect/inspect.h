@@ -60,9 +60,9 @@ struct inspect_journal {
 enum inspect_journal_type {
     INSPECT_JOURNAL_HARD_STATE = 1,
     INSPECT_JOURNAL_SNAPSHOT = 2,
-    INSPECT_JOURNAL_FLOOR = 3,
-    INSPECT_JOURNAL_DAMAGED = 4,
-    INSPECT_JOURNAL_FORGET = 5,
+    INSPECT_JOURNAL_DURABLE_INDEX = 3,
+    INSPECT_JOURNAL_CORRUPT = 4,
+    INSPECT_JOURNAL_DELETE = 5,
     INSPECT_JOURNAL_FETCHED = 6,
     INSPECT_JOURNAL_COMMIT = 7,
     INSPECT_JOURNAL_MARK = 8,
@@ -75,12 +75,12 @@ struct inspect_journal_record {
     enum inspect_journal_type type;
     uint64_t raft_group_id;
     uint64_t term, vote;                /* Set in HARD_STATE records. */
-    uint64_t floor_index;               /* Set in DURABLE_INDEX records. */
-    bool damaged;                       /* Set in CORRUPT records: the replica still needs repair. */
-    bool emptied;                       /* Set in CORRUPT records: the disk was replaced. */
+    uint64_t recorded_durable_index;    /* Set in DURABLE_INDEX records. */
+    bool corrupt;                       /* Set in CORRUPT records: the replica still needs repair. */
+    bool wiped;                         /* Set in CORRUPT records: the disk was replaced. */
     uint64_t known_end_term;            /* Set in CORRUPT records. */
     uint64_t known_end_index;           /* Set in CORRUPT records; 0 if unknown. */
-    bool at_rest;                       /* Set in CORRUPT records: nothing has been appended since. */
+    bool is_frozen;                     /* Set in CORRUPT records: nothing has been appended since. */
     uint64_t fetched_from;              /* Set in FETCHED records; 0 if no fetched entries remain. */
     uint64_t commit_index, commit_term; /* Set in COMMIT records. */
     const char *mark;                   /* Set in MARK records: the name of the mark. */
@@ -89,8 +89,8 @@ struct inspect_journal_record {
 };
 
 enum inspect_severity {
-    INSPECT_NOTE,   /* A harmless problem, such as a torn tail or an index that the node will rebuild. */
-    INSPECT_DAMAGE, /* Data that was written is wrong or missing. */
+    INSPECT_NOTE,       /* A harmless problem, such as a torn tail or an index that the node will rebuild. */
+    INSPECT_CORRUPTION, /* Data that was written is wrong or missing. */
 };
 
 struct inspect_problem {
@@ -123,7 +123,7 @@ struct inspect_summary {
     uint64_t bytes;   /* Total size of the valid batches and journal frames. */
     uint64_t journal_records;
     uint64_t notes;
-    uint64_t damages;
+    uint64_t corruptions;
 };
 
 /* Inspects the path, blocking. Returns 0 if all files could be read, even if `summary` counts problems.

@@ -41,7 +41,7 @@ struct inspect_chain {
     uint64_t raft_group_id;
     bool known; /* True if `at` holds the end of the previous segment. */
     bool last;  /* True if no segment follows. */
-    uint64_t floor_index;
+    uint64_t recorded_durable_index;
     struct log_position at; /* Result: the log position after the last valid batch. */
 };
 int inspect_segment(struct inspect *in, const char *directory, uint64_t base_index,

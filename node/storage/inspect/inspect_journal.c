@@ -14,11 +14,11 @@ const char *inspect_journal_type_name(enum inspect_journal_type type)
         return "hard_state";
     case INSPECT_JOURNAL_SNAPSHOT:
         return "snapshot";
-    case INSPECT_JOURNAL_FLOOR:
+    case INSPECT_JOURNAL_DURABLE_INDEX:
         return "floor";
-    case INSPECT_JOURNAL_DAMAGED:
+    case INSPECT_JOURNAL_CORRUPT:
         return "damaged";
-    case INSPECT_JOURNAL_FORGET:
+    case INSPECT_JOURNAL_DELETE:
         return "forget";
     case INSPECT_JOURNAL_FETCHED:
         return "fetched";
@@ -82,12 +82,12 @@ static void show_record(struct inspect *in, const char *path, uint64_t position,
 
     shown.term = r->type == JOURNAL_HARD_STATE ? r->numbers[0] : 0;
     shown.vote = r->type == JOURNAL_HARD_STATE ? r->numbers[1] : 0;
-    shown.floor_index = r->type == JOURNAL_DURABLE_INDEX ? r->numbers[0] : 0;
-    shown.damaged = r->type == JOURNAL_CORRUPT && r->numbers[0] != 0;
-    shown.emptied = r->type == JOURNAL_CORRUPT && (r->numbers[0] & JOURNAL_IS_WIPED) != 0;
+    shown.recorded_durable_index = r->type == JOURNAL_DURABLE_INDEX ? r->numbers[0] : 0;
+    shown.corrupt = r->type == JOURNAL_CORRUPT && r->numbers[0] != 0;
+    shown.wiped = r->type == JOURNAL_CORRUPT && (r->numbers[0] & JOURNAL_IS_WIPED) != 0;
     shown.known_end_term = r->type == JOURNAL_CORRUPT ? r->numbers[1] : 0;
     shown.known_end_index = r->type == JOURNAL_CORRUPT ? r->numbers[2] : 0;
-    shown.at_rest = r->type == JOURNAL_CORRUPT && (r->numbers[0] & JOURNAL_IS_FROZEN) != 0;
+    shown.is_frozen = r->type == JOURNAL_CORRUPT && (r->numbers[0] & JOURNAL_IS_FROZEN) != 0;
     shown.fetched_from = r->type == JOURNAL_FETCHED ? r->numbers[0] : 0;
     shown.commit_index = r->type == JOURNAL_COMMIT ? r->numbers[0] : 0;
     shown.commit_term = r->type == JOURNAL_COMMIT ? r->numbers[1] : 0;
@@ -100,7 +100,7 @@ static void show_record(struct inspect *in, const char *path, uint64_t position,
     if (in->callbacks->journal_record != NULL)
         in->callbacks->journal_record(in->data, &shown);
     if (r->type == JOURNAL_DURABLE_INDEX || r->type == JOURNAL_DELETE)
-        inspect_set_durable_index(in, r->raft_group_id, shown.floor_index);
+        inspect_set_durable_index(in, r->raft_group_id, shown.recorded_durable_index);
 }
 
 /* Reports all frames except those that end within the first `skip` bytes, and then checks the rest of the
@@ -118,12 +118,12 @@ static void show_frames(struct inspect *in, const char *path, const struct bytes
         size_t size = JOURNAL_FRAME_HEADER_SIZE + reader_left(&body);
         bool shown = at + size > skip;
         if (shown && round != next_frame_number)
-            inspect_problem(in, INSPECT_DAMAGE, path, at, "found frame %" PRIu64 ", expected %" PRIu64, round,
-                            next_frame_number);
+            inspect_problem(in, INSPECT_CORRUPTION, path, at, "found frame %" PRIu64 ", expected %" PRIu64,
+                            round, next_frame_number);
         while (shown && (result = journal_record_decode(&body, &record)) == 1)
             show_record(in, path, at, round, &record);
         if (shown && result < 0)
-            inspect_problem(in, INSPECT_DAMAGE, path, at, "a record in this frame cannot be decoded");
+            inspect_problem(in, INSPECT_CORRUPTION, path, at, "a record in this frame cannot be decoded");
         in->summary->bytes += shown ? size : 0;
         next_frame_number = round + 1;
         at += size;
@@ -133,7 +133,7 @@ static void show_frames(struct inspect *in, const char *path, const struct bytes
     while (used > at && content->data[used - 1] == 0)
         used--;
     if (valid >= 0)
-        inspect_problem(in, INSPECT_DAMAGE, path, at,
+        inspect_problem(in, INSPECT_CORRUPTION, path, at,
                         "the journal is corrupt here; valid data follows at byte %" PRId64, valid);
     else if (used > at)
         inspect_problem(in, INSPECT_NOTE, path, at,
@@ -180,7 +180,7 @@ static void show_journal(struct inspect *in, const struct journal_file *f, const
     if (journal_header_decode(f->content.data, f->content.size, &header) == 0)
         show_frames(in, f->path, &f->content, header.first_frame_number, same);
     else
-        inspect_problem(in, INSPECT_DAMAGE, f->path, 0,
+        inspect_problem(in, INSPECT_CORRUPTION, f->path, 0,
                         "the journal's header is corrupt, or this is not a journal");
 }
 

@@ -75,7 +75,7 @@ static void walk_records(struct segment_walk *s, const struct inspect_batch *bat
         result = 0;
     }
     if (result < 0)
-        inspect_problem(s->in, INSPECT_DAMAGE, s->segment.path, batch->position,
+        inspect_problem(s->in, INSPECT_CORRUPTION, s->segment.path, batch->position,
                         "the batch's records cannot be read: %s", error_text(result));
     batch_reader_close(&reader);
 }
@@ -117,7 +117,7 @@ static void walk_check_entry(struct segment_walk *s, const struct log_position *
     while (s->next_entry < s->index.n &&
            (entry = &s->index.entries[s->next_entry])->position <= at->position) {
         if (memcmp(entry, at, sizeof(*at)) != 0)
-            inspect_problem(s->in, INSPECT_DAMAGE, s->segment.path, entry->position,
+            inspect_problem(s->in, INSPECT_CORRUPTION, s->segment.path, entry->position,
                             "the index points here for entry %" PRIu64 ", but the segment does not match",
                             entry->index);
         s->next_entry++;
@@ -130,7 +130,7 @@ static void walk_check_fingerprint(struct segment_walk *s, const struct log_posi
                                    const struct batch_header *header)
 {
     if (s->index.final && format_fingerprint_mismatch(&s->index.fingerprint, at->position, header->crc))
-        inspect_problem(s->in, INSPECT_DAMAGE, s->segment.path, at->position,
+        inspect_problem(s->in, INSPECT_CORRUPTION, s->segment.path, at->position,
                         "entry %" PRIu64 " is intact, but does not match the index: the file belongs to "
                         "another partition or is an older copy",
                         at->index);
@@ -194,8 +194,8 @@ static int check_end(struct segment_walk *s, const struct log_position *at)
     if (tail.garbage == 0 && !covered)
         return 0;
     show_bad_batch(s, at);
-    if (!s->chain->last || covered || tail.has_distant_batch || at->index <= s->chain->floor_index)
-        inspect_problem(in, INSPECT_DAMAGE, path, at->position,
+    if (!s->chain->last || covered || tail.has_distant_batch || at->index <= s->chain->recorded_durable_index)
+        inspect_problem(in, INSPECT_CORRUPTION, path, at->position,
                         "entry %" PRIu64 " (offset %" PRId64 ") is corrupt: %s", at->index, at->offset,
                         tail.has_distant_batch ? "valid batches follow it"
                         : covered              ? "the index records it as complete"

@@ -73,7 +73,8 @@ static void journal_flush_task(struct env_task *task);
  * are added while the file grows. */
 static bool journal_needs_compaction(const struct journal *j)
 {
-    uint64_t min_bytes = env_bound(j->options.env, BOUND_JOURNAL, COMPACT_MIN_BYTES, SMALL_COMPACT_MIN_BYTES);
+    uint64_t min_bytes =
+        env_limit(j->options.env, SCALED_LIMIT_JOURNAL, COMPACT_MIN_BYTES, SMALL_COMPACT_MIN_BYTES);
     uint64_t obsolete = j->live_bytes * (COMPACT_FACTOR - 1);
     uint64_t max_bytes = j->live_bytes + (obsolete < OBSOLETE_MAX_BYTES ? obsolete : OBSOLETE_MAX_BYTES);
     uint64_t size = j->position + j->flushing.size;
@@ -219,7 +220,7 @@ static void journal_flush_succeeded(struct journal *j)
         j->outdated = false;
         j->position = j->flush.image.size;
         j->compact_after = 0;
-        env_bound_passed(j->options.env, BOUND_JOURNAL);
+        env_limit_exceeded(j->options.env, SCALED_LIMIT_JOURNAL);
     } else {
         j->position += j->flush.image.size;
     }
@@ -392,14 +393,15 @@ void journal_put_hard_state_lazy(struct journal *j, uint64_t raft_group_id, uint
     (void)journal_put_numbers(j, JOURNAL_HARD_STATE, raft_group_id, term, vote, 16, true);
 }
 
-uint64_t journal_put_floor(struct journal *j, uint64_t raft_group_id, uint64_t floor_index)
+uint64_t journal_put_durable_index(struct journal *j, uint64_t raft_group_id, uint64_t recorded_durable_index)
 {
-    return journal_put_numbers(j, JOURNAL_DURABLE_INDEX, raft_group_id, floor_index, 0, 8, false);
+    return journal_put_numbers(j, JOURNAL_DURABLE_INDEX, raft_group_id, recorded_durable_index, 0, 8, false);
 }
 
-void journal_put_floor_lazy(struct journal *j, uint64_t raft_group_id, uint64_t floor_index)
+void journal_put_durable_index_lazy(struct journal *j, uint64_t raft_group_id,
+                                    uint64_t recorded_durable_index)
 {
-    (void)journal_put_numbers(j, JOURNAL_DURABLE_INDEX, raft_group_id, floor_index, 0, 8, true);
+    (void)journal_put_numbers(j, JOURNAL_DURABLE_INDEX, raft_group_id, recorded_durable_index, 0, 8, true);
 }
 
 static uint64_t journal_put_flags(struct journal *j, uint64_t raft_group_id, unsigned char flags)
@@ -410,17 +412,17 @@ static uint64_t journal_put_flags(struct journal *j, uint64_t raft_group_id, uns
     return journal_put(j, &record, false);
 }
 
-uint64_t journal_put_damaged(struct journal *j, uint64_t raft_group_id, bool damaged)
+uint64_t journal_put_corrupt(struct journal *j, uint64_t raft_group_id, bool corrupt)
 {
     struct journal_group recorded;
 
     journal_get(j, raft_group_id, &recorded);
-    if (damaged && recorded.emptied)
-        return journal_put_emptied(j, raft_group_id);
-    return journal_put_flags(j, raft_group_id, damaged ? JOURNAL_IS_CORRUPT : 0);
+    if (corrupt && recorded.wiped)
+        return journal_put_wiped(j, raft_group_id);
+    return journal_put_flags(j, raft_group_id, corrupt ? JOURNAL_IS_CORRUPT : 0);
 }
 
-uint64_t journal_put_emptied(struct journal *j, uint64_t raft_group_id)
+uint64_t journal_put_wiped(struct journal *j, uint64_t raft_group_id)
 {
     return journal_put_flags(j, raft_group_id, JOURNAL_IS_CORRUPT | JOURNAL_IS_WIPED);
 }
@@ -431,16 +433,17 @@ static bool is_before(uint64_t term, uint64_t index, uint64_t other_term, uint64
 }
 
 static uint64_t journal_put_end(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
-                                uint64_t end_index, bool at_rest)
+                                uint64_t end_index, bool is_frozen)
 {
-    unsigned char payload[JOURNAL_KNOWN_END_SIZE] = {JOURNAL_IS_CORRUPT | (at_rest ? JOURNAL_IS_FROZEN : 0)};
+    unsigned char payload[JOURNAL_KNOWN_END_SIZE] = {JOURNAL_IS_CORRUPT |
+                                                     (is_frozen ? JOURNAL_IS_FROZEN : 0)};
     struct journal_group recorded;
 
     journal_get(j, raft_group_id, &recorded);
-    bool unknown = end_index == 0 || (recorded.damaged && recorded.known_end_index == 0);
-    if (unknown && !recorded.at_rest)
-        return journal_put_damaged(j, raft_group_id, true);
-    if (unknown || (recorded.damaged &&
+    bool unknown = end_index == 0 || (recorded.corrupt && recorded.known_end_index == 0);
+    if (unknown && !recorded.is_frozen)
+        return journal_put_corrupt(j, raft_group_id, true);
+    if (unknown || (recorded.corrupt &&
                     is_before(end_term, end_index, recorded.known_end_term, recorded.known_end_index))) {
         end_term = recorded.known_end_term;
         end_index = recorded.known_end_index;
@@ -452,14 +455,14 @@ static uint64_t journal_put_end(struct journal *j, uint64_t raft_group_id, uint6
     return journal_put(j, &record, false);
 }
 
-uint64_t journal_put_damaged_before(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
-                                    uint64_t end_index)
+uint64_t journal_put_corrupt_with_end(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
+                                      uint64_t end_index)
 {
     return journal_put_end(j, raft_group_id, end_term, end_index, false);
 }
 
-uint64_t journal_put_damaged_at_rest(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
-                                     uint64_t end_index)
+uint64_t journal_put_corrupt_frozen(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
+                                    uint64_t end_index)
 {
     return journal_put_end(j, raft_group_id, end_term, end_index, true);
 }
@@ -497,7 +500,7 @@ uint64_t journal_put_mark(struct journal *j, uint64_t raft_group_id, enum journa
     return journal_put_numbers(j, JOURNAL_MARK, raft_group_id, mark, 0, 8, false);
 }
 
-uint64_t journal_forget(struct journal *j, uint64_t raft_group_id)
+uint64_t journal_delete_group(struct journal *j, uint64_t raft_group_id)
 {
     struct journal_record record = {JOURNAL_DELETE, raft_group_id, NULL, 0, {0}};
 
@@ -509,7 +512,7 @@ uint64_t journal_durable(const struct journal *j)
     return j->durable;
 }
 
-bool journal_waits_for_room(const struct journal *j)
+bool journal_waits_for_space(const struct journal *j)
 {
     return j->no_space;
 }

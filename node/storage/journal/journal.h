@@ -60,19 +60,19 @@ struct journal_group {
     uint64_t vote;
     /* The log was synced up to this index when the record was written, so an invalid batch at or below it is
      * corruption and not a torn tail. It is written lazily and lags behind the log's actual durable index. */
-    uint64_t floor_index;
+    uint64_t recorded_durable_index;
     /* True while the replica may have lost entries that it acknowledged, which restricts its voting. */
-    bool damaged;
+    bool corrupt;
     /* True if the disk was replaced, so the replica has also lost its terms and votes. Implies the previous
      * flag. */
-    bool emptied;
+    bool wiped;
     /* The known end of a corrupt replica: the last entry that it may have acknowledged, even though earlier
      * entries are lost. The index is 0 if the end is unknown. */
     uint64_t known_end_term;
     uint64_t known_end_index;
     /* True if nothing has been appended since the known end was recorded. The known end then stays valid even
      * if more data is found to be missing. */
-    bool at_rest;
+    bool is_frozen;
     /* The entries from this index on were fetched by a catch-up. The replica has never acknowledged them and
      * must not load them. 0 if there are none. fetched_after_term is the term of the preceding entry. */
     uint64_t fetched_from;
@@ -94,31 +94,34 @@ uint64_t journal_put_hard_state(struct journal *j, uint64_t raft_group_id, uint6
 void journal_put_hard_state_lazy(struct journal *j, uint64_t raft_group_id, uint64_t term, uint64_t vote);
 uint64_t journal_put_snapshot(struct journal *j, uint64_t raft_group_id, struct slice snapshot);
 uint64_t journal_put_snapshot_lazy(struct journal *j, uint64_t raft_group_id, struct slice snapshot);
-void journal_put_floor_lazy(struct journal *j, uint64_t raft_group_id, uint64_t floor_index);
+void journal_put_durable_index_lazy(struct journal *j, uint64_t raft_group_id,
+                                    uint64_t recorded_durable_index);
 /* Sets or clears the corrupt flag, with an unknown end. A wiped replica stays wiped until the flag is
  * cleared. */
-uint64_t journal_put_damaged(struct journal *j, uint64_t raft_group_id, bool damaged);
-uint64_t journal_put_emptied(struct journal *j, uint64_t raft_group_id);
+uint64_t journal_put_corrupt(struct journal *j, uint64_t raft_group_id, bool corrupt);
+uint64_t journal_put_wiped(struct journal *j, uint64_t raft_group_id);
 /* Marks the replica as corrupt with this known end (index 0 if unknown). The end is merged with the recorded
  * state: an unknown end stays unknown until the replica is repaired, and of two known ends the later one is
  * kept. */
-uint64_t journal_put_damaged_before(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
-                                    uint64_t end_index);
+uint64_t journal_put_corrupt_with_end(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
+                                      uint64_t end_index);
 /* Like journal_put_corrupt_with_end, but also freezes the log: the caller must not append until a later
  * journal_put_corrupt_with_end is durable. Until then a known end stays known and never moves backwards. */
-uint64_t journal_put_damaged_at_rest(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
-                                     uint64_t end_index);
+uint64_t journal_put_corrupt_frozen(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
+                                    uint64_t end_index);
 uint64_t journal_put_fetched(struct journal *j, uint64_t raft_group_id, uint64_t from, uint64_t after_term);
 void journal_put_commit_lazy(struct journal *j, uint64_t raft_group_id, uint64_t index, uint64_t term);
 uint64_t journal_put_mark(struct journal *j, uint64_t raft_group_id, enum journal_mark mark);
-uint64_t journal_forget(struct journal *j, uint64_t raft_group_id); /* Deletes all state of the group. */
+uint64_t journal_delete_group(struct journal *j,
+                              uint64_t raft_group_id); /* Deletes all state of the group. */
 uint64_t journal_durable(const struct journal *j);
 /* Returns true while the disk is full. Pending puts become durable when space is available again. */
-bool journal_waits_for_room(const struct journal *j);
+bool journal_waits_for_space(const struct journal *j);
 
 /* Records the durable index and triggers a flush. Used to lower the index before the log is truncated below
  * it. */
-uint64_t journal_put_floor(struct journal *j, uint64_t raft_group_id, uint64_t floor_index);
+uint64_t journal_put_durable_index(struct journal *j, uint64_t raft_group_id,
+                                   uint64_t recorded_durable_index);
 /* A wait for durability. journal_wait calls `cb` when `sequence` is durable, or with an error when the
  * journal has failed. If either is already the case, `cb` is called from inside the call. The caller owns the
  * struct and must cancel a pending wait before freeing it. */

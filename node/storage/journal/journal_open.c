@@ -223,7 +223,7 @@ static int scan_load(struct copy_scan *f)
     status = scan_check(f);
     if (status == 0 && !f->torn)
         return 0;
-    env_file_forget(f->copy->file, 0, ENV_TO_THE_END);
+    env_file_drop_cache(f->copy->file, 0, ENV_TO_THE_END);
     status = scan_read(f);
     if (status != 0)
         return status;

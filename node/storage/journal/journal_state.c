@@ -61,14 +61,14 @@ void journal_apply(struct journal *j, const struct journal_record *record)
         journal_set_snapshot(j, e, record->payload, record->payload_size);
         break;
     case JOURNAL_DURABLE_INDEX:
-        e->state.floor_index = record->numbers[0];
+        e->state.recorded_durable_index = record->numbers[0];
         break;
     case JOURNAL_CORRUPT:
-        e->state.damaged = record->numbers[0] != 0;
-        e->state.emptied = (record->numbers[0] & JOURNAL_IS_WIPED) != 0;
+        e->state.corrupt = record->numbers[0] != 0;
+        e->state.wiped = (record->numbers[0] & JOURNAL_IS_WIPED) != 0;
         e->state.known_end_term = record->numbers[1];
         e->state.known_end_index = record->numbers[2];
-        e->state.at_rest = (record->numbers[0] & JOURNAL_IS_FROZEN) != 0 && record->numbers[2] != 0;
+        e->state.is_frozen = (record->numbers[0] & JOURNAL_IS_FROZEN) != 0 && record->numbers[2] != 0;
         break;
     case JOURNAL_FETCHED:
         e->state.fetched_from = record->numbers[0];
@@ -91,9 +91,9 @@ static unsigned char corruption_flags(const struct journal_group *state)
 {
     unsigned flags = JOURNAL_IS_CORRUPT;
 
-    if (state->emptied)
+    if (state->wiped)
         flags |= JOURNAL_IS_WIPED;
-    if (state->at_rest)
+    if (state->is_frozen)
         flags |= JOURNAL_IS_FROZEN;
     return (unsigned char)flags;
 }
@@ -108,12 +108,12 @@ static void encode_group(struct bytes *out, const struct journal_entry *e)
     if (e->state.snapshot.size > 0)
         journal_record_encode(out, JOURNAL_SNAPSHOT, e->raft_group_id, e->state.snapshot.data,
                               e->state.snapshot.size);
-    store_be64(numbers, e->state.floor_index);
+    store_be64(numbers, e->state.recorded_durable_index);
     journal_record_encode(out, JOURNAL_DURABLE_INDEX, e->raft_group_id, numbers, 8);
     numbers[0] = corruption_flags(&e->state);
     store_be64(numbers + 1, e->state.known_end_term);
     store_be64(numbers + 9, e->state.known_end_index);
-    if (e->state.damaged)
+    if (e->state.corrupt)
         journal_record_encode(out, JOURNAL_CORRUPT, e->raft_group_id, numbers,
                               e->state.known_end_index != 0 ? JOURNAL_KNOWN_END_SIZE : JOURNAL_CORRUPT_SIZE);
     store_be64(numbers, e->state.fetched_from);

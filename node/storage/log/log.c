@@ -209,7 +209,7 @@ static void log_close_start(struct log *log)
 
 static bool log_waits_for_space(const struct log *log)
 {
-    return log->no_space || (log->journal_waits && journal_waits_for_room(log->options.journal));
+    return log->no_space || (log->journal_waits && journal_waits_for_space(log->options.journal));
 }
 
 static void log_close_poll(struct env_timer *timer)

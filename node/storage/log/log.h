@@ -71,8 +71,8 @@ struct log_recovery {
     /* True if synced entries were corrupt or missing. The log was truncated there, and the removed data was
      * kept in *.damaged files. The replica may have lost acknowledged entries, so its voting is restricted
      * until it is repaired. */
-    bool damaged;
-    uint64_t damaged_index;
+    bool corrupt;
+    uint64_t corrupt_index;
     /* The log's last entry before the truncation, found intact after the corrupt part. The index is 0 if it
      * is unknown. */
     uint64_t known_end_term;

@@ -72,8 +72,8 @@ static void log_report_corruption(struct log *log, const struct segment *s, cons
         "group=%s file=%s/%020" PRIu64 ".log position=%" PRIu64 " index=%" PRIu64, log->options.name,
         log->directory, s->header.base_index, at->position, at->index);
     if (log->options.journal != NULL)
-        (void)journal_put_damaged_at_rest(log->options.journal, log->options.raft_group_id, end.term,
-                                          end.index - 1);
+        (void)journal_put_corrupt_frozen(log->options.journal, log->options.raft_group_id, end.term,
+                                         end.index - 1);
     log_fail(log, ERR_CORRUPT, "read");
 }
 

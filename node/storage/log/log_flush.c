@@ -287,9 +287,11 @@ void log_reject(struct log *log, struct log_append_req *req)
 
 void log_record_durable_index(struct log *log)
 {
-    if (log->options.journal != NULL && log->status == 0 && log->durable_index > log->floor_index) {
-        log->floor_index = log->durable_index;
-        journal_put_floor_lazy(log->options.journal, log->options.raft_group_id, log->floor_index);
+    if (log->options.journal != NULL && log->status == 0 &&
+        log->durable_index > log->recorded_durable_index) {
+        log->recorded_durable_index = log->durable_index;
+        journal_put_durable_index_lazy(log->options.journal, log->options.raft_group_id,
+                                       log->recorded_durable_index);
     }
 }
 
@@ -300,7 +302,7 @@ static void log_durable_index_due(struct env_timer *timer)
 
 void log_schedule_durable_index(struct log *log)
 {
-    if (log->options.journal == NULL || log->durable_index <= log->floor_index)
+    if (log->options.journal == NULL || log->durable_index <= log->recorded_durable_index)
         return;
     if (log->closing)
         log_record_durable_index(log);
@@ -311,16 +313,16 @@ void log_schedule_durable_index(struct log *log)
 
 uint64_t log_clear_recorded_index(struct log *log, uint64_t last_index)
 {
-    log->floor_index = last_index;
+    log->recorded_durable_index = last_index;
     return log->options.journal != NULL
-               ? journal_put_floor(log->options.journal, log->options.raft_group_id, 0)
+               ? journal_put_durable_index(log->options.journal, log->options.raft_group_id, 0)
                : 0;
 }
 
 uint64_t log_lower_recorded_index(struct log *log, uint64_t index)
 {
-    if (log->options.journal == NULL || log->floor_index <= index)
+    if (log->options.journal == NULL || log->recorded_durable_index <= index)
         return 0;
-    log->floor_index = index;
-    return journal_put_floor(log->options.journal, log->options.raft_group_id, index);
+    log->recorded_durable_index = index;
+    return journal_put_durable_index(log->options.journal, log->options.raft_group_id, index);
 }

@@ -48,7 +48,7 @@ struct log {
     bool journal_waits;
 
     /* The durable index as recorded in the journal. */
-    uint64_t floor_index;
+    uint64_t recorded_durable_index;
     struct env_timer durable_index_timer;
 
     /* Failure handling. */

@@ -79,7 +79,8 @@ static int load_chunk(struct load *l, struct log_position *at, struct buf *chunk
 
 static int load_from_file(struct load *l, struct env_file *file, struct log_position *at, uint64_t end)
 {
-    const size_t usual = env_bound(l->log->options.env, BOUND_LOAD_CHUNK, LOAD_CHUNK, SMALL_LOAD_CHUNK);
+    const size_t usual =
+        env_limit(l->log->options.env, SCALED_LIMIT_LOAD_CHUNK, LOAD_CHUNK, SMALL_LOAD_CHUNK);
     size_t need = usual;
     int result = 1;
 
@@ -99,7 +100,7 @@ static int load_from_file(struct load *l, struct env_file *file, struct log_posi
         if (need < usual)
             need = usual;
         if (result == 1 && at->position < end)
-            env_bound_passed(l->log->options.env, BOUND_LOAD_CHUNK);
+            env_limit_exceeded(l->log->options.env, SCALED_LIMIT_LOAD_CHUNK);
     }
     return result < 0 ? result : 0;
 }

@@ -42,7 +42,7 @@ static struct log *log_create(struct opening *o)
     log->durable_index = log->end.index - 1;
     log->marker_valid = o->recovery.marker_valid;
     log->directory_missing = o->recovery.directory_missing;
-    log->floor_index = o->recovery.floor_index;
+    log->recorded_durable_index = o->recovery.recorded_durable_index;
     return log;
 }
 
@@ -93,13 +93,13 @@ static void opening_update_journal(struct opening *o)
         return;
     }
     journal_get(journal, o->options.raft_group_id, &state);
-    if (state.floor_index > last_index) {
-        o->recovery.floor_index = last_index;
-        sequence = journal_put_floor(journal, o->options.raft_group_id, last_index);
+    if (state.recorded_durable_index > last_index) {
+        o->recovery.recorded_durable_index = last_index;
+        sequence = journal_put_durable_index(journal, o->options.raft_group_id, last_index);
     }
-    if (state.at_rest)
-        sequence = journal_put_damaged_before(journal, o->options.raft_group_id, state.known_end_term,
-                                              state.known_end_index);
+    if (state.is_frozen)
+        sequence = journal_put_corrupt_with_end(journal, o->options.raft_group_id, state.known_end_term,
+                                                state.known_end_index);
     journal_wait(journal, &o->wait, sequence, opening_journal_updated);
 }
 
@@ -134,7 +134,7 @@ static void opening_inspect_work(struct env_work *job)
     struct opening *o = container_of(job, struct log_open_req, job)->private_;
 
     recovery_inspect(&o->recovery);
-    if (o->recovery.status == 0 && !o->recovery.report.damaged)
+    if (o->recovery.status == 0 && !o->recovery.report.corrupt)
         recovery_repair(&o->recovery);
 }
 
@@ -147,12 +147,12 @@ static void opening_inspected(struct env_work *job)
         LOG(o->options.logger, LOG_WARN,
             "checksum mismatch disappeared on re-read; check this host's RAM and disk", "group=%s",
             o->options.name);
-    if (o->recovery.status != 0 || !o->recovery.report.damaged) {
+    if (o->recovery.status != 0 || !o->recovery.report.corrupt) {
         opening_update_journal(o);
         return;
     }
     LOG(o->options.logger, LOG_ERROR, "log is corrupt: this replica must be repaired from the other replicas",
-        "group=%s index=%llu", o->options.name, (unsigned long long)o->recovery.report.damaged_index);
+        "group=%s index=%llu", o->options.name, (unsigned long long)o->recovery.report.corrupt_index);
     if (journal == NULL) {
         env_work(o->options.env, job, opening_repair_work, opening_done);
         return;
@@ -160,8 +160,8 @@ static void opening_inspected(struct env_work *job)
     /* Record the corruption before truncating. Otherwise a crash in between would leave a shorter log that
      * appears healthy, or lose the known end. */
     uint64_t sequence =
-        journal_put_damaged_at_rest(journal, o->options.raft_group_id, o->recovery.report.known_end_term,
-                                    o->recovery.report.known_end_index);
+        journal_put_corrupt_frozen(journal, o->options.raft_group_id, o->recovery.report.known_end_term,
+                                   o->recovery.report.known_end_index);
     journal_wait(journal, &o->wait, sequence, opening_corruption_recorded);
 }
 
@@ -185,11 +185,12 @@ int log_open(const struct log_options *options, struct log_open_req *req,
     o->cb = cb;
     if (options->journal != NULL)
         journal_get(options->journal, options->raft_group_id, &state);
-    recovery_init(&o->recovery, options->env, o->directory, log_max_batch(options), state.floor_index);
+    recovery_init(&o->recovery, options->env, o->directory, log_max_batch(options),
+                  state.recorded_durable_index);
     o->recovery.raft_group_id = options->raft_group_id;
-    o->recovery.verify_all = state.damaged;
+    o->recovery.verify_all = state.corrupt;
     req->private_ = o;
-    if (options->is_blank && state.floor_index == 0 && !state.damaged)
+    if (options->is_blank && state.recorded_durable_index == 0 && !state.corrupt)
         env_defer(options->env, &o->blank_task, opening_is_blank);
     else
         env_work(options->env, &req->job, opening_inspect_work, opening_inspected);

@@ -11,12 +11,12 @@
 #include <string.h>
 
 void recovery_init(struct recovery *r, struct env *env, const char *directory, size_t max_batch_bytes,
-                   uint64_t floor_index)
+                   uint64_t recorded_durable_index)
 {
     *r = (struct recovery){.env = env,
                            .directory = directory,
                            .max_batch_bytes = max_batch_bytes,
-                           .floor_index = floor_index,
+                           .recorded_durable_index = recorded_durable_index,
                            .end = {.index = 1, .max_timestamp_ms = -1}};
     queue_init(&r->segments);
 }
@@ -53,10 +53,10 @@ static int recovery_failed(struct recovery *r, int status, const char *action, c
 
 static void recovery_mark_corrupt(struct recovery *r, uint64_t index)
 {
-    if (env_sabotaged(r->env, SABOTAGE_DAMAGE_CUT_AWAY))
+    if (env_sabotaged(r->env, SABOTAGE_CORRUPTION_TRUNCATED))
         return;
-    r->report.damaged = true;
-    r->report.damaged_index = index;
+    r->report.corrupt = true;
+    r->report.corrupt_index = index;
 }
 
 /* ---- listing the directory ---- */
@@ -289,7 +289,7 @@ static bool candidate_prepare_reread(struct candidate *c)
     if (c->reread_position == c->segment->end.position)
         return false;
     c->reread_position = c->segment->end.position;
-    env_file_forget(c->file, 0, ENV_TO_THE_END);
+    env_file_drop_cache(c->file, 0, ENV_TO_THE_END);
     return true;
 }
 
@@ -303,12 +303,13 @@ static void recovery_classify_tail(struct recovery *r, const struct candidate *c
     if (tail->garbage == 0)
         return;
     r->needs_truncation = true;
-    if (end->index <= r->floor_index) {
+    if (end->index <= r->recorded_durable_index) {
         recovery_mark_corrupt(r, end->index);
         recovery_set_message(r,
                              "segment %020" PRIu64 ".log is corrupt at byte %" PRIu64 ": entry %" PRIu64
                              " is invalid, and all entries up to %" PRIu64 " had been synced",
-                             c->segment->header.base_index, end->position, end->index, r->floor_index);
+                             c->segment->header.base_index, end->position, end->index,
+                             r->recorded_durable_index);
     } else if (tail->has_distant_batch) {
         recovery_mark_corrupt(r, end->index);
         recovery_set_message(r,
@@ -439,12 +440,12 @@ static void recovery_drop_headerless(struct recovery *r)
 
 static void recovery_check_durable_index(struct recovery *r)
 {
-    if (r->report.damaged || r->end.index > r->floor_index ||
+    if (r->report.corrupt || r->end.index > r->recorded_durable_index ||
         env_sabotaged(r->env, SABOTAGE_SHORT_LOG_SERVED))
         return;
     recovery_mark_corrupt(r, r->end.index);
     recovery_set_message(r, "entries %" PRIu64 " to %" PRIu64 " are missing at the end of the log in %.120s",
-                         r->end.index, r->floor_index, r->directory);
+                         r->end.index, r->recorded_durable_index, r->directory);
 }
 
 void recovery_inspect(struct recovery *r)
@@ -455,14 +456,14 @@ void recovery_inspect(struct recovery *r)
     if (r->status != 0)
         return;
     bool marked = recovery_marker(r, &marker);
-    for (unsigned i = 0; i < r->file_count && !r->report.damaged; i++) {
+    for (unsigned i = 0; i < r->file_count && !r->report.corrupt; i++) {
         r->status = recovery_segment(r, i, marked ? &marker : NULL);
         if (r->status != 0)
             return;
     }
     recovery_drop_headerless(r);
     recovery_check_durable_index(r);
-    if (r->report.damaged) {
+    if (r->report.corrupt) {
         recovery_find_end(r);
         r->report.clean = false;
         r->marker_valid = false;

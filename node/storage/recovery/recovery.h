@@ -13,7 +13,7 @@ struct recovery {
     const char *directory;
     uint64_t raft_group_id;
     size_t max_batch_bytes;
-    uint64_t floor_index;
+    uint64_t recorded_durable_index;
     /* True if the log is known to be corrupt. Indexes and the marker are then not trusted, and every batch is
      * checked. */
     bool verify_all;
@@ -45,7 +45,7 @@ struct recovery_file {
 };
 
 void recovery_init(struct recovery *r, struct env *env, const char *directory, size_t max_batch_bytes,
-                   uint64_t floor_index);
+                   uint64_t recorded_durable_index);
 void recovery_close(struct recovery *r); /* Releases the segments that are still in the list. */
 /* Examines the directory without changing it, and stores the results in `r`. [worker] */
 void recovery_inspect(struct recovery *r);

@@ -136,7 +136,7 @@ void recovery_find_end(struct recovery *r)
     if (env_file_open(r->env, path, ENV_READ, &s.file) != 0)
         return;
     if (env_file_size(s.file, &s.size) == 0 && begin_search(&s, base_index) && search_end(&s) &&
-        s.at.index > r->floor_index && s.at.index > 1) {
+        s.at.index > r->recorded_durable_index && s.at.index > 1) {
         r->report.known_end_term = s.at.term;
         r->report.known_end_index = s.at.index - 1;
     }

@@ -127,7 +127,7 @@ static int rewrite_batches(const struct recovery *r, struct env_file *file, stru
         if (iov.size > 0) {
             status = env_file_write(file, &iov, 1, from);
         } else if (n >= 0 && reread_position != from) {
-            env_file_forget(file, 0, ENV_TO_THE_END);
+            env_file_drop_cache(file, 0, ENV_TO_THE_END);
             reread_position = from;
         } else {
             status = n < 0 ? (int)n : ERR_CORRUPT;
@@ -142,7 +142,7 @@ static int rewrite_batches(const struct recovery *r, struct env_file *file, stru
 static int repair_rewrite(const struct recovery *r, const struct segment *s, struct env_file *file,
                           const struct log_position *unsynced)
 {
-    const struct log_position *index_entry = segment_index_by_index(&s->index, r->floor_index + 1);
+    const struct log_position *index_entry = segment_index_by_index(&s->index, r->recorded_durable_index + 1);
     const struct log_position *from =
         index_entry != NULL && index_entry->position > unsynced->position ? index_entry : unsynced;
     int status = from->position < s->end.position ? rewrite_batches(r, file, *from, s->end.position) : 0;
@@ -160,7 +160,7 @@ static int repair_segment(struct recovery *r, const struct segment *s, const str
     int status = env_file_open(r->env, path, ENV_WRITE, &file);
     if (status != 0)
         return repair_failed(r, status, "open", path);
-    if (last && r->needs_truncation && r->report.damaged)
+    if (last && r->needs_truncation && r->report.corrupt)
         status = repair_save_corrupt_bytes(r, s, file);
     if (status == 0 && last && r->needs_truncation)
         status = env_file_truncate(file, s->end.position);
@@ -180,7 +180,8 @@ static int repair_segments(struct recovery *r)
         const struct segment *s = QUEUE_ENTRY(node, struct segment, node);
         const struct log_position *unsynced = &r->files[i++].unsynced;
         bool last = &s->node == queue_last(&r->segments);
-        int status = last || s->end.index > r->floor_index + 1 ? repair_segment(r, s, unsynced, last) : 0;
+        int status =
+            last || s->end.index > r->recorded_durable_index + 1 ? repair_segment(r, s, unsynced, last) : 0;
         if (status != 0)
             return status;
     }

@@ -333,7 +333,7 @@ void segment_file_drop_behind(struct segment *s, uint64_t begin, uint64_t end)
     uint64_t from = cached_from(begin), until = cached_from(end);
 
     if (until > from)
-        env_file_forget(s->writer.file, from, until - from);
+        env_file_drop_cache(s->writer.file, from, until - from);
 }
 
 int segment_file_seal(struct segment *s, const char *directory, uint64_t size, const struct bytes *image)

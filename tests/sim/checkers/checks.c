@@ -271,7 +271,7 @@ static void check_group(void *data, struct sim_node *n, struct raft_group *g, st
     if (raft_group_role(g) != RAFT_GROUP_LEADER)
         return;
     check_leader(c, k, raft_group_term(g), n->id);
-    if (probe_is_damaged(g))
+    if (probe_is_corrupt(g))
         history_fail(c->history, "%s: node %u leads in term %" PRIu64 ", but its replica is corrupt", k->name,
                      n->id, raft_group_term(g));
     if (!raft_group_is_ready_leader(g))
@@ -314,7 +314,7 @@ typedef bool (*replicas_cb)(struct replicas *r, void *data);
 static bool add_replica(struct replicas *r, struct sim_node *n)
 {
     struct partition *p = NULL;
-    struct raft_group *g = n->node->cluster->group0.group;
+    struct raft_group *g = n->node->cluster->metadata_log.group;
     if (r->raft_group_id != METADATA_GROUP_ID) {
         p = broker_partition(n->node->broker, r->raft_group_id);
         g = p != NULL ? partition_group(p) : NULL;

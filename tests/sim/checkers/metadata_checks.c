@@ -34,11 +34,11 @@ static uint32_t crc_of(const struct metadata *m)
     return crc;
 }
 
-static void check_identical(struct metadata_checks *c, const struct sim_node *n, const struct group0 *g)
+static void check_identical(struct metadata_checks *c, const struct sim_node *n, const struct metadata_log *g)
 {
     uint64_t index = raft_group_applied_index(g->group);
     /* While a replica is reloaded or repaired, its metadata can be ahead of its applied index. */
-    if (index == c->checked_index[n->id - 1] || g->reloaded != NULL || probe_is_damaged(g->group))
+    if (index == c->checked_index[n->id - 1] || g->reloaded != NULL || probe_is_corrupt(g->group))
         return;
     c->checked_index[n->id - 1] = index;
     struct metadata_digest now = {n->id, crc_of(g->metadata)}, *first = digest_at(c, index);
@@ -52,7 +52,7 @@ static void check_identical(struct metadata_checks *c, const struct sim_node *n,
                      n->id, index);
 }
 
-static void check_trimming(struct metadata_checks *c, const struct sim_node *n, const struct group0 *g)
+static void check_trimming(struct metadata_checks *c, const struct sim_node *n, const struct metadata_log *g)
 {
     if (c->feature_level < FEATURE_METADATA_TRIMMING && log_start_offset(raft_group_log(g->group)) > 0)
         history_fail(c->history, "node %u has trimmed the metadata log at feature level %u", n->id,
@@ -66,17 +66,17 @@ void metadata_checks_step(struct metadata_checks *c)
         if (n->node == NULL || n->stopping)
             continue;
         const struct cluster *cluster = n->node->cluster;
-        uint32_t level = metadata_feature_level(cluster->group0.metadata);
+        uint32_t level = metadata_feature_level(cluster->metadata_log.metadata);
         c->feature_level = level > c->feature_level ? level : c->feature_level;
         if (c->feature_level > n->node->config.max_feature_level)
             history_fail(c->history, "the feature level is %u, but node %u runs a binary of level %u",
                          c->feature_level, n->id, n->node->config.max_feature_level);
-        if (cluster->is_opening || cluster->group0.group == NULL ||
-            raft_group_log(cluster->group0.group) == NULL ||
-            raft_group_failure(cluster->group0.group, NULL) != 0)
+        if (cluster->is_opening || cluster->metadata_log.group == NULL ||
+            raft_group_log(cluster->metadata_log.group) == NULL ||
+            raft_group_failure(cluster->metadata_log.group, NULL) != 0)
             continue;
-        check_identical(c, n, &cluster->group0);
-        check_trimming(c, n, &cluster->group0);
+        check_identical(c, n, &cluster->metadata_log);
+        check_trimming(c, n, &cluster->metadata_log);
     }
 }
 

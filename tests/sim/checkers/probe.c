@@ -14,7 +14,7 @@ bool probe_entry(const struct raft_group *g, uint64_t index, uint64_t *term, uin
     return true;
 }
 
-bool probe_is_damaged(const struct raft_group *g)
+bool probe_is_corrupt(const struct raft_group *g)
 {
     return g->repair.is_corrupt && g->replica_count > 2;
 }
@@ -26,7 +26,7 @@ bool probe_vote(const struct raft_group *g, struct probed_vote *v)
     *v = (struct probed_vote){.term = libraft_term(g->libraft),
                               .vote = libraft_voted_for(g->libraft),
                               .leads = libraft_state(g->libraft) == LIBRAFT_LEADER,
-                              .damaged = g->repair.is_corrupt,
+                              .corrupt = g->repair.is_corrupt,
                               .pending = journal_durable(g->consensus->options.journal) < g->hard_sequence};
     const struct raft_configuration *c = &g->libraft->raft.configuration;
     for (unsigned i = 0; i < c->n && v->leads; i++)
@@ -47,7 +47,7 @@ uint64_t probe_term(const struct raft_group *g, uint64_t index)
 
 /* Finds the first entry that is not durable. It reports none during a catch-up, because libraft does not know
  * the fetched entries yet. */
-static void find_unstored_entry(const struct raft_group *g, struct probed_core *core)
+static void find_unstored_entry(const struct raft_group *g, struct probed_libraft *core)
 {
     uint64_t next = log_durable_index(g->log) + 1;
     if (next > log_last_index(g->log) || g->fetched.from_index != 0)
@@ -56,17 +56,17 @@ static void find_unstored_entry(const struct raft_group *g, struct probed_core *
     core->unstored_term = libraft_term_at(g->libraft, next);
 }
 
-bool probe_core(const struct raft_group *g, struct probed_core *core)
+bool probe_libraft(const struct raft_group *g, struct probed_libraft *core)
 {
     if (!g->running)
         return false;
-    *core = (struct probed_core){
+    *core = (struct probed_libraft){
         .term = libraft_term(g->libraft),
         .vote = libraft_voted_for(g->libraft),
         .commit = libraft_commit_index(g->libraft),
         .leads = libraft_state(g->libraft) == LIBRAFT_LEADER,
         .campaigns = libraft_state(g->libraft) == LIBRAFT_CANDIDATE && !libraft_is_pre_voting(g->libraft),
-        .damaged = g->repair.is_corrupt,
+        .corrupt = g->repair.is_corrupt,
     };
     find_unstored_entry(g, core);
     return true;

@@ -9,29 +9,29 @@
 bool probe_entry(const struct raft_group *g, uint64_t index, uint64_t *term, uint32_t *crc);
 /* Returns true if recovery found that the replica has lost entries and it is not repaired yet. Always returns
  * false with fewer than three replicas, where the other replica may confirm that the loss is harmless. */
-bool probe_is_damaged(const struct raft_group *g);
+bool probe_is_corrupt(const struct raft_group *g);
 /* A replica's in-memory term and vote. probe_vote returns false if libraft is not running. */
 struct probed_vote {
     uint64_t term;
     uint32_t vote;   /* Node id of the chosen candidate, or 0. */
     uint32_t voters; /* On a leader, the voters of its configuration as a mask of 1 << (id - 1). */
     bool leads;
-    bool damaged;
+    bool corrupt;
     bool pending; /* True if some of the group's journal records are not durable yet. */
 };
 bool probe_vote(const struct raft_group *g, struct probed_vote *v);
 /* libraft's in-memory state for one Raft group, and the extent to which its log is durable. The function that
  * fills it returns false if libraft is not running. */
-struct probed_core {
+struct probed_libraft {
     uint64_t term;
     uint32_t vote; /* Node id of the chosen candidate, or 0. */
     uint64_t commit;
     uint64_t unstored_index; /* Index of the first entry that is not durable, or 0 if all are. */
     uint64_t unstored_term;
     bool leads, campaigns; /* `campaigns` is true for a candidate that has passed the pre-vote. */
-    bool damaged;
+    bool corrupt;
 };
-bool probe_core(const struct raft_group *g, struct probed_core *core);
+bool probe_libraft(const struct raft_group *g, struct probed_libraft *core);
 /* Returns the last index covered by the snapshot that is in the journal or is being written to it. */
 uint64_t probe_snapshot_index(const struct raft_group *g);
 /* Returns the term of the entry at `index`, or 0 if the entry is no longer in memory. */

@@ -97,7 +97,7 @@ static void scan_replica(void *data, struct sim_node *n, struct raft_group *g, s
     k->nodes[i].term = now.term;
     k->nodes[i].vote = now.vote;
     k->nodes[i].pending = now.pending;
-    if (n != r->exempt && !now.damaged)
+    if (n != r->exempt && !now.corrupt)
         check_vote_is_kept(r->votes, k, i);
     if (!now.leads || now.term <= k->led_term || r->elections == sizeof(r->elected) / sizeof(r->elected[0]))
         return;

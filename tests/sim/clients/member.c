@@ -334,10 +334,12 @@ static void on_left(void *data, int status, const char *message)
     m->left = true;
 }
 
-void member_leave(struct sim_member *m, bool keeps_place)
+void member_leave(struct sim_member *m, bool keeps_assignment)
 {
-    const struct core_leave leave = {
-        .timeout_ns = LEAVE_TIMEOUT_MS * (uint64_t)MS, .keeps_place = keeps_place, .cb = on_left, .data = m};
+    const struct core_leave leave = {.timeout_ns = LEAVE_TIMEOUT_MS * (uint64_t)MS,
+                                     .keeps_assignment = keeps_assignment,
+                                     .cb = on_left,
+                                     .data = m};
     m->leaving = true;
     client_advance(m->client);
     core_consumer_leave(m->core, &leave);

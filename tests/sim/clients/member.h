@@ -16,7 +16,7 @@ struct sim_member *member_create(struct sim_client *client, struct group_history
 void member_hang(struct sim_member *m, uint64_t duration_ns);
 /* Releases all partitions gracefully and stops. A static member may keep its membership instead of leaving
  * the group. */
-void member_leave(struct sim_member *m, bool keeps_place);
+void member_leave(struct sim_member *m, bool keeps_assignment);
 bool member_has_left(const struct sim_member *m);
 /* Returns true if the member has received a permanent error and must be restarted. */
 bool member_is_broken(const struct sim_member *m);

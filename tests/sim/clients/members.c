@@ -206,13 +206,13 @@ static void slot_kill(struct members *m, struct member_slot *slot)
 
 static void slot_leave(struct members *m, struct member_slot *slot)
 {
-    bool keeps_place = slot->is_static && sim_random(m->sim, 2) == 0;
+    bool keeps_assignment = slot->is_static && sim_random(m->sim, 2) == 0;
     slot->state = SLOT_LEAVING;
     if (slot->kafka != NULL)
-        model_member_leave(slot->kafka, keeps_place);
+        model_member_leave(slot->kafka, keeps_assignment);
     else
-        member_leave(slot->member, keeps_place);
-    count(m, keeps_place ? "member_pauses" : "member_leaves");
+        member_leave(slot->member, keeps_assignment);
+    count(m, keeps_assignment ? "member_pauses" : "member_leaves");
 }
 
 /* Freezes the member. In about half of the cases the freeze outlasts its session timeout. */

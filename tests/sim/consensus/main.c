@@ -123,7 +123,7 @@ static const struct omission {
     {{GUARD_IMMEDIATE_RETRY, 0}, "retry_at_once (G12)", SCENARIO(FIRST_COMMIT)},
     {{GUARD_HOLD_UNTIL_DURABLE, 0}, "hold_until_durable", 1},
     {{GUARD_LOG_START, 0}, "log_start (G13)", SCENARIO(LOST_RESPONSE)},
-    {{0, UINT64_C(1) << SABOTAGE_COMPLETED_AT_ONCE}, "completion later (G10)", 0},
+    {{0, UINT64_C(1) << SABOTAGE_COMPLETED_SYNCHRONOUSLY}, "completion later (G10)", 0},
     {{0, UINT64_C(1) << SABOTAGE_COMPLETED_OUT_OF_ORDER}, "completion in order (G10)", 0},
     {{0, UINT64_C(1) << SABOTAGE_APPEND_FAILS}, "appends that succeed (G10)", 0},
     {{0, UINT64_C(1) << SABOTAGE_TERM_FAILS}, "terms that succeed (G10)", 0},

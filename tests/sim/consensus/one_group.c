@@ -19,7 +19,7 @@ void one_group_start(struct one_group *r, unsigned i)
     node->env = sim_host_env(r->hosts[i]);
     if (!node->env)
         node->env = sim_host_restart(r->hosts[i]);
-    node->env->small_bounds = r->small_bounds;
+    node->env->small_limits = r->small_limits;
     node->env->sabotage = r->sabotage;
     node_start(node);
 }

@@ -80,16 +80,16 @@ static bool is_stored(struct one_group *r, unsigned node, uint64_t index)
 
 static bool has_term(struct one_group *r, unsigned node, uint64_t term)
 {
-    struct probed_core core;
+    struct probed_libraft core;
     const struct test_group *t = group_on(r, node);
-    return t && probe_core(t->group, &core) && core.term >= term;
+    return t && probe_libraft(t->group, &core) && core.term >= term;
 }
 
 static bool is_candidate(struct one_group *r, unsigned node, uint64_t after_term)
 {
-    struct probed_core core;
+    struct probed_libraft core;
     const struct test_group *t = group_on(r, node);
-    return t && probe_core(t->group, &core) && core.campaigns && core.term > after_term;
+    return t && probe_libraft(t->group, &core) && core.campaigns && core.term > after_term;
 }
 
 /* ---- roles ---- */
@@ -357,9 +357,9 @@ static const char *one_replica(struct one_group *r)
 
 static bool has_term_without_vote(struct one_group *r, unsigned node, uint64_t after_term)
 {
-    struct probed_core core;
+    struct probed_libraft core;
     const struct test_group *t = group_on(r, node);
-    return t && probe_core(t->group, &core) && core.term > after_term && core.vote == 0;
+    return t && probe_libraft(t->group, &core) && core.term > after_term && core.vote == 0;
 }
 
 /* Makes the third node a candidate, and cuts it off from the old leader. Returns false if that fails. */

@@ -41,10 +41,10 @@ static const struct raft_group *group_of(const struct test_cluster *c, unsigned 
     return node->up && node->groups[0].open ? node->groups[0].group : NULL;
 }
 
-static bool inspect(const struct test_cluster *c, unsigned i, struct probed_core *core)
+static bool inspect(const struct test_cluster *c, unsigned i, struct probed_libraft *core)
 {
     const struct raft_group *g = group_of(c, i);
-    return g != NULL && probe_core(g, core);
+    return g != NULL && probe_libraft(g, core);
 }
 
 /* ---- votes ---- */
@@ -53,7 +53,7 @@ static bool inspect(const struct test_cluster *c, unsigned i, struct probed_core
 static bool may_have_voted(const struct verifier *v, const struct test_cluster *c, unsigned i, uint64_t term,
                            uint32_t leader)
 {
-    struct probed_core now;
+    struct probed_libraft now;
     if (v->votes[i][term] != 0)
         return v->votes[i][term] == leader;
     return !inspect(c, i, &now) || now.term > term;
@@ -77,9 +77,9 @@ static void count_votes(struct verifier *v, const struct test_cluster *c, uint64
 }
 
 static void check_vote(const struct verifier *v, struct test_cluster *c, unsigned i,
-                       const struct probed_core *now)
+                       const struct probed_libraft *now)
 {
-    if (now->damaged || now->term > v->counted[i].term ||
+    if (now->corrupt || now->term > v->counted[i].term ||
         (now->term == v->counted[i].term && now->vote == v->counted[i].vote))
         return;
     violate(c, "node %u has lost its vote for node %u in term %llu", i + 1, v->counted[i].vote,
@@ -90,8 +90,8 @@ static void check_vote(const struct verifier *v, struct test_cluster *c, unsigne
 
 /* Checks that the node has not entered a newer term while an earlier entry was still not durable. The index
  * and term identify that entry across the two inspections. */
-static void check_term_change(struct test_cluster *c, unsigned i, const struct probed_core *before,
-                              const struct probed_core *now)
+static void check_term_change(struct test_cluster *c, unsigned i, const struct probed_libraft *before,
+                              const struct probed_libraft *now)
 {
     if (now->term <= before->term || before->unstored_index == 0)
         return;
@@ -109,15 +109,15 @@ static void check_term_change(struct test_cluster *c, unsigned i, const struct p
  * compacted the entry into a snapshot. */
 static bool may_have(const struct test_cluster *c, unsigned i, uint64_t index, uint64_t term)
 {
-    struct probed_core core;
+    struct probed_libraft core;
     if (!inspect(c, i, &core))
         return true;
     uint64_t own = probe_term(group_of(c, i), index);
     return log_durable_index(raft_group_log(group_of(c, i))) >= index && (own == term || own == 0);
 }
 
-static void check_commit(struct test_cluster *c, unsigned i, const struct probed_core *before,
-                         const struct probed_core *now)
+static void check_commit(struct test_cluster *c, unsigned i, const struct probed_libraft *before,
+                         const struct probed_libraft *now)
 {
     uint64_t term = probe_term(group_of(c, i), now->commit);
     unsigned have = 0;
@@ -164,7 +164,7 @@ static void check_log_start(const struct verifier *v, struct test_cluster *c, un
 void verifier_step(struct verifier *v, struct test_cluster *c)
 {
     for (unsigned i = 0; i < c->n; i++) {
-        struct probed_core now;
+        struct probed_libraft now;
         if (!inspect(c, i, &now))
             continue;
         if (now.vote != 0 && now.term < ORACLE_SIZE)
@@ -180,7 +180,7 @@ void verifier_step(struct verifier *v, struct test_cluster *c)
         v->seen[i].core = now;
     }
     for (unsigned i = 0; i < c->n; i++) {
-        const struct probed_core *now = &v->seen[i].core;
+        const struct probed_libraft *now = &v->seen[i].core;
         if (v->seen[i].is_valid && now->leads && now->term > v->counted_term && now->term < ORACLE_SIZE)
             count_votes(v, c, now->term, i + 1);
     }

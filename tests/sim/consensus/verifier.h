@@ -27,7 +27,7 @@ struct verifier {
     } counted[MAX_NODES];
     struct {
         bool is_valid; /* True if the node was inspected since its last start. */
-        struct probed_core core;
+        struct probed_libraft core;
     } seen[MAX_NODES]; /* The state of each node at its last inspection. */
     struct observed_entry {
         uint64_t term; /* 0 if no entry was observed. */

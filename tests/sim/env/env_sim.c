@@ -533,7 +533,7 @@ const char *sim_host_name(const struct sim_host *host)
     return host->name;
 }
 
-uint64_t sim_host_turns(const struct sim_host *host)
+uint64_t sim_host_iterations(const struct sim_host *host)
 {
     return host->iterations;
 }

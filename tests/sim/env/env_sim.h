@@ -47,7 +47,7 @@ struct sim_host *sim_host_create(struct sim *sim, const char *name);
 const char *sim_host_name(const struct sim_host *host);
 /* Returns the number of loop iterations and process starts on the host. If it is unchanged, the code under
  * test has not run. */
-uint64_t sim_host_turns(const struct sim_host *host);
+uint64_t sim_host_iterations(const struct sim_host *host);
 /* Returns the total number of bytes that the host has read from all connections. */
 uint64_t sim_host_received_bytes(const struct sim_host *host);
 /* Returns the env of the running process, or NULL if there is none. env_destroy ends a process gracefully. */
@@ -111,26 +111,27 @@ void sim_disk_fail_writes(struct sim_host *host, unsigned per_million);
 void sim_disk_fail_reads(struct sim_host *host, unsigned per_million);
 /* Makes `per_million` of every million reads return one flipped bit. This simulates a corrupt page cache: it
  * stops for an open file once the entire file is evicted from the cache. */
-void sim_disk_rot_reads(struct sim_host *host, unsigned per_million);
+void sim_disk_corrupt_reads(struct sim_host *host, unsigned per_million);
 /* Sets the disk size. Writes beyond it fail with ERR_NO_SPACE. The default is 1 TiB. */
 void sim_disk_capacity(struct sim_host *host, uint64_t bytes);
 /* Makes the disk accept writes beyond its size and report ERR_NO_SPACE only when they are synced, as NFS and
  * thin-provisioned volumes do. */
 void sim_disk_thin(struct sim_host *host, bool is_thin);
 /* Returns the total number of bytes that processes have asked to evict from the page cache. */
-uint64_t sim_disk_forgotten_bytes(const struct sim_host *host);
-enum sim_damage {
+uint64_t sim_disk_evicted_bytes(const struct sim_host *host);
+enum sim_corruption {
     SIM_FLIPPED_BIT,
     SIM_LOST_WRITE,        /* Some sectors revert to zeros. */
     SIM_MISDIRECTED_WRITE, /* Some sectors get the content of other sectors. */
-    SIM_CUT_FILE,
+    SIM_TRUNCATED_FILE,
 };
 /* Corrupts a file at `position`, both on disk and in the page cache. Returns 0, ERR_NOT_FOUND, or
  * ERR_INVALID_ARGUMENT if `position` is beyond the end of the file. */
-int sim_disk_damage(struct sim_host *host, const char *path, uint64_t position, enum sim_damage corruption);
+int sim_disk_corrupt(struct sim_host *host, const char *path, uint64_t position,
+                     enum sim_corruption corruption);
 static inline int sim_disk_flip(struct sim_host *host, const char *path, uint64_t position)
 {
-    return sim_disk_damage(host, path, position, SIM_FLIPPED_BIT);
+    return sim_disk_corrupt(host, path, position, SIM_FLIPPED_BIT);
 }
 /* These replace a host's disk with an empty one, or swap the disks of two hosts. The hosts must have no
  * running process. */

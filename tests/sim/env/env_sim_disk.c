@@ -471,7 +471,7 @@ void sim_disk_fail_reads(struct sim_host *host, unsigned per_million)
     host->disk->failing_reads = per_million;
 }
 
-void sim_disk_rot_reads(struct sim_host *host, unsigned per_million)
+void sim_disk_corrupt_reads(struct sim_host *host, unsigned per_million)
 {
     host->disk->corrupt_reads = per_million;
 }
@@ -522,7 +522,7 @@ void sim_disk_thin(struct sim_host *host, bool is_thin)
     host->disk->is_thin = is_thin;
 }
 
-uint64_t sim_disk_forgotten_bytes(const struct sim_host *host)
+uint64_t sim_disk_evicted_bytes(const struct sim_host *host)
 {
     return host->disk->evicted_bytes;
 }

@@ -485,7 +485,8 @@ static void replace_sectors(struct sim_inode *inode, uint64_t position, bool mis
     sim_inode_corrupt(inode, sectors, size, position);
 }
 
-int sim_disk_damage(struct sim_host *host, const char *path, uint64_t position, enum sim_damage corruption)
+int sim_disk_corrupt(struct sim_host *host, const char *path, uint64_t position,
+                     enum sim_corruption corruption)
 {
     struct lookup lookup;
     int rv = locate(host->disk, path, &lookup);
@@ -495,7 +496,7 @@ int sim_disk_damage(struct sim_host *host, const char *path, uint64_t position, 
         return ERR_INVALID_ARGUMENT;
     if (corruption == SIM_FLIPPED_BIT) {
         flip_bit(lookup.inode, position);
-    } else if (corruption == SIM_CUT_FILE) {
+    } else if (corruption == SIM_TRUNCATED_FILE) {
         rv = sim_inode_truncate(lookup.inode, position);
         sim_inode_sync(lookup.inode, UINT64_MAX);
     } else {

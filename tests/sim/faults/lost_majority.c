@@ -148,7 +148,7 @@ static void check_nodes(struct disaster *d)
         if (!cluster_node_is_up(n))
             continue;
         counters_add(d->cluster->counters, "replicas_contradicted", readiness_contradicted(n->node->cluster));
-        if (!d->is_rollback && d->is_lost[i] && n->node->cluster->group0.is_ready)
+        if (!d->is_rollback && d->is_lost[i] && n->node->cluster->metadata_log.is_ready)
             report_violation(d, "wiped node %u has bootstrapped a new cluster", n->id);
     }
 }

@@ -64,7 +64,7 @@ struct nemesis_profile;
 struct pending_corruption {
     struct sim_node *node; /* NULL if no corruption is pending. */
     uint64_t raft_group_id;
-    enum sim_damage kind;
+    enum sim_corruption kind;
     uint64_t index;
     /* The corruption is placed within this many leading bytes, because the end of the log may have been
      * truncated and rewritten. */

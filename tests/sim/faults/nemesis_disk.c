@@ -26,7 +26,7 @@ void nemesis_heal_disk(struct nemesis *n, struct sim_node *v)
     sim_disk_thin(v->host, false);
     sim_disk_fail_syncs(v->host, 0);
     sim_disk_fail_reads(v->host, 0);
-    sim_disk_rot_reads(v->host, 0);
+    sim_disk_corrupt_reads(v->host, 0);
 }
 
 /* Returns the run's faulty node, choosing `v` if there is none yet. Only one disk may be faulty, because
@@ -51,7 +51,7 @@ void nemesis_break_reads(struct nemesis *n, struct sim_node *v)
     if (nemesis_draw(n, 2) == 0)
         sim_disk_fail_reads(node->host, 5000 + (unsigned)nemesis_draw(n, 50000));
     else
-        sim_disk_rot_reads(node->host, 5000 + (unsigned)nemesis_draw(n, 50000));
+        sim_disk_corrupt_reads(node->host, 5000 + (unsigned)nemesis_draw(n, 50000));
 }
 
 struct choice {
@@ -96,7 +96,7 @@ static void record_truncation_point(void *data, struct sim_node *node, struct ra
             .raft_group_id = raft_group_id(g), .index = log_last_index(log), .end = log_size_bytes(log)};
 }
 
-void nemesis_schedule_corruption(struct nemesis *n, struct sim_node *node, enum sim_damage kind)
+void nemesis_schedule_corruption(struct nemesis *n, struct sim_node *node, enum sim_corruption kind)
 {
     struct choice c = {.nemesis = n};
     if (!cluster_node_is_up(node) ||
@@ -121,7 +121,8 @@ void nemesis_schedule_corruption(struct nemesis *n, struct sim_node *node, enum 
 void nemesis_record_truncation_points(struct nemesis *n)
 {
     struct pending_corruption *o = &n->corruption;
-    if (o->node != NULL && o->kind == SIM_CUT_FILE && o->journal_sequence == 0 && cluster_node_is_up(o->node))
+    if (o->node != NULL && o->kind == SIM_TRUNCATED_FILE && o->journal_sequence == 0 &&
+        cluster_node_is_up(o->node))
         cluster_each_group(o->node, record_truncation_point, n);
 }
 
@@ -130,7 +131,7 @@ void nemesis_mark_durable_points(struct nemesis *n, const struct journal *journa
     for (unsigned i = 0; i < n->truncation_point_count; i++) {
         struct journal_group state = {0};
         journal_get(journal, n->truncation_points[i].raft_group_id, &state);
-        n->truncation_points[i].is_durable = state.floor_index > n->truncation_points[i].index;
+        n->truncation_points[i].is_durable = state.recorded_durable_index > n->truncation_points[i].index;
     }
 }
 
@@ -143,7 +144,7 @@ void nemesis_recheck_durable_points(struct nemesis *n, const struct sim_node *no
         struct journal_group state = {0};
         if (cluster_node_is_up(node))
             journal_get(node->node->journal, n->truncation_points[i].raft_group_id, &state);
-        if (state.floor_index <= n->truncation_points[i].index)
+        if (state.recorded_durable_index <= n->truncation_points[i].index)
             n->truncation_points[i].is_durable = false;
     }
 }
@@ -157,7 +158,7 @@ bool nemesis_corruption_is_ready(struct nemesis *n)
         return false;
     struct journal *journal = o->node->node->journal;
     journal_get(journal, o->raft_group_id, &state);
-    if (state.floor_index < o->index) {
+    if (state.recorded_durable_index < o->index) {
         o->journal_sequence = 0;
         return false;
     }
@@ -174,15 +175,16 @@ void nemesis_corrupt_file(struct nemesis *n)
                                            "logs_truncated"};
     char path[128];
     struct pending_corruption *o = &n->corruption;
-    bool index = o->kind != SIM_CUT_FILE && nemesis_draw(n, 4) == 0;
+    bool index = o->kind != SIM_TRUNCATED_FILE && nemesis_draw(n, 4) == 0;
     snprintf(path, sizeof(path), "/data/groups/%016" PRIx64 "/%020d.%s", o->raft_group_id, 1,
              index ? "idx" : "log");
     if (n->verbose)
         fprintf(stderr, "[%7" PRIu64 " ms] node %u: %s in %s\n", sim_now_ns(n->sim) / MS, o->node->id,
                 counters[o->kind], path);
     /* Half of the truncations end at a batch boundary, namely at position 0. */
-    uint64_t position = o->kind == SIM_CUT_FILE && nemesis_draw(n, 2) == 0 ? 0 : nemesis_draw(n, o->size);
-    if (sim_disk_damage(o->node->host, path, position, o->kind) == 0)
+    uint64_t position =
+        o->kind == SIM_TRUNCATED_FILE && nemesis_draw(n, 2) == 0 ? 0 : nemesis_draw(n, o->size);
+    if (sim_disk_corrupt(o->node->host, path, position, o->kind) == 0)
         counters_add(n->counters, counters[o->kind], 1);
     o->node = NULL;
 }
@@ -198,7 +200,7 @@ void nemesis_truncate_logs(struct nemesis *n)
             continue;
         snprintf(path, sizeof(path), "/data/groups/%016" PRIx64 "/%020d.log", o->raft_group_id, 1);
         uint64_t end = nemesis_draw(n, 4) != 0 ? o->end : nemesis_draw(n, o->end);
-        if (sim_disk_damage(n->corruption.node->host, path, end, SIM_CUT_FILE) == 0)
+        if (sim_disk_corrupt(n->corruption.node->host, path, end, SIM_TRUNCATED_FILE) == 0)
             counters_add(n->counters, "logs_truncated", 1);
     }
     n->corruption.node = NULL;
@@ -209,7 +211,7 @@ void nemesis_truncate_logs(struct nemesis *n)
 void nemesis_corrupt_journal(struct nemesis *n, struct sim_node *node)
 {
     const char *path = node->disk_of % 2 == 0 ? "/data/journal" : "/data/journal.copy";
-    enum sim_damage kind = (enum sim_damage)nemesis_draw(n, SIM_CUT_FILE + 1);
-    if (nemesis_draw(n, 4) == 0 && sim_disk_damage(node->host, path, nemesis_draw(n, 4096), kind) == 0)
+    enum sim_corruption kind = (enum sim_corruption)nemesis_draw(n, SIM_TRUNCATED_FILE + 1);
+    if (nemesis_draw(n, 4) == 0 && sim_disk_corrupt(node->host, path, nemesis_draw(n, 4096), kind) == 0)
         counters_add(n->counters, "journals_corrupted", 1);
 }

@@ -145,7 +145,7 @@ static void misdirect_write(struct nemesis *n, struct sim_node *v)
 
 static void truncate_log(struct nemesis *n, struct sim_node *v)
 {
-    nemesis_schedule_corruption(n, nemesis_faulty_disk(n, v), SIM_CUT_FILE);
+    nemesis_schedule_corruption(n, nemesis_faulty_disk(n, v), SIM_TRUNCATED_FILE);
 }
 
 void nemesis_end_swap(struct nemesis *n)

@@ -36,7 +36,7 @@ void nemesis_heal_disk(struct nemesis *n, struct sim_node *v);
 struct sim_node *nemesis_faulty_disk(struct nemesis *n, struct sim_node *v);
 void nemesis_break_syncs(struct nemesis *n, struct sim_node *v);
 void nemesis_break_reads(struct nemesis *n, struct sim_node *v);
-void nemesis_schedule_corruption(struct nemesis *n, struct sim_node *node, enum sim_damage kind);
+void nemesis_schedule_corruption(struct nemesis *n, struct sim_node *node, enum sim_corruption kind);
 void nemesis_record_truncation_points(struct nemesis *n);
 void nemesis_mark_durable_points(struct nemesis *n, const struct journal *journal);
 /* Call it at every step after nemesis_mark_durable_points. */

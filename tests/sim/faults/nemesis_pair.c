@@ -64,7 +64,7 @@ static void truncate_first_segment(struct sim_node *node, uint64_t id, uint64_t 
 {
     char path[128];
     snprintf(path, sizeof(path), "/data/groups/%016" PRIx64 "/%020d.log", id, 1);
-    sim_disk_damage(node->host, path, position, SIM_CUT_FILE);
+    sim_disk_corrupt(node->host, path, position, SIM_TRUNCATED_FILE);
 }
 
 struct choice {

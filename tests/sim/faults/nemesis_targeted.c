@@ -67,7 +67,7 @@ static void find_corrupt_flag(void *data, uint64_t raft_group_id)
     struct corruption_search *search = data;
     struct journal_group state = {0};
     journal_get(search->journal, raft_group_id, &state);
-    search->found |= state.damaged;
+    search->found |= state.corrupt;
 }
 
 static void find_unsynced_repair(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
@@ -129,7 +129,7 @@ static void apply_disk_fault(struct nemesis *n)
     } else if (n->targeted.kind == TARGETED_WIPE) {
         if (!n->targeted.wiped)
             wipe_now(n);
-    } else if (n->corruption.kind == SIM_CUT_FILE) {
+    } else if (n->corruption.kind == SIM_TRUNCATED_FILE) {
         nemesis_truncate_logs(n);
     } else {
         nemesis_corrupt_file(n);
@@ -245,7 +245,7 @@ void nemesis_wipe(struct nemesis *n, struct sim_node *v)
  * third replica has the only complete copy. */
 void nemesis_inject_corruption(struct nemesis *n)
 {
-    bool ends = n->corruption.kind == SIM_CUT_FILE;
+    bool ends = n->corruption.kind == SIM_TRUNCATED_FILE;
     if (n->pair_corrupted && (!nemesis_all_nodes_up(n) || !nemesis_all_replicas_intact(n->cluster)))
         return;
     n->pair_corrupted = false;

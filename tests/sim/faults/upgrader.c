@@ -115,7 +115,7 @@ static void act(struct upgrader *u, const struct nemesis *nemesis)
 void upgrader_step(struct upgrader *u, const struct nemesis *nemesis)
 {
     uint64_t now_ns = sim_now_ns(u->cluster->sim);
-    if ((u->cluster->small_bounds >> BOUND_METADATA_LOG & 1) != 0 && now_ns >= u->next_command_ns) {
+    if ((u->cluster->small_limits >> SCALED_LIMIT_METADATA_LOG & 1) != 0 && now_ns >= u->next_command_ns) {
         u->next_command_ns = now_ns + COMMAND_GAP_MS * NS_PER_MS;
         append_command(random_node(u));
     }

@@ -30,7 +30,7 @@ static void produce_mib(uint32_t leader, size_t mib)
 static void assert_followers_dropped(uint32_t leader, uint64_t mib)
 {
     for (uint32_t node = 1; node <= NODES; node++)
-        assert_int_equal(sim_disk_forgotten_bytes(cluster.hosts[node - 1]), node == leader ? 0 : mib * MIB);
+        assert_int_equal(sim_disk_evicted_bytes(cluster.hosts[node - 1]), node == leader ? 0 : mib * MIB);
 }
 
 static void test_page_cache_keeps_leader_log_and_only_tail_of_follower_log(void **state)

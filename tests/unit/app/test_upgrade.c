@@ -34,7 +34,7 @@ static const struct metadata *metadata_of(const struct local_nodes *cluster, uns
 
 static const struct log *metadata_log_of(const struct local_nodes *cluster, unsigned index)
 {
-    return raft_group_log(cluster_of(cluster, index)->group0.group);
+    return raft_group_log(cluster_of(cluster, index)->metadata_log.group);
 }
 
 /* Returns true if all nodes are ready and connected, and have the same version of the metadata. */
@@ -240,7 +240,8 @@ static void propose_unknown_command(struct local_nodes *cluster)
     static const uint8_t unknown[] = {0xfa, 0x07, 0x00};           /* Field 127 with an empty message. */
     static const uint8_t valid[] = {0x32, 0x04, 0x08, 1, 0x10, 1}; /* An AllocateProducerIds command. */
     static struct proposal proposals[COMMANDS];
-    struct group0 *g = &cluster_of(cluster, cluster_controller(cluster_of(cluster, 0)) - 1)->group0;
+    struct metadata_log *g =
+        &cluster_of(cluster, cluster_controller(cluster_of(cluster, 0)) - 1)->metadata_log;
     const struct batch_options options = {.producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
     for (unsigned i = 0; i < COMMANDS; i++) {
         struct batch_builder builder;
@@ -262,7 +263,7 @@ static void propose_unknown_command(struct local_nodes *cluster)
 static void use_small_limits(struct local_nodes *cluster)
 {
     for (unsigned i = 0; i < NODES; i++) {
-        local_nodes_env(cluster, i)->small_bounds = 1u << BOUND_METADATA_LOG;
+        local_nodes_env(cluster, i)->small_limits = 1u << SCALED_LIMIT_METADATA_LOG;
         restart_with_max_level(cluster, i, cluster->configs[i].max_feature_level);
     }
     sim_run_for(cluster->sim, 10 * NS_PER_S); /* Leadership settles in this time. */
@@ -270,7 +271,7 @@ static void use_small_limits(struct local_nodes *cluster)
 
 static void await_stopped_replica(struct local_nodes *cluster, unsigned index, uint64_t version)
 {
-    const struct group0 *g = &cluster_of(cluster, index)->group0;
+    const struct metadata_log *g = &cluster_of(cluster, index)->metadata_log;
     const char *reason;
     AWAIT(cluster, g->has_failed);
     assert_int_equal(raft_group_failure(g->group, &reason), ERR_UNSUPPORTED_VERSION);
@@ -296,7 +297,7 @@ static void test_unknown_command_stops_metadata_replica_also_after_restart(void 
     unsigned stopped = 0;
     for (unsigned i = 0; i < NODES; i++) {
         assert_true(metadata_version(metadata_of(cluster, i)) <= version);
-        stopped += cluster_of(cluster, i)->group0.has_failed;
+        stopped += cluster_of(cluster, i)->metadata_log.has_failed;
     }
     assert_true(stopped >= 2);
 }

@@ -148,7 +148,7 @@ static void notify_metadata_roles(struct fake_world *w)
 {
     struct fake_leader *leader = leader_of(w, METADATA_GROUP_ID);
     for (unsigned i = 0; i < w->node_count; i++) {
-        struct raft_group *g = w->nodes[i].group0;
+        struct raft_group *g = w->nodes[i].metadata_log;
         if (g != NULL && g->opened == NULL && w->nodes[i].is_up) {
             bool leads = leader->node_id == g->node_id;
             g->callbacks->role_changed(g->data, leads ? RAFT_GROUP_LEADER : RAFT_GROUP_FOLLOWER, leader->term,
@@ -248,9 +248,9 @@ static void on_commit(struct env_task *task)
         w->committed = w->last;
     }
     for (unsigned i = 0; i < w->node_count; i++) {
-        while (w->nodes[i].is_up && w->held_node != i + 1 && w->nodes[i].group0 != NULL &&
-               w->nodes[i].group0->opened == NULL && w->nodes[i].group0->applied < w->committed) {
-            apply_next(w, w->nodes[i].group0);
+        while (w->nodes[i].is_up && w->held_node != i + 1 && w->nodes[i].metadata_log != NULL &&
+               w->nodes[i].metadata_log->opened == NULL && w->nodes[i].metadata_log->applied < w->committed) {
+            apply_next(w, w->nodes[i].metadata_log);
         }
     }
 }
@@ -262,7 +262,7 @@ void fake_world_commit(struct fake_world *w)
 
 void fake_world_reload(struct fake_world *w, uint32_t node_id)
 {
-    struct raft_group *g = fake_node(w, node_id)->group0;
+    struct raft_group *g = fake_node(w, node_id)->metadata_log;
     g->applied = 0;
     assert_int_equal(g->callbacks->restore(g->data, NULL, 0, 0), 0);
     fake_world_commit(w);
@@ -270,14 +270,14 @@ void fake_world_reload(struct fake_world *w, uint32_t node_id)
 
 void fake_world_join(struct fake_world *w)
 {
-    struct raft_group *g = fake_node(w, w->wiped_node)->group0;
+    struct raft_group *g = fake_node(w, w->wiped_node)->metadata_log;
     w->wiped_node = 0;
     g->callbacks->joined(g->data);
 }
 
 void fake_world_fail(struct fake_world *w, uint32_t node_id, int status)
 {
-    struct raft_group *g = fake_node(w, node_id)->group0;
+    struct raft_group *g = fake_node(w, node_id)->metadata_log;
     g->callbacks->failed(g->data, status, "injected by the test");
 }
 
@@ -339,7 +339,7 @@ int raft_group_open(struct consensus *c, const struct raft_group_options *option
     g->callbacks = options->callbacks;
     g->data = options->data;
     g->opened = cb;
-    c->group0 = g;
+    c->metadata_log = g;
     *group = g;
     env_defer(&c->world->env.env, &g->task, on_opened);
     return 0;
@@ -358,7 +358,7 @@ void raft_group_close(struct raft_group *g, bool clean, void (*closed)(void *dat
 {
     (void)clean;
     struct fake_world *w = g->world;
-    fake_node(w, g->node_id)->group0 = NULL;
+    fake_node(w, g->node_id)->metadata_log = NULL;
     fake_node(w, g->node_id)->cluster = NULL;
     if (fake_world_leader(w, METADATA_GROUP_ID) == g->node_id) {
         lose_uncommitted(w);
@@ -547,8 +547,9 @@ uint32_t consensus_leader_of(const struct consensus *c, uint64_t group, uint64_t
     return c->is_up ? leader->node_id : 0;
 }
 
-void consensus_forget_deleted(struct consensus *c,
-                              bool (*is_deleted)(const void *data, uint64_t raft_group_id), const void *data)
+void consensus_evict_deleted_groups(struct consensus *c,
+                                    bool (*is_deleted)(const void *data, uint64_t raft_group_id),
+                                    const void *data)
 {
     struct fake_world *w = c->world;
     for (unsigned i = 0; i < w->leader_count; i++) {
@@ -681,11 +682,11 @@ void journal_get(const struct journal *j, uint64_t group, struct journal_group *
     const struct consensus *node = (const struct consensus *)j;
     *state = (struct journal_group){0};
     for (unsigned i = 0; i < node->wiped_count; i++) {
-        state->damaged = state->emptied |= node->wiped[i] == group;
+        state->corrupt = state->wiped |= node->wiped[i] == group;
     }
 }
 
-uint64_t journal_put_emptied(struct journal *j, uint64_t group)
+uint64_t journal_put_wiped(struct journal *j, uint64_t group)
 {
     struct consensus *node = (struct consensus *)j;
     assert_true(node->wiped_count < FAKE_DISK_MAX);

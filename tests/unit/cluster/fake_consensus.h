@@ -60,7 +60,7 @@ struct consensus {
     uint32_t node_id;
     bool is_up;
     struct cluster *cluster;
-    struct raft_group *group0;
+    struct raft_group *metadata_log;
     uint64_t disk[FAKE_DISK_MAX]; /* The Raft groups that have a directory on this node. */
     unsigned disk_count;
     uint64_t wiped[FAKE_DISK_MAX]; /* The Raft groups that are marked as wiped in the journal. */

@@ -40,7 +40,7 @@ static void replica_start(void *data, const struct topic_meta *topic, const stru
         return;
     }
     cluster_replica_started(n->cluster, partition->raft_group_id, 0);
-    if (start.campaign_at_once && fake_world_leader(&n->fixture->world, partition->raft_group_id) == 0) {
+    if (start.campaign_immediately && fake_world_leader(&n->fixture->world, partition->raft_group_id) == 0) {
         fake_world_elect(&n->fixture->world, partition->raft_group_id, n->id);
     }
 }

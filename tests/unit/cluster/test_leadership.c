@@ -127,7 +127,7 @@ static void test_planned_stop_transfers_all_leaderships(void **state)
     assert_int_equal(create_on(f, 1, "t", 450, 3), 0);
     fake_world_run(&f->world, 5000);
     uint64_t begin = f->world.env.now_ns;
-    cluster_hand_over(cluster_of(f, 2), 5000, on_transferred, &still_leads);
+    cluster_transfer_leaderships(cluster_of(f, 2), 5000, on_transferred, &still_leads);
     RUN_UNTIL(f, still_leads != UINT32_MAX);
     assert_int_equal(still_leads, 0);
     assert_int_equal(leads(f, 2), 0);
@@ -147,7 +147,7 @@ static void test_planned_stop_waits_until_new_leaders_are_ready(void **state)
     fake_world_run(&f->world, 5000);
     assert_true(leads(f, 2) > 0);
     f->world.electing_node = 2;
-    cluster_hand_over(cluster_of(f, 2), 5000, on_transferred, &still_leads);
+    cluster_transfer_leaderships(cluster_of(f, 2), 5000, on_transferred, &still_leads);
     fake_world_run(&f->world, 500);
     assert_int_equal(leads(f, 2), 0);
     assert_int_equal(still_leads, UINT32_MAX);
@@ -163,7 +163,7 @@ static void test_planned_stop_with_unready_new_leaders_stops_waiting(void **stat
     assert_int_equal(create_on(f, 1, "t", 9, 3), 0);
     fake_world_run(&f->world, 5000);
     f->world.electing_node = 2;
-    cluster_hand_over(cluster_of(f, 2), 10000, on_transferred, &still_leads);
+    cluster_transfer_leaderships(cluster_of(f, 2), 10000, on_transferred, &still_leads);
     fake_world_run(&f->world, 2000);
     assert_int_equal(still_leads, 0);
 }
@@ -177,7 +177,7 @@ static void test_planned_stop_of_all_nodes_does_not_cycle_leaderships(void **sta
     fake_world_run(&f->world, 5000);
     uint64_t begin = f->world.env.now_ns;
     for (uint32_t id = 1; id <= NODES; id++) {
-        cluster_hand_over(cluster_of(f, id), 10000, on_transferred, &still_lead[id - 1]);
+        cluster_transfer_leaderships(cluster_of(f, id), 10000, on_transferred, &still_lead[id - 1]);
     }
     for (uint32_t id = 1; id <= NODES; id++) {
         RUN_UNTIL(f, still_lead[id - 1] != UINT32_MAX);

@@ -221,10 +221,10 @@ static void on_raw_response(struct rpc_request *req, int status, const struct rp
     raw->is_done = true;
     raw->status = status;
     if (status == 0) {
-        Flotilla__ControllerAnswer *reply =
-            flotilla__controller_answer__unpack(NULL, response->header_size, response->header);
+        Flotilla__ControllerResponse *reply =
+            flotilla__controller_response__unpack(NULL, response->header_size, response->header);
         raw->status = reply->error;
-        flotilla__controller_answer__free_unpacked(reply, NULL);
+        flotilla__controller_response__free_unpacked(reply, NULL);
     }
 }
 

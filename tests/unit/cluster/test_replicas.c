@@ -216,7 +216,7 @@ static void test_corrupt_metadata_replica_is_reopened(void **state)
     assert_false(is_ready(f, 3, "the metadata replica failed"));
     fake_world_run(&f->world, 1000);
     assert_false(is_ready(f, 3, "the metadata replica failed"));
-    assert_false(cluster_tables_current(n->cluster));
+    assert_false(cluster_metadata_current(n->cluster));
     assert_int_equal(create_on(f, 1, "meanwhile", 2, 3), 0);
     fake_world_run(&f->world, 10000);
     assert_int_equal(f->world.fail_opens, 0);

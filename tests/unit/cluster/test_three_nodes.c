@@ -149,7 +149,7 @@ static void replica_start(void *data, const struct topic_meta *topic, const stru
         .segment_bytes = topic->config.segment_bytes,
         .segment_ms = topic->config.segment_ms,
         .cache_bytes = 1 << 16,
-        .campaign_at_once = start.campaign_at_once,
+        .campaign_immediately = start.campaign_immediately,
         .callbacks = &raft_group_callbacks,
         .data = r,
     };
@@ -168,7 +168,7 @@ static void erase(struct test_node *n, uint64_t group)
     data_dir_group_path(n->data_dir, group, directory, sizeof directory);
     int rc = env_dir_remove(n->env, directory);
     assert_true(rc == 0 || rc == ERR_NOT_FOUND);
-    (void)journal_forget(n->journal, group);
+    (void)journal_delete_group(n->journal, group);
     n->erased++;
 }
 
@@ -559,7 +559,7 @@ static void test_planned_stop_transfers_partition_and_controller_leadership(void
     create(f, 1, "t", 12);
     assert_false(leads_nothing(f, other, leaving, "t"));
     unsigned still_leads = UINT32_MAX;
-    cluster_hand_over(cluster_of(f, leaving), 5000, on_transferred, &still_leads);
+    cluster_transfer_leaderships(cluster_of(f, leaving), 5000, on_transferred, &still_leads);
     RUN_UNTIL(f, still_leads != UINT32_MAX);
     assert_int_equal(still_leads, 0);
     RUN_UNTIL(f, leads_nothing(f, other, leaving, "t") && controller(f, other) != leaving);

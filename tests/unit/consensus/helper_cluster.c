@@ -231,9 +231,9 @@ static void open_group(struct test_node *node, unsigned number)
         .replica_count = c->n,
         .segment_bytes = c->segment_bytes,
         .cache_bytes = 1 << 20,
-        .abstains_when_new = c->abstains_when_new,
-        .tells_commits = c->tells_commits,
-        .campaign_at_once = replicas[0] == node->id,
+        .detects_wiped_disk = c->detects_wiped_disk,
+        .pushes_commits = c->pushes_commits,
+        .campaign_immediately = replicas[0] == node->id,
         .callbacks = &callbacks,
         .data = t,
     };
@@ -282,7 +282,7 @@ void node_start(struct test_node *node)
     env_dir_sync(node->env, c->dir[0] ? c->dir : "/");
     open_journal(node);
     for (unsigned i = 0; i < c->n_groups && node->id == c->corrupt_node_id; i++)
-        journal_put_damaged(node->journal, i + 1, true);
+        journal_put_corrupt(node->journal, i + 1, true);
     node->flusher = flusher_create(node->env, 4);
     throttle_init(&node->throttle, node->env, NULL, THROTTLE_DEFAULT_LIMITS);
     const struct rpc_options rpc = {

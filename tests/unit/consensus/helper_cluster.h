@@ -63,8 +63,8 @@ struct test_cluster {
     uint64_t entry_memory_total_bytes;
     uint64_t segment_bytes;
     size_t state_bytes; /* Bytes of padding in each snapshot. */
-    bool abstains_when_new;
-    bool tells_commits;
+    bool detects_wiped_disk;
+    bool pushes_commits;
     /* Id of a node whose replicas are marked as corrupt before they start, as after a disk replacement; or
      * 0. */
     uint32_t corrupt_node_id;

@@ -184,7 +184,7 @@ bool simulated_is_corrupt(const struct simulated *s, unsigned i)
 {
     struct journal_group state;
     journal_get(s->cluster.nodes[i].journal, 1, &state);
-    return state.damaged;
+    return state.corrupt;
 }
 
 struct awaited {

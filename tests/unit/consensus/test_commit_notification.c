@@ -1,4 +1,4 @@
-/* With tells_commits, followers apply an entry right after the leader, without waiting for the next
+/* With pushes_commits, followers apply an entry right after the leader, without waiting for the next
  * heartbeat. These tests run on simulated hosts. */
 #include "node/consensus/consensus_internal.h"
 #include "tests/unit/consensus/helper_simulated.h"
@@ -16,7 +16,7 @@ static int set_up(void **state)
     *state = &simulated;
     simulated_init(&simulated, NODES, 1);
     simulated.cluster.heartbeat_ms = 100;
-    simulated.cluster.tells_commits = true;
+    simulated.cluster.pushes_commits = true;
     simulated_bring_up(&simulated);
     return 0;
 }

@@ -135,12 +135,12 @@ static void test_follower_with_full_disk_is_not_in_sync(void **state)
 
 static const char *const journals[] = {"journal", "journal.copy"};
 
-static void restart_with_corrupt_journal(const char *copy, enum sim_damage corrupt, uint64_t position)
+static void restart_with_corrupt_journal(const char *copy, enum sim_corruption corrupt, uint64_t position)
 {
     char path[400];
     snprintf(path, sizeof path, "%s/%s", cluster->nodes[victim].dir, copy);
     simulated_kill(&simulated, victim);
-    assert_int_equal(sim_disk_damage(simulated.hosts[victim], path, position, corrupt), 0);
+    assert_int_equal(sim_disk_corrupt(simulated.hosts[victim], path, position, corrupt), 0);
     simulated_propose(&simulated, 1, 1000);
     (void)sim_host_restart(simulated.hosts[victim]);
     fill_disk(0);
@@ -166,7 +166,7 @@ static void test_journal_without_space_reports_full_disk(void **state)
 {
     (void)state;
     for (unsigned copy = 0; copy < 2; copy++) {
-        restart_with_corrupt_journal(journals[copy], SIM_CUT_FILE, 0);
+        restart_with_corrupt_journal(journals[copy], SIM_TRUNCATED_FILE, 0);
         assert_true(simulated_run_until(&simulated, 5000, is_full, NULL));
         assert_true(simulated_run_until(&simulated, 1000, is_out_of_sync, NULL));
         check_recovery();

@@ -46,7 +46,7 @@ static void test_leader_table_evicts_deleted_groups(void **state)
     unsigned known = HASH_COUNT(c->leaders);
     leaders_announce(c, deleted, 5, NULL, 0);
     leaders_announce(c, deleted + 1, 5, NULL, 0);
-    consensus_forget_deleted(c, matches_id, &deleted);
+    consensus_evict_deleted_groups(c, matches_id, &deleted);
     assert_int_equal(HASH_COUNT(c->leaders), known + 1);
     assert_int_equal(consensus_leader_of(c, deleted, NULL), 0);
     assert_int_equal(consensus_leader_of(c, deleted + 1, NULL), 1);

@@ -82,7 +82,7 @@ static void lose_power(void)
     /* This triggers a snapshot, which must not become durable before the entries. */
     propose_for(100, PAYLOAD);
     assert_in_range(cluster->acked - before, 98, 100);
-    uint64_t sequence = journal_put_floor(leader->journal, ANOTHER_GROUP, 1);
+    uint64_t sequence = journal_put_durable_index(leader->journal, ANOTHER_GROUP, 1);
     assert_true(simulated_run_until(&simulated, 5000, journal_has, &sequence));
     simulated_crash(&simulated, leader->id - 1);
     simulated_start(&simulated, leader->id - 1);

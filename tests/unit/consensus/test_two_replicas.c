@@ -17,7 +17,7 @@ static int set_up(void **state)
 {
     *state = &simulated;
     simulated_init(&simulated, NODES, 1);
-    cluster->abstains_when_new = true; /* Two new replicas must not wait for each other. */
+    cluster->detects_wiped_disk = true; /* Two new replicas must not wait for each other. */
     simulated_bring_up(&simulated);
     return 0;
 }
@@ -130,7 +130,7 @@ static void test_corrupt_replica_discards_entries_that_candidate_lacks(void **st
     sim_link_cut(simulated.hosts[1], simulated.hosts[0]);
     for (int i = 0; i < 5; i++)
         assert_true(cluster_propose(cluster, &cluster->nodes[ahead], 0, 100));
-    journal_put_damaged(cluster->nodes[ahead].journal, GROUP_ID, true);
+    journal_put_corrupt(cluster->nodes[ahead].journal, GROUP_ID, true);
     sim_run_for(simulated.sim, 50ull * MS);
     assert_true(log_last_index(raft_group_log(cluster->nodes[ahead].groups[0].group)) >
                 log_last_index(raft_group_log(cluster->nodes[1 - ahead].groups[0].group)));

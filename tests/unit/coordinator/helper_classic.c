@@ -203,7 +203,7 @@ int16_t heartbeat(struct classic_world *w, const char *member_id, int32_t genera
 enum classic_state state_of(const struct classic_world *w)
 {
     struct classic_view view;
-    if (!classic_look(w->classic, "g", &view))
+    if (!classic_get_view(w->classic, "g", &view))
         return CLASSIC_EMPTY;
     classic_view_close(&view);
     return view.state;

@@ -194,7 +194,7 @@ static void test_last_seen_time_after_rejoin_is_not_in_future(void **state)
     struct classic_view view;
     join(w, "");
     join_as(w, (struct member_options){.member_id = "c-1", .session_ms = SESSION_MS - 1000});
-    assert_true(classic_look(w->classic, "g", &view));
+    assert_true(classic_get_view(w->classic, "g", &view));
     assert_int_equal(view.members[0].last_seen_ms, w->now_ms);
     classic_view_close(&view);
 }

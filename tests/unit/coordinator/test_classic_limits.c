@@ -207,7 +207,7 @@ static void test_new_group_beyond_group_limit_is_rejected(void **state)
     assert_int_equal(one_more_group(w), KAFKA_ERR_POLICY_VIOLATION);
     assert_int_equal(one_more_group(w), KAFKA_ERR_POLICY_VIOLATION);
     /* The rejected group leaves no state. */
-    assert_false(classic_look(w->classic, group_names[w->settings.groups_max], &view));
+    assert_false(classic_get_view(w->classic, group_names[w->settings.groups_max], &view));
     /* Existing groups may still grow. */
     assert_false(join_as(w, (struct member_options){.group = group_names[0]})->completed);
 }

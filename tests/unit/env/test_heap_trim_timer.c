@@ -30,9 +30,9 @@ static void test_heap_trim_timer_releases_unused_memory_repeatedly(void **state)
 #endif
     static void *blocks[BLOCKS];
     struct env *env = *state;
-    struct slack_timer timer;
+    struct heap_trim_timer timer;
     size_t before = heap_unused_bytes();
-    slack_timer_start(&timer, env, 2 * MS);
+    heap_trim_timer_start(&timer, env, 2 * MS);
     for (unsigned round = 0; round < 2; round++) {
         void *last = take_memory(blocks);
         free_memory(blocks);
@@ -40,7 +40,7 @@ static void test_heap_trim_timer_releases_unused_memory_repeatedly(void **state)
         RUN_UNTIL(env, heap_unused_bytes() < before + 10 * MIB);
         free(last);
     }
-    slack_timer_stop(&timer);
+    heap_trim_timer_stop(&timer);
 }
 
 int main(void)

@@ -335,7 +335,7 @@ static void test_stream_write_to_closed_peer_fails(void **state)
     unsigned before = f->client.written;
     write_bytes(&f->client, "x", 1);
     write_bytes(&f->client, "y", 1);
-    helper_turn(f->env);
+    helper_run_once(f->env);
     assert_in_range(f->client.written - before, 0, 1);
 }
 
@@ -463,7 +463,7 @@ static void test_listener_without_descriptors_pauses_accepting(void **state)
     uint64_t end_ns = env_clock_ns(f->env) + 30 * MS;
     unsigned iterations = 0;
     for (; env_clock_ns(f->env) < end_ns; iterations++)
-        helper_turn(f->env);
+        helper_run_once(f->env);
     limit_files(before);
     assert_false(f->server.connected);
     assert_true(iterations < 30);

@@ -327,7 +327,7 @@ void data_dir_group_path(const struct data_dir *dir, uint64_t raft_group_id, cha
     snprintf(out, out_size, "data/groups/%llu", (unsigned long long)raft_group_id);
 }
 
-uint64_t journal_forget(struct journal *j, uint64_t raft_group_id)
+uint64_t journal_delete_group(struct journal *j, uint64_t raft_group_id)
 {
     ((struct fixture *)j)->cluster.erased_group_id = raft_group_id;
     return 1;

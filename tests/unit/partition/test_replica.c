@@ -22,7 +22,7 @@ static int setup_unstarted(void **state)
 static void start(struct fixture *f)
 {
     broker_replica_callbacks.start(f->broker, &f->topic, &f->meta,
-                                   (struct replica_start){.campaign_at_once = false});
+                                   (struct replica_start){.campaign_immediately = false});
 }
 
 static void start_and_open(struct fixture *f)

@@ -105,7 +105,7 @@ static void test_finish_into_produces_same_bytes_as_finish(void **state)
             assert_int_equal(into.size, batch->size);
             assert_memory_equal(into.data, batch->data, batch->size);
             bytes_clear(&into);
-            batch_builder_give(&b, &into);
+            batch_builder_recycle(&b, &into);
             batch_builder_reset(&b);
         }
     }

@@ -29,7 +29,7 @@ static void test_disabled_quota_delays_no_client(void **state)
     struct quota q;
     quota_init(&q, 0);
     assert_int_equal(charge(&q, SECOND, "a", UINT32_MAX), 0);
-    assert_int_equal(quota_portion(&q), SIZE_MAX);
+    assert_int_equal(quota_burst_bytes(&q), SIZE_MAX);
     assert_int_equal(q.count, 0);
     quota_close(&q);
 }
@@ -39,7 +39,7 @@ static void test_quota_delays_only_bytes_beyond_one_second_burst(void **state)
     (void)state;
     struct quota q;
     quota_init(&q, RATE);
-    assert_int_equal(quota_portion(&q), RATE);
+    assert_int_equal(quota_burst_bytes(&q), RATE);
     assert_int_equal(charge(&q, 100 * SECOND, "a", RATE), 0);
     assert_int_equal(charge(&q, 100 * SECOND, "a", 250), 250);
     assert_int_equal(charge(&q, 100 * SECOND + SECOND / 4, "a", 0), 0);

@@ -16,7 +16,7 @@ static unsigned seen_corrupt; /* Mask of the nodes that were seen with a corrupt
 static void find_corrupt_replica(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
     (void)p;
-    if (probe_is_damaged(g))
+    if (probe_is_corrupt(g))
         *(unsigned *)data |= 1u << (n->id - 1);
 }
 

@@ -22,7 +22,7 @@ static bool is_replaced(struct cluster_fixture *g)
     for (unsigned i = 0; i < FIXTURE_NODES; i++) {
         const struct sim_node *n = &g->cluster.nodes[i];
         if (n != deposed && cluster_node_is_up(n) && n->node->cluster != NULL &&
-            n->node->cluster->group0.is_ready)
+            n->node->cluster->metadata_log.is_ready)
             return true;
     }
     return false;
@@ -38,7 +38,7 @@ static struct sim_node *elect_without_the_leader(struct cluster_fixture *g)
     assert_true(counters_get(&g->counters, "votes_counted") > 0);
     for (unsigned i = 0; i < FIXTURE_NODES; i++) {
         struct sim_node *n = &g->cluster.nodes[i];
-        if (n != deposed && !n->node->cluster->group0.is_ready)
+        if (n != deposed && !n->node->cluster->metadata_log.is_ready)
             return n;
     }
     return NULL;

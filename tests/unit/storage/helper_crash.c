@@ -104,7 +104,7 @@ void crash_open_log(struct crash_test *t)
     req.data = t;
     assert_int_equal(log_open(&options, &req, on_open), 0);
     assert_true(sim_run_until(t->sim, 10000 * MS, is_open, t));
-    if (t->open_status != 0 || t->recovery.damaged)
+    if (t->open_status != 0 || t->recovery.corrupt)
         printf("recovery: %s\n", t->recovery.message);
     assert_int_equal(t->open_status, 0);
 }
@@ -126,7 +126,7 @@ void crash_start_process(struct crash_test *t, struct env *env)
 {
     crash_open_journal(t, env);
     crash_open_log(t);
-    assert_false(t->recovery.damaged);
+    assert_false(t->recovery.corrupt);
 }
 
 void crash_end_process(struct crash_test *t)

@@ -32,15 +32,15 @@ const char *fixture_journal_copy(const struct fixture *f, unsigned copy)
 }
 
 void fixture_expect_group(struct fixture *f, uint64_t id, uint64_t term, uint64_t vote,
-                          uint64_t durable_index, bool damaged, const char *snapshot)
+                          uint64_t durable_index, bool corrupt, const char *snapshot)
 {
     struct journal_group g;
 
     journal_get(f->journal, id, &g);
     assert_int_equal(g.term, term);
     assert_int_equal(g.vote, vote);
-    assert_int_equal(g.floor_index, durable_index);
-    assert_int_equal(g.damaged, damaged);
+    assert_int_equal(g.recorded_durable_index, durable_index);
+    assert_int_equal(g.corrupt, corrupt);
     assert_int_equal(g.snapshot.size, strlen(snapshot));
     if (snapshot[0] != '\0')
         assert_memory_equal(g.snapshot.data, snapshot, strlen(snapshot));

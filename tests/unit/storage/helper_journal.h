@@ -13,6 +13,6 @@ int fixture_try_journal(struct fixture *f, char *message, size_t size);
 const char *fixture_journal_copy(const struct fixture *f, unsigned copy);
 /* Checks a group's state. `snapshot` is a string, which is empty if no snapshot is expected. */
 void fixture_expect_group(struct fixture *f, uint64_t id, uint64_t term, uint64_t vote,
-                          uint64_t durable_index, bool damaged, const char *snapshot);
+                          uint64_t durable_index, bool corrupt, const char *snapshot);
 
 #endif

@@ -28,7 +28,7 @@ struct inner_segments fixture_several_segments(struct fixture *f)
 
 void fixture_put_durable_index(struct fixture *f, uint64_t durable_index)
 {
-    fixture_sync_journal(f, journal_put_floor(f->journal, f->options.raft_group_id, durable_index));
+    fixture_sync_journal(f, journal_put_durable_index(f->journal, f->options.raft_group_id, durable_index));
 }
 
 bool fixture_is_marked_corrupt(struct fixture *f)
@@ -36,7 +36,7 @@ bool fixture_is_marked_corrupt(struct fixture *f)
     struct journal_group state;
 
     journal_get(f->journal, f->options.raft_group_id, &state);
-    return state.damaged;
+    return state.corrupt;
 }
 
 uint64_t fixture_known_end(struct fixture *f)
@@ -52,8 +52,8 @@ uint64_t fixture_known_end(struct fixture *f)
 void fixture_expect_corruption(struct fixture *f, uint64_t index)
 {
     fixture_open(f);
-    assert_true(f->recovery.damaged);
-    assert_int_equal(f->recovery.damaged_index, index);
+    assert_true(f->recovery.corrupt);
+    assert_int_equal(f->recovery.corrupt_index, index);
     assert_true(strlen(f->recovery.message) > 20);
     assert_true(fixture_is_marked_corrupt(f));
     model_truncate(&f->model, index);
@@ -64,7 +64,7 @@ void fixture_expect_unsynced_end(struct fixture *f, uint64_t last_index)
 {
     fixture_open(f);
     assert_false(f->recovery.clean);
-    assert_false(f->recovery.damaged);
+    assert_false(f->recovery.corrupt);
     model_truncate(&f->model, last_index + 1);
     fixture_check(f);
 }

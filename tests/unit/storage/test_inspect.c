@@ -146,7 +146,7 @@ static void test_inspect_of_intact_log_reports_all_batches(void **state)
     assert_int_equal(s.segments, seen.segments);
     assert_int_equal(s.records, model_end_offset(&f->model));
     assert_int_equal(seen.records, s.records);
-    assert_int_equal(s.notes + s.damages, 0);
+    assert_int_equal(s.notes + s.corruptions, 0);
     fixture_segment_path(f, 1, ".idx", path);
     inspect(f, path, &seen, 0);
     uint64_t index_entries = seen.index_entries;
@@ -169,7 +169,7 @@ static void test_inspect_with_bit_flip_reports_its_position(void **state)
     uint64_t at = prng_below(&f->prng, helper_file_size(path));
     helper_flip(path, at, 32);
     struct inspect_summary s = inspect_corrupted(f, path, at, &seen, 0);
-    assert_int_equal(s.damages, 1);
+    assert_int_equal(s.corruptions, 1);
     assert_true(seen.problem_position <= at);
 }
 
@@ -191,7 +191,7 @@ static void test_inspect_with_missing_segment_reports_corruption(void **state)
     char message[256];
     assert_int_equal(
         inspect_path(f->env, f->log_directory, &problems_only, &seen, &s, message, sizeof(message)), 0);
-    assert_int_equal(s.damages, 1);
+    assert_int_equal(s.corruptions, 1);
     assert_non_null(strstr(seen.last_problem, "missing"));
 }
 
@@ -213,7 +213,7 @@ static void test_inspect_with_forged_segment_reports_corruption(void **state)
     struct inspect_summary s;
     char message[256];
     assert_int_equal(inspect_path(f->env, path, &problems_only, &seen, &s, message, sizeof(message)), 0);
-    assert_int_equal(s.damages, 1);
+    assert_int_equal(s.corruptions, 1);
     assert_non_null(strstr(seen.last_problem, "older copy"));
 }
 
@@ -232,7 +232,7 @@ static void test_inspect_with_torn_tail_reports_a_note(void **state)
     fixture_segment_path(f, 1, ".log", path);
     helper_fill(path, end, "torn", 4);
     struct inspect_summary s = inspect(f, f->log_directory, &seen, 0);
-    assert_int_equal(s.damages, 0);
+    assert_int_equal(s.corruptions, 0);
     assert_int_equal(s.notes, 1);
     assert_int_equal(seen.problem_position, end);
 }
@@ -256,7 +256,7 @@ static void test_inspect_of_data_directory_reports_identity_journal_and_logs(voi
     struct inspect_summary s = inspect(f, data, &seen, 0);
     assert_int_equal(seen.node_id, 3);
     assert_int_equal(s.batches, f->model.n);
-    assert_int_equal(s.damages, 0);
+    assert_int_equal(s.corruptions, 0);
     /* The copies are identical, so their records are reported once. */
     assert_int_equal(seen.same_journals, 1);
     uint64_t records = seen.journal_records;
@@ -267,10 +267,10 @@ static void test_inspect_of_data_directory_reports_identity_journal_and_logs(voi
     assert_int_equal(env_dir_remove(f->env, f->log_directory), 0);
     assert_int_equal(env_dir_create(f->env, f->log_directory), 0);
     s = inspect(f, data, &seen, 0);
-    assert_int_equal(s.damages, 1);
+    assert_int_equal(s.corruptions, 1);
     helper_flip(f->journal_path, 40, 1);
     s = inspect(f, f->journal_path, &seen, 0);
-    assert_true(s.damages + s.notes > 0);
+    assert_true(s.corruptions + s.notes > 0);
     /* Records that one copy lacks are reported from the other. */
     s = inspect(f, data, &seen, 0);
     assert_int_equal(seen.same_journals, 0);

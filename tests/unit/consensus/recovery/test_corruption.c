@@ -340,7 +340,7 @@ static bool has_started_truncation(void *data)
 {
     struct journal_group state;
     journal_get(cluster->nodes[*(unsigned *)data].journal, GROUP_ID, &state);
-    return state.at_rest;
+    return state.is_frozen;
 }
 
 /* Both corrupt replicas lose power while they truncate their logs, at a different moment in each round. They

@@ -171,12 +171,12 @@ static void test_catchup_waits_for_journal_without_polling(void **state)
     enum { SECONDS = 3, ITERATIONS_PER_S = 500 }; /* This allows for heartbeats and other timers. */
     assert_true(simulated_run_until(&simulated, 5000, is_fetching, NULL));
     group()->fetched.sequence = UINT64_MAX; /* The record never becomes durable. */
-    uint64_t iterations = sim_host_turns(simulated.hosts[behind]);
+    uint64_t iterations = sim_host_iterations(simulated.hosts[behind]);
     sim_run_for(simulated.sim, SECONDS * 1000ull * MS);
-    assert_true(sim_host_turns(simulated.hosts[behind]) - iterations < SECONDS * ITERATIONS_PER_S);
+    assert_true(sim_host_iterations(simulated.hosts[behind]) - iterations < SECONDS * ITERATIONS_PER_S);
     assert_non_null(group()->catchup);
     group()->fetched.sequence = 0;
-    journal_put_floor(cluster->nodes[behind].journal, GROUP_ID, 0);
+    journal_put_durable_index(cluster->nodes[behind].journal, GROUP_ID, 0);
     simulated_settle(&simulated);
 }
 

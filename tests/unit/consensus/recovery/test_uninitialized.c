@@ -19,7 +19,7 @@ static void init(void **state)
 {
     *state = &simulated;
     simulated_init(&simulated, NODES, 1);
-    cluster->abstains_when_new = true;
+    cluster->detects_wiped_disk = true;
 }
 
 static int set_up(void **state)
@@ -38,7 +38,7 @@ static bool is_wiped(unsigned node)
 {
     struct journal_group state;
     journal_get(cluster->nodes[node].journal, GROUP_ID, &state);
-    return state.emptied;
+    return state.wiped;
 }
 
 /* Cuts all links of the node, in both directions. */
@@ -126,7 +126,7 @@ static void starts_again_before_any_leader(bool is_corrupt)
     simulated_await_open(&simulated, wiped);
     journal_put_hard_state(cluster->nodes[wiped].journal, GROUP_ID, 9, 0);
     if (is_corrupt)
-        journal_put_damaged(cluster->nodes[wiped].journal, GROUP_ID, true);
+        journal_put_corrupt(cluster->nodes[wiped].journal, GROUP_ID, true);
     sim_run_for(simulated.sim, 100ull * MS);
     simulated_kill(&simulated, wiped);
     simulated_start(&simulated, wiped);

@@ -110,7 +110,7 @@ static void test_term_far_ahead_in_heartbeat_is_rejected(void **state)
     (void)state;
     heartbeat.term = UINT64_MAX;
     const struct bytes header = {.data = encoded, .size = heartbeat_encode(&heartbeat, encoded)};
-    assert_true(deliver(follower, (struct frame){.head.type = FRAME_PEER_BEATS}, &header));
+    assert_true(deliver(follower, (struct frame){.head.type = FRAME_PEER_HEARTBEATS}, &header));
     assert_int_equal(raft_group_term(group_of(follower)), term);
 }
 

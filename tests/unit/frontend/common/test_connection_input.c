@@ -89,7 +89,7 @@ static const char *foreign(const void *first)
     return NULL;
 }
 
-static void say_why(struct connection *c, int error, const char *message)
+static void send_error(struct connection *c, int error, const char *message)
 {
     (void)error, (void)message;
     ((struct client *)c)->rejected = true;
@@ -105,7 +105,7 @@ static const struct connection_protocol protocol = {.name = "test",
                                                     .open = open_client,
                                                     .next_frame = next_frame,
                                                     .foreign = foreign,
-                                                    .say_why = say_why,
+                                                    .send_error = send_error,
                                                     .end_waits = detach,
                                                     .detach = detach};
 
@@ -155,8 +155,8 @@ static int set_up(void **state)
     frame_ms = 0;
     read_pool_init(&server.pool);
     queue_init(&server.connections);
-    queue_init(&server.input_line);
-    queue_init(&server.trickle_line);
+    queue_init(&server.deferred_input);
+    queue_init(&server.slow_senders);
     return 0;
 }
 
@@ -166,7 +166,7 @@ static int tear_down(void **state)
     for (unsigned i = 0; i < client_count; i++)
         connection_close(&clients[i]->base);
     env_timer_stop(server.env, &server.input_timer);
-    env_timer_stop(server.env, &server.trickle_timer);
+    env_timer_stop(server.env, &server.slow_sender_timer);
     read_pool_close(&server.pool);
     env_destroy(server.env);
     return 0;
@@ -218,7 +218,7 @@ static void test_complete_frames_over_memory_limit_are_deferred(void **state)
     struct client *c = connect_client();
     server.unsent_bytes = MEMORY_LIMIT_BYTES + 1; /* Other connections exceed the memory limit. */
     c->base.request_count = 1;
-    c->base.charged_bytes = SERVER_MOST_SHARE_BYTES;
+    c->base.charged_bytes = SERVER_SHARE_MAX_BYTES;
     receive(c, bytes, size);
     assert_false(c->rejected);
     assert_int_equal(c->seen, 0);
@@ -253,7 +253,7 @@ static unsigned receive_in_chunks(struct client *c, unsigned count, size_t paylo
     for (size_t at = 0; at < size; at += chunk) {
         env_run_once(server.env, false);
         receive(c, bytes + at, chunk < size - at ? chunk : size - at);
-        waits += !queue_empty(&server.trickle_line);
+        waits += !queue_empty(&server.slow_senders);
         while (c->base.paused)
             env_run_once(server.env, true);
     }
@@ -280,7 +280,7 @@ static void test_paused_slow_senders_are_all_resumed(void **state)
             receive(c, bytes + at, 1);
     }
     free(bytes);
-    while (env_timer_running(&server.trickle_timer) || env_timer_running(&server.input_timer))
+    while (env_timer_running(&server.slow_sender_timer) || env_timer_running(&server.input_timer))
         env_run_once(server.env, false);
     for (unsigned i = 0; i < CLIENTS; i++)
         assert_true(connection_is_open(&clients[i]->base) && !clients[i]->base.paused);

@@ -84,7 +84,7 @@ static void queue_output(size_t size)
     struct buf *b = buf_create(size);
     for (size_t i = 0; i < size; i++)
         b->data[i] = next_byte++;
-    connection_gather(&connection, slice_of(b, b->data, size));
+    connection_queue_output(&connection, slice_of(b, b->data, size));
     buf_unref(b);
     connection_flush_later(&connection);
 }

@@ -23,7 +23,7 @@ struct fixture {
 
 enum { LARGE = 40 * 1024 * 1024, TOTAL_BODY_BYTES = 64 * 1024 * 1024 };
 
-static bool handle_request(void *data, const char *path, struct http_answer *out)
+static bool handle_request(void *data, const char *path, struct http_response *out)
 {
     struct fixture *f = data;
     f->requests++;
@@ -281,9 +281,9 @@ static void test_metrics_over_memory_limit_return_503(void **state)
     for (unsigned i = 0; i < MANY; i++)
         metrics_add_counter(&metrics, &metric[i], "many", "Many.", NULL, &value);
     for (size_t available_bytes = 0; available_bytes <= SIZE_MAX / 2; available_bytes += SIZE_MAX / 2) {
-        struct http_answer response = {.status = 200, .max_body_bytes = available_bytes};
+        struct http_response response = {.status = 200, .max_body_bytes = available_bytes};
         unsigned steps = 1;
-        while (!endpoints_answer(&endpoints, "/metrics", &response))
+        while (!endpoints_handle(&endpoints, "/metrics", &response))
             steps++;
         assert_int_equal(response.status, available_bytes == 0 ? 503 : 200);
         assert_true(available_bytes == 0 ? steps == 1 : steps > 1);

@@ -27,11 +27,11 @@ static void test_journal_state_survives_reopen(void **state)
     fixture_expect_group(f, 7, 3, 1, 0, false, ""); /* A put is visible before it is durable. */
     assert_true(journal_durable(f->journal) < first);
     journal_put_snapshot(f->journal, 7, snapshot);
-    journal_put_floor_lazy(f->journal, 7, 55);
+    journal_put_durable_index_lazy(f->journal, 7, 55);
     journal_put_hard_state(f->journal, 8, 1, 2);
     journal_put_hard_state(f->journal, 9, 1, 2);
-    journal_forget(f->journal, 9);
-    fixture_sync_journal(f, journal_put_damaged(f->journal, 8, true));
+    journal_delete_group(f->journal, 9);
+    fixture_sync_journal(f, journal_put_corrupt(f->journal, 8, true));
     slice_unref(&snapshot);
     for (int i = 0; i < 2; i++) {
         fixture_reopen_journal(f);
@@ -42,7 +42,7 @@ static void test_journal_state_survives_reopen(void **state)
         journal_each(f->journal, count_group, &groups);
         assert_int_equal(groups, 2);
     }
-    fixture_sync_journal(f, journal_put_damaged(f->journal, 8, false));
+    fixture_sync_journal(f, journal_put_corrupt(f->journal, 8, false));
     fixture_reopen_journal(f);
     fixture_expect_group(f, 8, 1, 2, 0, false, "");
 }
@@ -148,7 +148,7 @@ static bool lazy_put_shares_next_flush(struct fixture *f)
     uint64_t start_ns = env_clock_ns(f->env);
     uint64_t lazy = journal_put_snapshot_lazy(f->journal, 7, slice_none());
     for (int i = 0; i < 10; i++)
-        helper_turn(f->env);
+        helper_run_once(f->env);
     unsigned before = f->faults.syncs;
     fixture_sync_journal(f, journal_put_hard_state(f->journal, 8, 1, 1));
     assert_true(journal_durable(f->journal) > lazy);
@@ -176,7 +176,7 @@ static void test_journal_close_flushes_lazy_puts(void **state)
 {
     struct fixture *f = *state;
 
-    journal_put_floor_lazy(f->journal, 7, 99);
+    journal_put_durable_index_lazy(f->journal, 7, 99);
     fixture_reopen_journal(f);
     fixture_expect_group(f, 7, 0, 0, 99, false, "");
 }
@@ -223,8 +223,8 @@ static void test_journal_after_growth_is_compacted(void **state)
     uint64_t before = 0;
     struct slice snapshot = slice_copy("0123456789", 10);
 
-    journal_put_emptied(f->journal, 7);
-    journal_put_damaged_at_rest(f->journal, 998, 3, 100);
+    journal_put_wiped(f->journal, 7);
+    journal_put_corrupt_frozen(f->journal, 998, 3, 100);
     journal_put_snapshot(f->journal, 999, snapshot);
     slice_unref(&snapshot);
     for (;;) {
@@ -249,10 +249,10 @@ static void test_journal_after_growth_is_compacted(void **state)
     fixture_expect_group(f, 999, 0, 0, 0, false, "0123456789");
     struct journal_group g;
     journal_get(f->journal, 7, &g);
-    assert_true(g.damaged && g.emptied);
+    assert_true(g.corrupt && g.wiped);
     assert_int_equal(g.known_end_index, 0);
     journal_get(f->journal, 998, &g);
-    assert_true(g.damaged && g.at_rest && !g.emptied);
+    assert_true(g.corrupt && g.is_frozen && !g.wiped);
     assert_int_equal(g.known_end_index, 100);
 }
 

@@ -192,7 +192,7 @@ static void test_journal_corrupt_on_full_disk_is_restored_when_space_returns(voi
     fixture_reopen_journal(f);
     fixture_expect_group(f, 1, 3, 1, 0, false, "");
     uint64_t sequence = journal_put_hard_state(f->journal, 2, 7, 1);
-    RUN_UNTIL(f->env, journal_waits_for_room(f->journal));
+    RUN_UNTIL(f->env, journal_waits_for_space(f->journal));
     assert_true(journal_durable(f->journal) < sequence);
     f->faults.write_error = 0;
     fixture_sync_journal(f, sequence);

@@ -2,19 +2,19 @@
  * replaced. */
 #include "tests/unit/storage/helper_journal.h"
 
-static void expect_end(struct fixture *f, bool damaged, uint64_t term, uint64_t index)
+static void expect_end(struct fixture *f, bool corrupt, uint64_t term, uint64_t index)
 {
     struct journal_group g;
 
     journal_get(f->journal, 7, &g);
-    assert_int_equal(g.damaged, damaged);
+    assert_int_equal(g.corrupt, corrupt);
     assert_int_equal(g.known_end_term, term);
     assert_int_equal(g.known_end_index, index);
 }
 
 static void put_end(struct fixture *f, uint64_t term, uint64_t index)
 {
-    fixture_sync_journal(f, journal_put_damaged_before(f->journal, 7, term, index));
+    fixture_sync_journal(f, journal_put_corrupt_with_end(f->journal, 7, term, index));
 }
 
 /* A known end never moves backwards, and an unknown end stays unknown until the replica is repaired. */
@@ -36,25 +36,25 @@ static void test_journal_known_end_survives_reopen_and_never_decreases(void **st
     put_end(f, 5, 60);
     fixture_reopen_journal(f);
     expect_end(f, true, 0, 0);
-    fixture_sync_journal(f, journal_put_damaged(f->journal, 7, false));
+    fixture_sync_journal(f, journal_put_corrupt(f->journal, 7, false));
     expect_end(f, false, 0, 0);
     put_end(f, 3, 100);
-    fixture_sync_journal(f, journal_put_damaged(f->journal, 7, true));
+    fixture_sync_journal(f, journal_put_corrupt(f->journal, 7, true));
     fixture_reopen_journal(f);
     expect_end(f, true, 0, 0);
 }
 
 static void put_frozen_end(struct fixture *f, uint64_t term, uint64_t index)
 {
-    fixture_sync_journal(f, journal_put_damaged_at_rest(f->journal, 7, term, index));
+    fixture_sync_journal(f, journal_put_corrupt_frozen(f->journal, 7, term, index));
 }
 
-static void expect_frozen(struct fixture *f, bool at_rest)
+static void expect_frozen(struct fixture *f, bool is_frozen)
 {
     struct journal_group g;
 
     journal_get(f->journal, 7, &g);
-    assert_int_equal(g.at_rest, at_rest);
+    assert_int_equal(g.is_frozen, is_frozen);
 }
 
 /* The end stays known despite further losses, but only while the log is frozen. */
@@ -95,29 +95,29 @@ static void test_journal_unknown_end_is_never_frozen(void **state)
     expect_frozen(f, false);
     put_frozen_end(f, 3, 100);
     expect_end(f, true, 0, 0);
-    fixture_sync_journal(f, journal_put_damaged(f->journal, 7, false));
+    fixture_sync_journal(f, journal_put_corrupt(f->journal, 7, false));
     put_frozen_end(f, 3, 100);
-    fixture_sync_journal(f, journal_put_damaged(f->journal, 7, false));
+    fixture_sync_journal(f, journal_put_corrupt(f->journal, 7, false));
     expect_frozen(f, false);
     put_frozen_end(f, 0, 0);
     expect_end(f, true, 0, 0);
-    fixture_sync_journal(f, journal_put_damaged(f->journal, 7, false));
+    fixture_sync_journal(f, journal_put_corrupt(f->journal, 7, false));
     put_frozen_end(f, 3, 100);
-    fixture_sync_journal(f, journal_put_emptied(f->journal, 7));
+    fixture_sync_journal(f, journal_put_wiped(f->journal, 7));
     put_frozen_end(f, 3, 100);
     fixture_reopen_journal(f);
     expect_end(f, true, 0, 0);
     expect_frozen(f, false);
 }
 
-static void expect_wiped(struct fixture *f, bool damaged, bool emptied)
+static void expect_wiped(struct fixture *f, bool corrupt, bool wiped)
 {
     struct journal_group g;
 
     fixture_reopen_journal(f);
     journal_get(f->journal, 7, &g);
-    assert_int_equal(g.damaged, damaged);
-    assert_int_equal(g.emptied, emptied);
+    assert_int_equal(g.corrupt, corrupt);
+    assert_int_equal(g.wiped, wiped);
     assert_int_equal(g.known_end_index, 0);
 }
 
@@ -126,17 +126,17 @@ static void test_journal_wiped_flag_persists_until_repair(void **state)
 {
     struct fixture *f = *state;
 
-    fixture_sync_journal(f, journal_put_damaged(f->journal, 7, true));
+    fixture_sync_journal(f, journal_put_corrupt(f->journal, 7, true));
     expect_wiped(f, true, false);
-    fixture_sync_journal(f, journal_put_emptied(f->journal, 7));
+    fixture_sync_journal(f, journal_put_wiped(f->journal, 7));
     expect_wiped(f, true, true);
     put_end(f, 3, 100);
     expect_wiped(f, true, true);
-    fixture_sync_journal(f, journal_put_damaged(f->journal, 7, true));
+    fixture_sync_journal(f, journal_put_corrupt(f->journal, 7, true));
     expect_wiped(f, true, true);
-    fixture_sync_journal(f, journal_put_damaged(f->journal, 7, false));
+    fixture_sync_journal(f, journal_put_corrupt(f->journal, 7, false));
     expect_wiped(f, false, false);
-    fixture_sync_journal(f, journal_put_damaged(f->journal, 7, true));
+    fixture_sync_journal(f, journal_put_corrupt(f->journal, 7, true));
     expect_wiped(f, true, false);
 }
 

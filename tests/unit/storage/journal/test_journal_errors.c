@@ -37,10 +37,10 @@ static void test_journal_on_full_disk_waits_for_space(void **state)
     f->faults.write_error = ERR_NO_SPACE;
     uint64_t first = journal_put_hard_state(f->journal, 1, 5, 2);
     for (int i = 0; i < 10; i++)
-        helper_turn(f->env);
+        helper_run_once(f->env);
     uint64_t second = journal_put_hard_state(f->journal, 2, 6, 3);
     for (int i = 0; i < 10; i++)
-        helper_turn(f->env);
+        helper_run_once(f->env);
     assert_true(journal_durable(f->journal) < first);
     assert_int_equal(o.failures, 0);
     f->faults.write_error = 0;
@@ -86,7 +86,7 @@ static void test_journal_with_missing_copy_on_full_disk_waits_for_space(void **s
         fixture_open_journal(f);
         assert_int_equal(journal_term(f, 1), 5 + copy);
         sequence = journal_put_hard_state(f->journal, 2, 6, 3);
-        RUN_UNTIL(f->env, journal_waits_for_room(f->journal));
+        RUN_UNTIL(f->env, journal_waits_for_space(f->journal));
         assert_true(journal_durable(f->journal) < sequence);
         assert_false(helper_file_exists(journal_path(f, ".new")));
         assert_false(helper_file_exists(journal_path(f, ".copy.new")));
@@ -125,7 +125,7 @@ static void test_journal_sync_failure_is_fatal(void **state)
     f->faults.sync_error = 0;
     journal_put_hard_state(f->journal, 1, 6, 2);
     for (int i = 0; i < 20; i++)
-        helper_turn(f->env);
+        helper_run_once(f->env);
     assert_true(journal_durable(f->journal) < sequence);
     assert_int_equal(o.failures, 1);
 }
@@ -172,7 +172,7 @@ static void test_journal_after_enospc_from_sync_recovers(void **state)
         f->faults.sync_error = ERR_NO_SPACE;
         uint64_t first = journal_put_hard_state(f->journal, 1, 5 + i, 2);
         if (copies[i] == NULL)
-            RUN_UNTIL(f->env, journal_waits_for_room(f->journal));
+            RUN_UNTIL(f->env, journal_waits_for_space(f->journal));
         if (copies[i] == NULL)
             assert_true(journal_durable(f->journal) < first);
         uint64_t second = journal_put_hard_state(f->journal, 2, 6 + i, 3);
@@ -245,7 +245,7 @@ static void test_log_waiting_for_flusher_and_full_journal_can_close(void **state
     fixture_truncate(f, log_last_index(f->log) - 3);
     log_close(f->log, true, note_closed, &closed);
     f->log = NULL;
-    helper_turn(f->env);
+    helper_run_once(f->env);
     for (unsigned i = 0; i < OTHERS; i++)
         flusher_finished(f->flusher, NULL);
     RUN_UNTIL(f->env, closed);
@@ -259,7 +259,7 @@ static void test_log_close_completes_pending_truncation(void **state)
     fixture_open_with(f, 20);
     fixture_reopen(f, true);
     fixture_truncate(f, log_last_index(f->log) - 3);
-    helper_turn(f->env);
+    helper_run_once(f->env);
     fixture_close(f, true);
     assert_int_equal(f->append_status, 0);
     fixture_open(f);

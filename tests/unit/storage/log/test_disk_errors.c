@@ -148,7 +148,7 @@ static void test_log_after_enospc_from_sync_stays_failed_until_reopened(void **s
         assert_int_equal(log_durable_index(f->log), durable);
         fixture_close(f, false);
         fixture_open(f);
-        assert_false(f->recovery.damaged);
+        assert_false(f->recovery.corrupt);
         assert_true(log_last_index(f->log) >= durable);
         model_truncate(&f->model, log_last_index(f->log) + 1);
         fixture_check(f);

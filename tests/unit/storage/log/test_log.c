@@ -11,7 +11,7 @@ static void test_log_when_new_is_empty(void **state)
     assert_int_equal(log_start_offset(f->log), 0);
     assert_int_equal(log_end_offset(f->log), 0);
     assert_int_equal(log_size_bytes(f->log), 0);
-    assert_false(f->recovery.damaged);
+    assert_false(f->recovery.corrupt);
     fixture_reopen(f, true);
     assert_int_equal(log_last_index(f->log), 0);
     fixture_barrier(f, 1);
@@ -31,7 +31,7 @@ static void random_entries_survive(void **state, bool clean)
         fixture_check(f);
         fixture_reopen(f, clean);
         assert_int_equal(f->recovery.clean, clean);
-        assert_int_equal(f->recovery.damaged, false);
+        assert_int_equal(f->recovery.corrupt, false);
         assert_int_equal(f->recovery.torn_bytes, 0);
         fixture_check(f);
     }
@@ -121,7 +121,7 @@ static void test_log_append_callbacks_run_in_order(void **state)
     fixture_open(f);
     fixture_random(f, calls);
     while (f->appended < calls) {
-        helper_turn(f->env);
+        helper_run_once(f->env);
         assert_true(f->append_index >= last);
         assert_true(f->append_index <= log_durable_index(f->log));
         last = f->append_index;
@@ -176,7 +176,7 @@ static void test_log_truncation_with_appends_in_flight_matches_model(void **stat
         if (prng_below(&f->prng, 2) == 0)
             fixture_sync(f);
         else if (prng_below(&f->prng, 2) == 0)
-            helper_turn(f->env);
+            helper_run_once(f->env);
         uint64_t back = prng_below(&f->prng, prng_below(&f->prng, 4) == 0 ? f->model.n : 20);
         if (back < f->model.n)
             fixture_truncate(f, model_last_index(&f->model) - back);
@@ -187,7 +187,7 @@ static void test_log_truncation_with_appends_in_flight_matches_model(void **stat
             fixture_check(f);
             fixture_crash(f);
             fixture_open(f);
-            assert_false(f->recovery.damaged);
+            assert_false(f->recovery.corrupt);
             fixture_check(f);
         } else if (prng_below(&f->prng, 8) == 0) {
             fixture_sync(f);
@@ -252,7 +252,7 @@ static void test_log_reset_restarts_at_given_position(void **state)
     fixture_check(f);
     fixture_crash(f);
     fixture_open(f);
-    assert_false(f->recovery.damaged);
+    assert_false(f->recovery.corrupt);
     assert_int_equal(log_first_index(f->log), 5000);
     fixture_check(f);
     /* A reset can also move backwards, and an empty log keeps its position across a restart. */
@@ -262,7 +262,7 @@ static void test_log_reset_restarts_at_given_position(void **state)
     assert_int_equal(log_first_index(f->log), 20);
     assert_int_equal(log_last_term(f->log), 3);
     assert_int_equal(log_end_offset(f->log), 7);
-    assert_false(f->recovery.damaged);
+    assert_false(f->recovery.corrupt);
 }
 
 static void test_log_segment_at_size_limit_rolls(void **state)
@@ -429,7 +429,7 @@ static void test_log_read_of_recent_entries_uses_tail_cache(void **state)
     fixture_barrier(f, 1);
     f->faults.hold_syncs = true;
     fixture_data(f, 1, 1000);
-    helper_turn(f->env);
+    helper_run_once(f->env);
     /* The entry is not durable here yet, but the other replicas may have committed it. */
     assert_int_equal(log_durable_index(f->log), 0);
     assert_int_equal(log_read(f->log, &req, 0, 1, 1 << 20, NULL), 1);

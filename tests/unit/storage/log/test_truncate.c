@@ -120,7 +120,7 @@ static void append(struct cut_test *t, unsigned n, uint64_t term)
         assert_true(sim_run_until(t->sim, 10000 * MS, is_appended, t));
     }
     sim_run_for(t->sim, 5000 * MS);
-    assert_int_equal(journal_state(t).floor_index, log_last_index(process->log));
+    assert_int_equal(journal_state(t).recorded_durable_index, log_last_index(process->log));
 }
 
 /* ---- corruption ---- */
@@ -173,7 +173,7 @@ static void read_corrupt_segment(struct cut_test *t, const struct corruption *d)
                                     1 << 20, on_read),
                      0);
     sim_run_for(t->sim, 100 * MS);
-    assert_true(process->read.data == NULL && journal_state(t).at_rest);
+    assert_true(process->read.data == NULL && journal_state(t).is_frozen);
 }
 
 /* Corrupts a segment other than the last, so the end of the log stays intact. */
@@ -186,7 +186,7 @@ static void corrupt_segment(struct cut_test *t, unsigned victim)
     uint64_t position = sim_random(t->sim, 3) == 0 ? 0 : sim_random(t->sim, 3000);
     if (sim_random(t->sim, 2) == 0) {
         sim_host_kill(t->host);
-        assert_int_equal(sim_disk_damage(t->host, d.path, position, SIM_CUT_FILE), 0);
+        assert_int_equal(sim_disk_corrupt(t->host, d.path, position, SIM_TRUNCATED_FILE), 0);
     } else {
         assert_int_equal(sim_disk_flip(t->host, d.path, position), 0);
         read_corrupt_segment(t, &d);
@@ -212,7 +212,7 @@ static unsigned lose_power_while_opening(struct cut_test *t)
 
     for (uint64_t losses = 1 + sim_random(t->sim, MAX_LOSSES); losses > 0; losses--) {
         start_process(t);
-        interrupted += journal_state(t).at_rest;
+        interrupted += journal_state(t).is_frozen;
         sim_run_for(t->sim, sim_random(t->sim, 40 * MS));
         sim_host_crash(t->host);
     }
@@ -223,8 +223,8 @@ static void expect_end(const struct cut_test *t, uint64_t term, uint64_t index)
 {
     struct journal_group state = journal_state(t);
 
-    assert_true(state.damaged);
-    assert_false(state.at_rest);
+    assert_true(state.corrupt);
+    assert_false(state.is_frozen);
     assert_int_equal(state.known_end_term, term);
     assert_int_equal(state.known_end_index, index);
 }
@@ -241,13 +241,13 @@ static void test_known_end_survives_power_loss_during_truncation(void **state)
         interrupted += lose_power_while_opening(&t);
         open_log(&t);
         expect_end(&t, 1, ENTRIES);
-        assert_true(journal_state(&t).floor_index <= log_last_index(t.process->log));
+        assert_true(journal_state(&t).recorded_durable_index <= log_last_index(t.process->log));
         /* A repair that is interrupted by a crash must not be reported as new corruption. */
         append(&t, MORE_ENTRIES, 2);
         uint64_t last = log_last_index(t.process->log);
         sim_host_crash(t.host);
         open_log(&t);
-        if (t.process->recovery.damaged)
+        if (t.process->recovery.corrupt)
             fail_msg("seed %" PRIu64 ": %s", seed, t.process->recovery.message);
         assert_int_equal(log_last_index(t.process->log), last);
         expect_end(&t, 1, ENTRIES);
@@ -272,7 +272,7 @@ static void test_known_end_after_loss_of_later_appends_is_unknown(void **state)
         append(&t, ENTRIES, 2);
         find_segment(&t, UINT32_MAX, &last);
         sim_host_kill(t.host);
-        assert_int_equal(sim_disk_damage(t.host, last.path, 0, SIM_CUT_FILE), 0);
+        assert_int_equal(sim_disk_corrupt(t.host, last.path, 0, SIM_TRUNCATED_FILE), 0);
         (void)lose_power_while_opening(&t);
         open_log(&t);
         expect_end(&t, 0, 0);

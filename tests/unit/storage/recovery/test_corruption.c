@@ -32,7 +32,7 @@ static void test_recovery_with_bit_flip_below_durable_index_reports_corruption(v
     size_t known = 0;
     for (size_t i = 0; i < size; i++) {
         fixture_put_durable_index(f, last_index);
-        journal_put_damaged(f->journal, f->options.raft_group_id, false);
+        journal_put_corrupt(f->journal, f->options.raft_group_id, false);
         helper_fill(path, 0, content, end);
         helper_flip(path, third + i, (unsigned char)(1u << prng_below(&f->prng, 8)));
         memcpy(copy, intact.entries, intact.n * sizeof(*copy));
@@ -69,7 +69,7 @@ static void test_recovery_on_full_disk_truncates_corrupt_data(void **state)
     f->faults.only = ".damaged";
     f->faults.write_error = ERR_NO_SPACE;
     fixture_open(f);
-    assert_true(f->recovery.damaged);
+    assert_true(f->recovery.corrupt);
     assert_int_equal(fixture_count_files(f, ".damaged"), 0);
 }
 
@@ -144,7 +144,7 @@ static void test_recovery_with_zeroed_synced_entries_reports_corruption(void **s
     assert_int_equal(fixture_known_end(f), 0);
     /* The corruption is recorded and truncated, so the next recovery finds none. */
     fixture_reopen(f, false);
-    assert_false(f->recovery.damaged);
+    assert_false(f->recovery.corrupt);
     assert_true(fixture_is_marked_corrupt(f));
     fixture_check(f);
 }
@@ -192,12 +192,12 @@ static void test_known_end_survives_later_loss_of_last_segments(void **state)
         remove(path);
     }
     fixture_open(f);
-    assert_true(f->recovery.damaged);
+    assert_true(f->recovery.corrupt);
     assert_int_equal(f->recovery.known_end_index, 0);
     journal_get(f->journal, f->options.raft_group_id, &group);
     assert_int_equal(group.known_end_index, last);
     assert_int_equal(group.known_end_term, 1);
-    assert_false(group.at_rest);
+    assert_false(group.is_frozen);
 }
 
 /* Once corruption is recorded, the next recovery checks every batch and ignores the indexes and the
@@ -210,17 +210,17 @@ static void test_recovery_with_recorded_corruption_scans_all_segments(void **sta
     fixture_several_segments(f);
     fixture_sync(f);
     fixture_close(f, true);
-    journal_put_damaged(f->journal, f->options.raft_group_id, true);
+    journal_put_corrupt(f->journal, f->options.raft_group_id, true);
     fixture_open(f);
     assert_false(f->recovery.clean);
-    assert_false(f->recovery.damaged); /* The full scan found no corruption. */
+    assert_false(f->recovery.corrupt); /* The full scan found no corruption. */
     fixture_check(f);
     fixture_close(f, true);
     fixture_segment_path(f, 1, ".log", path);
     helper_flip(path, 2500, 8);
     fixture_open(f);
-    assert_true(f->recovery.damaged);
-    assert_true(log_last_index(f->log) < f->recovery.damaged_index);
+    assert_true(f->recovery.corrupt);
+    assert_true(log_last_index(f->log) < f->recovery.corrupt_index);
 }
 
 static void append_few_entries(struct fixture *f, uint64_t term)
@@ -242,13 +242,13 @@ static void test_recovery_after_truncating_corruption_invalidates_index(void **s
     fixture_close(f, true);
     fixture_segment_path(f, 1, ".log", path);
     helper_flip(path, 30, 8);
-    journal_put_damaged(f->journal, f->options.raft_group_id, true);
+    journal_put_corrupt(f->journal, f->options.raft_group_id, true);
     fixture_open(f);
-    assert_true(f->recovery.damaged);
+    assert_true(f->recovery.corrupt);
     assert_int_equal(log_last_index(f->log), 0);
     model_truncate(&f->model, 1);
     append_few_entries(f, 6);
-    journal_put_damaged(f->journal, f->options.raft_group_id, false);
+    journal_put_corrupt(f->journal, f->options.raft_group_id, false);
     fixture_crash(f);
     fixture_open(f);
     assert_int_equal(log_last_term(f->log), 6);

@@ -56,7 +56,7 @@ static bool begins_with_a_batch(struct env *env, const char *path)
 static bool corrupt_random_file(struct crash_test *t, struct env *env)
 {
     struct files f = {.sim = t->sim};
-    enum sim_damage corruption = (enum sim_damage)prng_below(&t->prng, SIM_CUT_FILE + 1);
+    enum sim_corruption corruption = (enum sim_corruption)prng_below(&t->prng, SIM_TRUNCATED_FILE + 1);
     uint64_t position = prng_below(&t->prng, 4) == 0 ? 0 : prng_below(&t->prng, 5000);
 
     (void)env_dir_list(env, "/log", note_log_file, &f);
@@ -64,7 +64,7 @@ static bool corrupt_random_file(struct crash_test *t, struct env *env)
         return false;
     note_file(&f, "/journal");
     note_file(&f, "/journal.copy");
-    if (sim_disk_damage(t->host, f.chosen, position, corruption) == 0)
+    if (sim_disk_corrupt(t->host, f.chosen, position, corruption) == 0)
         printf("%s: disk fault %d at %" PRIu64 "\n", f.chosen, corruption, position);
     return strstr(f.chosen, ".log") != NULL;
 }
@@ -91,7 +91,7 @@ static void open_again(struct crash_test *t)
     t->failures = 0;
     crash_open_log(t);
     journal_get(t->process.journal, GROUP, &g);
-    assert_true(g.damaged);
+    assert_true(g.corrupt);
 }
 
 static uint64_t durable_index_of(const struct crash_test *t)
@@ -99,7 +99,7 @@ static uint64_t durable_index_of(const struct crash_test *t)
     struct journal_group g;
 
     journal_get(t->process.journal, GROUP, &g);
-    return g.floor_index;
+    return g.recorded_durable_index;
 }
 
 /* Checks that the remaining entries are correct, that any loss up to `required_index` was detected, and that
@@ -114,8 +114,8 @@ static void check_remaining_log(struct crash_test *t, uint64_t required_index)
         assert_int_equal(crash_load(t, s), 0);
     }
     journal_get(t->process.journal, GROUP, &g);
-    assert_true(required_index < UINT64_MAX || !g.damaged);
-    crash_check_states(t, s, g.damaged ? 0 : required_index);
+    assert_true(required_index < UINT64_MAX || !g.corrupt);
+    crash_check_states(t, s, g.corrupt ? 0 : required_index);
     if (g.known_end_index > 0)
         assert_true(g.known_end_index >= crash_last_required_index(t, t->count - 1));
     crash_begin_states(t, s);

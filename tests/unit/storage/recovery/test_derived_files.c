@@ -25,7 +25,7 @@ static void test_recovery_with_missing_or_corrupt_indexes_rebuilds_them(void **s
                 helper_flip(path, prng_below(&f->prng, helper_file_size(path)), 1);
         }
         fixture_open(f);
-        assert_false(f->recovery.damaged);
+        assert_false(f->recovery.corrupt);
         fixture_check(f);
         fixture_random(f, 5);
         fixture_sync(f);
@@ -69,7 +69,7 @@ static void test_recovery_with_orphaned_index_removes_it(void **state)
     fixture_segment_path(f, 999, ".idx", path);
     helper_fill(path, 0, "junk", 4);
     fixture_open(f);
-    assert_false(f->recovery.damaged);
+    assert_false(f->recovery.corrupt);
     assert_false(helper_file_exists(path));
     fixture_check(f);
 }
@@ -93,7 +93,7 @@ static void test_recovery_with_stale_or_corrupt_marker_ignores_it(void **state)
     helper_fill(path, helper_file_size(path), "\0\0\0", 3);
     fixture_open(f);
     assert_false(f->recovery.clean);
-    assert_false(f->recovery.damaged);
+    assert_false(f->recovery.corrupt);
     assert_false(helper_file_exists(marker));
     fixture_check(f);
 }
@@ -138,7 +138,7 @@ static void test_recovery_with_special_file_as_index_or_marker_succeeds(void **s
         snprintf(path, sizeof(path), "%.400s/clean", f->log_directory);
         replace_with_special_file(path, kind);
         fixture_open(f);
-        assert_false(f->recovery.damaged);
+        assert_false(f->recovery.corrupt);
         fixture_check(f);
         fixture_reopen(f, true);
         assert_true(f->recovery.clean);

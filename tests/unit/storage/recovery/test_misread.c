@@ -9,7 +9,7 @@ static bool open_with_wrong_bit(struct fixture *f, unsigned read)
     fixture_open(f);
     bool is_over = f->faults.misread.countdown > 0;
     f->faults.misread = (struct misread){0};
-    assert_false(f->recovery.damaged);
+    assert_false(f->recovery.corrupt);
     assert_int_equal(f->recovery.torn_bytes, 0);
     fixture_check(f);
     fixture_crash(f);
@@ -58,7 +58,7 @@ static void test_recovery_with_one_failed_read_loses_nothing(void **state)
         f->faults.misread = (struct misread){0};
         if (f->open_status != 0)
             fixture_open(f);
-        assert_false(f->recovery.damaged);
+        assert_false(f->recovery.corrupt);
         fixture_check(f);
         fixture_crash(f);
     }

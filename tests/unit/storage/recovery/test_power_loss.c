@@ -135,13 +135,13 @@ static void test_journal_corruption_after_power_loss_loses_no_vote(void **state)
         struct process l;
         uint64_t durable = 0;
         for (unsigned process = 0; process < 8; process++) {
-            env->small_bounds = 1u << BOUND_JOURNAL; /* Force frequent compactions. */
+            env->small_limits = 1u << SCALED_LIMIT_JOURNAL; /* Force frequent compactions. */
             begin(&l, env, seed);
             if (term_of(&l) < durable)
                 fail_msg("seed %llu, restart %u: a vote was lost", (unsigned long long)seed, process);
             durable = vote_until_power_loss(sim, host, &l);
-            (void)sim_disk_damage(host, copies[seed % 2], sim_random(sim, 4096),
-                                  (enum sim_damage)sim_random(sim, SIM_CUT_FILE + 1));
+            (void)sim_disk_corrupt(host, copies[seed % 2], sim_random(sim, 4096),
+                                   (enum sim_corruption)sim_random(sim, SIM_TRUNCATED_FILE + 1));
             env = sim_host_restart(host);
         }
         sim_destroy(sim);

@@ -28,7 +28,7 @@ static void test_recovery_with_tail_torn_at_any_byte_discards_last_batch(void **
         helper_fill(path, 0, content, end);
         helper_fill(path, end - last + kept, zeros, last - kept);
         fixture_open(f);
-        assert_int_equal(f->recovery.damaged, false);
+        assert_int_equal(f->recovery.corrupt, false);
         /* The first nonzero byte is the eighth. */
         assert_int_equal(f->recovery.torn_bytes > 0, kept >= 8);
         fixture_check_state(f);
@@ -57,7 +57,7 @@ static void test_recovery_with_file_ending_inside_batch_loses_only_that_batch(vo
     model_truncate(&f->model, f->model.n);
     for (size_t kept = last - 1; kept > 0; kept -= kept > 10 ? 7 : 1) {
         fixture_open(f);
-        assert_false(f->recovery.damaged);
+        assert_false(f->recovery.corrupt);
         fixture_check(f);
         fixture_close(f, false);
         assert_int_equal(helper_file_size(path), end - last);
@@ -80,7 +80,7 @@ static void test_recovery_with_garbage_after_last_batch_discards_it(void **state
     helper_fill(path, end, garbage, sizeof(garbage));
     fixture_open(f);
     assert_int_equal(f->recovery.torn_bytes, sizeof(garbage));
-    assert_false(f->recovery.damaged);
+    assert_false(f->recovery.corrupt);
     fixture_check(f);
     fixture_random(f, 20);
     fixture_sync(f);
@@ -110,7 +110,7 @@ static void test_recovery_with_invalid_batch_in_last_flush_reports_torn_tail(voi
     fixture_open_filled(f, 40, 2, 1000);
     size_t size = crash_and_flip(f, 10);
     fixture_open(f);
-    assert_false(f->recovery.damaged);
+    assert_false(f->recovery.corrupt);
     /* The trailing zeros of the last batch are not counted. */
     assert_in_range(f->recovery.torn_bytes, 10 * size - 8, 10 * size - 1);
     model_truncate(&f->model, 32);
@@ -136,12 +136,12 @@ static void test_recovery_records_durable_index_immediately(void **state)
 
     fixture_open_filled(f, 5, 2, 100);
     journal_get(f->journal, f->options.raft_group_id, &group);
-    assert_int_equal(group.floor_index, 0);
+    assert_int_equal(group.recorded_durable_index, 0);
     fixture_crash(f);
     fixture_put_durable_index(f, 0);
     fixture_open(f);
     journal_get(f->journal, f->options.raft_group_id, &group);
-    assert_int_equal(group.floor_index, log_last_index(f->log));
+    assert_int_equal(group.recorded_durable_index, log_last_index(f->log));
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)

@@ -20,7 +20,7 @@ static void test_recovery_with_missing_segment_reports_corruption(void **state)
     fixture_random(f, 10);
     fixture_sync(f);
     fixture_reopen(f, false);
-    assert_false(f->recovery.damaged);
+    assert_false(f->recovery.corrupt);
     fixture_check(f);
 }
 
@@ -87,7 +87,7 @@ static void test_recovery_with_files_of_other_raft_group_reports_corruption(void
     fixture_close(f, true);
     f->options.raft_group_id++; /* Simulates swapped replica directories. */
     fixture_open(f);
-    assert_true(f->recovery.damaged);
+    assert_true(f->recovery.corrupt);
     assert_int_equal(log_last_index(f->log), 0);
     assert_non_null(strstr(f->recovery.message, "another partition"));
     assert_true(fixture_count_files(f, ".damaged") >= 3);
