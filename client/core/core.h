@@ -48,8 +48,9 @@ struct core_io {
     /* Signals that data is queued. The driver fetches it with core_output, now or when the socket is
      * writable. */
     void (*output)(void *data, uint32_t connection);
-    /* Closes a connection. The driver must call core_disconnected once it no longer uses memory from
-     * core_output. */
+    /* Aborts a failed connection and discards the bytes that the node has not received. The core retries its
+     * requests elsewhere, so a late delivery could apply an old offset commit after a newer one. The driver
+     * must call core_disconnected once it no longer uses memory from core_output. */
     void (*close)(void *data, uint32_t connection);
 };
 

@@ -51,16 +51,25 @@ static void connection_fail(struct driver_connection *c, int reason)
         uv_close((uv_handle_t *)&c->tcp, on_closed);
 }
 
-void driver_connection_close(void *data, uint32_t number)
+static void connection_close(struct driver_connection *c)
 {
-    struct driver *driver = data;
-    struct driver_connection *c = driver->connections[number];
-
     c->is_closing = true;
     if (c->is_resolving)
         lookup_end(c);
     else
         connection_fail(c, ERR_CLOSED);
+}
+
+void driver_connection_abort(void *data, uint32_t number)
+{
+    static const struct linger reset = {.l_onoff = 1, .l_linger = 0};
+    struct driver *driver = data;
+    struct driver_connection *c = driver->connections[number];
+    uv_os_fd_t fd;
+
+    if (c->is_open && uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0)
+        (void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
+    connection_close(c);
 }
 
 /* ---- input ---- */
@@ -293,7 +302,7 @@ void driver_connections_close(struct driver *driver)
 {
     for (uint32_t i = 0; i < CORE_MAX_CONNECTIONS; i++)
         if (driver->connections[i] != NULL && driver->connections[i]->is_busy)
-            driver_connection_close(driver, i);
+            connection_close(driver->connections[i]);
 }
 
 void driver_connections_free(struct driver *driver)

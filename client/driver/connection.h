@@ -60,7 +60,7 @@ struct driver {
 void driver_connection_open(void *driver, uint32_t number, const char *host, uint16_t port);
 void driver_connection_next_address(void *driver, uint32_t number);
 void driver_connection_output(void *driver, uint32_t number);
-void driver_connection_close(void *driver, uint32_t number);
+void driver_connection_abort(void *driver, uint32_t number);
 void driver_connections_flush(struct driver *driver);
 void driver_connections_close(struct driver *driver);
 void driver_connections_free(struct driver *driver);

@@ -206,7 +206,7 @@ int driver_create(struct driver **out, const struct client_settings *settings)
         .connect = driver_connection_open,
         .next_address = driver_connection_next_address,
         .output = driver_connection_output,
-        .close = driver_connection_close,
+        .close = driver_connection_abort,
     };
 
     if (driver == NULL)

@@ -9,7 +9,10 @@
 #include "client/include/flotilla.h"
 #include "tests/unit/client/helper_server.h"
 #include "tests/unit/fake_resolver.h"
+#include <arpa/inet.h>
+#include <errno.h>
 #include <stdio.h>
+#include <unistd.h>
 
 enum { WAIT_MS = 20000, SHORT_WAIT_MS = 600 };
 
@@ -88,12 +91,42 @@ static void test_slow_lookups_delay_neither_other_names_nor_shutdown(void **stat
     fake_resolver_release(8);
 }
 
+/* After an orderly close the kernel keeps retransmitting, so an old offset commit could reach the node after
+ * a network partition heals and overwrite newer commits. */
+static void test_connection_to_silent_node_ends_with_reset(void **state)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t size = sizeof(address);
+    int listener = socket(AF_INET, SOCK_STREAM, 0);
+    struct flotilla_client *client;
+    char bootstrap[32], request[256];
+    ssize_t received;
+
+    (void)state;
+    assert_int_equal(bind(listener, (struct sockaddr *)&address, size), 0);
+    assert_int_equal(listen(listener, 8), 0);
+    assert_int_equal(getsockname(listener, (struct sockaddr *)&address, &size), 0);
+    snprintf(bootstrap, sizeof(bootstrap), "127.0.0.1:%d", ntohs(address.sin_port));
+    assert_int_equal(flotilla_client_create(&client, bootstrap, NULL, error, sizeof(error)), 0);
+    assert_int_not_equal(call(client, SHORT_WAIT_MS), 0);
+
+    int connection = accept(listener, NULL, NULL);
+    while ((received = read(connection, request, sizeof(request))) > 0) {
+    }
+    assert_int_equal(received, -1);
+    assert_int_equal(errno, ECONNRESET);
+    flotilla_client_destroy(client);
+    close(connection);
+    close(listener);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_client_with_lookup_longer_than_timeout_connects),
         TEST(test_client_with_silent_first_address_uses_second),
+        TEST(test_connection_to_silent_node_ends_with_reset),
         TEST(test_slow_lookups_delay_neither_other_names_nor_shutdown),
     };
     return cmocka_run_group_tests(tests, fake_resolver_set_up, fake_resolver_tear_down);
