@@ -161,7 +161,7 @@ const char *flotilla_version(void);
  *     group.instance.id     (none)    0..64 chars   Makes the member static: if it restarts within
  *                                                   session.timeout.ms, it keeps its partitions without a
  *                                                   rebalance. Must be unique in the group.
- *     client.rack           (none)    0..64 chars   The member prefers partitions whose leader is in this rack.
+ *     client.rack           (none)    0..64 chars   The member prefers partitions with a replica in this rack.
  *     assignor              sticky    sticky, range, round-robin
  *                                                   The assignment strategy. The oldest member's choice applies.
  *     session.timeout.ms    10000     500..3600000  A member without a heartbeat for this long loses its
