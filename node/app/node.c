@@ -109,8 +109,8 @@ static int open_data_dir(struct start *s)
     return rv;
 }
 
-/* Checks the data directory against config.max_feature_level. data_dir_open has checked the limit of the
- * binary, but the simulator sets a lower one. */
+/* Checks the data directory's feature level against config.max_feature_level. data_dir_open has already
+ * checked it against the binary's maximum, but the simulator may configure a lower one. */
 static int check_feature_level(struct start *s)
 {
     uint32_t level = data_dir_feature_level(s->node->data_dir);
@@ -129,7 +129,7 @@ static int divide_files(struct start *s)
 {
     struct node *n = s->node;
     uint64_t stored_replicas = 0;
-    /* The reconciler reports a directory that cannot be listed. */
+    /* Ignore errors here: the reconciler reports them when it lists the directory. */
     (void)data_dir_each_group(n->data_dir, count_replica, &stored_replicas);
     n->files = file_budget_divide(&n->config, stored_replicas);
     if (n->files.client_connections < n->config.max_connections)

@@ -88,8 +88,8 @@ static int force_recover(struct repair *r)
     return 0;
 }
 
-/* Renames the replica's directory to discarded-ID-TIME. This precedes the journal update, so after a crash in
- * between the replica is still stopped and the command can be repeated. */
+/* Renames the replica's directory to discarded-ID-TIME. This happens before the journal is updated. After a
+ * crash between the two steps, the replica is still marked as stopped and the command can be repeated. */
 static int move_aside(const struct repair *r, uint64_t group_id)
 {
     char from[FORMAT_PATH_MAX], groups[FORMAT_PATH_MAX], to[FORMAT_PATH_MAX], name[64];

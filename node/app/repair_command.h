@@ -1,8 +1,9 @@
 /* The operator's commands on the data directory of a stopped node: flotillad --force-bootstrap,
- * --force-recover and --discard-stopped-replicas (decision 28).
+ * --force-recover and --discard-stopped-replicas (docs/decisions/0028).
  *
- * Each one records a decision in the journal and returns; the node acts on it at its next start. They do not
- * start the node, so none of them can stay in a service's command line unnoticed. */
+ * Each command records the operator's decision in the journal and exits; the node acts on it at its next
+ * start. The commands do not start the node, so a flag that is left in a service's command line cannot go
+ * unnoticed. */
 #ifndef APP_REPAIR_COMMAND_H
 #define APP_REPAIR_COMMAND_H
 

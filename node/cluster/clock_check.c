@@ -61,9 +61,8 @@ static struct ballot ballot_of(const struct clock_check *c, struct clock_reading
     return b;
 }
 
-/* Returns true if the majority's time has stepped and the step is not accepted yet. A step of N ms is
- * accepted after N ms. By then, every record that a forward step made look old enough to delete has really
- * reached that age. */
+/* Returns true if the majority's clocks have jumped and the jump is not accepted yet. A jump of N ms is
+ * accepted after waiting N ms, so that a forward jump cannot make retention delete records early. */
 static bool step_is_pending(const struct clock_check *c, int64_t majority_ms, int64_t uptime_ms)
 {
     if (!c->has_accepted || agree(majority_ms, c->accepted_base_ms)) {

@@ -34,7 +34,7 @@ struct clock_reading {
 
 struct clock_verdict {
     enum clock_state state;
-    /* The time to use. If there are two candidates, this is the later one, because a later timestamp cannot
+    /* The time to use. If the clocks disagree, the later time is chosen, because a later timestamp cannot
      * cause early deletion. */
     int64_t time_ms;
     /* The local wall clock minus the reference time. The reference is the majority's time, the time of the
@@ -52,7 +52,7 @@ struct clock_check {
         int64_t base_ms;     /* The peer's wall clock minus the local uptime. */
     } samples[CLOCK_NODES_MAX];
     bool has_accepted;
-    /* The majority's wall clock minus the local uptime, as of the last update without a pending step. */
+    /* The majority's wall clock minus the local uptime. It is not updated while a clock step is pending. */
     int64_t accepted_base_ms;
     bool is_stepped;
     int64_t stepped_at_ms; /* Local uptime at which the pending step was detected. */

@@ -129,7 +129,8 @@ static struct cluster *create(const struct cluster_options *options,
     c->started = started;
     c->id = copy_text(options->cluster_id);
     copy_self(c, options->self);
-    queue_init(&c->peer_observer.node); /* Closing unlinks this node even if the start failed. */
+    /* cluster_close unlinks this queue node even if the start failed. */
+    queue_init(&c->peer_observer.node);
     queue_init(&c->requests);
     queue_init(&c->operations);
     queue_init(&c->upgrades);
@@ -157,8 +158,8 @@ static void destroy(struct cluster *c)
     free(c);
 }
 
-/* Returns `reason` extended with advice for the operator. The topic count is exact for a node that ran alone,
- * because such a node has loaded all of its metadata by this point. */
+/* Returns `reason` extended with advice for the operator. In a single-node cluster the reported topic count
+ * is exact, because the node has loaded all of its metadata by this point. */
 static const char *explain_mismatch(struct cluster *c, const char *reason)
 {
     const struct metadata *m = c->metadata_log.metadata;

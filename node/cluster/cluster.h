@@ -62,7 +62,8 @@ struct cluster_options {
     uint32_t default_partitions;
     uint32_t default_replicas;   /* Default replication factor, capped at the number of nodes. */
     uint32_t offsets_partitions; /* Number of partitions of __consumer_offsets. */
-    uint32_t open_replicas_max;  /* Limit on open replicas; any others wait. 0 means no limit. */
+    /* Limit on open replicas; 0 means no limit. Replicas beyond it wait to be opened. */
+    uint32_t open_replicas_max;
     const struct cluster_replica_callbacks *replicas;
     void *replicas_data; /* The `data` argument of the replica callbacks. */
     void *data;
@@ -84,7 +85,7 @@ void cluster_transfer_leaderships(struct cluster *c, uint64_t timeout_ms,
  * cluster, and then calls `closed`. */
 void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), void *data);
 
-/* These two report the result of the `start` and `stop` replica callbacks. */
+/* These two functions report the results of the `start` and `stop` replica callbacks. */
 void cluster_replica_started(struct cluster *c, uint64_t raft_group_id, int status);
 void cluster_replica_stopped(struct cluster *c, uint64_t raft_group_id);
 /* Reports that a running replica has failed with an error that reopening can fix. The reconciler closes the
@@ -96,7 +97,7 @@ void cluster_leader_changed(struct cluster *c, uint64_t raft_group_id, uint32_t 
 const struct metadata *cluster_metadata(const struct cluster *c);
 const char *cluster_id(const struct cluster *c);
 uint32_t cluster_self(const struct cluster *c);
-/* Returns this node as it is configured, which its record in the metadata may not reflect yet. */
+/* Returns this node's description from its configuration. Its record in the metadata may be older. */
 const struct node_meta *cluster_self_node(const struct cluster *c);
 /* Returns the id of the controller (the leader of the metadata log), or 0 if none is known. */
 uint32_t cluster_controller(const struct cluster *c);
@@ -105,8 +106,8 @@ uint32_t cluster_controller(const struct cluster *c);
 uint32_t cluster_leader(const struct cluster *c, uint64_t raft_group_id, int32_t *leader_epoch);
 /* Returns true for this node and for connected peers. */
 bool cluster_node_alive(const struct cluster *c, uint32_t node_id);
-/* Returns true if the node is known to have been down for at least `for_ns`. A node that is cut off from the
- * controller cannot know this, and neither can one whose peers still reach the node. */
+/* Returns true if the node is known to have been down for at least `for_ns`. Returns false if this node is
+ * cut off from the controller, or if its peers can still reach that node. */
 bool cluster_node_down_for(struct cluster *c, uint32_t node_id, uint64_t for_ns);
 /* Writes the node ids of the partition's in-sync replicas to `ids`, in replica order, and returns their
  * number. A replica is in sync if the leader reports it as caught up and this node can reach it. Returns 0
@@ -119,9 +120,9 @@ bool cluster_ready(struct cluster *c, char *reason, size_t reason_size);
 /* Replaces the contents of `list` with the node's current problems. This visits every local replica and
  * queries the free disk space. */
 void cluster_problems(struct cluster *c, struct problem_list *list);
-/* Returns true once this node's metadata has been current since the node started, and has the addresses of
- * the running nodes; it then stays true. Before that, the metadata is the last snapshot, which is empty or
- * arbitrarily old and must not be shown to clients. */
+/* Returns true once this node has caught up with the metadata and knows the addresses of the running nodes.
+ * It then stays true. Until then, the metadata comes from the last snapshot, may be empty or stale, and must
+ * not be shown to clients. */
 bool cluster_metadata_loaded(const struct cluster *c);
 /* Returns true if the partition was created after this node loaded its metadata. */
 bool cluster_partition_is_new(const struct cluster *c, const struct partition_meta *partition);
@@ -137,20 +138,22 @@ bool cluster_metadata_failed(const struct cluster *c);
 
 /* Returns the highest level that the node's running binary supports, or 0 if the node is unreachable. */
 uint32_t cluster_node_max_feature_level(const struct cluster *c, uint32_t node_id);
-/* Returns the level that cluster_upgrade would reach now: the current one while a node is down or too old. */
+/* Returns the level that cluster_upgrade would reach now. While a node is down or runs an old binary, that is
+ * the current level. */
 uint32_t cluster_available_feature_level(const struct cluster *c);
 
 /* ---- wall-clock time ---- */
 
-/* Returns the wall-clock time of the majority of nodes, in milliseconds since the epoch; without a majority,
- * the best estimate. Use it instead of env_wall_ms for every time that is stored or compared with a stored or
- * client-supplied one. It may jump. */
+/* Returns the wall-clock time of the majority of nodes, in milliseconds since the epoch, or the best estimate
+ * if no majority agrees. The time may jump. Use it instead of env_wall_ms to create stored timestamps, and to
+ * compare with stored or client-supplied ones. */
 int64_t cluster_time_ms(const struct cluster *c);
 /* Returns true if a majority of nodes confirms this node's wall clock. While it is false, nothing may be
  * deleted or expired because of its age, and no record may be rejected because of its timestamp. */
 bool cluster_clock_trusted(const struct cluster *c);
-/* Returns true if this node's wall clock is known to be wrong or contested, which an operator must fix. A
- * clock that is only unconfirmed (after a start, or in a minority) is neither trusted nor skewed. */
+/* Returns true if this node's wall clock disagrees with other nodes or has jumped, which an operator must
+ * fix. A clock that is merely unconfirmed (just after startup, or without a reachable majority) is neither
+ * trusted nor skewed. */
 bool cluster_clock_skewed(const struct cluster *c);
 /* Returns how far this node's wall clock is ahead of the other nodes (negative: behind); 0 if unknown. If a
  * majority of the clocks has stepped together, returns the size of the step. */

@@ -18,7 +18,9 @@ struct cluster_op {
     uint32_t still_leads;
     uint32_t previous_feature_level;
     uint32_t feature_level;
-    void (*cb)(struct cluster_op *op); /* The remaining field is private. */
+    void (*cb)(struct cluster_op *op);
+
+    /* The remaining field is private. */
     void *private_;
 };
 

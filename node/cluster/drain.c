@@ -64,8 +64,8 @@ static void visit(struct drain_scan *scan, struct raft_group *group, struct lead
         return;
     }
     scan->leads++;
-    /* If leadership came back, the other node is stopping too, and another transfer would only start a
-     * cycle. */
+    /* If leadership returned after a transfer, the other node is stopping too. Another transfer would only
+     * pass it back and forth. */
     bool came_back = led->was_moved;
     if (came_back || !has_live_peer(c, group)) {
         return;

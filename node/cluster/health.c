@@ -8,7 +8,7 @@
 
 enum {
     MIB = 1 << 20,
-    /* Nonzero, so that an idle node reports a full disk before a write fails. */
+    /* A disk with less free space counts as full, so even an idle node reports it before a write fails. */
     DISK_FULL_BYTES = 1 * MIB,
     DISK_LOW_PERCENT = 5,
 };
@@ -99,7 +99,7 @@ void cluster_problems(struct cluster *c, struct problem_list *list)
         return;
     }
     check_disk(c, list);
-    /* A more serious problem would already explain the lag. */
+    /* Skip the in-sync check if a more serious problem already explains the lag. */
     if (!has_severity(list, SEVERITY_UNHEALTHY)) {
         check_in_sync(c, list);
     }

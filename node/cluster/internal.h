@@ -46,8 +46,8 @@ enum replica_state {
 struct replica {
     uint64_t raft_group_id;
     enum replica_state state;
-    /* True if the replica already existed when this node caught up with the metadata, or if it has caught up
-     * with its leader since it was created. Only such replicas affect readiness. */
+    /* True if the replica counts toward readiness. A replica that existed when this node caught up with the
+     * metadata always counts. A newer one counts once it has caught up with its leader. */
     bool is_established;
     bool is_blank;         /* The replica's directory has just been created and is empty. */
     bool is_open;          /* The replica counts against open_replicas_max. */
@@ -117,10 +117,11 @@ struct controller {
 
 struct membership {
     bool is_registering;
-    uint64_t version;            /* The metadata version that contains this node's last registration. */
-    uint64_t not_before_ns;      /* Earliest time for the next registration after a failed one. */
-    bool is_loaded;              /* The value that cluster_metadata_loaded returns. */
-    uint64_t first_new_group_id; /* The next unused Raft group id at the time is_loaded was set. */
+    uint64_t version;       /* The metadata version that contains this node's last registration. */
+    uint64_t not_before_ns; /* Earliest time for the next registration after a failed one. */
+    bool is_loaded;         /* The value that cluster_metadata_loaded returns. */
+    /* The lowest Raft group id that was unused when the metadata finished loading. */
+    uint64_t first_new_group_id;
 };
 
 struct readiness {
@@ -206,8 +207,8 @@ void readiness_step(struct cluster *c);
 unsigned readiness_failed(const struct cluster *c);
 /* Returns the number of local replicas that cannot write because the disk is full. */
 unsigned readiness_disk_full(const struct cluster *c);
-/* Returns the number of local replicas, including the metadata replica, that are stopped because a leader
- * contradicted their committed entries. */
+/* Returns the number of local replicas, including the metadata replica, that are stopped because their
+ * committed entries conflict with a leader's. */
 unsigned readiness_contradicted(const struct cluster *c);
 /* Returns true while this node has no data and may not bootstrap a cluster. In that case, writes a
  * description of the peers that it waits for to `peers`. */
@@ -236,7 +237,7 @@ void reconciler_init(struct reconciler *r);
 void reconciler_run(struct cluster *c);
 /* Returns how many replicas are not open because of open_replicas_max. */
 unsigned reconciler_over_limit(const struct cluster *c);
-/* Returns true if the journal records that a leader contradicted this replica's committed entries. */
+/* Returns true if the journal records that this replica's committed entries conflict with a leader's. */
 bool cluster_replica_is_contradicted(const struct cluster *c, uint64_t raft_group_id);
 /* Marks this node's existing replicas as wiped in the journal. Call it on a node whose disk was replaced,
  * once the metadata lists the partitions that the old disk may have held. */
@@ -276,7 +277,7 @@ void controller_close(struct cluster *c);
 /* ---- background_tasks.c ---- */
 
 void controller_step(struct cluster *c);
-/* True if every static peer is in the metadata. */
+/* Returns true if every static peer is in the metadata. */
 bool controller_knows_all_nodes(const struct cluster *c);
 
 /* ---- request_size.c ---- */

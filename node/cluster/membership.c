@@ -7,7 +7,7 @@
 #include <string.h>
 
 static const uint64_t retry_pause_ns = 5000 * NS_PER_MS;
-/* Maximum time that this node delays serving clients for a connected peer that has never registered. */
+/* Maximum time to wait for a connected peer's first registration before this node starts serving clients. */
 static const uint64_t first_registration_ns = 2000 * NS_PER_MS;
 
 static bool publishes_listeners(const struct cluster *c)

@@ -8,8 +8,8 @@
 #include "proto/error.h"
 #include <inttypes.h>
 
-/* An election takes less time than this. A node that has no controller for longer is considered cut off from
- * the majority. */
+/* A node that has no controller for longer than this is considered cut off from the majority. A normal
+ * election takes less time. */
 static const uint64_t election_grace_ns = 3000 * NS_PER_MS;
 
 struct tally {
@@ -20,7 +20,8 @@ struct tally {
 };
 
 /* Updates `has_caught_up` and returns it. A replica with a full disk can fall behind at any moment, so it is
- * checked every time. It stays ready if all disks are full, because the log then does not grow. */
+ * rechecked on every call. If the disks of all replicas are full, the log cannot grow and the replica stays
+ * caught up. */
 static bool update_caught_up(const struct raft_group *group, bool *has_caught_up)
 {
     bool stays = *has_caught_up && !raft_group_disk_is_full(group);
@@ -85,7 +86,7 @@ bool readiness_awaits_bootstrap(const struct cluster *c, char *peers, size_t pee
            raft_group_awaits_bootstrap(c->metadata_log.group, peers, peers_size);
 }
 
-/* Reports replicas that a leader has contradicted. Returns true if there are any. */
+/* Reports replicas whose committed entries conflict with a leader's. Returns true if there are any. */
 static bool check_contradictions(const struct cluster *c, struct problem_list *list)
 {
     unsigned contradicted = readiness_contradicted(c);

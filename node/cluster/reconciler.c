@@ -52,7 +52,7 @@ static void drop(struct reconciler *r, struct replica *replica)
     free(replica);
 }
 
-/* A replica whose topic was deleted is named by its Raft group id, which is also its directory name. */
+/* If the topic was deleted, the name is the Raft group id, which is also the replica's directory name. */
 const char *replica_name(const struct cluster *c, uint64_t raft_group_id, char name[REPLICA_NAME_SIZE])
 {
     const struct partition_meta *partition;
@@ -124,7 +124,8 @@ static int compare_ranks(const void *a, const void *b)
 }
 
 /* Sorts the waiting replicas: internal topics first, then topics with few partitions, so that as many topics
- * as possible are available. All nodes use the same order, so the replicas that they open form majorities. */
+ * as possible are available. All nodes use the same order, so they open the same partitions and each of those
+ * gets a majority. */
 static void prioritize_waiting(struct cluster *c)
 {
     struct reconciler *r = &c->reconciler;
@@ -164,9 +165,10 @@ bool cluster_replica_is_contradicted(const struct cluster *c, uint64_t raft_grou
     return state.mark == JOURNAL_MARK_CONTRADICTED;
 }
 
-/* Returns true if the replica's files may be erased, which requires that the metadata records its deletion. A
- * partition that is merely unknown to the metadata, or a contradicted replica, may hold the last copy of data
- * that a rolled-back majority has lost. */
+/* Returns true if the metadata records the replica's deletion, so its files may be erased. Files are kept if
+ * the partition is merely unknown, or if this replica or the metadata replica has committed entries that
+ * conflict with a leader's. The other nodes may have been rolled back, leaving these files as the last
+ * copy. */
 static bool may_erase(const struct cluster *c, uint64_t raft_group_id)
 {
     return metadata_group_was_deleted(c->metadata_log.metadata, raft_group_id) &&

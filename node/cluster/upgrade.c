@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Preparing takes two syncs. The coordinator polls for completion, so the other nodes need no per-request
- * state. */
+/* Preparing takes two disk syncs. The node that runs the upgrade polls for completion, so the other nodes
+ * need no per-request state. */
 static const uint64_t poll_interval_ns = 10 * NS_PER_MS;
 
 struct participant {
@@ -196,8 +196,8 @@ static void fail_blocked(struct upgrade *u, uint32_t level)
     finish(u, ERR_UPGRADE_BLOCKED);
 }
 
-/* Starts the first phase only if every node is reachable and supports the new level, because preparing cannot
- * be undone. */
+/* Starts the prepare phase only if every node is reachable and supports the new level, because preparing
+ * cannot be undone. */
 static void check_nodes(struct env_timer *timer)
 {
     struct upgrade *u = container_of(timer, struct upgrade, timer);

@@ -1,13 +1,13 @@
 /* Raising the cluster's feature level (base/feature_level.h, docs/decisions/0039).
  *
  * An upgrade has two phases. First every node *prepares*: it stops accepting peers that do not support the
- * new level, and records the level in its data directory, which older binaries then cannot open. Only when
- * all nodes have prepared is the command that raises the level proposed to the metadata log. Any node can
+ * new level, and records the level in its data directory, which older binaries then cannot open. Once all
+ * nodes have prepared, the command that raises the level is proposed to the metadata log. Any node can
  * coordinate an upgrade; an interrupted one is simply run again.
  *
- * Invariant: the cluster's level is at most the prepared level of every data directory, except one that was
- * replaced since. Such a node prepares when it loads the metadata, and until then its peers reject it if its
- * binary is too old. */
+ * Invariant: every data directory is prepared for at least the cluster's level. The exception is a directory
+ * that was replaced after the upgrade. Its node prepares when it loads the metadata; until then, its peers
+ * reject it if its binary is too old. */
 #ifndef CLUSTER_UPGRADE_H
 #define CLUSTER_UPGRADE_H
 
@@ -17,8 +17,8 @@
 
 /* The level that this node has prepared for, or is preparing for. */
 struct prepared_level {
-    /* The target level. Peers that do not support it are rejected immediately, and it is then written to the
-     * data directory. */
+    /* The level being prepared. Peers that do not support it are rejected immediately, even before the level
+     * is written to the data directory. */
     uint32_t wanted;
     struct data_dir_level_req write;
     bool is_writing;

@@ -152,7 +152,8 @@ void coordinator_start(struct group_state *state, uint64_t term)
 {
     if (state->coordinator != NULL && state->coordinator->term == term)
         return;
-    coordinator_stop(state); /* Another node may have led since the previous term. */
+    /* Restart for the new term, because another node may have led in between. */
+    coordinator_stop(state);
     struct groups *service = state->service;
     struct coordinator *c = memory_zalloc(sizeof(*c));
     c->service = service;
@@ -242,7 +243,7 @@ void groups_connection_lost(struct groups *g, struct engine_connection *connecti
     if (!had_members)
         return;
     QUEUE_FOREACH (node, &g->coordinators) {
-        /* The grace period may end before the timer fires. */
+        /* Recompute the deadlines, because the grace period may end before the timer fires. */
         run_soon(QUEUE_ENTRY(node, struct coordinator, node));
     }
 }

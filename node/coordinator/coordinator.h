@@ -77,7 +77,9 @@ void groups_connection_lost(struct groups *g, struct engine_connection *connecti
  * copied. */
 struct coordinator_delete_req {
     void *data;
-    void (*cb)(struct coordinator_delete_req *req, int status); /* The remaining fields are private. */
+    void (*cb)(struct coordinator_delete_req *req, int status);
+
+    /* The remaining fields are private. */
     struct outbox_req outbox;
     struct env_task task;
     int status;

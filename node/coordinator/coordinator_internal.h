@@ -34,10 +34,11 @@ struct coordinator {
 
 /* Adds the tombstones that delete a group's state other than its offsets. The group must be empty. */
 void coordinator_delete_group_state(struct coordinator *c, const char *group, struct group_records *records);
-/* Returns true if the set includes the topic, or might because this node does not know its name. */
+/* Returns true if the set includes the topic, or if this node does not know the topic's name. */
 bool coordinator_is_subscribed(const struct coordinator *c, const struct subscriptions *topics,
                                const uint8_t topic_id[TOPIC_ID_SIZE]);
-/* Detaches the deletion requests from a stopping coordinator. Each ends after its batch in flight. */
+/* Detaches the deletion requests from a stopping coordinator. Each request ends when its current batch
+ * completes. */
 void coordinator_detach_deletions(struct coordinator *c);
 
 /* Counts and logs a membership change. */

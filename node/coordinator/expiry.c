@@ -6,8 +6,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-/* If an offset is older than this and its topic is unknown, the topic was deleted. No node's cluster metadata
- * lags this much. */
+/* An offset older than this whose topic is unknown belongs to a deleted topic. The delay rules out that this
+ * node's metadata is merely behind. */
 enum { ORPHAN_AGE_MS = 10 * 60 * 1000 };
 
 struct expiry {

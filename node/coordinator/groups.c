@@ -17,7 +17,7 @@ struct group_counts {
     size_t groups, members;
 };
 
-/* A name can have state in both protocols, and counts as one group. */
+/* Counts a classic group, unless a native group with the same name is already counted. */
 static void count_classic(void *data, const struct classic_view *view)
 {
     struct group_counts *counts = data;
@@ -253,7 +253,8 @@ static void add_classic_subscriptions(const struct classic_view *view, struct gr
     out->stable = view->state == CLASSIC_STABLE;
     out->not_consumers = strcmp(view->protocol_type, CONSUMER_PROTOCOL_TYPE) != 0;
     out->topics.unknown |= out->not_consumers;
-    /* Until a protocol is chosen the subscriptions are empty, which does not decode. */
+    /* Until the group has chosen a protocol, the subscriptions are empty and fail to decode, which marks the
+     * set as unknown. */
     for (size_t i = 0; i < view->member_count; i++)
         subscriptions_add_classic(&out->topics, view->members[i].subscription.data,
                                   view->members[i].subscription.size);

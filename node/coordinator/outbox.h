@@ -10,7 +10,9 @@
 #include "node/partition/partition.h"
 
 struct outbox {
-    struct partition *partition; /* The remaining fields are private. */
+    struct partition *partition;
+
+    /* The remaining fields are private. */
     struct env *env;
     struct batch_builder builder;
     struct queue waiting; /* Requests whose records are in `builder`. */
@@ -19,7 +21,9 @@ struct outbox {
 
 struct outbox_req {
     void *data;
-    struct queue node; /* This and the following fields are private. */
+
+    /* The remaining fields are private. */
+    struct queue node;
     int status;
     const char *message;
     void (*cb)(struct outbox_req *req, int status, const char *message);

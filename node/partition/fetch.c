@@ -45,7 +45,7 @@ static void on_done(struct env_task *task)
         req->status = ERR_CANCELED;
     if (req->status != 0)
         drop_slices(req);
-    set_held_bytes(req, 0); /* From here on, the receiver of the callback accounts for the memory. */
+    set_held_bytes(req, 0); /* From here on, the caller accounts for the memory. */
     req->cb(req, req->status);
 }
 

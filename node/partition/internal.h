@@ -65,14 +65,16 @@ struct partition {
     int64_t start_offset;
     struct proposal start_proposal;
     bool start_is_proposed;
-    /* The deletion of the records below this offset has already been logged. */
+    /* The offset up to which deletions have been reported in the node's log messages. */
     int64_t retention_logged_offset;
     int64_t high_watermark;
     /* The high watermark at the time this replica last became the ready leader. */
     int64_t leader_start_offset;
     uint64_t leader_start_term;
-    int64_t announced_high_watermark; /* The high watermark that watchers are being notified of. */
-    /* The value of broker.responses_queued after the last rejection for overload or lost leadership. */
+    /* The high watermark that is currently being reported to watchers. */
+    int64_t announced_high_watermark;
+    /* The position of the last retriable rejection (overload or lost leadership) in the broker's response
+     * queue; see broker.responses_queued. */
     uint64_t rejection_position;
     int rejection_error; /* The error of the last rejection for overload or lost leadership. */
     struct produce_queue produce_queue;
@@ -137,8 +139,8 @@ int partition_state_decode(struct partition *p, const void *data, size_t size);
 /* Notifies up to `limit` watchers that have not seen announced_high_watermark. Returns true if none
  * remain. */
 bool watch_wake(struct partition *p, unsigned limit);
-/* These two fail up to `limit` watchers or throttled fetches with ERR_NOT_LEADER. They return true if none
- * remain. */
+/* These two functions fail up to `limit` watchers or throttled fetches with ERR_NOT_LEADER. They return true
+ * if none remain. */
 bool watch_fail(struct partition *p, unsigned limit);
 bool fetch_fail_throttled(struct partition *p, unsigned limit);
 
@@ -146,7 +148,7 @@ bool fetch_fail_throttled(struct partition *p, unsigned limit);
 
 /* Calls the callbacks of all finished produce requests. */
 void produce_complete_due(struct broker *b);
-/* Returns 0 if the request's acks are valid and this node has led the partition since its arrival. */
+/* Returns 0 if the request's acks are valid and this node has led the partition since the request arrived. */
 int produce_check_partition(const struct partition *p, struct produce_req *req);
 /* Returns 0, or the retriable error of an earlier batch whose callback has not run yet. */
 int produce_check_order(const struct partition *p, struct produce_req *req);

@@ -122,7 +122,7 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
     }
     p->high_watermark = next_offset;
     if (p->start_offset > next_offset)
-        /* The log of a single replica may have lost records below the start offset
+        /* In a partition with only one replica, recovery may have truncated the log to below the start offset
          * (consensus/recovery/only_replica.c). */
         p->start_offset = next_offset;
     wake_later(p);

@@ -78,7 +78,7 @@ const char *partition_topic(const struct partition *p);
 uint32_t partition_index(const struct partition *p);
 struct raft_group *partition_group(const struct partition *p);
 struct env *partition_env(const struct partition *p);
-/* These return cluster_time_ms and cluster_clock_trusted for the partition's node. */
+/* These functions return cluster_time_ms and cluster_clock_trusted for this node. */
 int64_t partition_time_ms(const struct partition *p);
 bool partition_clock_trusted(const struct partition *p);
 void *partition_state(const struct partition *p); /* Returns the state machine's state, or NULL. */
@@ -98,17 +98,19 @@ int partition_check_leader(const struct partition *p, uint32_t *leader_id, int32
 /* ---- produce ---- */
 
 /* Validates the batch (one complete v2 batch, see validation.h), checks the idempotent producer's sequence,
- * and proposes it. Takes a reference of `batch` and may rewrite its header in place, on a worker thread: the
- * caller must not access the bytes before the callback. Calls back with 0, or an error; with acks = 0 as soon
- * as the batch is proposed, so that the caller can free the request. A retry of a batch that is not committed
- * yet waits for that batch.
+ * and proposes it. Takes a reference to `batch`. A worker thread may rewrite the batch's header in place, so
+ * the caller must not access the bytes before the callback.
  *
- * The batches of one partition are proposed or rejected in the order of the calls.
+ * The callback receives 0 or an error. With acks=0 it runs as soon as the batch is proposed, so the caller
+ * can free the request. A retry of an uncommitted batch waits for the original. The batches of one partition
+ * are proposed or rejected in the order of the calls.
  *
- * A batch that leaves a gap in its producer's sequence fails with ERR_EARLIER_BATCH_MISSING (retriable) if
- * `earlier` or a change of leader explains the gap, else with ERR_OUT_OF_ORDER_SEQUENCE. The first batch of a
- * producer may fail with ERR_TOO_MANY_PRODUCERS (retriable). A repeat of a committed batch whose offset is no
- * longer known fails with ERR_DUPLICATE_SEQUENCE. */
+ * Idempotent producers can get these errors:
+ * - ERR_EARLIER_BATCH_MISSING (retriable): the sequence has a gap, which an unacknowledged batch (`earlier`)
+ *   or a leader change explains.
+ * - ERR_OUT_OF_ORDER_SEQUENCE: the sequence has any other gap.
+ * - ERR_TOO_MANY_PRODUCERS (retriable): the producer is new and the producer limit is reached.
+ * - ERR_DUPLICATE_SEQUENCE: the batch is already committed, but its offset is no longer known. */
 void partition_produce(struct partition *p, struct produce_req *req, const struct slice *batch, int acks,
                        void (*cb)(struct produce_req *req, int status));
 
@@ -120,8 +122,10 @@ struct partition_watcher {
      * longer serves the partition and that the watcher has been removed. The callback runs at most once per
      * loop iteration and may unwatch any watcher. */
     void (*cb)(struct partition_watcher *w, int status);
-    struct queue node; /* This and the following field are private. */
-    int64_t seen;      /* The high watermark that the watcher was last notified of. */
+
+    /* The remaining fields are private. */
+    struct queue node;
+    int64_t seen; /* The high watermark that the watcher was last notified of. */
 };
 /* Registers a watcher. Returns 0, or the error from partition_check_leader. */
 int partition_watch(struct partition *p, struct partition_watcher *w,
@@ -138,7 +142,9 @@ struct fetch_req {
     struct log_read_req read;
     int64_t high_watermark;
     int64_t start_offset;
-    void (*cb)(struct fetch_req *req, int status); /* The following fields are private. */
+    void (*cb)(struct fetch_req *req, int status);
+
+    /* The remaining fields are private. */
     size_t (*available_bytes)(struct fetch_req *req, size_t wanted);
     struct queue throttled_node; /* Link in partition.throttled. */
     struct env_task task;
@@ -180,8 +186,10 @@ struct list_offset_req {
     int64_t timestamp_ms;
     int64_t end_offset; /* The high watermark at the time of the lookup. */
     int32_t leader_epoch;
-    void (*cb)(struct list_offset_req *req, int status); /* The following fields are private. */
-    struct queue node;                                   /* Link in broker.searches. */
+    void (*cb)(struct list_offset_req *req, int status);
+
+    /* The remaining fields are private. */
+    struct queue node; /* Link in broker.searches. */
     int64_t target_ms;
     struct log_find_req find;
     struct read_index_req read_index;

@@ -282,9 +282,9 @@ static bool overtakes_earlier(const struct unacked_sequences *earlier, int32_t s
            !sequence_is_before(earlier->last, found->expected_sequence);
 }
 
-/* Returns true if the batch may have overtaken one that the previous leader rejected: it leaves a gap, its
- * producer has stored nothing under this leader, and it is not a retry. A client retries in order, so a gap
- * that is still there at the retry is real. */
+/* Returns true if the batch may have overtaken one that the previous leader rejected. That is assumed if the
+ * batch leaves a sequence gap, is not a retry, and its producer has stored nothing under this leader. Clients
+ * retry in order, so a gap that remains on the retry is real. */
 static bool overtakes_at_failover(const struct partition *p, const struct unacked_sequences *earlier,
                                   int32_t sequence, int verdict, const struct producer_check *found)
 {
@@ -374,7 +374,8 @@ int produce_check_partition(const struct partition *p, struct produce_req *req)
     int status = partition_check_leader(p, &leader_id, &leader_epoch);
     if (status != 0)
         return status;
-    /* Earlier batches of this client may have failed when the previous term ended. */
+    /* Reject a request from an earlier term, because the batches before it may have failed when that term
+     * ended. */
     return req->term == raft_group_term(p->group) ? 0 : ERR_NOT_LEADER;
 }
 

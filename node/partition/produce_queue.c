@@ -13,9 +13,10 @@ enum {
      * max.message.bytes. */
     INLINE_BATCH_BYTES = 2 * 1024 * 1024,
     SMALL_INLINE_BATCH_BYTES = 1024,
-    /* Decompressing this much costs about as much as handing the batch to a worker and back. */
+    /* Decompression limit for one batch on the event loop. Beyond it, using a worker is cheaper. */
     INLINE_DECOMPRESS_BYTES = 128 * 1024,
-    /* One request can hold thousands of small compressed batches, so a loop iteration has a budget. */
+    /* Decompression limit for one loop iteration, because one request can hold thousands of small compressed
+     * batches. */
     INLINE_ITERATION_BYTES = 2 * 1024 * 1024,
     /* The cost of creating a decoder, charged against INLINE_ITERATION_BYTES. */
     CODEC_SETUP_BYTES = 4 * 1024,
@@ -72,7 +73,7 @@ static struct produce_req *pop(struct partition *p)
     return req;
 }
 
-/* Returns a request that pop removed to the head of the queue. */
+/* Puts a popped request back at the head of the queue. */
 static void put_back(struct partition *p, struct produce_req *req)
 {
     queue_push_front(&p->produce_queue.requests, &req->node);
@@ -173,7 +174,8 @@ static bool finish_inline(struct partition *p, struct produce_req *req, const st
             submit_or_reject(p, req, batch, &v, status);
             return true;
         }
-        /* Check for an earlier rejection now. It will no longer be visible when the worker finishes. */
+        /* Check for an earlier rejected batch now, because its callback will have run by the time the worker
+         * finishes. */
         status = produce_check_order(p, req);
     }
     if (status != 0)
@@ -265,7 +267,7 @@ static void start_workers(struct broker *b)
         if (produce_check_partition(p, first(&p->produce_queue)) == 0)
             start_job(p);
         else
-            advance(p); /* This rejects the batches that arrived before leadership was lost. */
+            advance(p); /* Reject the batches that arrived before leadership was lost. */
     }
 }
 

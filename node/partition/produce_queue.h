@@ -23,8 +23,8 @@ struct produce_queue {
     enum produce_queue_state state;
     struct queue requests; /* The queued produce_reqs, in arrival order. */
     size_t bytes;
-    /* The queue exceeded its limit while a worker was busy. All other batches are rejected when the worker
-     * finishes. */
+    /* True if the queue exceeded its limit while a worker was busy. When the worker finishes, all remaining
+     * batches are rejected. */
     bool overflowed;
     struct queue node; /* Link in produce_workers.waiting. */
 };

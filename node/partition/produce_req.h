@@ -29,7 +29,9 @@ struct produce_req {
     int durability;                   /* The acks level that the response guarantees. */
     bool duplicate;                   /* The batch repeats one that is already proposed or committed. */
     char message[160];                /* A description of the error; may be empty. */
-    void (*cb)(struct produce_req *req, int status); /* The following fields are private. */
+    void (*cb)(struct produce_req *req, int status);
+
+    /* The remaining fields are private. */
     struct queue node;
     struct slice batch; /* Holds a reference while the request is in the produce queue. */
     uint64_t term;      /* The Raft term at the time the request arrived. */

@@ -77,7 +77,7 @@ void producers_expire_idle(struct partition *p)
         return;
     int64_t below =
         producer_table_idle_below(p->producers, env_now_ns(p->broker->env), max_idle_ms(p) * NS_PER_MS);
-    /* The log of a single replica may have lost batches that its snapshot still lists. */
+    /* In a partition with only one replica, the log may have lost batches that the snapshot still lists. */
     if (below > p->high_watermark)
         below = p->high_watermark;
     if (below > 0)

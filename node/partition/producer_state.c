@@ -11,9 +11,10 @@
 
 struct producer {
     int64_t id;
-    int16_t epoch;      /* The epoch of the committed batches. */
-    bool began_at_zero; /* This entry has tracked the epoch since sequence 0. */
-    unsigned count;     /* Number of entries in `batches`; 0 if the producer has only pending batches. */
+    int16_t epoch; /* The epoch of the committed batches. */
+    /* True if the table has seen all batches of this epoch, starting at sequence 0. */
+    bool began_at_zero;
+    unsigned count; /* Number of entries in `batches`; 0 if the producer has only pending batches. */
     struct producer_batch batches[PRODUCER_BATCHES]; /* The last committed batches, oldest first. */
     struct queue pending; /* The pending batches, in the order in which they were proposed. */
     struct queue by_age;  /* Link in producer_table.by_age while count > 0. */

@@ -109,9 +109,9 @@ void producer_table_each(const struct producer_table *t,
 int64_t producer_table_max_expired_id(const struct producer_table *t);
 /* Removes all committed state, and sets the highest expired producer id. */
 void producer_table_reset(struct producer_table *t, int64_t max_expired_id);
-/* Adds a producer from a snapshot. `began_at_zero` is true if all sequences of the epoch before `batches`
- * were stored too. Returns 0, or ERR_CORRUPT if the values are invalid; for example, `count` must be 1 to
- * PRODUCER_BATCHES. */
+/* Adds a producer from a snapshot. `began_at_zero` is true if the producer's batches in this epoch were
+ * stored starting at sequence 0. Returns 0, or ERR_CORRUPT if the values are invalid; for example, `count`
+ * must be 1 to PRODUCER_BATCHES. */
 int producer_table_load(struct producer_table *t, int64_t producer_id, int16_t epoch, bool began_at_zero,
                         const struct producer_batch *batches, unsigned count, uint64_t now_ns);
 

@@ -17,9 +17,11 @@ struct broker;
 struct partition;
 
 struct scrub {
-    uint64_t passes;        /* Number of completed passes. */
-    uint64_t bytes;         /* Bytes that were read and found intact. */
-    struct env_timer timer; /* This and the following fields are private. */
+    uint64_t passes; /* Number of completed passes. */
+    uint64_t bytes;  /* Bytes that were read and found intact. */
+
+    /* The remaining fields are private. */
+    struct env_timer timer;
     struct log_range_req read;
     struct throttle_req permit;
     /* The partition with a read in flight, or NULL. The scrubber holds a reference to it. */

@@ -103,8 +103,9 @@ static int decode_producer(struct producer_table *t, const Flotilla__ProducerRec
                                batches, (unsigned)record->n_batches, now_ns);
 }
 
-/* Returns the highest producer id that may have expired. Version 0.1.0 did not record it, so any producer may
- * have expired, unless the snapshot lists none: that version expired producers only when it added another. */
+/* Returns the highest producer id that may have expired. Snapshots of version 0.1.0 lack this field, so any
+ * producer is assumed to have expired. The exception is a snapshot without producers, because that version
+ * expired a producer only when it added another. */
 static int64_t max_expired_id(const Flotilla__PartitionState *state)
 {
     if (state->tracks_expired_producers)

@@ -14,8 +14,8 @@ static const struct node_meta *find_node(const struct cluster *cluster, uint32_t
                                             : metadata_node(cluster_metadata(cluster), node_id);
 }
 
-/* Returns the address from a node record that has no listener list. Such a record describes the node's
- * primary listeners without their name, which is assumed to equal that of this node's primary listeners. */
+/* Returns the address from a node record that has no listener list. Such a record has only the node's primary
+ * listeners and omits their name, so they are assumed to have the same name as this node's. */
 static struct node_address primary_address(const struct session *session, const struct node_meta *node,
                                            enum listener_protocol protocol)
 {

@@ -6,8 +6,8 @@
 #include "proto/util/units.h"
 
 enum {
-    /* This is longer than an election after a restart of all nodes. Giving up earlier is costly: each closed
-     * connection doubles the client's reconnect backoff, which has already grown during the outage. */
+    /* Longer than an election takes after all nodes restart. Giving up earlier would close the connection,
+     * and each closed connection doubles the client's reconnect backoff. */
     METADATA_WAIT_MS = 3000,
     METADATA_POLL_MS = 20,
 };

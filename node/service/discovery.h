@@ -40,8 +40,8 @@ struct discovery {
 
 /* Waits up to 3 s for view_is_loaded, which the callback must check. */
 void discovery_await_metadata(const struct session *session, struct discovery *d, discovery_cb cb);
-/* Waits, as leader_wait.h describes, until all partitions of the topics have live leaders, and until the
- * topics that `creation` found at the controller are in the view. `creation` has completed. */
+/* Waits until all partitions of the topics have live leaders (see leader_wait.h). Also waits until the topics
+ * that `creation` found at the controller appear in the local metadata. `creation` must have completed. */
 void discovery_await_leaders(const struct session *session, struct discovery *d,
                              const struct topic_ref *topics, size_t count,
                              const struct auto_create_req *creation, discovery_cb cb);

@@ -21,7 +21,8 @@ struct leader_probe;
 struct leader_wait {
     void *data;
 
-    struct service *service; /* This field and the following ones are private. */
+    /* The remaining fields are private. */
+    struct service *service;
     struct leader_probe *probe;
     struct waiter waiter;
     bool (*settled)(struct leader_wait *w, uint64_t *raft_group_id);

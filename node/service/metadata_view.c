@@ -30,7 +30,7 @@ bool view_has_failed(const struct service *s)
     return cluster_metadata_failed(s->cluster);
 }
 
-/* Both terms only grow, so the sum never repeats after either has changed. */
+/* Both counters only grow, so their sum changes whenever either one does. */
 uint64_t view_version(const struct service *s)
 {
     return 1 + s->liveness_changes + metadata_version(view_metadata(s));

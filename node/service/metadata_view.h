@@ -20,10 +20,11 @@ const struct metadata *view_metadata(const struct service *s);
 
 /* ---- freshness ---- */
 
-/* Returns true once the metadata has been current since this node started. Until then it is empty or
- * arbitrarily old, and must not be shown to clients. */
+/* Returns true once this node has caught up with the metadata after its start. Until then the metadata may be
+ * empty or stale, and must not be shown to clients. */
 bool view_is_loaded(const struct service *s);
-/* Returns true if this node is in contact with a controller and has applied everything that it announced. */
+/* Returns true if this node is in contact with a controller and has applied all committed metadata entries
+ * that it knows of. */
 bool view_is_current(const struct service *s);
 /* Returns true if this node's replica of the metadata log has failed, so that the view no longer advances. */
 bool view_has_failed(const struct service *s);
@@ -41,7 +42,8 @@ const struct topic_meta *view_topic_by_name(const struct service *s, const char 
 /* Finds a topic in order to describe it to a client. Returns 0, ERR_INVALID_TOPIC, or view_missing_error of
  * ERR_UNKNOWN_TOPIC. */
 int view_find_topic(const struct service *s, const char *name, const struct topic_meta **topic);
-/* Returns the limit on partitions in one response: enough for all partitions and some repeats. */
+/* Returns the limit on partitions in one response. It allows for all partitions of the cluster, plus some
+ * that a request names twice. */
 size_t view_max_partitions_per_response(const struct service *s);
 
 /* Returns the partition's last known leader, which may be down, or 0. `epoch` may be NULL. */
@@ -83,8 +85,8 @@ bool view_node_is_alive(const struct service *s, uint32_t node_id);
 /* Returns true if the node is known to have been down for at least `for_ns`. That requires that both this
  * node and the controller cannot reach it. */
 bool view_node_is_down(const struct service *s, uint32_t node_id, uint64_t for_ns);
-/* Returns the highest feature level that the node supports; for one that is down, as of its last
- * registration. Returns 0 if that is unknown. */
+/* Returns the highest feature level that the node supports, or 0 if that is unknown. For a node that is down,
+ * the value comes from its last registration. */
 uint32_t view_max_feature_level(const struct service *s, uint32_t node_id);
 
 struct node_view {

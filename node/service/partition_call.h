@@ -72,9 +72,10 @@ struct partition_call {
 };
 
 void partition_call_init(struct partition_call *call, struct partition_id id);
-/* Detaches a submitted call from its session and keeps it from waiting. The callback still fires. Returns
- * true if the call was waiting: it then has no effect and fails in this loop iteration, with the error that
- * made it wait. Returns false if the partition already has the call, which then runs to completion. */
+/* Cancels a submitted call: it is detached from its session and no longer waits. The callback still fires.
+ * Returns true if the call was waiting; it then fails in this loop iteration without any effect, and reports
+ * the error that made it wait. Returns false if the call has already reached the partition; it then runs to
+ * completion. */
 bool partition_call_cancel(struct partition_call *call);
 
 #endif

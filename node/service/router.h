@@ -19,8 +19,9 @@ struct partition;
 
 struct partition_call_ops {
     bool ordered;
-    /* Executes the call on the local leader, and ends with one of the router_*finish* functions. May be
-     * called from inside router_start. NULL: the call only waits for a leader, and then succeeds. */
+    /* Executes the call on the local leader. It must end the call with router_finish, router_finish_later or
+     * router_retry_or_finish, and may be called from inside router_start. If it is NULL, the call only waits
+     * for a leader and then succeeds. */
     void (*run)(struct partition_call *call, struct partition *partition);
     /* Delivers the result. Called exactly once, never from inside router_start. */
     void (*done)(struct partition_call *call, int status);
@@ -39,7 +40,7 @@ struct route router_route(const struct service *s, uint64_t raft_group_id);
 
 void router_start(struct partition_call *call, const struct session *session,
                   const struct partition_call_ops *ops);
-/* Returns the local replica of a call that has run, or NULL if the replica has stopped or the call was
+/* Returns the local replica on which the call ran, or NULL if the replica has stopped or the call was
  * canceled. */
 struct partition *router_replica(const struct partition_call *call);
 /* Calls ops->done immediately. Must not be called from inside ops->run. */

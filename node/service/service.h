@@ -49,7 +49,7 @@ struct service {
     struct coordinators *coordinators; /* See groups/coordinators.h. */
 
     /* Read-only. */
-    bool draining; /* True while the node is stopping. Calls no longer wait then. */
+    bool draining; /* True while the node is stopping. Calls then complete without waiting. */
 
     /* Private to the service layer. */
     struct wait_queues waits;

@@ -147,7 +147,8 @@ void wait_queue_wake(struct wait_queues *q, uint64_t raft_group_id)
     env_defer(q->env, &q->retry, on_retry);
 }
 
-/* The partition may reject a batch after later batches were queued, so the position must be searched. */
+/* Inserts the waiter in arrival order. Appending is not enough, because a rejected batch may return after
+ * later batches were queued. */
 void wait_queue_add(struct wait_queues *q, struct waiter *w, uint64_t raft_group_id)
 {
     struct wait_queue *queue = find_queue(q, raft_group_id);

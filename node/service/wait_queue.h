@@ -22,7 +22,8 @@ struct wait_queue;
 struct wait_queues {
     uint64_t waits; /* Number of wait_queue_add calls, for metrics. Read-only. */
 
-    struct env *env; /* This field and the following ones are private. */
+    /* The remaining fields are private. */
+    struct env *env;
     struct wait_queue *by_group;
     struct queue changed; /* Queues whose leader has changed since their last retry. */
     struct env_timer poll;

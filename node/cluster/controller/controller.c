@@ -121,8 +121,8 @@ static struct controller_request *dequeue(struct controller *controller)
     return r;
 }
 
-/* Fails requests that have been queued too long; their senders retry. Keeping them would execute a change
- * once per attempt, even after its sender has given up. */
+/* Fails requests that have been queued too long; their senders retry. Otherwise the controller would execute
+ * every queued retry of a request, even after its sender has given up. */
 static void reject_overdue(struct cluster *c)
 {
     struct controller *controller = &c->controller;

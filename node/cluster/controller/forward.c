@@ -22,7 +22,7 @@ struct request {
     bool needs_placement;
     bool is_attempting;
     bool is_pausing; /* The request is waiting to retry after a failed attempt. */
-    bool is_due;     /* The current run of requests_step has yet to visit this request. */
+    bool is_due;     /* True until the current run of requests_step has visited this request. */
     bool uncertain;
     int last_error;
     uint32_t tried_node; /* The node that the last attempt was sent to. */

@@ -26,7 +26,7 @@ struct operation {
     enum operation_kind kind;
     /* The controller has responded, and this node is waiting for the change to take effect. */
     bool has_response;
-    bool is_due; /* The current run of operations_step has yet to visit this operation. */
+    bool is_due; /* True until the current run of operations_step has visited this operation. */
     bool drain;
     uint32_t node_id;
     uint64_t version;    /* The metadata version that contains the change. */
@@ -152,7 +152,8 @@ static void check_leaders(struct operation *o, bool is_late)
 static void check(struct operation *o, bool is_late)
 {
     if (metadata_version(o->cluster->metadata_log.metadata) < o->version) {
-        if (is_late || o->cluster->metadata_log.has_failed) { /* A failed replica cannot catch up. */
+        /* A failed metadata replica will never catch up. */
+        if (is_late || o->cluster->metadata_log.has_failed) {
             finish(o, ERR_TIMED_OUT, "the change is committed, but this node has not caught up with it yet");
         }
         return;

@@ -86,8 +86,8 @@ static uint32_t usable_capacity(const struct placement_node *n, uint32_t count)
     return free_replicas < count ? free_replicas : count;
 }
 
-/* Returns by how many replicas the capacity exceeds the need of the partitions; negative if they do not fit.
- */
+/* Returns the nodes' usable capacity minus the number of replicas to place. The result is negative if the
+ * partitions do not fit. */
 static int64_t surplus(const struct placement_node *nodes, unsigned node_count, unsigned replicas,
                        uint32_t count)
 {
@@ -107,8 +107,9 @@ uint32_t placement_count_fitting(const struct placement_node *nodes, unsigned no
     return count;
 }
 
-/* Returns how many replicas of the next partition must go to "large" nodes, which have capacity for a replica
- * of each of the `left` remaining partitions. Skipping a large node lowers the surplus by one. */
+/* Returns how many replicas of the next partition must go to "large" nodes for the remaining partitions to
+ * fit. A node is large if it has capacity for one replica of each of the `left` remaining partitions. Each
+ * large node that is skipped lowers the spare capacity by one. */
 static int64_t large_nodes_needed(const struct spread *s, uint32_t left)
 {
     int64_t large = 0;
@@ -164,7 +165,8 @@ static void choose_set(struct spread *s, struct partition_meta *p, uint32_t left
 
 /* ---- ordering the replicas within a set ---- */
 
-/* Returns the lowest number of times that any other member of the set is already the successor of `node`. */
+/* Counts how often each other member of the set is already the successor (second replica) of leader `node`,
+ * and returns the lowest count. */
 static uint32_t fewest_successions(const struct spread *s, const struct partition_meta *p, unsigned node)
 {
     uint32_t fewest = UINT32_MAX;

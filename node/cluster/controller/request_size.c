@@ -6,7 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { SETTING_VALUE_MAX = 32 }; /* Lists may be longer. The longest number has 19 digits. */
+/* Length limit for values other than lists. The longest number has 19 digits. */
+enum { SETTING_VALUE_MAX = 32 };
 
 static int check_topic_name(const char *name, int error, char *reason, size_t reason_size)
 {

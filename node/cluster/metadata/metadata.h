@@ -45,10 +45,10 @@ struct topic_meta {
     char **config_names; /* Names of the settings that were set explicitly, in sorted order. */
     char **config_values;
     size_t config_count;
-    /* Producers with lower ids may have written to a deleted topic of this name. Kafka clients continue their
-     * sequences in such a case, so these producers need not begin at 0. */
+    /* Producers with an id below this may have written to a deleted topic of the same name. Kafka clients
+     * continue their sequences in the new topic, so these producers need not start at sequence 0. */
     int64_t inherited_producer_ids;
-    /* The metadata version in which the topic last changed. It is higher after a snapshot restore. */
+    /* The metadata version in which the topic last changed. Restoring a snapshot counts as a change. */
     uint64_t changed;
 };
 
@@ -59,8 +59,9 @@ struct node_meta {
      * or higher. */
     struct endpoint *listeners;
     unsigned listener_count;
-    /* The primary listeners, which every feature level can store: the first native listener, and those with
-     * the same name and advertised host. A port is 0 if there is no such listener. */
+    /* The node's primary listeners: its first native listener, plus the Kafka and HTTP listeners with the
+     * same name and advertised host. These fields exist at every feature level. A port is 0 if there is no
+     * such listener. */
     char *client_host;
     uint16_t client_port;
     uint16_t kafka_port;
@@ -70,7 +71,8 @@ struct node_meta {
     /* Maximum number of replicas on the node; 0 if it has not reported one. */
     uint32_t replica_capacity;
     bool draining;
-    /* The levels that the node supports. Below FEATURE_NODE_LEVEL_RANGES, this is always 1 to 1. */
+    /* The feature levels that the node supports. Both ends are 1 until the cluster reaches
+     * FEATURE_NODE_LEVEL_RANGES. */
     struct feature_range feature_levels;
 };
 

@@ -61,8 +61,8 @@ static int apply_create_topic(struct metadata *m, const Flotilla__MetadataComman
     }
     uint64_t next;
     int rc = check_new_group_ids(m, topic->partitions, topic->n_partitions, &next);
-    /* If the name is taken, the stale ids are probably a side effect of that. Return the more useful
-     * error. */
+    /* If the name is taken, a competing request probably used the Raft group ids too. Report the name
+     * conflict, which is the more useful error. */
     if (rc != 0 && metadata_topic(m, topic->name) != NULL) {
         return ERR_TOPIC_EXISTS;
     }
@@ -214,7 +214,8 @@ static const struct command_type {
     {FLOTILLA__METADATA_COMMAND__COMMAND_DRAIN_NODE, FEATURE_BASE, apply_drain_node},
     {FLOTILLA__METADATA_COMMAND__COMMAND_ALLOCATE_PRODUCER_IDS, FEATURE_BASE, apply_allocate_producer_ids},
     {FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_RECORDS, FEATURE_BASE, apply_delete_records},
-    /* Binaries of level 1 do not know this command. The upgrade excludes them before it is proposed. */
+    /* Level 1 binaries do not know this command, but the upgrade's prepare phase locks them out before it is
+     * proposed. */
     {FLOTILLA__METADATA_COMMAND__COMMAND_RAISE_FEATURE_LEVEL, FEATURE_BASE, apply_raise_feature_level},
 };
 

@@ -250,8 +250,8 @@ static int open_group(struct metadata_log *g, struct raft_group **group,
     return raft_group_open(g->options.consensus, &options, group, opened);
 }
 
-/* Starts the node without metadata, so that it can report the contradiction. In this state the node neither
- * starts nor erases any partition. */
+/* Starts the node without metadata, so that it can report that its committed metadata entries conflict with a
+ * leader's. In this state the node neither starts nor erases any partition. */
 static void on_contradicted_at_start(struct env_timer *timer)
 {
     struct metadata_log *g = container_of(timer, struct metadata_log, timer);

@@ -2,9 +2,9 @@
  * metadata. Each command is stored as a record batch with a single record.
  *
  * `struct metadata_log` owns this node's replica and the resulting metadata. If the replica is corrupt or its
- * disk is full, it is closed and reopened with backoff until that succeeds. The node keeps serving its
- * previous metadata in the meantime, so the visible metadata does not go back, except on a node that becomes
- * the controller. */
+ * disk is full, it is closed and reopened with backoff until that succeeds. Meanwhile the node keeps serving
+ * its previous metadata, so clients never see an older version. The exception is a node that becomes the
+ * controller, which must use the metadata from its own log. */
 #ifndef CLUSTER_METADATA_METADATA_LOG_H
 #define CLUSTER_METADATA_METADATA_LOG_H
 
@@ -43,7 +43,9 @@ struct metadata_log {
     struct metadata *metadata;
     /* True if this node is the leader and has applied all entries of earlier terms. Read-only. */
     bool is_ready;
-    struct queue proposals; /* This and the following fields are private. */
+
+    /* The remaining fields are private. */
+    struct queue proposals;
     /* The metadata that is being rebuilt from the snapshot and the log. It replaces `metadata` once it has
      * caught up. NULL if no rebuild is in progress. */
     struct metadata *reloaded;
@@ -64,8 +66,9 @@ struct metadata_log {
 };
 
 /* Opens the metadata replica. If the return value is nonzero, nothing was opened. Otherwise `opened` is
- * called exactly once; even if it reports an error, the caller must call metadata_log_close if
- * metadata_log_is_open. A replica that a leader has contradicted stays closed, with has_failed set. */
+ * called exactly once. Even after an error, the caller must call metadata_log_close if metadata_log_is_open
+ * returns true. If the replica's committed entries conflict with a leader's, it stays closed and has_failed
+ * is set. */
 int metadata_log_open(struct metadata_log *g, const struct metadata_log_options *options,
                       void (*opened)(void *data, int status, const char *message));
 /* Returns true if the caller must call metadata_log_close. */
@@ -94,7 +97,9 @@ struct metadata_log_proposal {
     int64_t first_producer_id;
     /* Status 0 means that the command was committed and applied; `result` then holds its result. Any other
      * status means that the outcome is unknown. */
-    void (*cb)(struct metadata_log_proposal *p, int status); /* The following fields are private. */
+    void (*cb)(struct metadata_log_proposal *p, int status);
+
+    /* The remaining fields are private. */
     struct queue node;
     struct proposal proposal;
     uint64_t term;

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Returns 0 for level 1, which omits the field. A snapshot at level 1 thus has the same bytes as one written
- * by a level 1 binary. */
+/* Encodes level 1 as 0, which protobuf omits. A snapshot at level 1 is therefore identical to one written by
+ * a level 1 binary. */
 static uint32_t encode_level(uint32_t level)
 {
     return level == FEATURE_BASE ? 0 : level;

@@ -24,8 +24,8 @@ struct group_entry {
     UT_hash_handle by_group;
 };
 
-/* Recently deleted topics, from which a new topic of the same name gets its inherited_producer_ids. A hash
- * collision or an overflow of the list can only make that value too high, which relaxes a check and never
+/* Recently deleted topics. A new topic with the same name takes its inherited_producer_ids from here. A hash
+ * collision or a full list can only make that value too high, which relaxes the sequence check and never
  * rejects a producer. */
 struct deleted_topics {
     struct deleted_topic {
@@ -40,7 +40,7 @@ struct deleted_topics {
 struct metadata {
     uint64_t version;
     uint32_t feature_level;
-    /* The version in which a topic was last deleted. It is higher after a snapshot restore. */
+    /* The metadata version of the last topic deletion. Restoring a snapshot counts as a deletion. */
     uint64_t deleted;
     uint64_t next_group_id; /* Greater than every Raft group id that was ever assigned. */
     int64_t next_producer_id;

@@ -206,7 +206,8 @@ static const char *parse_format_version(const char *text, int64_t *value)
 #define OWN_INDEX         "the index adapts to the size of the segment"
 #define ONE_FORMAT        "records are always stored and served in format 2"
 
-/* A committed metadata command is validated again whenever it is applied, so a range must never shrink. */
+/* Never narrow a setting's range: committed commands are validated again on every replay and must stay
+ * valid. */
 static const struct topic_config_key keys[] = {
     {"cleanup.policy", "log.cleanup.policy", PARSED(LIST, "delete", parse_cleanup_policy),
      SUPPORTED(cleanup_delete, "delete: retention.ms and retention.bytes apply; empty: records are kept")},

@@ -86,7 +86,7 @@ int topic_config_set(struct topic_config *config, const char *name, const char *
 /* Checks the rules that involve several keys. Returns 0, or ERR_INVALID_CONFIG with a reason. */
 int topic_config_check(const struct topic_config *config, char *reason, size_t reason_size);
 bool topic_config_equal(const struct topic_config *a, const struct topic_config *b);
-/* Returns the level for codec_compress that belongs to config->compression. */
+/* Returns the compression level of the configured codec, in the form that codec_compress expects. */
 int topic_config_compression_level(const struct topic_config *config);
 
 enum topic_config_operation {

@@ -380,7 +380,7 @@ uint64_t classic_run(struct classic *c, uint64_t now_ms)
         run_group(g, now_ms);
         keep_earliest(&next, next_deadline(g));
         bool unused = g->state == CLASSIC_EMPTY && g->generation == 0 && g->pending == NULL;
-        if (unused) /* The group only ever had pending member ids. */
+        if (unused) /* The group never had members, only member ids that were issued and not used. */
             classic_group_destroy(g);
     }
     return next;
@@ -423,8 +423,8 @@ static void replacement_done(struct classic_group *g, const struct classic_trans
         classic_fail_join(g, m, error);
         return;
     }
-    /* A restarted leader must not compute a new assignment. Send it skip_assignment or, if its version lacks
-     * that field, the old leader id, so it acts as a follower. */
+    /* A restarted group leader must not compute a new assignment, so it gets skip_assignment. If its API
+     * version lacks that field, it gets the old leader id and acts as a follower. */
     bool leads = strcmp(g->leader, m->id) == 0;
     /* The leader needs all subscriptions to watch their topics for new partitions (KIP-814). */
     struct classic_view view = {0};

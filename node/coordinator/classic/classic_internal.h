@@ -26,7 +26,7 @@ struct classic_member {
     uint32_t session_timeout_ms, rebalance_timeout_ms;
     struct owned_protocol *protocols;
     size_t protocol_count;
-    size_t metadata_bytes; /* classic_join_size of the member's latest JoinGroup. */
+    size_t metadata_bytes; /* Size of the member's latest JoinGroup, from classic_join_size. */
     struct owned_bytes assignment;
     uint64_t last_seen_ms;
     bool joining; /* True while a JoinGroup is waiting. join_request is NULL if its connection closed. */
@@ -71,7 +71,9 @@ struct classic_transition {
     int32_t generation;
     Flotilla__ClassicValue *value;
     size_t added_bytes; /* Number of bytes that the record adds to the table. */
-    char *replaced;     /* New id of the restarted static member whose join awaits this record, or NULL. */
+    /* If this record replaces a restarted static member, its new member id; otherwise NULL. The JoinGroup
+     * response waits for the record. */
+    char *replaced;
     bool may_skip_assignment;
     char *old_leader;
 };
@@ -123,7 +125,8 @@ void classic_group_drop_pending(struct classic_group *g, struct classic_pending 
 /* Returns the total size of the members' metadata and assignments in bytes. */
 size_t classic_group_size(const struct classic_group *g);
 void classic_text_set(char **text, const char *value);
-/* Returns the protocol that the members, at least one, would choose now; "" if they have none in common. */
+/* Returns the protocol that the members would choose now, or "" if they have none in common. The group must
+ * not be empty. */
 const char *classic_group_vote(const struct classic_group *g);
 /* Returns true if `join` has the group's protocol type and a protocol that all members support. */
 bool classic_group_accepts(const struct classic_group *g, const struct classic_join *join);

@@ -6,8 +6,8 @@
 
 enum {
     MEMBER_ID_SIZE = 320,
-    /* The protocol type outlives the members and is not counted in their size, so it needs a separate
-     * limit. */
+    /* The group keeps its protocol type after all members have left, and the member size limit does not cover
+     * it. */
     PROTOCOL_TYPE_MAX = 255,
 };
 
@@ -206,9 +206,9 @@ static bool is_known_member(const struct joining *j)
            (join->instance_id != NULL && classic_group_instance(g, join->instance_id) != NULL);
 }
 
-/* Returns true if the join fits within the table's size limit. For an existing member only a longer client id
- * counts, because replacing a static member stores it without a new assignment. The protocol metadata is
- * checked with the next assignment. */
+/* Returns true if the join fits within the table's size limit. For an existing member, only the growth of its
+ * client id is checked, because a static member's restart stores that id immediately. Its protocol metadata
+ * is checked when the next assignment is stored. */
 static bool table_has_capacity(const struct joining *j, const struct classic_member *m)
 {
     if (m == NULL)

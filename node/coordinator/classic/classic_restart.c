@@ -85,9 +85,9 @@ static bool covers_topic(const struct assigned *a, const struct engine_topic *to
     return true;
 }
 
-/* Returns true if a partition of a subscribed topic may have no owner: it was created after the last
- * rebalance, or revoked in the first half of a cooperative one (KIP-429). The old process would have asked
- * for a rebalance, but the new one has no earlier state to compare with.
+/* Returns true if a partition of a subscribed topic may have no owner. That happens if it was created after
+ * the last rebalance, or revoked in the first round of a cooperative rebalance (KIP-429). The member's old
+ * process would have requested a rebalance, but the restarted one cannot detect the change.
  *
  * An assignor that omits partitions on purpose causes one rebalance per restart. It cannot cause a loop,
  * because only the first join of a process is checked. */

@@ -13,10 +13,11 @@
 
 struct sticky {
     struct assign_problem *problem;
-    uint32_t *held;  /* Partition counts by topic, then member, because most loops scan one topic. */
-    uint32_t *load;  /* Number of partitions per member, over all topics. */
-    uint32_t *least; /* Per member, a topic index below which it owns no partitions. */
-    size_t *passed;  /* Per member, the number of its subscribed topics already processed. */
+    uint32_t *held; /* Partition counts by topic, then member, because most loops scan one topic. */
+    uint32_t *load; /* Number of partitions per member, over all topics. */
+    /* Per member, where to start searching: it owns no partitions of topics with a lower index. */
+    uint32_t *least;
+    size_t *passed; /* Per member, the number of its subscribed topics already processed. */
     bool all_subscribe_to_all;
     /* The following fields describe the topic being processed. */
     uint32_t *subscribers;

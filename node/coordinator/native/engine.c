@@ -402,7 +402,7 @@ static int64_t admit(struct engine_group *g, struct event *event, struct engine_
 {
     const struct consumer_member *m = find_member(g->engine, g->name, event->member_id);
     if (m == NULL) {
-        event->status = ERR_FENCED_MEMBER; /* Another member replaced it in the same transition. */
+        event->status = ERR_FENCED_MEMBER; /* Another member replaced this one in the same transition. */
         return 0;
     }
     struct session *s = session_find_or_create(g, event->member_id);

@@ -126,9 +126,9 @@ void engine_connection_init(struct engine_connection *c);
 void engine_connection_lost(struct engine_connection *c, struct engine_time time);
 void engine_topics_changed(struct engine *e);
 
-/* Runs the transitions that are due. Returns the time of the next call, or UINT64_MAX if none is needed
- * before another event. If the call comes much later than requested, the node was paused, and member
- * deadlines are extended accordingly. No transition starts while `topics` is NULL. */
+/* Runs the transitions that are due. Returns the time at which it must be called again, or UINT64_MAX if that
+ * is not needed before the next event. If the call comes much later than requested, the engine assumes that
+ * the node was paused and extends the member deadlines. No transition starts while `topics` is NULL. */
 uint64_t engine_run(struct engine *e, const struct engine_topics *topics, struct engine_time time);
 
 const struct group_records *engine_transition_records(const struct engine_transition *transition);

@@ -25,7 +25,7 @@ struct session {
     uint64_t lost_ms;  /* Time at which the connection was lost. */
     uint64_t grace_ms; /* Time for which the member may stay disconnected. */
     uint64_t revoking_since_ms;
-    int64_t revoking_epoch; /* The revoked_epoch to which revoking_since_ms refers. */
+    int64_t revoking_epoch; /* The epoch of the revocation that began at revoking_since_ms. */
     bool reported;          /* True once the member has reported its partitions after a revocation. */
     int64_t reported_epoch;
     struct partition_set still_held; /* Revoked partitions that the member held at its last report. */
@@ -135,7 +135,7 @@ struct draft {
     const struct consumer_group *previous; /* The group's committed state; NULL for a new group. */
     struct draft_member *members;          /* Members in join order. */
     size_t count, capacity;
-    int64_t epoch; /* The epoch that the group has if the transition changes ownership. */
+    int64_t epoch; /* The group's new epoch, used if the transition changes partition ownership. */
     size_t added_bytes;
     bool retarget;
 };

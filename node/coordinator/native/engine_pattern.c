@@ -79,7 +79,7 @@ void patterns_clear(struct engine_group *g)
 
 static bool match_topics(struct engine_group *g, const char *text, const struct engine_topics *topics)
 {
-    enum { TOPICS_PER_YIELD_CHECK = 64 }; /* Matching this many takes at most a millisecond. */
+    enum { TOPICS_PER_YIELD_CHECK = 64 }; /* Matching this many topics takes at most a millisecond. */
     if (text[0] == '\0')
         return true;
     struct pattern *p = find(g, text);

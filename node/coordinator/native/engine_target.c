@@ -211,7 +211,7 @@ static void store_targets(struct target *t)
 {
     for (size_t i = 0; i < t->draft->count; i++)
         partition_set_close(&t->draft->members[i].share.target);
-    /* Append in topic id order, the order of a partition set. */
+    /* Append in topic id order, so the partition sets need no sorting. */
     for (size_t n = 0; n < t->problem.topic_count; n++) {
         const uint8_t *id = t->by_id[n]->id;
         uint32_t topic = t->number[t->by_id[n] - t->topics->items];
@@ -234,7 +234,8 @@ void draft_retarget(struct draft *d, const struct engine_topics *topics)
     load_owners(&t);
     assign_function *assign = assignor_find(d->members[0].value->assignor);
     if (assign == NULL)
-        assign = assign_sticky; /* The name was stored by a newer version. */
+        /* A newer version stored an assignor name that this one does not know. */
+        assign = assign_sticky;
     assign(&t.problem);
     store_targets(&t);
     target_close(&t);

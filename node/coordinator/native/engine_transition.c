@@ -109,8 +109,9 @@ static void keep_owned(struct draft_member *m, const struct partition_set *owned
     partition_set_move(&m->share.revoking, &kept);
 }
 
-/* Updates a member from a join. Its list of owned partitions counts only if epoch `seen` includes the latest
- * revocation, because a push still in flight may give it more partitions. */
+/* Updates a member from a join request. `seen` is the last epoch that the member has received. If that
+ * predates the latest revocation, its list of owned partitions is ignored, because an assignment still in
+ * flight may give it more. */
 static void describe(struct draft *d, struct draft_member *m, struct event *event, uint64_t sequence,
                      int64_t seen)
 {
@@ -153,7 +154,9 @@ static void replace_static_member(struct draft *d, struct draft_member *m, struc
     m->session = NULL;
     m->held = &event->owned;
     event->value->joined_epoch = d->epoch;
-    describe(d, m, event, sequence, INT64_MAX); /* Pushes to the old process cannot reach it. */
+    /* Trust the new process's list of owned partitions, because it cannot receive assignments that were sent
+     * to the old one. */
+    describe(d, m, event, sequence, INT64_MAX);
 }
 
 static bool other_protocol(const struct draft *d)

@@ -55,7 +55,7 @@ struct group_table {
 
 /* These three functions return the amount that their argument adds to group_table.bytes. */
 size_t group_name_bytes(const char *name);
-/* Independent of the client's id and host. */
+/* The result does not depend on the length of the client's id or host. */
 size_t member_value_bytes(const Flotilla__MemberValue *value);
 size_t member_share_bytes(const struct member_share *s);
 

@@ -8,8 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Limit on a decompressed batch. The coordinator writes at most max.message.bytes, so it never writes a
- * larger one. */
+/* Size limit for a decompressed batch. The coordinator never writes a batch this large. */
 enum { UNCOMPRESSED_MAX = 64 * 1024 * 1024 };
 
 static void *create(void *data, struct partition *p)

@@ -23,8 +23,10 @@ extern const struct partition_state_machine offsets_state_machine;
 
 struct offsets_commit_req {
     void *data;
-    char message[160];    /* Explanation of an error status; may be empty. */
-    struct env_task task; /* The remaining fields are private. */
+    char message[160]; /* Explanation of an error status; may be empty. */
+
+    /* The remaining fields are private. */
+    struct env_task task;
     struct outbox_req outbox;
     struct queue node;
     struct engine_waiter waiter;

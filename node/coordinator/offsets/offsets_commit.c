@@ -62,7 +62,8 @@ static int check(const char *group, const struct offset_commit *commits, size_t 
     return status;
 }
 
-/* Returns true if the commit would grow the table. Other commits are allowed even when the table is full. */
+/* Returns true if the commit would grow the table. Commits that do not grow it are allowed even when it is
+ * full. */
 static bool grows_table(const struct offsets_table *kept, const char *group,
                         const struct offset_commit *commits, size_t count)
 {

@@ -11,7 +11,7 @@
 
 /* Takes ownership of a newly accepted stream. */
 void admission_accept(struct listener *listener, struct env_stream *stream);
-/* Call when the handshake arrives. Returns false if the connection was rejected; it is then finishing. */
+/* Call this when the handshake arrives. Returns false if the connection was rejected and is being closed. */
 bool admission_confirm(struct connection *c, bool is_admin);
 
 #endif

@@ -12,8 +12,8 @@ enum {
     /* Once a loop iteration has lasted this long, further input is deferred to the next one, so Raft
      * heartbeats are not delayed. */
     INPUT_SLICE_MS = 10,
-    /* A read of at most this size is still processed until the iteration has lasted INPUT_SMALL_SLICE_MS, so
-     * light clients do not queue behind heavy senders. */
+    /* Reads up to this size get the longer time limit INPUT_SMALL_SLICE_MS, so light clients do not queue
+     * behind heavy senders. */
     INPUT_SMALL_BYTES = 4096,
     INPUT_SMALL_SLICE_MS = 100,
     /* A connection is a slow sender after SLOW_SENDER_READS consecutive reads that return fewer than
@@ -122,7 +122,7 @@ void connection_drain(struct connection *c)
     finish_when_drained(c);
 }
 
-/* ---- clients that are leaving ---- */
+/* ---- clients whose input has ended or whose output has failed ---- */
 
 static void restart_stall_timer(struct connection *c)
 {

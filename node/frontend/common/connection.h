@@ -22,8 +22,8 @@
 enum {
     CONNECTION_FINISH_TIMEOUT_MS = 2000,
     CONNECTION_LINGER_MS = 250,
-    /* The connection of a leaving client is closed if no request and no write completes for this long. The
-     * timeout exceeds the longest quota delay. */
+    /* After its input has ended or a write has failed, a connection is closed if no request or write
+     * completes for this long. The timeout exceeds the longest quota delay. */
     CONNECTION_STALL_TIMEOUT_MS = 30000,
     /* Time slice for one connection's requests within a loop iteration. The next connection is served after
      * it. */
@@ -55,8 +55,8 @@ struct connection_protocol {
     /* Removes the next complete frame from `input` and handles it. Returns 1 if it handled a frame, 0 if more
      * bytes are needed, or a negative error if the stream cannot be parsed any further. */
     int (*next_frame)(struct connection *c);
-    /* Inspects the first FRAME_SNIFF_SIZE bytes of a connection. Returns the name of the protocol that they
-     * belong to if it is not this one, otherwise NULL. */
+    /* Detects a client that uses the wrong protocol, from the first FRAME_SNIFF_SIZE bytes. Returns the name
+     * of that protocol, or NULL if there is no mismatch. */
     const char *(*foreign)(const void *first);
     /* Sends the reason for closing the connection to the client, if the protocol has a message for that. */
     void (*send_error)(struct connection *c, int error, const char *message);
@@ -64,8 +64,8 @@ struct connection_protocol {
     void (*output_ready)(struct connection *c);
     /* Called when the node stops. Ends subscriptions and other operations that would run indefinitely. */
     void (*end_streams)(struct connection *c, int error);
-    /* Called when the client is leaving. Completes the requests that wait for records or for other
-     * clients. */
+    /* Called when the input has ended or a write has failed. Completes the requests that wait for records or
+     * for other clients. */
     void (*end_waits)(struct connection *c);
     /* Called when the connection closes. Detaches the pending requests from it. */
     void (*detach)(struct connection *c);
@@ -82,7 +82,7 @@ struct connection {
     enum admission admission;
     struct queue overflow_node; /* Link in the server's overflow queue; otherwise unlinked. */
     struct frame_reader input;
-    struct env_timer timer; /* Timeout for the handshake, for a leaving client, or for finishing. */
+    struct env_timer timer; /* Timeout for the handshake or for closing the connection. */
 
     /* Input state. */
     unsigned request_count; /* Number of requests that await a response. */
@@ -167,8 +167,8 @@ static inline bool connection_is_open(const struct connection *c)
     return c->state == CONNECTION_NEW || c->state == CONNECTION_OPEN;
 }
 
-/* Returns true if no further request or no further response can pass: a new request must not wait for records
- * or for other clients. */
+/* Returns true if the client is leaving, which means that its input has ended or failed, or that a write has
+ * failed. Its requests must then not wait for records or for other clients. */
 static inline bool connection_is_leaving(const struct connection *c)
 {
     return c->input_ended || c->input_error != 0 || c->output_failed;

@@ -41,7 +41,8 @@ static uint64_t additional_listener_files(const struct node_config *config)
 
 uint64_t file_budget_minimum(const struct node_config *config)
 {
-    /* The factor covers the shares that grow with the limit, and the connections of HTTP listeners. */
+    /* The factor of 3 leaves descriptors for the connections of HTTP listeners, and for the budget items that
+     * grow with the limit. */
     return FILE_LIMIT_MIN + 3 * additional_listener_files(config);
 }
 

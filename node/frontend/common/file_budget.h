@@ -23,8 +23,9 @@ struct file_budget {
 
 /* Returns the lowest limit with which this node starts: FILE_LIMIT_MIN, or more with additional listeners. */
 uint64_t file_budget_minimum(const struct node_config *config);
-/* Returns the budget for config->file_limit, which is 0 (unlimited) or at least that minimum. If the node
- * already stores more replicas than their share, they get most of the clients' share as well. */
+/* Returns the budget for config->file_limit, which must be 0 (unlimited) or at least file_budget_minimum. If
+ * the node already stores more replicas than the budget allows, most of the descriptors for client
+ * connections go to replicas instead. */
 struct file_budget file_budget_divide(const struct node_config *config, uint64_t stored_replicas);
 
 #endif

@@ -12,7 +12,7 @@ enum {
     ARENA_LIMIT_BYTES = 16 * 1024 * 1024,
     POOL_MAX_REQUESTS = 256,
     POOL_MAX_ARENA_BYTES = 32 * 1024,
-    /* A fetch that waits for records must not use up its connection's limit alone. */
+    /* Caps the reservation of one fetch, so that a waiting fetch cannot use up its connection's limit. */
     RESERVE_MAX_BYTES = 1024 * 1024,
 };
 

@@ -43,8 +43,8 @@ struct request {
     void *state; /* The handler's state; see request_state. */
     /* Called when the connection closes, to cancel the service calls in progress. May end the request. */
     void (*cancel)(struct request *r);
-    /* Called when the client is leaving or the node is stopping, to stop waiting for records or for other
-     * clients. May be called repeatedly. Must not free any request before it returns. */
+    /* Makes the request stop waiting for records or for other clients. Called, possibly repeatedly, when the
+     * client disconnects or the node stops. Must not free any request before it returns. */
     void (*end_wait)(struct request *r);
 
     /* Holds the decoded message and the handler's allocations. It must be the last field, because the pool
@@ -69,8 +69,8 @@ void *request_array(struct request *r, size_t count, size_t size);
 void request_hold(struct request *r, size_t bytes);
 /* Reserves a part of the connection's limit for a response with up to `max_bytes` of records. */
 void request_reserve_records(struct request *r, size_t max_bytes);
-/* Returns 0 if a large response may be built now, else ERR_CANCELED or ERR_OVERLOADED. Required for responses
- * that are built after a wait, because many of them can become due together. */
+/* Returns 0 if a large response may be built now, otherwise ERR_CANCELED or ERR_OVERLOADED. Call it before
+ * building a response after a wait, because many waiting requests can complete together. */
 int request_check_output(const struct request *r);
 /* Runs service_fetch within the connection's memory limits, and sets `cancel` and `end_wait`. `call` must be
  * at the start of the request's state. Its `data` is set to the request. */

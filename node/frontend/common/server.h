@@ -108,14 +108,15 @@ static inline bool server_is_full(const struct server *s)
 {
     return s->unsent_bytes + s->pool.held_bytes + service_read_bytes(s->service) > s->config->clients_bytes;
 }
-/* Returns true if the memory of pending requests exceeds clients-bytes. They are counted separately because
- * they can wait for a long time. A connection above its fair share must then wait for its responses. */
+/* Returns true if the memory of pending requests exceeds clients-bytes. A connection above its fair share
+ * must then wait for its responses. This memory is counted separately from server_is_full, because requests
+ * can wait for a long time. */
 static inline bool server_is_busy(const struct server *s)
 {
     return s->requests_bytes > s->config->clients_bytes;
 }
-/* Returns the memory that each connection may always use: an equal part of half of clients-bytes, clamped to
- * the range from SERVER_SHARE_MIN_BYTES to SERVER_SHARE_MAX_BYTES. */
+/* Returns the memory that each connection may always use: half of clients-bytes divided among the
+ * connections, clamped between SERVER_SHARE_MIN_BYTES and SERVER_SHARE_MAX_BYTES. */
 size_t server_fair_share(const struct server *s);
 /* Returns true if a request that holds `held_bytes` may wait for an event, such as new records. */
 bool server_may_wait(const struct server *s, size_t held_bytes);

@@ -27,8 +27,8 @@ struct http {
     uint16_t port;
     void (*stopped)(void *data);
     void *stopped_data;
-    /* Connections, ordered by their last change between idle and busy, oldest first. Only the HTTP thread
-     * uses this. */
+    /* Connections, ordered by how long they have been idle or busy, longest first. Only the HTTP thread uses
+     * this. */
     struct queue clients;
 
     pthread_mutex_t lock; /* Protects the fields below. */
@@ -123,8 +123,9 @@ void http_stop(struct http *h, void (*stopped)(void *data), void *data)
 
 /* ---- on libmicrohttpd's thread ---- */
 
-/* Keeps one connection free, so that idle or slow clients cannot block a health check. Evicts the oldest idle
- * connection, or the oldest busy one if at least half are busy: neither kind can displace the other. */
+/* Keeps one connection slot free, so that idle or slow clients cannot block a health check. Evicts the oldest
+ * busy connection if at least half are busy, and the oldest idle one otherwise. That way, neither kind can
+ * take all slots. */
 static void evict_if_full(struct http *h)
 {
     struct http_client *oldest_idle = NULL, *oldest_busy = NULL;

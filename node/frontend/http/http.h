@@ -24,11 +24,11 @@ struct http_options {
     struct env *env;
     const char *host;
     uint16_t port; /* 0 selects any free port. */
-    /* Builds the response on the event loop. Returns true if the response is complete. After false it is
-     * called again, in a later loop iteration if the current one has run for long. */
+    /* Builds the response on the event loop. Returns true if the response is complete. Otherwise it is called
+     * again, either immediately or in a later loop iteration. */
     bool (*handler)(void *data, const char *path, struct http_response *response);
     void *data;
-    /* At least 2. Accepting the last allowed connection closes an older one. */
+    /* Limit on connections, at least 2. When it is reached, an older connection is closed. */
     unsigned connections_max;
 };
 

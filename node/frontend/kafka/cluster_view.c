@@ -9,9 +9,9 @@ static int32_t copy_ids(int32_t *to, const uint32_t *from, unsigned count)
     return (int32_t)count;
 }
 
-/* Reports the preferred replica as the leader of a new partition, and all its live replicas, which are empty,
- * as in sync. Some clients give up on a partition without a leader, but all retry on a node that does not
- * lead yet. */
+/* Describes a new partition that has no leader yet. Its preferred replica is reported as the leader, and all
+ * live replicas as in sync, because they are all empty. Some clients give up on a partition without a leader,
+ * but all of them retry if the reported leader is not ready. */
 static void anticipate_first_leader(const struct service *s, const struct partition_meta *meta,
                                     struct partition_view *view)
 {
@@ -34,7 +34,8 @@ bool kafka_partition_view(struct request *r, const struct partition_meta *meta,
     if (view.awaits_first_leader)
         anticipate_first_leader(r->server->service, meta, &view);
 
-    /* A client cannot use a leader that has no listener for it. All clients retry after this error. */
+    /* Report no leader if the leader has no listener for this client. All clients retry after
+     * LEADER_NOT_AVAILABLE. */
     bool has_leader = view.leader_is_alive && kafka_node_address(r, view.leader_id).port != 0;
     out->error = has_leader ? KAFKA_ERR_NONE : KAFKA_ERR_LEADER_NOT_AVAILABLE;
     out->leader_id = has_leader ? (int32_t)view.leader_id : -1;

@@ -36,7 +36,7 @@ struct kafka_partition_view {
 /* Fills `view` for the partition. Returns false if the arena is full. */
 bool kafka_partition_view(struct request *r, const struct partition_meta *meta,
                           struct kafka_partition_view *view);
-/* Returns the id of a live node to report as the controller. Any node can serve, because each one forwards
+/* Returns the id of a live node to report as the controller. Any node will do, because each one forwards
  * administrative requests to the real controller. */
 int32_t kafka_controller_id(const struct request *r);
 

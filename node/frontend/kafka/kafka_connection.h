@@ -43,8 +43,8 @@ static inline struct kafka_connection *kafka_connection_of(struct connection *c)
 void kafka_connection_mute(struct kafka_connection *c, uint32_t ms);
 /* Sends the completed responses at the head of the queue, and starts the requests that may run. */
 void kafka_connection_advance(struct kafka_connection *c);
-/* Calls kafka_connection_advance at the end of this loop iteration. Handlers use this, because a request that
- * starts could modify data that their caller is still iterating over. */
+/* Calls kafka_connection_advance at the end of this loop iteration. Handlers must use this variant, because
+ * starting the next request could modify data that the call stack is still iterating over. */
 void kafka_connection_advance_later(struct kafka_connection *c);
 
 #endif

@@ -35,15 +35,15 @@ void kafka_finish_silently(struct request *r);
 void kafka_reject(struct request *r, const char *reason);
 /* Rejects a request whose response exceeds the arena's limit. */
 void kafka_reject_too_large(struct request *r);
-/* Rejects a request for all topics when the list may be incomplete. The response cannot express that, so
- * closing the connection makes the client try another node. */
+/* Closes the connection when a client requests all topics and this node's list may be incomplete. The
+ * response has no error for that case, and closing makes the client try another node. */
 void kafka_reject_all_topics(struct request *r);
 
 /* ---- for the connection ---- */
 
 /* Appends a new request to the connection's queue. Takes ownership of the frame. */
 void kafka_request_create(struct kafka_connection *c, struct slice frame);
-/* This also works before the request is decoded. */
+/* Returns true for a Produce request, even before it is decoded. */
 bool kafka_request_is_produce(const struct request *r);
 void kafka_request_begin(struct request *r);
 /* Queues the encoded response on the connection and frees the request. */

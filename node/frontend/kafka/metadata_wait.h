@@ -6,8 +6,8 @@
 
 #include "node/frontend/kafka/kafka_request.h"
 
-/* Calls `handler`, immediately if the request does not depend on the metadata or that is loaded. Closes the
- * connection instead if loading takes more than a few seconds, so that the client tries another node. */
+/* Calls `handler` once the metadata is loaded, or immediately if the request does not need it. If loading
+ * takes more than a few seconds, closes the connection instead, so that the client tries another node. */
 void kafka_await_metadata(struct request *r, void (*handler)(struct request *r));
 
 #endif

@@ -23,7 +23,7 @@ static void respond_fetched(struct request *r, const struct fetch_call *call)
     request_respond_payload(r, &response.base, call->chunks, call->chunk_count);
 }
 
-/* Checks a result that is larger than the request has reserved, which happens when the first batch exceeds
+/* Checks a result that exceeds the memory reserved for it, which happens when the first batch exceeds
  * max_bytes. Returns 0 if it may be sent. Otherwise releases the records and returns the error. */
 static int check_excess(const struct request *r, struct fetch_call *call)
 {

@@ -147,7 +147,7 @@ static bool add_subscribed(void *data, const struct consumer_topic *topic)
         view_topic_by_name(d->service, topic->name.data, (size_t)topic->name.size);
     if (meta == NULL)
         return true;
-    /* The array is full: its capacity is always a power of two minus one. */
+    /* Grow the array if it is full. Its capacity is always a power of two minus one. */
     if ((m->n_topics & (m->n_topics + 1)) == 0)
         m->topics = d->member->classic_topics =
             memory_realloc(m->topics, (2 * m->n_topics + 1) * sizeof(char *));
@@ -223,7 +223,8 @@ static void respond_description(struct request *r, const struct group_descriptio
     size_t count = group->summary.member_count;
     size_t budget = 2 * view_max_partitions_per_response(r->server->service);
     struct consumer_decoder decoder = {r->server->service, NULL, budget, budget};
-    /* The members are on the heap, because responding frees the request's arena before they can be closed. */
+    /* Allocate the members on the heap, because they are cleaned up after the response has freed the
+     * request's arena. */
     struct encoded_member *members = memory_zalloc((count + 1) * sizeof(*members));
     Flotilla__GroupMember **pointers = memory_alloc((count + 1) * sizeof(*pointers));
     for (size_t i = 0; i < count; i++) {

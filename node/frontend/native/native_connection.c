@@ -45,8 +45,9 @@ static void schedule_keepalive(struct native_connection *c)
     env_timer_start(c->base.server->env, &c->keepalive, ms * NS_PER_MS, on_keepalive);
 }
 
-/* Held requests can fill connection-bytes, and the client's pings then stay unread. Without another sign of
- * life, the client would reconnect and spend its quota on sending the same batches again. */
+/* Sends a keepalive while a quota is delaying requests. Those requests can fill connection-bytes, which stops
+ * the node from reading pings. The client would then reconnect and waste its quota on resending the same
+ * batches. */
 static void on_keepalive(struct env_timer *timer)
 {
     struct native_connection *c = container_of(timer, struct native_connection, keepalive);

@@ -27,7 +27,7 @@ struct native_connection {
     struct quota_gate produce_gate;
     struct quota_gate fetch_gate; /* Delays fetches and subscription pushes. */
     uint32_t keepalive_ms;        /* The interval that the client requested in HELLO, or 0. */
-    struct env_timer keepalive;   /* Runs while a gate holds requests. */
+    struct env_timer keepalive;   /* Sends keepalives while a quota is delaying requests. */
 
     /* subscription.c owns these fields. */
     struct queue subscriptions;

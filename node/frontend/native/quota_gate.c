@@ -58,7 +58,8 @@ static void on_delay_over(struct env_timer *timer)
 {
     struct quota_gate *gate = container_of(timer, struct quota_gate, timer);
     struct connection *c = gate->connection;
-    /* The requests of a leaving client must progress, or its connection is closed as stalled. */
+    /* Do not extend the delay for a client that is disconnecting, or its connection would be closed as
+     * stalled. */
     if (gate->is_partial_delay && !connection_is_leaving(c))
         quota_gate_block(gate, session_charge(&c->session, gate->kind, 0));
     while (!quota_gate_is_blocked(gate) && !queue_empty(&gate->held)) {

@@ -12,9 +12,10 @@
 enum {
     SUBSCRIPTIONS_MAX = 10000, /* Limit per connection. */
     PUSH_MAX_BYTES = 1024 * 1024,
-    /* The window limits the bytes of one connection that are being read or are unsent. */
+    /* The push window: the most bytes that one connection's subscriptions may have in pending reads and
+     * unsent output. */
     PUSH_WINDOW_BYTES = 4 * 1024 * 1024,
-    /* The window while the node is over clients-bytes. */
+    /* The smaller push window that applies while the node exceeds clients-bytes. */
     PUSH_SMALL_WINDOW_BYTES = 256 * 1024,
 };
 

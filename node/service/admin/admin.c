@@ -85,7 +85,7 @@ static bool spec_has_setting(const struct topic_spec *spec, const char *name)
     return false;
 }
 
-/* Extends the entries of `spec` by a reset for each other setting of the topic. */
+/* Adds a reset entry to `spec` for each setting of the topic that `spec` does not mention. */
 static void add_resets(struct admin_req *req, struct topic_spec *spec, const struct topic_meta *topic)
 {
     struct topic_config_entry *entries =

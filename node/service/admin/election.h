@@ -1,8 +1,8 @@
-/* Leader elections on request.
+/* Handles requests for leader elections.
  *
- * The cluster moves each leadership to the preferred replica as soon as that is in sync
- * (cluster/leadership.c), so a request for a preferred election only waits for that to happen. Unclean
- * elections, which lose acknowledged records, do not exist: such a request only reports the current state. */
+ * The cluster already moves each leadership to the preferred replica once that replica is in sync
+ * (cluster/leadership.c), so a preferred election only waits for that transfer. Unclean elections are not
+ * supported, because they lose acknowledged records. A request for one only reports the current state. */
 #ifndef SERVICE_ADMIN_ELECTION_H
 #define SERVICE_ADMIN_ELECTION_H
 
@@ -44,7 +44,8 @@ struct election_req {
  * expired. */
 void admin_elect_leaders(const struct session *session, struct election_req *req,
                          void (*cb)(struct election_req *req));
-/* Expires the timeout now. Allowed only before the callback, which still runs later. */
+/* Ends the wait as if the timeout had expired. May be called only before the callback, which still runs
+ * later. */
 void admin_elect_leaders_expire(struct election_req *req);
 
 #endif

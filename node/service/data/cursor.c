@@ -112,8 +112,8 @@ const struct cursor_position *cursor_position(const struct cursor *c)
     return &c->position;
 }
 
-/* An offset between the high watermark and the log end offset must wait. An offset beyond the log end counts
- * as readable, so its read reports the error. */
+/* A cursor between the high watermark and the log end offset is not readable yet. A cursor beyond the log end
+ * counts as readable, so that the read reports the error. */
 bool cursor_is_readable(const struct cursor *c)
 {
     int64_t offset = c->position.next_offset;

@@ -17,8 +17,8 @@
 #include "node/service/partition_call.h"
 
 enum {
-    /* Limit on one result. A larger one would be evicted from the CPU caches before it is sent, and again
-     * before the client parses it. */
+    /* Size limit for one result. Larger results are slower, because they do not stay in the CPU caches on the
+     * node or the client. */
     FETCH_MAX_BYTES = 4 * 1024 * 1024,
 };
 
@@ -41,8 +41,8 @@ struct fetch_partition {
 
 /* The caller's memory limits. They change with the load, so the fetch queries them whenever it needs them. */
 struct fetch_limits {
-    /* These callbacks return how many of `wanted_bytes` fit now, into the entire result and into one disk
-     * read, respectively. */
+    /* These callbacks return how many of `wanted_bytes` fit into memory now. result_bytes limits the entire
+     * result, and read_bytes limits one disk read. */
     size_t (*result_bytes)(void *data, size_t wanted_bytes);
     size_t (*read_bytes)(void *data, size_t wanted_bytes);
     bool (*may_wait)(void *data);

@@ -20,7 +20,7 @@ struct fetch_op {
     void (*cb)(struct fetch_call *call, int status);
     struct service *service;
     const struct session *session; /* NULL once the fetch is canceled. */
-    size_t max_bytes;              /* The lowest of the caller's, the node's and the quota's limit. */
+    size_t max_bytes;              /* The lowest of three limits: the caller's, the node's and the quota's. */
     size_t min_bytes;
     struct partition_call leader_wait;
     bool awaiting_leader;

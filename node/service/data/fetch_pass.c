@@ -1,5 +1,6 @@
 /* One pass over the partitions of a fetch. A few partitions are read concurrently, in the caller's order.
- * Each read reserves the most that it can return, and later partitions get the unused part.
+ * Each read reserves its maximum size from the result's limit, and releases the unused part when it
+ * completes.
  *
  * The log returns at least one batch of any size, but only the first batch of a result may exceed the
  * caller's limits. The first read therefore runs alone, and a later read that is too large is discarded. */
@@ -205,8 +206,8 @@ static void discard(struct fetch_op *f, struct log_read_req *read)
     f->full = true;
 }
 
-/* Returns the size of the read's first batch, as an estimate for the partition's next batch. Without it, a
- * partition that has reached its limit would cost a discarded read in every fetch. */
+/* Estimates the size of the partition's next batch from the first batch of this read. The estimate avoids
+ * reading a batch that would exceed the partition's limit and be discarded. */
 static size_t estimate_next_batch(const struct log_read_req *read)
 {
     return BATCH_LENGTH_OFFSET + (size_t)load_be32(read->slices[0].data + sizeof(int64_t));

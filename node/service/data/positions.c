@@ -50,8 +50,8 @@ void service_list_offset(const struct session *session, struct list_offset_call 
 
 enum { ONE_BATCH = 1 }; /* A read returns at least one batch, regardless of the size limit. */
 
-/* A binary search over batch headers; epochs never decrease along a log. Batches before `from` have an epoch
- * that is not later than the wanted one, and batches from `to` on have a later one. */
+/* The state of a binary search over batch headers. Epochs never decrease along a log. Batches before `from`
+ * have at most the wanted epoch, and batches at or after `to` have a higher one. */
 struct epoch_search {
     struct epoch_end_call *call;
     struct fetch_req fetch;

@@ -35,7 +35,7 @@ struct epoch_end_call {
     int32_t wanted_epoch;
 
     /* Results; both are -1 if `wanted_epoch` is negative or later than the leader's. */
-    int32_t epoch;      /* The latest epoch that is not later than `wanted_epoch`. */
+    int32_t epoch;      /* The highest epoch that is at most `wanted_epoch`. */
     int64_t end_offset; /* The first offset of a later epoch, or the high watermark. */
 
     void (*cb)(struct epoch_end_call *call, int status); /* Private. */

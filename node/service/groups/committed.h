@@ -14,15 +14,15 @@ struct group_commit_req {
     /* Set by the caller. */
     const struct offset_commit *offsets;
     size_t count;
-    /* The committing member of a classic group, or NULL. If its `error` is set afterwards, the status is 0
-     * and nothing was committed. */
+    /* The committing member of a classic group, or NULL. If the member is rejected, its `error` is set,
+     * nothing is committed, and the callback's status is 0. */
     struct classic_member_ref *classic_member;
     /* Used if `classic_member` is NULL: the id of a native member, or "" for a client outside the group. */
     const char *member_id;
     int64_t member_epoch;
 
-    /* Set to true if this node is the coordinator and has accepted the classic member. The status then
-     * concerns only the offsets. */
+    /* Set to true if this node is the coordinator and has accepted the classic member. Any error status then
+     * refers to the offsets, not to the group or the member. */
     bool accepted;
 };
 

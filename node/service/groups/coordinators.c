@@ -7,15 +7,16 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Limits per partition of __consumer_offsets. Together with its 32 MiB of offsets, they keep its snapshot
- * below the 48 MiB that can be sent to a lagging replica. */
+/* Size limits for the group tables of one __consumer_offsets partition. With up to 32 MiB of offsets, the
+ * snapshot then stays below 48 MiB, the most that can be sent to a lagging replica. */
 enum { NATIVE_TABLE_BYTES_MAX = 8 * 1024 * 1024, CLASSIC_TABLE_BYTES_MAX = 6 * 1024 * 1024 };
 
 /* Limits of classic groups. */
 enum {
     CLASSIC_SESSION_MIN_MS = 6000,
     CLASSIC_SESSION_MAX_MS = 30 * 60 * 1000,
-    /* Kafka's brokers store 1 MiB per group, without the protocols that were not chosen. */
+    /* Higher than Kafka's limit of 1 MiB per group, because Kafka does not count the metadata of protocols
+     * that were not chosen. */
     CLASSIC_BYTES_MAX = 4 * 1024 * 1024,
     CLASSIC_NODE_BYTES_MAX = 64 * 1024 * 1024,
 };
@@ -66,8 +67,8 @@ static void copy_topics(struct coordinators *c, const struct metadata *m)
     c->version = metadata_version(m);
 }
 
-/* Returns the topic list, or NULL until the metadata has been current once. Before that, a missing topic may
- * still exist. */
+/* Returns the topic list, or NULL until this node has caught up with the metadata. Before that, the list
+ * could lack existing topics. */
 static const struct engine_topics *topics(void *data, uint64_t *version)
 {
     struct coordinators *c = data;

@@ -8,15 +8,16 @@
 
 enum group_name_rule {
     GROUP_NAME_REQUIRED,
-    /* Kafka consumers without a group id once committed under the empty name, and tools still manage it. */
+    /* Old Kafka consumers without a group id committed offsets under the empty name, and tools still manage
+     * that group. */
     GROUP_NAME_MAY_BE_EMPTY,
     GROUP_NAME_UNCHECKED,
 };
 
 struct group_op {
     enum group_name_rule name_rule;
-    /* True if `run` must not be called from inside the submitting function, because its result cannot be kept
-     * for a deferred callback. */
+    /* True if `run` must be deferred until the submitting function has returned. This is needed if the result
+     * is valid only while `run` executes. */
     bool defers_start;
     /* Executes the call, and ends it with group_req_finish, immediately or later. */
     void (*run)(struct group_req *req, struct partition *partition, struct coordinator *coordinator);
@@ -25,7 +26,7 @@ struct group_op {
     void (*abandon)(struct group_req *req, struct coordinator *coordinator);
 };
 
-/* Every call of a client about a named group passes through this function, with its session. Authorization
+/* Starts a call about a named group. Every such call passes through here with its session, so authorization
  * belongs here. */
 void group_req_start(const struct session *session, struct group_req *req, const struct group_op *op,
                      group_cb cb);
@@ -34,11 +35,11 @@ void group_req_reject(const struct session *session, struct group_req *req, int 
                       group_cb cb);
 /* Runs the callback: immediately, or later if the submitting function has not returned yet. */
 void group_req_finish(struct group_req *req, int status);
-/* Returns the local replica that a routed call ran on if it is still a coordinator, otherwise NULL. */
+/* Returns the local replica on which the call ran, or NULL if that replica is no longer the coordinator. */
 struct partition *group_req_partition(const struct group_req *req);
 
-/* Calls the request's `read` once a quorum has confirmed the coordinator. Serves as `run` for a `struct
- * group_read_req`. */
+/* Confirms with a quorum that this node is still the coordinator, and then calls the request's `read`. Use it
+ * as the `run` function of a `struct group_read_req`. */
 void group_confirm_read(struct group_req *base, struct partition *partition, struct coordinator *coordinator);
 
 /* The callbacks through which the coordinators respond and push assignments (struct groups_options). */

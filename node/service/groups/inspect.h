@@ -1,8 +1,7 @@
-/* Lists and describes consumer groups, whichever protocol their members use. groups.h has the rules for
- * requests and callbacks.
+/* Lists and describes consumer groups of both protocols. groups.h has the rules for requests and callbacks.
  *
- * A name can have state in both protocols, but members in at most one. The native state is shown if it has
- * members or there is no classic state. */
+ * A group name can have both native and classic state, but only one of them can have members. The native
+ * state is shown if it has members or there is no classic state. */
 #ifndef SERVICE_GROUPS_INSPECT_H
 #define SERVICE_GROUPS_INSPECT_H
 
@@ -58,9 +57,9 @@ struct group_description {
     const struct group_member_view *members; /* Array of summary.member_count entries. */
 };
 
-/* Visits the groups that this node coordinates; a client queries every node. The strings of a summary are
- * valid until control returns to the event loop. Returns 0, or ERR_LEADER_NOT_AVAILABLE without visiting any
- * group if the combined lists of all nodes could be incomplete. */
+/* Visits the groups that this node coordinates; a client queries every node and merges the results. The
+ * strings of a summary are valid until control returns to the event loop. Returns 0, or
+ * ERR_LEADER_NOT_AVAILABLE without visiting any group if the merged list could be incomplete. */
 int group_list(const struct session *session, void (*each)(void *data, const struct group_summary *group),
                void *data);
 

@@ -101,7 +101,8 @@ static const char *check_join(const struct member_req *req)
     return NULL;
 }
 
-/* Returns the member's record as a copy on the heap, or NULL if it could not be read back from the log. */
+/* Returns a heap copy of the member's record. Returns NULL if the encoded record fails to decode, because it
+ * would then be unreadable in the log. */
 static Flotilla__MemberValue *create_member_value(const struct session *session,
                                                   const struct member_spec *spec)
 {

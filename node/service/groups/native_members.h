@@ -6,7 +6,7 @@
 #include "node/coordinator/native/engine_push.h"
 #include "node/service/groups/groups.h"
 
-/* The path on which members receive their assignments. A connection embeds one for all its members. */
+/* Delivers assignments to group members. Each connection embeds one, which all of its members share. */
 struct member_channel {
     /* Private. */
     bool (*push)(struct member_channel *channel, const struct engine_push *assignment);

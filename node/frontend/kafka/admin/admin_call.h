@@ -51,8 +51,8 @@ void admin_call_run(struct admin_call *call, void (*begin)(struct admin_item *it
                     void (*respond)(struct admin_call *call));
 void admin_item_done(struct admin_req *req, int status);
 
-/* Returns the timeout for an operation that begins now: the remainder of the request's `timeout_ms`, which
- * all its items share. At least 1. */
+/* Returns the time left of the request's `timeout_ms`, which all of its items share. The result is at least
+ * 1. */
 uint64_t admin_time_left_ms(const struct admin_call *call, int32_t timeout_ms);
 
 #endif

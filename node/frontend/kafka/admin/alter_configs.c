@@ -9,7 +9,7 @@
 /* Kafka's wire codes for the operations on a setting. */
 enum config_operation { CONFIG_SET = 0, CONFIG_DELETE = 1, CONFIG_APPEND = 2, CONFIG_SUBTRACT = 3 };
 
-/* These requests carry no timeout. This one is well below the 30 s after which clients give up. */
+/* These requests carry no timeout, so use one well below the 30 s after which clients give up. */
 enum { ALTER_TIMEOUT_MS = 15000 };
 
 static const char not_a_topic[] =
@@ -57,8 +57,8 @@ static void fill_results(struct admin_call *call)
     }
 }
 
-/* Adds a change, and returns false if the item was rejected. A null value is a malformed request here, but an
- * invalid setting in CreateTopics. */
+/* Adds a change, and returns false if the item was rejected. A null value is rejected as a malformed request,
+ * whereas CreateTopics reports it as an invalid setting. */
 static bool add_change(struct config_change *c, struct kafka_string name,
                        enum topic_config_operation operation, struct kafka_string value)
 {

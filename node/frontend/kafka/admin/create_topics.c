@@ -92,8 +92,9 @@ static bool fill_configs(struct request *r, const struct kafka_create_topics_req
     return true;
 }
 
-/* Applications create their topics at every start and ignore TOPIC_ALREADY_EXISTS. As in Kafka, that error
- * therefore takes precedence over the rejection of any parameter. */
+/* Returns true if the item was rejected for its parameters but the topic already exists. As in Kafka,
+ * TOPIC_ALREADY_EXISTS then takes precedence, because applications create their topics at every start and
+ * ignore that error. */
 static bool exists_with_other_parameters(const struct admin_item *item)
 {
     switch (item->error) {

@@ -144,7 +144,7 @@ static void reject_session(struct request *r)
 void kafka_fetch(struct request *r)
 {
     const struct kafka_fetch_request *m = r->message;
-    /* These two epochs close the session and request everything, which works without knowing the session. */
+    /* These two session epochs request a full fetch, which can be served without knowing the session. */
     bool is_full_fetch = m->session_epoch == SESSION_EPOCH_INITIAL || m->session_epoch == SESSION_EPOCH_FINAL;
     if (m->session_id != 0 && !is_full_fetch) {
         reject_session(r);

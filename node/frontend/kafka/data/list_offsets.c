@@ -96,7 +96,7 @@ static void start_call(struct request *r, struct kafka_string topic,
     item->result = result;
     partition_call_init(&call->partition, kafka_partition_id(r, topic, requested->partition_index));
     call->partition.expected_epoch = requested->current_leader_epoch;
-    /* Stop waiting after one failure, or the waits for leaderless partitions would add up. */
+    /* After one failure, later partitions do not wait for a leader, so the delays cannot add up. */
     call->partition.may_wait = !list->has_failed;
     call->data = r;
     call->target_ms = target_of(requested);
@@ -166,8 +166,8 @@ static unsigned max_concurrent_calls(const struct kafka_list_offsets_request *m)
     return others + (searches < CONCURRENT_SEARCHES ? searches : CONCURRENT_SEARCHES);
 }
 
-/* Stops new searches for a leaving client. It receives the results of the started ones, and REQUEST_TIMED_OUT
- * for the rest. */
+/* Starts no more searches, because the client is disconnecting or the node is stopping. Started searches
+ * return their results, and the rest get REQUEST_TIMED_OUT. */
 static void end_wait(struct request *r)
 {
     struct kafka_list *list = r->state;

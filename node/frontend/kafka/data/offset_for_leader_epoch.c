@@ -46,7 +46,7 @@ static void search_next(struct request *r)
     struct epoch_end_call *call = &epochs->call;
     partition_call_init(&call->partition, kafka_partition_id(r, topic->topic, requested->partition));
     call->partition.expected_epoch = requested->current_leader_epoch;
-    /* Stop waiting after one failure, or the waits for leaderless partitions would add up. */
+    /* After one failure, later partitions do not wait for a leader, so the delays cannot add up. */
     call->partition.may_wait = !epochs->has_failed;
     call->data = r;
     call->wanted_epoch = requested->leader_epoch;

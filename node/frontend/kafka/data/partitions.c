@@ -11,7 +11,8 @@ struct partition_id kafka_partition_id(const struct request *r, struct kafka_str
 
 int16_t kafka_partition_error(int status, const struct route *route, int32_t expected_epoch)
 {
-    /* A Kafka broker that does not lead a partition returns this whether or not another broker does. */
+    /* Kafka returns NOT_LEADER_OR_FOLLOWER from any broker that is not the leader, even if the partition has
+     * no leader. */
     if (status == ERR_LEADER_NOT_AVAILABLE && route->kind != ROUTE_UNKNOWN)
         return KAFKA_ERR_NOT_LEADER_OR_FOLLOWER;
     if (status == ERR_FENCED_EPOCH && expected_epoch > route->leader_epoch)

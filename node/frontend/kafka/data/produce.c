@@ -21,7 +21,7 @@ enum {
     MAGIC_AT = 16,
     LENGTH_AT = 8,
     ATTRIBUTES_AT = 21,
-    /* A batch is copied if referencing it would pin a buffer of more than this many times its size. */
+    /* A batch is copied out of its receive buffer if that buffer is more than this many times larger. */
     PIN_FACTOR = 4,
 };
 
@@ -35,7 +35,8 @@ struct produce_item {
 struct kafka_produce {
     struct request *request; /* NULL after the response has been sent. */
     struct env_timer timeout;
-    size_t uncharged_bytes; /* Size of the frame, until the first call has charged it to the quota. */
+    /* Bytes of the frame that are not charged to the quota yet. The first call charges all of them. */
+    size_t uncharged_bytes;
     uint32_t throttle_ms;
     unsigned pending;
     unsigned count;

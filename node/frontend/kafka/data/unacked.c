@@ -18,7 +18,8 @@ struct unacked_entry {
     int16_t epoch;
     struct unacked_sequences sequences;
     int32_t previous_sequence; /* Base sequence of the most recently received batch. */
-    uint64_t first_ns;         /* Time at which sequences.first was last received or became the first. */
+    /* Time at which the oldest unacknowledged batch was last received, or became the oldest. */
+    uint64_t first_ns;
     uint64_t previous_ns;
     UT_hash_handle hh;
     unsigned char key[]; /* Producer id, partition index and topic name. */
@@ -88,9 +89,9 @@ static struct unacked_entry *find_or_create(struct unacked_table *t, int64_t pro
     return e;
 }
 
-/* Returns true if the client has stopped retrying the first unacknowledged batch, which another leader may
- * have acknowledged or which may have failed in the client. Clients retry in order, so a sequence that does
- * not advance is the client's oldest batch. */
+/* Returns true if the client has stopped retrying the oldest unacknowledged batch. Another leader may have
+ * acknowledged that batch, or the client may have given up on it. Clients retry in order, so when the
+ * sequence repeats or goes back, this batch is the oldest that the client still has. */
 static bool first_is_abandoned(const struct unacked_entry *e, int32_t sequence, uint64_t now_ns)
 {
     return !sequence_is_before(e->previous_sequence, sequence) &&

@@ -17,7 +17,8 @@
 
 enum {
     UNACKED_IDLE_MAX = 65536,
-    /* If a client retries only later batches for this long, the first batch is considered abandoned. */
+    /* A rejected batch counts as abandoned if, for this long, the client resends only the batches after
+     * it. */
     UNACKED_ABANDON_MS = 30 * 1000,
 };
 

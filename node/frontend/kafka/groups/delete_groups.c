@@ -56,7 +56,8 @@ void kafka_delete_groups(struct request *r)
     call->response.results.items = KAFKA_NEW(&r->arena, delete_groups_response_result, count);
     const enum repeat *repeats = repeats_find(&r->arena, m->groups_names.items, count, group_id_at);
     call->batch.full |= call->response.results.items == NULL || repeats == NULL;
-    /* A repeated group id is deleted once: each deletion writes a record per offset of the group. */
+    /* Delete a repeated group id only once, because each deletion writes one record per offset of the
+     * group. */
     for (size_t i = 0; i < count && !call->batch.full; i++)
         if (repeats[i] != REPEAT_LATER)
             start(call, m->groups_names.items[i]);

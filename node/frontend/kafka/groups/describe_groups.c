@@ -69,8 +69,8 @@ struct describe_item {
     struct kafka_describe_groups_response_group *result;
 };
 
-/* Returns false during a classic rebalance, when the protocol, and with it each member's metadata, is not
- * agreed yet. */
+/* Returns false during a classic rebalance, because the group has not chosen a protocol yet and its members'
+ * metadata depends on that choice. */
 static bool has_protocol(const struct group_summary *group)
 {
     return group->kind != GROUP_KIND_CLASSIC || group->phase == GROUP_PHASE_STABLE;

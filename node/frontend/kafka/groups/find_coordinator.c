@@ -17,7 +17,7 @@ static void find(struct request *r, struct kafka_string key, int8_t key_type,
     c->key = key;
     c->node_id = c->port = -1;
     if (key_type == KEY_TRANSACTION) {
-        /* This is the only error after which every client gives up. librdkafka retries the others
+        /* This is the only error that makes every client give up. librdkafka retries all other errors
          * indefinitely. */
         c->error_code = KAFKA_ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
         c->error_message = kafka_string_of("transactions are not supported");

@@ -43,7 +43,7 @@ void *kafka_group_call(struct request *r, size_t size, struct kafka_string group
     req->data = r;
     req->group = kafka_request_text(r, group_id);
     r->cancel = cancel_call;
-    r->end_wait = end_wait; /* A rebalance can take minutes. */
+    r->end_wait = end_wait; /* Allow ending the wait early, because a rebalance can take minutes. */
     return req;
 }
 

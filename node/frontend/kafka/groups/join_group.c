@@ -74,7 +74,8 @@ static bool decode_protocols(struct request *r, const struct kafka_join_group_re
     return true;
 }
 
-/* The client id is only a label, so a zero byte ends it instead of failing the request. */
+/* Returns the client id, truncated at the first zero byte. It is only a label, so a zero byte does not fail
+ * the request. */
 static const char *client_id_of(struct request *r)
 {
     /* The session holds a truncated copy, so the complete id is read from the header again. */

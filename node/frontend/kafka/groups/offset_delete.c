@@ -73,7 +73,8 @@ static void respond(struct group_req *base, int status)
     } else if (call->is_uncertain) {
         response.error_code = KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;
     } else {
-        /* Without a connection, the node may be stopping and have closed its metadata. */
+        /* Skip the metadata lookup if the connection has closed, because a stopping node may have freed its
+         * metadata. */
         if (call->req.skipped.count > 0 && call->request->connection != NULL)
             mark_skipped(call);
         response.topics.items = call->results.topics;
@@ -94,8 +95,8 @@ void kafka_offset_delete(struct request *r)
         return;
     }
     collect(call);
-    /* Delete nothing if a partition is uncertain. The call still runs, to detect whether the client must find
-     * another coordinator. */
+    /* Delete nothing if stale metadata may be hiding a requested partition. The call still runs, to detect
+     * whether the client must find another coordinator. */
     if (call->is_uncertain)
         partition_set_close(&call->req.partitions);
     call->req.skip_subscribed = true;

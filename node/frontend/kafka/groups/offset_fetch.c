@@ -206,8 +206,9 @@ static void read_offsets(struct fetch_group *g)
 {
     bool fits = g->requested->topics.count < 0 ? fill_all(g) : fill_requested(g, true);
     g->full |= !fits;
-    /* An unknown topic was deleted, or this node's metadata is behind. In the latter case "no committed
-     * offset" would make the consumers reset their positions. */
+    /* A topic is unknown either because it was deleted or because this node's metadata is stale. With stale
+     * metadata, return a retriable error: "no committed offset" would make the consumers reset their
+     * positions. */
     if (g->unknown_topic && !view_is_current(g->request->server->service))
         set_error(g, KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS);
 }
