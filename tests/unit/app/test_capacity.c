@@ -113,7 +113,7 @@ static int delete_topic(const char *name)
 
 /* ---- the budget ---- */
 
-static void test_budget_for_any_limit_stays_within_it(void **state)
+static void test_descriptor_budget_never_exceeds_open_file_limit(void **state)
 {
     (void)state;
     struct node_config config;
@@ -132,7 +132,7 @@ static void test_budget_for_any_limit_stays_within_it(void **state)
     }
 }
 
-static void test_budget_with_many_listeners_counts_their_descriptors(void **state)
+static void test_descriptor_budget_accounts_for_every_listener(void **state)
 {
     (void)state;
     struct node_config config;
@@ -153,7 +153,7 @@ static void test_budget_with_many_listeners_counts_their_descriptors(void **stat
     }
 }
 
-static void test_budget_with_more_stored_replicas_than_capacity_takes_from_clients(void **state)
+static void test_replicas_beyond_capacity_reduce_client_connection_limit(void **state)
 {
     (void)state;
     struct node_config config;
@@ -168,7 +168,7 @@ static void test_budget_with_more_stored_replicas_than_capacity_takes_from_clien
 
 /* ---- replicas ---- */
 
-static void test_create_and_grow_beyond_the_smallest_node_are_rejected(void **state)
+static void test_new_partitions_are_rejected_beyond_capacity_of_smallest_node(void **state)
 {
     (void)state;
     assert_int_equal(create("t", CAPACITY + 1, 3), ERR_INVALID_PARTITIONS);
@@ -183,7 +183,7 @@ static void test_create_and_grow_beyond_the_smallest_node_are_rejected(void **st
     assert_int_equal(create("more", CAPACITY, 3), 0);
 }
 
-static void test_concurrent_small_topics_stop_at_the_capacity(void **state)
+static void test_concurrent_topic_creations_do_not_exceed_replica_capacity(void **state)
 {
     (void)state;
     uint64_t correlations[3 * CAPACITY];
@@ -240,7 +240,7 @@ static int16_t kafka_auto_create(struct kafka_client *k)
     return response.topics.items[0].error_code;
 }
 
-static void test_kafka_validation_and_auto_creation_obey_the_capacity(void **state)
+static void test_kafka_validate_only_and_auto_creation_respect_replica_capacity(void **state)
 {
     (void)state;
     struct kafka_client k;
@@ -264,7 +264,7 @@ static int produce_at_leader(const char *topic, const uint8_t id[16], uint32_t p
     return error;
 }
 
-static void test_restart_with_too_low_a_limit_serves_small_topics_and_deletes_the_large_one(void **state)
+static void test_node_serves_small_topics_and_allows_deletion_when_file_limit_is_too_low(void **state)
 {
     (void)state;
     uint8_t large[16], small[16];
@@ -295,7 +295,7 @@ static void test_restart_with_too_low_a_limit_serves_small_topics_and_deletes_th
 
 /* ---- other users of descriptors ---- */
 
-static void test_reading_segments_keeps_no_descriptors(void **state)
+static void test_segment_reads_leave_no_descriptors_open(void **state)
 {
     (void)state;
     uint8_t id[16];
@@ -358,19 +358,19 @@ static void test_connection_flood_leaves_slots_for_administration(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_budget_with_many_listeners_counts_their_descriptors),
-        cmocka_unit_test(test_budget_for_any_limit_stays_within_it),
-        cmocka_unit_test(test_budget_with_more_stored_replicas_than_capacity_takes_from_clients),
-        cmocka_unit_test_setup_teardown(test_create_and_grow_beyond_the_smallest_node_are_rejected,
+        cmocka_unit_test(test_descriptor_budget_accounts_for_every_listener),
+        cmocka_unit_test(test_descriptor_budget_never_exceeds_open_file_limit),
+        cmocka_unit_test(test_replicas_beyond_capacity_reduce_client_connection_limit),
+        cmocka_unit_test_setup_teardown(test_new_partitions_are_rejected_beyond_capacity_of_smallest_node,
                                         set_up_limited_replicas, tear_down),
-        cmocka_unit_test_setup_teardown(test_concurrent_small_topics_stop_at_the_capacity,
+        cmocka_unit_test_setup_teardown(test_concurrent_topic_creations_do_not_exceed_replica_capacity,
                                         set_up_limited_replicas, tear_down),
-        cmocka_unit_test_setup_teardown(test_kafka_validation_and_auto_creation_obey_the_capacity,
+        cmocka_unit_test_setup_teardown(test_kafka_validate_only_and_auto_creation_respect_replica_capacity,
                                         set_up_limited_replicas, tear_down),
         cmocka_unit_test_setup_teardown(
-            test_restart_with_too_low_a_limit_serves_small_topics_and_deletes_the_large_one, set_up_unlimited,
+            test_node_serves_small_topics_and_allows_deletion_when_file_limit_is_too_low, set_up_unlimited,
             tear_down),
-        cmocka_unit_test_setup_teardown(test_reading_segments_keeps_no_descriptors,
+        cmocka_unit_test_setup_teardown(test_segment_reads_leave_no_descriptors_open,
                                         set_up_limited_connections, tear_down),
         cmocka_unit_test_setup_teardown(test_connection_flood_leaves_slots_for_administration,
                                         set_up_limited_connections, tear_down),

@@ -183,7 +183,7 @@ static void assert_deleted_on_time_with_correct_clock(void)
     run_until(cluster.env, all_is_deleted, NULL, WAIT_MS);
 }
 
-static void test_clock_ahead_deletes_nothing(void **state)
+static void test_node_deletes_nothing_when_its_clock_is_ahead(void **state)
 {
     (void)state;
     assert_int_equal(produce_at(true_time_ms(), NULL), 0);
@@ -194,7 +194,7 @@ static void test_clock_ahead_deletes_nothing(void **state)
     assert_deleted_on_time_with_correct_clock();
 }
 
-static void test_clock_behind_accepts_records_and_stores_true_times(void **state)
+static void test_node_accepts_records_and_stores_correct_times_when_its_clock_is_behind(void **state)
 {
     (void)state;
     int64_t append_time_ms;
@@ -208,7 +208,7 @@ static void test_clock_behind_accepts_records_and_stores_true_times(void **state
     assert_deleted_on_time_with_correct_clock();
 }
 
-static void test_start_with_clock_ahead_deletes_nothing(void **state)
+static void test_node_deletes_nothing_when_it_starts_with_clock_ahead(void **state)
 {
     (void)state;
     assert_int_equal(produce_at(true_time_ms(), NULL), 0);
@@ -225,7 +225,7 @@ static void test_start_with_clock_ahead_deletes_nothing(void **state)
     assert_kept_and_reported();
 }
 
-static void test_step_of_all_clocks_deletes_nothing(void **state)
+static void test_nothing_is_deleted_when_all_clocks_jump_ahead(void **state)
 {
     (void)state;
     assert_int_equal(produce_at(true_time_ms(), NULL), 0);
@@ -238,14 +238,20 @@ static void test_step_of_all_clocks_deletes_nothing(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_clock_ahead_deletes_nothing, set_up_three, tear_down),
-        cmocka_unit_test_setup_teardown(test_clock_ahead_deletes_nothing, set_up_one, tear_down),
-        cmocka_unit_test_setup_teardown(test_clock_behind_accepts_records_and_stores_true_times, set_up_three,
+        cmocka_unit_test_setup_teardown(test_node_deletes_nothing_when_its_clock_is_ahead, set_up_three,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(test_clock_behind_accepts_records_and_stores_true_times, set_up_one,
+        cmocka_unit_test_setup_teardown(test_node_deletes_nothing_when_its_clock_is_ahead, set_up_one,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(test_start_with_clock_ahead_deletes_nothing, set_up_three, tear_down),
-        cmocka_unit_test_setup_teardown(test_step_of_all_clocks_deletes_nothing, set_up_three, tear_down),
+        cmocka_unit_test_setup_teardown(
+            test_node_accepts_records_and_stores_correct_times_when_its_clock_is_behind, set_up_three,
+            tear_down),
+        cmocka_unit_test_setup_teardown(
+            test_node_accepts_records_and_stores_correct_times_when_its_clock_is_behind, set_up_one,
+            tear_down),
+        cmocka_unit_test_setup_teardown(test_node_deletes_nothing_when_it_starts_with_clock_ahead,
+                                        set_up_three, tear_down),
+        cmocka_unit_test_setup_teardown(test_nothing_is_deleted_when_all_clocks_jump_ahead, set_up_three,
+                                        tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

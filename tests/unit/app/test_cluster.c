@@ -229,7 +229,7 @@ static bool take_response(struct client *c, uint64_t correlation, uint32_t old_l
 
 /* During a leadership transfer, requests wait until the new leader is known. Every rejection contains the new
  * leader, no batch is stored out of order, and the old leader stores nothing after its first redirect. */
-static void test_produce_during_leadership_transfer_is_stored_in_order_or_redirected(void **state)
+static void test_batches_are_stored_in_order_or_redirected_during_leadership_transfer(void **state)
 {
     (void)state;
     enum { REQUESTS = 600, WINDOW = 50 };
@@ -365,7 +365,7 @@ int main(void)
         cmocka_unit_test(test_any_node_creates_topics),
         cmocka_unit_test(test_follower_redirects_to_the_leader),
         cmocka_unit_test(test_all_nodes_agree_on_group_coordinator),
-        cmocka_unit_test(test_produce_during_leadership_transfer_is_stored_in_order_or_redirected),
+        cmocka_unit_test(test_batches_are_stored_in_order_or_redirected_during_leadership_transfer),
         cmocka_unit_test(test_partition_survives_planned_leader_stop),
         cmocka_unit_test(test_partition_survives_abrupt_leader_stop),
         cmocka_unit_test(test_node_without_majority_stops_despite_pending_requests),

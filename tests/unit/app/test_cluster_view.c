@@ -133,7 +133,7 @@ static void assert_closes(int16_t key, const void *request)
     kafka_client_close(&c);
 }
 
-static void test_kafka_restart_without_majority_closes_connection(void **state)
+static void test_node_closes_kafka_connections_after_restarting_without_majority(void **state)
 {
     (void)state;
     open_cluster(NODES, NULL);
@@ -145,7 +145,7 @@ static void test_kafka_restart_without_majority_closes_connection(void **state)
     assert_closes(KAFKA_API_LIST_GROUPS, &kafka_list_groups_request_default);
 }
 
-static void test_native_restart_without_majority_returns_retriable_errors(void **state)
+static void test_native_requests_get_retriable_errors_after_restart_without_majority(void **state)
 {
     Flotilla__ListGroupsRequest list = FLOTILLA__LIST_GROUPS_REQUEST__INIT;
     struct client c;
@@ -163,7 +163,7 @@ static void test_native_restart_without_majority_returns_retriable_errors(void *
 }
 
 /* The third node is still listed, because it may start only a moment after the others. */
-static void test_metadata_during_first_election_waits_and_lists_all_brokers(void **state)
+static void test_metadata_waits_for_first_election_and_lists_all_brokers(void **state)
 {
     (void)state;
     open_cluster(NODES, NULL);
@@ -176,7 +176,7 @@ static void test_metadata_during_first_election_waits_and_lists_all_brokers(void
     assert_int_equal(view.in_sync & 1 << 3, 0);
 }
 
-static void test_isolated_node_reports_all_brokers_and_no_unknown_topic(void **state)
+static void test_isolated_node_lists_all_brokers_and_does_not_report_topics_as_unknown(void **state)
 {
     struct kafka_metadata_request_topic by_id = {{{1}}, kafka_string_null()};
     struct kafka_metadata_request request = kafka_metadata_request_default;
@@ -214,7 +214,7 @@ static void slow_catchup(struct node_config *config)
     config->throttle_max_bytes_per_s = 128 << 10;
 }
 
-static void test_isr_wiped_replica_is_excluded_until_caught_up(void **state)
+static void test_isr_excludes_wiped_replica_until_it_catches_up(void **state)
 {
     (void)state;
     open_cluster(NODES, slow_catchup);
@@ -232,7 +232,7 @@ static void test_isr_wiped_replica_is_excluded_until_caught_up(void **state)
 }
 
 /* The follower still responds to heartbeats, and lacks only one small batch. */
-static void test_isr_follower_with_hung_disk_is_excluded(void **state)
+static void test_isr_excludes_follower_with_hung_disk(void **state)
 {
     (void)state;
     open_cluster(NODES, NULL);
@@ -246,7 +246,7 @@ static void test_isr_follower_with_hung_disk_is_excluded(void **state)
     assert_all_report(ALL_NODES);
 }
 
-static void test_isr_node_without_replica_reports_the_leaders_set(void **state)
+static void test_node_without_replica_reports_same_isr_as_leader(void **state)
 {
     (void)state;
     open_cluster(2, NULL);
@@ -267,7 +267,7 @@ static void advertise_localhost(struct node_config *config)
     snprintf(config->advertise_host, sizeof(config->advertise_host), "localhost");
 }
 
-static void test_advertise_host_localhost_is_reported_unchanged(void **state)
+static void test_localhost_is_advertised_unchanged(void **state)
 {
     struct kafka_metadata_response response;
     struct kafka_client c;
@@ -280,7 +280,7 @@ static void test_advertise_host_localhost_is_reported_unchanged(void **state)
     local_nodes_close(&cluster);
 }
 
-static void test_advertise_host_wildcard_is_rejected(void **state)
+static void test_wildcard_address_is_rejected_as_advertised_host(void **state)
 {
     struct node_config config;
     char message[256];
@@ -294,17 +294,19 @@ static void test_advertise_host_wildcard_is_rejected(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_kafka_restart_without_majority_closes_connection, close_cluster),
-        cmocka_unit_test_teardown(test_native_restart_without_majority_returns_retriable_errors,
+        cmocka_unit_test_teardown(test_node_closes_kafka_connections_after_restarting_without_majority,
                                   close_cluster),
-        cmocka_unit_test_teardown(test_metadata_during_first_election_waits_and_lists_all_brokers,
+        cmocka_unit_test_teardown(test_native_requests_get_retriable_errors_after_restart_without_majority,
                                   close_cluster),
-        cmocka_unit_test_teardown(test_isolated_node_reports_all_brokers_and_no_unknown_topic, close_cluster),
-        cmocka_unit_test_teardown(test_isr_wiped_replica_is_excluded_until_caught_up, close_cluster),
-        cmocka_unit_test_teardown(test_isr_follower_with_hung_disk_is_excluded, close_cluster),
-        cmocka_unit_test_teardown(test_isr_node_without_replica_reports_the_leaders_set, close_cluster),
-        cmocka_unit_test(test_advertise_host_localhost_is_reported_unchanged),
-        cmocka_unit_test(test_advertise_host_wildcard_is_rejected),
+        cmocka_unit_test_teardown(test_metadata_waits_for_first_election_and_lists_all_brokers,
+                                  close_cluster),
+        cmocka_unit_test_teardown(test_isolated_node_lists_all_brokers_and_does_not_report_topics_as_unknown,
+                                  close_cluster),
+        cmocka_unit_test_teardown(test_isr_excludes_wiped_replica_until_it_catches_up, close_cluster),
+        cmocka_unit_test_teardown(test_isr_excludes_follower_with_hung_disk, close_cluster),
+        cmocka_unit_test_teardown(test_node_without_replica_reports_same_isr_as_leader, close_cluster),
+        cmocka_unit_test(test_localhost_is_advertised_unchanged),
+        cmocka_unit_test(test_wildcard_address_is_rejected_as_advertised_host),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

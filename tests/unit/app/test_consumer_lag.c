@@ -103,8 +103,8 @@ static void assert_lag(const char *group, uint32_t partition, unsigned lag)
         fail_msg("not exported exactly once: %s", line);
 }
 
-/* Each node has one of the partitions, so the coordinator lacks two. */
-static void test_lag_without_local_replica_follows_produce_and_commit(void **state)
+/* Each node stores one partition, so the coordinator has no local replica of the other two. */
+static void test_lag_tracks_produces_and_commits_of_partitions_on_other_nodes(void **state)
 {
     (void)state;
     create_orders(NODES, 1);
@@ -121,7 +121,7 @@ static void test_lag_without_local_replica_follows_produce_and_commit(void **sta
     assert_lag("billing", 2, 1);
 }
 
-static void test_lag_moves_with_the_coordinator(void **state)
+static void test_new_coordinator_exports_lag_after_failover(void **state)
 {
     (void)state;
     create_orders(1, NODES);
@@ -143,7 +143,7 @@ static void test_group_name_with_quotes_and_invalid_utf8_is_encoded(void **state
     assert_lag("a%22b%25%FF", 0, 0);
 }
 
-static void test_series_are_limited_and_end_with_the_topic(void **state)
+static void test_lag_series_are_limited_in_number_and_removed_with_their_topic(void **state)
 {
     Flotilla__DeleteTopicRequest request = FLOTILLA__DELETE_TOPIC_REQUEST__INIT;
     struct client c;
@@ -169,10 +169,10 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_lag_without_local_replica_follows_produce_and_commit),
-        TEST(test_lag_moves_with_the_coordinator),
+        TEST(test_lag_tracks_produces_and_commits_of_partitions_on_other_nodes),
+        TEST(test_new_coordinator_exports_lag_after_failover),
         TEST(test_group_name_with_quotes_and_invalid_utf8_is_encoded),
-        TEST(test_series_are_limited_and_end_with_the_topic),
+        TEST(test_lag_series_are_limited_in_number_and_removed_with_their_topic),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -23,7 +23,7 @@ static void fill_disk(void)
 static void crash_and_fill_disk(void)
 {
     struct sim_host *host = cluster.hosts[victim];
-    /* This makes the parent of the data directories durable. */
+    /* Make the data directory's entry in its parent survive the crash. */
     assert_int_equal(env_dir_sync(sim_host_env(host), "/"), 0);
     sim_host_crash(host);
     (void)sim_host_restart(host);
@@ -96,7 +96,7 @@ static void begin_with_follower(struct client *c, uint8_t id[16], void (*adjust)
     local_nodes_open_simulated(&cluster, 1, NODES, adjust);
     local_nodes_connect(&cluster, 0, c);
     create_topic(c, "t", 1, NODES, id);
-    sim_run_for(cluster.sim, 5000 * MS); /* Leadership moves to the preferred replica in this time. */
+    sim_run_for(cluster.sim, 5000 * MS); /* Wait until leadership has moved to the preferred replica. */
     uint32_t leader = find_leader(c, "t", 0, 0);
     client_close(c);
     local_nodes_connect(&cluster, leader - 1, c);
@@ -105,7 +105,7 @@ static void begin_with_follower(struct client *c, uint8_t id[16], void (*adjust)
 
 /* A thinly provisioned disk runs out of space while its replica catches up from the leader's segment
  * files. */
-static void test_catch_up_on_full_disk_resumes_when_space_is_free(void **state)
+static void test_catch_up_resumes_when_full_disk_has_space_again(void **state)
 {
     enum { BATCHES = 20, RECORDS = 2000 };
     struct client c;
@@ -134,7 +134,7 @@ static bool is_not_ready(void *data)
 
 /* If the node reported ready, a rolling restart would continue and take down a second replica of the
  * partition. */
-static void test_node_lagging_on_full_disk_is_not_ready(void **state)
+static void test_node_is_not_ready_while_it_lags_because_of_full_disk(void **state)
 {
     enum { BATCHES = 100, RECORDS = 2000 };
     struct client c;
@@ -159,7 +159,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_node_restarted_on_full_disk_becomes_ready),
         cmocka_unit_test(test_controller_with_full_disk_is_replaced),
-        cmocka_unit_test(test_catch_up_on_full_disk_resumes_when_space_is_free),
-        cmocka_unit_test(test_node_lagging_on_full_disk_is_not_ready)};
+        cmocka_unit_test(test_catch_up_resumes_when_full_disk_has_space_again),
+        cmocka_unit_test(test_node_is_not_ready_while_it_lags_because_of_full_disk)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -271,9 +271,9 @@ static void one_node_inside_only(struct node_config *config)
     (config->node_id == lacking_node ? inside_only : both_networks)(config);
 }
 
-/* Each node lacks the listener once, so that the leader, the coordinator and the controller are all affected.
- */
-static void test_node_without_the_listener_is_unavailable_to_its_clients(void **state)
+/* The test removes the listener from each node in turn, so it covers the leader, the coordinator and the
+ * controller. */
+static void test_node_is_hidden_from_clients_of_listener_that_it_lacks(void **state)
 {
     (void)state;
     unsigned hidden_leaders = 0, hidden_coordinators = 0;
@@ -309,7 +309,7 @@ static void test_node_without_the_listener_is_unavailable_to_its_clients(void **
     assert_true(hidden_leaders > 0 && hidden_coordinators > 0);
 }
 
-static void test_listeners_added_or_removed_by_a_restart_are_published(void **state)
+static void test_listener_changes_are_published_after_restart(void **state)
 {
     (void)state;
     open_cluster(inside_only);
@@ -338,7 +338,7 @@ static void on_upgraded(struct cluster_op *op)
     assert_int_equal(op->status, 0);
 }
 
-static void test_only_primary_listeners_are_published_until_the_level_is_raised(void **state)
+static void test_only_primary_listeners_are_published_until_feature_level_is_raised(void **state)
 {
     (void)state;
     static struct cluster_op upgrade;
@@ -400,9 +400,9 @@ int main(void)
         cmocka_unit_test_teardown(test_describe_configs_reports_the_listener_of_the_connection,
                                   close_cluster),
         cmocka_unit_test_teardown(test_native_responses_use_the_listener_of_the_connection, close_cluster),
-        cmocka_unit_test(test_node_without_the_listener_is_unavailable_to_its_clients),
-        cmocka_unit_test_teardown(test_listeners_added_or_removed_by_a_restart_are_published, close_cluster),
-        cmocka_unit_test_teardown(test_only_primary_listeners_are_published_until_the_level_is_raised,
+        cmocka_unit_test(test_node_is_hidden_from_clients_of_listener_that_it_lacks),
+        cmocka_unit_test_teardown(test_listener_changes_are_published_after_restart, close_cluster),
+        cmocka_unit_test_teardown(test_only_primary_listeners_are_published_until_feature_level_is_raised,
                                   close_cluster),
         cmocka_unit_test_teardown(test_max_connections_applies_to_all_listeners_together, close_cluster),
         cmocka_unit_test_teardown(test_protocol_without_a_listener_is_not_started, close_cluster),

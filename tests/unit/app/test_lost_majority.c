@@ -1,5 +1,5 @@
-/* Tests the loss or rollback of two of three disks. The third node keeps its records and reports the
- * condition until an operator command resolves it (decision 28). Nodes run on simulated hosts. */
+/* Tests the loss or rollback of two of three disks. The third node, the survivor, keeps its records and
+ * reports the problem until an operator runs a repair command (decision 28). Nodes run on simulated hosts. */
 #include "node/app/node_internal.h"
 #include "node/app/repair_command.h"
 #include "node/cluster/internal.h"
@@ -137,7 +137,7 @@ static void write_records(unsigned node, const char *topic, const uint8_t id[16]
     for (unsigned i = 0; i < batches; i++)
         assert_int_equal(produce(&c, id, partition, prefix, RECORDS, -1, NULL), 0);
     client_close(&c);
-    run_for(2500); /* The commit index is saved in this time. */
+    run_for(2500); /* Wait until the commit index is saved. */
 }
 
 static void assert_records(const char *topic, const uint8_t id[16], uint32_t partition, const char *prefix)
@@ -175,9 +175,9 @@ static void recover_from_survivor(void)
     assert_records("kept", topic_id, 0, "kept");
 }
 
-/* ---- empty nodes ---- */
+/* ---- wiped nodes ---- */
 
-static void test_empty_majority_with_survivor_down_or_up_waits(void **state)
+static void test_two_wiped_nodes_elect_no_leader_whether_third_is_up_or_down(void **state)
 {
     (void)state;
     write_and_kill_all();
@@ -199,17 +199,18 @@ static void assert_no_mark(void *data, uint64_t group_id)
     assert_int_equal(state.mark, JOURNAL_MARK_NONE);
 }
 
-static void test_force_recover_after_success_has_no_further_effect(void **state)
+static void test_force_recover_has_no_further_effect_after_recovery(void **state)
 {
     (void)state;
     write_and_kill_all();
     recover_from_survivor();
     journal_each(cluster.nodes[SURVIVOR]->journal, assert_no_mark, cluster.nodes[SURVIVOR]->journal);
     local_nodes_kill_node(&cluster, SURVIVOR);
-    assert_records("kept", topic_id, 0, "kept"); /* Only the refilled nodes can serve these records. */
+    /* The survivor is down, so these records come from the nodes that were wiped. */
+    assert_records("kept", topic_id, 0, "kept");
 }
 
-static void test_force_recover_with_a_peer_down_waits(void **state)
+static void test_force_recover_waits_while_a_peer_is_down(void **state)
 {
     (void)state;
     write_and_kill_all();
@@ -220,7 +221,7 @@ static void test_force_recover_with_a_peer_down_waits(void **state)
     assert_no_controller_for_long();
 }
 
-static void test_force_bootstrap_with_a_peer_down_forms_a_cluster(void **state)
+static void test_force_bootstrap_forms_cluster_while_a_peer_is_down(void **state)
 {
     (void)state;
     kill_all();
@@ -233,7 +234,7 @@ static void test_force_bootstrap_with_a_peer_down_forms_a_cluster(void **state)
     await_all_ready();
 }
 
-static void test_force_bootstrap_with_a_peer_that_holds_data_waits(void **state)
+static void test_force_bootstrap_waits_if_a_peer_holds_data(void **state)
 {
     (void)state;
     write_and_kill_all();
@@ -246,7 +247,7 @@ static void test_force_bootstrap_with_a_peer_that_holds_data_waits(void **state)
     assert_no_controller_for_long();
 }
 
-static void test_commands_on_the_wrong_directory_are_rejected(void **state)
+static void test_repair_commands_reject_wrong_data_directory(void **state)
 {
     char message[1024];
     (void)state;
@@ -259,8 +260,9 @@ static void test_commands_on_the_wrong_directory_are_rejected(void **state)
     assert_int_equal(run_command(SURVIVOR, REPAIR_FORCE_BOOTSTRAP), ERR_EXISTS);
 }
 
-/* The new cluster uses the survivor's terms and Raft group ids again, and deletes a topic that has them. */
-static void test_survivor_of_a_forced_bootstrap_keeps_its_files(void **state)
+/* The new cluster reuses the survivor's terms and Raft group ids, and then deletes a topic with those ids.
+ * The survivor must not erase its own partitions because of that. */
+static void test_node_keeps_its_files_after_its_peers_force_bootstrap(void **state)
 {
     Flotilla__DeleteTopicRequest request = FLOTILLA__DELETE_TOPIC_REQUEST__INIT;
     struct client c;
@@ -307,7 +309,8 @@ static void roll_back_majority(void)
     start_majority();
 }
 
-/* The metadata does not change after the backup, so only the partition is contradicted. */
+/* Rolls back two nodes, so the survivor's committed entries conflict with the new leader's. Only the
+ * partition conflicts, because the metadata does not change after the backup. */
 static void contradict_partition(unsigned other_batches)
 {
     back_up_majority();
@@ -323,15 +326,15 @@ static void contradict_partition(unsigned other_batches)
     assert_int_equal(readiness_contradicted(cluster.nodes[SURVIVOR]->cluster), 1);
 }
 
-static void test_restarted_survivor_of_a_rollback_stays_stopped(void **state)
+static void test_replica_stays_stopped_across_restart_after_its_peers_roll_back(void **state)
 {
     (void)state;
     contradict_partition(0);
     recover_from_survivor();
 }
 
-/* The leader has compacted the contradicting entries, and sends a snapshot. */
-static void test_snapshot_over_committed_records_stops_the_replica(void **state)
+/* The leader has compacted the conflicting entries, so it sends a snapshot instead. */
+static void test_replica_stops_when_snapshot_conflicts_with_its_committed_records(void **state)
 {
     (void)state;
     for (unsigned i = 0; i < SURVIVOR; i++)
@@ -351,8 +354,9 @@ static void test_discarded_replica_is_refilled_by_its_leader(void **state)
     assert_records("kept", topic_id, 0, "other");
 }
 
-/* Both histories hold an election after the backup, so their entries have the same indexes and terms. */
-static void test_rollback_that_reuses_terms_stops_the_replica(void **state)
+/* An election follows the backup both before and after the rollback, so the conflicting entries have the same
+ * indexes and terms. */
+static void test_replica_stops_when_rolled_back_peers_reuse_its_terms(void **state)
 {
     (void)state;
     back_up_majority();
@@ -368,7 +372,7 @@ static void test_rollback_that_reuses_terms_stops_the_replica(void **state)
 }
 
 /* The rolled-back nodes do not know the topic, and one of its partitions exists only on the survivor. */
-static void test_rolled_back_metadata_erases_no_single_replica(void **state)
+static void test_metadata_rollback_keeps_only_replica_of_partition(void **state)
 {
     uint8_t single[16], other[16];
     (void)state;
@@ -390,7 +394,7 @@ static void test_rolled_back_metadata_erases_no_single_replica(void **state)
 
 /* ---- missing files ---- */
 
-static void test_partition_directory_missing_on_two_nodes_waits(void **state)
+static void test_partition_elects_no_leader_when_two_nodes_lose_its_directory(void **state)
 {
     char path[128];
     (void)state;
@@ -429,7 +433,7 @@ static bool has_logged(unsigned node, const char *text)
     return found;
 }
 
-static void test_single_replica_on_a_wiped_disk_logs_the_loss(void **state)
+static void test_node_logs_data_loss_when_wiped_disk_held_only_replica(void **state)
 {
     const char *loss = "the only replica of this partition was on the lost disk";
     uint8_t single[16];
@@ -446,7 +450,7 @@ static void test_single_replica_on_a_wiped_disk_logs_the_loss(void **state)
 }
 
 /* This test uses the real event loop, where no other activity would wake a command that waits forever. */
-static void test_commands_on_an_idle_loop_return(void **state)
+static void test_repair_commands_do_not_hang_on_idle_event_loop(void **state)
 {
     struct local_nodes *f = *state;
     char message[1024];
@@ -463,22 +467,22 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_empty_majority_with_survivor_down_or_up_waits),
-        TEST(test_force_recover_after_success_has_no_further_effect),
-        TEST(test_force_recover_with_a_peer_down_waits),
-        TEST(test_force_bootstrap_with_a_peer_down_forms_a_cluster),
-        TEST(test_force_bootstrap_with_a_peer_that_holds_data_waits),
-        TEST(test_commands_on_the_wrong_directory_are_rejected),
-        TEST(test_survivor_of_a_forced_bootstrap_keeps_its_files),
-        TEST(test_restarted_survivor_of_a_rollback_stays_stopped),
-        TEST(test_snapshot_over_committed_records_stops_the_replica),
+        TEST(test_two_wiped_nodes_elect_no_leader_whether_third_is_up_or_down),
+        TEST(test_force_recover_has_no_further_effect_after_recovery),
+        TEST(test_force_recover_waits_while_a_peer_is_down),
+        TEST(test_force_bootstrap_forms_cluster_while_a_peer_is_down),
+        TEST(test_force_bootstrap_waits_if_a_peer_holds_data),
+        TEST(test_repair_commands_reject_wrong_data_directory),
+        TEST(test_node_keeps_its_files_after_its_peers_force_bootstrap),
+        TEST(test_replica_stays_stopped_across_restart_after_its_peers_roll_back),
+        TEST(test_replica_stops_when_snapshot_conflicts_with_its_committed_records),
         TEST(test_discarded_replica_is_refilled_by_its_leader),
-        TEST(test_rollback_that_reuses_terms_stops_the_replica),
-        TEST(test_rolled_back_metadata_erases_no_single_replica),
-        TEST(test_partition_directory_missing_on_two_nodes_waits),
-        TEST(test_single_replica_on_a_wiped_disk_logs_the_loss),
-        cmocka_unit_test_setup_teardown(test_commands_on_an_idle_loop_return, local_nodes_set_up_one,
-                                        local_nodes_tear_down),
+        TEST(test_replica_stops_when_rolled_back_peers_reuse_its_terms),
+        TEST(test_metadata_rollback_keeps_only_replica_of_partition),
+        TEST(test_partition_elects_no_leader_when_two_nodes_lose_its_directory),
+        TEST(test_node_logs_data_loss_when_wiped_disk_held_only_replica),
+        cmocka_unit_test_setup_teardown(test_repair_commands_do_not_hang_on_idle_event_loop,
+                                        local_nodes_set_up_one, local_nodes_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

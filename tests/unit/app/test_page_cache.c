@@ -23,7 +23,7 @@ static void produce_mib(uint32_t leader, size_t mib)
         assert_int_equal(produce(&c, topic_id, 0, prefix, RECORDS, ACKS_ALL, NULL), 0);
     client_close(&c);
     bytes_close(&batch);
-    /* The follower outside the commit quorum catches up in this time. */
+    /* Wait until the slower follower has caught up too. */
     sim_run_for(cluster.sim, UINT64_C(1000000000));
 }
 

@@ -94,7 +94,7 @@ static uint64_t used_bytes(void)
     return disk.size_bytes - disk.free_bytes;
 }
 
-static void test_full_disk_is_reported_idle_and_under_load_until_space_is_free(void **state)
+static void test_full_disk_is_reported_with_or_without_load_until_space_is_free(void **state)
 {
     (void)state;
     sim_disk_capacity(cluster.hosts[victim], used_bytes());
@@ -180,7 +180,7 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_full_disk_is_reported_idle_and_under_load_until_space_is_free),
+        TEST(test_full_disk_is_reported_with_or_without_load_until_space_is_free),
         TEST(test_nearly_full_disk_is_a_warning),
         TEST(test_failed_sync_is_reported_with_the_partition),
         TEST(test_hung_disk_is_reported_as_out_of_sync),

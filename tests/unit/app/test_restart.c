@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-static void test_start_with_directory_or_port_in_use_reports_the_conflict(void **state)
+static void test_start_reports_conflict_when_directory_or_port_is_in_use(void **state)
 {
     struct local_nodes *cluster = *state;
     struct node *second;
@@ -61,9 +61,9 @@ static bool has_reason(void *data)
     return *(const char *)data != '\0';
 }
 
-/* The two new peers would bootstrap a cluster without this node's topics. The error message must not suggest
- * setting cluster-id, and the node must fail even if the cluster id matches. */
-static void test_single_node_restarted_with_peers_fails_and_keeps_its_data(void **state)
+/* The node must refuse to start, even if the cluster id matches, because the two new peers would bootstrap a
+ * cluster without its topics. The error message must not suggest setting cluster-id. */
+static void test_single_node_fails_but_keeps_its_data_when_restarted_with_peers(void **state)
 {
     struct local_nodes *cluster = *state;
     struct client c;
@@ -71,7 +71,7 @@ static void test_single_node_restarted_with_peers_fails_and_keeps_its_data(void 
     char reason[1024] = "";
     const struct node_config alone = cluster->configs[0];
     struct node_config completed = alone;
-    /* This derives the cluster id. */
+    /* config_complete derives the cluster id. */
     assert_int_equal(config_complete(&completed, reason, sizeof(reason)), 0);
     local_nodes_connect(cluster, 0, &c);
     create_topic(&c, "alone", 1, 1, id);
@@ -106,9 +106,9 @@ static void test_single_node_restarted_with_peers_fails_and_keeps_its_data(void 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_start_with_directory_or_port_in_use_reports_the_conflict),
+        TEST(test_start_reports_conflict_when_directory_or_port_is_in_use),
         TEST(test_records_survive_a_restart),
-        TEST(test_single_node_restarted_with_peers_fails_and_keeps_its_data),
+        TEST(test_single_node_fails_but_keeps_its_data_when_restarted_with_peers),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

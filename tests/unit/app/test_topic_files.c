@@ -66,7 +66,8 @@ static void test_topic_deleted_during_creation_leaves_no_directories(void **stat
     for (unsigned i = 0; i < NODES; i++)
         before[i] = count_directories(i);
     for (unsigned round = 1; round <= ROUNDS; round++) {
-        /* The creator's connection is blocked until its response arrives. */
+        /* The deletion needs a second connection, because the first is blocked until the creation
+         * completes. */
         struct kafka_client creator, deleter;
         char name[16];
         snprintf(name, sizeof(name), "brief-%u", round);

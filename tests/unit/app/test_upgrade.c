@@ -125,7 +125,7 @@ static int set_up_mixed(void **state)
 
 /* ---- the upgrade ---- */
 
-static void test_new_cluster_starts_at_highest_level(void **state)
+static void test_new_cluster_starts_at_highest_feature_level(void **state)
 {
     struct local_nodes *cluster = *state;
     assert_levels(cluster, FEATURE_LEVEL_MAX);
@@ -137,7 +137,7 @@ static void test_new_cluster_starts_at_highest_level(void **state)
     assert_int_equal(op.feature_level, FEATURE_LEVEL_MAX);
 }
 
-static void test_mixed_cluster_stays_at_level_1_and_registers_once(void **state)
+static void test_mixed_version_cluster_stays_at_level_1_and_registers_each_node_once(void **state)
 {
     struct local_nodes *cluster = *state;
     sim_run_for(cluster->sim, NS_PER_S);
@@ -147,7 +147,7 @@ static void test_mixed_cluster_stays_at_level_1_and_registers_once(void **state)
     assert_levels(cluster, FEATURE_BASE);
 }
 
-static void test_upgrade_with_old_and_stopped_nodes_names_them_and_changes_nothing(void **state)
+static void test_upgrade_changes_nothing_and_names_nodes_that_are_old_or_stopped(void **state)
 {
     struct local_nodes *cluster = *state;
     local_nodes_stop_node(cluster, 1, true);
@@ -181,7 +181,7 @@ static void test_upgrade_makes_every_data_directory_reject_old_binary(void **sta
     assert_int_equal(upgrade(cluster, false).status, 0);
     assert_int_equal(metadata_feature_level(metadata_of(cluster, 0)), FEATURE_LEVEL_MAX);
     for (unsigned i = 0; i < NODES; i++) {
-        /* This makes the parent of the data directories durable. */
+        /* Make the data directory's entry in its parent survive the crash. */
         assert_int_equal(env_dir_sync(local_nodes_env(cluster, i), "/"), 0);
         sim_host_crash(cluster->hosts[i]);
         cluster->nodes[i] = NULL;
@@ -194,7 +194,7 @@ static void test_upgrade_makes_every_data_directory_reject_old_binary(void **sta
     }
 }
 
-static void test_upgrade_with_frozen_node_does_not_raise_level_until_repeated(void **state)
+static void test_upgrade_times_out_while_node_is_frozen_and_succeeds_on_retry(void **state)
 {
     struct local_nodes *cluster = *state;
     restart_with_max_level(cluster, OLD, FEATURE_LEVEL_MAX);
@@ -266,7 +266,7 @@ static void use_small_limits(struct local_nodes *cluster)
         local_nodes_env(cluster, i)->small_limits = 1u << SCALED_LIMIT_METADATA_LOG;
         restart_with_max_level(cluster, i, cluster->configs[i].max_feature_level);
     }
-    sim_run_for(cluster->sim, 10 * NS_PER_S); /* Leadership settles in this time. */
+    sim_run_for(cluster->sim, 10 * NS_PER_S); /* Wait until leadership is stable. */
 }
 
 static void await_stopped_replica(struct local_nodes *cluster, unsigned index, uint64_t version)
@@ -279,7 +279,7 @@ static void await_stopped_replica(struct local_nodes *cluster, unsigned index, u
     assert_int_equal(metadata_version(g->metadata), version);
 }
 
-static void test_unknown_command_stops_metadata_replica_also_after_restart(void **state)
+static void test_unknown_command_stops_metadata_replica_even_after_restart(void **state)
 {
     struct local_nodes *cluster = *state;
     use_small_limits(cluster);
@@ -288,7 +288,7 @@ static void test_unknown_command_stops_metadata_replica_also_after_restart(void 
     propose_unknown_command(cluster);
     await_stopped_replica(cluster, leader, version);
     sim_run_for(cluster->sim, 5 * NS_PER_S);
-    /* No snapshot may have covered the command, so whichever node leads next reaches it again. */
+    /* No snapshot may include the unknown command, so the next leader must stop at it again. */
     for (unsigned i = 0; i < NODES; i++)
         local_nodes_stop_node(cluster, i, false);
     for (unsigned i = 0; i < NODES; i++)
@@ -354,14 +354,14 @@ static void test_wiped_node_recovers_from_snapshot_of_trimmed_log(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        NEW(test_new_cluster_starts_at_highest_level),
-        MIXED(test_mixed_cluster_stays_at_level_1_and_registers_once),
-        MIXED(test_upgrade_with_old_and_stopped_nodes_names_them_and_changes_nothing),
+        NEW(test_new_cluster_starts_at_highest_feature_level),
+        MIXED(test_mixed_version_cluster_stays_at_level_1_and_registers_each_node_once),
+        MIXED(test_upgrade_changes_nothing_and_names_nodes_that_are_old_or_stopped),
         MIXED(test_dry_run_reports_level_and_still_allows_rollback),
         MIXED(test_upgrade_makes_every_data_directory_reject_old_binary),
-        MIXED(test_upgrade_with_frozen_node_does_not_raise_level_until_repeated),
+        MIXED(test_upgrade_times_out_while_node_is_frozen_and_succeeds_on_retry),
         NEW(test_old_binary_on_empty_disk_is_rejected_as_peer),
-        NEW(test_unknown_command_stops_metadata_replica_also_after_restart),
+        NEW(test_unknown_command_stops_metadata_replica_even_after_restart),
         MIXED(test_metadata_log_is_trimmed_only_after_upgrade),
         NEW(test_node_behind_trimmed_log_recovers_from_snapshot),
         NEW(test_wiped_node_recovers_from_snapshot_of_trimmed_log),

@@ -162,8 +162,8 @@ bool broker_check_leader(struct broker_session *s, const struct broker_partition
     return status->error == 0;
 }
 
-/* Sends a metadata response. Its view token is a checksum of the contents, and the response is just
- * `unchanged` if the client has that token. */
+/* Sends a metadata response whose view token is a checksum of its contents. If the client already has that
+ * token, sends only the `unchanged` flag. */
 static void send_metadata(struct broker_session *s, const struct frame_head *head, uint64_t known_view,
                           const Flotilla__MetadataResponse *m)
 {

@@ -55,8 +55,8 @@ struct broker_member {
     int64_t joined_epoch;   /* The epoch at which it last joined as a new member. */
     uint32_t assigned;      /* Bit mask of the assigned partitions. */
     uint32_t owned;         /* Bit mask of the partitions that the member last reported as owned. */
-    /* Bit mask of revoked partitions whose release is not confirmed. The member may own them without having
-     * reported it. */
+    /* Bit mask of revoked partitions that the member has not confirmed releasing. It may still own them even
+     * if they are not in `owned`. */
     uint32_t revoking;
     unsigned joins;
     unsigned heartbeats;
@@ -80,10 +80,10 @@ struct broker {
     uint16_t ports[BROKER_NODES];
     int64_t next_producer_id;
     bool gives_hints;
-    /* Accepts any first sequence number from a producer, and starts pushing one offset before the requested
-     * one. */
+    /* If true, the broker accepts any first sequence number, and starts subscriptions one offset too
+     * early. */
     bool is_lenient;
-    /* A request type that the broker rejects as unsupported, like an older version, or 0. */
+    /* A request type that the broker rejects as unsupported, as an older node would. 0 means none. */
     uint16_t unknown_type;
     bool is_newer;                 /* Adds fields to each message that this client does not know. */
     broker_produce_cb *on_produce; /* NULL accepts all batches. */
@@ -94,7 +94,8 @@ struct broker {
     unsigned subscribe_requests;
     unsigned list_offset_requests;
     unsigned pings;
-    unsigned status_requests; /* The first status response imitates a node that has just started. */
+    /* Number of status requests. The first gets the response of a node that has just started. */
+    unsigned status_requests;
     unsigned fetch_offsets_requests;
     struct broker_member members[BROKER_MEMBERS];
     unsigned member_count;

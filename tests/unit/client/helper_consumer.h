@@ -31,7 +31,7 @@ void consumer_take_rebalances(struct consumer *c);
 void consumer_take_all(struct consumer *c);
 /* Consumes until `*value`, a counter in struct consumer, reaches `target`. */
 void consumer_await(struct consumer *c, const int *value, int target);
-/* Commits the finished offsets and runs the network for 100 ms. */
+/* Commits the offsets of the processed records and runs the network for 100 ms. */
 void consumer_commit(struct consumer *c);
 
 #endif

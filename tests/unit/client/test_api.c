@@ -114,7 +114,7 @@ static int consume_to_the_end(struct flotilla_consumer *consumer)
     return count;
 }
 
-static void test_client_with_broken_connections_delivers_all_records(void **state)
+static void test_client_delivers_all_records_despite_broken_connections(void **state)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "g1");
@@ -146,7 +146,7 @@ static void test_client_with_broken_connections_delivers_all_records(void **stat
     server_stop(s);
 }
 
-static void test_admin_call_on_failure_names_cause(void **state)
+static void test_failed_admin_call_reports_its_cause(void **state)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "");
@@ -178,7 +178,7 @@ static void test_admin_call_on_failure_names_cause(void **state)
     server_stop(s);
 }
 
-static void test_cluster_status_with_missing_metadata_retries(void **state)
+static void test_cluster_status_retries_when_node_has_no_metadata_yet(void **state)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "");
@@ -192,7 +192,7 @@ static void test_cluster_status_with_missing_metadata_retries(void **state)
     server_stop(s);
 }
 
-static void test_produce_with_cluster_down_fails_after_block_timeout(void **state)
+static void test_produce_fails_after_block_timeout_when_cluster_is_down(void **state)
 {
     struct flotilla_client *client;
     struct flotilla_producer *producer;
@@ -265,7 +265,7 @@ static void *produce_oversized(void *data)
     return NULL;
 }
 
-static void test_produce_sync_on_concurrent_errors_returns_own_message(void **state)
+static void test_concurrent_synchronous_produces_each_get_their_own_error_message(void **state)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "");
@@ -332,7 +332,7 @@ static uint64_t now_ms(void)
 }
 
 /* A poll must block when there are no reports, or a thread that only polls would spin. */
-static void test_producer_poll_without_reports_blocks_until_timeout(void **state)
+static void test_producer_poll_blocks_until_timeout_when_there_are_no_reports(void **state)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "");
@@ -372,7 +372,7 @@ static bool is_readable(int fd, int timeout_ms)
 
 /* Covers the features for single-threaded applications: synchronous produce, a custom partitioner, pollable
  * descriptors and statistics. */
-static void test_client_in_application_event_loop_signals_descriptors(void **state)
+static void test_client_signals_pollable_descriptors_for_application_event_loop(void **state)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_options *options = flotilla_options_create();
@@ -440,7 +440,7 @@ static void test_client_in_application_event_loop_signals_descriptors(void **sta
 
 /* With at-most-once, the consumer holds a batch back until its commit succeeds. A seek must drop that
  * batch. */
-static void test_seek_with_at_most_once_drops_uncommitted_batch(void **state)
+static void test_seek_drops_uncommitted_batch_in_at_most_once_mode(void **state)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client = connect_to(s, "g1");
@@ -504,7 +504,7 @@ static int checks_in_a_child(struct flotilla_client *client, struct flotilla_pro
     return 0;
 }
 
-static void test_client_in_forked_child_returns_unsupported(void **state)
+static void test_client_returns_unsupported_in_forked_child(void **state)
 {
     struct server *s = server_start(PARTITIONS);
     struct flotilla_client *client;
@@ -534,17 +534,17 @@ static void test_client_in_forked_child_returns_unsupported(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_client_with_broken_connections_delivers_all_records),
-        cmocka_unit_test(test_admin_call_on_failure_names_cause),
-        cmocka_unit_test(test_cluster_status_with_missing_metadata_retries),
-        cmocka_unit_test(test_produce_with_cluster_down_fails_after_block_timeout),
+        cmocka_unit_test(test_client_delivers_all_records_despite_broken_connections),
+        cmocka_unit_test(test_failed_admin_call_reports_its_cause),
+        cmocka_unit_test(test_cluster_status_retries_when_node_has_no_metadata_yet),
+        cmocka_unit_test(test_produce_fails_after_block_timeout_when_cluster_is_down),
         cmocka_unit_test(test_produce_to_unknown_topic_fails_on_all_threads),
-        cmocka_unit_test(test_produce_sync_on_concurrent_errors_returns_own_message),
+        cmocka_unit_test(test_concurrent_synchronous_produces_each_get_their_own_error_message),
         cmocka_unit_test(test_produce_during_destroy_is_rejected),
-        cmocka_unit_test(test_producer_poll_without_reports_blocks_until_timeout),
-        cmocka_unit_test(test_client_in_application_event_loop_signals_descriptors),
-        cmocka_unit_test(test_seek_with_at_most_once_drops_uncommitted_batch),
-        cmocka_unit_test(test_client_in_forked_child_returns_unsupported),
+        cmocka_unit_test(test_producer_poll_blocks_until_timeout_when_there_are_no_reports),
+        cmocka_unit_test(test_client_signals_pollable_descriptors_for_application_event_loop),
+        cmocka_unit_test(test_seek_drops_uncommitted_batch_in_at_most_once_mode),
+        cmocka_unit_test(test_client_returns_unsupported_in_forked_child),
     };
     return cmocka_run_group_tests_name("client/api", tests, NULL, NULL);
 }

@@ -108,7 +108,7 @@ static void test_partition_for_key_matches_kafka_clients(void **state)
                              (int32_t)(vectors[i].hash & 0x7fffffff) % counts[j]);
 }
 
-static void test_timers_after_random_updates_expire_in_order(void **state)
+static void test_timers_expire_in_order_after_random_updates(void **state)
 {
     enum { COUNT = 1000 };
     struct core_timers timers = {0};
@@ -144,7 +144,7 @@ int main(void)
         cmocka_unit_test(test_option_with_invalid_value_is_rejected_with_reason),
         cmocka_unit_test(test_compression_choices_match_codec_order),
         cmocka_unit_test(test_partition_for_key_matches_kafka_clients),
-        cmocka_unit_test(test_timers_after_random_updates_expire_in_order),
+        cmocka_unit_test(test_timers_expire_in_order_after_random_updates),
     };
     return cmocka_run_group_tests_name("client/basics", tests, NULL, NULL);
 }

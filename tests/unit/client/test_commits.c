@@ -23,7 +23,7 @@ static void on_commit(void *data, int status, const char *message)
     c->status = status;
 }
 
-static void test_commit_in_mid_batch_covers_only_finished_records(void **state)
+static void test_commit_covers_only_processed_records_of_batch(void **state)
 {
     struct consumer *c = consumer_start(1, in_a_group);
     struct committed committed = {0};
@@ -46,7 +46,7 @@ static void test_commit_in_mid_batch_covers_only_finished_records(void **state)
     network_run(&c->n, 100 * MS);
     assert_int_equal(committed.count, 1);
     assert_int_equal(committed.status, 0);
-    /* The fourth record is not finished yet. */
+    /* The fourth record is not processed yet. */
     assert_int_equal(c->n.broker.partitions[0].committed[1], 13);
     flotilla_batch_release(second);
 
@@ -91,8 +91,8 @@ static void test_delayed_commit_does_not_apply_to_recreated_topic(void **state)
     consumer_stop(c);
 }
 
-/* Without this commit, a group with offset.reset=latest would skip the records produced while no member is
- * running. */
+/* A new group commits its start offset. Otherwise, with offset.reset=latest, it would skip records that are
+ * produced while no member is running. */
 static void test_commit_of_new_group_stores_start_offset(void **state)
 {
     static const char *const from_the_end[] = {"group", "g1", "offset.reset", "latest", NULL};
@@ -113,7 +113,7 @@ static void test_commit_of_new_group_stores_start_offset(void **state)
     consumer_stop(c);
 }
 
-static void test_commit_after_offset_expiry_stores_offset_again(void **state)
+static void test_commit_stores_offset_again_after_it_expires(void **state)
 {
     struct consumer *c = consumer_start(1, in_a_group);
 
@@ -132,7 +132,7 @@ static void test_commit_after_offset_expiry_stores_offset_again(void **state)
 
 /* Releasing later batches must not advance the committed offset past a batch that the application still
  * holds. */
-static void test_commit_with_unreleased_batch_does_not_pass_it(void **state)
+static void test_commit_does_not_advance_past_unreleased_batch(void **state)
 {
     struct consumer *c = consumer_start(1, in_a_group);
 
@@ -239,10 +239,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_delayed_commit_does_not_apply_to_recreated_topic),
-        cmocka_unit_test(test_commit_in_mid_batch_covers_only_finished_records),
+        cmocka_unit_test(test_commit_covers_only_processed_records_of_batch),
         cmocka_unit_test(test_commit_of_new_group_stores_start_offset),
-        cmocka_unit_test(test_commit_after_offset_expiry_stores_offset_again),
-        cmocka_unit_test(test_commit_with_unreleased_batch_does_not_pass_it),
+        cmocka_unit_test(test_commit_stores_offset_again_after_it_expires),
+        cmocka_unit_test(test_commit_does_not_advance_past_unreleased_batch),
         cmocka_unit_test(test_commit_without_metadata_sends_empty_metadata),
         cmocka_unit_test(test_queued_commit_times_out_at_own_deadline),
         cmocka_unit_test(test_consumer_destroy_completes_pending_commits),

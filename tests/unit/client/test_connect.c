@@ -58,7 +58,7 @@ static int call(struct flotilla_client *client, int timeout_ms)
                                 sizeof(error));
 }
 
-static void test_client_with_lookup_longer_than_timeout_connects(void **state)
+static void test_client_connects_when_name_lookup_outlasts_connect_timeout(void **state)
 {
     struct flotilla_client *client = create_client("", "slow");
 
@@ -71,7 +71,7 @@ static void test_client_with_lookup_longer_than_timeout_connects(void **state)
     flotilla_client_destroy(client);
 }
 
-static void test_client_with_silent_first_address_uses_second(void **state)
+static void test_client_uses_second_address_when_first_does_not_respond(void **state)
 {
     struct flotilla_client *client = create_client("", "two");
 
@@ -91,9 +91,9 @@ static void test_slow_lookups_delay_neither_other_names_nor_shutdown(void **stat
     fake_resolver_release(8);
 }
 
-/* After an orderly close the kernel keeps retransmitting, so an old offset commit could reach the node after
- * a network partition heals and overwrite newer commits. */
-static void test_connection_to_silent_node_ends_with_reset(void **state)
+/* The client must reset the connection. After an orderly close the kernel keeps retransmitting, so an old
+ * offset commit could arrive after a network partition heals and overwrite newer commits. */
+static void test_connection_is_reset_when_node_does_not_respond(void **state)
 {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t size = sizeof(address);
@@ -124,9 +124,9 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_client_with_lookup_longer_than_timeout_connects),
-        TEST(test_client_with_silent_first_address_uses_second),
-        TEST(test_connection_to_silent_node_ends_with_reset),
+        TEST(test_client_connects_when_name_lookup_outlasts_connect_timeout),
+        TEST(test_client_uses_second_address_when_first_does_not_respond),
+        TEST(test_connection_is_reset_when_node_does_not_respond),
         TEST(test_slow_lookups_delay_neither_other_names_nor_shutdown),
     };
     return cmocka_run_group_tests(tests, fake_resolver_set_up, fake_resolver_tear_down);

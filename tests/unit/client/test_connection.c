@@ -88,7 +88,7 @@ static size_t frame(unsigned char *out, uint16_t type, uint16_t flags, uint64_t 
     return FRAME_HEAD_SIZE + header + payload;
 }
 
-static void test_connection_on_invalid_frame_is_closed(void **state)
+static void test_connection_is_closed_on_invalid_frame(void **state)
 {
     unsigned char data[1000];
     char zeros[100] = {0};
@@ -104,7 +104,7 @@ static void test_connection_on_invalid_frame_is_closed(void **state)
     inject(data, frame(data, FRAME_ERROR, 0, 0, 5, 0), "malformed response");
 }
 
-static void test_connection_on_error_frame_logs_reason(void **state)
+static void test_client_logs_reason_from_error_frame(void **state)
 {
     Flotilla__Status status = FLOTILLA__STATUS__INIT;
     Flotilla__PingResponse error = FLOTILLA__PING_RESPONSE__INIT;
@@ -125,7 +125,7 @@ static void test_connection_on_error_frame_logs_reason(void **state)
 
 /* Frames with random contents must not crash or block the client. This test is most useful under the
  * sanitizers. */
-static void test_client_after_random_frames_still_produces(void **state)
+static void test_client_still_produces_after_receiving_random_frames(void **state)
 {
     uint64_t random = 20240607;
     unsigned char data[300];
@@ -150,7 +150,7 @@ static void test_client_after_random_frames_still_produces(void **state)
     }
 }
 
-static void test_connection_when_idle_is_not_pinged(void **state)
+static void test_idle_connection_is_not_pinged(void **state)
 {
     struct fixture *f = setup();
 
@@ -179,7 +179,7 @@ static void test_connection_to_frozen_node_times_out(void **state)
     teardown(f);
 }
 
-static void test_connection_on_keepalive_stays_open(void **state)
+static void test_connection_stays_open_after_keepalive(void **state)
 {
     struct fixture *f = setup();
     unsigned char ping[FRAME_HEAD_SIZE];
@@ -192,7 +192,7 @@ static void test_connection_on_keepalive_stays_open(void **state)
 }
 
 /* A client that was suspended must not conclude that its nodes are down. */
-static void test_connection_after_client_suspension_stays_open(void **state)
+static void test_connection_stays_open_after_client_is_suspended(void **state)
 {
     struct fixture *f = setup();
 
@@ -225,13 +225,13 @@ static void test_reconnects_to_dead_nodes_are_rate_limited(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_connection_on_invalid_frame_is_closed),
-        cmocka_unit_test(test_connection_on_error_frame_logs_reason),
-        cmocka_unit_test(test_client_after_random_frames_still_produces),
-        cmocka_unit_test(test_connection_when_idle_is_not_pinged),
+        cmocka_unit_test(test_connection_is_closed_on_invalid_frame),
+        cmocka_unit_test(test_client_logs_reason_from_error_frame),
+        cmocka_unit_test(test_client_still_produces_after_receiving_random_frames),
+        cmocka_unit_test(test_idle_connection_is_not_pinged),
         cmocka_unit_test(test_connection_to_frozen_node_times_out),
-        cmocka_unit_test(test_connection_on_keepalive_stays_open),
-        cmocka_unit_test(test_connection_after_client_suspension_stays_open),
+        cmocka_unit_test(test_connection_stays_open_after_keepalive),
+        cmocka_unit_test(test_connection_stays_open_after_client_is_suspended),
         cmocka_unit_test(test_reconnects_to_dead_nodes_are_rate_limited),
     };
     return cmocka_run_group_tests_name("client/connection", tests, NULL, NULL);

@@ -14,7 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
-static void test_consumer_on_all_partitions_reads_in_order(void **state)
+static void test_consumer_reads_every_partition_in_order(void **state)
 {
     static const char *const options[] = {"report.end", "true", NULL};
     struct consumer *c = consumer_start(3, options);
@@ -59,9 +59,9 @@ static bool is_asleep(int thread)
     return found == 1 && state == 'S';
 }
 
-/* Records before the consumer's start offset count as finished, so setting that offset must wake a thread
+/* Records before the consumer's start offset count as processed, so setting that offset must wake a thread
  * that waits for them. */
-static void test_wait_for_offset_before_start_is_woken_by_subscribe(void **state)
+static void test_subscribe_wakes_thread_that_waits_for_offset_below_start_offset(void **state)
 {
     struct consumer *c = consumer_start(1, NULL);
     struct waiting w = {.inbox = c->n.inbox};
@@ -81,7 +81,7 @@ static void test_wait_for_offset_before_start_is_woken_by_subscribe(void **state
 
 /* The HELLO, metadata and SUBSCRIBE responses and every push contain fields that this client does not
  * know. */
-static void test_consumer_with_newer_node_ignores_unknown_fields(void **state)
+static void test_consumer_ignores_unknown_fields_from_newer_node(void **state)
 {
     (void)state;
     static const char *const options[] = {"report.end", "true", NULL};
@@ -95,7 +95,7 @@ static void test_consumer_with_newer_node_ignores_unknown_fields(void **state)
 }
 
 /* A long-lived client may create a new consumer for each job. */
-static void test_consumer_after_5000_earlier_consumers_reads_records(void **state)
+static void test_consumer_reads_records_after_client_has_created_5000_consumers(void **state)
 {
     (void)state;
     struct consumer *c = consumer_start(1, NULL);
@@ -158,7 +158,7 @@ static void test_consumer_starting_at_future_time_misses_no_new_record(void **st
     consumer_stop(c);
 }
 
-/* The node may push at most one window beyond the batches that the application has released. */
+/* The node may push at most prefetch.bytes beyond the batches that the application has released. */
 static void test_consumer_grants_credit_only_for_released_batches(void **state)
 {
     static const char *const options[] = {"prefetch.bytes", "64k", NULL};
@@ -186,7 +186,7 @@ static void test_consumer_grants_credit_only_for_released_batches(void **state)
     consumer_stop(c);
 }
 
-static void test_consumer_after_leader_change_resumes_at_position(void **state)
+static void test_consumer_resumes_at_its_position_after_leader_change(void **state)
 {
     struct consumer *c = consumer_start(1, NULL);
 
@@ -209,7 +209,7 @@ static void test_consumer_after_leader_change_resumes_at_position(void **state)
     consumer_stop(c);
 }
 
-static void test_consumer_with_offset_out_of_range_applies_reset_policy(void **state)
+static void test_consumer_applies_reset_policy_when_offset_is_out_of_range(void **state)
 {
     static const char *const options[] = {"offset.reset", "error", NULL};
     struct consumer *c = consumer_start(1, NULL);
@@ -239,7 +239,7 @@ static bool has_subscribe_request(struct network *n, void *data)
 
 /* A leader with a full disk deletes records early, and its successor may still have them. The consumer's
  * position must not move backwards because of that. */
-static void test_consumer_when_log_start_decreases_does_not_rewind(void **state)
+static void test_consumer_does_not_rewind_when_log_start_decreases(void **state)
 {
     struct consumer *c = consumer_start(1, NULL);
 
@@ -286,7 +286,7 @@ static void read_recreated_topic(enum flotilla_start start)
     consumer_stop(c);
 }
 
-static void test_consumer_on_recreated_topic_restarts_at_beginning(void **state)
+static void test_consumer_restarts_at_beginning_when_topic_is_recreated(void **state)
 {
     (void)state;
     read_recreated_topic(FLOTILLA_START_COMMITTED);
@@ -294,7 +294,7 @@ static void test_consumer_on_recreated_topic_restarts_at_beginning(void **state)
 }
 
 /* Only one error may be reported, even though a LIST_OFFSET call to the frozen leader is still in flight. */
-static void test_consumer_on_deleted_topic_reports_one_error(void **state)
+static void test_consumer_reports_one_error_when_topic_is_deleted(void **state)
 {
     static const char *const options[] = {"request.timeout.ms", "2500", "metadata.refresh.ms", "100", NULL};
     struct consumer *c = consumer_start(1, options);
@@ -314,7 +314,7 @@ static void test_consumer_on_deleted_topic_reports_one_error(void **state)
     consumer_stop(c);
 }
 
-static void test_consumer_on_unknown_topic_or_partition_reports_error(void **state)
+static void test_consumer_reports_error_for_unknown_topic_or_partition(void **state)
 {
     struct consumer *c = consumer_start(1, NULL);
 
@@ -328,7 +328,7 @@ static void test_consumer_on_unknown_topic_or_partition_reports_error(void **sta
     consumer_stop(c);
 }
 
-static void test_consumer_when_leader_lacks_new_topic_retries(void **state)
+static void test_consumer_retries_when_leader_does_not_know_new_topic_yet(void **state)
 {
     struct consumer *c = consumer_start(1, NULL);
 
@@ -348,7 +348,7 @@ static void test_consumer_when_leader_lacks_new_topic_retries(void **state)
 }
 
 /* A node that has just restarted or is isolated may report an outdated partition count. */
-static void test_consumer_with_outdated_metadata_waits_for_partition(void **state)
+static void test_consumer_waits_for_partition_missing_from_outdated_metadata(void **state)
 {
     struct consumer *c = consumer_start(3, NULL);
 
@@ -363,7 +363,7 @@ static void test_consumer_with_outdated_metadata_waits_for_partition(void **stat
     consumer_stop(c);
 }
 
-static void test_consumer_on_corrupt_batch_reports_error_instead_of_records(void **state)
+static void test_consumer_reports_error_instead_of_records_for_corrupt_batch(void **state)
 {
     struct consumer *c = consumer_start(1, NULL);
 
@@ -378,7 +378,7 @@ static void test_consumer_on_corrupt_batch_reports_error_instead_of_records(void
     consumer_stop(c);
 }
 
-static void test_consumer_on_seek_drops_prefetched_batches(void **state)
+static void test_seek_drops_prefetched_batches(void **state)
 {
     struct consumer *c = consumer_start(1, NULL);
 
@@ -415,7 +415,7 @@ static unsigned active_subscriptions(const struct network *n)
     return count;
 }
 
-static void test_consumer_on_rapid_seeks_leaves_one_subscription(void **state)
+static void test_rapid_seeks_leave_only_one_subscription(void **state)
 {
     struct consumer *c = consumer_start(1, NULL);
 
@@ -436,25 +436,25 @@ static void test_consumer_on_rapid_seeks_leaves_one_subscription(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_consumer_on_rapid_seeks_leaves_one_subscription),
-        cmocka_unit_test(test_consumer_on_all_partitions_reads_in_order),
-        cmocka_unit_test(test_wait_for_offset_before_start_is_woken_by_subscribe),
-        cmocka_unit_test(test_consumer_with_newer_node_ignores_unknown_fields),
-        cmocka_unit_test(test_consumer_after_5000_earlier_consumers_reads_records),
+        cmocka_unit_test(test_rapid_seeks_leave_only_one_subscription),
+        cmocka_unit_test(test_consumer_reads_every_partition_in_order),
+        cmocka_unit_test(test_subscribe_wakes_thread_that_waits_for_offset_below_start_offset),
+        cmocka_unit_test(test_consumer_ignores_unknown_fields_from_newer_node),
+        cmocka_unit_test(test_consumer_reads_records_after_client_has_created_5000_consumers),
         cmocka_unit_test(test_consumer_starting_in_mid_batch_skips_earlier_records),
         cmocka_unit_test(test_consumer_starting_at_end_reads_only_new_records),
         cmocka_unit_test(test_consumer_starting_at_future_time_misses_no_new_record),
         cmocka_unit_test(test_consumer_grants_credit_only_for_released_batches),
-        cmocka_unit_test(test_consumer_after_leader_change_resumes_at_position),
-        cmocka_unit_test(test_consumer_with_offset_out_of_range_applies_reset_policy),
-        cmocka_unit_test(test_consumer_when_log_start_decreases_does_not_rewind),
-        cmocka_unit_test(test_consumer_on_recreated_topic_restarts_at_beginning),
-        cmocka_unit_test(test_consumer_on_deleted_topic_reports_one_error),
-        cmocka_unit_test(test_consumer_on_unknown_topic_or_partition_reports_error),
-        cmocka_unit_test(test_consumer_when_leader_lacks_new_topic_retries),
-        cmocka_unit_test(test_consumer_with_outdated_metadata_waits_for_partition),
-        cmocka_unit_test(test_consumer_on_corrupt_batch_reports_error_instead_of_records),
-        cmocka_unit_test(test_consumer_on_seek_drops_prefetched_batches),
+        cmocka_unit_test(test_consumer_resumes_at_its_position_after_leader_change),
+        cmocka_unit_test(test_consumer_applies_reset_policy_when_offset_is_out_of_range),
+        cmocka_unit_test(test_consumer_does_not_rewind_when_log_start_decreases),
+        cmocka_unit_test(test_consumer_restarts_at_beginning_when_topic_is_recreated),
+        cmocka_unit_test(test_consumer_reports_one_error_when_topic_is_deleted),
+        cmocka_unit_test(test_consumer_reports_error_for_unknown_topic_or_partition),
+        cmocka_unit_test(test_consumer_retries_when_leader_does_not_know_new_topic_yet),
+        cmocka_unit_test(test_consumer_waits_for_partition_missing_from_outdated_metadata),
+        cmocka_unit_test(test_consumer_reports_error_instead_of_records_for_corrupt_batch),
+        cmocka_unit_test(test_seek_drops_prefetched_batches),
     };
     return cmocka_run_group_tests_name("client/consumer", tests, NULL, NULL);
 }

@@ -105,9 +105,9 @@ static void test_member_reads_only_assigned_partitions(void **state)
     consumer_stop(c);
 }
 
-/* A revoked partition moves only after the application has finished its batch, and the other partitions are
- * not interrupted. */
-static void test_member_on_revocation_releases_partition_after_commit(void **state)
+/* A revoked partition moves only after the application has processed its batch. The other partitions are not
+ * interrupted. */
+static void test_member_releases_revoked_partition_after_commit(void **state)
 {
     struct consumer *c = join(default_options, true);
 
@@ -141,7 +141,7 @@ static void test_member_on_revocation_releases_partition_after_commit(void **sta
 
 /* An application may release a batch, then commit, then poll. The partition must not move before that poll,
  * even without a rebalance callback. */
-static void test_member_with_manual_commits_keeps_partition_until_next_poll(void **state)
+static void test_member_keeps_revoked_partition_until_next_poll_with_manual_commits(void **state)
 {
     static const char *const options[] = {"group", "g1", "commit.interval.ms", "0", NULL};
     struct consumer *c = join(options, false);
@@ -164,9 +164,9 @@ static void test_member_with_manual_commits_keeps_partition_until_next_poll(void
     consumer_stop(c);
 }
 
-/* The application does not track partitions that it has lost, so a pause that survived reassignment would
- * never be lifted. */
-static void test_member_on_reassignment_resumes_paused_partition(void **state)
+/* Reassignment must clear the pause. The application does not track partitions that it has lost, so it would
+ * never resume them. */
+static void test_member_resumes_paused_partition_when_it_is_reassigned(void **state)
 {
     struct consumer *c = join(default_options, true);
 
@@ -189,7 +189,7 @@ static void test_member_on_reassignment_resumes_paused_partition(void **state)
 
 /* While one thread runs the rebalance callback, no other thread may get a batch, because the callback may
  * seek. */
-static void test_poll_during_rebalance_callback_returns_no_batch(void **state)
+static void test_poll_returns_no_batch_during_rebalance_callback(void **state)
 {
     struct consumer *c = join(default_options, true);
 
@@ -209,7 +209,7 @@ static void test_poll_during_rebalance_callback_returns_no_batch(void **state)
 
 /* A reassigned partition starts at the offset that its other owner committed. The member must use neither its
  * own old position nor an earlier FETCH_OFFSETS response. */
-static void test_member_on_reassignment_starts_at_latest_committed_offset(void **state)
+static void test_member_starts_reassigned_partition_at_latest_committed_offset(void **state)
 {
     struct consumer *c = join(default_options, false);
 
@@ -270,7 +270,7 @@ static void test_member_ignores_offsets_fetched_before_assignment(void **state)
     consumer_stop(c);
 }
 
-static void test_member_after_lost_connection_rejoins_without_rebalance(void **state)
+static void test_member_rejoins_without_rebalance_after_losing_connection(void **state)
 {
     struct consumer *c = join(default_options, true);
 
@@ -292,7 +292,7 @@ static void test_member_after_lost_connection_rejoins_without_rebalance(void **s
     consumer_stop(c);
 }
 
-static void test_member_after_coordinator_change_rejoins_without_rebalance(void **state)
+static void test_member_rejoins_without_rebalance_after_coordinator_change(void **state)
 {
     struct consumer *c = join(default_options, true);
 
@@ -319,12 +319,12 @@ static void test_member_after_coordinator_change_rejoins_without_rebalance(void 
     assert_int_equal(member(c)->owned, 0x3);
     assert_int_equal(c->events[FLOTILLA_ASSIGNED], 1);
     assert_int_equal(c->events[FLOTILLA_REVOKED] + c->events[FLOTILLA_LOST], 0);
-    /* Only node 3's partition may subscribe again. */
+    /* Only the partition that node 3 led may need a new subscription. */
     assert_in_range(c->n.broker.subscribe_requests, subscriptions, subscriptions + 1);
     consumer_stop(c);
 }
 
-static void test_member_when_fenced_loses_partitions_and_rejoins(void **state)
+static void test_fenced_member_loses_partitions_and_rejoins(void **state)
 {
     struct consumer *c = join(default_options, true);
     struct core_commit commit = {.timeout_ns = 1000 * MS};
@@ -393,7 +393,7 @@ static void test_commit_from_earlier_membership_does_not_rewind_offset(void **st
         lose_while_committing(outage_ms);
 }
 
-static void test_static_member_when_fenced_does_not_rejoin(void **state)
+static void test_fenced_static_member_does_not_rejoin(void **state)
 {
     static const char *const options[] = {"group", "g1", "group.instance.id", "till-7", NULL};
     struct consumer *c = join(options, false);
@@ -413,7 +413,7 @@ static void test_static_member_when_fenced_does_not_rejoin(void **state)
     consumer_stop(c);
 }
 
-static void test_member_without_polls_leaves_until_next_poll(void **state)
+static void test_member_leaves_when_polling_stops_and_rejoins_on_next_poll(void **state)
 {
     static const char *const options[] = {"group", "g1", "max.poll.interval.ms", "500", NULL};
     struct consumer *c = join(options, true);
@@ -442,7 +442,7 @@ static void on_left(void *data, int status, const char *message)
     *(int *)data = status;
 }
 
-static void test_member_on_leave_commits_and_notifies_coordinator(void **state)
+static void test_member_commits_and_notifies_coordinator_when_it_leaves(void **state)
 {
     struct consumer *c = join(default_options, false);
     int status = 1;
@@ -469,7 +469,7 @@ static void test_member_on_leave_commits_and_notifies_coordinator(void **state)
 }
 
 /* The partitions of the previous membership may belong to another member by now. */
-static void test_member_rejoining_after_leave_owns_no_partitions(void **state)
+static void test_member_owns_no_partitions_when_it_rejoins_after_leaving(void **state)
 {
     static const char *const topics[] = {"orders"};
     struct core_join again = {.topics = topics, .topic_count = 1, .queues_rebalances = true};
@@ -504,7 +504,7 @@ static void test_member_rejoining_after_leave_owns_no_partitions(void **state)
 
 /* Two threads may call leave, or one may leave while another destroys the consumer. Both calls must
  * complete. */
-static void test_member_with_two_concurrent_leaves_completes_both(void **state)
+static void test_two_concurrent_leave_calls_both_complete(void **state)
 {
     struct consumer *c = join(default_options, false);
     int first = 1, second = 1;
@@ -526,7 +526,7 @@ static void test_member_with_two_concurrent_leaves_completes_both(void **state)
 
 /* An unreachable coordinator may have reassigned the partitions, so the member must drop them when its
  * session expires. */
-static void test_member_without_coordinator_loses_partitions_at_session_timeout(void **state)
+static void test_member_loses_partitions_after_session_timeout_without_coordinator(void **state)
 {
     struct consumer *c = join(default_options, true);
 
@@ -566,7 +566,7 @@ static void test_member_with_pattern_resolves_assigned_topic_ids(void **state)
 }
 
 /* The coordinator may assign partitions that are not in this client's metadata yet. */
-static void test_member_assigned_new_partition_waits_for_metadata(void **state)
+static void test_member_waits_for_metadata_when_assigned_new_partition(void **state)
 {
     struct consumer *c = join(default_options, false);
 
@@ -586,7 +586,7 @@ static void test_member_assigned_new_partition_waits_for_metadata(void **state)
 
 /* A seek in response to the assignment event overrides the committed offset. An explicit commit stores its
  * metadata. */
-static void test_member_after_seek_reads_from_offset_and_commits_metadata(void **state)
+static void test_member_reads_from_seek_offset_and_commits_with_metadata(void **state)
 {
     struct consumer *c = join(default_options, true);
     struct core_commit commit = {
@@ -615,25 +615,25 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_member_reads_only_assigned_partitions),
-        cmocka_unit_test(test_member_on_revocation_releases_partition_after_commit),
-        cmocka_unit_test(test_member_with_manual_commits_keeps_partition_until_next_poll),
-        cmocka_unit_test(test_member_on_reassignment_resumes_paused_partition),
-        cmocka_unit_test(test_poll_during_rebalance_callback_returns_no_batch),
-        cmocka_unit_test(test_member_on_reassignment_starts_at_latest_committed_offset),
+        cmocka_unit_test(test_member_releases_revoked_partition_after_commit),
+        cmocka_unit_test(test_member_keeps_revoked_partition_until_next_poll_with_manual_commits),
+        cmocka_unit_test(test_member_resumes_paused_partition_when_it_is_reassigned),
+        cmocka_unit_test(test_poll_returns_no_batch_during_rebalance_callback),
+        cmocka_unit_test(test_member_starts_reassigned_partition_at_latest_committed_offset),
         cmocka_unit_test(test_member_ignores_offsets_fetched_before_assignment),
-        cmocka_unit_test(test_member_after_lost_connection_rejoins_without_rebalance),
-        cmocka_unit_test(test_member_after_coordinator_change_rejoins_without_rebalance),
-        cmocka_unit_test(test_member_when_fenced_loses_partitions_and_rejoins),
+        cmocka_unit_test(test_member_rejoins_without_rebalance_after_losing_connection),
+        cmocka_unit_test(test_member_rejoins_without_rebalance_after_coordinator_change),
+        cmocka_unit_test(test_fenced_member_loses_partitions_and_rejoins),
         cmocka_unit_test(test_commit_from_earlier_membership_does_not_rewind_offset),
-        cmocka_unit_test(test_static_member_when_fenced_does_not_rejoin),
-        cmocka_unit_test(test_member_without_polls_leaves_until_next_poll),
-        cmocka_unit_test(test_member_on_leave_commits_and_notifies_coordinator),
-        cmocka_unit_test(test_member_rejoining_after_leave_owns_no_partitions),
-        cmocka_unit_test(test_member_with_two_concurrent_leaves_completes_both),
-        cmocka_unit_test(test_member_without_coordinator_loses_partitions_at_session_timeout),
+        cmocka_unit_test(test_fenced_static_member_does_not_rejoin),
+        cmocka_unit_test(test_member_leaves_when_polling_stops_and_rejoins_on_next_poll),
+        cmocka_unit_test(test_member_commits_and_notifies_coordinator_when_it_leaves),
+        cmocka_unit_test(test_member_owns_no_partitions_when_it_rejoins_after_leaving),
+        cmocka_unit_test(test_two_concurrent_leave_calls_both_complete),
+        cmocka_unit_test(test_member_loses_partitions_after_session_timeout_without_coordinator),
         cmocka_unit_test(test_member_with_pattern_resolves_assigned_topic_ids),
-        cmocka_unit_test(test_member_assigned_new_partition_waits_for_metadata),
-        cmocka_unit_test(test_member_after_seek_reads_from_offset_and_commits_metadata),
+        cmocka_unit_test(test_member_waits_for_metadata_when_assigned_new_partition),
+        cmocka_unit_test(test_member_reads_from_seek_offset_and_commits_with_metadata),
     };
     return cmocka_run_group_tests_name("client/member", tests, NULL, NULL);
 }

@@ -186,7 +186,7 @@ static void run_once(uint64_t seed)
     free(r);
 }
 
-static void test_member_under_random_rebalances_processes_each_record_once(void **state)
+static void test_each_record_is_processed_once_under_random_rebalances(void **state)
 {
     (void)state;
     for (int i = 0; i < ROUNDS; i++) {
@@ -198,7 +198,7 @@ static void test_member_under_random_rebalances_processes_each_record_once(void 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_member_under_random_rebalances_processes_each_record_once)};
+        cmocka_unit_test(test_each_record_is_processed_once_under_random_rebalances)};
 
     base_seed = unit_seed();
     return cmocka_run_group_tests_name("client/member_random", tests, NULL, NULL);

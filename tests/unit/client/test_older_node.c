@@ -73,7 +73,7 @@ static void join(struct fixture *f)
     core_consumer_join(f->n.consumer, &join);
 }
 
-static void test_join_on_older_node_fails_as_unsupported(void **state)
+static void test_join_fails_as_unsupported_on_older_node(void **state)
 {
     struct fixture *f = setup(FRAME_JOIN_GROUP);
 
@@ -83,7 +83,7 @@ static void test_join_on_older_node_fails_as_unsupported(void **state)
     teardown(f);
 }
 
-static void test_heartbeat_on_older_node_fails_as_unsupported(void **state)
+static void test_heartbeat_fails_as_unsupported_on_older_node(void **state)
 {
     struct fixture *f = setup(FRAME_GROUP_HEARTBEAT);
 
@@ -98,7 +98,7 @@ static void on_committed(void *data, int status, const char *message)
     ended(data, status, message);
 }
 
-static void test_commit_on_older_node_fails_as_unsupported(void **state)
+static void test_commit_fails_as_unsupported_on_older_node(void **state)
 {
     struct fixture *f = setup(FRAME_COMMIT_OFFSETS);
     struct core_commit commit = {.topic = "orders", .timeout_ns = 60000 * MS, .cb = on_committed, .data = f};
@@ -109,7 +109,7 @@ static void test_commit_on_older_node_fails_as_unsupported(void **state)
     teardown(f);
 }
 
-static void test_subscribe_on_older_node_fails_as_unsupported(void **state)
+static void test_subscribe_fails_as_unsupported_on_older_node(void **state)
 {
     struct fixture *f = setup(FRAME_SUBSCRIBE);
 
@@ -124,7 +124,7 @@ static void on_delivery(void *data, const struct flotilla_delivery *d)
     ended(data, d->status, d->message);
 }
 
-static void test_produce_on_older_node_fails_as_unsupported(void **state)
+static void test_produce_fails_as_unsupported_on_older_node(void **state)
 {
     struct fixture *f = setup(FRAME_PRODUCE);
 
@@ -136,7 +136,7 @@ static void test_produce_on_older_node_fails_as_unsupported(void **state)
 }
 
 /* The connection stays open after the rejection. */
-static void test_connection_after_unsupported_request_stays_usable(void **state)
+static void test_connection_stays_usable_after_unsupported_request(void **state)
 {
     struct fixture *f = setup(FRAME_JOIN_GROUP);
 
@@ -156,12 +156,12 @@ static void test_connection_after_unsupported_request_stays_usable(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_join_on_older_node_fails_as_unsupported),
-        cmocka_unit_test(test_heartbeat_on_older_node_fails_as_unsupported),
-        cmocka_unit_test(test_commit_on_older_node_fails_as_unsupported),
-        cmocka_unit_test(test_subscribe_on_older_node_fails_as_unsupported),
-        cmocka_unit_test(test_produce_on_older_node_fails_as_unsupported),
-        cmocka_unit_test(test_connection_after_unsupported_request_stays_usable),
+        cmocka_unit_test(test_join_fails_as_unsupported_on_older_node),
+        cmocka_unit_test(test_heartbeat_fails_as_unsupported_on_older_node),
+        cmocka_unit_test(test_commit_fails_as_unsupported_on_older_node),
+        cmocka_unit_test(test_subscribe_fails_as_unsupported_on_older_node),
+        cmocka_unit_test(test_produce_fails_as_unsupported_on_older_node),
+        cmocka_unit_test(test_connection_stays_usable_after_unsupported_request),
     };
     return cmocka_run_group_tests_name("client/older_node", tests, NULL, NULL);
 }

@@ -9,7 +9,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-static void test_producer_on_success_reports_offsets(void **state)
+static void test_producer_reports_offsets_of_delivered_records(void **state)
 {
     struct producer *p = producer_start(1, NULL);
 
@@ -24,7 +24,7 @@ static void test_producer_on_success_reports_offsets(void **state)
     producer_stop(p);
 }
 
-static void test_producer_with_acks_0_reports_when_sent(void **state)
+static void test_producer_reports_acks_0_records_as_soon_as_they_are_sent(void **state)
 {
     static const char *const options[] = {"acks", "0", NULL};
     struct producer *p = producer_start(1, options);
@@ -57,8 +57,8 @@ static void test_batch_with_synchronous_record_does_not_linger(void **state)
     producer_stop(p);
 }
 
-/* Produces `more` records shortly before an earlier record is acknowledged. Returns how many of them are
- * acknowledged within 0.5 ms of the earliest possible response. */
+/* Produces `more` records shortly before an earlier record is acknowledged. Returns how many of them were
+ * sent without lingering, that is, acknowledged within 0.5 ms of the earliest possible time. */
 static int acknowledged_soon(uint64_t latency_ns, int more)
 {
     struct producer *p = producer_start(1, NULL);
@@ -84,7 +84,7 @@ static void test_single_record_lingers_only_when_responses_are_slow(void **state
     assert_int_equal(acknowledged_soon(2 * MS, 1), 0);
 }
 
-static void test_producer_with_full_buffer_rejects_records(void **state)
+static void test_producer_rejects_records_when_buffer_is_full(void **state)
 {
     static const char *const options[] = {"buffer.bytes", "64k", NULL};
     struct producer *p = producer_start(1, options);
@@ -105,7 +105,7 @@ static void test_producer_with_full_buffer_rejects_records(void **state)
 
 /* An acknowledged batch keeps its memory until it is reported, so buffer.bytes must also limit an application
  * that never polls. */
-static void test_producer_without_polls_limits_unreported_batches(void **state)
+static void test_producer_limits_unreported_batches_when_application_never_polls(void **state)
 {
     enum { RECORDS = 100, SIZE = 100 * 1024 };
     static const char *const options[] = {"buffer.bytes", "1m", NULL};
@@ -140,7 +140,7 @@ static void *run_flush(void *data)
 
 /* A flush waits only for records accepted before it, so it must return although later records are always in
  * flight. */
-static void test_flush_during_concurrent_produce_returns(void **state)
+static void test_flush_returns_while_another_thread_keeps_producing(void **state)
 {
     struct producer *p = producer_create(1, NULL);
     struct flush flush = {.result = 1};
@@ -181,13 +181,13 @@ static void test_producer_destroy_reports_all_pending_records(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_producer_on_success_reports_offsets),
-        cmocka_unit_test(test_producer_with_acks_0_reports_when_sent),
+        cmocka_unit_test(test_producer_reports_offsets_of_delivered_records),
+        cmocka_unit_test(test_producer_reports_acks_0_records_as_soon_as_they_are_sent),
         cmocka_unit_test(test_batch_with_synchronous_record_does_not_linger),
         cmocka_unit_test(test_single_record_lingers_only_when_responses_are_slow),
-        cmocka_unit_test(test_producer_with_full_buffer_rejects_records),
-        cmocka_unit_test(test_producer_without_polls_limits_unreported_batches),
-        cmocka_unit_test(test_flush_during_concurrent_produce_returns),
+        cmocka_unit_test(test_producer_rejects_records_when_buffer_is_full),
+        cmocka_unit_test(test_producer_limits_unreported_batches_when_application_never_polls),
+        cmocka_unit_test(test_flush_returns_while_another_thread_keeps_producing),
         cmocka_unit_test(test_producer_destroy_reports_all_pending_records),
     };
     return cmocka_run_group_tests_name("client/producer", tests, NULL, NULL);

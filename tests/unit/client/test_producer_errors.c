@@ -42,7 +42,8 @@ static void test_delivery_timeout_reports_whether_outcome_is_known(void **state)
     producer_stop(p);
 }
 
-/* Only the oldest batch is sent until it is acknowledged, so the second batch is never sent. */
+/* The producer sends no further batch until the oldest one is acknowledged, so the second batch is never
+ * sent. */
 static void test_delivery_timeout_of_unsent_batch_reports_not_written(void **state)
 {
     struct producer *p = producer_start(1, short_timeout);
@@ -68,7 +69,7 @@ static int reject_once(struct broker *b, uint32_t partition, const struct batch_
     return error;
 }
 
-static void test_delivery_timeout_after_recovery_omits_earlier_error(void **state)
+static void test_delivery_timeout_does_not_mention_error_that_was_resolved(void **state)
 {
     struct producer *p = producer_start(1, short_timeout);
     int error = ERR_READ_ONLY;
@@ -101,7 +102,7 @@ static void test_delivery_error_for_unreachable_leader_names_address(void **stat
     producer_stop(p);
 }
 
-static void test_produce_with_all_nodes_down_reports_connection_error(void **state)
+static void test_produce_reports_connection_error_when_all_nodes_are_down(void **state)
 {
     struct producer *p = producer_start(1, NULL);
     const struct accumulator_record record = {.topic = "another", .partition = FLOTILLA_PARTITION_ANY};
@@ -118,7 +119,7 @@ static void test_produce_with_all_nodes_down_reports_connection_error(void **sta
     producer_stop(p);
 }
 
-static void test_producer_after_oversized_batch_continues_in_order(void **state)
+static void test_producer_continues_in_order_after_oversized_batch(void **state)
 {
     static const char *const options[] = {"batch.bytes", "1k", NULL};
     struct producer *p = producer_start(1, options);
@@ -138,7 +139,7 @@ static void test_producer_after_oversized_batch_continues_in_order(void **state)
     producer_stop(p);
 }
 
-static void test_producer_when_fenced_fails_permanently(void **state)
+static void test_fenced_producer_fails_permanently(void **state)
 {
     struct producer *p = producer_start(1, NULL);
     int error = ERR_FENCED_PRODUCER;
@@ -157,11 +158,11 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_delivery_timeout_reports_whether_outcome_is_known),
         cmocka_unit_test(test_delivery_timeout_of_unsent_batch_reports_not_written),
-        cmocka_unit_test(test_delivery_timeout_after_recovery_omits_earlier_error),
+        cmocka_unit_test(test_delivery_timeout_does_not_mention_error_that_was_resolved),
         cmocka_unit_test(test_delivery_error_for_unreachable_leader_names_address),
-        cmocka_unit_test(test_produce_with_all_nodes_down_reports_connection_error),
-        cmocka_unit_test(test_producer_after_oversized_batch_continues_in_order),
-        cmocka_unit_test(test_producer_when_fenced_fails_permanently),
+        cmocka_unit_test(test_produce_reports_connection_error_when_all_nodes_are_down),
+        cmocka_unit_test(test_producer_continues_in_order_after_oversized_batch),
+        cmocka_unit_test(test_fenced_producer_fails_permanently),
     };
     return cmocka_run_group_tests_name("client/producer_errors", tests, NULL, NULL);
 }

@@ -7,7 +7,7 @@
 // clang-format on
 #include "tests/unit/client/helper_producer.h"
 
-static void test_producer_with_leader_hint_retries_immediately(void **state)
+static void test_producer_retries_immediately_when_given_leader_hint(void **state)
 {
     struct producer *p = producer_start(1, NULL);
 
@@ -27,7 +27,7 @@ static void test_producer_with_leader_hint_retries_immediately(void **state)
     producer_stop(p);
 }
 
-static void test_producer_after_leader_crash_resumes_soon_after_election(void **state)
+static void test_producer_resumes_soon_after_crashed_leader_is_replaced(void **state)
 {
     struct producer *p = producer_start(1, NULL);
 
@@ -49,7 +49,7 @@ static void test_producer_after_leader_crash_resumes_soon_after_election(void **
 
 /* Each node gets about ten requests per second, and responds with `unchanged` after its first full
  * response. */
-static void test_metadata_requests_without_leader_are_rate_limited(void **state)
+static void test_metadata_requests_are_rate_limited_while_partition_has_no_leader(void **state)
 {
     struct producer *p = producer_start(1, NULL);
     struct broker *b = &p->n.broker;
@@ -77,7 +77,7 @@ static int reject_as_leaderless(struct broker *b, uint32_t partition, const stru
 }
 
 /* Each partition retries on its own backoff timer, but one metadata request serves them all. */
-static void test_metadata_requests_for_many_blocked_partitions_are_shared(void **state)
+static void test_leaderless_partitions_share_metadata_requests(void **state)
 {
     struct producer *p = producer_start(BROKER_MAX_PARTITIONS, NULL);
     struct broker *b = &p->n.broker;
@@ -97,7 +97,7 @@ static void test_metadata_requests_for_many_blocked_partitions_are_shared(void *
 }
 
 /* A long outage of one partition must not delay the leader discovery of another. */
-static void test_metadata_backoff_on_new_leader_error_is_reset(void **state)
+static void test_metadata_backoff_is_reset_when_another_partition_changes_leader(void **state)
 {
     struct producer *p = producer_start(2, NULL);
     struct broker *b = &p->n.broker;
@@ -116,7 +116,7 @@ static void test_metadata_backoff_on_new_leader_error_is_reset(void **state)
     producer_stop(p);
 }
 
-static void test_producer_with_frozen_leader_switches_to_new_leader(void **state)
+static void test_producer_switches_to_new_leader_when_old_one_is_frozen(void **state)
 {
     struct producer *p = producer_start(1, NULL);
 
@@ -140,7 +140,7 @@ static int ignore_at_node_1(struct broker *b, uint32_t partition, const struct b
 }
 
 /* The leader responds to pings, so the liveness check passes, but other nodes report a newer leader. */
-static void test_producer_with_isolated_leader_switches_to_new_leader(void **state)
+static void test_producer_switches_to_new_leader_when_old_one_is_isolated(void **state)
 {
     static const char *const options[] = {"batch.bytes", "1k", NULL};
     struct producer *p = producer_start(1, options);
@@ -160,13 +160,13 @@ static void test_producer_with_isolated_leader_switches_to_new_leader(void **sta
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_producer_with_leader_hint_retries_immediately),
-        cmocka_unit_test(test_producer_after_leader_crash_resumes_soon_after_election),
-        cmocka_unit_test(test_metadata_requests_without_leader_are_rate_limited),
-        cmocka_unit_test(test_metadata_requests_for_many_blocked_partitions_are_shared),
-        cmocka_unit_test(test_metadata_backoff_on_new_leader_error_is_reset),
-        cmocka_unit_test(test_producer_with_frozen_leader_switches_to_new_leader),
-        cmocka_unit_test(test_producer_with_isolated_leader_switches_to_new_leader),
+        cmocka_unit_test(test_producer_retries_immediately_when_given_leader_hint),
+        cmocka_unit_test(test_producer_resumes_soon_after_crashed_leader_is_replaced),
+        cmocka_unit_test(test_metadata_requests_are_rate_limited_while_partition_has_no_leader),
+        cmocka_unit_test(test_leaderless_partitions_share_metadata_requests),
+        cmocka_unit_test(test_metadata_backoff_is_reset_when_another_partition_changes_leader),
+        cmocka_unit_test(test_producer_switches_to_new_leader_when_old_one_is_frozen),
+        cmocka_unit_test(test_producer_switches_to_new_leader_when_old_one_is_isolated),
     };
     return cmocka_run_group_tests_name("client/producer_leaders", tests, NULL, NULL);
 }

@@ -17,7 +17,7 @@ static int lose_responses(struct broker *b, uint32_t partition, const struct bat
     return (*left)-- > 0 ? BROKER_LOSE_RESPONSE : 0;
 }
 
-static void test_producer_after_lost_response_retries_without_duplicates(void **state)
+static void test_producer_retries_without_duplicates_after_lost_response(void **state)
 {
     struct producer *p = producer_start(1, NULL);
     int lose = 3;
@@ -38,7 +38,7 @@ static int reject_nth(struct broker *b, uint32_t partition, const struct batch_h
     return b->produce_requests == *(unsigned *)b->data ? ERR_OVERLOADED : 0;
 }
 
-static void test_producer_when_pipelined_batch_fails_keeps_order(void **state)
+static void test_producer_keeps_order_when_pipelined_batch_fails(void **state)
 {
     struct producer *p = producer_start(1, small_batches);
     unsigned fails_at = 4;
@@ -101,7 +101,7 @@ static void test_first_batch_to_new_leader_is_not_pipelined(void **state)
     producer_stop(p);
 }
 
-static void test_producer_when_leader_lost_its_state_starts_new_epoch(void **state)
+static void test_producer_starts_new_epoch_when_leader_has_lost_producer_state(void **state)
 {
     struct producer *p = producer_start(1, NULL);
 
@@ -121,7 +121,7 @@ static void test_producer_when_leader_lost_its_state_starts_new_epoch(void **sta
     producer_stop(p);
 }
 
-static void test_lost_response_without_idempotence_reports_unknown_outcome(void **state)
+static void test_non_idempotent_producer_reports_unknown_outcome_after_lost_response(void **state)
 {
     static const char *const options[] = {"idempotence", "false", NULL};
     struct producer *p = producer_start(1, options);
@@ -142,12 +142,12 @@ static void test_lost_response_without_idempotence_reports_unknown_outcome(void 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_producer_after_lost_response_retries_without_duplicates),
-        cmocka_unit_test(test_producer_when_pipelined_batch_fails_keeps_order),
+        cmocka_unit_test(test_producer_retries_without_duplicates_after_lost_response),
+        cmocka_unit_test(test_producer_keeps_order_when_pipelined_batch_fails),
         cmocka_unit_test(test_first_batch_of_sequence_is_not_pipelined),
         cmocka_unit_test(test_first_batch_to_new_leader_is_not_pipelined),
-        cmocka_unit_test(test_producer_when_leader_lost_its_state_starts_new_epoch),
-        cmocka_unit_test(test_lost_response_without_idempotence_reports_unknown_outcome),
+        cmocka_unit_test(test_producer_starts_new_epoch_when_leader_has_lost_producer_state),
+        cmocka_unit_test(test_non_idempotent_producer_reports_unknown_outcome_after_lost_response),
     };
     return cmocka_run_group_tests_name("client/producer_order", tests, NULL, NULL);
 }

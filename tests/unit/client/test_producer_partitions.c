@@ -8,7 +8,7 @@
 #include "tests/unit/client/helper_producer.h"
 #include <string.h>
 
-static void test_keyless_records_at_low_rate_are_spread_evenly(void **state)
+static void test_keyless_records_are_spread_evenly_at_low_rate(void **state)
 {
     struct producer *p = producer_start(4, NULL);
 
@@ -39,7 +39,7 @@ static unsigned batches_of_a_stream(int32_t partition)
     return batches;
 }
 
-static void test_records_at_high_rate_share_batches(void **state)
+static void test_records_share_batches_at_high_rate(void **state)
 {
     (void)state;
     assert_in_range(batches_of_a_stream(0), 1, 50);
@@ -48,7 +48,7 @@ static void test_records_at_high_rate_share_batches(void **state)
 
 /* The application fills batches before the core takes any. Each full batch must advance the sticky
  * partition. */
-static void test_keyless_records_in_burst_rotate_over_partitions(void **state)
+static void test_burst_of_keyless_records_rotates_over_partitions(void **state)
 {
     static const char *const options[] = {"batch.bytes", "1k", NULL};
     struct producer *p = producer_start(3, options);
@@ -90,7 +90,7 @@ static void test_produce_to_unknown_topic_is_rejected(void **state)
 }
 
 /* The leader of a new topic may receive its metadata later than the client does. */
-static void test_producer_when_leader_lacks_new_topic_retries(void **state)
+static void test_producer_retries_when_leader_does_not_know_new_topic_yet(void **state)
 {
     struct producer *p = producer_start(1, NULL);
 
@@ -117,7 +117,7 @@ static struct producer *start_with_unknown_partitions(void)
 }
 
 /* A node that has just restarted or is isolated may report an outdated partition count. */
-static void test_producer_with_outdated_metadata_waits_for_partition(void **state)
+static void test_producer_waits_for_partition_missing_from_outdated_metadata(void **state)
 {
     struct producer *p = start_with_unknown_partitions();
 
@@ -154,9 +154,9 @@ static void test_produce_to_unknown_partition_is_rejected(void **state)
     producer_stop(p);
 }
 
-/* One result both raises the partition count and confirms that the needed partition is missing. No second
- * request is required. */
-static void test_produce_to_partition_still_missing_after_growth_is_rejected(void **state)
+/* A single metadata response raises the partition count and shows that the requested partition is still
+ * missing. No second request is needed. */
+static void test_produce_is_rejected_if_partition_is_still_missing_after_topic_grows(void **state)
 {
     struct producer *p = producer_start(1, NULL);
 
@@ -169,7 +169,7 @@ static void test_produce_to_partition_still_missing_after_growth_is_rejected(voi
 
 /* The topic is re-created with one partition instead of three. Records must not wait for the removed
  * partitions. */
-static void test_producer_on_recreated_smaller_topic_uses_remaining_partitions(void **state)
+static void test_producer_uses_remaining_partitions_when_topic_is_recreated_smaller(void **state)
 {
     struct producer *p = producer_start(3, NULL);
 
@@ -202,7 +202,7 @@ static int32_t always_nine(void *data, const char *topic, const void *key, size_
     return 9;
 }
 
-static void test_partitioner_result_out_of_range_is_rejected(void **state)
+static void test_out_of_range_partitioner_result_is_rejected(void **state)
 {
     struct producer *p = producer_create(1, NULL);
     char message[200];
@@ -219,16 +219,16 @@ static void test_partitioner_result_out_of_range_is_rejected(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_keyless_records_at_low_rate_are_spread_evenly),
-        cmocka_unit_test(test_records_at_high_rate_share_batches),
-        cmocka_unit_test(test_keyless_records_in_burst_rotate_over_partitions),
+        cmocka_unit_test(test_keyless_records_are_spread_evenly_at_low_rate),
+        cmocka_unit_test(test_records_share_batches_at_high_rate),
+        cmocka_unit_test(test_burst_of_keyless_records_rotates_over_partitions),
         cmocka_unit_test(test_produce_to_unknown_topic_is_rejected),
-        cmocka_unit_test(test_producer_when_leader_lacks_new_topic_retries),
-        cmocka_unit_test(test_producer_with_outdated_metadata_waits_for_partition),
+        cmocka_unit_test(test_producer_retries_when_leader_does_not_know_new_topic_yet),
+        cmocka_unit_test(test_producer_waits_for_partition_missing_from_outdated_metadata),
         cmocka_unit_test(test_produce_to_unknown_partition_is_rejected),
-        cmocka_unit_test(test_produce_to_partition_still_missing_after_growth_is_rejected),
-        cmocka_unit_test(test_producer_on_recreated_smaller_topic_uses_remaining_partitions),
-        cmocka_unit_test(test_partitioner_result_out_of_range_is_rejected),
+        cmocka_unit_test(test_produce_is_rejected_if_partition_is_still_missing_after_topic_grows),
+        cmocka_unit_test(test_producer_uses_remaining_partitions_when_topic_is_recreated_smaller),
+        cmocka_unit_test(test_out_of_range_partitioner_result_is_rejected),
     };
     return cmocka_run_group_tests_name("client/producer_partitions", tests, NULL, NULL);
 }

@@ -147,7 +147,8 @@ static void run_once(uint64_t seed)
     network_open_producer(&r->n, on_delivery, r);
     network_open_consumer(&r->n);
     core_consumer_subscribe(r->n.consumer, "orders", FLOTILLA_PARTITION_ALL, FLOTILLA_START_BEGINNING, 0);
-    /* A lenient broker leaves the ordering of the first batches to the client. */
+    /* If the broker accepts any first sequence number, the client alone must keep the first batches in
+     * order. */
     r->n.broker.is_lenient = seed % 2 == 0;
     broker_on_produce(&r->n.broker, on_produce, r);
     while (produced < RECORDS) {
@@ -166,7 +167,7 @@ static void run_once(uint64_t seed)
     free(r);
 }
 
-static void test_client_under_random_faults_delivers_once_and_in_order(void **state)
+static void test_client_delivers_once_and_in_order_under_random_faults(void **state)
 {
     (void)state;
     for (uint64_t i = 0; i < ROUNDS; i++) {
@@ -178,7 +179,7 @@ static void test_client_under_random_faults_delivers_once_and_in_order(void **st
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_client_under_random_faults_delivers_once_and_in_order)};
+        cmocka_unit_test(test_client_delivers_once_and_in_order_under_random_faults)};
 
     base_seed = unit_seed();
     return cmocka_run_group_tests_name("client/random", tests, NULL, NULL);

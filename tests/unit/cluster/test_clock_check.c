@@ -55,7 +55,7 @@ static struct node healthy_node(unsigned node_count)
     return n;
 }
 
-static void test_clock_at_start_without_majority_is_unconfirmed(void **state)
+static void test_clock_is_unconfirmed_until_majority_reports_its_time(void **state)
 {
     (void)state;
     struct node n = node_of(5);
@@ -66,7 +66,7 @@ static void test_clock_at_start_without_majority_is_unconfirmed(void **state)
     assert_verdict(&n, 0, CLOCK_TRUSTED, 0);
 }
 
-static void test_local_step_is_detected_without_an_update(void **state)
+static void test_local_clock_jump_is_detected_immediately(void **state)
 {
     (void)state;
     struct node n = healthy_node(3);
@@ -77,7 +77,7 @@ static void test_local_step_is_detected_without_an_update(void **state)
     assert_verdict(&n, CLOCK_TOLERANCE_MS + 1, CLOCK_OUTVOTED, 0);
 }
 
-static void test_clock_with_skewed_minority_of_peers_stays_trusted(void **state)
+static void test_clock_stays_trusted_when_minority_of_peers_is_skewed(void **state)
 {
     (void)state;
     struct node n = healthy_node(5);
@@ -87,7 +87,7 @@ static void test_clock_with_skewed_minority_of_peers_stays_trusted(void **state)
     assert_verdict(&n, days_ms, CLOCK_STEPPED, days_ms);
 }
 
-static void test_start_with_wrong_clock_uses_the_later_time_until_a_majority_agrees(void **state)
+static void test_node_started_with_wrong_clock_uses_later_time_until_majority_agrees(void **state)
 {
     (void)state;
     struct node n = node_of(3);
@@ -107,7 +107,7 @@ static void test_two_nodes_that_disagree_keep_the_last_agreed_time(void **state)
     assert_verdict(&n, 0, CLOCK_DISPUTED, 0);
 }
 
-static void test_clock_with_stale_samples_is_unconfirmed(void **state)
+static void test_clock_is_unconfirmed_when_peer_samples_are_stale(void **state)
 {
     (void)state;
     struct node n = healthy_node(3);
@@ -125,7 +125,7 @@ static void test_out_of_range_samples_are_ignored(void **state)
     assert_verdict(&n, 0, CLOCK_UNCONFIRMED, 0);
 }
 
-static void test_clock_step_on_single_node_is_accepted_after_equal_delay(void **state)
+static void test_single_node_accepts_clock_jump_after_waiting_as_long_as_the_jump(void **state)
 {
     (void)state;
     for (int64_t step_ms = -minute_ms; step_ms <= minute_ms; step_ms += 2 * minute_ms) {
@@ -141,7 +141,7 @@ static void test_clock_step_on_single_node_is_accepted_after_equal_delay(void **
     }
 }
 
-static void test_clock_step_on_all_nodes_when_reverted_restores_trust(void **state)
+static void test_clock_is_trusted_again_after_jump_on_all_nodes_is_reverted(void **state)
 {
     (void)state;
     struct node n = healthy_node(3);
@@ -168,15 +168,15 @@ static void test_gradual_clock_correction_is_not_treated_as_step(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_clock_at_start_without_majority_is_unconfirmed),
-        cmocka_unit_test(test_local_step_is_detected_without_an_update),
-        cmocka_unit_test(test_clock_with_skewed_minority_of_peers_stays_trusted),
-        cmocka_unit_test(test_start_with_wrong_clock_uses_the_later_time_until_a_majority_agrees),
+        cmocka_unit_test(test_clock_is_unconfirmed_until_majority_reports_its_time),
+        cmocka_unit_test(test_local_clock_jump_is_detected_immediately),
+        cmocka_unit_test(test_clock_stays_trusted_when_minority_of_peers_is_skewed),
+        cmocka_unit_test(test_node_started_with_wrong_clock_uses_later_time_until_majority_agrees),
         cmocka_unit_test(test_two_nodes_that_disagree_keep_the_last_agreed_time),
-        cmocka_unit_test(test_clock_with_stale_samples_is_unconfirmed),
+        cmocka_unit_test(test_clock_is_unconfirmed_when_peer_samples_are_stale),
         cmocka_unit_test(test_out_of_range_samples_are_ignored),
-        cmocka_unit_test(test_clock_step_on_single_node_is_accepted_after_equal_delay),
-        cmocka_unit_test(test_clock_step_on_all_nodes_when_reverted_restores_trust),
+        cmocka_unit_test(test_single_node_accepts_clock_jump_after_waiting_as_long_as_the_jump),
+        cmocka_unit_test(test_clock_is_trusted_again_after_jump_on_all_nodes_is_reverted),
         cmocka_unit_test(test_gradual_clock_correction_is_not_treated_as_step),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

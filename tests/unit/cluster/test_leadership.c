@@ -21,7 +21,7 @@ static void elect_successors(struct fixture *f)
     }
 }
 
-static void test_leadership_after_node_restart_returns_gradually(void **state)
+static void test_leadership_returns_gradually_after_node_restart(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 120, 3), 0);
@@ -31,7 +31,7 @@ static void test_leadership_after_node_restart_returns_gradually(void **state)
     elect_successors(f);
     fake_world_run(&f->world, 5000);
     assert_int_equal(leads(f, 1), 0);
-    /* Ignore the transfers from the leaders that the test elected to each partition's second replica. */
+    /* Reset the counters. The transfers so far only corrected the leaders that this test elected. */
     f->world.transfers = 0;
     f->world.transfers_peak = 0;
     fake_world_set_up(&f->world, 1, true);
@@ -83,7 +83,8 @@ static void test_node_with_full_disk_gives_up_leaderships(void **state)
     RUN_UNTIL(f, leads(f, 2) >= 10);
 }
 
-/* The metadata replica must be counted: producers depend on it even if all partitions can still write. */
+/* The count includes the metadata replica, because producers depend on it even if all partitions can still
+ * write. */
 static void test_disk_full_count_includes_metadata_replica(void **state)
 {
     struct fixture *f = *state;
@@ -156,7 +157,7 @@ static void test_planned_stop_waits_until_new_leaders_are_ready(void **state)
     assert_int_equal(still_leads, 0);
 }
 
-static void test_planned_stop_with_unready_new_leaders_stops_waiting(void **state)
+static void test_planned_stop_completes_even_if_new_leaders_never_become_ready(void **state)
 {
     struct fixture *f = *state;
     unsigned still_leads = UINT32_MAX;
@@ -188,14 +189,14 @@ static void test_planned_stop_of_all_nodes_does_not_cycle_leaderships(void **sta
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        WITH_CLUSTER(test_leadership_after_node_restart_returns_gradually),
+        WITH_CLUSTER(test_leadership_returns_gradually_after_node_restart),
         WITH_CLUSTER(test_draining_node_gives_up_leaderships),
         WITH_CLUSTER(test_node_with_full_disk_gives_up_leaderships),
         WITH_CLUSTER(test_disk_full_count_includes_metadata_replica),
         WITH_CLUSTER(test_lagging_replica_is_not_made_leader),
         WITH_CLUSTER(test_planned_stop_transfers_all_leaderships),
         WITH_CLUSTER(test_planned_stop_waits_until_new_leaders_are_ready),
-        WITH_CLUSTER(test_planned_stop_with_unready_new_leaders_stops_waiting),
+        WITH_CLUSTER(test_planned_stop_completes_even_if_new_leaders_never_become_ready),
         WITH_CLUSTER(test_planned_stop_of_all_nodes_does_not_cycle_leaderships),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

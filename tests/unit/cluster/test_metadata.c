@@ -323,7 +323,7 @@ static const struct spoiled spoiled_topics[] = {
     {spoil_config, ERR_INVALID_CONFIG},
 };
 
-static void test_create_invalid_topic_leaves_metadata_unchanged(void **state)
+static void test_creating_invalid_topic_leaves_metadata_unchanged(void **state)
 {
     (void)state;
     struct metadata *m = three_nodes();
@@ -345,7 +345,7 @@ static void test_create_invalid_topic_leaves_metadata_unchanged(void **state)
     metadata_destroy(m);
 }
 
-static void test_add_partitions_with_used_index_or_id_is_rejected(void **state)
+static void test_new_partition_is_rejected_if_its_index_or_id_is_taken(void **state)
 {
     (void)state;
     struct metadata *m = three_nodes();
@@ -365,7 +365,7 @@ static void test_add_partitions_with_used_index_or_id_is_rejected(void **state)
     metadata_destroy(m);
 }
 
-static void test_alter_settings_is_atomic(void **state)
+static void test_topic_settings_change_atomically(void **state)
 {
     (void)state;
     struct metadata *m = three_nodes();
@@ -391,7 +391,7 @@ static void test_alter_settings_is_atomic(void **state)
     metadata_destroy(m);
 }
 
-/* An older node must store a newer version's key, or its metadata would diverge. */
+/* An older node must store a setting that only newer versions know, or its metadata would diverge. */
 static void test_unknown_setting_from_newer_version_is_kept(void **state)
 {
     (void)state;
@@ -438,7 +438,7 @@ static void assert_changed(const struct metadata *m, uint64_t since, const char 
     assert_int_equal(metadata_has_deleted_topics(m, since), has_deleted);
 }
 
-static void test_changed_topics_since_version_are_reported(void **state)
+static void test_metadata_reports_topics_changed_since_given_version(void **state)
 {
     (void)state;
     struct metadata *m = three_nodes();
@@ -468,7 +468,7 @@ static void test_changed_topics_since_version_are_reported(void **state)
     metadata_destroy(m);
 }
 
-static void test_node_registered_again_keeps_draining_flag(void **state)
+static void test_node_keeps_draining_flag_when_it_registers_again(void **state)
 {
     (void)state;
     struct metadata *m = three_nodes();
@@ -511,7 +511,7 @@ static int64_t inherited_by(struct metadata *m, const char *name)
     return inherited;
 }
 
-static void test_recreated_topic_inherits_the_producer_ids_before_the_deletion(void **state)
+static void test_recreated_topic_inherits_producer_ids_allocated_before_deletion(void **state)
 {
     (void)state;
     struct metadata *m = three_nodes();
@@ -662,7 +662,7 @@ static void register_with_levels(struct metadata *m, uint32_t min, uint32_t max)
     assert_int_equal(apply_message(m, &command), 0);
 }
 
-static void test_every_command_has_a_supported_level(void **state)
+static void test_every_command_has_a_supported_feature_level(void **state)
 {
     (void)state;
     const ProtobufCMessageDescriptor *descriptor = &flotilla__metadata_command__descriptor;
@@ -673,7 +673,7 @@ static void test_every_command_has_a_supported_level(void **state)
     }
 }
 
-static void test_snapshot_at_level_1_has_no_newer_field(void **state)
+static void test_snapshot_omits_newer_fields_at_feature_level_1(void **state)
 {
     (void)state;
     /* The snapshot has version 1, next_group_id 1, and one node with only an id. */
@@ -704,7 +704,7 @@ static void test_feature_level_only_rises_and_survives_a_snapshot(void **state)
     assert_int_equal(metadata_feature_level(restored), FEATURE_LEVEL_MAX);
     assert_int_equal(metadata_node(restored, 1)->feature_levels.min, 2);
     assert_int_equal(metadata_node(restored, 1)->feature_levels.max, 7);
-    /* Overrides feature_level. */
+    /* Append a second feature_level field, which overrides the first. */
     bytes_append(&snapshot, (unsigned char[]){0x48, FEATURE_LEVEL_MAX + 1}, 2);
     assert_int_equal(metadata_restore(restored, snapshot.data, snapshot.size), ERR_UNSUPPORTED_VERSION);
     bytes_close(&snapshot);
@@ -717,19 +717,19 @@ int main(void)
     prng_init(&prng, unit_seed());
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_topic_is_found_by_name_id_and_raft_group),
-        cmocka_unit_test(test_create_invalid_topic_leaves_metadata_unchanged),
-        cmocka_unit_test(test_add_partitions_with_used_index_or_id_is_rejected),
-        cmocka_unit_test(test_alter_settings_is_atomic),
+        cmocka_unit_test(test_creating_invalid_topic_leaves_metadata_unchanged),
+        cmocka_unit_test(test_new_partition_is_rejected_if_its_index_or_id_is_taken),
+        cmocka_unit_test(test_topic_settings_change_atomically),
         cmocka_unit_test(test_unknown_setting_from_newer_version_is_kept),
         cmocka_unit_test(test_delete_records_never_lowers_start_offset),
-        cmocka_unit_test(test_changed_topics_since_version_are_reported),
-        cmocka_unit_test(test_node_registered_again_keeps_draining_flag),
+        cmocka_unit_test(test_metadata_reports_topics_changed_since_given_version),
+        cmocka_unit_test(test_node_keeps_draining_flag_when_it_registers_again),
         cmocka_unit_test(test_producer_id_blocks_do_not_overlap),
-        cmocka_unit_test(test_recreated_topic_inherits_the_producer_ids_before_the_deletion),
+        cmocka_unit_test(test_recreated_topic_inherits_producer_ids_allocated_before_deletion),
         cmocka_unit_test(test_metadata_restored_from_snapshot_applies_commands_identically),
         cmocka_unit_test(test_corrupt_snapshot_or_command_is_rejected),
-        cmocka_unit_test(test_every_command_has_a_supported_level),
-        cmocka_unit_test(test_snapshot_at_level_1_has_no_newer_field),
+        cmocka_unit_test(test_every_command_has_a_supported_feature_level),
+        cmocka_unit_test(test_snapshot_omits_newer_fields_at_feature_level_1),
         cmocka_unit_test(test_feature_level_only_rises_and_survives_a_snapshot),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -101,7 +101,7 @@ static void test_operation_completes_only_after_local_apply(void **state)
 
 /* The node can never apply the change, so it fails the operation early and the client can use another
  * node. */
-static void test_operation_with_failed_metadata_replica_fails_early(void **state)
+static void test_operation_fails_early_when_metadata_replica_has_failed(void **state)
 {
     struct fixture *f = *state;
     struct operation before = {0}, after = {0};
@@ -261,7 +261,7 @@ static void test_controller_rejects_oversized_value(void **state)
     assert_int_equal(raw.status, ERR_INVALID_CONFIG);
 }
 
-/* With only_check, the results match those of a real request, but the metadata does not change. */
+/* A request with only_check gets the same result as a real request, but does not change the metadata. */
 static void test_validate_only_request_leaves_metadata_unchanged(void **state)
 {
     struct fixture *f = *state;
@@ -291,7 +291,7 @@ static void test_validate_only_request_leaves_metadata_unchanged(void **state)
     assert_int_equal(topic_on(f, 1, "there")->partition_count, 2);
 }
 
-static void test_request_after_lost_response_is_retried(void **state)
+static void test_request_is_retried_after_response_is_lost(void **state)
 {
     struct fixture *f = *state;
     f->world.lose_responses = 2;
@@ -330,7 +330,7 @@ static void test_delayed_delete_keeps_recreated_topic(void **state)
     assert_non_null(topic_on(f, 1, "t"));
 }
 
-static void test_delete_without_commit_times_out(void **state)
+static void test_topic_deletion_times_out_if_it_is_not_committed(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 1, 3), 0);
@@ -377,12 +377,12 @@ static void test_requests_to_stalled_controller_are_not_duplicated(void **state)
     struct operation *many = alter_many(f, 100);
     fake_world_run(&f->world, 21000);
     assert_all_succeed(f, many, 100);
-    /* The request that stayed proposed during the stall is retried, so it may be committed twice. */
+    /* One request was already proposed when commits stalled. It is retried, so it may be committed twice. */
     assert_in_range(f->world.last - before, NODES * 100, NODES * 100 + 1);
 }
 
-/* Commits are so slow here that some queued requests are not served within one attempt. */
-static void test_requests_with_slow_commits_are_committed_once(void **state)
+/* Commits are so slow here that some requests time out in the controller's queue and are retried. */
+static void test_requests_are_committed_once_when_commits_are_slow(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 1, 1), 0);
@@ -397,10 +397,11 @@ static void test_requests_with_slow_commits_are_committed_once(void **state)
     }
     assert_all_succeed(f, many, 100);
     assert_int_equal(f->world.last - before, NODES * 100);
-    assert_in_range(f->world.next_ticket - forwarded, 200, 2000); /* Retries stay limited too. */
+    /* The number of retries is limited too. */
+    assert_in_range(f->world.next_ticket - forwarded, 200, 2000);
 }
 
-static void test_request_timed_out_in_queue_is_not_executed(void **state)
+static void test_request_is_not_executed_after_timing_out_in_queue(void **state)
 {
     struct fixture *f = *state;
     struct operation first = {0}, local = {0}, remote = {0};
@@ -421,7 +422,7 @@ static void test_request_timed_out_in_queue_is_not_executed(void **state)
     assert_null(topic_on(f, 2, "remote"));
 }
 
-static void test_controller_with_full_queue_returns_overloaded(void **state)
+static void test_controller_returns_overloaded_when_its_queue_is_full(void **state)
 {
     struct fixture *f = *state;
     static struct raw_forward raw[1000];
@@ -438,7 +439,7 @@ static void test_controller_with_full_queue_returns_overloaded(void **state)
     assert_int_equal(raw[100].status, 0);
 }
 
-static void test_requests_after_controller_change_reach_new_controller(void **state)
+static void test_pending_requests_reach_new_controller_after_failover(void **state)
 {
     struct fixture *f = *state;
     struct operation a = {0};
@@ -461,7 +462,7 @@ static void test_requests_after_controller_change_reach_new_controller(void **st
     RUN_UNTIL(f, everywhere(f, "local") && everywhere(f, "remote"));
 }
 
-static void test_operation_without_controller_fails_at_deadline(void **state)
+static void test_operation_fails_at_deadline_when_there_is_no_controller(void **state)
 {
     struct fixture *f = *state;
     fake_world_elect(&f->world, METADATA_GROUP_ID, 0);
@@ -473,7 +474,7 @@ static void test_operation_without_controller_fails_at_deadline(void **state)
     assert_in_range(f->world.env.now_ns - begin, 699000000, 701000000);
 }
 
-static void test_create_without_partition_leaders_times_out_but_keeps_topic(void **state)
+static void test_topic_creation_times_out_but_keeps_topic_if_no_leaders_are_elected(void **state)
 {
     struct fixture *f = *state;
     for (unsigned i = 0; i < NODES; i++) {
@@ -597,7 +598,7 @@ static void test_close_fails_operations_started_by_callbacks(void **state)
     fake_world_run(&f->world, 2000); /* A leftover timer of the operation would fire here. */
 }
 
-static void test_start_with_invalid_peer_list_reports_reason(void **state)
+static void test_start_fails_with_reason_when_peer_list_is_invalid(void **state)
 {
     (void)state;
     static const struct cluster_peer others[] = {{2, "b", 1}, {3, "c", 1}};
@@ -630,28 +631,28 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_topic_created_during_bootstrap_gets_all_replicas, fixture_begin,
                                         fixture_close),
         WITH_CLUSTER(test_operation_completes_only_after_local_apply),
-        WITH_CLUSTER(test_operation_with_failed_metadata_replica_fails_early),
+        WITH_CLUSTER(test_operation_fails_early_when_metadata_replica_has_failed),
         WITH_CLUSTER(test_invalid_requests_fail_with_specific_errors),
         WITH_CLUSTER(test_request_with_too_many_settings_is_rejected_locally),
         WITH_CLUSTER(test_request_with_oversized_string_is_not_forwarded),
         WITH_CLUSTER(test_controller_rejects_oversized_value),
         WITH_CLUSTER(test_validate_only_request_leaves_metadata_unchanged),
-        WITH_CLUSTER(test_request_after_lost_response_is_retried),
+        WITH_CLUSTER(test_request_is_retried_after_response_is_lost),
         WITH_CLUSTER(test_delayed_delete_keeps_recreated_topic),
-        WITH_CLUSTER(test_delete_without_commit_times_out),
+        WITH_CLUSTER(test_topic_deletion_times_out_if_it_is_not_committed),
         WITH_CLUSTER(test_requests_to_stalled_controller_are_not_duplicated),
-        WITH_CLUSTER(test_requests_with_slow_commits_are_committed_once),
-        WITH_CLUSTER(test_request_timed_out_in_queue_is_not_executed),
-        WITH_CLUSTER(test_controller_with_full_queue_returns_overloaded),
-        WITH_CLUSTER(test_requests_after_controller_change_reach_new_controller),
-        WITH_CLUSTER(test_operation_without_controller_fails_at_deadline),
-        WITH_CLUSTER(test_create_without_partition_leaders_times_out_but_keeps_topic),
+        WITH_CLUSTER(test_requests_are_committed_once_when_commits_are_slow),
+        WITH_CLUSTER(test_request_is_not_executed_after_timing_out_in_queue),
+        WITH_CLUSTER(test_controller_returns_overloaded_when_its_queue_is_full),
+        WITH_CLUSTER(test_pending_requests_reach_new_controller_after_failover),
+        WITH_CLUSTER(test_operation_fails_at_deadline_when_there_is_no_controller),
+        WITH_CLUSTER(test_topic_creation_times_out_but_keeps_topic_if_no_leaders_are_elected),
         WITH_CLUSTER(test_delete_topic_stops_and_erases_replicas),
         WITH_CLUSTER(test_alter_topic_reconfigures_replicas_and_adds_partitions),
         WITH_CLUSTER(test_producer_ids_are_unique_across_nodes),
         WITH_CLUSTER(test_close_fails_pending_operations),
         WITH_CLUSTER(test_close_fails_operations_started_by_callbacks),
-        cmocka_unit_test(test_start_with_invalid_peer_list_reports_reason),
+        cmocka_unit_test(test_start_fails_with_reason_when_peer_list_is_invalid),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

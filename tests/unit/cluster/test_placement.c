@@ -138,7 +138,7 @@ static uint32_t most_that_fit(unsigned count, unsigned replicas)
     }
 }
 
-static void test_placement_with_unequal_capacities_fits_maximum_partition_count(void **state)
+static void test_placement_fits_as_many_partitions_as_possible_on_unequal_nodes(void **state)
 {
     (void)state;
     for (int round = 0; round < 2000; round++) {
@@ -229,7 +229,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_placement_balances_replicas_and_leaders),
         cmocka_unit_test(test_placement_uses_as_many_racks_as_possible),
-        cmocka_unit_test(test_placement_with_unequal_capacities_fits_maximum_partition_count),
+        cmocka_unit_test(test_placement_fits_as_many_partitions_as_possible_on_unequal_nodes),
         cmocka_unit_test(test_placement_prefers_least_loaded_node),
         cmocka_unit_test(test_placement_spreads_failover_over_all_other_nodes),
         cmocka_unit_test(test_placement_uses_unavailable_nodes_last_and_not_as_leaders),

@@ -39,12 +39,12 @@ static bool is_ready(struct fixture *f, uint32_t id, const char *reason_unless)
     return ready;
 }
 
-static void test_readiness_during_leader_changes_stays_true(void **state)
+static void test_node_stays_ready_during_leader_changes(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "t", 6, 3), 0);
     RUN_UNTIL(f, all_ready(f));
-    f->world.electing_node = 1; /* This affects both the partitions and the metadata log. */
+    f->world.electing_node = 1; /* Node 1 knows no leader for its partitions or for the metadata log. */
     fake_world_elect(&f->world, METADATA_GROUP_ID, 0);
     fake_world_run(&f->world, 1000);
     assert_true(is_ready(f, 1, "?"));
@@ -77,7 +77,7 @@ static void test_new_replicas_affect_readiness_only_after_catching_up(void **sta
     assert_true(is_ready(f, 1, "?"));
 }
 
-static void test_readiness_after_losing_majority_is_false(void **state)
+static void test_node_is_not_ready_after_losing_majority(void **state)
 {
     struct fixture *f = *state;
     assert_true(is_ready(f, 1, "?"));
@@ -156,8 +156,8 @@ static void test_metadata_reload_erases_no_replica(void **state)
     RUN_UNTIL(f, n->running_count == OFFSETS_PARTITIONS + 4);
 }
 
-/* The old disk may have held any partition that existed before the node rejoined, so those replicas are
- * marked as wiped. Later partitions and single-replica partitions are not marked. The fake journal starts
+/* Replicas of partitions that existed before the node rejoined are marked as wiped, because the old disk may
+ * have held them. Newer partitions and single-replica partitions are not marked. The fake journal starts
  * empty, like a new disk. */
 static void test_replicas_on_replaced_disk_are_marked_wiped_before_start(void **state)
 {
@@ -225,7 +225,7 @@ static void test_corrupt_metadata_replica_is_reopened(void **state)
     RUN_UNTIL(f, n->running_count == OFFSETS_PARTITIONS + 2);
 }
 
-static void test_metadata_during_reload_keeps_existing_topics(void **state)
+static void test_existing_topics_stay_visible_while_metadata_reloads(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 3, "before", 1, 3), 0);
@@ -240,7 +240,7 @@ static void test_metadata_during_reload_keeps_existing_topics(void **state)
                      metadata_version(cluster_metadata(cluster_of(f, 1))));
 }
 
-static void test_node_with_failed_replica_closing_is_not_ready(void **state)
+static void test_node_is_not_ready_while_failed_replica_closes(void **state)
 {
     struct fixture *f = *state;
     assert_true(is_ready(f, 3, "?"));
@@ -250,7 +250,7 @@ static void test_node_with_failed_replica_closing_is_not_ready(void **state)
 }
 
 /* After a failed sync, the contents of the disk are unknown, so reopening would be unsafe. */
-static void test_metadata_replica_after_disk_error_stays_closed(void **state)
+static void test_metadata_replica_stays_closed_after_disk_error(void **state)
 {
     struct fixture *f = *state;
     fake_world_fail(&f->world, 3, ERR_IO);
@@ -259,7 +259,7 @@ static void test_metadata_replica_after_disk_error_stays_closed(void **state)
 }
 
 /* Each of the three nodes closes at a different step of the reopen. */
-static void test_close_during_metadata_replica_reopen_completes(void **state)
+static void test_node_can_close_while_metadata_replica_reopens(void **state)
 {
     struct fixture *f = *state;
     unsigned steps[NODES] = {1, 2, 5};
@@ -316,7 +316,7 @@ static void test_orphan_scan_erases_only_deleted_partitions(void **state)
     assert_int_equal(n->erased_count, 1);
 }
 
-static void test_leader_entry_of_deleted_partition_is_evicted(void **state)
+static void test_deleted_partition_is_removed_from_leader_table(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(create_on(f, 1, "gone", 1, 3), 0);
@@ -350,22 +350,22 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         WITH_CLUSTER(test_replica_starts_are_limited_and_failures_are_retried),
-        WITH_CLUSTER(test_readiness_during_leader_changes_stays_true),
+        WITH_CLUSTER(test_node_stays_ready_during_leader_changes),
         WITH_CLUSTER(test_new_replicas_affect_readiness_only_after_catching_up),
-        WITH_CLUSTER(test_readiness_after_losing_majority_is_false),
+        WITH_CLUSTER(test_node_is_not_ready_after_losing_majority),
         WITH_CLUSTER(test_corrupt_replica_is_reopened),
         WITH_CLUSTER(test_replica_deleted_during_failed_start_is_erased),
         WITH_CLUSTER(test_metadata_reload_erases_no_replica),
         WITH_CLUSTER(test_replicas_on_replaced_disk_are_marked_wiped_before_start),
         WITH_CLUSTER(test_repeatedly_failing_replica_is_reopened_with_backoff),
         WITH_CLUSTER(test_corrupt_metadata_replica_is_reopened),
-        WITH_CLUSTER(test_metadata_during_reload_keeps_existing_topics),
-        WITH_CLUSTER(test_node_with_failed_replica_closing_is_not_ready),
-        WITH_CLUSTER(test_metadata_replica_after_disk_error_stays_closed),
-        WITH_CLUSTER(test_close_during_metadata_replica_reopen_completes),
+        WITH_CLUSTER(test_existing_topics_stay_visible_while_metadata_reloads),
+        WITH_CLUSTER(test_node_is_not_ready_while_failed_replica_closes),
+        WITH_CLUSTER(test_metadata_replica_stays_closed_after_disk_error),
+        WITH_CLUSTER(test_node_can_close_while_metadata_replica_reopens),
         WITH_CLUSTER(test_node_with_full_disk_starts_and_recovers),
         WITH_CLUSTER(test_orphan_scan_erases_only_deleted_partitions),
-        WITH_CLUSTER(test_leader_entry_of_deleted_partition_is_evicted),
+        WITH_CLUSTER(test_deleted_partition_is_removed_from_leader_table),
         WITH_CLUSTER(test_existing_replicas_open_with_higher_concurrency_than_new_ones),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -478,7 +478,7 @@ static uint32_t controller(struct fixture *f, uint32_t asked)
 
 /* ---- tests ---- */
 
-static void test_topic_create_alter_and_delete_reach_all_nodes(void **state)
+static void test_topic_creation_change_and_deletion_reach_all_nodes(void **state)
 {
     struct fixture *f = *state;
     uint32_t asked = controller(f, 1) % NODES + 1; /* Choose a node other than the controller. */
@@ -585,7 +585,7 @@ int main(void)
 {
 #define WITH_NODES(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
-        WITH_NODES(test_topic_create_alter_and_delete_reach_all_nodes),
+        WITH_NODES(test_topic_creation_change_and_deletion_reach_all_nodes),
         WITH_NODES(test_stopped_controller_is_replaced_and_catches_up_after_restart),
         WITH_NODES(test_planned_stop_transfers_partition_and_controller_leadership),
         WITH_NODES(test_drain_moves_leaderships_and_undrain_restores_them),

@@ -44,7 +44,7 @@ static void test_every_default_value_is_accepted(void **state)
     assert_true(topic_config_equal(&config, &defaults));
 }
 
-static void test_set_valid_value_updates_config(void **state)
+static void test_valid_value_updates_config(void **state)
 {
     (void)state;
     struct topic_config config;
@@ -71,7 +71,7 @@ struct rejection {
     const char *expected_text;
 };
 
-static void test_set_invalid_value_is_rejected_with_reason(void **state)
+static void test_invalid_value_is_rejected_with_reason(void **state)
 {
     (void)state;
     static const struct rejection rejections[] = {
@@ -119,7 +119,7 @@ static void test_set_invalid_value_is_rejected_with_reason(void **state)
 }
 
 /* The values cover the range limits and the spellings that Kafka 4.3 accepts. */
-static void test_set_legal_kafka_values_are_accepted(void **state)
+static void test_values_that_kafka_allows_are_accepted(void **state)
 {
     (void)state;
     static const char *const legal[][2] = {
@@ -167,7 +167,7 @@ static void assert_resolved(const char *current, enum topic_config_operation ope
     assert_string_equal(result, expected);
 }
 
-static void test_resolve_list_operations_give_the_complete_value(void **state)
+static void test_list_append_and_subtract_yield_complete_list(void **state)
 {
     (void)state;
     assert_resolved(NULL, TOPIC_CONFIG_APPEND, "0:1", "0:1");
@@ -207,10 +207,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_defaults_match_documentation),
         cmocka_unit_test(test_every_default_value_is_accepted),
-        cmocka_unit_test(test_set_valid_value_updates_config),
-        cmocka_unit_test(test_set_invalid_value_is_rejected_with_reason),
-        cmocka_unit_test(test_set_legal_kafka_values_are_accepted),
-        cmocka_unit_test(test_resolve_list_operations_give_the_complete_value),
+        cmocka_unit_test(test_valid_value_updates_config),
+        cmocka_unit_test(test_invalid_value_is_rejected_with_reason),
+        cmocka_unit_test(test_values_that_kafka_allows_are_accepted),
+        cmocka_unit_test(test_list_append_and_subtract_yield_complete_list),
         cmocka_unit_test(test_topic_name_check_accepts_only_valid_names),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

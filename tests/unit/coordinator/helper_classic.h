@@ -46,7 +46,7 @@ int classic_tear_down(void **state);
 void pass(struct classic_world *w, uint64_t ms);
 /* Applies a group record directly to the table. */
 void apply_group(struct classic_world *w, const char *group, const Flotilla__ClassicValue *value);
-/* Commits all transitions in flight. */
+/* Commits all group changes that are being replicated. */
 void commit_transitions(struct classic_world *w);
 /* Replaces the coordinator with a new one that starts from the table. */
 void fail_over(struct classic_world *w);
@@ -61,7 +61,8 @@ struct member_options {
 /* Sends a JoinGroup request. The returned call completes immediately or later. */
 struct call *join_as(struct classic_world *w, struct member_options member_options);
 struct call *join(struct classic_world *w, const char *member_id);
-/* Sends a SyncGroup request that gives `assignment` to member `to`, or assigns nothing if `to` is empty. */
+/* Sends a SyncGroup request from `member_id`. The request gives `assignment` to member `to`; if `to` is
+ * empty, it has no assignments. */
 struct call *sync_with(struct classic_world *w, const char *member_id, int32_t generation, const char *to,
                        const char *assignment);
 int16_t heartbeat(struct classic_world *w, const char *member_id, int32_t generation);

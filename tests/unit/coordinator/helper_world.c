@@ -333,7 +333,7 @@ void client_heartbeat(struct client *c)
     int status = engine_heartbeat(c->world->engine, c->group, c->id, c->epoch, NULL, c->world->time);
     if (status != ERR_UNKNOWN_MEMBER || c->joining)
         return;
-    /* The heartbeat response arrives after any earlier pushes. */
+    /* Queue the error behind the messages that the client has not read yet. */
     struct message *m = calloc(1, sizeof(*m));
     m->is_push = true;
     m->status = status;

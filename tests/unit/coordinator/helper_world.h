@@ -33,13 +33,14 @@ struct client {
     bool joining;
     int status; /* Status of the last join response. */
     int64_t epoch;
-    struct partition_set assigned; /* The last assignment that was pushed. */
+    struct partition_set assigned; /* The last assignment that the coordinator sent. */
     struct partition_set reading;
     bool stable;
-    bool unreported;    /* True if the owned partitions have not been reported since the last push. */
-    struct queue inbox; /* Messages that the client has not read yet. */
-    unsigned lost;      /* Number of errors that require the client to rejoin. */
-    bool replaced;      /* True for a static member that lost its membership; it does not rejoin. */
+    /* True if the client has not reported its partitions since it received its last assignment. */
+    bool unreported;
+    struct queue inbox;           /* Messages that the client has not read yet. */
+    unsigned lost;                /* Number of errors that require the client to rejoin. */
+    bool replaced;                /* True for a static member that lost its membership; it does not rejoin. */
     unsigned moved_in, moved_out; /* Partitions gained and lost since the test reset the counters. */
 };
 
@@ -51,7 +52,8 @@ struct world {
     uint8_t ids[WORLD_TOPICS][TOPIC_ID_SIZE];
     size_t topic_count;
     bool (*in_rack)(void *data, const struct engine_topic *topic, uint32_t partition, const char *rack);
-    struct engine_transition *transitions[WORLD_GROUPS * 4]; /* Transitions in flight, oldest first. */
+    /* Group changes (transitions) that are being replicated, oldest first. */
+    struct engine_transition *transitions[WORLD_GROUPS * 4];
     size_t transition_count;
     unsigned transitions_started;
     struct client clients[WORLD_CLIENTS];
@@ -86,7 +88,8 @@ void client_disconnect(struct client *c); /* Also drops the client's unread mess
 void client_heartbeat(struct client *c);
 /* Returns true if the client received an error after which the client library would rejoin automatically. */
 bool client_must_rejoin(const struct client *c);
-/* Reads one message and releases any revoked partitions. If `report` is set, reports that to the engine. */
+/* Reads one message and releases any revoked partitions. If `report` is set, reports the release to the
+ * engine. */
 void client_read(struct client *c, bool report);
 
 const struct consumer_member *world_member(const struct world *w, const struct client *c);

@@ -77,7 +77,7 @@ int64_t list_offset(struct node *n, int64_t timestamp_ms);
 
 /* Commits `offset` for `partitions` partitions in one request. */
 void commit_offsets(struct node *n, const char *group, uint32_t partitions, int64_t offset);
-/* Returns the offset of any of the group's partitions, or -1. */
+/* Returns the committed offset of an arbitrary partition of the group, or -1 if there is none. */
 int64_t committed_offset(struct node *n, const char *group);
 
 #endif

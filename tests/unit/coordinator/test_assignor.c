@@ -98,7 +98,7 @@ static uint32_t moved(const struct group *g, const int32_t *before)
     return n;
 }
 
-static void test_sticky_under_random_membership_changes_stays_balanced(void **state)
+static void test_sticky_assignor_stays_balanced_under_random_membership_changes(void **state)
 {
     (void)state;
     struct prng random;
@@ -121,7 +121,8 @@ static void test_sticky_under_random_membership_changes_stays_balanced(void **st
             assign_sticky(&g->problem);
             check_balanced(g);
             uint32_t share = g->problem.partition_count / (uint32_t)g->problem.member_count;
-            /* A join moves the new member's share, and otherwise only remainder partitions. */
+            /* A join may move only the new member's share, plus a few partitions that do not divide
+             * evenly. */
             if (join)
                 assert_true(moved(g, before) <= share + topics + 1 + g->problem.member_count);
             memcpy(before, g->owner, sizeof(before));
@@ -133,7 +134,7 @@ static void test_sticky_under_random_membership_changes_stays_balanced(void **st
 }
 
 /* With one topic, the minimum number of moves is known exactly. */
-static void test_sticky_with_one_topic_moves_fewest_partitions(void **state)
+static void test_sticky_assignor_moves_fewest_partitions_for_one_topic(void **state)
 {
     (void)state;
     const uint32_t count = 100;
@@ -156,7 +157,7 @@ static void test_sticky_with_one_topic_moves_fewest_partitions(void **state)
     free(g);
 }
 
-static void test_sticky_with_different_subscriptions_assigns_only_to_subscribers(void **state)
+static void test_sticky_assignor_assigns_partitions_only_to_subscribers(void **state)
 {
     (void)state;
     const uint32_t counts[] = {12, 12};
@@ -186,7 +187,7 @@ static bool in_rack(void *data, uint32_t topic, uint32_t partition, const char *
     return rack[0] == (partition % 3 == 0 ? 'a' : partition % 3 == 1 ? 'b' : 'c');
 }
 
-static void test_sticky_with_racks_prefers_local_replicas(void **state)
+static void test_sticky_assignor_prefers_members_in_same_rack_as_replica(void **state)
 {
     (void)state;
     const uint32_t count = 12;
@@ -205,7 +206,7 @@ static void test_sticky_with_racks_prefers_local_replicas(void **state)
     free(g);
 }
 
-static void test_range_assigns_contiguous_partitions(void **state)
+static void test_range_assignor_assigns_contiguous_partitions(void **state)
 {
     (void)state;
     const uint32_t counts[] = {7, 3};
@@ -218,7 +219,7 @@ static void test_range_assigns_contiguous_partitions(void **state)
     free(g);
 }
 
-static void test_round_robin_rotates_over_subscribers(void **state)
+static void test_round_robin_assignor_rotates_over_subscribers(void **state)
 {
     (void)state;
     const uint32_t counts[] = {4, 4};
@@ -232,7 +233,7 @@ static void test_round_robin_rotates_over_subscribers(void **state)
     free(g);
 }
 
-static void test_assignor_lookup_by_name_returns_function(void **state)
+static void test_assignors_are_found_by_name(void **state)
 {
     (void)state;
     assert_ptr_equal(assignor_find(""), assign_sticky);
@@ -254,7 +255,7 @@ static double measure(struct group *g)
 
 /* Assigns 1,000 partitions to 100 members, as one topic and as 1,000 topics. The time limit allows for
  * sanitizer builds. */
-static void test_sticky_with_1000_partitions_uses_little_cpu_time(void **state)
+static void test_sticky_assignor_is_fast_for_1000_partitions(void **state)
 {
     (void)state;
     static uint32_t ones[TOPICS];
@@ -276,9 +277,9 @@ static void test_sticky_with_1000_partitions_uses_little_cpu_time(void **state)
     }
 }
 
-/* Half of the members are underloaded, but do not subscribe to the topic that the others own. A naive search
- * for each of them would take seconds. */
-static void test_sticky_with_disjoint_subscriptions_uses_little_cpu_time(void **state)
+/* Half of the members have too few partitions, but cannot take any from the others because they subscribe to
+ * a different topic. A naive search for partitions to move would take seconds. */
+static void test_sticky_assignor_is_fast_for_disjoint_subscriptions(void **state)
 {
     (void)state;
     const uint32_t counts[] = {MANY_MEMBERS, 1};
@@ -298,15 +299,15 @@ static void test_sticky_with_disjoint_subscriptions_uses_little_cpu_time(void **
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_sticky_under_random_membership_changes_stays_balanced),
-        cmocka_unit_test(test_sticky_with_one_topic_moves_fewest_partitions),
-        cmocka_unit_test(test_sticky_with_different_subscriptions_assigns_only_to_subscribers),
-        cmocka_unit_test(test_sticky_with_racks_prefers_local_replicas),
-        cmocka_unit_test(test_range_assigns_contiguous_partitions),
-        cmocka_unit_test(test_round_robin_rotates_over_subscribers),
-        cmocka_unit_test(test_assignor_lookup_by_name_returns_function),
-        cmocka_unit_test(test_sticky_with_1000_partitions_uses_little_cpu_time),
-        cmocka_unit_test(test_sticky_with_disjoint_subscriptions_uses_little_cpu_time),
+        cmocka_unit_test(test_sticky_assignor_stays_balanced_under_random_membership_changes),
+        cmocka_unit_test(test_sticky_assignor_moves_fewest_partitions_for_one_topic),
+        cmocka_unit_test(test_sticky_assignor_assigns_partitions_only_to_subscribers),
+        cmocka_unit_test(test_sticky_assignor_prefers_members_in_same_rack_as_replica),
+        cmocka_unit_test(test_range_assignor_assigns_contiguous_partitions),
+        cmocka_unit_test(test_round_robin_assignor_rotates_over_subscribers),
+        cmocka_unit_test(test_assignors_are_found_by_name),
+        cmocka_unit_test(test_sticky_assignor_is_fast_for_1000_partitions),
+        cmocka_unit_test(test_sticky_assignor_is_fast_for_disjoint_subscriptions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-static void test_group_after_join_and_sync_has_first_generation(void **state)
+static void test_group_reaches_first_generation_after_join_and_sync(void **state)
 {
     struct classic_world *w = *state;
     int32_t generation = two_members(w);
@@ -57,7 +57,7 @@ static void test_join_of_new_member_starts_rebalance(void **state)
                      KAFKA_ERR_REBALANCE_IN_PROGRESS);
 }
 
-static void test_member_missing_join_deadline_is_removed(void **state)
+static void test_member_is_removed_if_it_misses_join_deadline(void **state)
 {
     struct classic_world *w = *state;
     two_members(w);
@@ -72,7 +72,7 @@ static void test_member_missing_join_deadline_is_removed(void **state)
     assert_int_equal(heartbeat(w, "c-1", 2), KAFKA_ERR_UNKNOWN_MEMBER_ID);
 }
 
-static void test_member_missing_sync_deadline_is_removed(void **state)
+static void test_member_is_removed_if_it_misses_sync_deadline(void **state)
 {
     struct classic_world *w = *state;
     struct call *one = join(w, "");
@@ -90,7 +90,7 @@ static void test_member_missing_sync_deadline_is_removed(void **state)
     assert_int_equal(heartbeat(w, one->member_id, 1), KAFKA_ERR_REBALANCE_IN_PROGRESS);
 }
 
-static void test_member_after_session_timeout_or_leave_is_removed(void **state)
+static void test_member_is_removed_after_session_timeout_or_leave(void **state)
 {
     struct classic_world *w = *state;
     two_members(w);
@@ -122,7 +122,7 @@ static void test_failover_of_stable_group_causes_no_rebalance(void **state)
     assert_string_equal(again->assignment, "all");
 }
 
-static void test_unreplicated_assignment_after_failover_is_discarded(void **state)
+static void test_unreplicated_assignment_is_discarded_after_failover(void **state)
 {
     struct classic_world *w = *state;
     struct call *one = join(w, "");
@@ -155,7 +155,7 @@ static void test_static_member_restart_keeps_generation_and_assignment(void **st
     assert_int_equal(changed->generation, 2);
 }
 
-static void test_member_after_lost_connection_stays_in_group(void **state)
+static void test_member_stays_in_group_after_losing_connection(void **state)
 {
     struct classic_world *w = *state;
     two_members(w);
@@ -166,14 +166,15 @@ static void test_member_after_lost_connection_stays_in_group(void **state)
     assert_true(two->completed && three->completed);
     assert_false(one->completed);
     assert_int_equal(heartbeat(w, "c-1", 2), KAFKA_ERR_NONE);
-    struct call *again = join(w, "c-1"); /* An unchanged rejoin receives the missed response. */
+    /* A member that rejoins with unchanged metadata receives the response that it missed. */
+    struct call *again = join(w, "c-1");
     assert_true(again->completed);
     assert_int_equal(again->generation, 2);
     assert_int_equal(again->members, 3);
 }
 
 /* The member may have waited longer than its session timeout, so the timeout must restart. */
-static void test_lost_connection_during_join_restarts_session_timeout(void **state)
+static void test_session_timeout_restarts_when_connection_is_lost_during_join(void **state)
 {
     struct classic_world *w = *state;
     int32_t generation = two_members(w);
@@ -188,7 +189,7 @@ static void test_lost_connection_during_join_restarts_session_timeout(void **sta
     assert_int_equal(heartbeat(w, "c-1", generation), KAFKA_ERR_REBALANCE_IN_PROGRESS);
 }
 
-static void test_last_seen_time_after_rejoin_is_not_in_future(void **state)
+static void test_last_seen_time_is_not_in_future_after_rejoin(void **state)
 {
     struct classic_world *w = *state;
     struct classic_view view;
@@ -199,7 +200,8 @@ static void test_last_seen_time_after_rejoin_is_not_in_future(void **state)
     classic_view_close(&view);
 }
 
-/* One LeaveGroup request may list thousands of members of a group that has thousands. */
+/* A single LeaveGroup request may list thousands of members, so each lookup must be fast even in a large
+ * group. */
 static void test_member_lookup_in_large_group_is_fast(void **state)
 {
     struct classic_world *w = *state;
@@ -232,18 +234,18 @@ static void test_member_lookup_in_large_group_is_fast(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_group_after_join_and_sync_has_first_generation),
+        TEST(test_group_reaches_first_generation_after_join_and_sync),
         TEST(test_join_without_member_id_returns_member_id_required),
         TEST(test_join_of_new_member_starts_rebalance),
-        TEST(test_member_missing_join_deadline_is_removed),
-        TEST(test_member_missing_sync_deadline_is_removed),
-        TEST(test_member_after_session_timeout_or_leave_is_removed),
+        TEST(test_member_is_removed_if_it_misses_join_deadline),
+        TEST(test_member_is_removed_if_it_misses_sync_deadline),
+        TEST(test_member_is_removed_after_session_timeout_or_leave),
         TEST(test_failover_of_stable_group_causes_no_rebalance),
-        TEST(test_unreplicated_assignment_after_failover_is_discarded),
+        TEST(test_unreplicated_assignment_is_discarded_after_failover),
         TEST(test_static_member_restart_keeps_generation_and_assignment),
-        TEST(test_member_after_lost_connection_stays_in_group),
-        TEST(test_lost_connection_during_join_restarts_session_timeout),
-        TEST(test_last_seen_time_after_rejoin_is_not_in_future),
+        TEST(test_member_stays_in_group_after_losing_connection),
+        TEST(test_session_timeout_restarts_when_connection_is_lost_during_join),
+        TEST(test_last_seen_time_is_not_in_future_after_rejoin),
         TEST(test_member_lookup_in_large_group_is_fast),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

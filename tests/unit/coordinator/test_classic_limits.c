@@ -44,8 +44,8 @@ static void test_join_beyond_member_limit_is_rejected(void **state)
     assert_int_equal(join(w, "")->error, KAFKA_ERR_GROUP_MAX_SIZE_REACHED);
 }
 
-/* A pending member id already counts toward the limit, and a restarted static member replaces its own
- * entry. */
+/* A full group still accepts two kinds of join: a member whose pending id is already counted, and a restarted
+ * static member, which replaces its own entry. */
 static void test_full_group_accepts_pending_and_static_members(void **state)
 {
     struct classic_world *w = *state;
@@ -242,7 +242,7 @@ static void test_group_with_only_expired_pending_ids_is_removed(void **state)
     assert_int_equal(one_more_group(w), KAFKA_ERR_MEMBER_ID_REQUIRED);
 }
 
-static void test_group_limit_after_failover_is_enforced(void **state)
+static void test_group_limit_is_enforced_after_failover(void **state)
 {
     struct classic_world *w = *state;
     int32_t generation = two_members(w);
@@ -270,7 +270,7 @@ int main(void)
         TEST(test_new_group_beyond_group_limit_is_rejected),
         TEST(test_deleted_group_no_longer_counts_toward_group_limit),
         TEST(test_group_with_only_expired_pending_ids_is_removed),
-        TEST(test_group_limit_after_failover_is_enforced),
+        TEST(test_group_limit_is_enforced_after_failover),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

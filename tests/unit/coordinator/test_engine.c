@@ -26,14 +26,14 @@ static void test_join_response_is_sent_only_after_commit(void **state)
     assert_int_equal(w->transition_count, 1);
     assert_true(queue_empty(&c->inbox));
     world_commit(w, 0);
-    client_read(c, true); /* The join response precedes the first push. */
+    client_read(c, true); /* The join response arrives before the first assignment. */
     assert_int_equal(c->status, 0);
     assert_int_equal(c->reading.count, 0);
     client_read(c, true);
     assert_int_equal(c->reading.count, 12);
 }
 
-static void test_concurrent_joins_share_one_transition(void **state)
+static void test_concurrent_joins_are_replicated_as_one_group_change(void **state)
 {
     struct world *w = *state;
     join_many(w, 6);
@@ -99,7 +99,7 @@ static void test_leave_reassigns_partitions_to_remaining_members(void **state)
     assert_int_equal(may_commit(w, &w->clients[1], 0), ERR_UNKNOWN_MEMBER);
 }
 
-static void test_members_beyond_partition_count_stay_idle(void **state)
+static void test_extra_members_stay_idle_when_members_outnumber_partitions(void **state)
 {
     struct world *w = *state;
     join_many(w, 15);
@@ -117,7 +117,7 @@ static void test_members_beyond_partition_count_stay_idle(void **state)
     world_check_stable(w, GROUP);
 }
 
-static void test_leave_of_last_member_marks_group_empty(void **state)
+static void test_group_is_marked_empty_when_last_member_leaves(void **state)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -176,7 +176,7 @@ static void test_member_without_heartbeats_is_removed_after_session_timeout(void
     assert_int_equal(w->deaths, 0);
     world_settle(w, 1500);
     assert_int_equal(w->deaths, 1);
-    assert_int_equal(w->clients[1].lost, 1); /* The member reads the fencing push when it resumes. */
+    assert_int_equal(w->clients[1].lost, 1); /* When the member resumes, it learns that it was fenced. */
     world_settle(w, 100);
     world_check_stable(w, GROUP);
     assert_int_equal(w->clients[1].reading.count, 6); /* The member has rejoined. */
@@ -196,7 +196,7 @@ static void test_offset_commit_counts_as_heartbeat(void **state)
     assert_int_equal(w->transition_count, 1);
 }
 
-static void test_member_keeping_revoked_partitions_is_removed(void **state)
+static void test_member_is_removed_if_it_keeps_revoked_partitions(void **state)
 {
     struct world *w = *state;
     join_many(w, 1);
@@ -275,7 +275,7 @@ static void test_new_coordinator_waits_full_session_timeout_for_members(void **s
 {
     struct world *w = *state;
     join_many(w, 2);
-    /* The new coordinator does not know that the 1 s grace period started. */
+    /* The 1 s grace period that this disconnect starts is lost in the failover. */
     client_disconnect(&w->clients[1]);
     world_fail_over(w, 0);
     world_settle(w, 9000);
@@ -285,7 +285,7 @@ static void test_new_coordinator_waits_full_session_timeout_for_members(void **s
     assert_int_equal(w->clients[0].reading.count, 12);
 }
 
-static void test_failed_transition_is_retried(void **state)
+static void test_group_change_is_retried_after_replication_fails(void **state)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -306,22 +306,22 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_first_member_gets_all_partitions),
         TEST(test_join_response_is_sent_only_after_commit),
-        TEST(test_concurrent_joins_share_one_transition),
+        TEST(test_concurrent_joins_are_replicated_as_one_group_change),
         TEST(test_join_revokes_only_moved_partitions),
         TEST(test_revoked_partition_is_reassigned_only_after_release),
         TEST(test_leave_reassigns_partitions_to_remaining_members),
-        TEST(test_members_beyond_partition_count_stay_idle),
-        TEST(test_leave_of_last_member_marks_group_empty),
+        TEST(test_extra_members_stay_idle_when_members_outnumber_partitions),
+        TEST(test_group_is_marked_empty_when_last_member_leaves),
         TEST(test_disconnected_member_is_removed_after_grace_period),
         TEST(test_reconnect_within_grace_period_moves_no_partitions),
         TEST(test_member_without_heartbeats_is_removed_after_session_timeout),
         TEST(test_offset_commit_counts_as_heartbeat),
-        TEST(test_member_keeping_revoked_partitions_is_removed),
+        TEST(test_member_is_removed_if_it_keeps_revoked_partitions),
         TEST(test_disconnect_during_join_starts_grace_period),
         TEST(test_paused_coordinator_expires_no_members),
         TEST(test_failover_moves_no_partitions),
         TEST(test_new_coordinator_waits_full_session_timeout_for_members),
-        TEST(test_failed_transition_is_retried),
+        TEST(test_group_change_is_retried_after_replication_fails),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

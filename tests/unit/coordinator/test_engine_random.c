@@ -97,7 +97,7 @@ static void one_event(struct world *w, struct prng *random)
         advance(w, prng_below(random, 3) == 0 ? prng_below(random, 400) : prng_below(random, 5));
     } else if (choice < 97) {
         grow_topics(w, random);
-    } else if (c->joined) { /* Change the subscription, possibly with unread pushes in flight. */
+    } else if (c->joined) { /* Change the subscription, even if the client has unread assignments. */
         subscribe_at_random(c, random);
         client_join(c);
     }
@@ -108,8 +108,7 @@ static void on_wait_over(struct engine_waiter *waiter)
     (void)waiter;
 }
 
-/* Checks that a commit is accepted exactly if the table lists the client as the owner, regardless of the
- * client's own view. */
+/* Checks that a commit is accepted if and only if the table lists the client as the partition's owner. */
 static void commit_at_random(struct world *w, struct prng *random)
 {
     static struct engine_waiter waiter;
@@ -209,7 +208,7 @@ static void run(uint64_t seed)
     free(w);
 }
 
-static void test_engine_under_random_events_keeps_invariants(void **state)
+static void test_engine_keeps_invariants_under_random_events(void **state)
 {
     (void)state;
     uint64_t first = unit_seed();
@@ -222,6 +221,6 @@ static void test_engine_under_random_events_keeps_invariants(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_engine_under_random_events_keeps_invariants)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_engine_keeps_invariants_under_random_events)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

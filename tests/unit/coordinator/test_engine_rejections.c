@@ -12,7 +12,7 @@ static void on_wait_over(struct engine_waiter *waiter)
     waiter->cb = NULL;
 }
 
-static void test_commit_during_transition_waits(void **state)
+static void test_offset_commit_waits_while_group_change_is_replicated(void **state)
 {
     struct world *w = *state;
     join_many(w, 2);
@@ -150,7 +150,7 @@ static int join_status(struct world *w, struct client *c)
     return w->last_status;
 }
 
-/* Covers two joins in one transition, and a concurrent transition of another new group. */
+/* Three members join concurrently: two join the same group, and one joins another new group. */
 static void test_joins_in_flight_count_toward_table_limit(void **state)
 {
     struct world *w = *state;
@@ -217,7 +217,7 @@ static void test_full_table_accepts_rejoin_that_does_not_grow_it(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_commit_during_transition_waits),
+        TEST(test_offset_commit_waits_while_group_change_is_replicated),
         TEST(test_commit_for_unowned_partition_is_fenced),
         TEST(test_commit_from_earlier_membership_is_fenced),
         TEST(test_request_from_unknown_member_is_rejected),

@@ -51,7 +51,7 @@ static void test_replaced_static_member_is_fenced(void **state)
     assert_int_equal(before->lost, 1);
 }
 
-static void test_concurrent_joins_with_same_instance_id_keep_the_second(void **state)
+static void test_second_of_two_concurrent_joins_with_same_instance_id_wins(void **state)
 {
     struct world *w = *state;
     struct client *first = join_static(w, 0, "a"), *second = join_static(w, 1, "a");
@@ -86,7 +86,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_static_member_restart_moves_no_partitions),
         TEST(test_replaced_static_member_is_fenced),
-        TEST(test_concurrent_joins_with_same_instance_id_keep_the_second),
+        TEST(test_second_of_two_concurrent_joins_with_same_instance_id_wins),
         TEST(test_leave_by_instance_id_removes_static_member),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -415,7 +415,7 @@ static void copy_through_snapshot(struct partition *p)
     bytes_close(&snapshot);
 }
 
-static void test_snapshot_negative_offset_and_binary_metadata_are_kept(void **state)
+static void test_snapshot_keeps_negative_offset_and_binary_metadata(void **state)
 {
     struct partition *p = *state;
     struct offset_commit c = one(1, 0, -2, NULL);
@@ -617,7 +617,7 @@ int main(void)
         TEST(test_tombstone_removes_offset),
         TEST(test_malformed_record_is_skipped),
         TEST(test_snapshot_round_trip_preserves_offsets),
-        TEST(test_snapshot_negative_offset_and_binary_metadata_are_kept),
+        TEST(test_snapshot_keeps_negative_offset_and_binary_metadata),
         TEST(test_metadata_limit_counts_utf16_code_units),
         TEST(test_truncated_snapshot_leaves_table_empty),
         TEST(test_random_commits_match_model),

@@ -60,7 +60,8 @@ static void test_restart_from_snapshot_preserves_state(void **state)
     node_open(&n, *state);
     int32_t number = 0;
     for (int round = 0; round < 3; round++) {
-        /* This is several times the entry memory limit. */
+        /* These batches are several times larger than the memory limit for Raft entries, which forces a
+         * snapshot. */
         produce_range(&n, number, number + 300, ACKS_ALL);
         number += 300;
         commit_offsets(&n, "email", 1, number);
@@ -99,7 +100,7 @@ static void test_retention_by_size_advances_log_start_offset(void **state)
 }
 
 /* The history of commits is much larger than the current offsets, and must be trimmed from the log. */
-static void test_offsets_log_after_many_commits_is_trimmed(void **state)
+static void test_offsets_log_is_trimmed_after_many_commits(void **state)
 {
     enum { PARTITIONS = 1000, COMMITS = 100, COMMIT_BYTES_MIN = 50000, LOG_BYTES_MAX = 2500000 };
     struct node n;
@@ -175,7 +176,7 @@ static int32_t run_and_kill(const char *directory, int32_t from, int32_t until)
     return acknowledged;
 }
 
-static void test_sigkill_loses_and_duplicates_no_acknowledged_records(void **state)
+static void test_acknowledged_records_survive_sigkill_without_duplicates(void **state)
 {
     int32_t next = 0;
     for (int round = 1; round <= 3; round++) {
@@ -203,9 +204,9 @@ int main(void)
         TEST(test_restart_preserves_records_producers_and_offsets),
         TEST(test_restart_from_snapshot_preserves_state),
         TEST(test_retention_by_size_advances_log_start_offset),
-        TEST(test_offsets_log_after_many_commits_is_trimmed),
+        TEST(test_offsets_log_is_trimmed_after_many_commits),
         TEST(test_erased_replica_leaves_no_files),
-        TEST(test_sigkill_loses_and_duplicates_no_acknowledged_records),
+        TEST(test_acknowledged_records_survive_sigkill_without_duplicates),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

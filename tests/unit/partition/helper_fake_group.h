@@ -65,14 +65,15 @@ struct fake_group {
     struct env_task close_task;
 };
 
-/* These make the next `n` batches durable on the leader's disk (store) or on a quorum (commit). They do not
- * run the event loop. */
+/* fake_group_store makes the next `n` batches durable on the leader's disk, and fake_group_commit commits
+ * them. Neither runs the event loop. */
 void fake_group_store(struct fake_group *g, unsigned n);
 void fake_group_commit(struct fake_group *g, unsigned n);
 /* Makes another node the leader. Outstanding proposals fail with ERR_OUTCOME_UNKNOWN, and only the first
  * `keep` uncommitted batches stay in the log. */
 void fake_group_lose(struct fake_group *g, uint32_t leader, unsigned keep);
-/* Makes this node the leader in a new term, and commits all batches in the log before it becomes ready. */
+/* Makes this node the leader in a new term. All batches in the log are committed before the node reports
+ * ready. */
 void fake_group_lead(struct fake_group *g);
 void fake_group_release_reads(struct fake_group *g);
 

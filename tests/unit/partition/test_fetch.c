@@ -112,7 +112,7 @@ static void test_fetch_beyond_end_is_rejected_only_after_leadership_check(void *
     assert_int_equal(t.req.high_watermark, 20);
 }
 
-static void test_fetch_beyond_end_succeeds_if_log_grows_during_leadership_check(void **state)
+static void test_fetch_beyond_log_end_succeeds_if_log_grows_during_leadership_check(void **state)
 {
     struct fixture *f = *state;
     struct fetch t;
@@ -122,7 +122,7 @@ static void test_fetch_beyond_end_succeeds_if_log_grows_during_leadership_check(
     assert_fetched(&t, 0, 5);
 }
 
-static void test_fetch_during_leadership_check_fails_on_cancel_or_stop(void **state)
+static void test_cancel_or_stop_fails_fetch_that_awaits_leadership_check(void **state)
 {
     struct fixture *f = *state;
     struct fetch t;
@@ -196,7 +196,7 @@ static void assert_notified(const struct watch *t, int status)
     assert_int_equal(t->status, status);
 }
 
-static void test_watcher_after_commit_is_notified_outside_apply(void **state)
+static void test_watcher_is_notified_of_commit_outside_apply_callback(void **state)
 {
     struct fixture *f = *state;
     struct watch t;
@@ -216,7 +216,7 @@ static void count_call(struct partition_watcher *w, int status)
     ((struct watch *)w)->calls++;
 }
 
-static void test_watcher_after_several_commits_is_notified_once(void **state)
+static void test_watcher_is_notified_once_for_several_commits(void **state)
 {
     struct fixture *f = *state;
     struct watch t = {0};
@@ -249,7 +249,7 @@ static void test_thousands_of_watchers_are_notified_over_several_iterations(void
 
 /* ---- cancellation ---- */
 
-static void test_fetch_canceled_releases_slices(void **state)
+static void test_canceled_fetch_releases_its_buffers(void **state)
 {
     struct fixture *f = *state;
     struct fetch t;
@@ -273,7 +273,7 @@ static void test_fetch_canceled_releases_slices(void **state)
 
 /* ---- reads from the disk ---- */
 
-static void test_fetch_with_asynchronous_read_returns_batch(void **state)
+static void test_fetch_returns_batch_when_read_is_asynchronous(void **state)
 {
     struct fixture *f = *state;
     f->group->async_reads = true;
@@ -306,7 +306,7 @@ static void test_fetch_on_follower_returns_not_leader(void **state)
     assert_failed_with(&t, ERR_NOT_LEADER);
 }
 
-static void test_watcher_after_leadership_loss_gets_not_leader(void **state)
+static void test_watcher_gets_not_leader_after_leadership_loss(void **state)
 {
     struct fixture *f = *state;
     struct watch t;
@@ -428,18 +428,18 @@ int main(void)
         TEST(test_fetch_starts_at_batch_containing_offset),
         TEST(test_fetch_below_start_offset_is_out_of_range),
         TEST(test_fetch_beyond_end_is_rejected_only_after_leadership_check),
-        TEST(test_fetch_beyond_end_succeeds_if_log_grows_during_leadership_check),
-        TEST(test_fetch_during_leadership_check_fails_on_cancel_or_stop),
+        TEST(test_fetch_beyond_log_end_succeeds_if_log_grows_during_leadership_check),
+        TEST(test_cancel_or_stop_fails_fetch_that_awaits_leadership_check),
         TEST(test_uncommitted_records_are_not_served),
         TEST(test_fetch_of_many_batches_stops_at_slice_limit),
-        TEST(test_watcher_after_commit_is_notified_outside_apply),
-        TEST(test_watcher_after_several_commits_is_notified_once),
+        TEST(test_watcher_is_notified_of_commit_outside_apply_callback),
+        TEST(test_watcher_is_notified_once_for_several_commits),
         TEST(test_thousands_of_watchers_are_notified_over_several_iterations),
-        TEST(test_fetch_canceled_releases_slices),
-        TEST(test_fetch_with_asynchronous_read_returns_batch),
+        TEST(test_canceled_fetch_releases_its_buffers),
+        TEST(test_fetch_returns_batch_when_read_is_asynchronous),
         TEST(test_fetch_of_corrupt_data_returns_replica_failed),
         TEST(test_fetch_on_follower_returns_not_leader),
-        TEST(test_watcher_after_leadership_loss_gets_not_leader),
+        TEST(test_watcher_gets_not_leader_after_leadership_loss),
         TEST(test_stop_fails_watchers_and_pending_fetches),
         TEST(test_fetch_from_disk_waits_for_the_throttle),
         TEST(test_fetch_from_memory_is_not_throttled),

@@ -83,7 +83,7 @@ static void test_batch_with_sequence_gap_or_old_epoch_is_rejected(void **state)
     commit_all(f);
 }
 
-static void test_produce_during_leadership_loss_returns_outcome_unknown(void **state)
+static void test_produce_returns_outcome_unknown_when_leadership_is_lost(void **state)
 {
     struct fixture *f = *state;
     struct produce first, repeat, waiting_leader;
@@ -297,7 +297,7 @@ int main(void)
         TEST(test_retry_of_committed_batch_gets_original_offset),
         TEST(test_retry_of_in_flight_batch_waits_for_original),
         TEST(test_batch_with_sequence_gap_or_old_epoch_is_rejected),
-        TEST(test_produce_during_leadership_loss_returns_outcome_unknown),
+        TEST(test_produce_returns_outcome_unknown_when_leadership_is_lost),
         TEST(test_snapshot_restore_keeps_producer_state),
         TEST(test_malformed_snapshot_is_rejected),
         TEST(test_snapshot_with_flipped_bit_does_not_crash),

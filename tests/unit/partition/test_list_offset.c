@@ -111,7 +111,7 @@ static void test_deleted_records_are_not_found(void **state)
     commit_all(f);
 }
 
-static void test_timestamp_lookup_without_match_waits_for_leadership_check(void **state)
+static void test_timestamp_lookup_confirms_leadership_before_reporting_no_match(void **state)
 {
     struct fixture *f = *state;
     append_at(f, 1000);
@@ -141,7 +141,7 @@ static void test_uncommitted_records_are_not_found(void **state)
     commit_all(f);
 }
 
-static void test_lookup_with_invalid_timestamp_or_on_follower_is_rejected(void **state)
+static void test_lookup_is_rejected_for_invalid_timestamp_or_on_follower(void **state)
 {
     struct fixture *f = *state;
     struct list t;
@@ -212,11 +212,11 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_end_offset_is_returned_after_leadership_check),
         TEST(test_start_offset_lookup_returns_log_start),
-        TEST(test_timestamp_lookup_without_match_waits_for_leadership_check),
+        TEST(test_timestamp_lookup_confirms_leadership_before_reporting_no_match),
         TEST(test_timestamp_lookup_returns_first_matching_record),
         TEST(test_deleted_records_are_not_found),
         TEST(test_uncommitted_records_are_not_found),
-        TEST(test_lookup_with_invalid_timestamp_or_on_follower_is_rejected),
+        TEST(test_lookup_is_rejected_for_invalid_timestamp_or_on_follower),
         TEST(test_stop_fails_pending_lookups),
         TEST(test_concurrent_timestamp_searches_are_limited),
         TEST(test_stop_fails_queued_searches),

@@ -44,7 +44,7 @@ static void test_cheap_batch_is_validated_without_worker(void **state)
     commit_all(f);
 }
 
-static void test_batches_behind_expensive_one_keep_their_order(void **state)
+static void test_batches_stay_in_order_when_some_validate_slowly(void **state)
 {
     struct fixture *f = *state;
     struct produce p[6];
@@ -61,7 +61,7 @@ static void test_batches_behind_expensive_one_keep_their_order(void **state)
         assert_response(&p[i], 0, i);
 }
 
-static void test_rejections_behind_expensive_batch_keep_their_order(void **state)
+static void test_rejections_are_reported_in_order_when_first_batch_validates_slowly(void **state)
 {
     struct fixture *f = *state;
     struct produce p[2];
@@ -74,8 +74,8 @@ static void test_rejections_behind_expensive_batch_keep_their_order(void **state
     assert_rejected_in_order(p, 2, ERR_INVALID_TIMESTAMP);
 }
 
-/* The frontend retries the first batch, so the second must not be stored before it. */
-static void test_expensive_batch_after_retriable_rejection_is_rejected(void **state)
+/* The frontend will retry the rejected first batch, so the second batch must not be stored before it. */
+static void test_retriable_rejection_also_rejects_next_batch_in_validation_queue(void **state)
 {
     struct fixture *f = *state;
     struct produce p[2];
@@ -88,7 +88,7 @@ static void test_expensive_batch_after_retriable_rejection_is_rejected(void **st
     assert_rejected_in_order(p, 2, ERR_OVERLOADED);
 }
 
-static void test_queue_leadership_lost_and_regained_rejects_old_batches(void **state)
+static void test_queued_batches_are_rejected_after_leadership_is_lost_and_regained(void **state)
 {
     struct fixture *f = *state;
     struct produce p[3];
@@ -102,7 +102,7 @@ static void test_queue_leadership_lost_and_regained_rejects_old_batches(void **s
     assert_int_equal(f->group->count, 0);
 }
 
-static void test_partition_deleted_during_validation_waits_for_worker(void **state)
+static void test_partition_deletion_waits_for_running_validation(void **state)
 {
     struct fixture *f = *state;
     struct produce p[2];
@@ -120,7 +120,7 @@ static void test_partition_deleted_during_validation_waits_for_worker(void **sta
     assert_int_equal(f->cluster.stopped, 1);
 }
 
-static void test_topic_with_compression_type_proposes_converted_batch(void **state)
+static void test_batch_is_converted_to_topic_codec_before_it_is_proposed(void **state)
 {
     struct fixture *f = *state;
     struct produce p;
@@ -136,7 +136,7 @@ static void test_topic_with_compression_type_proposes_converted_batch(void **sta
     assert_true(batch_crc_ok(stored->bytes.data, &stored->header));
 }
 
-static void test_queue_over_limit_rejects_waiting_batches_and_recovers(void **state)
+static void test_full_validation_queue_rejects_waiting_batches_and_then_recovers(void **state)
 {
     enum { COUNT = 6 }; /* A partition's share of produce_bytes holds four of these batches. */
     struct fixture *f = *state;
@@ -154,7 +154,7 @@ static void test_queue_over_limit_rejects_waiting_batches_and_recovers(void **st
     assert_response(&waiting[0], 0, 2);
 }
 
-static void test_cheap_batches_over_iteration_budget_go_to_worker(void **state)
+static void test_cheap_batches_go_to_worker_once_loop_iteration_budget_is_spent(void **state)
 {
     enum { COUNT = 40 };
     struct fixture *f = *state;
@@ -210,14 +210,14 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_cheap_batch_is_validated_without_worker),
-        TEST(test_batches_behind_expensive_one_keep_their_order),
-        TEST(test_rejections_behind_expensive_batch_keep_their_order),
-        TEST(test_expensive_batch_after_retriable_rejection_is_rejected),
-        TEST(test_queue_leadership_lost_and_regained_rejects_old_batches),
-        TEST(test_partition_deleted_during_validation_waits_for_worker),
-        TEST(test_topic_with_compression_type_proposes_converted_batch),
-        TEST(test_queue_over_limit_rejects_waiting_batches_and_recovers),
-        TEST(test_cheap_batches_over_iteration_budget_go_to_worker),
+        TEST(test_batches_stay_in_order_when_some_validate_slowly),
+        TEST(test_rejections_are_reported_in_order_when_first_batch_validates_slowly),
+        TEST(test_retriable_rejection_also_rejects_next_batch_in_validation_queue),
+        TEST(test_queued_batches_are_rejected_after_leadership_is_lost_and_regained),
+        TEST(test_partition_deletion_waits_for_running_validation),
+        TEST(test_batch_is_converted_to_topic_codec_before_it_is_proposed),
+        TEST(test_full_validation_queue_rejects_waiting_batches_and_then_recovers),
+        TEST(test_cheap_batches_go_to_worker_once_loop_iteration_budget_is_spent),
         TEST(test_partitions_share_workers_round_robin),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

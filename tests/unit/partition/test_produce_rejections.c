@@ -138,7 +138,7 @@ static void test_rejected_proposal_leaves_producer_state_unchanged(void **state)
     assert_false(p.req.duplicate);
 }
 
-static void test_acks_all_below_min_insync_replicas_is_rejected(void **state)
+static void test_acks_all_is_rejected_with_too_few_in_sync_replicas(void **state)
 {
     struct fixture *f = *state;
     f->topic.config.min_insync_replicas = 2;
@@ -173,7 +173,7 @@ static void test_min_insync_above_replica_count_requires_all_replicas(void **sta
     append_committed(f, 1);
 }
 
-static void test_produce_over_in_flight_limit_is_rejected_until_commit(void **state)
+static void test_produce_is_rejected_while_uncommitted_bytes_exceed_limit(void **state)
 {
     struct fixture *f = *state;
     struct produce held[64];
@@ -202,7 +202,7 @@ static void test_produce_over_in_flight_limit_is_rejected_until_commit(void **st
 }
 
 /* The service layer may resubmit the rejected batch, so a later batch must not overtake it. */
-static void test_batch_after_overload_rejection_is_also_rejected(void **state)
+static void test_overload_rejection_also_rejects_next_batch(void **state)
 {
     struct fixture *f = *state;
     struct produce held[32], large, small;
@@ -220,8 +220,8 @@ static void test_batch_after_overload_rejection_is_also_rejected(void **state)
     assert_response(&small, 0, fit);
 }
 
-/* This happens when a leadership transfer starts and is then aborted. */
-static void test_batch_after_not_leader_rejection_is_also_rejected(void **state)
+/* A leader rejects a batch this way when a leadership transfer starts and is then aborted. */
+static void test_not_leader_rejection_also_rejects_next_batch(void **state)
 {
     struct fixture *f = *state;
     struct produce first, second;
@@ -238,7 +238,7 @@ static void test_batch_after_not_leader_rejection_is_also_rejected(void **state)
 }
 
 /* The rejected batch may still be resubmitted, so the next batch must not be reported as a sequence gap. */
-static void test_batch_after_retriable_rejection_is_not_reported_out_of_order(void **state)
+static void test_next_batch_is_not_reported_out_of_order_after_retriable_rejection(void **state)
 {
     static const int errors[] = {ERR_OVERLOADED, ERR_NOT_LEADER};
     struct fixture *f = *state;
@@ -273,12 +273,12 @@ int main(void)
         TEST(test_transactional_batch_is_rejected),
         TEST(test_produce_on_follower_is_rejected_and_leader_is_reported),
         TEST(test_rejected_proposal_leaves_producer_state_unchanged),
-        TEST(test_acks_all_below_min_insync_replicas_is_rejected),
+        TEST(test_acks_all_is_rejected_with_too_few_in_sync_replicas),
         TEST(test_min_insync_above_replica_count_requires_all_replicas),
-        TEST(test_produce_over_in_flight_limit_is_rejected_until_commit),
-        TEST(test_batch_after_overload_rejection_is_also_rejected),
-        TEST(test_batch_after_not_leader_rejection_is_also_rejected),
-        TEST(test_batch_after_retriable_rejection_is_not_reported_out_of_order),
+        TEST(test_produce_is_rejected_while_uncommitted_bytes_exceed_limit),
+        TEST(test_overload_rejection_also_rejects_next_batch),
+        TEST(test_not_leader_rejection_also_rejects_next_batch),
+        TEST(test_next_batch_is_not_reported_out_of_order_after_retriable_rejection),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -98,7 +98,7 @@ static void test_sequence_check_returns_expected_verdicts(void **state)
     }
 }
 
-static void test_unknown_producer_must_begin_at_zero(void **state)
+static void test_unknown_producer_must_begin_at_sequence_zero(void **state)
 {
     (void)state;
     struct producer_table *t = create_table();
@@ -107,7 +107,7 @@ static void test_unknown_producer_must_begin_at_zero(void **state)
     producer_table_destroy(t);
 }
 
-static void test_producer_of_a_deleted_topic_may_begin_anywhere(void **state)
+static void test_producer_of_deleted_topic_may_begin_at_any_sequence(void **state)
 {
     (void)state;
     struct producer_table *t = producer_table_create(100, &node_count);
@@ -131,7 +131,7 @@ static void test_table_keeps_offsets_of_last_five_batches(void **state)
     producer_table_destroy(t);
 }
 
-static void test_old_sequence_not_known_to_be_stored_is_out_of_order(void **state)
+static void test_old_sequence_is_out_of_order_unless_known_to_be_stored(void **state)
 {
     (void)state;
     struct producer_table *t = create_table();
@@ -195,7 +195,8 @@ static void test_sequence_check_includes_pending_batches(void **state)
     assert_int_equal(found.batch.base_offset, 5);
     assert_int_equal(check(t, 1, 0, 111, 1, NULL), PRODUCER_APPEND);
 
-    /* The outcome is unknown, so the expected sequence reverts to the committed state. */
+    /* The second batch ends without being committed, so the expected sequence reverts to the committed
+     * state. */
     producer_table_end(t, &second);
     assert_int_equal(check(t, 1, 0, 110, 1, NULL), PRODUCER_APPEND);
     producer_table_destroy(t);
@@ -248,7 +249,7 @@ static void test_expiry_removes_only_idle_producers(void **state)
     producer_table_destroy(t);
 }
 
-static void test_expiry_keeps_producer_that_wrote_after_the_proposal(void **state)
+static void test_producer_is_kept_if_it_writes_after_expiry_is_proposed(void **state)
 {
     (void)state;
     struct producer_table *t = create_table();
@@ -275,7 +276,7 @@ static void test_expiry_keeps_pending_batches(void **state)
 
 /* ---- loading from a snapshot ---- */
 
-static void test_load_with_invalid_values_returns_corrupt(void **state)
+static void test_loading_invalid_producer_state_returns_corrupt(void **state)
 {
     (void)state;
     struct producer_table *t = create_table();
@@ -460,18 +461,18 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_sequence_check_returns_expected_verdicts),
-        cmocka_unit_test(test_unknown_producer_must_begin_at_zero),
-        cmocka_unit_test(test_producer_of_a_deleted_topic_may_begin_anywhere),
+        cmocka_unit_test(test_unknown_producer_must_begin_at_sequence_zero),
+        cmocka_unit_test(test_producer_of_deleted_topic_may_begin_at_any_sequence),
         cmocka_unit_test(test_table_keeps_offsets_of_last_five_batches),
-        cmocka_unit_test(test_old_sequence_not_known_to_be_stored_is_out_of_order),
+        cmocka_unit_test(test_old_sequence_is_out_of_order_unless_known_to_be_stored),
         cmocka_unit_test(test_batch_without_producer_id_is_not_tracked),
         cmocka_unit_test(test_sequence_check_includes_pending_batches),
         cmocka_unit_test(test_lost_first_batch_makes_the_producer_unknown_again),
         cmocka_unit_test(test_pending_batch_with_new_epoch_fences_old_epoch),
         cmocka_unit_test(test_expiry_removes_only_idle_producers),
-        cmocka_unit_test(test_expiry_keeps_producer_that_wrote_after_the_proposal),
+        cmocka_unit_test(test_producer_is_kept_if_it_writes_after_expiry_is_proposed),
         cmocka_unit_test(test_expiry_keeps_pending_batches),
-        cmocka_unit_test(test_load_with_invalid_values_returns_corrupt),
+        cmocka_unit_test(test_loading_invalid_producer_state_returns_corrupt),
         cmocka_unit_test(test_random_batches_match_reference_model),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

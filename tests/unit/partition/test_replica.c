@@ -63,7 +63,7 @@ static void test_replica_is_visible_only_after_opening(void **state)
     assert_null(partition_state(p));
 }
 
-static void test_replica_stopped_without_erase_can_restart(void **state)
+static void test_stopped_replica_can_restart_if_not_erased(void **state)
 {
     struct fixture *f = *state;
     for (unsigned i = 1; i <= 3; i++) {
@@ -142,7 +142,7 @@ static void test_only_recoverable_failures_trigger_reopen(void **state)
     assert_int_equal(f->cluster.failed, 2);
 }
 
-static void test_stop_during_open_completes_after_open(void **state)
+static void test_stop_waits_until_replica_has_finished_opening(void **state)
 {
     struct fixture *f = *state;
     start(f);
@@ -238,7 +238,7 @@ static void test_followers_leave_retention_to_the_leader(void **state)
 }
 
 /* A proposal can be rejected or lost in a leader change, so the next retention check proposes it again. */
-static void test_retention_after_lost_proposal_is_proposed_again(void **state)
+static void test_retention_proposes_start_offset_again_after_proposal_is_lost(void **state)
 {
     struct fixture *f = *state;
     lead_with_retention(f);
@@ -258,8 +258,9 @@ static void test_retention_after_lost_proposal_is_proposed_again(void **state)
     assert_int_equal(partition_start_offset(f->partition), 15);
 }
 
-/* The entry that advances the start offset cannot be stored until the old records are deleted. */
-static void test_retention_on_full_disk_trims_locally_and_proposes_later(void **state)
+/* On a full disk, the log entry that advances the start offset cannot be written until old records are
+ * deleted. */
+static void test_retention_deletes_locally_before_replicating_when_disk_is_full(void **state)
 {
     struct fixture *f = *state;
     lead_with_retention(f);
@@ -302,9 +303,9 @@ static void test_snapshot_restore_keeps_start_offset(void **state)
     bytes_close(&snapshot);
 }
 
-/* The only replica has lost the end of its log, back to below the start offset. New records that reuse those
- * offsets must be readable. */
-static void test_start_offset_after_log_loss_is_capped_at_log_end(void **state)
+/* The only replica has lost its log tail, so the log now ends below the start offset. New records that reuse
+ * the lost offsets must be readable. */
+static void test_start_offset_is_capped_at_log_end_after_log_tail_is_lost(void **state)
 {
     struct fixture *f = *state;
     struct bytes snapshot;
@@ -345,20 +346,20 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_replica_is_visible_only_after_opening),
-        TEST(test_replica_stopped_without_erase_can_restart),
+        TEST(test_stopped_replica_can_restart_if_not_erased),
         TEST(test_erase_removes_files_and_journal_record),
         TEST(test_failed_erase_keeps_journal_record),
         TEST(test_erase_of_replica_that_is_not_running_removes_files),
         TEST(test_failed_open_is_reported_and_can_be_retried),
         TEST(test_only_recoverable_failures_trigger_reopen),
-        TEST(test_stop_during_open_completes_after_open),
+        TEST(test_stop_waits_until_replica_has_finished_opening),
         TEST(test_configure_updates_segment_size),
         TEST(test_retention_advances_start_offset_after_commit),
         TEST(test_followers_leave_retention_to_the_leader),
-        TEST(test_retention_after_lost_proposal_is_proposed_again),
-        TEST(test_retention_on_full_disk_trims_locally_and_proposes_later),
+        TEST(test_retention_proposes_start_offset_again_after_proposal_is_lost),
+        TEST(test_retention_deletes_locally_before_replicating_when_disk_is_full),
         TEST(test_snapshot_restore_keeps_start_offset),
-        TEST(test_start_offset_after_log_loss_is_capped_at_log_end),
+        TEST(test_start_offset_is_capped_at_log_end_after_log_tail_is_lost),
         TEST(test_snapshot_of_version_0_1_lets_unknown_producers_continue),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

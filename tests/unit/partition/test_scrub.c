@@ -67,11 +67,11 @@ static void test_scrub_pass_reads_all_data_once_at_configured_rate(void **state)
     size_t least_ms = stored_bytes(f) * 1000 / PER_SECOND;
     /* Each pause is rounded up to a whole clock step. */
     assert_in_range(steps, least_ms, least_ms + BATCHES);
-    assert_int_equal(f->group->ranges, BATCHES); /* One read is too small for two batches. */
+    assert_int_equal(f->group->ranges, BATCHES); /* Each read holds only one batch. */
 }
 
 /* A replica whose disk has failed is not reopened, so the file stays missing. */
-static void test_scrub_with_missing_file_skips_partition(void **state)
+static void test_scrub_skips_partition_with_missing_file(void **state)
 {
     struct fixture *f = *state;
     add(f, BATCHES);
@@ -117,7 +117,7 @@ static void test_scrub_pass_ignores_data_appended_after_it_started(void **state)
     assert_int_equal(scrub(f)->bytes, stored);
 }
 
-static void test_scrub_pass_with_corrupt_partition_completes(void **state)
+static void test_scrub_pass_completes_despite_corrupt_partition(void **state)
 {
     struct fixture *f = *state;
     add(f, BATCHES);
@@ -129,7 +129,7 @@ static void test_scrub_pass_with_corrupt_partition_completes(void **state)
     assert_int_equal(scrub(f)->bytes, 0);
 }
 
-static void test_scrub_after_concurrent_retention_resumes_at_log_start(void **state)
+static void test_scrub_resumes_at_log_start_after_retention_deletes_its_range(void **state)
 {
     struct fixture *f = *state;
     add(f, 2);
@@ -143,7 +143,7 @@ static void test_scrub_after_concurrent_retention_resumes_at_log_start(void **st
     assert_int_equal(scrub(f)->bytes, f->group->batches[1].bytes.size);
 }
 
-static void test_partition_stopped_during_scrub_read_closes_cleanly(void **state)
+static void test_partition_closes_cleanly_during_scrub_read(void **state)
 {
     struct fixture *f = *state;
     add(f, BATCHES);
@@ -163,12 +163,12 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_scrub_pass_reads_all_data_once_at_configured_rate),
-        TEST(test_scrub_with_missing_file_skips_partition),
+        TEST(test_scrub_skips_partition_with_missing_file),
         TEST(test_scrub_repeats_after_interval_and_includes_new_data),
         TEST(test_scrub_pass_ignores_data_appended_after_it_started),
-        TEST(test_scrub_pass_with_corrupt_partition_completes),
-        TEST(test_scrub_after_concurrent_retention_resumes_at_log_start),
-        TEST(test_partition_stopped_during_scrub_read_closes_cleanly),
+        TEST(test_scrub_pass_completes_despite_corrupt_partition),
+        TEST(test_scrub_resumes_at_log_start_after_retention_deletes_its_range),
+        TEST(test_partition_closes_cleanly_during_scrub_read),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -116,8 +116,8 @@ static int send_records(struct test *t, enum batch_codec codec)
     return send_payload(t, codec);
 }
 
-/* Asserts that the batch to store is intact, portable and has the records that were sent. Returns its header.
- */
+/* Asserts that the resulting batch is intact, is readable by all consumers, and has the records that were
+ * sent. Returns its header. */
 static struct batch_header assert_stored(const struct test *t, enum batch_codec codec)
 {
     const struct slice *batch = t->result.recompressed.size > 0 ? &t->result.recompressed : &t->sent;
@@ -197,7 +197,7 @@ static void test_attributes_reserved_for_broker_are_cleared(void **state)
 
 /* ---- timestamps ---- */
 
-static void test_timestamp_of_any_record_beyond_limit_is_rejected(void **state)
+static void test_batch_is_rejected_if_any_timestamp_exceeds_limit(void **state)
 {
     struct test *t = *state;
     add_record(t, 0, 10);
@@ -222,7 +222,7 @@ static void test_timestamp_of_any_record_beyond_limit_is_rejected(void **state)
     assert_int_equal(send_records(t, BATCH_NONE), 0);
 }
 
-static void test_timestamp_extremes_without_limit_are_accepted(void **state)
+static void test_extreme_timestamps_are_accepted_when_no_limit_is_set(void **state)
 {
     struct test *t = *state;
     t->header.base_timestamp_ms = 0;
@@ -238,7 +238,7 @@ static void test_timestamp_extremes_without_limit_are_accepted(void **state)
 
 /* ---- records ---- */
 
-static void test_records_malformed_are_rejected_in_every_codec(void **state)
+static void test_malformed_records_are_rejected_in_every_codec(void **state)
 {
     static const struct {
         int32_t count;
@@ -269,7 +269,7 @@ static void test_records_malformed_are_rejected_in_every_codec(void **state)
     }
 }
 
-static void test_stream_truncated_or_extended_is_rejected(void **state)
+static void test_payload_with_missing_or_extra_bytes_is_rejected(void **state)
 {
     struct test *t = *state;
     add_record(t, 0, 1000);
@@ -296,7 +296,7 @@ static void test_records_over_decompression_limit_are_rejected(void **state)
     assert_reason(t, "after decompression");
 }
 
-/* ---- framings that some consumers cannot read ---- */
+/* ---- compression formats that some consumers cannot read ---- */
 
 static void assert_made_portable(struct test *t, enum batch_codec codec)
 {
@@ -305,7 +305,7 @@ static void assert_made_portable(struct test *t, enum batch_codec codec)
     assert_stored(t, codec);
 }
 
-static void test_framing_several_frames_become_one(void **state)
+static void test_multiple_compression_frames_are_merged_into_one(void **state)
 {
     static const enum batch_codec codecs[] = {BATCH_GZIP, BATCH_LZ4, BATCH_ZSTD};
     static const unsigned char skippable_frame[] = {0x50, 0x2a, 0x4d, 0x18, 0, 0, 0, 0};
@@ -336,7 +336,7 @@ static void encode_lz4(struct test *t, LZ4F_frameInfo_t frame)
     assert_false(LZ4F_isError(t->payload.size));
 }
 
-static void test_framing_lz4_linked_blocks_become_independent(void **state)
+static void test_linked_lz4_blocks_are_recompressed_as_independent_blocks(void **state)
 {
     struct test *t = *state;
     add_record(t, 0, 200000);
@@ -350,7 +350,7 @@ static void test_framing_lz4_linked_blocks_become_independent(void **state)
     assert_int_equal(t->result.recompressed.size, 0);
 }
 
-static void test_framing_snappy_unknown_version_is_replaced(void **state)
+static void test_snappy_stream_with_unknown_version_is_recompressed(void **state)
 {
     enum { VERSION_AT = 8 };
     struct test *t = *state;
@@ -360,7 +360,7 @@ static void test_framing_snappy_unknown_version_is_replaced(void **state)
     assert_made_portable(t, BATCH_SNAPPY);
 }
 
-static void test_framing_zstd_huge_window_is_replaced(void **state)
+static void test_zstd_frame_with_huge_window_is_recompressed(void **state)
 {
     struct test *t = *state;
     add_record(t, 0, 10);
@@ -429,15 +429,15 @@ int main(void)
         TEST(test_valid_batch_is_stored_as_sent),
         TEST(test_wrong_max_timestamp_is_corrected_from_records),
         TEST(test_attributes_reserved_for_broker_are_cleared),
-        TEST(test_timestamp_of_any_record_beyond_limit_is_rejected),
-        TEST(test_timestamp_extremes_without_limit_are_accepted),
-        TEST(test_records_malformed_are_rejected_in_every_codec),
-        TEST(test_stream_truncated_or_extended_is_rejected),
+        TEST(test_batch_is_rejected_if_any_timestamp_exceeds_limit),
+        TEST(test_extreme_timestamps_are_accepted_when_no_limit_is_set),
+        TEST(test_malformed_records_are_rejected_in_every_codec),
+        TEST(test_payload_with_missing_or_extra_bytes_is_rejected),
         TEST(test_records_over_decompression_limit_are_rejected),
-        TEST(test_framing_several_frames_become_one),
-        TEST(test_framing_lz4_linked_blocks_become_independent),
-        TEST(test_framing_snappy_unknown_version_is_replaced),
-        TEST(test_framing_zstd_huge_window_is_replaced),
+        TEST(test_multiple_compression_frames_are_merged_into_one),
+        TEST(test_linked_lz4_blocks_are_recompressed_as_independent_blocks),
+        TEST(test_snappy_stream_with_unknown_version_is_recompressed),
+        TEST(test_zstd_frame_with_huge_window_is_recompressed),
         TEST(test_compression_type_converts_every_codec),
         TEST(test_higher_compression_level_produces_smaller_batch),
         TEST(test_max_message_bytes_applies_after_recompression),

@@ -106,7 +106,7 @@ static int stop(void **state)
     return 0;
 }
 
-static void test_auto_create_with_opt_in_creates_topic(void **state)
+static void test_topic_is_auto_created_when_client_opts_in(void **state)
 {
     (void)state;
     start(allow_creation);
@@ -114,7 +114,7 @@ static void test_auto_create_with_opt_in_creates_topic(void **state)
     assert_int_equal(lookup_one(kafka_lookup, "by-kafka", true), PARTITIONS);
 }
 
-static void test_auto_create_without_opt_in_creates_nothing(void **state)
+static void test_topic_is_not_auto_created_unless_client_opts_in(void **state)
 {
     (void)state;
     start(allow_creation);
@@ -123,7 +123,7 @@ static void test_auto_create_without_opt_in_creates_nothing(void **state)
     assert_int_equal(lookup_one(native_lookup, "orders", false), ERR_UNKNOWN_TOPIC);
 }
 
-static void test_auto_create_with_setting_off_creates_nothing(void **state)
+static void test_topic_is_not_auto_created_when_setting_is_off(void **state)
 {
     (void)state;
     start(forbid_creation);
@@ -131,7 +131,7 @@ static void test_auto_create_with_setting_off_creates_nothing(void **state)
     assert_int_equal(lookup_one(kafka_lookup, "orders", true), ERR_UNKNOWN_TOPIC);
 }
 
-static void test_auto_create_with_invalid_name_reports_it(void **state)
+static void test_auto_creation_reports_invalid_topic_name(void **state)
 {
     (void)state;
     start(allow_creation);
@@ -154,7 +154,7 @@ static void check_limit(lookup_fn lookup, const char *prefix)
     assert_int_equal(results[NAMES_MAX - 1], PARTITIONS);
 }
 
-static void test_auto_create_over_limit_continues_with_next_request(void **state)
+static void test_topics_beyond_per_request_limit_are_auto_created_by_next_request(void **state)
 {
     (void)state;
     start(allow_creation);
@@ -165,11 +165,12 @@ static void test_auto_create_over_limit_continues_with_next_request(void **state
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_auto_create_with_opt_in_creates_topic, stop),
-        cmocka_unit_test_teardown(test_auto_create_without_opt_in_creates_nothing, stop),
-        cmocka_unit_test_teardown(test_auto_create_with_setting_off_creates_nothing, stop),
-        cmocka_unit_test_teardown(test_auto_create_with_invalid_name_reports_it, stop),
-        cmocka_unit_test_teardown(test_auto_create_over_limit_continues_with_next_request, stop),
+        cmocka_unit_test_teardown(test_topic_is_auto_created_when_client_opts_in, stop),
+        cmocka_unit_test_teardown(test_topic_is_not_auto_created_unless_client_opts_in, stop),
+        cmocka_unit_test_teardown(test_topic_is_not_auto_created_when_setting_is_off, stop),
+        cmocka_unit_test_teardown(test_auto_creation_reports_invalid_topic_name, stop),
+        cmocka_unit_test_teardown(test_topics_beyond_per_request_limit_are_auto_created_by_next_request,
+                                  stop),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

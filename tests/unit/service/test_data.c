@@ -36,7 +36,7 @@ static void open_cluster(void **state, unsigned nodes)
     create_topic(&c, "t", 1, nodes, id);
     leader = find_leader(&c, "t", 0, 0) - 1;
     client_close(&c);
-    sim_run_for(cluster.sim, 100 * NS_PER_MS); /* Every replica learns the leader in this time. */
+    sim_run_for(cluster.sim, 100 * NS_PER_MS); /* Wait until every replica knows the leader. */
     partition = partition_id_of(id, 0);
     for (unsigned i = 0; i < nodes; i++)
         session_init(&sessions[i], &cluster.nodes[i]->service, "test", "127.0.0.1:1");
@@ -139,7 +139,7 @@ static void test_produce_to_missing_partition_fails(void **state)
     assert_int_equal(a.call.partition.route.kind, ROUTE_UNKNOWN);
 }
 
-static void test_produce_without_capacity_waits_in_order(void **state)
+static void test_produce_requests_wait_in_order_while_node_is_at_capacity(void **state)
 {
     (void)state;
     enum { BATCHES = 5 };
@@ -158,7 +158,7 @@ static void slow_down_disk(void)
     sim_disk_latency(cluster.hosts[0], 1500 * NS_PER_MS, 1500 * NS_PER_MS);
 }
 
-static void test_produce_without_capacity_for_too_long_fails(void **state)
+static void test_produce_fails_after_waiting_too_long_for_capacity(void **state)
 {
     (void)state;
     struct append first, second;
@@ -172,7 +172,7 @@ static void test_produce_without_capacity_for_too_long_fails(void **state)
     await(&first.outcome);
 }
 
-static void test_produce_canceled_while_waiting_is_not_stored(void **state)
+static void test_waiting_batch_is_not_stored_after_cancellation(void **state)
 {
     (void)state;
     struct append first, canceled, last;
@@ -248,7 +248,7 @@ static void assert_returns(struct read *r, unsigned batches)
     assert_int_equal(r->result.next_offset, batches * BATCH_RECORDS);
 }
 
-static void test_fetch_below_min_bytes_waits_for_enough_records(void **state)
+static void test_fetch_waits_until_min_bytes_are_available(void **state)
 {
     (void)state;
     struct read r;
@@ -262,7 +262,7 @@ static void test_fetch_below_min_bytes_waits_for_enough_records(void **state)
     assert_int_equal(sessions[0].service->fetch_waits, 1);
 }
 
-static void test_fetch_at_its_deadline_returns_available_records(void **state)
+static void test_fetch_returns_available_records_at_its_deadline(void **state)
 {
     (void)state;
     struct read r;
@@ -275,7 +275,7 @@ static void test_fetch_at_its_deadline_returns_available_records(void **state)
     assert_in_range(r.outcome.took_ms, 499, 502);
 }
 
-static void test_fetch_with_full_result_ignores_min_bytes(void **state)
+static void test_fetch_ignores_min_bytes_once_max_bytes_is_reached(void **state)
 {
     (void)state;
     struct read r;
@@ -285,7 +285,7 @@ static void test_fetch_with_full_result_ignores_min_bytes(void **state)
     assert_returns(&r, 1);
 }
 
-static void test_fetch_expired_or_canceled_stops_waiting(void **state)
+static void test_expired_or_canceled_fetch_stops_waiting(void **state)
 {
     (void)state;
     struct read expired, canceled;
@@ -315,7 +315,7 @@ static unsigned lose_majority(void)
     return survivor;
 }
 
-static void test_calls_without_leader_wait_and_then_fail(void **state)
+static void test_requests_wait_and_then_fail_when_partition_has_no_leader(void **state)
 {
     (void)state;
     struct append a;
@@ -337,7 +337,7 @@ static void fail_on_open(void *data, int status)
     fail_msg("a closed cursor reported status %d", status);
 }
 
-static void test_calls_canceled_without_leader_stop_waiting(void **state)
+static void test_canceled_requests_stop_waiting_for_leader(void **state)
 {
     (void)state;
     static const struct cursor_callbacks callbacks = {.opened = fail_on_open};
@@ -360,15 +360,15 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_produce_to_follower_is_redirected_with_leader_and_epoch, three_nodes),
         TEST(test_produce_to_missing_partition_fails, one_node),
-        TEST(test_produce_without_capacity_waits_in_order, one_node),
-        TEST(test_produce_without_capacity_for_too_long_fails, one_node),
-        TEST(test_produce_canceled_while_waiting_is_not_stored, one_node),
-        TEST(test_fetch_below_min_bytes_waits_for_enough_records, one_node),
-        TEST(test_fetch_at_its_deadline_returns_available_records, one_node),
-        TEST(test_fetch_with_full_result_ignores_min_bytes, one_node),
-        TEST(test_fetch_expired_or_canceled_stops_waiting, one_node),
-        TEST(test_calls_without_leader_wait_and_then_fail, three_nodes),
-        TEST(test_calls_canceled_without_leader_stop_waiting, three_nodes),
+        TEST(test_produce_requests_wait_in_order_while_node_is_at_capacity, one_node),
+        TEST(test_produce_fails_after_waiting_too_long_for_capacity, one_node),
+        TEST(test_waiting_batch_is_not_stored_after_cancellation, one_node),
+        TEST(test_fetch_waits_until_min_bytes_are_available, one_node),
+        TEST(test_fetch_returns_available_records_at_its_deadline, one_node),
+        TEST(test_fetch_ignores_min_bytes_once_max_bytes_is_reached, one_node),
+        TEST(test_expired_or_canceled_fetch_stops_waiting, one_node),
+        TEST(test_requests_wait_and_then_fail_when_partition_has_no_leader, three_nodes),
+        TEST(test_canceled_requests_stop_waiting_for_leader, three_nodes),
     };
     bytes_init(&batch);
     make_batch(&batch, "a-value-of-about-thirty-bytes", BATCH_RECORDS, 1000);

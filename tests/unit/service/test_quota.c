@@ -49,7 +49,7 @@ static void test_quota_delays_only_bytes_beyond_one_second_burst(void **state)
     quota_close(&q);
 }
 
-static void test_quota_long_term_throughput_matches_rate(void **state)
+static void test_long_term_throughput_matches_quota(void **state)
 {
     (void)state;
     struct quota q;
@@ -111,7 +111,8 @@ static void test_quota_limits_tracked_clients_and_id_length(void **state)
 enum {
     QUOTA_BYTES_PER_S = 256 * 1024,
     BATCH_BYTES = 320 * 1024,
-    /* The delay for the batch alone. The complete request is slightly larger. */
+    /* The delay that the batch alone causes. The real delay is slightly longer, because the whole request is
+     * charged. */
     DELAY_MIN_MS = 1000 * (BATCH_BYTES - QUOTA_BYTES_PER_S) / QUOTA_BYTES_PER_S,
     DELAY_MAX_MS = DELAY_MIN_MS + 10,
     SEED = 42,
@@ -210,7 +211,7 @@ static void test_produce_over_quota_succeeds_and_delays_next_request(void **stat
     kafka_client_close(&c);
 }
 
-static void test_produce_without_acks_over_quota_delays_next_request(void **state)
+static void test_acks_0_produce_delays_next_request_when_over_quota(void **state)
 {
     (void)state;
     struct kafka_client c;
@@ -311,9 +312,9 @@ static void test_shutdown_does_not_wait_for_throttled_client(void **state)
     kafka_client_close(&c);
 }
 
-/* The shutdown resumes the throttled connection. Its invalid request then closes the connection while the
- * node is iterating over all connections. */
-static void test_shutdown_with_invalid_request_from_throttled_client_succeeds(void **state)
+/* Shutdown resumes reading from the throttled connection. The invalid request then closes that connection
+ * while the node is iterating over its connection list. */
+static void test_shutdown_succeeds_when_throttled_client_has_sent_invalid_request(void **state)
 {
     (void)state;
     static const unsigned char unknown_api[] = {0, 0, 0, 10, 0x7f, 0, 0, 0, 0, 0, 0, 9, 0xff, 0xff};
@@ -334,13 +335,13 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_disabled_quota_delays_no_client),
         cmocka_unit_test(test_quota_delays_only_bytes_beyond_one_second_burst),
-        cmocka_unit_test(test_quota_long_term_throughput_matches_rate),
+        cmocka_unit_test(test_long_term_throughput_matches_quota),
         cmocka_unit_test(test_quota_caps_each_delay_and_keeps_remaining_debt),
         cmocka_unit_test(test_quota_is_tracked_per_client_id),
         cmocka_unit_test(test_quota_limits_tracked_clients_and_id_length),
         cmocka_unit_test_setup_teardown(test_produce_over_quota_succeeds_and_delays_next_request, setup,
                                         local_nodes_tear_down),
-        cmocka_unit_test_setup_teardown(test_produce_without_acks_over_quota_delays_next_request, setup,
+        cmocka_unit_test_setup_teardown(test_acks_0_produce_delays_next_request_when_over_quota, setup,
                                         local_nodes_tear_down),
         cmocka_unit_test_setup_teardown(test_fetch_size_is_limited_to_one_second_of_quota, setup,
                                         local_nodes_tear_down),
@@ -350,7 +351,7 @@ int main(void)
                                         local_nodes_tear_down),
         cmocka_unit_test_setup_teardown(test_shutdown_does_not_wait_for_throttled_client, setup_small,
                                         local_nodes_tear_down),
-        cmocka_unit_test_setup_teardown(test_shutdown_with_invalid_request_from_throttled_client_succeeds,
+        cmocka_unit_test_setup_teardown(test_shutdown_succeeds_when_throttled_client_has_sent_invalid_request,
                                         setup_small, local_nodes_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

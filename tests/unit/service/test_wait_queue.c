@@ -91,7 +91,7 @@ static void elect_leader(struct fixture *f)
         assert_true(f->waiters[i].is_served);
 }
 
-static void test_ordered_waiter_behind_another_is_not_retried(void **state)
+static void test_ordered_request_is_not_retried_while_earlier_one_waits(void **state)
 {
     struct fixture *f = *state;
     add_all(f);
@@ -103,7 +103,7 @@ static void test_ordered_waiter_behind_another_is_not_retried(void **state)
     assert_string_equal(f->retried, "abcd");
 }
 
-static void test_unordered_waiter_behind_another_is_retried(void **state)
+static void test_unordered_request_is_retried_while_earlier_one_waits(void **state)
 {
     struct fixture *f = *state;
     f->waiters[2].waiter.ordered = false;
@@ -114,8 +114,8 @@ static void test_unordered_waiter_behind_another_is_retried(void **state)
     assert_string_equal(f->retried, "abcd");
 }
 
-/* A call that the partition has rejected is added after later calls. */
-static void test_waiters_added_out_of_order_are_retried_by_arrival(void **state)
+/* A call that its partition rejected can enter the queue after calls that arrived later. */
+static void test_requests_are_retried_in_arrival_order_even_if_queued_out_of_order(void **state)
 {
     struct fixture *f = *state;
     for (unsigned i = WAITERS; i-- > 0;)
@@ -129,7 +129,7 @@ static void test_waiters_added_out_of_order_are_retried_by_arrival(void **state)
     assert_string_equal(f->retried, "abcd");
 }
 
-static void test_second_waiter_after_removal_of_first_is_retried(void **state)
+static void test_second_request_is_retried_after_first_is_removed(void **state)
 {
     struct fixture *f = *state;
     add_all(f);
@@ -141,7 +141,7 @@ static void test_second_waiter_after_removal_of_first_is_retried(void **state)
     assert_string_equal(f->retried, "bcd");
 }
 
-static void test_wake_of_one_partition_retries_no_other(void **state)
+static void test_waking_one_partition_retries_only_its_requests(void **state)
 {
     struct fixture *f = *state;
     add_all(f);
@@ -154,7 +154,7 @@ static void test_wake_of_one_partition_retries_no_other(void **state)
 }
 
 /* Each call waits for a different partition, as after the failure of a node that led all of them. */
-static void test_poll_with_thousands_of_queues_runs_less_often(void **state)
+static void test_retries_are_less_frequent_when_thousands_of_partitions_wait(void **state)
 {
     struct fixture *f = *state;
     enum { MANY = 4000 };
@@ -177,12 +177,12 @@ static void test_poll_with_thousands_of_queues_runs_less_often(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_ordered_waiter_behind_another_is_not_retried),
-        TEST(test_unordered_waiter_behind_another_is_retried),
-        TEST(test_waiters_added_out_of_order_are_retried_by_arrival),
-        TEST(test_second_waiter_after_removal_of_first_is_retried),
-        TEST(test_wake_of_one_partition_retries_no_other),
-        TEST(test_poll_with_thousands_of_queues_runs_less_often),
+        TEST(test_ordered_request_is_not_retried_while_earlier_one_waits),
+        TEST(test_unordered_request_is_retried_while_earlier_one_waits),
+        TEST(test_requests_are_retried_in_arrival_order_even_if_queued_out_of_order),
+        TEST(test_second_request_is_retried_after_first_is_removed),
+        TEST(test_waking_one_partition_retries_only_its_requests),
+        TEST(test_retries_are_less_frequent_when_thousands_of_partitions_wait),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,7 +13,8 @@
 enum { LOCAL_NODES_MAX = 3 };
 
 struct local_nodes {
-    struct env *env; /* Environment for clients; node 1's in a simulation. */
+    /* The environment for clients. In a simulation, this is the environment of node 1. */
+    struct env *env;
     struct sim *sim; /* NULL if the nodes run on the real event loop. */
     struct sim_host *hosts[LOCAL_NODES_MAX];
     unsigned count;
@@ -43,7 +44,7 @@ int local_nodes_tear_down(void **state);
 void local_nodes_connect(const struct local_nodes *cluster, unsigned index, struct client *c);
 void local_nodes_stop_node(struct local_nodes *cluster, unsigned index, bool planned);
 void local_nodes_start_node(struct local_nodes *cluster, unsigned index);
-/* Returns the value of a metric without labels of node `index` + 1. */
+/* Returns the value of the unlabeled metric `name` on node `index` + 1. */
 double local_nodes_metric(const struct local_nodes *cluster, unsigned index, const char *name);
 
 /* Creates a topic and waits until every partition has a leader. Stores the topic id in `id`. */

@@ -194,7 +194,7 @@ static void test_busy_connection_does_not_starve_others(void **state)
     free(large_frame);
 }
 
-static void test_small_request_behind_busy_connection_is_read_immediately(void **state)
+static void test_small_request_is_read_immediately_while_another_connection_is_busy(void **state)
 {
     (void)state;
     size_t all, one;
@@ -210,7 +210,7 @@ static void test_small_request_behind_busy_connection_is_read_immediately(void *
     free(small_frame);
 }
 
-static void test_complete_frames_over_memory_limit_are_deferred(void **state)
+static void test_complete_frames_are_deferred_while_memory_limit_is_exceeded(void **state)
 {
     (void)state;
     size_t size;
@@ -230,7 +230,7 @@ static void test_complete_frames_over_memory_limit_are_deferred(void **state)
     free(bytes);
 }
 
-static void test_large_partial_frame_over_memory_limit_is_rejected(void **state)
+static void test_large_partial_frame_is_rejected_while_memory_limit_is_exceeded(void **state)
 {
     (void)state;
     size_t size;
@@ -302,9 +302,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_busy_connection_does_not_starve_others),
-        TEST(test_small_request_behind_busy_connection_is_read_immediately),
-        TEST(test_complete_frames_over_memory_limit_are_deferred),
-        TEST(test_large_partial_frame_over_memory_limit_is_rejected),
+        TEST(test_small_request_is_read_immediately_while_another_connection_is_busy),
+        TEST(test_complete_frames_are_deferred_while_memory_limit_is_exceeded),
+        TEST(test_large_partial_frame_is_rejected_while_memory_limit_is_exceeded),
         TEST(test_slow_sender_is_rate_limited_but_served),
         TEST(test_paused_slow_senders_are_all_resumed),
         TEST(test_small_frames_and_tcp_segments_are_not_rate_limited),

@@ -234,7 +234,7 @@ static unsigned count_native_responses(uint16_t type)
 
 /* ---- tests ---- */
 
-static void test_kafka_requests_behind_metadata_are_served(void **state)
+static void test_kafka_requests_queued_behind_metadata_are_served_after_disconnect(void **state)
 {
     (void)state;
     for (enum ending ending = HALF_CLOSE; ending <= RESET; ending++) {
@@ -245,7 +245,7 @@ static void test_kafka_requests_behind_metadata_are_served(void **state)
     }
 }
 
-static void test_kafka_requests_under_back_pressure_are_served(void **state)
+static void test_kafka_requests_delayed_by_back_pressure_are_served_after_disconnect(void **state)
 {
     (void)state;
     for (enum ending ending = HALF_CLOSE; ending <= RESET; ending++) {
@@ -256,7 +256,7 @@ static void test_kafka_requests_under_back_pressure_are_served(void **state)
     }
 }
 
-static void test_kafka_long_polls_and_joins_end_early(void **state)
+static void test_kafka_long_polls_and_joins_end_early_on_disconnect(void **state)
 {
     (void)state;
     find_leader(&observer, "__consumer_offsets", 0, 0);
@@ -271,13 +271,14 @@ static void test_kafka_long_polls_and_joins_end_early(void **state)
     }
 }
 
-static void test_kafka_join_of_leaving_client_takes_effect(void **state)
+static void test_kafka_join_takes_effect_even_if_client_has_disconnected(void **state)
 {
     (void)state;
     find_leader(&observer, "__consumer_offsets", 0, 0);
     for (enum ending ending = HALF_CLOSE; ending <= RESET; ending++) {
         double members = local_nodes_metric(&cluster, 0, "flotilla_group_members");
-        add_kafka_long_poll(); /* The join starts only after the node has seen the end of the input. */
+        /* The long poll delays the join until the node has seen the disconnect. */
+        add_kafka_long_poll();
         add_kafka_join();
         add_kafka_produces(1, 0);
         send_kafka(ending);
@@ -298,7 +299,7 @@ static void test_kafka_requests_before_bad_or_partial_frame_are_served(void **st
     }
 }
 
-static void test_native_requests_under_back_pressure_are_served(void **state)
+static void test_native_requests_delayed_by_back_pressure_are_served_after_disconnect(void **state)
 {
     (void)state;
     for (enum ending ending = HALF_CLOSE; ending <= RESET; ending++) {
@@ -309,7 +310,7 @@ static void test_native_requests_under_back_pressure_are_served(void **state)
     }
 }
 
-static void test_native_long_poll_ends_early(void **state)
+static void test_native_long_poll_ends_early_on_half_close(void **state)
 {
     (void)state;
     add_native_hello();
@@ -356,7 +357,7 @@ static bool has_request(void *data)
     return !has_no_request(data);
 }
 
-static void test_kafka_requests_behind_quota_are_served_at_its_rate(void **state)
+static void test_throttled_kafka_requests_are_served_at_quota_rate_after_disconnect(void **state)
 {
     enum { COUNT = 50, ALL_MS = 120000 };
     struct local_nodes simulated;
@@ -414,15 +415,15 @@ static void test_closed_connection_with_stalled_request_is_released(void **state
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_kafka_requests_behind_metadata_are_served),
-        cmocka_unit_test(test_kafka_requests_under_back_pressure_are_served),
-        cmocka_unit_test(test_kafka_long_polls_and_joins_end_early),
-        cmocka_unit_test(test_kafka_join_of_leaving_client_takes_effect),
+        cmocka_unit_test(test_kafka_requests_queued_behind_metadata_are_served_after_disconnect),
+        cmocka_unit_test(test_kafka_requests_delayed_by_back_pressure_are_served_after_disconnect),
+        cmocka_unit_test(test_kafka_long_polls_and_joins_end_early_on_disconnect),
+        cmocka_unit_test(test_kafka_join_takes_effect_even_if_client_has_disconnected),
         cmocka_unit_test(test_kafka_requests_before_bad_or_partial_frame_are_served),
-        cmocka_unit_test(test_native_requests_under_back_pressure_are_served),
-        cmocka_unit_test(test_native_long_poll_ends_early),
+        cmocka_unit_test(test_native_requests_delayed_by_back_pressure_are_served_after_disconnect),
+        cmocka_unit_test(test_native_long_poll_ends_early_on_half_close),
         cmocka_unit_test(test_native_requests_before_bad_frame_get_responses),
-        cmocka_unit_test(test_kafka_requests_behind_quota_are_served_at_its_rate),
+        cmocka_unit_test(test_throttled_kafka_requests_are_served_at_quota_rate_after_disconnect),
         cmocka_unit_test(test_closed_connection_with_stalled_request_is_released),
     };
     return cmocka_run_group_tests(tests, set_up_node, tear_down_node);

@@ -188,7 +188,8 @@ static void assert_health_check_passes_after(const char *text, bool is_request)
     }
     exchange(&c, &f, "GET /livez HTTP/1.1\r\n" CLOSE);
     assert_non_null(strstr(c.input, "hello"));
-    /* This connection is among the first 128 and still open, so the check did not wait for their timeout. */
+    /* This early connection is still open, which proves that the health check did not wait for idle
+     * connections to time out. */
     ssize_t received;
     while ((received = recv(sockets[120], &byte, 1, MSG_DONTWAIT)) > 0)
         continue;
@@ -198,7 +199,7 @@ static void assert_health_check_passes_after(const char *text, bool is_request)
     stop(&f);
 }
 
-static void test_health_check_with_idle_connections_passes(void **state)
+static void test_health_check_passes_despite_idle_connections(void **state)
 {
     (void)state;
     assert_health_check_passes_after("", false);
@@ -206,7 +207,7 @@ static void test_health_check_with_idle_connections_passes(void **state)
     assert_health_check_passes_after("GET / HTTP/1.1\r\nHost: x\r\n\r\n", true);
 }
 
-static void test_health_check_with_unread_responses_passes(void **state)
+static void test_health_check_passes_despite_unread_responses(void **state)
 {
     static const char request[] = "GET /large HTTP/1.1\r\n" CLOSE;
     struct fixture f;
@@ -269,7 +270,7 @@ static void test_unread_response_counts_against_memory_limit(void **state)
 
 /* Thousands of metrics are printed in several steps. The endpoint returns 503 if no memory is available for
  * them. */
-static void test_metrics_over_memory_limit_return_503(void **state)
+static void test_metrics_endpoint_returns_503_when_memory_limit_is_reached(void **state)
 {
     (void)state;
     enum { MANY = 2000 };
@@ -294,7 +295,7 @@ static void test_metrics_over_memory_limit_return_503(void **state)
     metrics_close(&metrics);
 }
 
-static void test_start_with_used_port_or_unknown_host_fails(void **state)
+static void test_start_fails_on_used_port_or_unknown_host(void **state)
 {
     (void)state;
     struct fixture f;
@@ -308,7 +309,7 @@ static void test_start_with_used_port_or_unknown_host_fails(void **state)
 }
 
 /* Clients that are idle or never finish their request do not delay the shutdown. */
-static void test_stop_with_open_connections_closes_them(void **state)
+static void test_stop_closes_open_connections(void **state)
 {
     (void)state;
     struct fixture f;
@@ -331,13 +332,13 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_get_and_head_return_the_handler_response),
         cmocka_unit_test(test_invalid_requests_do_not_reach_the_handler),
-        cmocka_unit_test(test_health_check_with_idle_connections_passes),
-        cmocka_unit_test(test_health_check_with_unread_responses_passes),
+        cmocka_unit_test(test_health_check_passes_despite_idle_connections),
+        cmocka_unit_test(test_health_check_passes_despite_unread_responses),
         cmocka_unit_test(test_response_built_in_steps_is_complete),
         cmocka_unit_test(test_unread_response_counts_against_memory_limit),
-        cmocka_unit_test(test_metrics_over_memory_limit_return_503),
-        cmocka_unit_test(test_start_with_used_port_or_unknown_host_fails),
-        cmocka_unit_test(test_stop_with_open_connections_closes_them),
+        cmocka_unit_test(test_metrics_endpoint_returns_503_when_memory_limit_is_reached),
+        cmocka_unit_test(test_start_fails_on_used_port_or_unknown_host),
+        cmocka_unit_test(test_stop_closes_open_connections),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

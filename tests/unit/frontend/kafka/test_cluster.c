@@ -46,7 +46,7 @@ describe_partitions(struct kafka_node *n, int32_t limit,
     return response;
 }
 
-static void test_describe_topic_partitions_over_limit_is_paginated(void **state)
+static void test_describe_topic_partitions_paginates_long_results(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_describe_topic_partitions_request_cursor cursor = {kafka_string_of("b"), 1};
@@ -98,7 +98,7 @@ static void test_describe_log_dirs_lists_existing_partitions(void **state)
     assert_int_equal(kafka_client_delete_topic(&n->client, "dirs"), 0);
 }
 
-static void test_elect_leaders_with_preferred_leader_reports_election_not_needed(void **state)
+static void test_elect_leaders_reports_not_needed_when_preferred_replica_leads(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_elect_leaders_request_topic topic = {kafka_string_of("elect"), {(int32_t[]){0, 9}, 2}};
@@ -193,7 +193,7 @@ static void assert_lists_all_topics(struct local_nodes *cluster, bool expected)
     assert_int_equal(gets_response(cluster, KAFKA_API_DESCRIBE_TOPIC_PARTITIONS, &describe), expected);
 }
 
-static void test_listing_all_topics_with_failed_metadata_replica_closes_connection(void **state)
+static void test_listing_all_topics_closes_connection_when_metadata_replica_has_failed(void **state)
 {
     (void)state;
     struct kafka_node n;
@@ -210,7 +210,7 @@ static bool has_no_controller(void *data)
     return cluster_controller(data) == 0;
 }
 
-static void test_listing_all_topics_without_controller_succeeds(void **state)
+static void test_listing_all_topics_succeeds_without_controller(void **state)
 {
     (void)state;
     struct kafka_node n;
@@ -223,9 +223,9 @@ static void test_listing_all_topics_without_controller_succeeds(void **state)
     local_nodes_close(&n.cluster);
 }
 
-/* The topic may have gained partitions that this node has not seen. LEADER_NOT_AVAILABLE would be fatal to
- * the Java consumer. */
-static void test_fetch_of_unknown_partition_without_controller_is_retriable(void **state)
+/* The topic may have new partitions that this node has not seen, so the error must be retriable. It must not
+ * be LEADER_NOT_AVAILABLE, which is fatal to the Java consumer. */
+static void test_fetch_of_unknown_partition_is_retriable_while_there_is_no_controller(void **state)
 {
     (void)state;
     struct kafka_node n;
@@ -248,7 +248,7 @@ static void test_fetch_of_unknown_partition_without_controller_is_retriable(void
     local_nodes_close(&n.cluster);
 }
 
-static void test_listing_all_topics_on_single_node_with_failed_metadata_replica_succeeds(void **state)
+static void test_single_node_lists_all_topics_even_if_metadata_replica_has_failed(void **state)
 {
     (void)state;
     struct kafka_node n;
@@ -286,7 +286,7 @@ static int64_t committed_offset(struct kafka_client *c)
     return response.topics.items[0].partitions.items[0].committed_offset;
 }
 
-static void test_offset_delete_of_unknown_topic_with_stale_metadata_deletes_nothing(void **state)
+static void test_offset_delete_deletes_nothing_when_stale_metadata_lacks_a_topic(void **state)
 {
     (void)state;
     struct kafka_node n;
@@ -323,15 +323,15 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_describe_cluster_returns_brokers_and_controller),
-        cmocka_unit_test(test_describe_topic_partitions_over_limit_is_paginated),
+        cmocka_unit_test(test_describe_topic_partitions_paginates_long_results),
         cmocka_unit_test(test_describe_log_dirs_lists_existing_partitions),
-        cmocka_unit_test(test_elect_leaders_with_preferred_leader_reports_election_not_needed),
+        cmocka_unit_test(test_elect_leaders_reports_not_needed_when_preferred_replica_leads),
         cmocka_unit_test(test_admin_apis_respond_at_every_version),
-        cmocka_unit_test(test_listing_all_topics_with_failed_metadata_replica_closes_connection),
-        cmocka_unit_test(test_listing_all_topics_without_controller_succeeds),
-        cmocka_unit_test(test_fetch_of_unknown_partition_without_controller_is_retriable),
-        cmocka_unit_test(test_listing_all_topics_on_single_node_with_failed_metadata_replica_succeeds),
-        cmocka_unit_test(test_offset_delete_of_unknown_topic_with_stale_metadata_deletes_nothing),
+        cmocka_unit_test(test_listing_all_topics_closes_connection_when_metadata_replica_has_failed),
+        cmocka_unit_test(test_listing_all_topics_succeeds_without_controller),
+        cmocka_unit_test(test_fetch_of_unknown_partition_is_retriable_while_there_is_no_controller),
+        cmocka_unit_test(test_single_node_lists_all_topics_even_if_metadata_replica_has_failed),
+        cmocka_unit_test(test_offset_delete_deletes_nothing_when_stale_metadata_lacks_a_topic),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

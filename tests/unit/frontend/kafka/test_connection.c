@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-static void test_api_versions_with_unsupported_version_lists_supported_versions(void **state)
+static void test_api_versions_lists_supported_versions_when_request_is_too_new(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -57,7 +57,7 @@ static void test_malformed_request_closes_only_its_connection(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_api_versions_with_unsupported_version_lists_supported_versions),
+        cmocka_unit_test(test_api_versions_lists_supported_versions_when_request_is_too_new),
         cmocka_unit_test(test_malformed_request_closes_only_its_connection),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);

@@ -75,7 +75,7 @@ static void test_offset_for_leader_epoch_returns_end_of_each_epoch(void **state)
 
 /* The lookup completes synchronously for an empty partition. The handler must iterate over such partitions,
  * because recursion would overflow the stack. */
-static void test_offset_for_leader_epoch_of_many_empty_partitions_does_not_overflow_stack(void **state)
+static void test_epoch_lookup_does_not_overflow_stack_on_many_empty_partitions(void **state)
 {
     struct kafka_node *n = *state;
     enum { TIMES = 30000, STACK_BYTES = 512 * 1024 };
@@ -104,7 +104,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_offset_for_leader_epoch_returns_end_of_each_epoch),
-        cmocka_unit_test(test_offset_for_leader_epoch_of_many_empty_partitions_does_not_overflow_stack),
+        cmocka_unit_test(test_epoch_lookup_does_not_overflow_stack_on_many_empty_partitions),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

@@ -79,9 +79,9 @@ static void stop(struct kafka_client *c)
     local_nodes_close(&cluster);
 }
 
-/* The client may detect the failure before the node that it queries does. A redirect to the dead leader would
- * cost the client a second. */
-static void test_metadata_after_leader_crash_does_not_return_dead_leader(void **state)
+/* A client may notice that the leader has crashed before the other nodes do. If they still returned the dead
+ * leader, the client would lose a second. */
+static void test_metadata_does_not_return_crashed_leader(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++) {
@@ -108,7 +108,7 @@ static void test_dead_broker_stays_in_metadata_for_a_grace_period(void **state)
 }
 
 /* A group coordinator is a partition leader, so FindCoordinator must not return a dead node either. */
-static void test_find_coordinator_after_crash_does_not_return_dead_node(void **state)
+static void test_find_coordinator_does_not_return_crashed_node(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++) {
@@ -120,7 +120,7 @@ static void test_find_coordinator_after_crash_does_not_return_dead_node(void **s
     }
 }
 
-/* The heartbeat reaches the new coordinator while the first entry of its term waits for the disks. */
+/* The heartbeat reaches the new coordinator before it has committed the first entry of its term. */
 static void test_heartbeat_to_a_new_coordinator_waits_until_it_is_ready(void **state)
 {
     (void)state;
@@ -194,7 +194,7 @@ static int16_t describe_group(struct kafka_client *c)
 
 /* The coordinator has not detected its isolation yet, and its successor may already have changed the
  * group. */
-static void test_describe_groups_on_isolated_coordinator_fails(void **state)
+static void test_describe_groups_fails_on_isolated_coordinator(void **state)
 {
     (void)state;
     struct kafka_client c;
@@ -224,10 +224,10 @@ static int16_t fetch_offset(struct kafka_client *c, const char *name)
     return response.error_code;
 }
 
-/* A disk failure stops the coordinator's metadata replica, so the coordinator has the committed offsets of a
- * newer topic but not its name. Reporting "no committed offset" would make consumers reset to the start or
- * the end of the topic. */
-static void test_offset_fetch_with_stale_metadata_returns_retriable_error(void **state)
+/* A disk failure stops the coordinator's metadata replica. The coordinator then holds committed offsets for a
+ * new topic whose name it does not know. If it reported "no committed offset", consumers would reset to the
+ * start or the end of the topic. */
+static void test_offset_fetch_returns_retriable_error_when_metadata_is_stale(void **state)
 {
     (void)state;
     unsigned retriable_errors = 0;
@@ -253,7 +253,7 @@ static void test_offset_fetch_with_stale_metadata_returns_retriable_error(void *
     assert_true(retriable_errors > 0);
 }
 
-static void test_metadata_with_frozen_leader_responds_within_probe_timeout(void **state)
+static void test_metadata_responds_within_probe_timeout_when_leader_is_frozen(void **state)
 {
     (void)state;
     struct kafka_client c;
@@ -272,14 +272,14 @@ static void test_metadata_with_frozen_leader_responds_within_probe_timeout(void 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_offset_fetch_with_stale_metadata_returns_retriable_error),
-        cmocka_unit_test(test_metadata_after_leader_crash_does_not_return_dead_leader),
-        cmocka_unit_test(test_find_coordinator_after_crash_does_not_return_dead_node),
+        cmocka_unit_test(test_offset_fetch_returns_retriable_error_when_metadata_is_stale),
+        cmocka_unit_test(test_metadata_does_not_return_crashed_leader),
+        cmocka_unit_test(test_find_coordinator_does_not_return_crashed_node),
         cmocka_unit_test(test_heartbeat_to_a_new_coordinator_waits_until_it_is_ready),
         cmocka_unit_test(test_commit_to_new_coordinator_waits_until_it_is_ready),
-        cmocka_unit_test(test_describe_groups_on_isolated_coordinator_fails),
+        cmocka_unit_test(test_describe_groups_fails_on_isolated_coordinator),
         cmocka_unit_test(test_dead_broker_stays_in_metadata_for_a_grace_period),
-        cmocka_unit_test(test_metadata_with_frozen_leader_responds_within_probe_timeout),
+        cmocka_unit_test(test_metadata_responds_within_probe_timeout_when_leader_is_frozen),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

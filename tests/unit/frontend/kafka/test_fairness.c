@@ -103,7 +103,7 @@ static int32_t begin_long_search(void)
     return correlation;
 }
 
-static void test_single_timestamp_lookup_overtakes_a_long_list(void **state)
+static void test_single_timestamp_lookup_does_not_wait_for_another_clients_long_request(void **state)
 {
     (void)state;
     int32_t correlation = begin_long_search();
@@ -124,7 +124,7 @@ static void test_timestamp_lookups_stop_when_client_disconnects(void **state)
     assert_in_range((sim_now_ns(node.cluster.sim) - from_ns) / READ_NS, 0, LONG_LIST / 100);
 }
 
-static void test_long_list_over_memory_limit_is_rejected(void **state)
+static void test_long_list_offsets_request_is_rejected_when_it_exceeds_memory_limit(void **state)
 {
     (void)state;
     int32_t correlation = begin_long_search();
@@ -209,9 +209,9 @@ static void test_requests_queued_behind_long_poll_span_several_loop_iterations(v
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_single_timestamp_lookup_overtakes_a_long_list),
+        TEST(test_single_timestamp_lookup_does_not_wait_for_another_clients_long_request),
         TEST(test_timestamp_lookups_stop_when_client_disconnects),
-        TEST(test_long_list_over_memory_limit_is_rejected),
+        TEST(test_long_list_offsets_request_is_rejected_when_it_exceeds_memory_limit),
         TEST(test_requests_queued_behind_long_poll_span_several_loop_iterations),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

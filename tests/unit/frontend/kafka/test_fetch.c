@@ -69,8 +69,8 @@ static int teardown(void **state)
     return local_nodes_tear_down(state);
 }
 
-/* Fetches the topics from index `first` on. Returns the number of topics with records in the response; these
- * must be the first topics of the request. */
+/* Fetches all topics starting at index `first`. Asserts that the topics with records come first in the
+ * response, and returns their number. */
 static unsigned fetch_from(unsigned first, int32_t min_bytes)
 {
     static struct kafka_fetch_request_topic topics[TOPICS];
@@ -104,7 +104,7 @@ static uint64_t elapsed_ms(uint64_t since_ns)
     return (env_clock_ns(cluster.env) - since_ns) / 1000000;
 }
 
-static void test_fetch_on_slow_disk_returns_partial_results(void **state)
+static void test_fetch_returns_partial_results_when_disk_is_slow(void **state)
 {
     (void)state;
     sim_disk_read_latency(cluster.hosts[0], READ_MS * UINT64_C(1000000));
@@ -122,7 +122,7 @@ static void test_fetch_on_slow_disk_returns_partial_results(void **state)
 
 /* The time limit applies only after the first records have been read, so a slow disk causes no empty
  * response. */
-static void test_fetch_on_very_slow_disk_waits_for_first_records(void **state)
+static void test_fetch_waits_for_first_records_even_when_disk_is_very_slow(void **state)
 {
     (void)state;
     sim_disk_read_latency(cluster.hosts[0], 2 * READ_PASS_MAX_MS * UINT64_C(1000000));
@@ -133,8 +133,9 @@ static void test_fetch_on_very_slow_disk_waits_for_first_records(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_fetch_on_slow_disk_returns_partial_results, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_fetch_on_very_slow_disk_waits_for_first_records, setup,
+        cmocka_unit_test_setup_teardown(test_fetch_returns_partial_results_when_disk_is_slow, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_fetch_waits_for_first_records_even_when_disk_is_very_slow, setup,
                                         teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

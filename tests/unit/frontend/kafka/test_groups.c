@@ -81,7 +81,7 @@ static void assert_commit_round_trips(struct kafka_client *c, const char *group,
     assert_true(kafka_string_equal(fetched.topics.items[0].partitions.items[0].metadata, metadata));
 }
 
-static void test_offset_commit_unusual_values_are_stored(void **state)
+static void test_offset_commit_stores_unusual_values(void **state)
 {
     struct kafka_client *c = &((struct kafka_node *)*state)->client;
     kafka_client_ensure_topic(c, "commits");
@@ -92,7 +92,7 @@ static void test_offset_commit_unusual_values_are_stored(void **state)
     assert_commit_round_trips(c, "", 2, kafka_string_of(""));
 }
 
-static void test_describe_authorized_operations_requested_lists_all(void **state)
+static void test_all_operations_are_reported_as_authorized(void **state)
 {
     enum {
         TOPIC_OPERATIONS = 3576,
@@ -210,8 +210,9 @@ static void test_group_with_one_member_accepts_heartbeats_and_rejects_deletion(v
     assert_int_equal(deleted.results.items[0].error_code, KAFKA_ERR_NON_EMPTY_GROUP);
 }
 
-/* A response that omitted the assignments that do not fit would falsely report members without partitions. */
-static void test_describe_groups_with_oversized_response_closes_connection(void **state)
+/* The node must not drop assignments to make the response fit, because the members would appear to have no
+ * partitions. */
+static void test_describe_groups_closes_connection_when_response_is_too_large(void **state)
 {
     struct kafka_node *n = *state;
     enum { ASSIGNED_BYTES = 500000, TIMES = 40 };
@@ -422,10 +423,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_offset_fetch_returns_committed_offsets),
-        cmocka_unit_test(test_offset_commit_unusual_values_are_stored),
-        cmocka_unit_test(test_describe_authorized_operations_requested_lists_all),
+        cmocka_unit_test(test_offset_commit_stores_unusual_values),
+        cmocka_unit_test(test_all_operations_are_reported_as_authorized),
         cmocka_unit_test(test_group_with_one_member_accepts_heartbeats_and_rejects_deletion),
-        cmocka_unit_test(test_describe_groups_with_oversized_response_closes_connection),
+        cmocka_unit_test(test_describe_groups_closes_connection_when_response_is_too_large),
         cmocka_unit_test(test_malformed_metric_counts_only_unreadable_requests),
         cmocka_unit_test(test_group_metrics_count_classic_groups),
         cmocka_unit_test(test_join_group_with_long_protocol_type_is_rejected),

@@ -119,7 +119,7 @@ static struct result send_to(unsigned node, const struct producer *p, int32_t se
 #define assert_stored(node, producer, sequence, at)                                                          \
     assert_int_equal(send_to(node, producer, sequence).offset, at)
 
-/* ---- batches behind a rejection ---- */
+/* ---- batches that follow a rejected batch ---- */
 
 /* Stores sequence 0 and has both followers reject sequence 1. Then stops the leader and returns the index of
  * the new leader. */
@@ -134,7 +134,7 @@ static unsigned reject_then_lead(const struct producer *p)
     return leader_seen_by((old + 1) % NODES);
 }
 
-static void test_batch_behind_not_leader_is_retriable_until_the_gap_closes(void **state)
+static void test_later_batches_get_retriable_error_until_rejected_batch_is_resent(void **state)
 {
     (void)state;
     start(NODES, NULL);
@@ -151,7 +151,7 @@ static void test_batch_behind_not_leader_is_retriable_until_the_gap_closes(void 
     assert_rejected(leader, &p, 5, OUT_OF_ORDER);
 }
 
-static void test_gap_after_a_new_epoch_is_out_of_order(void **state)
+static void test_sequence_gap_is_out_of_order_after_new_producer_epoch(void **state)
 {
     (void)state;
     start(NODES, NULL);
@@ -163,7 +163,7 @@ static void test_gap_after_a_new_epoch_is_out_of_order(void **state)
     assert_rejected(leader, &p, 2, OUT_OF_ORDER);
 }
 
-static void test_gap_after_a_permanent_rejection_is_out_of_order(void **state)
+static void test_sequence_gap_is_out_of_order_after_permanent_rejection(void **state)
 {
     (void)state;
     start(NODES, NULL);
@@ -176,18 +176,19 @@ static void test_gap_after_a_permanent_rejection_is_out_of_order(void **state)
     assert_rejected(leader, &p, 3, OUT_OF_ORDER);
 }
 
-static void test_gap_that_is_never_retried_becomes_out_of_order(void **state)
+static void test_sequence_gap_becomes_out_of_order_if_missing_batch_is_never_resent(void **state)
 {
     (void)state;
     start(NODES, NULL);
     struct producer p = new_producer("t");
     unsigned leader = reject_then_lead(&p);
     wait_ms(UNACKED_ABANDON_MS + 1000);
-    assert_rejected(leader, &p, 2, RETRY_LATER); /* The batch may have been pipelined long ago. */
+    /* The first attempt gets a retriable error, because the client may have sent it long ago. */
+    assert_rejected(leader, &p, 2, RETRY_LATER);
     assert_rejected(leader, &p, 2, OUT_OF_ORDER);
 }
 
-static void test_rejected_batch_stored_by_another_leader_lets_the_next_pass(void **state)
+static void test_next_batch_is_accepted_if_another_leader_stored_the_rejected_one(void **state)
 {
     (void)state;
     start(NODES, NULL);
@@ -202,7 +203,7 @@ static void test_rejected_batch_stored_by_another_leader_lets_the_next_pass(void
     assert_rejected(leader, &p, 3, OUT_OF_ORDER);
 }
 
-static void test_batch_that_overtakes_at_a_failover_is_retriable_once(void **state)
+static void test_sequence_gap_gets_retriable_error_once_after_failover(void **state)
 {
     (void)state;
     start(NODES, NULL);
@@ -221,8 +222,8 @@ static void test_batch_that_overtakes_at_a_failover_is_retriable_once(void **sta
     assert_rejected(leader, &gap, 2, OUT_OF_ORDER);
 }
 
-/* The other nodes may have elected a leader that has stored sequence 1. */
-static void test_leader_without_a_majority_reports_no_gap(void **state)
+/* The gap may not be real: the other nodes may have elected a new leader that has stored sequence 1. */
+static void test_leader_reports_no_sequence_gap_while_it_lacks_majority(void **state)
 {
     (void)state;
     start(NODES, NULL);
@@ -238,7 +239,7 @@ static void test_leader_without_a_majority_reports_no_gap(void **state)
 
 /* ---- the first batch ---- */
 
-static void test_first_batch_cannot_be_overtaken(void **state)
+static void test_later_batch_is_not_stored_before_first_batch_of_producer(void **state)
 {
     (void)state;
     start(1, NULL);
@@ -270,9 +271,9 @@ static void test_producer_continues_in_order_in_a_recreated_topic(void **state)
     assert_stored(0, &p, 2, 1);
 }
 
-/* The Java client keeps sending to a new leader while a request to the old one waits for its timeout. It
- * would retry OUT_OF_ORDER_SEQUENCE_NUMBER until delivery.timeout.ms, and then report stored records as
- * failed. */
+/* The Java client keeps sending to the new leader while a request to the old leader times out, so its retry
+ * can be more than five batches old. If that retry got OUT_OF_ORDER_SEQUENCE_NUMBER, the client would repeat
+ * it until delivery.timeout.ms and then report stored records as failed. */
 static void test_retry_older_than_five_batches_is_reported_as_duplicate(void **state)
 {
     (void)state;
@@ -291,7 +292,7 @@ static void test_retry_older_than_five_batches_is_reported_as_duplicate(void **s
 
 /* ---- expiry and the memory limit ---- */
 
-static void test_record_timestamps_expire_no_producer(void **state)
+static void test_record_timestamps_do_not_affect_producer_expiry(void **state)
 {
     (void)state;
     start(1, NULL);
@@ -309,7 +310,7 @@ static void expire_after_a_minute(struct node_config *config)
     config->producer_expiry_ms = MINUTE_MS;
 }
 
-static void test_expiry_reaches_followers_and_survives_a_restart(void **state)
+static void test_producer_expiry_is_replicated_and_survives_restart(void **state)
 {
     (void)state;
     start(NODES, expire_after_a_minute);
@@ -375,7 +376,7 @@ static struct unacked_sequences reject(struct unacked_table *t, int32_t partitio
     return earlier;
 }
 
-static void test_tracker_at_its_limit_evicts_the_oldest_entry(void **state)
+static void test_unacknowledged_batch_table_evicts_oldest_entry_when_full(void **state)
 {
     (void)state;
     struct unacked_pool pool;
@@ -397,20 +398,23 @@ static void test_tracker_at_its_limit_evicts_the_oldest_entry(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_batch_behind_not_leader_is_retriable_until_the_gap_closes, stop),
-        cmocka_unit_test_teardown(test_gap_after_a_new_epoch_is_out_of_order, stop),
-        cmocka_unit_test_teardown(test_gap_after_a_permanent_rejection_is_out_of_order, stop),
-        cmocka_unit_test_teardown(test_gap_that_is_never_retried_becomes_out_of_order, stop),
-        cmocka_unit_test_teardown(test_rejected_batch_stored_by_another_leader_lets_the_next_pass, stop),
-        cmocka_unit_test_teardown(test_batch_that_overtakes_at_a_failover_is_retriable_once, stop),
-        cmocka_unit_test_teardown(test_leader_without_a_majority_reports_no_gap, stop),
-        cmocka_unit_test_teardown(test_first_batch_cannot_be_overtaken, stop),
+        cmocka_unit_test_teardown(test_later_batches_get_retriable_error_until_rejected_batch_is_resent,
+                                  stop),
+        cmocka_unit_test_teardown(test_sequence_gap_is_out_of_order_after_new_producer_epoch, stop),
+        cmocka_unit_test_teardown(test_sequence_gap_is_out_of_order_after_permanent_rejection, stop),
+        cmocka_unit_test_teardown(test_sequence_gap_becomes_out_of_order_if_missing_batch_is_never_resent,
+                                  stop),
+        cmocka_unit_test_teardown(test_next_batch_is_accepted_if_another_leader_stored_the_rejected_one,
+                                  stop),
+        cmocka_unit_test_teardown(test_sequence_gap_gets_retriable_error_once_after_failover, stop),
+        cmocka_unit_test_teardown(test_leader_reports_no_sequence_gap_while_it_lacks_majority, stop),
+        cmocka_unit_test_teardown(test_later_batch_is_not_stored_before_first_batch_of_producer, stop),
         cmocka_unit_test_teardown(test_producer_continues_in_order_in_a_recreated_topic, stop),
         cmocka_unit_test_teardown(test_retry_older_than_five_batches_is_reported_as_duplicate, stop),
-        cmocka_unit_test_teardown(test_record_timestamps_expire_no_producer, stop),
-        cmocka_unit_test_teardown(test_expiry_reaches_followers_and_survives_a_restart, stop),
+        cmocka_unit_test_teardown(test_record_timestamps_do_not_affect_producer_expiry, stop),
+        cmocka_unit_test_teardown(test_producer_expiry_is_replicated_and_survives_restart, stop),
         cmocka_unit_test_teardown(test_memory_limit_rejects_new_producers_and_keeps_the_active_ones, stop),
-        cmocka_unit_test(test_tracker_at_its_limit_evicts_the_oldest_entry),
+        cmocka_unit_test(test_unacknowledged_batch_table_evicts_oldest_entry_when_full),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

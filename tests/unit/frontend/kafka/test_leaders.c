@@ -160,8 +160,9 @@ static bool has_other_leader(void *data)
     return w->leader != 0 && w->leader != w->not_node;
 }
 
-/* Produces a batch and returns true if it was stored. Metadata reports the preferred leader of a new topic
- * before that node is elected, so it may return NOT_LEADER_OR_FOLLOWER for a while on a busy machine. */
+/* Produces a batch and returns true if it was stored. On a busy machine the produce may fail with
+ * NOT_LEADER_OR_FOLLOWER for a while, because Metadata reports a new topic's preferred leader before it is
+ * elected. */
 static bool try_produce(void *data)
 {
     int16_t error = produce_records(data);
@@ -227,7 +228,7 @@ static void test_log_start_offset_survives_failover_and_preferred_election(void 
 
 /* An election that cannot succeed fails at its timeout. A pending election whose client has disconnected does
  * not block the node's shutdown. */
-static void test_elect_leaders_with_preferred_replica_down_times_out(void **state)
+static void test_elect_leaders_times_out_when_preferred_replica_is_down(void **state)
 {
     struct kafka_elect_leaders_request_topic elected = {kafka_string_of(topic_name), {(int32_t[]){0}, 1}};
     struct kafka_elect_leaders_request request = kafka_elect_leaders_request_default;
@@ -351,7 +352,7 @@ int main(void)
         cmocka_unit_test(test_new_topic_is_known_to_every_node),
         cmocka_unit_test(test_new_topic_is_listed_with_leaders_on_every_node),
         cmocka_unit_test(test_log_start_offset_survives_failover_and_preferred_election),
-        cmocka_unit_test(test_elect_leaders_with_preferred_replica_down_times_out),
+        cmocka_unit_test(test_elect_leaders_times_out_when_preferred_replica_is_down),
     };
     return cmocka_run_group_tests(tests, setup, local_nodes_tear_down);
 }

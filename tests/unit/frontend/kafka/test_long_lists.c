@@ -33,7 +33,7 @@ static double cost_ms(struct kafka_node *n, int16_t key, const void *request)
     return least;
 }
 
-static void test_metadata_with_repeated_topic_lists_it_once(void **state)
+static void test_metadata_lists_repeated_topic_once(void **state)
 {
     struct kafka_node *n = *state;
     enum { TIMES = 50 };
@@ -120,7 +120,7 @@ static void test_list_groups_filter_cost_is_independent_of_group_count(void **st
 }
 
 /* Each deletion writes one record per offset of the group, so duplicates would be expensive. */
-static void test_delete_groups_with_repeated_name_deletes_once(void **state)
+static void test_delete_groups_deletes_repeated_group_once(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_string names[] = {kafka_string_of("again"), kafka_string_of("agai"),
@@ -213,10 +213,10 @@ static void test_offset_fetch_stops_once_response_is_too_large(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_metadata_with_repeated_topic_lists_it_once),
+        cmocka_unit_test(test_metadata_lists_repeated_topic_once),
         cmocka_unit_test(test_describe_log_dirs_cost_is_independent_of_partition_count),
         cmocka_unit_test(test_list_groups_filter_cost_is_independent_of_group_count),
-        cmocka_unit_test(test_delete_groups_with_repeated_name_deletes_once),
+        cmocka_unit_test(test_delete_groups_deletes_repeated_group_once),
         cmocka_unit_test(test_offset_fetch_cost_is_independent_of_group_size),
         cmocka_unit_test(test_offset_fetch_stops_once_response_is_too_large),
     };

@@ -44,7 +44,8 @@ static void assert_response(struct kafka_client *c, int32_t correlation, int16_t
 }
 
 /* Sends four pipelined batches and checks their offsets. The first batch fills the node's capacity, so the
- * second must wait. In round 1 the partition already knows the producer. */
+ * second must wait. `round` is 0 for a new producer, and 1 for a producer that the partition already
+ * knows. */
 static void assert_order_is_kept(struct kafka_client *c, const char *topic, int64_t producer_id,
                                  int32_t round)
 {
@@ -76,10 +77,11 @@ static void test_small_batches_do_not_overtake_waiting_large_batch(void **state)
 }
 
 /* A batch that has timed out must not be retried: its topic name was freed with the request. */
-static void test_waiting_batch_after_timeout_is_not_stored(void **state)
+static void test_waiting_batch_is_not_stored_after_timeout(void **state)
 {
     (void)state;
-    /* Capacity becomes free after the timeout response and before the next retry. */
+    /* With this sync time, capacity becomes free after the request times out but before the batch would be
+     * retried. */
     enum { SYNC_NS = 2 * 1000000 };
     struct local_nodes cluster;
     struct kafka_client c;
@@ -103,6 +105,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_small_batches_do_not_overtake_waiting_large_batch),
-        cmocka_unit_test(test_waiting_batch_after_timeout_is_not_stored)};
+        cmocka_unit_test(test_waiting_batch_is_not_stored_after_timeout)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -252,12 +252,9 @@ static void test_list_offsets_finds_offset_by_timestamp(void **state)
     struct kafka_list_offsets_request_topic topic = kafka_list_offsets_request_topic_default;
     struct kafka_list_offsets_request_partition partition = kafka_list_offsets_request_partition_default;
     struct kafka_list_offsets_response response;
+    /* Each row holds the requested timestamp, the expected offset and the expected timestamp. */
     static const int64_t cases[][3] = {
-        /* Requested timestamp, expected offset, expected timestamp. */ {-1, 10, -1},
-        {-2, 0, -1},
-        {-3, 9, 1009},
-        {1004, 4, 1004},
-        {5000, -1, -1}};
+        {-1, 10, -1}, {-2, 0, -1}, {-3, 9, 1009}, {1004, 4, 1004}, {5000, -1, -1}};
     kafka_client_ensure_topic(c, "times");
     produce_some(c, "times", 10);
     topic.name = kafka_string_of("times");
@@ -276,7 +273,7 @@ static void test_list_offsets_finds_offset_by_timestamp(void **state)
     assert_int_equal(response.topics.items[0].partitions.items[0].error_code, KAFKA_ERR_UNKNOWN_LEADER_EPOCH);
 }
 
-static void test_list_offsets_unset_max_timestamp_uses_record_timestamps(void **state)
+static void test_list_offsets_uses_record_timestamps_when_max_timestamp_is_unset(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -306,7 +303,7 @@ static void test_list_offsets_unset_max_timestamp_uses_record_timestamps(void **
 }
 
 /* On any other error librdkafka retries until the application's timeout expires. */
-static void test_find_transaction_coordinator_returns_fatal_error(void **state)
+static void test_transaction_coordinator_lookup_returns_fatal_error(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_find_coordinator_request request = kafka_find_coordinator_request_default;
@@ -327,9 +324,9 @@ int main(void)
         cmocka_unit_test(test_responses_follow_request_order),
         cmocka_unit_test(test_produce_with_invalid_batch_is_rejected),
         cmocka_unit_test(test_idempotent_retry_returns_original_offset),
-        cmocka_unit_test(test_find_transaction_coordinator_returns_fatal_error),
+        cmocka_unit_test(test_transaction_coordinator_lookup_returns_fatal_error),
         cmocka_unit_test(test_list_offsets_finds_offset_by_timestamp),
-        cmocka_unit_test(test_list_offsets_unset_max_timestamp_uses_record_timestamps),
+        cmocka_unit_test(test_list_offsets_uses_record_timestamps_when_max_timestamp_is_unset),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

@@ -12,8 +12,8 @@
 
 enum { TOPICS = 6, BATCHES = 4, CACHE_BYTES = 64 * 1024, NO_LIMIT = INT32_MAX };
 
-/* Each topic has BATCHES batches of one record of this size. The large ones have left the tail cache, so
- * reads complete out of order. */
+/* The record size of each topic. Each topic has BATCHES batches of one record. The large batches are no
+ * longer cached, so reads complete out of order. */
 static const size_t value_bytes[TOPICS] = {30000, 100, 30000, 5000, 70000, 100};
 static const char *const names[TOPICS] = {"t0", "t1", "t2", "t3", "t4", "t5"};
 
@@ -124,7 +124,7 @@ static void check_limits(struct fetch *f)
         assert_in_range(f->sizes[i], 0, larger(f->partition_max_bytes, 0));
 }
 
-static void test_fetch_with_any_limits_exceeds_them_by_first_batch_only(void **state)
+static void test_fetch_exceeds_size_limits_only_for_its_first_batch(void **state)
 {
     static const int32_t limits[] = {-1, 0, 1, 200, 6000, 31000, 40000, 65000, 100000, 200000, NO_LIMIT};
     enum { LIMITS = sizeof(limits) / sizeof(limits[0]) };
@@ -139,7 +139,7 @@ static void test_fetch_with_any_limits_exceeds_them_by_first_batch_only(void **s
     }
 }
 
-static void test_fetch_after_oversized_batches_serves_small_ones(void **state)
+static void test_fetch_skips_oversized_batches_but_serves_later_partitions(void **state)
 {
     (void)state;
     struct fetch f = {.max_bytes = NO_LIMIT, .partition_max_bytes = 6000};
@@ -149,7 +149,7 @@ static void test_fetch_after_oversized_batches_serves_small_ones(void **state)
     assert_memory_equal(f.sizes, expected, sizeof(expected));
 }
 
-static void test_fetch_with_exact_limits_returns_everything(void **state)
+static void test_fetch_returns_all_batches_when_they_exactly_fit_limits(void **state)
 {
     (void)state;
     struct fetch f = {.partition_max_bytes = BATCHES * batch_bytes[4]};
@@ -158,7 +158,7 @@ static void test_fetch_with_exact_limits_returns_everything(void **state)
     assert_int_equal(fetch(&f), f.max_bytes);
 }
 
-static void test_fetch_below_min_bytes_responds_at_max_wait(void **state)
+static void test_fetch_responds_at_max_wait_if_min_bytes_is_not_reached(void **state)
 {
     (void)state;
     struct fetch f = {.max_bytes = NO_LIMIT,
@@ -171,8 +171,9 @@ static void test_fetch_below_min_bytes_responds_at_max_wait(void **state)
     assert_in_range(env_now_ms(cluster.env) - began_ms, 3000, 3100);
 }
 
-/* The node runs 64 operations of a request at a time. */
-static void test_create_topics_without_quorum_shares_one_timeout(void **state)
+/* The node creates only 64 topics of a request at a time. The timeout must not restart for each group of
+ * 64. */
+static void test_create_topics_applies_one_timeout_to_all_topics(void **state)
 {
     enum { COUNT = 200, TIMEOUT_MS = 2000 };
     static struct kafka_create_topics_request_topic topics[COUNT];
@@ -207,11 +208,11 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_fetch_with_any_limits_exceeds_them_by_first_batch_only),
-        TEST(test_fetch_after_oversized_batches_serves_small_ones),
-        TEST(test_fetch_with_exact_limits_returns_everything),
-        TEST(test_fetch_below_min_bytes_responds_at_max_wait),
-        cmocka_unit_test(test_create_topics_without_quorum_shares_one_timeout),
+        TEST(test_fetch_exceeds_size_limits_only_for_its_first_batch),
+        TEST(test_fetch_skips_oversized_batches_but_serves_later_partitions),
+        TEST(test_fetch_returns_all_batches_when_they_exactly_fit_limits),
+        TEST(test_fetch_responds_at_max_wait_if_min_bytes_is_not_reached),
+        cmocka_unit_test(test_create_topics_applies_one_timeout_to_all_topics),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -79,7 +79,7 @@ static void test_incremental_alter_configs_changes_only_listed_settings(void **s
     assert_int_equal(kafka_client_delete_topic(&n->client, "set"), 0);
 }
 
-static void test_settings_without_effect_are_validated_and_read_back(void **state)
+static void test_ignored_kafka_settings_are_validated_and_can_be_read_back(void **state)
 {
     struct kafka_node *n = *state;
     kafka_client_create_topic(&n->client, "inert", 1, 1);
@@ -102,7 +102,7 @@ static void test_settings_without_effect_are_validated_and_read_back(void **stat
     assert_int_equal(kafka_client_delete_topic(&n->client, "inert"), 0);
 }
 
-static void test_list_settings_append_and_subtract_items(void **state)
+static void test_list_valued_settings_support_append_and_subtract(void **state)
 {
     enum { APPEND = 2, SUBTRACT = 3 };
     static const char replicas[] = "leader.replication.throttled.replicas";
@@ -122,7 +122,7 @@ static void test_list_settings_append_and_subtract_items(void **state)
     assert_int_equal(kafka_client_delete_topic(&n->client, "lists"), 0);
 }
 
-static void test_describe_many_topics_in_one_request_succeeds(void **state)
+static void test_one_request_can_describe_many_topics(void **state)
 {
     enum { COUNT = 15000 };
     static struct kafka_describe_configs_request_resource resources[COUNT];
@@ -188,9 +188,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_incremental_alter_configs_changes_only_listed_settings),
-        cmocka_unit_test(test_settings_without_effect_are_validated_and_read_back),
-        cmocka_unit_test(test_list_settings_append_and_subtract_items),
-        cmocka_unit_test(test_describe_many_topics_in_one_request_succeeds),
+        cmocka_unit_test(test_ignored_kafka_settings_are_validated_and_can_be_read_back),
+        cmocka_unit_test(test_list_valued_settings_support_append_and_subtract),
+        cmocka_unit_test(test_one_request_can_describe_many_topics),
         cmocka_unit_test(test_alter_configs_resets_omitted_settings),
         cmocka_unit_test(test_describe_configs_of_broker_returns_read_only_settings),
     };

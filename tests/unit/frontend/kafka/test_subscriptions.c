@@ -75,7 +75,7 @@ struct joined {
 };
 
 /* Joins group "g" as its only member, like a newly started process with a static instance id. The member
- * prefers the assignor `first` to "range". */
+ * offers two assignors: `first`, and then "range". */
 static struct joined start_member(const char *type, const char *first, struct kafka_bytes subscription)
 {
     struct kafka_join_group_request_protocol protocols[] = {{kafka_string_of(first), subscription},
@@ -193,7 +193,7 @@ static void assert_expiry_keeps_x(bool keeps_y)
 
 /* ---- tests ---- */
 
-static void test_static_member_with_same_topics_keeps_generation(void **state)
+static void test_static_member_keeps_generation_when_it_restarts_with_same_topics(void **state)
 {
     (void)state;
     /* The subscription has version 2, with user data, an owned partition and a generation. */
@@ -205,7 +205,7 @@ static void test_static_member_with_same_topics_keeps_generation(void **state)
     assert_int_equal(again.member_count, 1);
 }
 
-static void test_static_member_with_other_topics_or_assignor_rebalances(void **state)
+static void test_group_rebalances_when_static_member_changes_topics_or_assignor(void **state)
 {
     (void)state;
     int32_t generation = start_consumer(BYTES("\0\0\0\0\0\2\0\1x\0\1y" NO_USER_DATA)).generation;
@@ -215,8 +215,9 @@ static void test_static_member_with_other_topics_or_assignor_rebalances(void **s
     assert_int_equal(start_member("consumer", "sticky", BYTES(ONLY_X)).generation, ++generation);
 }
 
-/* The member owned y/0 and was assigned only x/0. It died before the join that lets y/0 find a new owner. */
-static void test_static_member_restart_during_cooperative_rebalance_rebalances(void **state)
+/* The rebalance revoked partition y/0 from the member, which crashed before it rejoined. Another rebalance is
+ * needed to give y/0 a new owner. */
+static void test_group_rebalances_when_static_member_restarts_mid_cooperative_rebalance(void **state)
 {
     (void)state;
     next_assignment = BYTES(X_ASSIGNED);
@@ -226,7 +227,7 @@ static void test_static_member_restart_during_cooperative_rebalance_rebalances(v
     assert_int_equal(again.generation, first.generation + 1);
 }
 
-static void test_static_member_restart_after_new_partition_rebalances_once(void **state)
+static void test_group_rebalances_once_when_static_member_restarts_after_topic_grows(void **state)
 {
     struct kafka_create_partitions_request_topic topic = kafka_create_partitions_request_topic_default;
     struct kafka_create_partitions_request request = kafka_create_partitions_request_default;
@@ -250,21 +251,21 @@ static void test_static_member_restart_after_new_partition_rebalances_once(void 
     assert_int_equal(start_consumer(BYTES(ONLY_X)).generation, generation + 1);
 }
 
-static void test_offset_delete_with_consumer_keeps_subscribed_topic(void **state)
+static void test_offset_delete_skips_topic_that_kafka_consumer_subscribes_to(void **state)
 {
     (void)state;
     start_consumer(BYTES(ONLY_X));
     assert_delete_keeps_x(KAFKA_ERR_NONE);
 }
 
-static void test_offset_delete_with_native_member_keeps_subscribed_topic(void **state)
+static void test_offset_delete_skips_topic_that_native_member_subscribes_to(void **state)
 {
     (void)state;
     start_native_member(false);
     assert_delete_keeps_x(KAFKA_ERR_NONE);
 }
 
-static void test_offsets_with_malformed_subscription_are_kept(void **state)
+static void test_offsets_are_kept_when_subscription_is_malformed(void **state)
 {
     (void)state;
     start_consumer(BYTES("\0\0\0\0\0\2\0\1x"));
@@ -272,7 +273,7 @@ static void test_offsets_with_malformed_subscription_are_kept(void **state)
     assert_expiry_keeps_x(true);
 }
 
-static void test_offsets_with_other_protocol_type_are_kept(void **state)
+static void test_offsets_are_kept_when_protocol_type_is_not_consumer(void **state)
 {
     (void)state;
     start_member("connect", "sticky", BYTES(ONLY_X));
@@ -280,17 +281,18 @@ static void test_offsets_with_other_protocol_type_are_kept(void **state)
     assert_expiry_keeps_x(true);
 }
 
-static void test_expiry_with_consumer_keeps_subscribed_topic(void **state)
+static void test_offsets_do_not_expire_while_kafka_consumer_subscribes_to_topic(void **state)
 {
     (void)state;
     start_consumer(BYTES(ONLY_X));
     assert_expiry_keeps_x(false);
-    stop_consumer(); /* The retention period restarts now, although the offset is old. */
+    /* The retention period restarts when the consumer leaves, although the offset is old. */
+    stop_consumer();
     pass_ms(RETENTION_MS / 2);
     assert_true(has_offset("x"));
 }
 
-static void test_expiry_with_native_pattern_keeps_matching_topic(void **state)
+static void test_offsets_do_not_expire_while_native_pattern_matches_topic(void **state)
 {
     (void)state;
     start_native_member(true);
@@ -303,7 +305,7 @@ static void assert_bytes(struct kafka_bytes actual, struct kafka_bytes expected)
     assert_memory_equal(actual.data, expected.data, (size_t)expected.size);
 }
 
-static void test_native_group_after_classic_one_is_shown_as_consumer_group(void **state)
+static void test_native_group_is_shown_as_consumer_group_after_replacing_classic_group(void **state)
 {
     struct kafka_string name = kafka_string_of("g");
     struct kafka_describe_groups_request request = kafka_describe_groups_request_default;
@@ -340,7 +342,7 @@ static void assert_native_list_has_one_group(bool classic)
     flotilla__list_groups_response__free_unpacked(response, NULL);
 }
 
-static void test_native_list_of_name_used_by_both_protocols_has_one_entry(void **state)
+static void test_group_is_listed_once_when_both_protocols_have_used_its_name(void **state)
 {
     (void)state;
     start_consumer(BYTES(ONLY_X));
@@ -350,7 +352,7 @@ static void test_native_list_of_name_used_by_both_protocols_has_one_entry(void *
     assert_native_list_has_one_group(false);
 }
 
-static void test_native_describe_of_consumer_shows_topics(void **state)
+static void test_native_describe_group_shows_topics_of_kafka_consumer(void **state)
 {
     Flotilla__DescribeGroupRequest request = FLOTILLA__DESCRIBE_GROUP_REQUEST__INIT;
     char group[] = "g";
@@ -370,19 +372,19 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_static_member_with_same_topics_keeps_generation),
-        TEST(test_static_member_with_other_topics_or_assignor_rebalances),
-        TEST(test_static_member_restart_during_cooperative_rebalance_rebalances),
-        TEST(test_static_member_restart_after_new_partition_rebalances_once),
-        TEST(test_offset_delete_with_consumer_keeps_subscribed_topic),
-        TEST(test_offset_delete_with_native_member_keeps_subscribed_topic),
-        TEST(test_offsets_with_malformed_subscription_are_kept),
-        TEST(test_offsets_with_other_protocol_type_are_kept),
-        TEST(test_expiry_with_consumer_keeps_subscribed_topic),
-        TEST(test_expiry_with_native_pattern_keeps_matching_topic),
-        TEST(test_native_group_after_classic_one_is_shown_as_consumer_group),
-        TEST(test_native_list_of_name_used_by_both_protocols_has_one_entry),
-        TEST(test_native_describe_of_consumer_shows_topics),
+        TEST(test_static_member_keeps_generation_when_it_restarts_with_same_topics),
+        TEST(test_group_rebalances_when_static_member_changes_topics_or_assignor),
+        TEST(test_group_rebalances_when_static_member_restarts_mid_cooperative_rebalance),
+        TEST(test_group_rebalances_once_when_static_member_restarts_after_topic_grows),
+        TEST(test_offset_delete_skips_topic_that_kafka_consumer_subscribes_to),
+        TEST(test_offset_delete_skips_topic_that_native_member_subscribes_to),
+        TEST(test_offsets_are_kept_when_subscription_is_malformed),
+        TEST(test_offsets_are_kept_when_protocol_type_is_not_consumer),
+        TEST(test_offsets_do_not_expire_while_kafka_consumer_subscribes_to_topic),
+        TEST(test_offsets_do_not_expire_while_native_pattern_matches_topic),
+        TEST(test_native_group_is_shown_as_consumer_group_after_replacing_classic_group),
+        TEST(test_group_is_listed_once_when_both_protocols_have_used_its_name),
+        TEST(test_native_describe_group_shows_topics_of_kafka_consumer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

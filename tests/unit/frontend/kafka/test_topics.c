@@ -147,7 +147,7 @@ static void test_create_partitions_only_increases_partition_count(void **state)
     assert_int_equal(kafka_client_delete_topic(&n->client, "growing"), 0);
 }
 
-static void test_create_existing_topic_with_invalid_parameters_reports_exists(void **state)
+static void test_create_topics_reports_existing_topic_before_invalid_parameters(void **state)
 {
     struct kafka_node *n = *state;
     kafka_client_create_topic(&n->client, "orders", 1, 1);
@@ -156,7 +156,7 @@ static void test_create_existing_topic_with_invalid_parameters_reports_exists(vo
     assert_int_equal(kafka_client_delete_topic(&n->client, "orders"), 0);
 }
 
-static void test_delete_topic_with_name_and_id_is_rejected(void **state)
+static void test_delete_topics_rejects_entry_with_both_name_and_id(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_delete_topics_request_topic topic = {.name = kafka_string_of("orders"), .topic_id = {{1}}};
@@ -170,7 +170,7 @@ static void test_delete_topic_with_name_and_id_is_rejected(void **state)
     assert_int_equal(kafka_client_delete_topic(&n->client, "orders"), 0);
 }
 
-static void test_metadata_missing_topic_late_in_a_long_list_is_created(void **state)
+static void test_metadata_auto_creates_missing_topic_late_in_long_list(void **state)
 {
     enum { COUNT = 200 };
     struct kafka_node *n = *state;
@@ -207,9 +207,9 @@ int main(void)
         cmocka_unit_test(test_create_topics_with_duplicate_name_is_rejected),
         cmocka_unit_test(test_delete_topics_by_id_succeeds),
         cmocka_unit_test(test_create_partitions_only_increases_partition_count),
-        cmocka_unit_test(test_create_existing_topic_with_invalid_parameters_reports_exists),
-        cmocka_unit_test(test_delete_topic_with_name_and_id_is_rejected),
-        cmocka_unit_test(test_metadata_missing_topic_late_in_a_long_list_is_created),
+        cmocka_unit_test(test_create_topics_reports_existing_topic_before_invalid_parameters),
+        cmocka_unit_test(test_delete_topics_rejects_entry_with_both_name_and_id),
+        cmocka_unit_test(test_metadata_auto_creates_missing_topic_late_in_long_list),
         cmocka_unit_test(test_topic_name_with_zero_byte_is_invalid),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);

@@ -136,7 +136,7 @@ static int set_throttle(struct client *c, uint64_t min, uint64_t max, uint64_t e
     return error;
 }
 
-static void test_throttle_request_changes_only_valid_limits(void **state)
+static void test_throttle_request_applies_limits_only_if_they_are_valid(void **state)
 {
     enum { MIB = 1 << 20 };
     struct client c;
@@ -158,7 +158,7 @@ int main(void)
         cmocka_unit_test(test_fetch_offsets_returns_committed_offsets),
         cmocka_unit_test(test_node_reports_status_and_changes_log_level),
         cmocka_unit_test(test_blocking_peers_is_rejected_by_default),
-        cmocka_unit_test(test_throttle_request_changes_only_valid_limits),
+        cmocka_unit_test(test_throttle_request_applies_limits_only_if_they_are_valid),
     };
     return cmocka_run_group_tests(tests, local_nodes_set_up_one, local_nodes_tear_down);
 }

@@ -479,7 +479,7 @@ static void test_offsets_survive_reload_of_older_metadata(void **state)
 }
 
 /* A node whose metadata replica has failed learns of no new topics, but it remains a coordinator. */
-static void test_offsets_of_unknown_topic_are_kept_with_failed_metadata_replica(void **state)
+static void test_offsets_of_unknown_topic_are_kept_when_metadata_replica_has_failed(void **state)
 {
     (void)state;
     struct member m = {0};
@@ -589,7 +589,7 @@ int main(void)
         cmocka_unit_test(test_group_is_described_listed_and_deleted_once_empty),
         cmocka_unit_test(test_offsets_expire_after_last_member_leaves),
         cmocka_unit_test(test_offsets_survive_reload_of_older_metadata),
-        cmocka_unit_test(test_offsets_of_unknown_topic_are_kept_with_failed_metadata_replica),
+        cmocka_unit_test(test_offsets_of_unknown_topic_are_kept_when_metadata_replica_has_failed),
         cmocka_unit_test(test_invalid_group_requests_are_rejected),
         cmocka_unit_test(test_members_are_notified_of_coordinator_transfer),
         cmocka_unit_test(test_coordinator_failover_keeps_epochs_and_assignments),

@@ -98,7 +98,7 @@ static int delete_offsets(uint32_t count)
     return client_call_status(&client, FRAME_DELETE_GROUP, &request.base);
 }
 
-static void test_delete_of_large_group_succeeds(void **state)
+static void test_large_group_can_be_deleted(void **state)
 {
     (void)state;
     commit_all();
@@ -106,7 +106,7 @@ static void test_delete_of_large_group_succeeds(void **state)
     assert_int_equal(describe_status(), ERR_UNKNOWN_GROUP);
 }
 
-static void test_partial_delete_of_large_group_keeps_remaining_offset(void **state)
+static void test_deleting_most_offsets_of_large_group_keeps_the_rest(void **state)
 {
     (void)state;
     commit_all();
@@ -226,8 +226,8 @@ static void test_join_over_member_memory_limit_is_rejected(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_delete_of_large_group_succeeds),
-        TEST(test_partial_delete_of_large_group_keeps_remaining_offset),
+        TEST(test_large_group_can_be_deleted),
+        TEST(test_deleting_most_offsets_of_large_group_keeps_the_rest),
         TEST(test_join_during_group_deletion_aborts_the_deletion),
         TEST(test_interrupted_group_deletion_can_be_retried),
         TEST(test_large_group_expires_after_retention),

@@ -74,7 +74,7 @@ struct settling {
     uint64_t view;
 };
 
-/* Returns true if the metadata view is unchanged since the last call. The view changes while other topics
+/* Returns true if the metadata has not changed since the last call. It keeps changing while other topics
  * elect their leaders. */
 static bool is_settled(void *data)
 {
@@ -98,7 +98,7 @@ static uint64_t settled_view(struct client *c, const char *topic)
     return s.view;
 }
 
-static void test_metadata_with_current_view_is_not_sent_again(void **state)
+static void test_unchanged_metadata_is_not_sent_again(void **state)
 {
     struct local_nodes *cluster = *state;
     struct client c;
@@ -126,7 +126,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_metadata_lists_nodes_and_topics),
         cmocka_unit_test(test_metadata_with_too_many_repeated_topics_is_rejected),
-        cmocka_unit_test(test_metadata_with_current_view_is_not_sent_again),
+        cmocka_unit_test(test_unchanged_metadata_is_not_sent_again),
     };
     return cmocka_run_group_tests(tests, local_nodes_set_up_one, local_nodes_tear_down);
 }

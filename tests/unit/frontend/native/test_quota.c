@@ -80,15 +80,15 @@ static void assert_ping_is_prompt(void)
     assert_in_range(now_ms() - before_ms, 0, PROMPT_MS);
 }
 
-/* Checks that the elapsed time matches the quota. The initial burst causes no delay, and the delay for the
- * last `unpaid` batches comes after their response. */
+/* Checks that the elapsed time matches the quota. It excludes the initial burst, which is not delayed, and up
+ * to `unpaid` final batches, whose delay starts only after their response. */
 static void assert_rate_was_kept(unsigned unpaid)
 {
     uint64_t all_ms = BATCHES * 1000 / BATCHES_PER_S - QUOTA_BURST_MS;
     assert_in_range(now_ms() - started_ms, all_ms - unpaid * 1000 / BATCHES_PER_S - 1, all_ms);
 }
 
-static void test_pipelined_produce_over_quota_is_delayed_in_order(void **state)
+static void test_pipelined_produces_are_delayed_but_stay_in_order_when_over_quota(void **state)
 {
     (void)state;
     start(limit_produce);
@@ -98,7 +98,7 @@ static void test_pipelined_produce_over_quota_is_delayed_in_order(void **state)
     assert_rate_was_kept(1);
 }
 
-static void test_produce_without_acks_over_quota_is_delayed(void **state)
+static void test_acks_0_produce_is_delayed_when_over_quota(void **state)
 {
     (void)state;
     int64_t offset;
@@ -109,7 +109,7 @@ static void test_produce_without_acks_over_quota_is_delayed(void **state)
     assert_true(now_ms() - started_ms >= BATCHES * 1000 / BATCHES_PER_S - QUOTA_BURST_MS - 1);
 }
 
-static void test_held_produce_when_node_stops_is_served(void **state)
+static void test_throttled_produce_is_served_when_node_stops(void **state)
 {
     (void)state;
     start(limit_produce);
@@ -150,9 +150,9 @@ static unsigned take_keepalives(void)
     return count;
 }
 
-/* The node cannot respond to pings while it does not read. A client would reconnect, and send its batches
- * again. */
-static void test_paused_connection_over_quota_gets_keepalives(void **state)
+/* A paused connection is not read, so the node cannot respond to pings. Without keepalives, the client would
+ * reconnect and resend its batches. */
+static void test_connection_gets_keepalives_while_paused_by_quota(void **state)
 {
     (void)state;
     enum { KEEPALIVE_MS = 300, INTERVALS = 20 };
@@ -166,7 +166,7 @@ static void test_paused_connection_over_quota_gets_keepalives(void **state)
 }
 
 /* Older clients close the connection when they receive an unknown frame. */
-static void test_paused_connection_without_keepalive_option_gets_none(void **state)
+static void test_paused_connection_gets_no_keepalives_unless_client_requested_them(void **state)
 {
     (void)state;
     start(limit_produce_and_memory);
@@ -182,7 +182,7 @@ static void fill_topic(void)
     started_ms = now_ms();
 }
 
-static void test_subscription_over_quota_is_pushed_at_its_rate(void **state)
+static void test_subscription_receives_records_at_quota_rate(void **state)
 {
     (void)state;
     fill_topic();
@@ -226,7 +226,7 @@ static void test_fetch_over_quota_is_delayed(void **state)
     assert_rate_was_kept(BATCHES_PER_S);
 }
 
-static void test_waiting_and_held_fetches_when_node_stops_get_responses(void **state)
+static void test_waiting_and_throttled_fetches_get_responses_when_node_stops(void **state)
 {
     (void)state;
     fill_topic();
@@ -237,7 +237,7 @@ static void test_waiting_and_held_fetches_when_node_stops_get_responses(void **s
     poll.max_wait_ms = 60000;
     uint64_t waiting = client_send(&client, FRAME_FETCH, &poll.base, NULL, 0);
     await_fetch(send_fetch(0));
-    await_fetch(send_fetch(0)); /* This one exceeds the burst. */
+    await_fetch(send_fetch(0)); /* This fetch exceeds the burst allowance. */
     uint64_t held = client_send(&client, FRAME_FETCH, &poll.base, NULL, 0);
     assert_ping_is_prompt();
     local_nodes_stop_node(&cluster, 0, true);
@@ -245,9 +245,9 @@ static void test_waiting_and_held_fetches_when_node_stops_get_responses(void **s
     received_free(client_wait(&client, held));
 }
 
-/* Concurrent fetches are all admitted before the first is charged, so their debt can exceed the longest
- * delay. */
-static void test_concurrent_fetches_over_quota_pay_their_whole_debt(void **state)
+/* The node admits all concurrent fetches before it charges the first one. Together they can require a longer
+ * delay than the maximum for one request. */
+static void test_concurrent_fetches_are_fully_charged_against_quota(void **state)
 {
     (void)state;
     enum { FETCHES = 21 };
@@ -279,15 +279,15 @@ static void test_concurrent_fetches_over_quota_pay_their_whole_debt(void **state
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_pipelined_produce_over_quota_is_delayed_in_order),
-        TEST(test_produce_without_acks_over_quota_is_delayed),
-        TEST(test_held_produce_when_node_stops_is_served),
-        TEST(test_paused_connection_over_quota_gets_keepalives),
-        TEST(test_paused_connection_without_keepalive_option_gets_none),
-        TEST(test_waiting_and_held_fetches_when_node_stops_get_responses),
-        TEST(test_subscription_over_quota_is_pushed_at_its_rate),
+        TEST(test_pipelined_produces_are_delayed_but_stay_in_order_when_over_quota),
+        TEST(test_acks_0_produce_is_delayed_when_over_quota),
+        TEST(test_throttled_produce_is_served_when_node_stops),
+        TEST(test_connection_gets_keepalives_while_paused_by_quota),
+        TEST(test_paused_connection_gets_no_keepalives_unless_client_requested_them),
+        TEST(test_waiting_and_throttled_fetches_get_responses_when_node_stops),
+        TEST(test_subscription_receives_records_at_quota_rate),
         TEST(test_fetch_over_quota_is_delayed),
-        TEST(test_concurrent_fetches_over_quota_pay_their_whole_debt),
+        TEST(test_concurrent_fetches_are_fully_charged_against_quota),
     };
     bytes_init(&batch);
     make_batch(&batch, "value", RECORDS, 1000);

@@ -55,7 +55,7 @@ static void test_subscription_receives_records_until_unsubscribed(void **state)
     create_topic(&c, "stream", 1, 1, id);
     assert_int_equal(subscribe(&c, id, 5, 0, 1 << 20), 0);
     assert_int_equal(subscribe(&c, id, 5, 0, 1 << 20), ERR_EXISTS);
-    /* The error is pushed once leadership is confirmed. */
+    /* The subscribe request succeeds. The error follows once the node has confirmed its leadership. */
     assert_int_equal(subscribe(&c, id, 6, 100, 1 << 20), 0);
     assert_ends_with(&c, 6, ERR_OFFSET_OUT_OF_RANGE);
     assert_int_equal(subscribe(&c, id, 7, -1, 1 << 20), ERR_OFFSET_OUT_OF_RANGE);
@@ -141,8 +141,8 @@ static int64_t read_two_streams(struct client *c, const uint8_t *id, uint64_t fi
     return behind;
 }
 
-/* Two long streams on one connection advance concurrently, in pushes of limited size: neither waits for the
- * other to finish. Each stream has its own read in flight, and the cached end of a log is read faster. On a
+/* Two long streams on one connection advance concurrently: neither waits for the other to finish. Their
+ * speeds can differ, because each has its own disk read in flight and cached records are read faster. On a
  * busy machine one read may stall for a whole attempt, so the test retries. */
 static void test_two_subscriptions_on_one_connection_advance_concurrently(void **state)
 {
