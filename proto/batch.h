@@ -116,10 +116,11 @@ static inline bool sequence_is_before(int32_t a, int32_t b)
 /* Returns true if the header->size bytes at `data` match the batch's CRC. */
 bool batch_crc_ok(const void *data, const struct batch_header *header);
 
-/* Validates everything but the records of a batch that a client sent: exact size, CRC, a known codec, not a
- * control batch, and count = lastOffsetDelta + 1 >= 1. Returns 0; ERR_CORRUPT if the bytes are not a batch or
- * were changed in transit; ERR_INVALID_ARGUMENT if the batch is intact but may not be produced. On an error,
- * `reason` receives at most `reason_size` bytes, terminator included. Fills `header` unless ERR_CORRUPT. */
+/* Validates a batch from a client, except for its records. The size and CRC must match, the codec must be
+ * known, it must not be a control batch, and count = lastOffsetDelta + 1 >= 1 must hold. Returns 0;
+ * ERR_CORRUPT if the bytes are not a batch or were changed in transit; or ERR_INVALID_ARGUMENT if the batch
+ * is intact but may not be produced. On an error, `reason` receives at most `reason_size` bytes, terminator
+ * included. `header` is filled in unless the result is ERR_CORRUPT. */
 int batch_validate(const void *data, size_t size, struct batch_header *header, char *reason,
                    size_t reason_size);
 

@@ -3,8 +3,8 @@
 #include "proto/error.h"
 
 enum {
-    /* Higher levels use windows of up to 128 MiB, and tables of several times that size. They get the window
-     * of this level instead, 8 MiB, which RFC 8878 asks every decoder to support. */
+    /* Higher levels would use windows of up to 128 MiB, and tables of several times that size. Their window
+     * is therefore capped at the 8 MiB of this level, which RFC 8878 asks every decoder to support. */
     ZSTD_LAST_NORMAL_LEVEL = 19,
     ZSTD_NORMAL_WINDOW_LOG = 23,
     /* libzstd's streaming decoder, which the Java client uses, rejects larger windows. */

@@ -55,8 +55,8 @@ static bool is_http(const unsigned char *p)
     return false;
 }
 
-/* Returns true for a TLS 1.0 to 1.3 handshake record with a ClientHello. As a frame length, these bytes would
- * exceed 64 KiB, and the first frame of a connection is never that large. */
+/* Returns true for a TLS 1.0 to 1.3 handshake record with a ClientHello. A native frame cannot match: read as
+ * a frame length, these bytes exceed 64 KiB, and the first frame of a connection is never that large. */
 static bool is_tls(const unsigned char *p)
 {
     return p[0] == 0x16 && p[1] == 0x03 && p[2] >= 1 && p[2] <= 4 && p[5] == 0x01;

@@ -22,7 +22,8 @@
 enum {
     FRAME_HEAD_SIZE = 24,
     FRAME_LENGTH_SIZE = 4,
-    /* A frame holds at most one batch of the largest max.message.bytes and its header, or one fetch chunk. */
+    /* Large enough for one fetch chunk, or for a header and one batch at the highest allowed
+     * max.message.bytes. */
     FRAME_MAX_SIZE = 72 * 1024 * 1024,
     FRAME_MAX_HEADER_SIZE = 8 * 1024 * 1024,
     FRAME_PROTOCOL_MIN = 1,

@@ -17,7 +17,7 @@
 /* Each feature and the level that enables it. Use: `metadata_feature_level(m) >= FEATURE_LISTENER_LISTS`.
  * The meaning of a level never changes once a binary that supports it has been released. */
 enum feature_level {
-    /* Level 1: everything up to commit 0c35afb, which has no notion of levels. */
+    /* Level 1: all features of the binaries that predate feature levels (up to commit 0c35afb). */
     FEATURE_BASE = 1,
 
     /* Level 2. */
@@ -36,7 +36,7 @@ struct feature_range {
     uint32_t max;
 };
 
-/* Returns the level that a protobuf field states. Binaries of level 1 omit such fields, which reads as 0. */
+/* Returns the feature level in a protobuf field. Level 1 binaries omit such fields, so 0 means level 1. */
 static inline uint32_t feature_level_decode(uint32_t field)
 {
     return field == 0 ? FEATURE_BASE : field;

@@ -24,7 +24,7 @@ size_t heap_anonymous_bytes(void);
 /* Returns the resident memory that is not allocated, in bytes, or 0 if that is unknown. */
 size_t heap_unused_bytes(void);
 /* Records a sample of the unused bytes; call it at regular intervals. Returns true if the last
- * HEAP_TRIM_SAMPLES samples were all large enough to justify a trim, and then restarts the count. */
+ * HEAP_TRIM_SAMPLES samples were all large enough to justify a trim. Sampling then starts over. */
 bool heap_trim_sample(struct heap_trim *s, size_t bytes);
 /* Returns unused heap memory to the operating system. This takes a few milliseconds per 100 MB, and longer if
  * the heap is fragmented. Small free blocks are not returned. */

@@ -24,7 +24,7 @@ enum log_level logger_level(const struct logger *l);
 /* Returns the level with this name, such as LOG_INFO for "info", or -1 if the name is unknown. */
 int log_level_parse(const char *name);
 
-/* Lines without fields are common: LOG(l, LOG_INFO, "stopped", ""). */
+/* Allows an empty format for lines without fields, such as LOG(l, LOG_INFO, "stopped", ""). */
 #pragma GCC diagnostic ignored "-Wformat-zero-length"
 
 /* Writes one line. `fields` is a printf format of `key=value` pairs, or "". For example: LOG(l, LOG_INFO,

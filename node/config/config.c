@@ -105,7 +105,8 @@ static int take_config(struct arguments *a, bool config_pass, const char *value,
     return 0;
 }
 
-/* Parses one flag and its value. An unknown name is rejected before a missing value is. */
+/* Parses one flag and its value. If the name is unknown and the value is missing, the error reports the
+ * name. */
 static int parse_flag(struct settings_state *state, struct arguments *a, bool config_pass, const char **path)
 {
     static const char origin[] = "the command line";
@@ -226,8 +227,8 @@ const struct config_peer *config_own_peer(const struct node_config *config)
     return NULL;
 }
 
-/* Returns the default address to bind. It is IPv6 only if the node's entry in `peers` is, because an IPv4
- * firewall would not protect an IPv6 socket. */
+/* Returns the default address to bind. It is an IPv6 address only if the node's entry in `peers` uses IPv6,
+ * because an IPv4 firewall would not protect an IPv6 socket. */
 static const char *default_listen_host(const struct node_config *config, const struct config_peer *self)
 {
     bool local = true;

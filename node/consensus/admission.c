@@ -44,9 +44,9 @@ static bool term_jumps(const struct raft_group *g, const struct message *message
            message->term > libraft_term(g->libraft) + MESSAGE_TERM_JUMP_MAX;
 }
 
-/* Raises the term towards that of a peer that is confirmed to be far ahead. An empty AppendEntries is the
- * only message that raises libraft's term in every role without casting a vote, and it passes the guards like
- * any other message. */
+/* Raises this replica's term by MESSAGE_TERM_JUMP_MAX, after a peer has repeatedly sent a much higher term.
+ * It does so by injecting an empty AppendEntries, the only message that raises libraft's term in every role
+ * without casting a vote. */
 static void raise_term(struct raft_group *g, uint32_t from)
 {
     struct message heartbeat = {.type = MESSAGE_APPEND_ENTRIES,
@@ -65,8 +65,8 @@ const char *admission_check_as_leader(struct raft_group *g, const struct message
     /* libraft would overwrite its leader state with follower state, because the two share a union. */
     if (message->type == MESSAGE_APPEND_ENTRIES || message->type == MESSAGE_INSTALL_SNAPSHOT)
         return "second leader in this node's term";
-    /* libraft would count this as an acknowledgement of the entire log. With guard G1 disabled, real
-     * followers send such responses. */
+    /* libraft would count this as an acknowledgement of the entire log. Real followers send such responses
+     * only if guard G1 (acknowledgement cap) is disabled. */
     if (message->type == MESSAGE_APPEND_ENTRIES_RESULT && message->append_entries_result.rejected == 0 &&
         message->append_entries_result.last_log_index > libraft_last_index(g->libraft) &&
         (g->consensus->options.guards & GUARD_ACK_CAP))

@@ -29,20 +29,20 @@ struct throttle;
 /* One bit per guard; libraft/guards.c describes them. The simulator disables one guard at a time to prove
  * that it detects the defect that the guard prevents. */
 enum consensus_guard {
-    GUARD_ACK_CAP = 1 << 0,          /* G1 */
-    GUARD_OWN_TERM_COMMIT = 1 << 1,  /* G2 */
-    GUARD_TERM_HOLD = 1 << 2,        /* G3 */
-    GUARD_TICK_GATE = 1 << 3,        /* G4 */
-    GUARD_RELEASE_STEP = 1 << 4,     /* G5 */
-    GUARD_BACKOFF_HINT = 1 << 5,     /* G6 */
-    GUARD_ONE_VOTE = 1 << 6,         /* G7 */
-    GUARD_INSTALL = 1 << 7,          /* G8 */
-    GUARD_CONFIGURATION = 1 << 8,    /* G9 */
-    GUARD_PREVOTE_TERM = 1 << 9,     /* G11, first part */
-    GUARD_SINGLE_VOTER = 1 << 10,    /* G11, second part */
-    GUARD_IMMEDIATE_RETRY = 1 << 11, /* G12 */
+    GUARD_ACK_CAP = 1 << 0,          /* G1: acknowledges only entries that match the leader's. */
+    GUARD_OWN_TERM_COMMIT = 1 << 1,  /* G2: a new leader first commits an entry of its own term. */
+    GUARD_TERM_HOLD = 1 << 2,        /* G3: delays a newer term until pending writes complete. */
+    GUARD_TICK_GATE = 1 << 3,        /* G4: prevents campaigning while writes are pending. */
+    GUARD_RELEASE_STEP = 1 << 4,     /* G5: keeps commits advancing under steady load. */
+    GUARD_BACKOFF_HINT = 1 << 5,     /* G6: speeds up the search for a matching log index. */
+    GUARD_ONE_VOTE = 1 << 6,         /* G7: prevents a second vote in one term. */
+    GUARD_INSTALL = 1 << 7,          /* G8: fetches a snapshot's entries before installing it. */
+    GUARD_CONFIGURATION = 1 << 8,    /* G9: makes configuration rollbacks safe. */
+    GUARD_PREVOTE_TERM = 1 << 9,     /* G11: puts the current term into pre-vote rejections. */
+    GUARD_SINGLE_VOTER = 1 << 10,    /* G11: makes a single voter start a new term. */
+    GUARD_IMMEDIATE_RETRY = 1 << 11, /* G12: resends immediately after a rejection. */
     GUARD_HOLD_UNTIL_DURABLE = 1 << 12,
-    GUARD_LOG_START = 1 << 13, /* G13 */
+    GUARD_LOG_START = 1 << 13, /* G13: skips entries that the snapshot covers. */
     GUARD_ALL = (1 << 14) - 1
 };
 

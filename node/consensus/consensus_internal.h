@@ -54,7 +54,8 @@ struct consensus {
     struct env_task close_task;
 
     struct queue catchups; /* Catch-ups with a request in flight. */
-    /* Catch-ups that wait to fetch their next chunk, fewest spare replicas first. */
+    /* Catch-ups that wait to fetch their next chunk. Partitions with the fewest spare in-sync replicas come
+     * first. */
     struct queue catchups_waiting;
     struct env_timer catchup_timer;
     struct catchup *catchup_active; /* The catch-up that is fetching or storing a chunk, or NULL. */

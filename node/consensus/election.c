@@ -16,7 +16,8 @@
 
 enum {
     STAGGER_MS = 30,
-    /* Throughput of a busy machine. The delay between voters grows with the number of elections. */
+    /* Approximate number of elections that a busy machine completes per millisecond. Used to lengthen the
+     * delay between voters when there are many elections. */
     ELECTIONS_PER_MS = 2,
     /* A dead node may have led a thousand Raft groups, and their elections must not starve other work. */
     ELECTIONS_PER_ITERATION = 64,
@@ -88,7 +89,8 @@ static void start_early_election(struct raft_group *g)
     ticks_expedite(&g->consensus->ticks, g);
 }
 
-/* Shortens a candidate's timeout in the terms of an early election, whichever node started them. */
+/* Shortens a candidate's election timeout while an early election is unresolved. This also applies in terms
+ * that another node started. */
 static void retry_soon(struct raft_group *g)
 {
     if (rpc_peer_is_up(g->consensus->rpc, g->election.dead_leader)) {
@@ -176,8 +178,8 @@ void election_stop(struct consensus *c)
 }
 
 /* Retries early elections. Also makes the preferred leader of a new Raft group campaign repeatedly while the
- * other replicas are still opening. That campaign repeats only pre-votes at this rate, because they do not
- * raise the term. */
+ * other replicas are still opening. Only its pre-votes are retried this quickly, because they do not raise
+ * the term. */
 void election_tick(struct raft_group *g)
 {
     if (g->election.retry_term != 0 && libraft_state(g->libraft) == LIBRAFT_CANDIDATE)

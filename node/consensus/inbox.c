@@ -76,8 +76,8 @@ static void deliver_result(struct raft_group *g, struct message *message)
     in_sync_note_response(g, f);
 }
 
-/* Runs the checks that follow guard G3, and passes the message to libraft. The caller clears the message,
- * which is a no-op if it was moved. */
+/* Runs the remaining checks on a message that no longer waits for pending writes, and passes it to libraft.
+ * The caller must call message_clear afterwards, which is safe even if the message was moved. */
 static void deliver(struct raft_group *g, struct message *message)
 {
     struct libraft *lr = g->libraft;

@@ -9,7 +9,9 @@
 #include "node/consensus/admission.h"
 
 struct raft_inbox {
-    struct queue held; /* Messages that wait for pending writes (guard G3) or for a reload (G9). */
+    /* Messages that wait for pending writes (guard G3), or for libraft to restart after a configuration
+     * rollback (guard G9). */
+    struct queue held;
     unsigned held_count;
     /* Responses that wait until a new leader has stored its barrier (guard G2). */
     struct queue held_results;

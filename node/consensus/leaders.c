@@ -1,8 +1,8 @@
 /* The table of the leader and the in-sync replicas of every Raft group in the cluster. A ready leader
  * announces both to every peer, when the link comes up and when they change.
  *
- * An announcement replaces one with a newer term only after that one has expired. Leaders repeat their
- * announcements before they expire, so only a false announcement is ever replaced in this way. */
+ * An announcement with a lower term is ignored until the stored one expires. Leaders repeat their
+ * announcements in time, so a genuine one does not expire, but a forged or corrupt one does. */
 #include "node/consensus/raft_group_internal.h"
 #include <stdlib.h>
 #include <string.h>
@@ -134,7 +134,7 @@ static void on_announce(struct env_task *task)
     while (!queue_empty(&c->changed)) {
         struct leadership *l = QUEUE_ENTRY(queue_first(&c->changed), struct leadership, changed);
         queue_remove(&l->changed);
-        /* a new leader on another node announces itself */
+        /* If another node has become the leader, that node sends the announcement. */
         if (l->node_id == 0 || l->node_id == c->options.node_id)
             frame_add(c, f, l, ALL_PEERS);
     }

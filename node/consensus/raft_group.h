@@ -47,8 +47,9 @@ struct raft_group_callbacks {
     void (*failed)(void *data, int status, const char *message);
 };
 
-/* The status of a replica whose committed entries a leader has contradicted. It keeps its files, and
- * raft_group_open fails with this status for as long as the journal has JOURNAL_MARK_CONTRADICTED. */
+/* The status of a replica that has stopped because its committed entries conflict with a leader's. The
+ * replica keeps its files. raft_group_open fails with this status for as long as the journal has
+ * JOURNAL_MARK_CONTRADICTED. */
 enum { RAFT_GROUP_CONTRADICTED = ERR_REPLICA_FAILED };
 
 /* Returns true if reopening can fix a replica that failed with `status`. Reopening repairs corrupt files, and
@@ -72,9 +73,10 @@ struct raft_group_options {
     uint64_t cache_bytes;
     uint64_t entry_memory_bytes; /* 0 selects the value in consensus_options. */
     /* Protects against replaced disks. An empty replica may have lost entries that it had acknowledged, and
-     * must not help to elect a leader that lacks them. With this option, it votes for no candidate whose log
-     * extends beyond the first entry until a leader has brought it up to date, even across restarts. A new
-     * Raft group forms once all replicas report that they are empty. */
+     * must not help to elect a leader that lacks them. With this option, an empty replica votes only for
+     * candidates that have at most the first log entry. The restriction survives restarts, and ends when a
+     * leader has brought the replica up to date. A new Raft group forms once all replicas report that they
+     * are empty. */
     bool detects_wiped_disk;
     /* Sends each new commit index to the followers immediately, instead of with the next heartbeat. This is
      * for state machines that act on followers too. It costs one message per follower and commit. */
@@ -135,8 +137,9 @@ void raft_group_add_backlog(const struct raft_group *g, struct raft_group_backlo
 /* Returns the error that stopped this replica, or 0. Unless `message` is NULL, points it to the reason, which
  * is valid until the group is closed. */
 int raft_group_failure(const struct raft_group *g, const char **message);
-/* Returns false while the replica is uninitialized, or is wiped and has not yet applied everything that was
- * committed before. Always returns true without detects_wiped_disk. */
+/* Returns false while the replica is empty and has not joined a cluster yet. A wiped replica has joined once
+ * it has applied everything that was committed before its disk was replaced. Always returns true without
+ * detects_wiped_disk. */
 bool raft_group_joined(const struct raft_group *g);
 /* With detects_wiped_disk: returns true while this replica is empty and may not bootstrap a cluster. `reason`
  * then names the peers that it waits for: "node 2 does not respond, node 3 holds data". */
@@ -200,8 +203,8 @@ int raft_group_transfer(struct raft_group *g, uint32_t node_id, void (*cb)(void 
 /* Advances the log start offset to `offset`, but not beyond the newest durable snapshot. Returns the
  * resulting log start offset. */
 int64_t raft_group_trim(struct raft_group *g, int64_t offset);
-/* Like raft_group_trim, to the highest segment boundary that leaves at least `retained_bytes`. Returns true
- * if the log start offset has moved. */
+/* Like raft_group_trim, but trims to the highest segment boundary that leaves at least `retained_bytes`.
+ * Returns true if the log start offset has moved. */
 bool raft_group_trim_to_size(struct raft_group *g, uint64_t retained_bytes);
 
 #endif

@@ -104,5 +104,5 @@ void raft_group_close(struct raft_group *g, bool clean, void (*closed)(void *dat
     if (g->drive.is_active)
         g->life.close_deferred = true;
     else if (!g->life.opening)
-        raft_group_close_now(g); /* otherwise finish_open closes it */
+        raft_group_close_now(g); /* If the open is still running, finish_open closes it. */
 }

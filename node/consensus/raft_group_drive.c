@@ -69,7 +69,8 @@ static bool reload_when_idle(struct raft_group *g)
 }
 
 /* Runs libraft at most once, and returns true if it did. Each run may change the role, so the caller then
- * starts over: guard G2 needs a new leader's barrier before any append completes or any message arrives. */
+ * starts over. A new leader must append its barrier before any append completes or any message arrives (guard
+ * G2, own-term commit). */
 static bool step(struct raft_group *g)
 {
     struct libraft *lr = g->libraft;

@@ -45,8 +45,8 @@ struct raft_group {
     bool running;                /* True while libraft is started. */
     struct libraft *libraft;
     struct log *log; /* NULL until the log is open. */
-    /* The journal position of the newest term, vote or other hard state. Messages and log entries must not
-     * become visible before the journal is durable up to here. */
+    /* The journal sequence of the latest write of the term, vote or other hard state. No message may be sent
+     * and no log entry written until the journal is durable up to this sequence. */
     uint64_t hard_sequence;
 
     struct drive drive;
@@ -86,8 +86,8 @@ static inline bool raft_group_leads(const struct raft_group *g)
     return g->running && libraft_state(g->libraft) == LIBRAFT_LEADER;
 }
 
-/* Returns true while a message with a newer term or a reload waits for the disk. A leader starts no new write
- * meanwhile. */
+/* Returns true while a reload, or a message with a newer term, is waiting for pending writes to complete. A
+ * leader starts no new write during that time. */
 static inline bool raft_group_is_interrupted(const struct raft_group *g)
 {
     return raft_inbox_is_holding(&g->inbox) || g->reload.from_index != 0;

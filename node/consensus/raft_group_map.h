@@ -1,5 +1,5 @@
-/* A hash table from Raft group id to Raft group, which every received message is looked up in. It is one
- * array with linear probing, so a lookup reads no `struct raft_group`.
+/* A hash table that maps Raft group ids to Raft groups. Every received message needs a lookup, so the table
+ * is a single array with linear probing, and a lookup does not touch any `struct raft_group`.
  *
  * Invariants: the array is at most half full, and there are no tombstones. A zeroed struct is an empty
  * map. */

@@ -78,9 +78,8 @@ static bool has_replicas(const struct raft_group *g, const uint64_t *ids, unsign
     return same;
 }
 
-/* Returns ERR_CLUSTER_MISMATCH if the configured replicas differ from those in the log. A Raft group keeps
- * its initial replicas, because a majority of new ones could agree on a log without any of the existing
- * entries. */
+/* Returns ERR_CLUSTER_MISMATCH if the configured replicas differ from those in the log. The replica set must
+ * not change, because new replicas could form a majority that has none of the existing entries. */
 static int check_replicas(struct raft_group *g, char *message, size_t message_size)
 {
     uint64_t found[CONFIGURATION_MAX_SERVERS];
@@ -153,9 +152,10 @@ static void bootstrap(struct raft_group *g, uint64_t term)
     start_new_replica(g);
 }
 
-/* Marks the replica as corrupt if its log has a newer term than the journal. Every term except the bootstrap
- * term is in the journal before its first entry is in the log. So the journal was truncated, was restored
- * from an old copy or has lost a write, and this node's recent votes are unknown. */
+/* Marks the replica as corrupt if its log has a newer term than the journal. This cannot happen normally,
+ * because a term is written to the journal before its first entry is written to the log (except for the
+ * bootstrap term). It means that the journal was truncated, was restored from an old copy or has lost a
+ * write, so this node's recent votes are unknown. */
 static void check_journal(struct raft_group *g, const struct journal_group *state)
 {
     uint64_t term = log_last_term(g->log);

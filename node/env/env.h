@@ -33,8 +33,8 @@ static inline uint64_t env_now_ms(struct env *env)
 }
 /* Reads the monotonic clock without caching, for measuring latencies within a loop iteration. [worker] */
 uint64_t env_clock_ns(struct env *env);
-/* Reads a monotonic clock that includes the time in which the machine was suspended, so it advances like a
- * correct wall clock. */
+/* Reads a monotonic clock that keeps running while the machine is suspended. It therefore advances at the
+ * same rate as real time. */
 int64_t env_uptime_ms(struct env *env);
 /* Returns milliseconds since the epoch. This clock may jump or be wrong; prefer cluster_time_ms. */
 int64_t env_wall_ms(struct env *env);
@@ -145,7 +145,8 @@ int env_rename(struct env *env, const char *from, const char *to);
  * readable. */
 /* Returns ERR_NOT_FOUND if the file does not exist. */
 int env_remove(struct env *env, const char *path);
-/* Large files stay open while their space is freed, but use at most 1/N of the limit of open files. */
+/* A removed file stays open while its space is freed. Such files may use at most the open-file limit divided
+ * by this number. */
 enum { ENV_REMOVAL_FILES_PART = 16 };
 int env_dir_remove(struct env *env, const char *path); /* Removes a directory recursively. */
 /* Gets the free bytes of the file system that contains `path`. */
@@ -184,8 +185,8 @@ struct env_stream_callbacks {
     void (*read)(void *data, ssize_t n);
 };
 
-/* Connects a TCP stream with TCP_NODELAY. A host name is resolved on another thread, with no timeout except
- * the system resolver's. Each address then gets `timeout_ns`. `cb` receives 0 or an error such as
+/* Connects a TCP stream with TCP_NODELAY. A host name is resolved on another thread, and `timeout_ns` does
+ * not apply during that lookup. Each address gets the full timeout. `cb` receives 0 or an error such as
  * ERR_NOT_FOUND (the name has no address), ERR_CONNECTION_REFUSED, ERR_UNREACHABLE or ERR_TIMED_OUT. The
  * stream must be closed even after a failure. */
 int env_connect(struct env *env, const char *host, uint16_t port, uint64_t timeout_ns,

@@ -45,7 +45,8 @@ static ssize_t file_read(struct env_file *file, void *data, size_t size, uint64_
     return (ssize_t)done;
 }
 
-/* Uses mincore, because a failed read with RWF_NOWAIT starts readahead, which would bypass the throttle. */
+/* Uses mincore. A read with RWF_NOWAIT would start readahead on a cache miss, and that I/O would bypass the
+ * background I/O throttle. */
 static bool file_is_cached(struct env_file *file, uint64_t position, size_t size)
 {
     size_t page = (size_t)sysconf(_SC_PAGESIZE);

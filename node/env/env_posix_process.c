@@ -10,8 +10,8 @@ static void count_entry(void *data, const char *name)
     ++*(uint64_t *)data;
 }
 
-/* Returns the number of open descriptors. Since Linux 6.2 the directory's size is that number, which avoids
- * listing it. */
+/* Returns the number of open descriptors. Since Linux 6.2, stat reports that number as the size of
+ * /proc/self/fd, so the directory need not be listed. */
 static uint64_t count_fds(struct env *env, uint64_t max_fds)
 {
     static const char directory[] = "/proc/self/fd";

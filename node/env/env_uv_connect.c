@@ -1,5 +1,5 @@
-/* Outgoing connections. The name is resolved first, without a timeout of ours. Then the addresses are tried
- * one after another, each with the full timeout. */
+/* Outgoing connections. The name is resolved first; the connect timeout does not apply to that step. Then the
+ * addresses are tried one after another, each with the full timeout. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/env/env_uv.h"
@@ -126,8 +126,9 @@ static int attempt(struct uv_connecting *c, const struct sockaddr *address)
     return env_uv_error(uv_tcp_connect(&s->socket->connect, &s->socket->tcp, address, on_connect));
 }
 
-/* Tries the next address, or reports the last failure if none remains. A timeout takes precedence, because
- * ECONNREFUSED at another address does not prove that the process is dead. */
+/* Tries the next address, or reports the last failure if none remains. If any address timed out, the timeout
+ * is reported instead: callers take ECONNREFUSED as proof that the peer's process is dead, but it may still
+ * run at the address that timed out. */
 static void attempt_next(struct uv_connecting *c)
 {
     for (;;) {

@@ -48,9 +48,9 @@ struct remover {
 
 /* ---- background thread ---- */
 
-/* Checks whether the file is open elsewhere, in this or another process; such a reader must still find its
- * data. The kernel grants a write lease only if it is not. Returns 0 if the file is unused, EAGAIN if it is
- * in use, or another errno value if the check failed. */
+/* Checks whether the file is still open elsewhere, in this or another process, because truncating it would
+ * break that reader. The kernel grants a write lease only on a file that has no other open descriptor.
+ * Returns 0 if the file is unused, EAGAIN if it is in use, or another errno value if the check failed. */
 static int check_for_readers(int fd)
 {
     if (fcntl(fd, F_SETLEASE, F_WRLCK) != 0)

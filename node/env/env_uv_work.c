@@ -142,7 +142,7 @@ void work_pool_submit(struct work_pool *pool, struct env_work *job)
     pthread_cond_signal(&pool->work_or_end);
 
     if (grow && !start_worker(pool)) {
-        /* Fewer threads are only slower, but with none the job would never run. */
+        /* The pool can work with fewer threads, but it needs at least one to run the job. */
         ASSERT(pool->threads > 0);
         pthread_mutex_lock(&pool->lock);
         pool->idle--;

@@ -105,8 +105,8 @@ uint64_t timer_heap_next(const struct timer_heap *h)
 
 unsigned timer_heap_run(struct timer_heap *h, uint64_t now_ns)
 {
-    /* A timer that a callback starts is not due before `now_ns`, so it sorts after all older timers that are
-     * due. */
+    /* Timers that a callback starts sort after all timers that were already due, so the loop can stop at the
+     * first new one. */
     uint64_t end = h->next_sequence;
     unsigned fired = 0;
     while (h->size > 0 && h->entries[0].deadline_ns <= now_ns && h->entries[0].sequence < end) {

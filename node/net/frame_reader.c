@@ -9,11 +9,11 @@ enum {
     POOLED_MIN_SIZE = 16 * 1024,
     DEDICATED_CHUNK_SIZE = 128 * 1024,
     DEDICATED_MIN_READ = 2048,
-    /* A pooled reader's slice may keep this many times its own size alive. */
+    /* A pooled reader copies a slice if its buffer is more than this many times larger. */
     PIN_FACTOR = 4,
     GROWTH_FACTOR = 4,
-    /* A large frame is usually followed by another, whose start must be copied to its own buffer. A short
-     * read keeps that copy small. */
+    /* After a frame of this size, the next read is limited to PEEK_SIZE. Another large frame usually follows,
+     * and the bytes of that read must be copied into its buffer. */
     LARGE_FRAME_SIZE = 64 * 1024,
     PEEK_SIZE = 4096,
 };
@@ -128,8 +128,8 @@ void frame_reader_filled(struct frame_reader *r, size_t size)
 
 /* ---- frames ---- */
 
-/* Determines `next_size` if the window allows it. Returns 0 or an error. An error is not stored, because the
- * owner may raise the limits before it asks for the frame. */
+/* Sets `next_size` if enough bytes have arrived. Returns 0 or an error. The error is not remembered, because
+ * the owner may raise the size limits before it asks for the frame. */
 static int measure(struct frame_reader *r)
 {
     size_t available = unparsed(r);

@@ -23,7 +23,8 @@
 #include <sys/types.h>
 
 enum {
-    /* The largest buffer that a pooled reader allocates on the basis of an announced size alone. */
+    /* The largest buffer that a pooled reader allocates for a frame whose size is announced but whose bytes
+     * have not arrived. */
     READ_FIRST_GROWTH = 1024 * 1024,
     /* The number of bytes at the start of a stream that identify its protocol. */
     FRAME_SNIFF_SIZE = 8,
@@ -38,9 +39,9 @@ void read_pool_close(struct read_pool *pool);
 
 struct frame_reader;
 
-/* Finds the end of the frame that starts at `data`, of which `available` bytes, at least one, have arrived.
- * An earlier call for the same frame returned 0 for the first `scanned` bytes, so a search for a delimiter
- * resumes there. Returns the frame's total size, which may exceed `available`; 0 if more bytes are needed to
+/* Finds the end of the frame that starts at `data`. `available` is the number of bytes received so far, at
+ * least one. The first `scanned` bytes were already examined by an earlier call, so a search for a delimiter
+ * can skip them. Returns the frame's total size, which may exceed `available`; 0 if more bytes are needed to
  * determine it; or ERR_PROTOCOL or ERR_TOO_LARGE. The reader enforces `max_frame_size` itself. */
 typedef ssize_t (*frame_end_fn)(const struct frame_reader *reader, const unsigned char *data,
                                 size_t available, size_t scanned);

@@ -162,7 +162,8 @@ static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, 
                                     message, size);
 }
 
-/* A peer has one inbound connection. It opens a new one only after it has abandoned the previous one. */
+/* Makes this the peer's only inbound connection. Any previous one is closed, because a peer reconnects only
+ * after abandoning it. */
 static void attach_to_peer(struct inbound *in, struct rpc_peer *p, uint64_t session)
 {
     struct inbound *previous = inbound_find(in->rpc, p);
@@ -210,7 +211,8 @@ static void on_ping(struct inbound *in, const struct frame *frame)
 {
     const struct rpc *rpc = in->rpc;
     Flotilla__PeerPingResponse response = FLOTILLA__PEER_PING_RESPONSE__INIT;
-    /* Computing the status can take time, and a client is waiting for the result of a liveness probe. */
+    /* Only periodic pings get the status. Computing it can take time, and a liveness probe must be fast
+     * because a client is waiting for it. */
     if (frame->head.correlation == KEEPALIVE_CORRELATION && rpc->status_source != NULL)
         response.disk_is_full = rpc->status_source(rpc->status_data).disk_is_full;
     response.wall_ms = env_wall_ms(rpc->options.env);

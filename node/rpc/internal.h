@@ -55,7 +55,8 @@ struct rpc_peer {
     uint16_t port;
     enum peer_state state;
     uint64_t session; /* Identifies the process that completed the last handshake. */
-    /* Valid while the link is up or fails only because of feature levels; otherwise 0. */
+    /* The peer's highest feature level. 0 if the link is down, unless the cause is a feature level
+     * mismatch. */
     uint32_t max_feature_level;
     struct rpc_node_status status;
     bool blocked; /* Set by rpc_block_peers. */
@@ -66,11 +67,12 @@ struct rpc_peer {
     /* Fires for the reconnect, the handshake deadline or the next ping, depending on the state. */
     struct env_timer timer;
     uint64_t backoff_ms;
-    uint64_t immediate_reconnect_ms; /* From this time on, a broken link reconnects without a delay. */
+    /* Earliest time at which a broken link may reconnect without a backoff. */
+    uint64_t immediate_reconnect_ms;
     uint64_t last_response_ms;
     uint64_t last_ping_ms;  /* Time at which the last HELLO or periodic ping was sent. */
     uint64_t down_since_ms; /* Time of the first failure since the link was last up. */
-    /* Time at which to log next that the link is down; 0 if it has not failed since it was up. */
+    /* Time of the next "link is down" log line; 0 if there was no failure since the link was last up. */
     uint64_t unreachable_log_ms;
     uint64_t probe_round; /* The liveness round that awaits this peer's response, or 0. */
     struct send_queue output;
@@ -79,7 +81,7 @@ struct rpc_peer {
 };
 
 struct liveness {
-    struct queue current; /* Probes that the running round completes. */
+    struct queue current; /* Probes that wait for the running round of pings. */
     struct queue next;    /* Probes that wait for the next round. */
     bool is_running;
     uint64_t round;         /* The correlation id of the round's pings. */
@@ -95,7 +97,7 @@ struct rpc {
     uint64_t session;
     struct feature_range feature_levels;
     struct env_listener *listener;
-    struct queue peers;    /* Queue of struct rpc_peer. Peers exist until the last stream has closed. */
+    struct queue peers;    /* Queue of struct rpc_peer. They are freed after the last stream has closed. */
     struct queue inbounds; /* Accepted connections, oldest first. */
     unsigned handshakes;   /* Number of accepted connections that have not passed the handshake. */
     unsigned open_streams;
@@ -141,7 +143,7 @@ struct rpc {
 
 /* Unpacks a frame's header. Returns a message that is valid until the next call, or NULL if malformed. */
 void *rpc_unpack(struct rpc *rpc, const ProtobufCMessageDescriptor *type, const struct frame *frame);
-/* Checks the feature levels that a peer has sent, as they are in its message. Returns 0, or
+/* Checks a peer's range of feature levels. `min` and `max` are the raw fields of its message. Returns 0, or
  * ERR_UNSUPPORTED_VERSION and an explanation in `message`. */
 int rpc_check_feature_levels(const struct rpc *rpc, uint32_t node_id, uint32_t min, uint32_t max,
                              char *message, size_t size);
@@ -181,8 +183,9 @@ void body_release(const struct rpc_body *body);
 /* ---- inbound.c ---- */
 
 void inbound_accept(struct rpc *rpc, struct env_stream *stream);
-/* Closes the connection that uses the peer's id if it does not come from the process at the peer's address.
- * It may come from the peer's previous process, or from a host that is configured with the wrong id. */
+/* Closes the peer's inbound connection if its session differs from that of the outbound link. Such a
+ * connection comes from the peer's previous process, or from a host that is configured with the wrong node
+ * id. */
 void inbound_close_other_session(const struct rpc_peer *p);
 /* Closes the peer's connection if its process does not support feature level `level`. */
 void inbound_close_below_level(const struct rpc_peer *p, uint32_t level);

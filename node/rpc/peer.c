@@ -11,7 +11,7 @@ enum {
     BACKOFF_MIN_MS = 10,
     BACKOFF_MAX_MS = 500,
     CONNECT_TIMEOUT_MS = 2000, /* Applies to each address, and excludes name resolution. */
-    /* This delay avoids warnings while the nodes of a cluster start one after the other. */
+    /* Delay before the first warning, because the nodes of a cluster do not all start at the same time. */
     UNREACHABLE_LOG_DELAY_MS = 5000,
     UNREACHABLE_LOG_INTERVAL_MS = 30000,
     HANDSHAKE_TIMEOUT_MS = 2000,
@@ -152,8 +152,8 @@ static void log_unreachable(struct rpc_peer *p, int status, const char *stage)
         status == ERR_NOT_FOUND ? "name resolution failed" : error_text(status));
 }
 
-/* The first reconnect is immediate, because its refusal distinguishes a dead process from a slow one. A peer
- * that repeatedly disconnects right after the handshake gets the usual backoff. */
+/* The first reconnect is immediate, because a refused connection shows that the peer's process is dead and
+ * not just slow. A peer that repeatedly disconnects right after the handshake gets the usual backoff. */
 void peer_fail(struct rpc_peer *p, int status, const char *stage)
 {
     uint64_t now_ms = env_now_ms(env_of(p));
@@ -194,8 +194,8 @@ static void send_hello(struct rpc_peer *p)
               &(struct rpc_message){.type = FRAME_PEER_HELLO, .correlation = 1, .body.header = &hello.base});
 }
 
-/* Discards an old sample: a response that waited in the socket while this process was frozen would make the
- * peer's clock look late. */
+/* Passes the peer's wall clock to the observers, unless the sample is too old. If this process was frozen
+ * while the response waited in the socket, the peer's clock would appear to be behind. */
 static void report_clock(const struct rpc_peer *p, int64_t wall_ms)
 {
     if (env_clock_ns(env_of(p)) / NS_PER_MS - p->last_ping_ms <= PING_TIMEOUT_MS)

@@ -1,9 +1,11 @@
-/* Requests and responses. Both travel as FRAME_PEER_FORWARD, each on its sender's link. An envelope
- * (PeerForward, PeerForwardResponse) wraps the caller's header, and the caller's payload is the frame's.
+/* Requests and responses. Both are sent as FRAME_PEER_FORWARD on the sender's outbound connection. An
+ * envelope (PeerForward, PeerForwardResponse) wraps the caller's header. The caller's payload becomes the
+ * frame's payload.
  *
- * Flow control rejects and never queues or stops reading, because the same connection carries messages that
- * must not wait. The sender limits the requests that it awaits. The receiver separately limits the requests
- * that its handlers have not finished, which include those that the sender has given up after a timeout. */
+ * Flow control rejects excess requests. It never queues them or stops reading, because the same connection
+ * carries messages that must not wait. The sender limits the number of requests that await a response. The
+ * receiver separately limits the requests that its handlers have not finished, including those that have
+ * already timed out at the sender. */
 #include "node/rpc/internal.h"
 #include "proto/util/units.h"
 #include <stdio.h>
@@ -175,7 +177,7 @@ static void receive_response(struct rpc_peer *p, const struct frame *frame)
 
 void request_fail_sent(struct rpc_peer *p, int status)
 {
-    ASSERT(p->state == PEER_DOWN); /* A callback therefore cannot add a request. */
+    ASSERT(p->state == PEER_DOWN); /* The link is down, so the callbacks cannot add requests. */
     while (!queue_empty(&p->sent.requests))
         complete(QUEUE_ENTRY(queue_first(&p->sent.requests), struct rpc_request, node), status,
                  &(struct rpc_received){0});

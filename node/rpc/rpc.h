@@ -27,15 +27,16 @@
 
 struct rpc;
 
-/* A limit of 0 selects the default. Each byte limit admits a frame of any size while usage is below it, so
- * that small frames cannot starve a large one; usage can exceed the limit by that one frame. */
+/* A limit of 0 selects the default. A byte limit can be exceeded by one frame: while usage is below the
+ * limit, a frame of any size is accepted. This keeps small frames from starving a large one. */
 struct rpc_options {
     struct env *env;
     struct logger *logger;
     struct metrics *metrics; /* May be NULL. */
     const char *cluster_id;  /* Copied. */
     uint32_t node_id;
-    /* Limit of inbound connections before their handshake. One more closes the oldest. Default: 64. */
+    /* Maximum number of inbound connections that await their handshake. Beyond it, the oldest is closed.
+     * Default: 64. */
     unsigned handshakes_max;
     /* Limit of the frames that wait for the socket, per peer. Default: 64 MiB. */
     size_t queue_bytes_max;
@@ -63,9 +64,9 @@ void rpc_close(struct rpc *rpc, void (*closed)(void *data), void *data);
 void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port);
 /* Returns true if the link to the node has passed the handshake; false for unknown nodes and for this one. */
 bool rpc_peer_is_up(const struct rpc *rpc, uint32_t node_id);
-/* Sets the feature levels at which this node may run; at first, all that the binary supports. The handshake
- * rejects a peer whose range does not overlap, and connections to peers below `levels.min` are closed now.
- * The caller must not be an observer. */
+/* Sets the range of feature levels at which this node may run. The default is all levels that the binary
+ * supports. The handshake rejects a peer whose range does not overlap. Existing connections to peers that do
+ * not support `levels.min` are closed immediately. Must not be called from an observer. */
 void rpc_set_feature_levels(struct rpc *rpc, struct feature_range levels);
 /* Returns the highest feature level that the peer supports, or 0 if it cannot be reached. */
 uint32_t rpc_peer_max_feature_level(const struct rpc *rpc, uint32_t node_id);
@@ -101,8 +102,8 @@ void rpc_set_status_source(struct rpc *rpc, struct rpc_node_status (*source)(voi
 /* Returns the last status that the peer reported; all zeros before the first report. */
 struct rpc_node_status rpc_peer_status(const struct rpc *rpc, uint32_t node_id);
 
-/* A liveness probe. A client can notice the death of a node before this node's link does; after a probe,
- * rpc_peer_is_up and the observers reflect every peer that had exited before the probe began. */
+/* A liveness probe. A client may notice that a node has died before this node does. Once a probe completes,
+ * rpc_peer_is_up and the observers report as down every peer that exited before the probe began. */
 struct rpc_probe {
     struct queue node; /* private */
     void (*cb)(struct rpc_probe *probe);
@@ -129,8 +130,8 @@ struct rpc_message {
     uint16_t type; /* A value of enum frame_type. */
     uint16_t flags;
     uint64_t correlation;
-    /* Queues the message even if the queue is full. For small messages that are not repeated. A queue that
-     * stays full also drops the pings, so the link times out after 3 s, which limits the excess. */
+    /* Queues the message even if the queue is full. Use it for small messages that are not resent. The queue
+     * cannot grow indefinitely: while it is full, pings are dropped, so the link times out after 3 s. */
     bool ignores_queue_limit;
     struct rpc_body body;
 };
@@ -154,9 +155,9 @@ void rpc_set_message_handler(struct rpc *rpc, uint16_t type, rpc_message_handler
 /* These numbers are part of the wire format. The comments name the protobuf types of the request and response
  * headers (proto/). */
 enum rpc_request_type {
-    RPC_REQUEST_CONTROLLER = 1,    /* ControllerRequest, ControllerAnswer */
+    RPC_REQUEST_CONTROLLER = 1,    /* ControllerRequest, ControllerResponse */
     RPC_REQUEST_WATERMARKS = 2,    /* WatermarksRequest, WatermarksResponse */
-    RPC_REQUEST_PREPARE_LEVEL = 3, /* any level: PrepareLevelRequest, no response header */
+    RPC_REQUEST_PREPARE_LEVEL = 3, /* safe at any feature level: PrepareLevelRequest, no response header */
     RPC_REQUEST_TYPE_END
 };
 

@@ -66,8 +66,9 @@ static void count_entry(void *data, const char *name)
     ++*(unsigned *)data;
 }
 
-/* Syncs the parent directory. Until then, a power loss could delete the data directory with all its votes. A
- * permission error is ignored: the operator owns such a parent and must have created the directory. */
+/* Syncs the parent directory, because a power loss could otherwise delete a new data directory with all its
+ * votes. A permission error is ignored: if the node cannot access the parent, the operator must have created
+ * the data directory. */
 static int data_dir_sync_parent(const struct data_dir *d)
 {
     char parent[FORMAT_PATH_MAX];

@@ -37,8 +37,9 @@ struct data_dir_level_req {
     int status;
     void (*cb)(struct data_dir_level_req *req, int status);
 };
-/* Durably raises that level to `req->level`, on a worker, and calls `cb` on the loop. At most one request may
- * be in flight; it and the directory must live until `cb`. After an error the disk has either level. */
+/* Durably raises the directory's feature level to `req->level`, on a worker, and calls `cb` on the loop. At
+ * most one request may be in flight. The request and the directory must stay valid until `cb`. After an
+ * error, the disk may hold the old or the new level. */
 void data_dir_raise_feature_level(struct data_dir *dir, struct data_dir_level_req *req,
                                   void (*cb)(struct data_dir_level_req *req, int status));
 

@@ -18,8 +18,8 @@ enum {
     FORMAT_INDEX_MAX_SIZE = 2 * FORMAT_INDEX_HEADER_SIZE + FORMAT_INDEX_FINGERPRINT_SIZE +
                             FORMAT_INDEX_ENTRY_SIZE * (FORMAT_INDEX_MAX_ENTRIES + 1),
     FORMAT_MARKER_SIZE = 80,
-    /* The maximum number of unsynced bytes in one log. The writes of one flush can reach the disk out of
-     * order only within this distance, which recovery uses to distinguish a torn tail from corruption. */
+    /* The maximum number of unsynced bytes in one log. A crash can therefore tear only this many bytes at the
+     * end of the log. Recovery uses this limit to distinguish a torn tail from corruption. */
     FORMAT_FLUSH_MAX_BYTES = 16 * 1024 * 1024,
     /* Readers accept batches of at least this size, so Raft's own entries fit regardless of the topic's
      * limit. */

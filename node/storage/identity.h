@@ -9,8 +9,9 @@
 enum { IDENTITY_CLUSTER_MAX = 255 };
 
 struct identity {
-    /* The feature level that a binary must support to open the directory. The file calls it "version": a
-     * binary of level 1 accepts no other value than 1 there. */
+    /* The feature level that a binary must support to open the directory. It is stored under the key
+     * "version", so a level 1 binary, which accepts only version 1, refuses a directory with a higher
+     * level. */
     uint32_t feature_level;
     uint32_t node_id;
     char cluster_id[IDENTITY_CLUSTER_MAX + 1];

@@ -5,11 +5,11 @@
 #include "proto/util/units.h"
 
 static const uint64_t interval_ns = 100 * NS_PER_MS;
-/* Appends are congested when their mean latency exceeds twice the baseline by this much. Without the margin,
- * any I/O at all would count as congestion on a fast disk. */
+/* Appends count as congested if their mean latency exceeds 2 * baseline + this margin. Without the margin,
+ * any background I/O would count as congestion on a fast disk. */
 static const uint64_t congestion_margin_ns = 10 * NS_PER_MS;
-/* A bucket admits requests while it can drain its debt within this time, so that timer latency costs no
- * throughput. */
+/* A bucket admits requests as long as its debt would drain within this time. This allowance keeps a late
+ * timer from reducing throughput. */
 static const uint64_t burst_ns = 5 * NS_PER_MS;
 
 /* ---- rate control ---- */
@@ -46,7 +46,8 @@ static void end_interval(struct throttle *t)
     }
 }
 
-/* Brings the debts and the rate up to date. Doing this on demand spares an idle node a periodic timer. */
+/* Brings the debts and the rate up to date. This is done on demand, so an idle node needs no periodic
+ * timer. */
 static void update(struct throttle *t)
 {
     uint64_t now_ns = env_now_ns(t->env);
@@ -64,7 +65,7 @@ static void update(struct throttle *t)
     raise_rate(t, intervals - 1);
     t->interval.began_ns = now_ns;
     t->interval.appends = t->interval.append_sum_ns = 0;
-    /* A bucket in debt is still paying for its I/O, however long ago that was admitted. */
+    /* A bucket with remaining debt counts as having I/O in the new interval too. */
     for (enum throttle_priority p = 0; p < THROTTLE_PRIORITIES; p++)
         t->interval.has_io[p] = t->buckets[p].debt_bytes > 0;
 }

@@ -49,7 +49,7 @@ struct throttle {
         uint64_t append_sum_ns;
         bool has_io[THROTTLE_PRIORITIES];
     } interval;
-    uint64_t baseline_ns; /* smoothed append latency without background I/O; 0 if unknown */
+    uint64_t baseline_ns; /* Smoothed append latency without background I/O; 0 if unknown. */
 
     uint64_t congestions;
     struct histogram wait_ns;

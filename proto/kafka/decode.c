@@ -98,7 +98,8 @@ static void decode_value(struct decoder *d, enum kafka_kind kind, bool nullable,
     }
     case KAFKA_KIND_STRING:
         bytes = decode_bytes(d, sizeof(int16_t), nullable);
-        /* A string from one client may be forwarded to another that uses a version with 16-bit lengths. */
+        /* Enforce the 16-bit length limit in all versions, because the string may be forwarded to a client
+         * that uses an older version. */
         if (bytes.size > INT16_MAX)
             decoder_fail(d, ERR_TOO_LARGE);
         *(struct kafka_string *)out = (struct kafka_string){(const char *)bytes.data, bytes.size};

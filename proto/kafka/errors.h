@@ -115,7 +115,7 @@ enum kafka_error {
 #undef X
 };
 
-/* Returns the Kafka error code that makes a client react as `error` requires, or UNKNOWN_SERVER_ERROR if
+/* Maps `error` to the Kafka error code that causes the right client behavior, or to UNKNOWN_SERVER_ERROR if
  * there is none. An unknown outcome becomes REQUEST_TIMED_OUT, which clients retry without assuming that the
  * first attempt failed. */
 int16_t kafka_error_from(int error);

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Everything that nodes exchange or replicate, and that level 1 does not have, must state its feature level.
 
-The line that defines it needs the comment "level N", or "any level" if older binaries may safely ignore it. The comment
-enforces nothing by itself: it makes the author decide. See docs/internals/feature-levels.md."""
+The line that defines it needs the comment "level N", or "safe at any feature level" if older binaries may ignore it.
+The comment enforces nothing by itself: it makes the author decide. See docs/internals/feature-levels.md."""
 import pathlib
 import re
 import sys
@@ -51,10 +51,10 @@ def main():
     level_max = int(re.search(r"FEATURE_LEVEL_MAX = (\d+)", (ROOT / "node/base/feature_level.h").read_text())[1])
     errors = []
     for path, number, line in newer_definitions():
-        level = re.search(r"(?://|/\*) (?:any level|level (\d+))", line)
+        level = re.search(r"(?://|/\*) (?:safe at any feature level|level (\d+))", line)
         if level is None or (level[1] is not None and not 2 <= int(level[1]) <= level_max):
             errors.append(f'{path.relative_to(ROOT)}:{number}: needs a comment that begins with "level N" '
-                          f'(N from 2 to {level_max}) or "any level"')
+                          f'(N from 2 to {level_max}) or "safe at any feature level"')
     sys.exit("\n".join(errors) or None)
 
 

@@ -21,7 +21,8 @@ struct follower_lag {
     uint64_t target_index; /* The index that the follower must reach next. */
     uint64_t target_ms;    /* Time at which the target was set. */
     bool is_in_sync;
-    /* True if it was in sync under the previous leader, and this one has not confirmed that yet. */
+    /* True if the follower was in sync under the previous leader, and the current leader has not confirmed
+     * that yet. */
     bool is_inherited;
 };
 
@@ -34,8 +35,10 @@ struct follower {
     struct follower_lag lag;
     /* True once it has acknowledged more than the first entry (recovery/uninitialized.h). */
     bool has_acknowledged;
-    uint64_t incarnation; /* Its RPC session while it reports a wiped disk; otherwise 0. */
-    uint64_t proof_index; /* Index of an entry appended after that report; 0 if there is none yet. */
+    uint64_t incarnation; /* The follower's RPC session id while it reports a wiped disk; otherwise 0. */
+    /* For a wiped follower, the index of the entry that must commit before its acknowledgements count; 0 if
+     * that entry is not appended yet (recovery/uninitialized.c). */
+    uint64_t proof_index;
 
     /* The following fields are kept across terms. */
     uint64_t pushed_commit;       /* The commit index that leader_push_commit last sent. */

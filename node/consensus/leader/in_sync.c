@@ -21,7 +21,8 @@ void in_sync_reset(struct raft_group *g)
     }
 }
 
-/* Returns true while an inherited member may still confirm its membership. */
+/* Returns true while a follower from the previous leader's in-sync set still has time to send its first
+ * response. */
 static bool awaits_first_response(const struct raft_group *g, const struct follower *f, uint64_t now_ms)
 {
     return f->lag.is_inherited && consensus_peer_can_store(g->consensus, f->node_id) &&

@@ -11,8 +11,9 @@ static void on_barrier_applied(struct raft_group *g, uint64_t index)
 /* libraft rejects the barrier while a transfer from an earlier term is pending; leader_advance retries. */
 static void append_barrier(struct raft_group *g)
 {
-    /* libraft has just sent its first heartbeat, and would not send the barrier before a response or the next
-     * heartbeat. G2 delays those responses until the barrier is on this node's disk. */
+    /* libraft has just sent its first heartbeat, and would send the barrier only after a response or with the
+     * next heartbeat. Guard G2 (own-term commit) delays responses until the barrier is on this node's disk,
+     * so make the next heartbeat due now. */
     FOLLOWERS_FOREACH (f, &g->followers)
         libraft_expedite_heartbeat(g->libraft, f->node_id);
     g->leader.barrier_index = libraft_last_index(g->libraft) + 1;

@@ -44,7 +44,8 @@ static void fail_batched(struct raft_group *g)
     }
 }
 
-/* Returns the oldest batched proposal's reference to its record batch. */
+/* Moves the oldest batched proposal to `unstored`, and returns its record batch. The caller takes over the
+ * reference. */
 static struct slice take_batched(struct raft_group *g)
 {
     struct proposal *p = first_of(&g->proposals.batched);

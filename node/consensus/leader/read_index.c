@@ -106,8 +106,8 @@ void read_index_receive(struct raft_group *g, const struct message *message)
 {
     uint32_t from = message->peer;
     if (message->type == MESSAGE_READ_INDEX) {
-        /* If guard G3 holds a message, this replica has already received a newer term and must not
-         * confirm. */
+        /* A message in the hold queue means that this replica has already received a newer term, so it must
+         * not confirm the leader. */
         if (message->term == libraft_term(g->libraft) && !raft_inbox_is_holding(&g->inbox))
             send_round(g, from, MESSAGE_READ_INDEX_RESULT, message->term, message->read_round);
         return;

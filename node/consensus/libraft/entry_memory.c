@@ -6,7 +6,7 @@ enum {
     MIN_SHARE_BYTES = 64 << 10,
     /* A snapshot should cost at most a quarter of the bytes that were appended since the previous one. */
     APPENDED_PER_SNAPSHOT = 4,
-    /* Postponing a snapshot for that reason may use at most this multiple of the budget. */
+    /* A snapshot is postponed only until memory use reaches this multiple of the budget. */
     BUDGETS_MAX = 4,
 };
 

@@ -17,7 +17,8 @@ static void limit_memory(struct libraft *lr, size_t size)
         raft_set_snapshot_threshold(&lr->raft, 1);
 }
 
-/* A command frees nothing on disk until a snapshot covers it, and an idle Raft group would never take one. */
+/* Applies a command and requests a snapshot. A command frees disk space only once a snapshot covers it, and
+ * an idle Raft group would otherwise never take one. */
 static void apply_command(struct libraft *lr, const struct slice *bytes)
 {
     struct batch_control control;
@@ -48,7 +49,8 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
 }
 
 /* Returns how many of the newest applied entries fit into half of the budget, and stores their size in
- * `kept`. The result is at least 1, because a trailing count of 0 means a snapshot install. */
+ * `kept`. The result is at least 1, because raft_io.snapshot_put treats a count of 0 as a snapshot
+ * install. */
 static unsigned trailing_entries(const struct libraft *lr, size_t *kept)
 {
     const uint64_t budget = entry_memory_budget(lr);

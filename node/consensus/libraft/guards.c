@@ -114,9 +114,9 @@ bool guard_own_term_commit(struct libraft *lr, const struct message *message)
 
 /* ---- G3: term hold ----
  *
- * Defect: libraft acknowledges an append that is in flight during a term change to the new leader, and it
- * votes on the basis of entries that are not durable. The guard delays messages with a newer term until all
- * pending writes are complete. */
+ * Defect: if the term changes while an append is in flight, libraft sends that append's acknowledgement to
+ * the new leader. It also votes on the basis of entries that are not durable. The guard delays messages with
+ * a newer term until all pending writes are complete. */
 bool guard_term_hold(struct libraft *lr, const struct message *message)
 {
     if (!guard_on(lr, GUARD_TERM_HOLD))
@@ -150,9 +150,9 @@ bool guard_tick_gate(struct libraft *lr)
 
 /* ---- G5: release step ----
  *
- * Defect: libraft tests only its own last stored index for a quorum. Under steady load that index is always
- * ahead of the followers, so nothing commits until the load pauses. The guard reports an append as complete
- * only once a majority has it. Returns true if the completion must be delayed. */
+ * Defect: a leader tries to commit only its own last stored index, never a lower one. Under steady load that
+ * index is always ahead of the followers, so nothing commits until the load pauses. The guard reports an
+ * append as complete only once a majority has it. Returns true if the completion must be delayed. */
 
 bool guard_release_step(struct libraft *lr, const struct append_op *op)
 {

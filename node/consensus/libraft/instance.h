@@ -20,8 +20,8 @@
 #include "node/consensus/raft_group_internal.h"
 #include <raft.h>
 
-/* One raft_io.append. It is reported to libraft as complete, in order, once it is durable here, or earlier if
- * a majority has stored it (quorum.c). */
+/* One call of raft_io.append. Appends are reported to libraft as complete in order. That happens once the
+ * append is durable on this node, or earlier if a majority has stored it (quorum.c). */
 struct append_op {
     /* Link in libraft.appends, or in libraft.ahead if it is complete but not durable. */
     struct queue node;
@@ -71,7 +71,8 @@ struct libraft {
     uint64_t next_index;   /* Index of the next append. raft_io.append has no index argument. */
     uint64_t stored_index; /* The last index that is durable on this node. */
     uint64_t hard_term;    /* The last term written to the journal. */
-    /* Number of appends that are not both durable and complete, plus any pending snapshot write. */
+    /* Number of appends that still await their sync or their completion callback, plus any pending snapshot
+     * write. */
     unsigned inflight;
     struct queue appends; /* Appends that are not reported as complete yet, in index order. */
     struct queue ahead;   /* Appends that are reported as complete but not durable yet. */
@@ -102,7 +103,9 @@ struct libraft {
     uint64_t entry_bytes;    /* Size of the applied entries that are still in memory. */
 
     /* ---- guards.c ---- */
-    uint64_t match; /* The last index that the leader of `match_term` has verified (guard G1). */
+    /* The last index known to match the log of the leader of `match_term`. Acknowledgements are capped at it
+     * (guard G1). */
+    uint64_t match;
     uint64_t match_term;
 };
 
@@ -165,7 +168,8 @@ void snapshot_cancel(struct libraft *lr);
 
 /* ---- quorum.c ---- */
 
-/* Returns the last index that a majority of the voters has, counting this node's log up to `self`. */
+/* Returns the last index that a majority of the voters has stored. `self` is the index to assume for this
+ * node. */
 uint64_t quorum_match(const struct libraft *lr, uint64_t self);
 /* Returns true if the append may complete before it is durable on this leader. */
 bool quorum_reached_without_leader(const struct libraft *lr, const struct append_op *op);

@@ -67,8 +67,8 @@ uint64_t libraft_last_index(const struct libraft *lr);
 uint64_t libraft_stored_index(const struct libraft *lr);
 /* Returns the index of the newest snapshot that is durable in the journal, or 0. */
 uint64_t libraft_durable_snapshot_index(struct libraft *lr);
-/* Returns the index of the restored snapshot if the log ended before it at startup, otherwise 0. Entries up
- * to that index are replicated again but not applied again. */
+/* If the log ended before the snapshot at startup, returns the snapshot's index; otherwise 0. Entries up to
+ * that index are replicated again but not applied again. */
 uint64_t libraft_restored_index(const struct libraft *lr);
 /* Returns the term of an entry in memory or of the snapshot's last entry, otherwise 0. */
 uint64_t libraft_term_at(const struct libraft *lr, uint64_t index);
@@ -106,8 +106,9 @@ uint64_t libraft_election_deadline_ms(const struct libraft *lr);
 unsigned libraft_election_timeout_ms(const struct libraft *lr);
 void libraft_set_election_timeout(struct libraft *lr, unsigned timeout_ms);
 void libraft_restart_election_timer(struct libraft *lr);
-/* Replaces libraft_tick on a replica that must not campaign: drops the leader once the election timeout has
- * expired. Otherwise libraft would keep a silent leader forever and reject every vote request. */
+/* Forgets the current leader once the election timeout has expired. Call it instead of libraft_tick on a
+ * replica that must not campaign. Otherwise libraft would keep a dead leader forever and reject every vote
+ * request. */
 void libraft_expire_leader(struct libraft *lr);
 
 /* ---- leader ---- */
@@ -129,8 +130,9 @@ uint64_t libraft_match_index(const struct libraft *lr, uint32_t node_id);
 void libraft_expedite_heartbeat(struct libraft *lr, uint32_t node_id);
 /* Discards the node's match index and probes its log again. Returns false if this node does not lead. */
 bool libraft_reset_progress(struct libraft *lr, uint32_t node_id);
-/* Returns when a leader whose followers are all up to date needs its next tick, if it sends a heartbeat every
- * `interval_ms`. Returns 0 if the leader has other work and needs every tick. */
+/* Returns the time at which an idle leader needs its next tick, given a heartbeat every `interval_ms`. A
+ * leader is idle if all its followers are up to date. Returns 0 if the leader has other work and needs every
+ * tick. */
 uint64_t libraft_idle_leader_deadline_ms(const struct libraft *lr, uint64_t interval_ms);
 
 #endif

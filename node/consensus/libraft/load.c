@@ -177,7 +177,8 @@ static void load_term(struct libraft *lr, const struct load_plan *plan, raft_ter
     *term = state.term;
     *voted_for = env_sabotaged(lr->env, SABOTAGE_VOTE_FORGOTTEN) ? 0 : state.vote;
     if (seen > state.term) {
-        /* The entries became durable before the journal did, so no vote of that term has left this node. */
+        /* The log has a newer term than the journal. That term was never durable in the journal, so this node
+         * has not sent a vote in it. */
         *term = seen;
         *voted_for = 0;
     }

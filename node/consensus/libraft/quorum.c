@@ -3,7 +3,8 @@
  * stall of the leader's disk therefore does not delay producers. Decision 24 explains the consequences. */
 #include "node/consensus/libraft/instance.h"
 
-/* Limit, for all Raft groups together, of the entries that are committed but not yet durable on this node. */
+/* Maximum total size, over all Raft groups, of the entries that are committed but not yet durable on this
+ * node. */
 enum { AHEAD_MAX_BYTES = 16 << 20 };
 
 uint64_t quorum_match(const struct libraft *lr, uint64_t self)

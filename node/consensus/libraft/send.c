@@ -58,8 +58,9 @@ static bool is_probing(const struct libraft *lr, uint32_t node_id)
     return progress && progress->state == PROGRESS_PROBE;
 }
 
-/* Backs off exponentially from a follower that responds but does not accept the probe. Such a follower is
- * still writing the entries, or has dropped them (guard_window). */
+/* Returns true if the probe may be resent now. The interval grows exponentially while the follower responds
+ * but does not accept the probe. Such a follower is still writing the entries, or has dropped them
+ * (guard_window). */
 static bool is_probe_due(struct libraft *lr, uint32_t node_id, uint64_t first_index)
 {
     enum { PAUSE_MAX_MS = 30000 };
@@ -78,8 +79,9 @@ static bool is_probe_due(struct libraft *lr, uint32_t node_id, uint64_t first_in
     return true;
 }
 
-/* While it probes, libraft resends its entire tail with each heartbeat and does not advance its next index.
- * The first small chunk is enough then; the rest follows once the follower has accepted it. */
+/* Sends an AppendEntries in chunks. While libraft probes for the end of a follower's log, it resends all
+ * remaining entries with each heartbeat. In that state only the first small chunk is sent; the rest follows
+ * once the follower has accepted it. */
 static int send_append(struct libraft *lr, uint32_t to, const struct raft_append_entries *a)
 {
     struct message message = {.type = MESSAGE_APPEND_ENTRIES, .peer = to, .term = a->term};

@@ -26,8 +26,9 @@ static size_t chunk_bytes(const struct consensus *c)
     return env_limit(c->options.env, SCALED_LIMIT_CATCHUP_CHUNK, CHUNK_BYTES, SMALL_CHUNK_BYTES);
 }
 
-/* Returns the number of other in-sync replicas beyond a majority. At 0 or less, one more failure stops the
- * partition and puts acknowledged records at risk. An unknown in-sync set counts as empty. */
+/* Returns how many more in-sync replicas the partition has than a majority needs, not counting this one. At 0
+ * or less, one more failure stops the partition and puts acknowledged records at risk. An unknown in-sync set
+ * counts as empty. */
 static int spare_replicas(const struct raft_group *g)
 {
     const struct consensus *c = g->consensus;
@@ -59,7 +60,8 @@ static void schedule_chunk(struct consensus *c)
         env_timer_start(c->options.env, &c->catchup_timer, 0, on_next_chunk);
 }
 
-/* Catch-ups with equally many spare replicas are served round-robin. */
+/* Queues the catch-up for its next chunk. Catch-ups with the same number of spare replicas are served
+ * round-robin. */
 static void queue_chunk(struct catchup *u)
 {
     struct consensus *c = u->group->consensus;
@@ -221,7 +223,8 @@ static void on_append_durable(struct log_append_req *req, int status)
         catchup_abort(u->group, "the log failed");
         return;
     }
-    /* This comes first, so that the catch-up is queued again before the next one is chosen. */
+    /* Schedule this catch-up first, so it is back in the queue before end_chunk lets the next one be
+     * chosen. */
     advance_after(u, 0);
     end_chunk(u, bytes);
 }
@@ -242,8 +245,8 @@ static void append_range(struct catchup *u, const struct log_entry *entries, uns
     log_append(u->group->log, &append->req, entries, n, on_append_durable);
 }
 
-/* Removes this replica's entries from `index` on, which conflict with committed ones. That takes a reload,
- * because libraft has them in memory too. */
+/* Removes this replica's entries from `index` on, because they conflict with committed ones. libraft also has
+ * them in memory, so it must be reloaded. */
 static void roll_back(struct catchup *u, uint64_t index)
 {
     struct raft_group *g = u->group;
@@ -397,8 +400,8 @@ static bool snapshot_is_valid(const struct install_snapshot *s)
     return valid;
 }
 
-/* Resets the log to start after the snapshot, without fetching anything. This runs only if guard G8 is
- * disabled. */
+/* Resets the log to start after the snapshot, without fetching anything. This runs only if the simulator has
+ * disabled guard G8 (install). */
 static void skip_fetch(struct raft_group *g, const struct install_snapshot *s)
 {
     Flotilla__SnapshotRecord *record = flotilla__snapshot_record__unpack(NULL, s->data.size, s->data.data);
@@ -434,8 +437,8 @@ static void mark_fetched(struct raft_group *g)
                                               g->fetched.prev_term);
 }
 
-/* Outgoing messages wait until the change is durable. Otherwise a crash could make acknowledged entries count
- * as fetched ones again, which are not loaded. */
+/* Outgoing messages wait until this journal record is durable. Otherwise, after a crash, acknowledged entries
+ * could still be marked as fetched, and would not be loaded. */
 void catchup_adopt_suffix(struct raft_group *g)
 {
     if (g->fetched.from_index == 0)

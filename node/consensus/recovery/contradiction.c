@@ -30,8 +30,9 @@ void contradiction_save_commit(struct raft_group *g)
     journal_put_commit_lazy(g->consensus->options.journal, g->id, index, term);
 }
 
-/* The metadata log saves every commit. The journal is written in order, so the creation of a topic is then
- * durable before any term of its partitions. */
+/* Saves the commit index at a limited rate, except that the metadata log saves every commit. The journal is
+ * written in order, so the commit that created a topic is durable before any term of the topic's
+ * partitions. */
 void contradiction_advance(struct raft_group *g)
 {
     enum { SAVE_INTERVAL_MS = 250 };
@@ -63,7 +64,8 @@ uint64_t contradiction_digest(const struct log_entry *entry)
     return entry->kind == LOG_DATA ? batch_digest(entry->bytes) : (uint64_t)entry->kind;
 }
 
-/* Returns true if a leader cannot have an entry with this index, term and digest (0: unknown). */
+/* Returns true if an entry with this index, term and digest conflicts with this replica's log. A digest of 0
+ * is not compared. */
 static bool entry_contradicts(const struct raft_group *g, uint64_t index, uint64_t term, uint64_t digest)
 {
     uint64_t commit = known_commit(g), own_term = libraft_term_at(g->libraft, index);
@@ -95,7 +97,8 @@ static uint64_t find_in_append(const struct raft_group *g, const struct message 
         if (!is_known && index > known_commit(g))
             break;
     }
-    /* A leader sends its commit index only once that covers all earlier terms, so it cannot be below ours. */
+    /* A leader sends its commit index only after committing an entry of its own term, so a lower one than
+     * ours is a conflict. */
     return message->commit != 0 && message->commit < known_commit(g) ? message->commit + 1 : 0;
 }
 

@@ -29,7 +29,8 @@ void repair_note_end(struct raft_group *g, uint64_t term, uint64_t index)
     g->repair.target_term = 0;
 }
 
-/* Without the first entry libraft has no configuration, and would not vote. */
+/* Gives libraft the list of voters. If the log's first entry is lost, libraft has no configuration and would
+ * not vote. */
 static void enable_voting(struct raft_group *g)
 {
     libraft_assume_voters(g->libraft, g->replicas, g->replica_count);
@@ -54,10 +55,10 @@ static uint64_t first_index_beyond_candidate(struct raft_group *g, const struct 
     return index <= libraft_last_index(g->libraft) ? index : 0;
 }
 
-/* Returns true if the corrupt replica in a Raft group of two may vote for the other one. An empty candidate
- * gets no vote, because its disk was replaced. Entries that the candidate lacks were never committed, but
- * would make libraft reject the vote. They are removed by a reload, and the candidate's next request
- * succeeds. */
+/* Returns true if this corrupt replica may vote for the only other replica of its Raft group. An empty
+ * candidate gets no vote, because its disk was replaced. If this replica has entries that the candidate
+ * lacks, libraft would reject the vote. Those entries were never committed, so a reload removes them, and the
+ * candidate's next request succeeds. */
 static bool may_vote_in_pair(struct raft_group *g, const struct request_vote *vote)
 {
     if (g->replica_count != 2 || vote->last_log_index <= FIRST_INDEX)
@@ -116,7 +117,8 @@ void repair_note_commit(struct raft_group *g, const struct message *message)
 {
     if (!g->repair.is_corrupt || !uninitialized_trusts_commit(g, message))
         return;
-    /* A leader's commit index never decreases. If it appears to, the higher one was forged. */
+    /* A leader's commit index never decreases. If this one is below the target, the target came from a forged
+     * message and is replaced. */
     bool has_target = g->repair.target_term == message->term && g->repair.target_commit <= message->commit;
     if (has_target || !will_accept(g, &message->append_entries))
         return;

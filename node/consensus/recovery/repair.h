@@ -13,8 +13,8 @@ struct raft_group;
 struct repair {
     bool is_corrupt;
     uint64_t sequence;        /* Journal position of the last change of is_corrupt. */
-    uint64_t known_end_term;  /* Term of the last entry that the replica may have acknowledged. */
-    uint64_t known_end_index; /* Index of that entry; 0 if it is unknown. */
+    uint64_t known_end_term;  /* Term of the log's last entry before the corruption. */
+    uint64_t known_end_index; /* Index of the log's last entry before the corruption; 0 if unknown. */
     uint64_t target_term;     /* Term of the leader that set target_commit; 0 if there is no target. */
     uint64_t target_commit;   /* The repair is complete once this index is applied. */
     uint64_t alarm_ms;        /* Time at which to log that there is no leader; 0 while there is one. */
@@ -26,7 +26,7 @@ void repair_note_end(struct raft_group *g, uint64_t term, uint64_t index);
 void repair_note_started(struct raft_group *g);
 /* Returns true if the message must be dropped because this replica may not vote or campaign. */
 bool repair_rejects(struct raft_group *g, const struct message *message);
-/* Sets the target from an AppendEntries of a current, ready leader. */
+/* Sets the commit index that completes the repair, from an AppendEntries of a current, ready leader. */
 void repair_note_commit(struct raft_group *g, const struct message *message);
 /* Detects from an AppendEntries result that a follower has lost acknowledged entries. Runs on the leader. */
 void repair_note_rejection(struct raft_group *g, const struct message *message);

@@ -25,8 +25,8 @@ static void clear_mark(struct raft_group *g)
 
 /* ---- reports ---- */
 
-/* Returns this replica's report. Barriers do not count as data: a first leader may have stored its barrier
- * and crashed, and the other nodes must still be able to bootstrap. */
+/* Returns this replica's report. Barriers do not count as data: the cluster's first leader may crash right
+ * after storing its barrier, and that must not keep the nodes from bootstrapping again. */
 static struct replica_report own_report(struct raft_group *g)
 {
     uint64_t last = libraft_last_index(g->libraft);
@@ -41,7 +41,8 @@ static struct replica_report own_report(struct raft_group *g)
 static void send_to(struct raft_group *g, uint32_t node_id, struct message message)
 {
     message.peer = node_id;
-    /* A message must not have term 0, which is a wiped replica's term. The recipient ignores the value. */
+    /* A wiped replica has term 0, which is not valid in a message, so send at least 1. The recipient ignores
+     * the term. */
     message.term = libraft_term(g->libraft) > 0 ? libraft_term(g->libraft) : BOOTSTRAP_TERM;
     raft_outbox_send(g, &message);
 }
@@ -141,9 +142,9 @@ bool survey_forces(const struct raft_group *g)
     return g->survey.mark == JOURNAL_MARK_RECOVER && g->survey.is_unanimous;
 }
 
-/* Lets a corrupt or wiped replica continue with its remaining entries, because no other replica has more.
- * That is impossible if its log does not reach its snapshot. It is also skipped for the metadata log, because
- * a wiped node learns from that log's repair which partitions it has lost. */
+/* In a forced recovery, lets a corrupt or wiped replica continue with its remaining entries, because no other
+ * replica has more. Does nothing if the log ends before the snapshot. Does nothing for the metadata log
+ * either: a wiped node must repair that log to find out which partitions it has lost. */
 static void accept_loss(struct raft_group *g)
 {
     struct journal *journal = g->consensus->options.journal;

@@ -18,9 +18,10 @@ struct raft_group;
 
 struct survey {
     enum journal_mark mark; /* The operator's mark, as stored in the journal. */
-    bool is_unanimous;      /* True if no peer objected at the last tick or, on a leader, at its election. */
-    uint64_t began_ms;      /* Time at which the replica was opened. */
-    uint64_t log_ms;        /* Earliest time for the next log line about waiting. */
+    /* True if every peer's report allowed the election. It is updated on each tick until this node leads. */
+    bool is_unanimous;
+    uint64_t began_ms; /* Time at which the replica was opened. */
+    uint64_t log_ms;   /* Earliest time for the next log line about waiting. */
 };
 
 /* Returns true if the replica needs reports from its peers, and therefore every tick. */

@@ -32,7 +32,8 @@ static void find_other_group(void *data, uint64_t raft_group_id)
     search->found |= raft_group_id != search->other_than;
 }
 
-/* A node opens no other replica before it has joined, so another Raft group proves that it is not empty. */
+/* A node opens its other replicas only after it has joined the cluster. If the journal has another Raft
+ * group, the node is therefore not empty. */
 bool uninitialized_node_has_other_groups(const struct raft_group *g)
 {
     struct group_search search = {.other_than = g->id};
@@ -106,8 +107,8 @@ bool uninitialized_rejects(struct raft_group *g, const struct message *message)
     return g->uninitialized.is_wiped && journal_durable(g->consensus->options.journal) < g->repair.sequence;
 }
 
-/* Ends the joining of a bootstrap member. A wiped replica would have been marked before it stored any entry
- * beyond the first. */
+/* Marks a bootstrap member as joined once it has more than the first entry. A wiped replica does not qualify,
+ * because it is marked as corrupt before it stores such entries. */
 static void note_bootstrap_member(struct raft_group *g)
 {
     if (g->uninitialized.is_joining && !g->repair.is_corrupt && libraft_last_index(g->libraft) > FIRST_INDEX)

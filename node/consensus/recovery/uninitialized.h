@@ -13,7 +13,8 @@ struct follower;
 struct raft_group;
 
 struct uninitialized {
-    /* True if the replica was opened empty or wiped, and is not yet a bootstrap member or repaired. */
+    /* True if the replica was empty or wiped when it was opened. Cleared once it has joined a new cluster or
+     * has been repaired. */
     bool is_joining;
     bool is_wiped; /* Mirrors a flag in the journal. */
 };
@@ -26,15 +27,15 @@ void uninitialized_note_opened(struct raft_group *g, bool has_snapshot);
  * longer log (unless there are only two replicas), and it appends nothing until it is known to be a bootstrap
  * member or its wiped flag is durable. */
 bool uninitialized_rejects(struct raft_group *g, const struct message *message);
-/* Returns true if the commit index in this AppendEntries may end a repair. A wiped replica requires the
- * leader to have proven that it still leads. */
+/* Returns true if the commit index in this AppendEntries may be used to complete a repair. A wiped replica
+ * accepts it only after the leader has proven that it still leads. */
 bool uninitialized_trusts_commit(const struct raft_group *g, const struct message *message);
 /* Clears the wiped state. Call it before the end of the repair is written to the journal. */
 void uninitialized_note_repaired(struct raft_group *g);
 void uninitialized_advance(struct raft_group *g);
 
 /* Records a follower's AppendEntries result. A wiped follower's acknowledgement is capped at the commit index
- * until its proof entry is committed. */
+ * until the leader has committed a new entry without that follower. */
 void uninitialized_filter_result(struct raft_group *g, struct follower *f, struct message *message);
 /* Sets `founding` and `incarnation` in an outgoing message. */
 void uninitialized_annotate(const struct raft_group *g, struct message *message);

@@ -21,7 +21,8 @@ enum { MESSAGE_SNAPSHOT_MAX_BYTES = 48 << 20 };
 #define MESSAGE_TERM_MAX   ((uint64_t)INT32_MAX)
 #define MESSAGE_INDEX_MAX  (UINT64_C(1) << 62)
 #define MESSAGE_OFFSET_MAX (INT64_C(1) << 62)
-/* The most that one message may raise a replica's term, so that it cannot exhaust the remaining terms. */
+/* The maximum increase of a replica's term from one message. A forged message therefore cannot use up the
+ * range of terms. */
 enum { MESSAGE_TERM_JUMP_MAX = 1 << 16 };
 
 /* The values are part of the wire format. */
@@ -110,9 +111,10 @@ struct message {
     /* Our extensions to Raft's messages. They are zero in all other types. */
     uint64_t commit;      /* AppendEntries: the uncapped commit index of a ready leader, otherwise 0 */
     uint64_t prev_digest; /* AppendEntries: contradiction_digest of the previous entry, or 0 */
-    uint64_t incarnation; /* AppendEntries and its result: recovery/uninitialized.h */
-    bool founding;        /* AppendEntries, InstallSnapshot: the recipient is a bootstrap member */
-    bool forced;          /* RequestVote: part of a forced recovery (recovery/survey.h) */
+    /* AppendEntries and its result: the RPC session id of a wiped follower (recovery/uninitialized.h). */
+    uint64_t incarnation;
+    bool founding; /* AppendEntries, InstallSnapshot: the recipient is a bootstrap member */
+    bool forced;   /* RequestVote: part of a forced recovery (recovery/survey.h) */
 };
 
 /* Releases the entries or the snapshot of a received message. The numeric fields remain valid. */

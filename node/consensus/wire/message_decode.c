@@ -40,8 +40,8 @@ static int check_metas(const Flotilla__RaftMessage *h, size_t payload_size, cons
     return total == payload_size ? 0 : ERR_PROTOCOL;
 }
 
-/* Commands are the only control batches on the wire; storage builds the others from libraft's entries.
- */
+/* Returns true if the batch is a valid command. Commands are the only control batches that are sent in
+ * messages; the storage layer builds the others from libraft's entries. */
 static bool is_command(const struct entries_decoder *d, const Flotilla__RaftEntryMeta *meta,
                        struct slice bytes)
 {

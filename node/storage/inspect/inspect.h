@@ -74,14 +74,16 @@ struct inspect_journal_record {
     uint64_t round;    /* Number of that frame. */
     enum inspect_journal_type type;
     uint64_t raft_group_id;
-    uint64_t term, vote;                /* Set in HARD_STATE records. */
-    uint64_t recorded_durable_index;    /* Set in DURABLE_INDEX records. */
-    bool corrupt;                       /* Set in CORRUPT records: the replica still needs repair. */
-    bool wiped;                         /* Set in CORRUPT records: the disk was replaced. */
-    uint64_t known_end_term;            /* Set in CORRUPT records. */
-    uint64_t known_end_index;           /* Set in CORRUPT records; 0 if unknown. */
-    bool is_frozen;                     /* Set in CORRUPT records: nothing has been appended since. */
-    uint64_t fetched_from;              /* Set in FETCHED records; 0 if no fetched entries remain. */
+    uint64_t term, vote;             /* Set in HARD_STATE records. */
+    uint64_t recorded_durable_index; /* Set in DURABLE_INDEX records. */
+    bool corrupt;                    /* Set in CORRUPT records: the replica still needs repair. */
+    bool wiped;                      /* Set in CORRUPT records: the disk was replaced. */
+    /* Set in CORRUPT records: the term of the log's last entry before the corruption. */
+    uint64_t known_end_term;
+    /* Set in CORRUPT records: the index of that last entry, or 0 if unknown. */
+    uint64_t known_end_index;
+    bool is_frozen;        /* Set in CORRUPT records: nothing was appended after the corruption. */
+    uint64_t fetched_from; /* Set in FETCHED records: the first index that a catch-up fetched, or 0. */
     uint64_t commit_index, commit_term; /* Set in COMMIT records. */
     const char *mark;                   /* Set in MARK records: the name of the mark. */
     const unsigned char *snapshot;      /* Set in SNAPSHOT records: a packed SnapshotRecord. */

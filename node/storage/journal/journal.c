@@ -69,8 +69,8 @@ static void journal_compact_work(struct env_work *job)
 static void journal_job_done(struct env_work *job);
 static void journal_flush_task(struct env_task *task);
 
-/* Returns true if the file should be compacted. The threshold follows the current live size, because groups
- * are added while the file grows. */
+/* Returns true if the file should be compacted. The threshold is computed from the current size of the live
+ * records, because that size grows as Raft groups are added. */
 static bool journal_needs_compaction(const struct journal *j)
 {
     uint64_t min_bytes =
@@ -93,8 +93,8 @@ static void journal_add_frame(struct journal *j, const struct bytes *body)
 }
 
 /* Encodes the entire state, which already includes the records of this flush. If that takes several frames,
- * an empty frame is appended. Otherwise corruption in the last frame would be mistaken for a torn tail and
- * discarded. */
+ * an empty frame is added at the end. Recovery discards an invalid last frame as a torn tail, so the last
+ * frame must not hold state that is already durable. */
 static void journal_encode_file(struct journal *j)
 {
     const struct journal_entry *next = j->groups;

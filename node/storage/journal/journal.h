@@ -22,9 +22,10 @@ struct journal;
 struct journal_options {
     struct env *env;
     struct logger *logger;
-    const char *path;   /* "<data>/journal" */
-    uint64_t owner;     /* Result of data_dir_owner; 0 disables the ownership check. */
-    size_t frame_bytes; /* A frame ends after the group that reaches this size; 0 means 1 GiB. */
+    const char *path; /* "<data>/journal" */
+    uint64_t owner;   /* Result of data_dir_owner; 0 disables the ownership check. */
+    /* A new frame is started once the current one reaches this size. 0 means 1 GiB. */
+    size_t frame_bytes;
     /* Called on the loop after journal_durable() has advanced. */
     void (*durable)(void *data, uint64_t sequence);
     /* Called on the loop, at most once, when the journal fails. */
@@ -43,34 +44,34 @@ size_t journal_read_max(struct env *env);
 /* Flushes the pending puts unless the disk is full, frees the journal, and calls `closed`. */
 void journal_close(struct journal *j, void (*closed)(void *data), void *data);
 
-/* Marks a condition that only the operator can clear, or an override by the operator (decision 28). The
- * values are stored on disk. */
+/* A persistent flag on a Raft group: either a failure that only the operator can clear, or an operator
+ * override (decision 28). The values are stored on disk. */
 enum journal_mark {
     JOURNAL_MARK_NONE = 0,
-    /* A leader contradicted committed entries, so the replica is not opened. */
+    /* The replica must not be opened, because its committed entries conflict with a leader's. */
     JOURNAL_MARK_CONTRADICTED = 1,
-    /* The node may bootstrap a cluster although some peers do not respond. */
+    /* Operator override: the node may bootstrap a cluster although some peers do not respond. */
     JOURNAL_MARK_BOOTSTRAP = 2,
-    JOURNAL_MARK_RECOVER = 3, /* Wiped and corrupt replicas may elect this replica. */
+    /* Operator override: wiped and corrupt replicas may vote for this replica. */
+    JOURNAL_MARK_RECOVER = 3,
 };
 
 /* The journal's state for one Raft group. All fields are zero or empty for an unknown group. */
 struct journal_group {
     uint64_t term;
     uint64_t vote;
-    /* The log was synced up to this index when the record was written, so an invalid batch at or below it is
-     * corruption and not a torn tail. It is written lazily and lags behind the log's actual durable index. */
+    /* An index up to which the log is known to be synced. An invalid batch at or below it is corruption and
+     * not a torn tail. This value is written lazily, so the log may be synced further. */
     uint64_t recorded_durable_index;
     /* True while the replica may have lost entries that it acknowledged, which restricts its voting. */
     bool corrupt;
-    /* True if the disk was replaced, so the replica has also lost its terms and votes. Implies the previous
-     * flag. */
+    /* True if the disk was replaced, so the replica has also lost its terms and votes. Implies `corrupt`. */
     bool wiped;
-    /* The known end of a corrupt replica: the last entry that it may have acknowledged, even though earlier
-     * entries are lost. The index is 0 if the end is unknown. */
+    /* The term and index at which the log ended before the corruption. The replica has acknowledged no entry
+     * after that. The index is 0 if the end is unknown. */
     uint64_t known_end_term;
     uint64_t known_end_index;
-    /* True if nothing has been appended since the known end was recorded. The known end then stays valid even
+    /* True if nothing has been appended since known_end_index was recorded. That index then stays valid even
      * if more data is found to be missing. */
     bool is_frozen;
     /* The entries from this index on were fetched by a catch-up. The replica has never acknowledged them and
@@ -96,17 +97,18 @@ uint64_t journal_put_snapshot(struct journal *j, uint64_t raft_group_id, struct 
 uint64_t journal_put_snapshot_lazy(struct journal *j, uint64_t raft_group_id, struct slice snapshot);
 void journal_put_durable_index_lazy(struct journal *j, uint64_t raft_group_id,
                                     uint64_t recorded_durable_index);
-/* Sets or clears the corrupt flag, with an unknown end. A wiped replica stays wiped until the flag is
- * cleared. */
+/* Sets or clears the corrupt flag, without recording where the log ended. Clearing it also clears the wiped
+ * flag. */
 uint64_t journal_put_corrupt(struct journal *j, uint64_t raft_group_id, bool corrupt);
 uint64_t journal_put_wiped(struct journal *j, uint64_t raft_group_id);
-/* Marks the replica as corrupt with this known end (index 0 if unknown). The end is merged with the recorded
- * state: an unknown end stays unknown until the replica is repaired, and of two known ends the later one is
- * kept. */
+/* Marks the replica as corrupt, and records where its log ended before the corruption (index 0 if unknown).
+ * If the replica is already corrupt, the later of the two ends is kept. If either end is unknown, the end
+ * stays unknown until the replica is repaired. */
 uint64_t journal_put_corrupt_with_end(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
                                       uint64_t end_index);
-/* Like journal_put_corrupt_with_end, but also freezes the log: the caller must not append until a later
- * journal_put_corrupt_with_end is durable. Until then a known end stays known and never moves backwards. */
+/* Like journal_put_corrupt_with_end, but also sets is_frozen. The caller must not append until a later
+ * journal_put_corrupt_with_end is durable. While the log is frozen, its recorded end never becomes unknown
+ * and never decreases. */
 uint64_t journal_put_corrupt_frozen(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
                                     uint64_t end_index);
 uint64_t journal_put_fetched(struct journal *j, uint64_t raft_group_id, uint64_t from, uint64_t after_term);

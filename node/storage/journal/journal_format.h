@@ -29,13 +29,14 @@ enum journal_record_type {
     JOURNAL_HARD_STATE = 1,    /* Payload: term and vote. */
     JOURNAL_SNAPSHOT = 2,      /* Payload: a packed SnapshotRecord. */
     JOURNAL_DURABLE_INDEX = 3, /* Payload: the durable index. */
-    /* Payload: one byte of flags. Since version 2, the term and index of the known end may follow. The frozen
-     * flag exists since version 3. */
+    /* Payload: one byte of flags. Since version 2, it may be followed by the term and index at which the log
+     * ended before the corruption. JOURNAL_IS_FROZEN exists since version 3. */
     JOURNAL_CORRUPT = 4,
-    JOURNAL_DELETE = 5,  /* No payload. */
-    JOURNAL_FETCHED = 6, /* Payload: index and term of the preceding entry. Since version 2. */
-    JOURNAL_COMMIT = 7,  /* Payload: index and term. Since version 5. */
-    JOURNAL_MARK = 8,    /* Payload: enum journal_mark as u64. Since version 5. */
+    JOURNAL_DELETE = 5, /* No payload. */
+    /* Payload: the first fetched index, and the term of the entry before it. Since version 2. */
+    JOURNAL_FETCHED = 6,
+    JOURNAL_COMMIT = 7, /* Payload: index and term. Since version 5. */
+    JOURNAL_MARK = 8,   /* Payload: enum journal_mark as u64. Since version 5. */
 };
 
 struct journal_record {

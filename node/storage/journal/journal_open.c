@@ -12,8 +12,8 @@
 enum {
     MIB = 1 << 20,
     ALWAYS_READ_BYTES = 1 << 30,
-    /* Start-up holds both copies and the decoded state in memory. Compaction needs more than that, so a
-     * machine can always read a journal that it wrote. */
+    /* Bytes of memory needed per journal byte at start-up: both copies and the decoded state. Compaction
+     * needs even more, so a machine can always read a journal that it wrote. */
     MEMORY_PER_BYTE = JOURNAL_COPIES + 1,
 };
 
@@ -174,9 +174,9 @@ static bool is_foreign(const struct journal *j, uint64_t owner)
            !env_sabotaged(j->options.env, SABOTAGE_IDENTITY_IGNORED);
 }
 
-/* Returns true if durable frames are corrupt. An invalid frame with no valid one after it is an interrupted
- * flush, which was never acknowledged. The exception is the first frame of a compacted file, which was synced
- * before the rename. */
+/* Returns true if frames that were once durable are corrupt. An invalid last frame does not count: it comes
+ * from an interrupted flush and was never acknowledged. However, an invalid first frame of a compacted file
+ * always counts, because that frame was synced before the file was renamed. */
 static bool has_lost_frames(const struct copy_scan *f)
 {
     if (f->next_frame_number == f->header.first_frame_number && f->header.first_frame_number > 1)
@@ -205,8 +205,8 @@ static int scan_check(struct copy_scan *f)
     return 0;
 }
 
-/* Opens, reads and checks one copy. If the check fails, the file is read again from the disk before it is
- * rejected or a vote is discarded, because the error may have occurred in transfer or in memory. */
+/* Opens, reads and checks one copy. If the check fails, the file is read from the disk a second time before
+ * any data is discarded, because the error may have occurred in transfer or in memory. */
 static int scan_load(struct copy_scan *f)
 {
     const struct journal *j = f->copy->journal;
@@ -237,9 +237,9 @@ static int scan_load(struct copy_scan *f)
 
 /* ---- choosing a copy ---- */
 
-/* Appends to `f` the later frames that only the corrupt copy has. Returns ERR_CORRUPT if they do not continue
- * `f`. A power loss can leave a copy one unacknowledged frame short; a larger gap means that it is stale, for
- * example restored from a backup. */
+/* Appends to the intact copy `f` any newer frames that only the corrupt copy has. Returns ERR_CORRUPT if
+ * frames are missing in between. After a power loss, `f` may lack one unacknowledged frame. If it lacks more,
+ * it is stale, for example because it was restored from a backup. */
 static int scan_merge_later_frames(struct copy_scan *f, const struct copy_scan *corrupt_copy)
 {
     const struct bytes *from = &corrupt_copy->content;
@@ -303,8 +303,8 @@ static int report_unusable(const struct copy_scan scan[JOURNAL_COPIES], char *me
 
 /* ---- resuming from the chosen copy ---- */
 
-/* Overwrites the copy in place and zeroes the rest of the file. It is not truncated, because a full disk
- * might not grant the space again. */
+/* Overwrites the copy in place and zeroes the rest of the file. The file is not truncated, because on a full
+ * disk the freed space might not be available again. */
 static int copy_overwrite(struct journal_copy *copy, const struct bytes *content, uint64_t end)
 {
     size_t rest = copy->allocated > end ? (size_t)(copy->allocated - end) : 0;

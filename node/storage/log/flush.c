@@ -8,7 +8,8 @@
 
 enum {
     FLUSH_IOV_MAX = 1024,
-    SMALL_FLUSH_BYTES = 16 * 1024, /* A flush up to this size also writes zeros after its records. */
+    /* Zeros are written after the records of a flush up to this size (see segment_file_zeros). */
+    SMALL_FLUSH_BYTES = 16 * 1024,
 };
 
 struct operation *operation_create(enum operation_kind kind, struct segment *segment, unsigned capacity)

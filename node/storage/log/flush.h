@@ -23,10 +23,10 @@ struct operation {
     uint64_t position;
     uint64_t bytes;   /* For WRITE, the total size of the slices. */
     uint64_t limit;   /* For WRITE, the segment size limit, which caps preallocation. */
-    bool drop_behind; /* For WRITE, whether to call segment_file_drop_behind. */
+    bool drop_behind; /* For WRITE, true to evict older data from the page cache afterwards. */
     /* The journal sequence that must be durable before the operation starts. */
     uint64_t journal_sequence;
-    /* The next two fields are accessed only on the loop. A later truncation lowers them. */
+    /* The next two fields are accessed only on the loop. Truncating the log may lower them. */
     uint64_t last_index;        /* For WRITE, the last index that the operation makes durable. */
     uint64_t written_end;       /* For WRITE, the segment's readable size after the operation. */
     struct log_append_req *req; /* The append that completes with this operation, or NULL. */

@@ -6,7 +6,7 @@
 
 enum {
     FLUSHES_PER_NEW_CLIENT = 4,
-    BACKLOG_PER_FLUSH = 16, /* Each multiple of this backlog allows one more concurrent flush. */
+    BACKLOG_PER_FLUSH = 16, /* One more concurrent flush is allowed for every this many waiting logs. */
     MAX_CONCURRENCY = 12,   /* Leaves some workers free for the journal and for reads. */
 };
 
@@ -15,11 +15,11 @@ struct flusher {
     unsigned parallel;
     unsigned running;
     struct queue waiting;
-    struct queue new_clients; /* Waiting clients that have never flushed. */
-    unsigned backlog;         /* Number of clients in the two queues above. */
-    /* Consecutive flushes of established clients while new clients were waiting. */
+    struct queue new_clients; /* Waiting logs that have never flushed. */
+    unsigned backlog;         /* Number of logs in the two queues above. */
+    /* Number of consecutive flushes that started ahead of the logs in `new_clients`. */
     unsigned passed_over;
-    struct queue serial; /* Low-priority clients, which start one at a time. */
+    struct queue serial; /* Logs with low-priority work, which run one at a time. */
     bool serial_running;
     struct env_task task;
     struct flusher_stats stats;
@@ -59,9 +59,9 @@ static void flusher_start_first(struct queue *clients)
     client->start(client);
 }
 
-/* Returns the current concurrency limit. With few logs, low concurrency makes each flush larger. With
- * hundreds, as after a node failure, each flush has only one entry anyway, and concurrent syncs share one
- * flush of the disk's cache. */
+/* Returns the current concurrency limit. If few logs are waiting, a low limit lets each flush collect more
+ * entries. If hundreds are waiting, as after a node failure, each flush has only one entry anyway. A higher
+ * limit is then faster, because concurrent syncs share one flush of the disk's cache. */
 static unsigned flusher_concurrency(const struct flusher *f)
 {
     unsigned wanted = f->parallel + f->backlog / BACKLOG_PER_FLUSH;
@@ -71,8 +71,8 @@ static unsigned flusher_concurrency(const struct flusher *f)
 }
 
 /* Returns the queue to serve next, or NULL if no flush may start. Creating a topic with a thousand partitions
- * must not delay active logs, so new clients get at most half of the slots on an idle flusher and one flush
- * in five on a busy one. */
+ * must not delay active logs. New logs therefore get at most half of the flush slots if no other log is
+ * waiting, and one flush in five otherwise. */
 static struct queue *flusher_next(struct flusher *f)
 {
     bool overdue = f->passed_over >= FLUSHES_PER_NEW_CLIENT;

@@ -186,8 +186,9 @@ static void log_close_begin(struct flusher_client *client)
     env_work(log->options.env, &log->close_job, log_close_work, log_close_done);
 }
 
-/* Queues the final close job. A node closes all its logs together, so these jobs run one at a time: with
- * `discard`, releasing all the space concurrently would stall the disk for about 100 ms. */
+/* Queues the final close job. These jobs run one at a time, because a node closes all its logs together. On a
+ * file system mounted with `discard`, releasing all their preallocated space concurrently would stall the
+ * disk for about 100 ms. */
 static void log_close_start(struct log *log)
 {
     struct env *env = log->options.env;

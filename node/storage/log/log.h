@@ -73,8 +73,8 @@ struct log_recovery {
      * until it is repaired. */
     bool corrupt;
     uint64_t corrupt_index;
-    /* The log's last entry before the truncation, found intact after the corrupt part. The index is 0 if it
-     * is unknown. */
+    /* The term and index at which the log ended before it was truncated. They come from intact batches after
+     * the corrupt part. The index is 0 if the end is unknown. */
     uint64_t known_end_term;
     uint64_t known_end_index;
     char message[256];
@@ -129,10 +129,10 @@ struct log_append_req {
     uint64_t last_index;
 };
 
-/* Returns how many of the entries, from the first, validly continue the log. Indexes must be consecutive, and
+/* Returns the number of leading entries that may be appended to the log. Indexes must be consecutive, and
  * each data batch must start at the end offset. A new term must begin with a barrier or a configuration
- * change, so a data entry must have the term of its predecessor, unless that is 0 (unknown). Use this to
- * validate entries from the network after their checksums have been verified. */
+ * change. A data entry must therefore have the same term as the previous entry, unless that term is 0
+ * (unknown). Use this to validate entries from the network after their checksums have been verified. */
 unsigned log_continues(const struct log *log, const struct log_entry *entries, unsigned n);
 /* Appends n >= 1 entries and asserts that they continue the log. The slices are referenced, not copied. `cb`
  * receives 0 when the entries are durable. The journal_sequence must not be lower than that of an earlier
@@ -235,7 +235,7 @@ struct log_range_req {
     size_t max_bytes;
     void *private_;
 };
-/* Reads at least one complete batch and otherwise at most `max_bytes`. Fails with ERR_NOT_FOUND if
+/* Reads complete batches up to a total of `max_bytes`, but always at least one. Fails with ERR_NOT_FOUND if
  * `from_index` is not in the log. */
 int log_read_range(struct log *log, struct log_range_req *req, uint64_t from_index, uint64_t to_index,
                    size_t max_bytes, void (*cb)(struct log_range_req *req, int status));

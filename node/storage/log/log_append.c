@@ -54,8 +54,9 @@ static bool log_must_roll(const struct log *log, const struct segment *s, const 
         return false;
     if (s->end.position + batch->size > log->options.segment_bytes || log_batch_deletes_all(log, s, batch))
         return true;
-    /* Rolling deletes nothing, so the local clock is good enough. A segment that was created while that clock
-     * was ahead has a negative age, and must not stay active until the clock gets there. */
+    /* The local clock is good enough here, because rolling deletes nothing. The age is an absolute
+     * difference: otherwise a segment created while the clock was set too far ahead would not be rolled for a
+     * long time. */
     uint64_t now_ms = (uint64_t)env_wall_ms(log->options.env), created_ms = (uint64_t)s->header.created_ms;
     uint64_t distance_ms = now_ms > created_ms ? now_ms - created_ms : created_ms - now_ms;
     return log->options.segment_ms > 0 && distance_ms >= log->options.segment_ms;

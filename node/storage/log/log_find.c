@@ -40,10 +40,12 @@ static void find_take(struct find *f, int64_t offset, int64_t timestamp_ms)
     f->req->timestamp_ms = f->req->offset < 0 ? -1 : timestamp_ms;
 }
 
-/* Returns 1 if found, or 0 if the only matching records of this batch are deleted. Earlier versions stored
- * compressed batches without validating them. If the records cannot be read, or none reaches the header's
- * timestamp, the result is the start of the batch: that is not corruption, and no reason to decompress the
- * following batches. */
+/* Searches the records of one batch. Returns 1 if a record was found, or 0 if all matching records are
+ * deleted.
+ *
+ * Earlier versions stored compressed batches without validating them, so the records may be unreadable, or
+ * all older than the header's maximum timestamp. That is not treated as corruption: the search stops and
+ * reports the batch's first offset. */
 static int find_in_batch(struct find *f, const unsigned char *bytes, const struct batch_header *header)
 {
     struct batch_reader reader;

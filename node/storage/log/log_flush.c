@@ -234,8 +234,8 @@ static void log_flush_done(struct env_work *job)
     struct flush_result result = {r->bytes, r->write_ns, r->sync_ns, r->sync_failed};
     struct queue done;
     int status = r->status;
-    /* If a read failed the log during this flush, the known end that it recorded excludes these entries, so
-     * they must not be acknowledged. */
+    /* If a read found corruption during this flush, the log end was recorded in the journal without the
+     * flushed entries. They must therefore not be acknowledged. */
     int failed = log->status;
 
     log->flush_running = false;

@@ -8,8 +8,8 @@
 
 enum { LOG_CURSORS = 4 };
 
-/* The position where a reader is expected to continue. It spares sequential reads a scan from the nearest
- * index entry. */
+/* The position at which a reader is expected to continue. With it, a sequential read need not scan from the
+ * nearest index entry. */
 struct log_cursor {
     struct segment *segment; /* Holds one reference, or is NULL. */
     struct log_position at;
@@ -29,7 +29,7 @@ struct log {
     struct tail tail;
     uint64_t idle_index; /* Value of end.index when idle_timer was started. */
     struct env_timer idle_timer;
-    /* Incremented whenever data is removed. A read that failed across a change is retried. */
+    /* Incremented whenever data is removed. A failed read is retried if this changed while it ran. */
     uint64_t generation;
 
     /* Pending file operations. */
@@ -101,8 +101,8 @@ void log_schedule(struct log *log);
 void log_abandon_operations(struct log *log, int status); /* Fails the queued operations in order. */
 void log_reject(struct log *log, struct log_append_req *req);
 void log_record_durable_index(struct log *log);   /* Records the current durable index in the journal. */
-void log_schedule_durable_index(struct log *log); /* Schedules that update. */
-/* Returns the journal sequence to wait for. */
+void log_schedule_durable_index(struct log *log); /* Schedules log_record_durable_index. */
+/* Lowers the recorded durable index, and returns the journal sequence to wait for. */
 uint64_t log_lower_recorded_index(struct log *log, uint64_t index);
 /* Sets the recorded durable index to 0 before a reset, and returns the journal sequence to wait for, which
  * also covers all earlier puts. The index is not recorded again until an entry after `last_index` is durable,

@@ -54,8 +54,8 @@ static void opening_finish(struct opening *o)
 
     if (status == 0) {
         log = log_create(o);
-        /* Record the durable index immediately. A node that keeps crashing within a second would never reach
-         * the timer. */
+        /* Record the durable index immediately, because a node that keeps crashing within a second of
+         * starting would never run the timer that does so. */
         log_record_durable_index(log);
     } else {
         free(o->directory);
@@ -79,8 +79,8 @@ static void opening_journal_updated(struct journal_wait *wait, int status)
     opening_finish(o);
 }
 
-/* Lowers the recorded durable index to the recovered end and unfreezes the log. Appends are allowed only
- * after this is durable, so any later loss of entries is detected. */
+/* Lowers the recorded durable index to the end of the recovered log, and clears journal_group.is_frozen.
+ * Appends are allowed only after this is durable, so any later loss of entries is detected. */
 static void opening_update_journal(struct opening *o)
 {
     struct journal *journal = o->options.journal;
@@ -158,7 +158,7 @@ static void opening_inspected(struct env_work *job)
         return;
     }
     /* Record the corruption before truncating. Otherwise a crash in between would leave a shorter log that
-     * appears healthy, or lose the known end. */
+     * appears healthy, with no record of where it ended before. */
     uint64_t sequence =
         journal_put_corrupt_frozen(journal, o->options.raft_group_id, o->recovery.report.known_end_term,
                                    o->recovery.report.known_end_index);

@@ -156,8 +156,8 @@ static void candidate_read_body(struct candidate *c, const struct bytes *content
     free(entries);
 }
 
-/* Reads the index file. Its header and body are used only if the header belongs to this segment and continues
- * `at`, which is NULL for the first segment. */
+/* Reads the index file. The file is used only if its header belongs to this segment and starts at `at`, the
+ * end of the previous segment. `at` is NULL for the first segment. */
 static void candidate_read_index(struct recovery *r, struct candidate *c, uint64_t base_index,
                                  const struct log_position *at)
 {

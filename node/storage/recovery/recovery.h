@@ -62,14 +62,14 @@ enum recovery_match recovery_check_fingerprint(const struct recovery *r, struct 
 bool recovery_read_header(const struct recovery *r, struct env_file *file, uint64_t position,
                           struct batch_header *header);
 
-/* Fills in report.known_end_* if the end of a corrupt log can be determined with certainty (recovery_end.c).
- * [worker] */
+/* Fills in report.known_end_term and report.known_end_index if it is certain where the log ended before the
+ * corruption (recovery_end.c). [worker] */
 void recovery_find_end(struct recovery *r);
 
 /* Describes the data after the last valid batch of the last segment (recovery_tail.c). */
 struct recovery_tail {
     uint64_t garbage; /* Number of bytes up to the last nonzero one; 0 if all are zero. */
-    /* True if a valid batch follows at a greater distance than one flush can cover. */
+    /* True if a valid batch follows more than one flush's size later, which rules out a torn tail. */
     bool has_distant_batch;
     uint64_t valid_position;
 };

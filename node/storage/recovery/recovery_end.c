@@ -19,9 +19,9 @@ struct end_search {
     struct log_position at;
 };
 
-/* Returns true if the first valid batch from the current position on starts at `position`. A corrupt size
- * could point at a later batch and skip others. The check also fails if the current batch is intact but
- * misplaced. */
+/* Returns true if the next valid batch starts exactly at `position`. This guards against a corrupt size field
+ * that points past other valid batches. Returns false too if the current batch is intact but in the wrong
+ * place. */
 static bool next_begins_at(const struct end_search *s, uint64_t position, struct batch_header *next)
 {
     uint64_t first;
@@ -79,7 +79,7 @@ static bool search_end(struct end_search *s)
     return false;
 }
 
-/* Returns true if the file is not the one that its index was finalized for. */
+/* Returns true if the segment file does not match its index's fingerprint, so it was replaced. */
 static bool is_foreign(const struct end_search *s, const struct bytes *index, uint32_t version)
 {
     struct log_position *entries = memory_alloc(FORMAT_INDEX_MAX_ENTRIES * sizeof(*entries));

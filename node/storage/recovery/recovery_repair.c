@@ -108,8 +108,8 @@ static void pass_batches(const struct recovery *r, struct log_position *at, cons
            LOG_POSITION_ADVANCED);
 }
 
-/* Rewrites the batches in place. Each is validated first, so corruption in memory never reaches the disk. A
- * batch that fails was valid during inspection, so it is read once more. */
+/* Rewrites the batches in place. Each is validated first, so corruption in memory never reaches the disk. If
+ * validation fails, the batch is read once more, because it was valid during inspection. */
 static int rewrite_batches(const struct recovery *r, struct env_file *file, struct log_position at,
                            uint64_t end)
 {

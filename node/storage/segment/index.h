@@ -22,9 +22,9 @@ bool segment_index_load(struct segment_index *ix, const struct log_position *ent
 /* Drops the entries at or after a byte position. */
 void segment_index_truncate(struct segment_index *ix, uint64_t position);
 
-/* Return the entry from which to scan for an index, offset or timestamp: the last one whose index or offset
- * is at most the given value, or whose preceding timestamps are all below `timestamp_ms`. NULL means the
- * start of the segment. */
+/* These functions return the index entry from which to start a scan, or NULL for the start of the segment.
+ * For an index or offset, that is the last entry at or before it. For a timestamp, it is the last entry that
+ * has only records older than `timestamp_ms` before it. */
 const struct log_position *segment_index_by_index(const struct segment_index *ix, uint64_t index);
 const struct log_position *segment_index_by_offset(const struct segment_index *ix, int64_t offset);
 const struct log_position *segment_index_by_timestamp(const struct segment_index *ix, int64_t timestamp_ms);

@@ -64,8 +64,8 @@ int segment_write_header(struct segment *s, const char *directory);
 int segment_write_index(struct segment *s, const char *directory);
 /* Creates a log's directory durably. Succeeds if it already exists. */
 int segment_make_directory(struct env *env, const char *path);
-/* Creates the segment's files and makes their directory entries durable. For a log's very first segment,
- * segment_file_sync does the latter. May be retried after ERR_NO_SPACE. */
+/* Creates the segment's files and makes their directory entries durable. For a log's very first segment, the
+ * directory sync is left to segment_file_sync. May be retried after ERR_NO_SPACE. */
 int segment_file_create(struct segment *s, const char *directory);
 /* Makes the written data durable, and also the file's directory entry if necessary. */
 int segment_file_sync(struct segment *s, const char *directory);
@@ -77,8 +77,8 @@ int segment_file_reserve(struct segment *s, uint64_t end, uint64_t limit);
  * preallocated space also updates the file's metadata, which doubles the sync time on a journaling file
  * system. Writing zeros ahead spreads that cost over many small writes. */
 uint64_t segment_file_zeros(struct segment *s, uint64_t end);
-/* Evicts about `end` - `begin` bytes from the page cache, a few MiB before the range that was just synced
- * (decision 25). */
+/* Evicts old data from the page cache after the range [begin, end) was synced (decision 25). About as many
+ * bytes are evicted as were written, and the last few MiB of the file stay cached. */
 void segment_file_drop_behind(struct segment *s, uint64_t begin, uint64_t end);
 /* Truncates the file to `size`, writes the finalized index from `image` (see segment_index_image), syncs
  * both, and closes the writer. */
@@ -88,12 +88,12 @@ int segment_file_close_clean(struct segment *s, const char *directory, const str
 /* Truncates the file to `size`, removes the body of a finalized index, and syncs both. */
 int segment_file_truncate(struct segment *s, const char *directory, uint64_t size);
 int segment_file_remove(struct segment *s, const char *directory);
-/* Opens the records for reading. The caller closes the file before its job ends, so that reads never hold
- * more descriptors than there are threads. */
+/* Opens the segment file for reading. The caller closes it before its job ends, so reads never hold more
+ * descriptors than there are threads. */
 int segment_file_open_reader(const struct segment *s, const char *directory, struct env_file **file);
 
-/* Encodes the header and body of the finalized index file. The caller must have access to the segment's loop
- * state. */
+/* Encodes the header and body of the finalized index file. It reads fields that belong to the loop, so they
+ * must not change during the call. */
 void segment_index_image(const struct segment *s, struct bytes *image);
 
 #endif
