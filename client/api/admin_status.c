@@ -5,8 +5,8 @@
 
 enum {
     NODE_TIMEOUT_MS = 1000,
-    /* Shorter timeout for a node that the first responding node cannot reach. Such a node is probably down,
-     * but it is still queried because the first node may be the isolated one. */
+    /* Shorter timeout for a node that the first report lists as unreachable. Such a node is probably down. It
+     * is still queried, because the node that sent the report may be the isolated one. */
     SUSPECT_TIMEOUT_MS = 200,
     /* How long to retry while the responding node has just started and has not loaded the metadata. */
     STARTING_MS = 1000,
@@ -140,8 +140,8 @@ static int rank(const Flotilla__ClusterStatusResponse *m)
     return m->metadata_missing ? 0 : m->controller_id == 0 ? 1 : 2;
 }
 
-/* Returns the report to use for the overview. A node that knows a controller is preferred, because it is on
- * the majority side of any network partition. */
+/* Returns the report to use for the overview. It prefers a report from a node that knows the controller,
+ * because that node is on the majority side of any network partition. */
 static const Flotilla__ClusterStatusResponse *best_report(const struct survey *s)
 {
     const Flotilla__ClusterStatusResponse *best = s->reports[0].response;
@@ -293,8 +293,8 @@ static bool has_listener(const struct flotilla_node_info *node, const struct flo
     return false;
 }
 
-/* Reports the first listener that another node has and this one lacks. HTTP clients are never redirected to
- * another node, so HTTP listeners may differ. */
+/* Reports a problem if this node lacks a listener that another node has. Only the first such listener is
+ * reported. HTTP listeners may differ, because HTTP clients are never redirected to another node. */
 static void check_listeners(struct survey *s, const struct flotilla_node_info *node)
 {
     for (size_t i = 0; i < s->info->node_count && node->listener_count > 0; i++) {

@@ -1,7 +1,8 @@
 /* Implements the public batch accessors, which iterate over a received batch without copying its records. */
 #include "client/core/consumer/inbox.h"
 
-/* Limit on the decompressed size of a batch. It exceeds any batch that a node accepts uncompressed. */
+/* Limit on the decompressed size of a batch. It is larger than the largest uncompressed batch that a node
+ * accepts. */
 enum { MAX_UNCOMPRESSED = 1 << 30 };
 
 enum flotilla_batch_kind flotilla_batch_kind(const struct flotilla_batch *batch)

@@ -41,7 +41,7 @@ static int commit_and_wait(struct flotilla_consumer *consumer, struct core_commi
     commit->timeout_ns = client_timeout_ns(timeout_ms);
     commit->cb = on_commit_end;
     commit->data = &waiter;
-    /* Posting avoids a second wait in driver_call. */
+    /* driver_call would block too, so the commit is posted and this thread waits only for the result. */
     driver_post(consumer->client->driver, start_commit, commit);
     int rc = client_waiter_wait(&waiter, error, error_size);
     client_waiter_close(&waiter);

@@ -58,7 +58,7 @@ static int call_describe_no_response(struct core *core, const struct core_call *
     }
     if (call->leader_topic != NULL) {
         core_describe_unreachable_leader(core, call->leader_topic, call->leader_partition, why, sizeof(why));
-        /* The caller named a group, so the message must name the partition. */
+        /* For a group request, name the partition of the offsets topic, which the caller does not know. */
         if (call->options.target == CORE_COORDINATOR)
             snprintf(out, size, "%s/%u: %s", call->leader_topic->name, call->leader_partition, why);
         else

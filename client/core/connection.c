@@ -248,8 +248,8 @@ static void endpoint_check_liveness(struct core_endpoint *e, uint64_t due_ns)
     }
 }
 
-/* Handles the connect timeout. An attempt that continues is marked slow, so waiting requests check for
- * another leader in the meantime. */
+/* Handles the connect timeout. If the attempt is allowed to continue, it is marked as slow, so waiting
+ * requests check whether another node has become the leader. */
 static void endpoint_on_connect_timeout(struct core_endpoint *e)
 {
     struct core *core = e->core;

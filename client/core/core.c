@@ -213,8 +213,8 @@ bool core_error_is_unknown(int error)
            error == ERR_CLOSED || error == ERR_PROTOCOL;
 }
 
-/* Unpacks the Status of any response, wherever the field is encoded, by parsing the header as a PingResponse,
- * which has no other field. Returns NULL if the header is malformed. */
+/* Unpacks the Status of any response, even if it is not the first encoded field. It parses the header as a
+ * PingResponse, whose only field is the Status. Returns NULL if the header is malformed. */
 static const Flotilla__Status *status_unpack_anywhere(struct core *core, const void *header, size_t size)
 {
     static const Flotilla__Status success = FLOTILLA__STATUS__INIT;

@@ -42,8 +42,8 @@ struct core_io {
     /* Opens a connection. The driver must call core_connected on success, and core_disconnected when the
      * attempt fails or the connection ends. */
     void (*connect)(void *data, uint32_t connection, const char *host, uint16_t port);
-    /* Abandons the current address and tries the next one, which core_connecting announced. May be NULL if
-     * the driver never announces a next address. */
+    /* Abandons the current address and tries the host's next one. It is called only if the driver passed
+     * `has_next_address` to core_connecting, and may be NULL if the driver never does. */
     void (*next_address)(void *data, uint32_t connection);
     /* Signals that data is queued. The driver fetches it with core_output, now or when the socket is
      * writable. */
@@ -71,8 +71,8 @@ const struct client_settings *core_settings(const struct core *core);
 
 /* Advances the clock, and runs the expired timers and the queued work. */
 void core_advance(struct core *core, uint64_t now_ns);
-/* These two functions optionally report the progress of an attempt, and may be called from inside `connect`.
- * The connect timeout does not end an attempt during name resolution, and it restarts for each address. */
+/* The driver may call these two functions to report the progress of a connection attempt, even from inside
+ * `connect`. The connect timeout does not apply during name resolution. Each address gets a full timeout. */
 void core_resolving(struct core *core, uint32_t connection);
 void core_connecting(struct core *core, uint32_t connection, bool has_next_address);
 void core_connected(struct core *core, uint32_t connection);
@@ -177,15 +177,14 @@ bool core_consumer_owns(struct core_consumer *consumer, const char *topic, uint3
 /* Processes changes in the inbox: released batches, a completed rebalance callback, or a resumed poll. */
 void core_consumer_wake(struct core_consumer *consumer);
 
-/* Arguments of core_consumer_commit, which commits one explicit offset or all finished offsets
- * (inbox_take_finished). Commits run in the order of submission. `cb` may be NULL and must not call the
- * core. */
+/* Arguments of core_consumer_commit, which commits either one explicit offset or the offsets of all processed
+ * records. Commits run in the order of submission. `cb` may be NULL and must not call the core. */
 struct core_commit {
     struct core_commit *next; /* Private. */
     int64_t member_epoch;     /* Private. */
     uint64_t deadline_ns;     /* Private. */
     struct core_consumer *consumer;
-    /* The topic of the explicit offset, or "" to commit all finished offsets. */
+    /* The topic of the explicit offset, or "" to commit all processed records. */
     char topic[CORE_TOPIC_SIZE];
     int32_t partition;
     int64_t offset;

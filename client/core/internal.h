@@ -103,7 +103,8 @@ struct core_endpoint {
     struct core_request hello;
     struct core_request ping;
     struct core_request metadata;
-    /* The `view` token of the node's last metadata response. 0 requests a full response. */
+    /* Token that identifies the node's last metadata response, so the node can omit unchanged metadata. 0
+     * requests a full response. */
     uint64_t view;
     uint64_t generation; /* The value of core_metadata.generation at the last metadata request. */
 };
@@ -122,7 +123,8 @@ void core_endpoint_init(struct core *core, struct core_endpoint *e, const char *
 void core_endpoint_close(struct core_endpoint *e);
 /* Connects an idle endpoint immediately, or when the backoff after a failure ends. */
 void core_endpoint_want(struct core_endpoint *e);
-/* Returns true if the endpoint is ready, or if it has not failed and its connection attempt is not slow. */
+/* Returns true if the endpoint is ready, or may soon be: it has not failed, and no attempt has exceeded the
+ * connect timeout. */
 bool core_endpoint_may_be_reachable(const struct core_endpoint *e);
 /* Closes the connection and fails its outstanding requests with `status`. */
 void core_endpoint_fail(struct core_endpoint *e, int status, const char *format, ...)
@@ -152,7 +154,8 @@ void core_endpoint_watch_liveness(struct core_endpoint *e);
 struct core_leader {
     uint32_t node_id; /* 0 if the leader is not known. */
     int32_t epoch;
-    /* The node rejected a request for this partition. New metadata or a leader hint clears the flag. */
+    /* True if this node rejected a request for the partition. New metadata or a leader hint clears the
+     * flag. */
     bool is_stale;
 };
 
@@ -187,8 +190,8 @@ struct core_metadata {
 void core_metadata_init(struct core *core);
 void core_metadata_close(struct core *core);
 /* Schedules a metadata request to all reachable nodes. It is sent immediately unless there was a recent one.
- * A caller that remains blocked calls this after each response, which polls the nodes with the backoff of
- * core_backoff_ns. */
+ * A caller that still lacks metadata calls this again after each response, so the nodes are polled with
+ * backoff (core_backoff_ns). */
 void core_metadata_need(struct core *core);
 /* Resets the refresh backoff and requests full responses from all nodes. Call it when a topic is added or the
  * cached metadata is stale. */
@@ -203,9 +206,9 @@ struct core_topic *core_topic_by_id(struct core *core, const uint8_t *id);
 void core_metadata_need_all(struct core *core);
 /* Returns ERR_UNKNOWN_TOPIC if the topic has been missing for CORE_TOPIC_GRACE_MS, otherwise 0. */
 int core_topic_missing(const struct core *core, const struct core_topic *topic);
-/* Checks a partition of a known topic that the caller has needed since `since_ns`. Returns 0 if it exists, or
- * ERR_UNKNOWN_PARTITION if it is still missing after CORE_TOPIC_GRACE_MS. Otherwise requests metadata and
- * returns ERR_INTERRUPTED. */
+/* Checks whether a partition of a known topic exists. `since_ns` is the time at which the caller first needed
+ * it. Returns 0 if it exists, or ERR_UNKNOWN_PARTITION if it is still missing after CORE_TOPIC_GRACE_MS.
+ * Otherwise requests metadata and returns ERR_INTERRUPTED. */
 int core_partition_missing(struct core *core, const struct core_topic *topic, uint32_t index,
                            uint64_t since_ns);
 /* Returns a READY endpoint of the partition's leader. If there is none, starts connecting or requests
@@ -287,15 +290,16 @@ uint64_t core_backoff_ns(struct core *core, uint64_t failing_since_ns);
 /* Unpacks the Status at the start of a response into core->arena. Never returns NULL: a malformed response
  * yields ERR_PROTOCOL. */
 const Flotilla__Status *core_status_unpack(struct core *core, const void *header, size_t size);
-/* Returns true if a retry may succeed. This includes the errors for which core_error_is_unknown returns true,
- * after which the request may have taken effect. */
+/* Returns true if a retry may succeed. This includes errors with an unknown outcome (core_error_is_unknown),
+ * where the request may already have taken effect. */
 bool core_error_is_retriable(int error);
 /* Works like core_error_is_retriable, but also accepts ERR_UNKNOWN_TOPIC, because one node may not know a new
  * topic yet. core_topic_missing decides when to stop retrying. */
 bool core_response_is_retriable(int error);
 bool core_error_is_unknown(int error);
 
-/* Starts a call from inside the core. Unlike core_call, it leaves the work to the enclosing core_run. */
+/* Starts a call from inside the core. Unlike core_call, it only queues the work, which the core_run in
+ * progress then executes. */
 void core_call_start(struct core *core, const struct core_call_options *options);
 void core_calls_wake(struct core *core);
 void core_calls_cancel(struct core *core);

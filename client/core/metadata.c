@@ -148,8 +148,8 @@ static void metadata_schedule(struct core *core)
     core_timer_set(&core->timers, &m->timer, due > core->now ? due : core->now);
 }
 
-/* Returns true if metadata was needed within twice the maximum backoff. A new need then belongs to the same
- * outage and does not reset the backoff. */
+/* Returns true if core_metadata_need was called within the last 2 * CORE_BACKOFF_MAX_MS. Another call then
+ * counts as part of the same outage and does not reset the backoff. */
 static bool metadata_was_needed_recently(const struct core *core)
 {
     return core->metadata.needed_ns != 0 &&
@@ -268,8 +268,8 @@ static void topics_mark_refreshed(struct core *core)
         t->refreshed_ns = core->now;
 }
 
-/* Returns a node's endpoint, or NULL. A bootstrap endpoint with the node's address becomes that node's
- * endpoint. */
+/* Returns a node's endpoint, or NULL. If a bootstrap endpoint has the node's address, it is reused for the
+ * node. */
 static struct core_endpoint *node_find(struct core *core, const Flotilla__NodeInfo *info)
 {
     struct core_endpoint *e = core_node_endpoint(core, info->id);

@@ -56,7 +56,7 @@ struct client_settings {
     int64_t statistics_interval_ms;
 };
 
-/* Returns true if the consumer has a group and commits its finished offsets automatically. */
+/* Returns true if the consumer has a group and commits processed records automatically. */
 bool client_settings_auto_commit(const struct client_settings *settings);
 const char *client_settings_assignor(const struct client_settings *settings);
 /* Copies the settings from `options`, or the defaults if `options` is NULL. */

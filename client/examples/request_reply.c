@@ -28,8 +28,9 @@ static const struct flotilla_header *id_of(const struct flotilla_record *r)
     return NULL;
 }
 
-/* Replies to `count` requests. A request is finished only after its reply is acknowledged. A failed reply is
- * sent again, which may duplicate it, so the requester must tolerate duplicates. Returns the exit status. */
+/* Replies to `count` requests. A request counts as processed only after its reply is acknowledged. A failed
+ * reply is sent again, which may duplicate it, so the requester must tolerate duplicates. Returns the exit
+ * status. */
 static int serve(struct flotilla_producer *producer, struct flotilla_consumer *consumer, long count)
 {
     const char *topic = "questions";

@@ -1,5 +1,5 @@
 /* Example 3: a worker in a consumer group. Several workers share the partitions; if one stops or is killed,
- * the others take over. Finished records are committed automatically, so each record is processed at least
+ * the others take over. Offsets are committed automatically, so each record is processed at least
  * once.
  *
  *     worker 127.0.0.1:9192 billing orders 'refunds.*'       (Ctrl-C to stop) */
@@ -39,7 +39,7 @@ static long work(struct flotilla_consumer *consumer)
             fprintf(stderr, "%s\n", flotilla_batch_message(batch));
             stopped = 1;
         }
-        /* Requesting the next record marks the previous one as finished. */
+        /* Requesting the next record marks the previous one as processed. */
         while (batch != NULL && (r = flotilla_batch_next(batch)) != NULL) {
             printf("%.*s\n", (int)r->value_size, r->value != NULL ? (const char *)r->value : "");
             done++;
@@ -81,7 +81,7 @@ int main(int argc, char **argv)
         return 1;
     }
     long done = work(consumer);
-    flotilla_consumer_destroy(consumer); /* Commits the finished records and leaves the group. */
+    flotilla_consumer_destroy(consumer); /* Commits the processed records and leaves the group. */
     flotilla_client_destroy(client);
     flotilla_options_destroy(options);
     fprintf(stderr, "processed %ld\n", done);

@@ -150,12 +150,12 @@ const char *flotilla_version(void);
  *                                                   position is no longer in the log.
  *     prefetch.bytes        8m        64k..1g       Limit on prefetched data per partition.
  *     prefetch.total.bytes  64m       64k..16g      Limit on prefetched data over all partitions of a consumer.
- *     commit.interval.ms    1000      0..3600000    Finished offsets are committed at this interval and on
+ *     commit.interval.ms    1000      0..3600000    Processed records are committed at this interval and on
  *                                                   destroy. 0: only flotilla_consumer_commit commits.
  *     processing            at-least-once  at-least-once, at-most-once
  *                                                   at-most-once commits a batch's end offset before
  *                                                   flotilla_consumer_poll returns it, so a crash loses
- *                                                   unfinished records instead of repeating them.
+ *                                                   unprocessed records instead of repeating them.
  *     report.end            false     flag          Delivers FLOTILLA_BATCH_END events.
  *   membership, for flotilla_consumer_join
  *     group.instance.id     (none)    0..64 chars   Makes the member static: if it restarts within
@@ -168,7 +168,7 @@ const char *flotilla_version(void);
  *                                                   partitions and stops reading them.
  *     grace.ms              1000      0..3600000    Replaces session.timeout.ms after a dynamic member's connection
  *                                                   breaks. 0 selects the node's default.
- *     revocation.timeout.ms 60000     100..3600000  Time allowed to finish the batches of a revoked partition.
+ *     revocation.timeout.ms 60000     100..3600000  Time limit for processing a revoked partition's batches.
  *     max.poll.interval.ms  300000    100..86400000 A member that is not polled for this long leaves the group. It
  *                                                   joins again on the next poll. */
 /* clang-format on */
@@ -276,8 +276,8 @@ struct flotilla_delivery {
 };
 typedef void (*flotilla_delivery_cb)(void *data, const struct flotilla_delivery *delivery);
 
-/* Creates a producer. If `cb` is NULL, there are no per-record reports and flotilla_producer_flush returns
- * failures. */
+/* Creates a producer. If `cb` is NULL, there are no per-record reports, and flotilla_producer_flush returns
+ * the first failure instead. */
 int flotilla_producer_create(struct flotilla_producer **producer, struct flotilla_client *client,
                              const struct flotilla_options *options, flotilla_delivery_cb cb, void *data,
                              char *error, size_t error_size);
@@ -339,7 +339,8 @@ enum { FLOTILLA_PARTITION_ALL = -1 };
 enum flotilla_start {
     FLOTILLA_START_OFFSET,    /* Start at the offset in `value`. */
     FLOTILLA_START_BEGINNING, /* Start at the oldest record. */
-    /* Start at the end offset, as of the time when flotilla_consumer_position first returns it. */
+    /* Start at the end offset. It is looked up in the background, and is fixed once
+     * flotilla_consumer_position returns it. */
     FLOTILLA_START_END,
     /* Start at the first record with a timestamp of at least `value` ms, or at the end if there is none. */
     FLOTILLA_START_TIME,
@@ -349,7 +350,7 @@ enum flotilla_start {
 
 int flotilla_consumer_create(struct flotilla_consumer **consumer, struct flotilla_client *client,
                              const struct flotilla_options *options, char *error, size_t error_size);
-/* Destroys a consumer. If commit.interval.ms is set, it first commits the finished offsets and waits a few
+/* Destroys a consumer. If commit.interval.ms is set, it first commits the processed records, waiting a few
  * seconds at most. Release all batches first, and do not call this from a callback. Accepts NULL. */
 void flotilla_consumer_destroy(struct flotilla_consumer *consumer);
 
@@ -371,7 +372,7 @@ int flotilla_consumer_resume(struct flotilla_consumer *consumer, const char *top
 /* ---- consumer group membership ----
  *
  * The group coordinator distributes the topics' partitions over the members. When membership changes, only
- * the partitions that move are interrupted: the old owner is notified, finishes and commits its records, and
+ * the partitions that move are interrupted: the old owner is notified, processes and commits its records, and
  * releases the partition. The new owner starts at the committed offset. If all members leave cleanly, no
  * record is processed twice.
  *
@@ -385,8 +386,8 @@ struct flotilla_partition {
 enum flotilla_rebalance {
     /* The consumer now reads these partitions from the committed offset, or from offset.reset. */
     FLOTILLA_ASSIGNED,
-    /* These partitions move to another member and deliver no more batches. Finish the batches in progress,
-     * and commit them if commit.interval.ms=0. */
+    /* These partitions move to another member and deliver no more batches. Process the batches that you still
+     * hold, and commit them if commit.interval.ms=0. */
     FLOTILLA_REVOKED,
     /* Another member may already own these partitions, so their offsets cannot be committed. */
     FLOTILLA_LOST
@@ -462,24 +463,25 @@ struct flotilla_record {
     const struct flotilla_header *headers;
     size_t header_count;
 };
-/* Returns the next record and marks the previous one as finished. Returns NULL at the end of the batch, or if
- * the batch is corrupt; flotilla_batch_status then returns the error. The struct is valid until the next
- * call. Its key, value and headers point into the batch and are valid until the batch is released. */
+/* Returns the next record and marks the previous one as processed. Returns NULL at the end of the batch. It
+ * also returns NULL if the batch is corrupt, and flotilla_batch_status then returns the error. The struct is
+ * valid until the next call. Its key, value and headers point into the batch and are valid until the batch is
+ * released. */
 const struct flotilla_record *flotilla_batch_next(struct flotilla_batch *batch);
-/* Releases the batch and marks the records returned so far as finished. The remaining records are skipped. To
- * receive them, or a record that failed, again, call flotilla_consumer_seek with that offset before
- * releasing. */
+/* Releases the batch and marks the records returned so far as processed. The remaining records are skipped.
+ * To receive a skipped or failed record again, call flotilla_consumer_seek with its offset before releasing
+ * the batch. */
 void flotilla_batch_release(struct flotilla_batch *batch);
 
 /* ---- committed offsets ----
  *
- * Only finished records are committed, which gives at-least-once processing. A record is finished once the
- * application requests the next one or releases the batch. With commit.interval.ms=0, a member must commit
- * before it polls again, because a revoked partition may move during the poll. If several threads share a
- * consumer, each must commit before it releases its batch. */
+ * Only processed records are committed, which gives at-least-once processing. A record counts as processed
+ * once the application requests the next one or releases the batch. With commit.interval.ms=0, a member must
+ * commit before it polls again, because a revoked partition may move during the poll. If several threads
+ * share a consumer, each must commit before it releases its batch. */
 
-/* Commits the finished offsets of all partitions that advanced since the last commit, and waits for the
- * result. Requires the `group` option. */
+/* Commits the offsets of all records processed since the last commit, and waits for the result. Requires the
+ * `group` option. */
 int flotilla_consumer_commit(struct flotilla_consumer *consumer, int timeout_ms, char *error,
                              size_t error_size);
 /* Commits without waiting. `cb` may be NULL. It runs once, on the background thread, before
@@ -500,7 +502,7 @@ int64_t flotilla_consumer_high_watermark(struct flotilla_consumer *consumer, con
 /* Returns the high watermark minus the position: the committed records that the application has not
  * received. */
 int64_t flotilla_consumer_lag(struct flotilla_consumer *consumer, const char *topic, int32_t partition);
-/* Waits until this consumer has finished every record of the partition before `offset`, or returns
+/* Waits until this consumer has processed every record of the partition before `offset`, or returns
  * FLOTILLA_ERR_TIMED_OUT. Another thread must poll meanwhile. To read your own writes, pass a delivery
  * report's offset plus one. */
 int flotilla_consumer_wait(struct flotilla_consumer *consumer, const char *topic, int32_t partition,
@@ -615,8 +617,10 @@ struct flotilla_offsets {
 
 /* Creates a topic, and returns once every partition has a leader that accepts records. `config` holds
  * `config_count` pairs: name, value, name, value, ... A `partitions` or `replicas` of 0 selects the cluster's
- * default. If the response to an earlier attempt of this call was lost, an existing topic counts as success;
- * flotilla_topic_delete treats a missing topic the same way. */
+ * default.
+ *
+ * If the call retries after a lost response and finds that the topic exists, it succeeds. Likewise,
+ * flotilla_topic_delete succeeds if its retry finds that the topic is gone. */
 int flotilla_topic_create(struct flotilla_client *client, const char *topic, uint32_t partitions,
                           uint32_t replicas, const char *const *config, size_t config_count, int timeout_ms,
                           char *error, size_t error_size);
@@ -638,21 +642,23 @@ int flotilla_cluster_status(struct flotilla_client *client, int timeout_ms,
  * `still_leads` (may be NULL) receives the number of partitions that the node still leads. */
 int flotilla_cluster_drain(struct flotilla_client *client, uint32_t node_id, int drain, int timeout_ms,
                            uint32_t *still_leads, char *error, size_t error_size);
-/* Raises the cluster's feature level to the highest that all nodes support, which enables the features of
- * their version. Afterwards no node can return to a version below that level. If `dry_run` is nonzero, only
- * reports the outcome. `previous_level` and `level` (each may be NULL) receive the levels before and after;
- * they are equal if there was nothing to do. Returns FLOTILLA_ERR_UPGRADE_BLOCKED, and names the nodes in
- * `error`, if some are down or too old. The call is safe to repeat. */
+/* Raises the cluster's feature level to the highest level that all nodes support, which enables that level's
+ * features. Afterwards no node can be downgraded to a version that lacks this level. The call is safe to
+ * repeat.
+ *
+ * If `dry_run` is nonzero, it only reports the outcome. `previous_level` and `level` (each may be NULL)
+ * receive the levels before and after; they are equal if there was nothing to do. If some nodes are down or
+ * too old, it returns FLOTILLA_ERR_UPGRADE_BLOCKED and names them in `error`. */
 int flotilla_cluster_upgrade(struct flotilla_client *client, int dry_run, int timeout_ms,
                              uint32_t *previous_level, uint32_t *level, char *error, size_t error_size);
 /* Reads or changes a node's limits for background I/O, in bytes per second. Nonzero values in `*min` and
- * `*max` replace the limits until the node restarts. On success, both receive the limits in effect, and
- * `rate` (may be NULL) receives the current limit between them. */
+ * `*max` replace the limits until the node restarts. On success, both receive the limits in effect. `rate`
+ * (may be NULL) receives the rate that the node currently allows, which lies between the two. */
 int flotilla_node_throttle(struct flotilla_client *client, uint32_t node_id, uint64_t *min, uint64_t *max,
                            uint64_t *rate, int timeout_ms, char *error, size_t error_size);
-/* Changes a node's log level or injects a network partition; allowed over loopback only. A NULL `log_level`
- * or `blocked` leaves that setting unchanged. Otherwise the node drops all traffic from and to the nodes in
- * `blocked`, provided it was started with allow-fault-injection. */
+/* Changes a node's log level or injects a network partition. The node accepts this call only over loopback.
+ * If `log_level` or `blocked` is NULL, that setting is unchanged. The node drops all traffic from and to the
+ * nodes in `blocked`; this requires allow-fault-injection. */
 int flotilla_node_control(struct flotilla_client *client, uint32_t node_id, const char *log_level,
                           const uint32_t *blocked, size_t blocked_count, int timeout_ms, char *error,
                           size_t error_size);
@@ -671,7 +677,8 @@ int flotilla_group_offsets(struct flotilla_client *client, const char *group, co
  * they commit their own offsets. */
 int flotilla_group_commit(struct flotilla_client *client, const char *group, const char *topic,
                           int32_t partition, int64_t offset, int timeout_ms, char *error, size_t error_size);
-/* Sets several committed offsets atomically, under the same condition as flotilla_group_commit. */
+/* Sets several committed offsets atomically. Like flotilla_group_commit, it fails while the group has
+ * members. */
 int flotilla_group_commit_all(struct flotilla_client *client, const char *group,
                               const struct flotilla_group_offset *const *offsets, size_t count,
                               int timeout_ms, char *error, size_t error_size);

@@ -10,8 +10,8 @@ enum {
 };
 
 /* Returns all partitions of the topic with explicit start offsets; the caller destroys the list. Querying the
- * offsets connects the client to every leader, which keeps librdkafka's delays out of the measurement: half a
- * second for each further node, and sometimes another half second to look up a start offset. */
+ * offsets connects the client to every leader before the measurement begins. Otherwise librdkafka would add
+ * half a second for each additional node, and sometimes another half second to look up a start offset. */
 static rd_kafka_topic_partition_list_t *list_partitions(rd_kafka_t *client, const char *topic)
 {
     rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(PARTITIONS);

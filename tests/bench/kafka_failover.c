@@ -60,8 +60,8 @@ static double time_kill(struct meter *m, rd_kafka_t *client, const char *topic, 
     return longest * 1e3;
 }
 
-/* Each kill uses a new client. librdkafka doubles its reconnect backoff for every reconnect within ten
- * seconds, and isolated real failures do not trigger that. */
+/* Each kill uses a new client. librdkafka doubles its backoff if it reconnects within ten seconds, so
+ * repeated kills would seem slower than a single real failure. */
 void meter_fail_over(struct meter *m)
 {
     char topic[TOPIC_SIZE];

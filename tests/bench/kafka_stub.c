@@ -58,7 +58,7 @@ struct connection {
     } gaps[GAPS_MAX];
     unsigned gap_count;
     unsigned char offsets[RESPONSE_BATCHES_MAX][OFFSET_BYTES];
-    /* Number of batches in the response, and number already added to `chunks`. */
+    /* `batches` counts the batches in the response, and `batches_added` those already in `chunks`. */
     unsigned batches, batches_added;
 };
 

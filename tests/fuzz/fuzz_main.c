@@ -143,8 +143,8 @@ static void mutate(struct input *in, struct prng *p, const struct corpus *c)
     }
 }
 
-/* Runs one input from an allocation that ends with the input, so a sanitizer detects any read past the end.
- * The input is also copied to the mapped file `crash`, which survives if the target crashes. */
+/* Runs one input. It is copied to the very end of a heap block, so a sanitizer detects any read past the end.
+ * It is also copied to the mapped file `crash`, which survives if the target crashes. */
 static void run_one(const struct input *in, uint8_t *crash, int crash_fd)
 {
     uint8_t *copy = malloc(in->size + 1);

@@ -33,8 +33,8 @@ static bool matches(const char *name, const char *pattern)
     return fnmatch(pattern, name, FNM_EXTMATCH) == 0;
 }
 
-/* Returns a boundary value. No value is both large and a valid partition count, because creating thousands of
- * partitions would be slow. */
+/* Returns a boundary value. The large values all exceed the maximum partition count, because creating
+ * thousands of partitions would be slow. */
 static int64_t unusual_number(struct generator *g)
 {
     static const int64_t numbers[] = {0,

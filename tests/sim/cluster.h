@@ -31,12 +31,14 @@ struct sim_node {
     unsigned wipe_count;   /* Number of times the node's disk has been wiped. */
     /* Id of the node whose disk is mounted. It equals `id` unless disks were swapped. */
     uint32_t disk_of;
-    int64_t clock_jump_ms; /* Injected wall clock error, not counting steps of a few minutes. */
+    /* The injected large jump of the wall clock. Small steps of a few minutes are not included. */
+    int64_t clock_jump_ms;
     bool frozen;
     bool failed;  /* True if the node has reported a fatal error. */
     bool stopped; /* True once a graceful stop has completed. */
     bool stopping;
-    /* True if the node ran between the last two calls of cluster_step, or the last call started it. */
+    /* True if the node ran since the previous cluster_step, or has just been started. cluster_step sets
+     * it. */
     bool has_run;
     uint64_t iterations; /* The host's loop iteration count at the last cluster_step. */
     uint64_t restart_ns; /* Time at which the node restarts, if it is down. */
@@ -60,8 +62,9 @@ struct sim_cluster_options {
     uint64_t inflight_bytes;
     enum log_level log_level;
     unsigned guards_off;
-    uint64_t sabotage;     /* A mask of 1 << enum sabotage. */
-    unsigned small_limits; /* A mask of the limits in node/env/limits.h that are made small. */
+    uint64_t sabotage; /* A mask of 1 << enum sabotage. */
+    /* A mask of the limits in node/env/limits.h that are lowered, so a short run reaches them. */
+    unsigned small_limits;
     unsigned old_binaries; /* Nodes that start limited to feature level 1, as a mask of 1 << (id - 1). */
 };
 

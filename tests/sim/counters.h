@@ -1,5 +1,5 @@
-/* Named counters of the events in one or many runs, such as faults, elections and guard activations. They
- * show which code paths the runs have exercised. */
+/* Named counters of the events in one or many runs, such as faults and elections. They show which code paths
+ * the runs have exercised. */
 #ifndef SIM_COUNTERS_H
 #define SIM_COUNTERS_H
 

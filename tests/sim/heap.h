@@ -11,8 +11,8 @@
  * addresses and different nonzero fill bytes, which exposes any dependence on either. */
 enum heap_kind { HEAP_FAST, HEAP_FILLED, HEAP_FILLED_ALTERNATE };
 
-/* Resets the heap before a run. This invalidates all blocks allocated since the previous call, except those
- * of the first run, during which libraries make their permanent allocations. */
+/* Resets the heap before a run. This invalidates all blocks allocated since the previous call. Blocks of the
+ * first run stay valid, because libraries make their permanent allocations during that run. */
 void heap_begin(enum heap_kind kind);
 /* Returns true if one process can execute more than one run. */
 bool heap_is_reusable(void);

@@ -135,8 +135,8 @@ static bool parse_switch(struct command *c, const char *name)
     return field != NULL;
 }
 
-/* Sets the default number of runs: one, or with --minutes as many as fit, starting at a seed derived from the
- * clock. */
+/* Sets the default number of runs. It is one, unless --minutes is given: seeds then run until the time limit,
+ * starting at a seed derived from the clock. */
 static void choose_runs(struct command *c)
 {
     struct suite_options *o = &c->suite;

@@ -79,7 +79,7 @@ static void note(const struct run *r, const char *event)
 
 /* ---- the phases ---- */
 
-/* Returns the number of native group members. A run with a sabotage has none unless it requests them. */
+/* Returns the number of native group members. By default, a run with a deliberate bug (sabotage) has none. */
 static unsigned member_count(const struct run_options *o)
 {
     if (o->members != 0)
@@ -87,8 +87,8 @@ static unsigned member_count(const struct run_options *o)
     return o->sabotage == 0 && o->guards_off == 0 ? members_of_seed(o->seed) : 0;
 }
 
-/* Returns true if the run has Kafka clients, which is the default for even seeds. A run with a sabotage has
- * them only if it requests them. */
+/* Returns true if the run has Kafka clients. By default, runs with an even seed and no deliberate bug have
+ * them. */
 static bool has_kafka_clients(const struct run_options *o)
 {
     if (o->kafka != RUN_KAFKA_OF_SEED)
@@ -96,9 +96,9 @@ static bool has_kafka_clients(const struct run_options *o)
     return o->sabotage == 0 && o->guards_off == 0 && o->seed % 2 == 0;
 }
 
-/* Returns the mask of limits to make small: one in three of every eight runs, and all in one of every eight.
- * It hashes the seed instead of drawing a random number, so the run's other choices are unaffected. Runs with
- * a sabotage use the normal limits. */
+/* Returns the mask of limits to lower. Out of eight runs, three lower a single limit and one lowers all
+ * limits. Runs with a deliberate bug use the normal limits. The choice comes from a hash of the seed, because
+ * drawing a random number would change the run's other choices. */
 static unsigned small_limits(const struct run_options *o)
 {
     const uint64_t mixed = o->seed * UINT64_C(0x9E3779B97F4A7C15) >> 32;
@@ -187,9 +187,9 @@ static void check_joined(void *data, struct sim_node *n, struct raft_group *g, s
         *(unsigned *)data += raft_group_joined(g);
 }
 
-/* Runs until every node has joined the cluster. A node that has missed the bootstrap counts as wiped until it
- * is repaired (decision 15). A second such node among a topic's replicas, or a disk that the nemesis
- * destroys, would cost the majority. */
+/* Runs until every node has joined the cluster. A node that missed the bootstrap is treated as wiped until it
+ * is repaired (decision 15). If faults began earlier, one more wiped replica could leave a partition without
+ * a majority. */
 static void await_all_joined(struct run *r)
 {
     for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);) {
@@ -302,8 +302,8 @@ static void converge(struct run *r)
     history_fail(&r->history, "no progress: %d s after all faults were healed, %s", CONVERGE_MS / 1000, why);
 }
 
-/* Runs until the consumer groups reach the end offsets found by the audit. These may include records that
- * were still unknown when the groups converged. */
+/* Runs until the consumer groups reach the end offsets found by the audit. The audit may find records that no
+ * client had seen when the groups converged. */
 static void await_members(struct run *r)
 {
     uint64_t end_ms = now_ms(r) + AUDIT_MS;

@@ -11,14 +11,16 @@ enum run_kafka { RUN_KAFKA_OF_SEED, RUN_KAFKA_ON, RUN_KAFKA_OFF };
 
 struct run_options {
     uint64_t seed;
-    unsigned nodes;       /* Number of nodes, or 0 to derive it from the seed. */
-    unsigned faults;      /* The allowed faults, as a mask of 1 << enum fault. */
-    unsigned guards_off;  /* The guards to disable, as a mask of enum consensus_guard. */
-    uint64_t sabotage;    /* The deliberate bugs to enable, as a mask of 1 << enum sabotage. */
-    unsigned clients;     /* Number of client machines, or 0 for the maximum. */
-    unsigned members;     /* Number of native group members plus 1, or 0 to derive it from the seed. */
+    unsigned nodes;      /* Number of nodes, or 0 to derive it from the seed. */
+    unsigned faults;     /* The allowed faults, as a mask of 1 << enum fault. */
+    unsigned guards_off; /* The guards to disable, as a mask of enum consensus_guard. */
+    uint64_t sabotage;   /* The deliberate bugs to enable, as a mask of 1 << enum sabotage. */
+    unsigned clients;    /* Number of client machines, or 0 for the maximum. */
+    /* 0 derives the number of native group members from the seed. N selects N - 1 members. */
+    unsigned members;
     enum run_kafka kafka; /* Selects whether Kafka clients take part. */
-    unsigned profile;     /* Index of the nemesis profile plus 1, or 0 to derive it from the seed. */
+    /* 0 derives the nemesis profile from the seed. N selects the profile with index N - 1. */
+    unsigned profile;
     unsigned scenario;    /* A value of enum scenario_kind. */
     uint64_t duration_ms; /* Duration of the fault phase, or 0 to derive it from the seed. */
     bool verbose;         /* If true, a timeline of faults and log messages is written to stderr. */

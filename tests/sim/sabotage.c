@@ -1,5 +1,5 @@
-/* Tests the checkers. It enables each sabotage in turn, together with the faults that expose it, and requires
- * some run to fail. */
+/* Tests the checkers. It enables each sabotage (a deliberate bug) in turn, together with the faults that
+ * expose it, and requires at least one run to fail. */
 #include "node/base/memory.h"
 #include "node/consensus/consensus.h"
 #include "tests/sim/clients/members.h"
@@ -106,14 +106,13 @@ static unsigned seeds_until_caught(const struct suite_options *o, const struct r
     return seeds;
 }
 
-/* Returns the number of native group members. Only the sabotage of partition ownership needs any. */
+/* Returns the number of native group members. Only the bug that ignores partition ownership needs members. */
 static unsigned members_for(enum sabotage sabotage)
 {
     return sabotage == SABOTAGE_OWNER_IGNORED ? MEMBERS_MAX : 0;
 }
 
-/* Returns RUN_KAFKA_ON for the sabotages of the Kafka frontend, which are the only ones that need Kafka
- * clients. */
+/* Returns RUN_KAFKA_ON for bugs in the Kafka frontend, which are the only ones that need Kafka clients. */
 static enum run_kafka kafka_for(enum sabotage sabotage)
 {
     return sabotage == SABOTAGE_REJECTION_FORGOTTEN || sabotage == SABOTAGE_GENERATION_IGNORED

@@ -70,7 +70,8 @@ static bool is_drained(const struct torture *t)
 static void end_load(struct torture *t)
 {
     monitor_wait_progress(&t->monitor);
-    monitor_expect_outage(&t->monitor); /* Without load, every counter pauses. */
+    /* Once the load stops, all counters stop too, which must not count as a pause. */
+    monitor_expect_outage(&t->monitor);
     for (unsigned i = 0; i < t->kafka_count; i++) {
         kafka_client_end_load(&t->kafka[i]);
     }
@@ -171,7 +172,7 @@ void clients_verify(struct torture *t)
         fail_msg("a guarantee was violated; the logs of the nodes and clients are in %s",
                  s->cluster.directory);
     }
-    /* A record can also be lost after its consumer has received it. */
+    /* Read the topics again, because a record can be lost after its consumer has received it. */
     scenario_audit(s);
     for (unsigned i = 0; i < t->kafka_count; i++) {
         scenario_audit_topic(s, t->kafka[i].name, &t->kafka[i].verifier.produced);

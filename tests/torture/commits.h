@@ -1,7 +1,8 @@
-/* Checks that the committed offsets of one consumer group never go back: a query must return at least every
- * offset that was confirmed to the consumer, or returned by a query, before the query began.
+/* Checks that the committed offsets of one consumer group never decrease. An offset query must not return
+ * less than any commit that was acknowledged before the query began, or less than any earlier query.
  *
- * One thread may confirm while another one queries. Any thread may read the atomic fields. */
+ * One thread may record acknowledged commits while another one queries. Any thread may read the atomic
+ * fields. */
 #ifndef TESTS_TORTURE_COMMITS_H
 #define TESTS_TORTURE_COMMITS_H
 
@@ -9,7 +10,7 @@
 
 /* Must be zero-initialized. Offset 0 also means that nothing is committed. */
 struct commits {
-    /* Highest offset that was confirmed to the consumer. */
+    /* Highest offset whose commit was acknowledged to the consumer. */
     _Atomic uint64_t confirmed[VERIFIER_PARTITIONS_MAX];
     _Atomic uint64_t stored[VERIFIER_PARTITIONS_MAX]; /* Highest offset that a query returned. */
     _Atomic uint64_t regressions;

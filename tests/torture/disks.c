@@ -17,9 +17,9 @@ enum {
 
 /* ---- corruption ---- */
 
-/* Stops the node whose files will be corrupted. Corruption in the last second before a crash is
- * indistinguishable from a torn tail (decision 2), so this waits until the other two nodes have all of those
- * records. */
+/* Stops the node whose files will be corrupted, and waits until the other two nodes have all of its records.
+ * The wait is needed because the node cannot distinguish corruption in its last second of writes from a torn
+ * tail (decision 2). */
 static void stop_corrupted_node(struct torture *t, bool planned)
 {
     struct scenario *s = t->scenario;

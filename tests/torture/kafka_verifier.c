@@ -88,7 +88,7 @@ static void enter_first_delivery(struct kafka_verifier *verifier, const struct e
     verifier_read(&verifier->consumed, &record, expected_text, &expectation);
 }
 
-/* Each of the next three returns false if the line is not a well-formed event of its kind. */
+/* The next three functions return false if the line is not a well-formed event of their kind. */
 
 static bool enter_ack(struct kafka_verifier *verifier, const char *line)
 {

@@ -19,8 +19,8 @@
 #include "client/cli/workload/workload.h"
 #include "tests/torture/commits.h"
 
-/* One thread enters events. Other threads may read the atomic fields, and `first_error` once `errors` is not
- * zero. */
+/* Only one thread may call kafka_verifier_enter. Other threads may read the atomic fields, and may read
+ * `first_error` once `errors` is nonzero. */
 struct kafka_verifier {
     struct workload_source source;
     struct verifier produced;
@@ -34,7 +34,7 @@ struct kafka_verifier {
 void kafka_verifier_init(struct kafka_verifier *verifier, struct workload_source source, uint64_t count);
 void kafka_verifier_close(struct kafka_verifier *verifier);
 
-/* Enters one line, without its newline. A malformed line counts as an error. */
+/* Processes one event line, given without its newline. A malformed line counts as an error. */
 void kafka_verifier_enter(struct kafka_verifier *verifier, const char *line);
 
 #endif

@@ -19,7 +19,8 @@
 #include <sys/stat.h>
 
 /* The faults of a round begin in this order and end in reverse order. Faults that need a healthy cluster or a
- * responsive node come first, and nodes restart while links and disks are still faulty. */
+ * responsive node come first. Stops and kills come last, so the nodes restart while links and disks are still
+ * faulty. */
 static const struct fault *const faults[] = {&fault_rolling_restart,
                                              &fault_corrupt_log,
                                              &fault_corrupt_state,
@@ -161,7 +162,7 @@ static void choose_kafka_clients(struct torture *t)
     local_program("torture_librdkafka", librdkafka_driver, sizeof(librdkafka_driver));
     t->kafka[t->kafka_count++] = (struct kafka_client){.name = "librdkafka", .command = {librdkafka_driver}};
     if (java_class_path != NULL) {
-        /* The optimizing compiler would take CPU time from the nodes. */
+        /* Disable the JVM's optimizing compiler, which would take CPU time from the nodes. */
         t->kafka[t->kafka_count++] = (struct kafka_client){
             .name = "java",
             .command = {"java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", java_class_path, "Driver"}};
@@ -197,7 +198,7 @@ static void begin(struct torture *t)
     clients_start(t, &o);
 }
 
-static void test_random_concurrent_faults_lose_nothing(void **state)
+static void test_cluster_loses_no_record_under_random_faults(void **state)
 {
     (void)state;
     static struct torture t; /* Static, because threads still use it after a failed assertion. */
@@ -207,7 +208,7 @@ static void test_random_concurrent_faults_lose_nothing(void **state)
         play_round(&t, &deck);
         if (random_below(&t, 3) == 0) {
             scenario_wait_settled(t.scenario);
-            /* Otherwise the next outage would hide a stalled client. */
+            /* Check for progress now, because the next outage would hide a stalled client. */
             monitor_wait_progress(&t.monitor);
         }
     }
@@ -239,6 +240,6 @@ int main(int argc, char **argv)
         fprintf(stderr, "usage: torture [--java CLASSPATH] MINUTES [SEED]\n");
         return 2;
     }
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_random_concurrent_faults_lose_nothing)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_cluster_loses_no_record_under_random_faults)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

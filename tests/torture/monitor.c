@@ -24,8 +24,8 @@ static void query_commits(struct monitor *monitor, struct monitored_client *clie
     commits_query_end(client->commits, offsets);
 }
 
-/* A Kafka client has committed when it has received the confirmation. libflotilla commits in the background
- * and does not report it, so its commits are known from the queries only. */
+/* Returns the client's committed offsets. A Kafka client reports each acknowledged commit. libflotilla
+ * commits in the background without reporting it, so its offsets come from the monitor's queries. */
 static const _Atomic uint64_t *committed(const struct monitored_client *client)
 {
     return client->kafka != NULL ? client->commits->confirmed : client->commits->stored;
@@ -89,7 +89,8 @@ static void wait_for_partition(const struct monitored_client *client, unsigned p
 {
     for (;;) {
         bool has_acks = client->produced->acknowledged_in[partition] > acknowledged;
-        /* Offsets start at 0 and have no gaps, so this commit covers a record beyond those acknowledged. */
+        /* Offsets start at 0 and have no gaps, so a committed offset above `acknowledged` covers a new
+         * record. */
         if (has_acks && committed(client)[partition] > acknowledged) {
             return;
         }

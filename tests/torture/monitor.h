@@ -44,8 +44,8 @@ void monitor_stop(struct monitor *monitor);
 void monitor_expect_outage(struct monitor *monitor);
 void monitor_expect_service(struct monitor *monitor, uint64_t since_ns);
 
-/* Waits until, in every partition of every client, a further record has been acknowledged, consumed and
- * committed. Fails the test after a client error, or when that takes three times the pause limit. */
+/* Waits until every client has had one more record acknowledged, consumed and committed in each partition.
+ * Fails the test after a client error, or after three times PAUSE_LIMIT_MS. */
 void monitor_wait_progress(struct monitor *monitor);
 
 #endif

@@ -95,8 +95,8 @@ static void restore_links(struct torture *t)
 {
     if (t->has_hosts) {
         each_cut_link(&t->cut, hosts_deliver);
-        /* TCP doubles its retransmission timeout, so the next retransmission may be delayed by the length of
-         * the cut. */
+        /* TCP backs off exponentially, so after the link is restored, the next retransmission may take as
+         * long as the cut lasted. */
         uint64_t now_ns = cli_now_ns(), retransmitted_ns = now_ns + (now_ns - t->cut.began_ns);
         if (retransmitted_ns > t->retransmitted_ns) {
             t->retransmitted_ns = retransmitted_ns;

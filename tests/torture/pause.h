@@ -1,6 +1,6 @@
-/* Measures the longest time for which a counter of any one partition did not advance, such as the number of
- * acknowledged records or the committed offset. Only time in which the cluster is expected to serve counts:
- * an outage ends the current pause, and the next one starts when the outage is over. Not thread-safe. */
+/* Measures the longest pause of a per-partition counter, such as the number of acknowledged records or the
+ * committed offset. A pause is a period in which the counter does not advance. Expected outages do not count:
+ * an outage ends the current pause, and a new one starts when the outage is over. Not thread-safe. */
 #ifndef TESTS_TORTURE_PAUSE_H
 #define TESTS_TORTURE_PAUSE_H
 
@@ -23,9 +23,9 @@ struct pause_meter {
     unsigned longest_partition;
 };
 
-/* Records the counters, one per partition, as they are at `now_ns`. The cluster has been expected to serve
- * without interruption since `available_since_ns`, which may be in the future. A pause is measured between
- * samples that show the same value, so late samples can shorten it but never lengthen it. */
+/* Records each partition's counter at `now_ns`. `available_since_ns` is the end of the last expected outage,
+ * and may be in the future. A pause is measured between samples that show the same value, so late samples can
+ * shorten it but never lengthen it. */
 void pause_sample(struct pause_meter *meter, const uint64_t *counters, uint64_t now_ns,
                   uint64_t available_since_ns);
 

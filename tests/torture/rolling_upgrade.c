@@ -1,10 +1,11 @@
-/* A rolling upgrade of three real nodes from an older version, under the torture's load from libflotilla and
- * librdkafka, followed by `flotilla cluster upgrade`. No record may be lost and no client may see an error.
+/* Tests a rolling upgrade of three real nodes from an older version, followed by `flotilla cluster upgrade`.
+ * libflotilla and librdkafka clients run the torture test's load meanwhile. No record may be lost and no
+ * client may see an error.
  *
  *     rolling_upgrade OLD_BINARIES
  *
- * OLD_BINARIES is a directory with flotillad and flotilla of feature level 1; rolling_upgrade.sh provides it.
- */
+ * OLD_BINARIES is a directory with flotillad and flotilla binaries of feature level 1. rolling_upgrade.sh
+ * provides it. */
 #include "node/base/feature_level.h"
 #include "tests/torture/torture.h"
 
@@ -132,7 +133,7 @@ static void use_old_binaries(struct scenario *s)
     }
 }
 
-static void test_rolling_upgrade_under_load_loses_nothing(void **state)
+static void test_rolling_upgrade_loses_no_record_under_load(void **state)
 {
     (void)state;
     static struct torture t; /* Static, because threads still use it after a failed assertion. */
@@ -165,6 +166,6 @@ int main(int argc, char **argv)
     snprintf(old_flotillad, sizeof(old_flotillad), "%s/flotillad", argv[1]);
     snprintf(old_flotilla, sizeof(old_flotilla), "%s/flotilla", argv[1]);
     local_program("flotilla", new_flotilla, sizeof(new_flotilla));
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_rolling_upgrade_under_load_loses_nothing)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_rolling_upgrade_loses_no_record_under_load)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -26,11 +26,13 @@ struct baseline;
 /* One replica. Member 0 is the leader. */
 struct member {
     struct baseline *baseline;
-    int in; /* Socket that receives frames and sends the numbers of the durable ones. */
+    /* Socket that receives frames and replies with the number of each frame once it is durable. */
+    int in;
     int files[FILES];
     pthread_t receiver;
     pthread_t syncer;
-    pthread_t ack_thread; /* For a follower, the leader's thread that receives its acknowledgements. */
+    /* In a follower's struct, the leader's thread that receives this follower's acknowledgements. */
+    pthread_t ack_thread;
     pthread_mutex_t lock;
     pthread_cond_t has_work;
     bool dirty[FILES]; /* `lock` protects this field and those below it. */

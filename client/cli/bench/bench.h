@@ -35,8 +35,8 @@ struct bench_report {
 struct bench_figure *bench_add(struct bench_report *r, double figure, const char *unit, const char *name, ...)
     __attribute__((format(printf, 4, 5)));
 void bench_set_ratio(struct bench_figure *f, double ratio, const char *against);
-/* These functions set a target. It applies to the ratio if bench_set_ratio was called, and otherwise to the
- * value. In the second case, the ratio becomes the value divided by the target. */
+/* These functions set a row's target. If bench_set_ratio was called, the ratio is compared with the target.
+ * Otherwise the value is compared with it, and the ratio is set to value / target. */
 void bench_target_at_most(struct bench_figure *f, double target);
 void bench_target_at_least(struct bench_figure *f, double target);
 /* Prints the report as a table, or as one line of JSON per row. */
@@ -76,8 +76,8 @@ bool bench_baseline_latency(const char *directory, unsigned count, struct sample
  * baseline_throughput.c). Returns bytes per second, or -1 on an error. */
 double bench_baseline_throughput(const char *directory, size_t frame_size, uint64_t bytes);
 
-/* The best latencies of all baseline runs. A run on a busy machine would make the broker's ratios too
- * good. */
+/* The lowest latencies of all baseline runs. A slow baseline from a busy moment would make the broker look
+ * better than it is. */
 struct bench_baseline {
     double p50_ms; /* Median latency, or 0 if it has not been measured. */
     double p99_ms;
@@ -123,7 +123,8 @@ double bench_client_cpu_seconds(void);
 /* Returns the CPU steal time of this virtual machine since boot, or 0 if the kernel does not report it. */
 double bench_steal_seconds(void);
 
-/* Events that the kernel's performance counters count for the nodes of a scratch cluster. */
+/* Kinds of events that are counted for the nodes of a scratch cluster, using the kernel's performance
+ * counters. */
 enum bench_event { BENCH_INSTRUCTIONS, BENCH_SYSTEM_CALLS, BENCH_SWITCHES, BENCH_EVENTS };
 enum { BENCH_COUNTERS_MAX = 512 };
 struct bench_counters {
@@ -184,8 +185,8 @@ void bench_load_close(struct bench_load_result *result);
 struct flotilla_consumer *bench_consumer(struct bench_cluster *b, const char *topic, char *error,
                                          size_t error_size);
 
-/* Waits until every partition has a leader and all replicas are in sync; or, with `in_sync` false, until
- * every partition has a leader and some replica is out of sync. On a timeout, sets b->local.error. */
+/* Waits until every partition has a leader and all replicas are in sync. If `in_sync` is false, it waits for
+ * at least one replica to be out of sync instead. On a timeout, sets b->local.error. */
 bool bench_wait_for_replicas(struct bench_cluster *b, bool in_sync);
 /* Sends `signal` to a node (0 if the node was already signalled), waits for it to exit and starts it again.
  * Sets `ms` to the time from the start until all replicas are in sync. Returns false after printing an
@@ -200,16 +201,16 @@ bool bench_client_cost(struct bench_cluster *b, struct bench_report *r);
 double bench_resident_mib(const struct bench_cluster *b);
 /* Returns the largest peak resident memory among the nodes of a scratch cluster. */
 double bench_peak_resident_mib(const struct bench_cluster *b);
-/* Creates a topic and writes a record to each partition. Returns the milliseconds from the start until all
- * partitions had a leader, and until all had acknowledged their record. */
+/* Creates a topic and writes a record to each partition. Sets `led_ms` to the time until all partitions had a
+ * leader, and `written_ms` to the time until all records were acknowledged. Returns false on an error. */
 bool bench_create_topic(struct bench_cluster *b, uint32_t partitions, double *led_ms, double *written_ms);
-/* Kills a scratch node `times` times and reports the failover time. The node leads `led` partitions and
- * follows twice as many. Returns false on an error. */
+/* Kills a node of a scratch cluster `times` times and reports the failover time. The node leads `led`
+ * partitions and is a follower of twice as many. Returns false on an error. */
 bool bench_mass_failover(struct bench_cluster *b, struct bench_report *r, uint32_t led, unsigned times);
 
 enum bench_fault { BENCH_KILL, BENCH_PAUSE, BENCH_PLANNED, BENCH_DRAIN };
-/* Injects a fault into the leader of a one-partition topic `times` times, and adds each interruption of the
- * producer to `s`. Needs a scratch cluster. Returns false on an error. */
+/* Injects a fault into the leader of a one-partition topic `times` times. After each fault, adds the time for
+ * which the producer was blocked to `s`. Needs a scratch cluster. Returns false on an error. */
 bool bench_failover(struct bench_cluster *b, enum bench_fault fault, unsigned times, struct samples *s,
                     uint64_t *failed, char *error, size_t error_size);
 

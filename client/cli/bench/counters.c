@@ -84,7 +84,7 @@ static void count_thread(struct bench_counters *w, enum bench_event event, pid_t
     }
     long fd = syscall(SYS_perf_event_open, &attributes, thread, -1, -1, PERF_FLAG_FD_CLOEXEC);
     if (fd < 0) {
-        w->count[event] = -1; /* A count that omits a thread would be misleading. */
+        w->count[event] = -1; /* Discard the count, because it would be too low without this thread. */
         return;
     }
     w->file[w->files] = (int)fd;

@@ -157,7 +157,8 @@ static bool measure_idle(struct crowd *c, struct bench_report *r, const char *to
     if (wait_stable(c, 0, groups * members, groups * members, since) < 0) {
         return failed(c, "the assignments did not become stable");
     }
-    /* The nodes' idle CPU usage is not subtracted, because it varies by more than the groups cost. */
+    /* The CPU usage of nodes without groups is not subtracted, because its noise is larger than the cost of
+     * the groups. */
     double cpu = measure_node_cores(c->b);
     if (c->b->scratch) {
         bench_target_at_most(bench_add(r, 100 * cpu, "% of a core",

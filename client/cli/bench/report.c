@@ -32,7 +32,7 @@ static double compared(const struct bench_figure *f)
     return f->against[0] != 0 ? f->ratio : f->figure;
 }
 
-/* Uses the target as the reference of the ratio if the row has no other reference. */
+/* If the row has no ratio yet, sets the ratio to value / target. */
 static void compare_with_target(struct bench_figure *f, double target)
 {
     if (f->against[0] == 0 && target > 0) {

@@ -6,9 +6,12 @@
 
 /* ---- topic and group names ---- */
 
-/* Prints one shell `case` branch for topics and one for groups. A branch consists of `open`, the commands
- * whose first argument is such a name (joined by `between`), `call`, the arguments that list the names, and
- * `end`. */
+/* Prints two shell `case` branches, which complete topic names and group names. Each branch consists of these
+ * parts, in order:
+ * - `open`
+ * - the commands whose first argument is such a name, separated by `between`
+ * - `call`, followed by the flotilla arguments that list the names
+ * - `end` */
 static void print_lists(const char *open, const char *between, const char *call, const char *end)
 {
     static const char *const kinds[][2] = {{"TOPIC", "topic"}, {"GROUP", "group"}};

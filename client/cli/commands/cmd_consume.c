@@ -347,8 +347,8 @@ static int consume(struct consume *c, const struct flotilla_options *options)
     return status;
 }
 
-/* Moves a topic name that contains * or ? from the topic list to `pattern`. Only a group member may have a
- * pattern, and only one. Returns false after printing an error. */
+/* Moves a topic name that contains * or ? from the topic list to `pattern`. At most one pattern is allowed,
+ * and only when the consumer joins a group. Returns false after printing an error. */
 static bool extract_pattern(struct consume *c)
 {
     size_t kept = 0;

@@ -9,8 +9,8 @@
 #include <string.h>
 #include <time.h>
 
-/* Returns a JSON string for text that a client chose, such as an id. JSON requires UTF-8 and clients may send
- * any bytes, so in text that is not valid UTF-8 each non-ASCII byte becomes '?'. */
+/* Returns a JSON string for client-supplied text, such as an id. Clients may send any bytes, but JSON
+ * requires UTF-8. If the text is not valid UTF-8, each non-ASCII byte is replaced with '?'. */
 static json_t *client_text_json(const char *text)
 {
     json_t *string = json_string(text);

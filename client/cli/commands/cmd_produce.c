@@ -169,7 +169,7 @@ static int send_all(struct produce *p, struct flotilla_producer *producer, FILE 
             show_progress(p, false);
         }
     }
-    /* The input is a directory, for example, or the disk failed. */
+    /* Reading fails if, for example, the input is a directory or the disk has failed. */
     if (status == 0 && interrupt_count() == 0 && ferror(in)) {
         snprintf(p->bad_input, sizeof(p->bad_input), "cannot read the input: %s", strerror(errno));
         status = FLOTILLA_ERR_INVALID_ARGUMENT;

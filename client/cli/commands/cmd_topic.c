@@ -44,8 +44,8 @@ static void free_pairs(char **pairs, size_t count)
 
 enum { CHECK_TIMEOUT_MS = 1000 };
 
-/* Prints a warning. The majority of two replicas is two, so such a topic is less available than one with a
- * single replica. */
+/* Warns that a topic has two replicas. A majority then requires both, so the topic is less available than one
+ * with a single replica. */
 static void warn_about_two_replicas(const char *topic)
 {
     fprintf(

@@ -24,7 +24,7 @@ static void *guard_main(void *argument)
 bool guard_start(struct guard *g, void (*cleanup_cb)(void *data), void *data)
 {
     static const int wanted[] = {SIGINT, SIGTERM, SIGHUP};
-    /* A signal arrived during the cleanup that followed an earlier guard. */
+    /* Exit if a signal arrived after an earlier guard was stopped, while the command was cleaning up. */
     if (interrupt_count() > 0) {
         exit(CLI_INTERRUPTED);
     }

@@ -21,8 +21,8 @@ struct guard {
  * Ignored signals (nohup) stay ignored. `cleanup` may run on the guard's thread at any time until guard_stop.
  * Returns false if the thread cannot be started. */
 bool guard_start(struct guard *g, void (*cleanup_cb)(void *data), void *data);
-/* Stops the guard. Call it before the normal cleanup, which then takes two signals to interrupt (see
- * interrupt.h). It has no effect if guard_start failed. */
+/* Stops the guard. Call it before the normal cleanup. From then on, only a second signal ends the process
+ * (see interrupt.h). It has no effect if guard_start failed. */
 void guard_stop(struct guard *g);
 
 #endif

@@ -65,8 +65,8 @@ bool local_wait_ready(struct local_cluster *c, int64_t timeout_ms);
 bool local_stop(struct local_cluster *c, bool now, int64_t timeout_ms);
 /* Kills all nodes and removes the cluster's files. Also removes the directory if it is then empty. */
 bool local_destroy(struct local_cluster *c);
-/* Writes the path of one of Flotilla's programs, preferring the installation that the running program belongs
- * to. If that has none, writes only the name, for a search of the PATH. */
+/* Writes the path of the Flotilla program `name` to `out`. It looks in the installation of the running
+ * program. If the program is not there, it writes just `name`, so the PATH is searched. */
 void local_program(const char *name, char *out, size_t size);
 /* Writes the nodes' client addresses as a bootstrap list, such as "127.0.0.1:9192,127.0.0.1:9202". */
 void local_bootstrap(const struct local_cluster *c, char *out, size_t size);

@@ -13,11 +13,12 @@
 enum {
     NOTICE_AFTER_MS = 1000,
     EXIT_AFTER_MS = 300,
-    /* timeout(1) signals the command and then its process group, which must count as one request. */
+    /* Signals within this interval count as one, because timeout(1) signals the command and then its process
+     * group. */
     REPEAT_MS = 50,
 };
 
-/* A signal handler can reach only static storage. */
+/* These variables are static, because a signal handler has no context argument. */
 static atomic_int interrupts;
 static _Atomic uint64_t first_ns;
 static char notice[256];

@@ -87,7 +87,8 @@ unsigned consumer_workload_size(const struct consumer_workload *c);
 double consumer_workload_wait_stable(struct consumer_workload *c, unsigned members, uint64_t since_ns,
                                      int64_t timeout_ms);
 
-/* Starts a watch: delivery gaps and takeovers are measured from this moment. */
+/* Starts a measurement period ("watch"). Delivery gaps and partition takeovers are measured from this
+ * moment. */
 void consumer_workload_watch(struct consumer_workload *c);
 struct consumer_workload_gaps {
     /* Longest delivery gap of each partition that changed owner. */
@@ -97,8 +98,9 @@ struct consumer_workload_gaps {
     unsigned stayed;
 };
 void consumer_workload_get_gaps(struct consumer_workload *c, struct consumer_workload_gaps *s);
-/* Waits until other members read all partitions that `member` read when the watch began. Returns the
- * milliseconds from the start of the watch to the last takeover, or -1 on a timeout. */
+/* Waits until other members have taken over all partitions that `member` was reading at the last
+ * consumer_workload_watch. Returns the milliseconds from that call to the last takeover, or -1 on a
+ * timeout. */
 double consumer_workload_wait_taken_over(struct consumer_workload *c, int member, int64_t timeout_ms);
 /* Waits for a successful commit that began after `since_ns`. Returns the milliseconds since `since_ns`, or -1
  * on a timeout. */

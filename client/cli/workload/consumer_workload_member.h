@@ -4,9 +4,10 @@
 
 #include "client/cli/workload/consumer_workload.h"
 
-/* Both start functions return false after setting m->error. */
-bool consumer_workload_member_run(struct consumer_workload_member *m); /* Starts the member as a thread. */
-/* Starts the member as a process, plus a thread that reads its output. */
+/* Starts the member as a thread. Returns false after setting m->error. */
+bool consumer_workload_member_run(struct consumer_workload_member *m);
+/* Starts the member as a process, plus a thread that reads its output. Returns false after setting
+ * m->error. */
 bool consumer_workload_member_spawn(struct consumer_workload_member *m);
 /* Records that a member has processed the record at `offset`. */
 void consumer_workload_record(struct consumer_workload *c, int member, int32_t partition, int64_t offset);

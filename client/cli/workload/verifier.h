@@ -17,7 +17,8 @@
 
 enum { VERIFIER_PARTITIONS_MAX = 64, VERIFIER_HEADER_SIZE = 8 };
 
-/* The offset of an acknowledgement that did not name one: the record must be read, at any offset. */
+/* Marks a record that was acknowledged without an offset. The record must still be read, but may be at any
+ * offset. */
 #define VERIFIER_ANY_OFFSET INT64_MAX
 
 struct verifier {

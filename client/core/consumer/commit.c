@@ -116,8 +116,8 @@ static void add_finished(void *data, void *owner, int64_t offset)
     entry->offset = offset;
 }
 
-/* Returns true if the partition has a position in a log. Its offsets must then be committed under that log's
- * topic id, even if the topic has since been re-created. */
+/* Returns true if the consumer has a read position in the partition. Its offsets must then be committed under
+ * the topic id that it was reading, even if the topic has since been re-created. */
 static bool is_being_read(const struct core_consumer_partition *p)
 {
     return p != NULL && p->position >= 0 && (p->state != CONSUMER_STOPPED || p->hold != HOLD_NONE);

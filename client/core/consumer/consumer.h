@@ -21,7 +21,7 @@ enum core_consumer_state {
 enum core_hold {
     HOLD_NONE,
     HOLD_OWNED,
-    HOLD_REVOKING,  /* The partition is revoked, and the application is finishing its batches. */
+    HOLD_REVOKING,  /* The partition is revoked, but the application is still processing its batches. */
     HOLD_COMMITTING /* The revoked partition's final offset is being committed. */
 };
 
@@ -113,7 +113,7 @@ void core_consumer_partition_destroy(struct core_consumer_partition *p);
 void core_consumer_partition_begin(struct core_consumer_partition *p, enum flotilla_start start,
                                    int64_t value);
 void core_consumer_partition_end(struct core_consumer_partition *p);
-/* Stops reading, but lets the application finish and commit the batches that it already holds. */
+/* Stops reading, but lets the application process and commit the batches that it already holds. */
 void core_consumer_partition_drain(struct core_consumer_partition *p);
 /* Returns a partition, creating it if necessary. Returns NULL if the consumer has CONSUMER_SLOTS
  * partitions. */

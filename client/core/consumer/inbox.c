@@ -3,8 +3,8 @@
 #include "client/core/notify.h"
 #include "client/core/wait.h"
 
-/* A partition that holds no more data wakes the core after releasing this much, so the leader gets enough
- * credit for a large batch. */
+/* When the application has released all batches of a partition, and at least this many bytes, the core is
+ * woken to grant credit. The leader then has enough credit for a large batch. */
 enum { WAKE_WHEN_EMPTY_BYTES = 64 * 1024 };
 
 struct inbox_partition {
@@ -30,7 +30,7 @@ struct inbox_partition {
     int64_t start_offset;  /* The offset at which reading began, or -1. */
     int64_t position;      /* The offset after the last batch given to the application. */
     int64_t high_watermark;
-    int64_t released_to; /* The highest finished offset of the released batches, or -1. */
+    int64_t released_to; /* The offset after the last processed record of the released batches, or -1. */
     int64_t committing;  /* The highest offset that is committed or being committed. */
     int64_t committed;
 };
@@ -225,7 +225,7 @@ void inbox_partition_finish_before(struct inbox *inbox, struct inbox_partition *
 {
     pthread_mutex_lock(&inbox->lock);
     p->released_to = offset;
-    /* Any earlier value has expired or belongs to a deleted topic of the same name. */
+    /* The group has no committed offset now. An earlier one has expired or belonged to a deleted topic. */
     p->committed = -1;
     pthread_mutex_unlock(&inbox->lock);
 }
@@ -311,9 +311,9 @@ void inbox_collect(struct inbox *inbox, void (*released)(void *data, void *owner
     pthread_mutex_unlock(&inbox->lock);
 }
 
-/* ---- finished offsets ---- */
+/* ---- offsets of processed records ---- */
 
-/* Returns the offset before which all records are finished, or -1. Batches may be released in any order, so
+/* Returns the offset before which all records are processed, or -1. Batches may be released in any order, so
  * the oldest batch that the application still holds determines it. */
 static int64_t partition_finished(const struct inbox_partition *p)
 {
@@ -420,7 +420,7 @@ void inbox_release(struct flotilla_batch *batch)
     struct inbox_partition *p = batch->partition;
     bool wake = false;
 
-    if (batch->record.topic != NULL) /* Releasing also finishes the last returned record. */
+    if (batch->record.topic != NULL) /* Releasing also marks the last returned record as processed. */
         atomic_store(&batch->finished, batch->record.offset + 1);
     pthread_mutex_lock(&inbox->lock);
     p->held_bytes -= batch->size;
@@ -539,7 +539,7 @@ void inbox_wake_on_poll(struct inbox *inbox)
     pthread_mutex_unlock(&inbox->lock);
 }
 
-/* ---- waiting for finished offsets ---- */
+/* ---- waiting until records are processed ---- */
 
 bool inbox_wait_finished(struct inbox *inbox, const char *topic, int32_t index, int64_t offset,
                          int timeout_ms)

@@ -2,9 +2,10 @@
  * tracks released batches, from which the core derives flow control credit and the offsets to commit. It is
  * the only part of a consumer that threads share, and one mutex protects it.
  *
- * Each partition has a queue of batches and a list of the batches that the application holds. A partition's
- * finished offset never passes an unfinished record of a held batch. No batch is returned while a rebalance
- * event is pending or its callback is running.
+ * Each partition has a queue of batches and a list of the batches that the application holds. A record counts
+ * as processed ("finished" in identifiers) once the application requests the next one or releases the batch.
+ * The offset to commit never passes an unprocessed record of a held batch. No batch is returned while a
+ * rebalance event is pending or its callback is running.
  *
  * Functions marked [app] run on application threads. Functions marked [io] run on the core's thread. */
 #ifndef CLIENT_CORE_CONSUMER_INBOX_H
@@ -34,7 +35,7 @@ struct flotilla_batch {
     int64_t next_offset;
     int64_t high_watermark;
     int32_t leader_epoch;
-    atomic_llong finished; /* The offset after the last finished record. */
+    atomic_llong finished; /* The offset after the last processed record. */
 
     struct batch_reader reader;
     bool is_reading;
@@ -56,11 +57,11 @@ void inbox_destroy(struct inbox *inbox); /* The application must have released a
 /* [io] Returns a partition's state, creating it if necessary. An `index` of -1 carries errors that affect the
  * whole topic. */
 struct inbox_partition *inbox_partition_get(struct inbox *inbox, const char *topic, int32_t index);
-/* [io] Moves a partition to `position`, or -1 if it is not known yet. Queued batches are dropped, and batches
- * that the application holds no longer advance the finished offset. */
+/* [io] Moves a partition to `position`, which is -1 if it is not known yet. Queued batches are dropped, and
+ * batches that the application holds no longer advance the offset to commit. */
 void inbox_partition_reset(struct inbox *inbox, struct inbox_partition *p, int64_t position);
-/* [io] Marks all records before `offset` as finished, so the next commit stores the start offset of a
- * partition that has no committed offset. */
+/* [io] Marks all records before `offset` as processed. It is used for a partition without a committed offset,
+ * so the next commit stores the offset at which reading started. */
 void inbox_partition_finish_before(struct inbox *inbox, struct inbox_partition *p, int64_t offset);
 /* [io] Sets the pointer that the callbacks below receive for this partition. */
 void inbox_partition_set_owner(struct inbox *inbox, struct inbox_partition *p, void *owner);
@@ -76,18 +77,18 @@ void inbox_set_high_watermark(struct inbox *inbox, struct inbox_partition *p, in
 void inbox_set_committed(struct inbox *inbox, struct inbox_partition *p, int64_t offset);
 /* [io] Returns the bytes of a partition that are queued or held by the application. */
 size_t inbox_held(struct inbox *inbox, struct inbox_partition *p);
-/* [io] Calls `released` for the owner of each partition that has released enough bytes to grant credit. The
- * callback runs with the lock held. */
+/* [io] Calls `released` with the owner of each partition for which the application has released enough bytes
+ * to grant the leader more credit. The callback runs with the lock held. */
 void inbox_collect(struct inbox *inbox, void (*released)(void *data, void *owner), void *data);
-/* [io] Calls `finished`, with the lock held, for each partition with a new finished offset, and marks that
- * offset as being committed. */
+/* [io] Calls `finished`, with the lock held, for each partition with newly processed records. It passes the
+ * offset to commit, and marks that offset as being committed. */
 void inbox_take_finished(struct inbox *inbox, void (*finished)(void *data, void *owner, int64_t offset),
                          void *data);
 /* [io] Reverts inbox_take_finished after a failed commit, so the next commit includes those offsets. */
 void inbox_untake_finished(struct inbox *inbox);
 bool inbox_has_finished(struct inbox *inbox); /* [app] Returns true if there is an offset to commit. */
 
-/* [io] Drops the queued batches of a revoked partition. The application can still finish and commit the
+/* [io] Drops the queued batches of a revoked partition. The application can still process and commit the
  * batches that it holds. */
 void inbox_partition_drain(struct inbox *inbox, struct inbox_partition *p);
 /* [io] Returns true if the application holds no batch of the partition and has handled its revocation event.
@@ -112,14 +113,14 @@ void inbox_end_rebalance(struct inbox *inbox, struct inbox_rebalance *rebalance)
 /* [io] Returns true if the application is polling now or has polled since the last call. */
 bool inbox_was_polled(struct inbox *inbox);
 void inbox_wake_on_poll(struct inbox *inbox); /* [io] Makes the next poll wake the core, once. */
-/* [app] Waits until all records before `offset` are finished. Returns false on timeout. */
+/* [app] Waits until all records before `offset` are processed. Returns false on timeout. */
 bool inbox_wait_finished(struct inbox *inbox, const char *topic, int32_t index, int64_t offset,
                          int timeout_ms);
 
 int inbox_fd(struct inbox *inbox); /* [app] See flotilla_consumer_fd. */
 /* [app] Returns the next batch. Returns NULL on timeout, or if a rebalance event must be handled first. */
 struct flotilla_batch *inbox_poll(struct inbox *inbox, int timeout_ms);
-/* [app] Marks the returned records as finished and frees the batch. */
+/* [app] Marks the records returned so far as processed and frees the batch. */
 void inbox_release(struct flotilla_batch *batch);
 /* [app] Returns true unless the partition was repositioned, unsubscribed or lost after the batch was
  * queued. */

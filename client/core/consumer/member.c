@@ -256,8 +256,8 @@ static const Flotilla__Status *response_error(struct core *core, const struct co
 
 /* ---- joining ---- */
 
-/* Returns the time of the next heartbeat. It is aligned to an eighth of the interval, so the heartbeats of a
- * client's members share one write and one wakeup. */
+/* Returns the time of the next heartbeat. It is rounded down to a multiple of an eighth of the interval, so
+ * members of the same client tend to send their heartbeats together, in one write. */
 static uint64_t member_next_heartbeat_ns(const struct core_member *m)
 {
     uint64_t grid = m->interval_ns / 8 + 1;

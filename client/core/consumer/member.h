@@ -4,7 +4,7 @@
  * struct core_member holds the membership state and the target assignment. member.c implements the protocol
  * (join, heartbeat, leave), member_assignment.c applies assignments, and member_consumer.c connects the
  * member to its consumer. A member owns partitions only while its session lease is valid, and it releases a
- * revoked partition only after the application has finished that partition's batches. */
+ * revoked partition only after the application has processed that partition's batches. */
 #ifndef CLIENT_CORE_CONSUMER_MEMBER_H
 #define CLIENT_CORE_CONSUMER_MEMBER_H
 
@@ -63,8 +63,8 @@ struct core_member {
     uint64_t leave_deadline_ns;
 };
 
-void core_member_destroy(struct core_member *m);         /* This function and the next three accept NULL. */
-void core_member_wake(struct core_member *m);            /* Queues the member's work item. */
+void core_member_destroy(struct core_member *m);         /* Accepts NULL. */
+void core_member_wake(struct core_member *m);            /* Queues the member's work. Accepts NULL. */
 const char *core_member_id(const struct core_member *m); /* Returns "" for NULL. */
 int64_t core_member_epoch(const struct core_member *m);  /* Returns 0 for NULL. */
 

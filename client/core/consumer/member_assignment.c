@@ -1,6 +1,6 @@
 /* Applies the coordinator's assignments to a member's partitions. Partitions that stay assigned are not
  * interrupted. A new partition starts at the committed offset. A revoked partition delivers no more batches,
- * and is released once the application has finished its batches and their offset is committed. */
+ * and is released once the application has processed its batches and their offset is committed. */
 #include "client/core/consumer/member.h"
 
 static struct core *core_of(const struct core_member *m)

@@ -1,4 +1,5 @@
-/* Fetches a group's committed offsets, with one call for all partitions of a topic that start at them. */
+/* Fetches a group's committed offsets. One call covers all partitions of a topic that need them as their
+ * start position. */
 #include "client/core/consumer/consumer.h"
 
 enum { GROUP_TIMEOUT_MS = 60000 };

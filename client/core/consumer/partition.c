@@ -61,7 +61,8 @@ static void partition_back_off(struct core_consumer_partition *p, bool immediate
     core_work_queue(core, &p->work);
 }
 
-/* Applies offset.reset to a partition whose position is out of range or has no committed offset. */
+/* Applies offset.reset. It is called if the position is out of range, or if the group has no committed
+ * offset. */
 static void partition_reset_position(struct core_consumer_partition *p, const char *why)
 {
     if (p->consumer->settings.reset == RESET_ERROR) {
@@ -105,13 +106,13 @@ void core_consumer_partition_on_error(struct core_consumer_partition *p, uint32_
 
 static void partition_found(struct core_consumer_partition *p, int64_t offset)
 {
-    /* A leader with a full disk may have deleted records early that its successor still has. The position
-     * must not move backwards in that case. */
+    /* A leader with a full disk may delete records early, while the next leader still has them. The new log
+     * start offset may then be below the position, which must not move backwards. */
     if (p->is_before_log_start && offset < p->position)
         offset = p->position;
     p->is_before_log_start = false;
-    /* Only a new start resets the inbox. After an offset reset in mid-stream, the queued batches remain
-     * valid. */
+    /* The inbox is reset only when reading starts. If offset.reset is applied later, the queued batches
+     * remain valid. */
     if (p->position < 0) {
         inbox_partition_reset(p->consumer->inbox, p->shared, offset);
         /* Commits the start offset even if no record arrives, so the group later resumes here. */
@@ -153,7 +154,7 @@ static void on_list_offset(void *data, int status, const char *message, const ui
         m = flotilla__list_offset_response__unpack(arena_allocator(&core_of(p)->arena), size, header);
     if (m != NULL && m->offset >= 0) {
         partition_found(p, m->offset);
-        /* No record has reached the timestamp yet, so reading starts at the end of the searched log. */
+        /* All records are older than the timestamp, so reading starts at the end of the log. */
     } else if (m != NULL && was_time && m->end_offset >= 0) {
         partition_found(p, m->end_offset);
     } else if (status != 0 && core_error_is_retriable(status)) {

@@ -54,7 +54,7 @@ void core_consumer_stream_end(struct core_consumer_partition *p, bool send_unsub
     e->subscriptions--;
     if (!send_unsubscribe)
         return;
-    /* The response is not needed, so an earlier UNSUBSCRIBE that is still pending can give up its slot. */
+    /* Abandon any earlier UNSUBSCRIBE to reuse its request struct. Its response is not needed. */
     core_request_abandon(&p->unsubscribe);
     Flotilla__UnsubscribeRequest m = FLOTILLA__UNSUBSCRIBE_REQUEST__INIT;
     m.subscription = p->subscription;
@@ -75,8 +75,8 @@ static int64_t partition_window(const struct core_consumer_partition *p)
     return share > MIN_WINDOW ? share : MIN_WINDOW;
 }
 
-/* Returns the credit that can be granted: the window minus the leader's unused credit and the bytes in the
- * inbox or with the application. */
+/* Returns the credit that can be granted. This is the window, minus the leader's unused credit, minus the
+ * bytes that are queued or held by the application. */
 static int64_t partition_free_credit(const struct core_consumer_partition *p)
 {
     return p->window - p->credit - (int64_t)inbox_held(p->consumer->inbox, p->shared);

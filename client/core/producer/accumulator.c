@@ -128,8 +128,8 @@ static bool topic_has(const struct accumulator_topic *topic, int32_t partition)
     return partition < 0 ? topic->partition_count > 0 : (uint32_t)partition < topic->partition_count;
 }
 
-/* Records that a thread needs `partition`. Returns true if this is a new need, for which the core must be
- * woken. */
+/* Records that a thread is waiting for `partition` to appear in the metadata. Returns true if the core must
+ * be woken to request metadata. */
 static bool topic_want(struct accumulator *a, struct accumulator_topic *topic, int32_t partition)
 {
     if (partition < 0 || (uint32_t)partition < topic->wanted)
@@ -230,9 +230,11 @@ static bool batch_has_space(const struct accumulator *a, const struct core_batch
 }
 
 /* Returns true if records without a key should stay on the current partition. They stay while its open batch
- * has space. With no open batch, they stay only while a batch is in flight, up to STICKY_BYTES. Occasional
- * records are thus spread evenly, while records under load share batches; one record per partition would cost
- * each replica one sync per record. */
+ * has space. If there is no open batch, they stay only while a batch is in flight and fewer than STICKY_BYTES
+ * have been appended.
+ *
+ * At a low rate, this spreads records evenly. Under load it fills batches, which matters because every batch
+ * costs each replica a sync. */
 static bool sticky_should_stay(const struct accumulator *a, const struct accumulator_topic *topic,
                                const struct accumulator_partition *p, size_t max_size)
 {

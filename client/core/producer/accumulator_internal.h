@@ -17,7 +17,8 @@ struct accumulator_topic {
     bool requested; /* The metadata request has been passed to the core. */
     int status;     /* The topic's error, or 0. With 0 and no partitions, the metadata is not known yet. */
     struct accumulator_partition **partitions;
-    /* Length of `partitions`. It exceeds partition_count if the topic was re-created with fewer. */
+    /* Length of `partitions`. It exceeds partition_count if the topic was re-created with fewer
+     * partitions. */
     uint32_t partitions_allocated;
     uint32_t partition_count;
     uint32_t wanted;         /* One more than the highest partition for which a thread waits. */
@@ -87,8 +88,8 @@ void accumulator_batch_free(struct core_batch *batch);
 /* Runs the delivery callback for all completed batches. The caller holds the lock, which is released during
  * the callbacks. Returns the number of records. */
 int accumulator_deliver(struct accumulator *a);
-/* Replaces the opaque pointer of a record for which a thread waits. The delivery callback skips such
- * records. */
+/* A marker that is stored as the opaque pointer of a synchronously produced record. The delivery callback is
+ * not called for such records. */
 extern const char accumulator_awaited[1];
 
 #endif

@@ -2,7 +2,7 @@
 #include "client/core/producer/producer.h"
 
 enum {
-    /* Number of out-of-order rejections of the oldest batch after which a new sequence starts. */
+    /* A new sequence starts after the oldest batch has been rejected as out of order this many times. */
     MAX_SEQUENCE_ERRORS = 3,
 };
 
@@ -117,8 +117,8 @@ static void partition_back_off(struct core *core, struct core_producer_partition
              p->topic->name, p->index, error_name(error), p->last_message);
 }
 
-/* Handles a retriable error, which concerns the node or connection instead of the batch. Without idempotence,
- * a batch that may have been written fails unless retry.unknown is set. */
+/* Handles a retriable error, which is caused by the node or the connection and not by the batch. Without
+ * idempotence, a batch that may have been written fails unless retry.unknown is set. */
 static void batch_retry(struct core *core, struct core_producer_partition *p, struct core_batch *batch,
                         const Flotilla__Status *status, uint32_t from_node)
 {

@@ -84,11 +84,15 @@ static void partition_adopt(struct core_producer_partition *p, struct core_batch
 
 /* Returns the time at which the oldest unsent batch may be sent; 0 means immediately.
  *
- * Each batch costs every replica a sync, and many small syncs increase latency. An open batch therefore waits
- * while others are in flight, for at most linger.ms. If it was opened before the last acknowledgement, it
- * waits for at least MIN_LINGER_US (or linger.ms, if that is less), unless a thread is waiting for it. A
- * batch that still has only one record would gain one more at best, so it waits only if the last response
- * took at least MIN_LINGER_US. */
+ * Each batch costs every replica a sync, and many small syncs increase latency. A batch that is not full
+ * therefore waits for more records:
+ * - While other batches are in flight, it waits for up to linger.ms.
+ * - Otherwise, if it was opened before the last acknowledgement, it waits until it is MIN_LINGER_US old (or
+ *   linger.ms, if that is less).
+ *
+ * The second rule has two exceptions. The batch is sent immediately if a thread is waiting for it. It is also
+ * sent immediately if it has only one record and the last response took less than MIN_LINGER_US, because
+ * waiting would then add one record at best. */
 static uint64_t partition_due(const struct core_producer_partition *p, enum accumulator_waiting waiting,
                               uint64_t created)
 {
@@ -130,9 +134,9 @@ static bool partition_may_send(const struct core_producer_partition *p, const st
 {
     if (batch->is_sent)
         return false;
-    /* A leader without state for this producer accepts any batch as the first. This happens for a new
-     * sequence, or if earlier batches were lost (acks=1) or have expired. Only the oldest batch is therefore
-     * sent until that leader has acknowledged one. */
+    /* A leader without state for this producer accepts any sequence number as the first. A leader lacks that
+     * state if the sequence is new, or if earlier batches were lost (acks=1) or have expired. To keep the
+     * order, only the oldest batch is sent until this leader has acknowledged a batch. */
     return !p->producer->idempotent || p->acked_connection == e->connection ||
            batch == TAILQ_FIRST(&p->in_flight);
 }
@@ -171,9 +175,9 @@ static const struct core_batch *partition_oldest_sent(const struct core_producer
     return batch;
 }
 
-/* Handles a leader that is alive but cut off from its quorum. Once a newer leader is known, the batches at
- * the old one are abandoned and sent again. This is safe with idempotence, because the old leader can
- * acknowledge only batches that are also in the new leader's log. */
+/* Handles a leader that is alive but cut off from its quorum. Once a newer leader is known, the batches in
+ * flight to the old leader are abandoned and sent again. This is safe with idempotence, because the old
+ * leader can acknowledge only batches that are also in the new leader's log. */
 static void partition_leave_old_leader(struct core *core, struct core_producer_partition *p)
 {
     const struct core_leader *leader = &p->topic->leaders[p->index];

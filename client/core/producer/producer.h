@@ -24,7 +24,7 @@ struct core_producer_partition {
     struct core_batch_list in_flight;     /* Unacknowledged batches, in sequence order. */
     unsigned count;
     unsigned sent; /* Number of batches in `in_flight` that have is_sent set. */
-    /* Time of the last acknowledgement, or of a later send with no batch outstanding. */
+    /* Time of the last acknowledgement. Sending a batch while none is outstanding also resets it. */
     uint64_t progress_ns;
     uint64_t ack_latency_ns;    /* How long the partition waited for the last acknowledgement. */
     uint64_t leader_checked_ns; /* When metadata was last requested because no acknowledgement arrived. */
@@ -57,7 +57,7 @@ struct core_producer {
     struct client_settings settings;
     struct accumulator *accumulator;
     struct core_producer_partition_list partitions;
-    struct core_wanted *wanted; /* Topics for whose metadata the accumulator waits. */
+    struct core_wanted *wanted; /* Topics whose metadata the accumulator is waiting for. */
     size_t wanted_count;
     int acks;
     bool idempotent;

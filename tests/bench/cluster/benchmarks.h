@@ -5,8 +5,8 @@
 
 #include "client/cli/bench/bench.h"
 
-/* Times a replay and a catch-up of `bytes`, and the creation of a large topic, idle and beside the open-loop
- * producer that `load` describes. */
+/* Times three operations: replaying `bytes` of data, catching up a wiped node, and creating a large topic.
+ * Each is timed on an idle cluster and again while an open-loop producer runs `load`. */
 bool bench_background(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,
                       uint64_t bytes);
 /* Produces 100,000 records/s for `seconds`, while a consumer processes 10,000. */
@@ -15,7 +15,7 @@ bool bench_flash_sale(struct bench_cluster *b, struct bench_report *r, const str
 /* Times the start of a node with `bytes` of data, after kill -9 and after a clean stop. */
 bool bench_start(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,
                  uint64_t bytes);
-/* Measures start-up, memory, and the creation of a topic with that many partitions. */
+/* Measures start-up time, memory usage, and the time to create a topic with `partitions` partitions. */
 bool bench_scale(struct bench_cluster *b, struct bench_report *r, uint32_t partitions);
 /* Counts user-space instructions per record under three loads, and leaves the nodes running under valgrind.
  * Without valgrind, it succeeds and reports no figure. */

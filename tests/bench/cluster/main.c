@@ -62,7 +62,8 @@ static bool loads(struct bench_cluster *b, const struct bench_options *o, struct
            measure_read_back(b, r, &load) && measure_sustained(b, r, &small);
 }
 
-/* Returns the number of repetitions for slow faults: a tenth of --kills, and at least one. */
+/* Returns how often to repeat the drain, stop and SIGSTOP measurements, which take longer than a kill. The
+ * result is a tenth of --kills, and at least one. */
 static unsigned slow_fault_count(const struct bench_options *o)
 {
     return (unsigned)(o->kills >= 10 ? o->kills / 10 : 1);
@@ -105,8 +106,9 @@ static int run_all(const struct cli_command *self, int argc, char **argv)
     o.fill_bytes = START_BYTES;
     int status = bench_parse(self, &o, "psdaKkD", argc, argv);
     bool scratch = o.target.bootstrap == NULL && getenv("FLOTILLA_BOOTSTRAP") == NULL;
-    /* The two steps that time the creation of many files are far apart. For a minute after a deletion, ext4
-     * without a journal scans every deleted inode when it allocates a new one. */
+    /* Two steps measure the creation of many files, and they must not run back to back. On ext4 without a
+     * journal, creating a file is slow for a minute after many files were deleted, because it scans every
+     * deleted inode. */
     const struct bench_step steps[] = {
         {"latency, throughput, reading", loads},
         {"drain, stop, kill -9 and SIGSTOP of leaders", faults},

@@ -104,8 +104,8 @@ static void check_high_watermark(struct checks *c, struct checked_group *k, uint
     k->high_watermark = high_watermark;
 }
 
-/* Verifies that the committed log start offset never decreases. Readers may get a higher one, because a
- * leader with a full disk may advance its start offset before the change is committed. */
+/* Verifies that the committed log start offset never decreases. The offset that readers see is not checked,
+ * because a leader with a full disk may advance it before the change is committed. */
 static void check_start_offset(struct checks *c, struct checked_group *k, uint64_t term, uint32_t node,
                                const struct partition *p)
 {
@@ -192,7 +192,7 @@ static void check_snapshot(struct checks *c, const struct checked_group *k, cons
 
 /* ---- limits ---- */
 
-/* A node admits one batch of any size, so it may exceed a limit by this many bytes. */
+/* A node always admits at least one batch, so it may exceed a memory limit by this many bytes. */
 enum { LARGEST_BATCH = 64 * 1024 };
 
 static void check_group_limits(struct checks *c, const struct checked_group *k, const struct sim_node *n,
@@ -216,8 +216,8 @@ static void check_node_limits(struct checks *c, const struct sim_node *n)
                      limit);
 }
 
-/* Verifies that retention has not deleted too much. The log must keep only a quarter of retention.bytes here,
- * because a suffix may have been truncated since retention ran. */
+/* Verifies that retention has not deleted too much. The check requires only a quarter of retention.bytes to
+ * remain, because Raft may have truncated the log's tail since retention ran. */
 static void check_retention(struct checks *c, const struct checked_group *k, const struct raft_group *g)
 {
     if (k->topic != HISTORY_RETAINED || !raft_group_is_ready_leader(g) ||

@@ -13,7 +13,7 @@
 
 #include "tests/sim/checkers/history.h"
 
-/* Consumer groups read only the topics from which retention deletes nothing. */
+/* Consumer groups read every topic except the last one, in which retention deletes records. */
 enum { GROUP_TOPICS = HISTORY_RETAINED };
 
 struct group_history {
@@ -36,12 +36,13 @@ void group_history_close(struct group_history *g);
 
 unsigned group_history_begin_tenure(struct group_history *g);
 /* Checks the first offset that a new owner receives. `known_commits` is the value of `commits` at the
- * member's previous poll. Later commits are not held against it: a member that was frozen may process a
+ * member's previous poll. The check ignores later commits, because a member that was frozen may process a
  * prefetched record before it learns that it was replaced. */
 void group_history_first(struct group_history *g, const char *member, unsigned topic, unsigned partition,
                          int64_t offset, unsigned known_commits);
 void group_history_processed(struct group_history *g, unsigned topic, unsigned partition, int64_t offset);
-/* Returns true if a tenure later than `tenure` has an acknowledged commit for the partition. */
+/* Returns true if a later owner of the partition has an acknowledged commit. `tenure` identifies the earlier
+ * owner. */
 bool group_history_is_superseded(const struct group_history *g, unsigned topic, unsigned partition,
                                  unsigned tenure);
 /* Records and checks an acknowledged commit. `was_superseded` is the result of group_history_is_superseded at

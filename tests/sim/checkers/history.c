@@ -343,7 +343,8 @@ static void check_order(struct history *h, unsigned topic, unsigned partition, u
     last[producer] = slot->sequence + 1;
 }
 
-/* Verifies that records acknowledged without an offset were read. The check by offset does not cover them. */
+/* Verifies that records acknowledged without an offset were read. Comparing offsets cannot detect their
+ * loss. */
 static void check_acked_without_offset(struct history *h, unsigned topic, unsigned partition)
 {
     for (unsigned producer = 0; producer < h->producer_count; producer++) {

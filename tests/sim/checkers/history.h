@@ -69,8 +69,8 @@ void history_read(struct history *h, const char *reader, unsigned topic, unsigne
 /* Checks the offset of the first record received by a reader that started at `time_ms`. */
 void history_first_from_time(struct history *h, const char *reader, unsigned topic, unsigned partition,
                              int64_t offset, int64_t time_ms);
-/* Returns the known end offset: the offset after the last record that was read or acknowledged with
- * acks=all. */
+/* Returns the lowest end offset that the partition can have: the offset after the last record that was read
+ * or acknowledged with acks=all. */
 int64_t history_end(const struct history *h, unsigned topic, unsigned partition);
 /* Checks an end offset that a node has reported. `known_end` is the result of history_end at the time the
  * request was sent. */

@@ -7,8 +7,9 @@
 
 /* Gets the term and checksum of the entry at `index`. Returns false if libraft does not have it in memory. */
 bool probe_entry(const struct raft_group *g, uint64_t index, uint64_t *term, uint32_t *crc);
-/* Returns true if recovery found that the replica has lost entries and it is not repaired yet. Always returns
- * false with fewer than three replicas, where the other replica may confirm that the loss is harmless. */
+/* Returns true if recovery found that the replica has lost entries, and the replica is not repaired yet.
+ * Always returns false with fewer than three replicas, because such a replica may lead once the other one
+ * confirms that the loss is harmless. */
 bool probe_is_corrupt(const struct raft_group *g);
 /* A replica's in-memory term and vote. probe_vote returns false if libraft is not running. */
 struct probed_vote {
@@ -20,8 +21,8 @@ struct probed_vote {
     bool pending; /* True if some of the group's journal records are not durable yet. */
 };
 bool probe_vote(const struct raft_group *g, struct probed_vote *v);
-/* libraft's in-memory state for one Raft group, and the extent to which its log is durable. The function that
- * fills it returns false if libraft is not running. */
+/* libraft's in-memory state for one Raft group, and how much of the log is durable. probe_libraft fills it,
+ * or returns false if libraft is not running. */
 struct probed_libraft {
     uint64_t term;
     uint32_t vote; /* Node id of the chosen candidate, or 0. */

@@ -42,8 +42,8 @@ void votes_init(struct votes *v, struct sim_cluster *cluster, struct history *hi
     *v = (struct votes){.cluster = cluster, .history = history};
 }
 
-/* Returns false for topics that the workload deletes. A node that deletes a replica and restarts before it
- * learns of the topic's deletion recreates the replica without its vote. */
+/* Returns false for topics that the workload deletes. Their votes may legitimately be lost: if a node deletes
+ * a replica and then restarts with older metadata, it recreates the replica without its vote. */
 static bool is_permanent(const struct partition *p)
 {
     return p == NULL || strncmp(partition_topic(p), "churn", 5) != 0;

@@ -24,7 +24,8 @@ struct sim_consumer {
     enum flotilla_start start;
     int64_t start_value;
     unsigned partitions; /* Number of partitions for which `start_value` was chosen. */
-    /* The acknowledged commits (with a group) or the known end offsets (without one) at subscription time. */
+    /* At subscription time: the group's acknowledged commits or, without a group, the results of
+     * history_end. */
     int64_t initial_offsets[HISTORY_PARTITIONS];
 };
 

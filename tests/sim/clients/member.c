@@ -11,7 +11,7 @@ enum { LOOP_MS = 8, COMMIT_EVERY_MS = 60, WORK_MS = 60 };
 
 /* The application's view of one partition. */
 struct member_partition {
-    unsigned tenure;  /* 0 if the member does not own the partition. */
+    unsigned tenure;  /* Number of this ownership period, or 0 if the partition is not owned. */
     int64_t expected; /* Next expected offset, or -1 before the first batch. */
     /* The remaining fields record the state at the time the pending commit was sent. */
     unsigned commit_tenure;
@@ -115,7 +115,8 @@ static void finish_due(struct sim_member *m, uint64_t now)
     }
 }
 
-/* Verifies that the offsets of a tenure are consecutive and start at the group's position. */
+/* Verifies that a member receives consecutive offsets while it owns a partition, starting at the group's
+ * position. */
 static void check_sequence(struct sim_member *m, const struct flotilla_batch *batch)
 {
     int topic = history_topic_index(flotilla_batch_topic(batch));
@@ -215,8 +216,9 @@ static void commit_begins(struct sim_member *m, unsigned topic, unsigned index, 
     p->was_superseded = group_history_is_superseded(m->group, topic, index, p->tenure);
 }
 
-/* Reports the commit of one partition to the history. If the committed offset has changed and the client core
- * has not fetched it in the meantime, this commit changed it. */
+/* Reports the commit of one partition to the history, if the commit advanced the offset. It reports nothing
+ * if the client core has fetched the committed offset in the meantime, because the change may then come from
+ * another member. */
 static void commit_ends(struct sim_member *m, unsigned topic, unsigned index, struct member_partition *p,
                         struct core_consumer_partition *core)
 {
@@ -369,7 +371,7 @@ bool member_owns(const struct sim_member *m, unsigned topic, unsigned partition)
 
 bool member_zombie(struct sim_member *m, struct member_zombie *out)
 {
-    take_rebalances(m); /* Without this, an ended tenure could be mistaken for the current one. */
+    take_rebalances(m); /* Otherwise a partition that was lost could appear to be still owned. */
     for (unsigned t = 0; t < GROUP_TOPICS; t++) {
         for (unsigned i = 0; i < HISTORY_PARTITIONS; i++) {
             const struct member_partition *p = &m->partitions[t][i];

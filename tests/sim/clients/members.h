@@ -8,7 +8,7 @@
 #include "tests/sim/clients/workload.h"
 #include "tests/sim/kafka/member.h"
 
-/* Native members form up to two groups. Kafka members form the last one. */
+/* There are up to two groups of native members, followed by one group of Kafka members. */
 enum { MEMBERS_MAX = 6, MEMBERS_KAFKA_MAX = 3, MEMBERS_SLOTS = MEMBERS_MAX + MEMBERS_KAFKA_MAX };
 enum { MEMBERS_NATIVE_GROUPS = 2, MEMBERS_KAFKA_GROUP = 2, MEMBERS_GROUPS = 3, MEMBERS_ZOMBIES = 4 };
 
@@ -55,7 +55,7 @@ void members_step(struct members *m);
 /* Stops injecting member faults. The next step resumes or restarts all members. */
 void members_end(struct members *m);
 /* Returns true if every group is stable and balanced, each partition has exactly one owner, and all records
- * up to the known end offsets are processed. Otherwise `why` describes the unmet condition. */
+ * before history_end are processed. Otherwise `why` describes the unmet condition. */
 bool members_are_settled(const struct members *m, char *why, size_t why_size);
 /* Returns true if every group has processed all records before `ends`. */
 bool members_have_processed(const struct members *m, int64_t ends[HISTORY_TOPICS][HISTORY_PARTITIONS]);

@@ -29,8 +29,8 @@ struct workload {
     struct history *history;
     unsigned nodes;
     unsigned replicas;
-    /* If true, no topic is created with two replicas. Such a topic does not survive a wiped disk if it has
-     * never had a leader (decision 15). */
+    /* If true, no topic is created with two replicas. If a disk is wiped before such a topic's first
+     * election, the topic cannot recover (decision 15). */
     bool avoids_two_replicas;
     bool delays_topics; /* While true, the initial topics are not created. */
     bool recompresses;  /* If true, some topics get a compression.type. */
@@ -40,7 +40,7 @@ struct workload {
     unsigned machine_count;
     unsigned topics;
     unsigned partitions[HISTORY_TOPICS]; /* Number of partitions that are known to exist. */
-    /* Number of partitions that may exist, including those requested without a response. */
+    /* Upper bound on the partition count. It includes additions whose request got no response. */
     unsigned partitions_max[HISTORY_TOPICS];
     struct consumer_group groups[WORKLOAD_MACHINES];
     struct workload_machine machines[WORKLOAD_MACHINES];

@@ -12,7 +12,7 @@ struct random_run {
     const struct profile *profile;
     uint64_t newest_term; /* The newest term that has had a leader. */
     uint64_t newest_ready_term;
-    unsigned isolated; /* The node that the last rotation isolated. */
+    unsigned isolated; /* The node that the last FAULT_ROTATE isolated. */
     bool trims;
 };
 
@@ -82,8 +82,9 @@ enum fault {
     FAULTS
 };
 
-/* Faults at the worst moment. Either the voters lose power right after an election, or all nodes lose power
- * right after the leader's first commit, and the leader restarts last. */
+/* Faults at the worst moment. With TARGET_ELECTION, the voters lose power right after an election. With
+ * TARGET_FIRST_COMMIT, all nodes lose power right after the leader's first commit, and the leader restarts
+ * last. */
 enum targeted_fault { TARGET_NONE, TARGET_ELECTION, TARGET_FIRST_COMMIT };
 
 /* The relative frequency of each fault, and the mean time between faults. */
@@ -231,8 +232,8 @@ static void crash_after_election(struct one_group *r, unsigned leader)
             bring_down(r, k, true);
 }
 
-/* Right after an election, reconnects the isolated node with its stale suffix, and isolates a follower that
- * voted for the new leader instead. */
+/* Runs right after an election. It reconnects the isolated node, which has a stale log suffix, and isolates a
+ * follower that voted for the new leader. */
 static void swap_followers(struct random_run *f, unsigned leader)
 {
     unsigned voter = (unsigned)sim_random(f->group->sim, f->group->cluster.n);

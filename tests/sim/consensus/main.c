@@ -103,7 +103,9 @@ static bool is_caught(uint64_t seed, unsigned kind, struct broken broken)
 
 #define SCENARIO(name) (FAULT_PROFILES + RAFT_SCENARIO_##name)
 
-/* Every guard and every rule of the raft_io contract, with the kind of run that detects its absence. */
+/* The defects that sabotage runs introduce, each with the kind of run that detects it. A defect either
+ * disables a workaround for libraft (a "guard"; libraft/guards.c describes G1 to G13) or violates a rule of
+ * the raft_io contract. */
 static const struct omission {
     struct broken broken;
     const char *name;

@@ -18,7 +18,7 @@ struct one_group {
     uint64_t restart_at_ms[MAX_NODES];
     bool frozen[MAX_NODES];
     uint64_t acked_before;
-    unsigned small_limits; /* A mask of 1 << enum bound. */
+    unsigned small_limits; /* Lowered limits, as a mask of 1 << enum scaled_limit. */
     uint64_t sabotage;     /* A mask of 1 << enum sabotage. */
     struct verifier verifier;
 };

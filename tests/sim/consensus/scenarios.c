@@ -380,9 +380,9 @@ static bool make_candidate(struct one_group *r, const struct roles *roles)
     return true;
 }
 
-/* The second node learns a term from the third, which gets no votes in it. The old leader then requests its
- * vote in the same term. The second node thus writes a vote without a term change to the journal, and loses
- * power. */
+/* Tests a vote that is written to the journal without a term change. The second node learns a new term from
+ * the third node, but does not vote in it. The old leader then requests its vote in the same term. The second
+ * node grants the vote and loses power. */
 static const char *late_vote(struct one_group *r)
 {
     struct roles roles;

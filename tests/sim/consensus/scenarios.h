@@ -1,5 +1,6 @@
-/* Fault scenarios. Each one repeatedly creates a situation that random faults rarely produce. They test the
- * guards that depend on a particular order of events, or that affect only latency. */
+/* Fault scenarios. Each one repeatedly creates a situation that random faults rarely produce. They test those
+ * workarounds for libraft ("guards") that matter only in a particular order of events, or that affect only
+ * latency. */
 #ifndef SIM_CONSENSUS_SCENARIOS_H
 #define SIM_CONSENSUS_SCENARIOS_H
 

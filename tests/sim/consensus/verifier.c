@@ -49,7 +49,7 @@ static bool inspect(const struct test_cluster *c, unsigned i, struct probed_libr
 
 /* ---- votes ---- */
 
-/* Returns true if node `i` voted for `leader` in `term`, or may have done so unobserved. */
+/* Returns true if node `i` voted for `leader` in `term`, or if the verifier cannot rule that out. */
 static bool may_have_voted(const struct verifier *v, const struct test_cluster *c, unsigned i, uint64_t term,
                            uint32_t leader)
 {
@@ -88,8 +88,8 @@ static void check_vote(const struct verifier *v, struct test_cluster *c, unsigne
 
 /* ---- term changes ---- */
 
-/* Checks that the node has not entered a newer term while an earlier entry was still not durable. The index
- * and term identify that entry across the two inspections. */
+/* Checks that the node has not entered a newer term while an earlier entry was still not durable. `before`
+ * and `now` refer to the same entry if its index and term are equal. */
 static void check_term_change(struct test_cluster *c, unsigned i, const struct probed_libraft *before,
                               const struct probed_libraft *now)
 {

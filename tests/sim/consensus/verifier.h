@@ -22,7 +22,7 @@ struct verifier {
     uint8_t *votes[MAX_NODES];
     struct {
         uint64_t term; /* 0 if no vote was counted. */
-        /* The last vote of each node that elected a leader, which the node must remember. */
+        /* The last vote of this node that helped elect a leader. The node must never forget it. */
         uint32_t vote;
     } counted[MAX_NODES];
     struct {

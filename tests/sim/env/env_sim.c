@@ -9,8 +9,8 @@
 /* Every loop iteration takes some virtual time. Otherwise a zero-delay timer that restarts itself would stop
  * the clock. */
 static const uint64_t ITERATION_NS = 200;
-/* Limits the duration of a job with many syncs on a slow disk, because the disk may be healed while the job
- * runs. */
+/* Upper limit on the duration of a job. Without it, a job with many syncs on a slow disk would stay slow long
+ * after the disk is healed. */
 static const uint64_t JOB_MAX_NS = UINT64_C(10000000000);
 static const uint64_t WALL_START_MS = UINT64_C(1767225600000); /* 2026-01-01 */
 
@@ -84,7 +84,8 @@ static void iteration_end(struct sim_process *p)
         env_run_deferred(&p->env);
 }
 
-/* Runs the deferred tasks that the test itself has scheduled or that did not fit into one loop iteration. */
+/* Runs the deferred tasks that were scheduled by the test, or were left over from an earlier loop
+ * iteration. */
 static void run_deferred(struct sim *sim)
 {
     for (unsigned i = 0; i < sim->host_count; i++) {

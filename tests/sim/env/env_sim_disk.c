@@ -226,8 +226,8 @@ static void dirty_write(struct sim_inode *inode, const struct dirty *d, uint64_t
         content_transfer(&inode->durable, &inode->live, (size_t)size, d->position + from);
 }
 
-/* Applies a change to the durable content. `shared` means that the entire live content is about to become
- * durable, so its pages can be shared instead of copied. */
+/* Applies a change to the durable content. If `shared` is true, the entire live content is about to become
+ * durable, so its pages are shared instead of copied. */
 static void dirty_apply(struct sim_inode *inode, const struct dirty *d, bool shared)
 {
     if (d->kind == RESIZE)

@@ -252,7 +252,8 @@ static int file_lock(struct env_file *file)
     return 0;
 }
 
-/* The simulator has no page cache. A pattern that depends on the position exercises both results. */
+/* The simulator has no page cache, so the result is an arbitrary function of the position. This exercises
+ * both the cached and the uncached path. */
 static bool file_is_cached(struct env_file *file, uint64_t position, size_t size)
 {
     (void)file;

@@ -153,8 +153,8 @@ struct sim_syncs {
 void sim_syncs_init(struct sim_syncs *syncs, struct sim_disk *disk);
 /* Records that the job has finished running. */
 void sim_syncs_end(struct sim_syncs *syncs);
-/* Applies the first `n` syncs. If there are more, the changes that the job made after starting the next sync
- * are dropped. */
+/* Applies the job's first `n` syncs. If the job had further syncs, power was lost during sync n + 1, so the
+ * job's changes after that sync began are dropped. */
 void sim_syncs_close(struct sim_syncs *syncs, unsigned n);
 /* Closes the files of a dead process. */
 void sim_files_release(struct sim_process *process);

@@ -61,7 +61,7 @@ struct sim_connection {
     struct queue node; /* Linked into sim->connections. */
     struct sim *sim;
     unsigned references;      /* Held by streams and scheduled events. */
-    struct sim_side sides[2]; /* Side 0 has connected, and side 1 has accepted. */
+    struct sim_side sides[2]; /* Side 0 initiated the connection, and side 1 accepted it. */
 };
 
 struct sim_listener {

@@ -38,8 +38,8 @@ struct disaster {
     bool is_rollback;
     struct kept_log *logs;
     size_t log_count;
-    /* Kept apart from the history's violation, because clients are still connected and correctly detect the
-     * data loss. */
+    /* Separate from the history's violation, because the clients keep running and report the expected data
+     * loss there. */
     char violation[sizeof(((struct history *)NULL)->violation)];
 };
 

@@ -13,8 +13,11 @@ static const struct {
 #undef X
 };
 
-/* Most consensus bugs need many elections and a long delay between a write and its sync, so the profiles are:
- * fast, slow disks with many crashes, and a slow network with many cuts. */
+/* Most consensus bugs need many elections and a long delay between a write and its sync. The three profiles
+ * are:
+ * - fast disks and a fast network
+ * - slow disks with many crashes
+ * - a slow network with many cut links */
 static const struct nemesis_profile profiles[NEMESIS_PROFILES] = {
     {0, 0, 100, 0},
     {150, 2, 30, 1u << FAULT_CRASH | 1u << FAULT_CRASH_SOME},
@@ -196,8 +199,8 @@ void nemesis_heal(struct nemesis *n)
     n->draining = 0;
 }
 
-/* A quarter of the runs enable all allowed faults. The others enable a random subset, which makes repetitions
- * of the same fault more likely. */
+/* A quarter of the runs enable all allowed faults. The others enable a random subset, so each enabled fault
+ * occurs more often. */
 void nemesis_init(struct nemesis *n, struct sim_cluster *cluster, struct workload *workload, unsigned allowed,
                   unsigned profile, enum scenario_kind scenario)
 {

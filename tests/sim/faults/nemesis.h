@@ -34,8 +34,8 @@
     X(BIT_FLIP, "bit-flip", 2)               /* A bit flips in a segment or index. */                        \
     X(LOST_WRITE, "lost-write", 2)           /* Sectors revert to zeros. */                                  \
     X(MISDIRECTED, "misdirected-write", 2)   /* Sectors get other sectors' data. */                          \
-    X(TRUNCATE_LOG, "truncate-log", 2)       /* A log loses its end while the node is down. */               \
-    X(WIPE, "wipe", 2)                       /* A disk is wiped as other nodes crash. */                     \
+    X(TRUNCATE_LOG, "truncate-log", 2)       /* A stopped node's log tail is truncated. */                   \
+    X(WIPE, "wipe", 2)                       /* A disk is wiped while other nodes crash. */                  \
     X(SWAP, "swap", 1)                       /* Two nodes temporarily swap disks. */                         \
     X(CLOCK, "clock", 1)                     /* A wall clock jumps. */                                       \
     X(DRIFT, "drift", 1)                     /* A clock runs fast or slow. */                                \
@@ -66,19 +66,19 @@ struct pending_corruption {
     uint64_t raft_group_id;
     enum sim_corruption kind;
     uint64_t index;
-    /* The corruption is placed within this many leading bytes, because the end of the log may have been
-     * truncated and rewritten. */
+    /* Only the first `size` bytes are eligible for corruption, because Raft may since have truncated and
+     * rewritten the log's tail. */
     uint64_t size;
     uint64_t since_ns;
     bool in_pair;         /* If true, the nemesis first tries to corrupt two replicas (nemesis_pair.h). */
     unsigned incarnation; /* The node's incarnation when `journal_sequence` was recorded. */
-    /* The journal sequence that must be durable first, or 0 while the journal's durable index is below
-     * `index`. */
+    /* The corruption waits until the journal is durable up to this sequence number. It is 0 until the journal
+     * records entry `index` as durable. */
     uint64_t journal_sequence;
 };
 
-/* A point to which a log can later be truncated: its last index and its size in bytes when it was
- * recorded. */
+/* A position at which a log can later be truncated. It holds the log's last index and size in bytes at the
+ * time of recording. */
 struct truncation_point {
     uint64_t raft_group_id, index, end;
     bool is_durable; /* True if the journal's durable index is beyond `index`. */
@@ -122,7 +122,7 @@ struct nemesis {
     struct sim_node *faulty_disk;
     struct pending_corruption corruption;
     bool pair_corrupted; /* True if two replicas were corrupted and are not known to be repaired. */
-    /* Points in the logs of `corruption.node` that can be truncated together. */
+    /* Positions at which the logs of `corruption.node` can all be truncated at the same time. */
     struct truncation_point truncation_points[TRUNCATION_POINTS_MAX];
     unsigned truncation_point_count;
     struct targeted_fault targeted;

@@ -117,7 +117,7 @@ void nemesis_schedule_corruption(struct nemesis *n, struct sim_node *node, enum 
     n->truncation_point_count = 0;
 }
 
-/* While a truncation is pending, records the end of each log on that node that is fully durable. */
+/* While a truncation is pending, records the current end of each fully durable log on the target node. */
 void nemesis_record_truncation_points(struct nemesis *n)
 {
     struct pending_corruption *o = &n->corruption;
@@ -135,9 +135,8 @@ void nemesis_mark_durable_points(struct nemesis *n, const struct journal *journa
     }
 }
 
-/* Invalidates the truncation points at which the durable index has dropped, because Raft truncated a
- * conflicting suffix. The journal on disk may not cover the replacement entries, even if the journal in
- * memory does later. */
+/* Marks a truncation point as not durable if Raft has since truncated a conflicting suffix at that point. The
+ * journal on disk may not cover the replacement entries, even once the journal in memory does. */
 void nemesis_recheck_durable_points(struct nemesis *n, const struct sim_node *node)
 {
     for (unsigned i = 0; i < n->truncation_point_count; i++) {
@@ -181,7 +180,7 @@ void nemesis_corrupt_file(struct nemesis *n)
     if (n->verbose)
         fprintf(stderr, "[%7" PRIu64 " ms] node %u: %s in %s\n", sim_now_ns(n->sim) / MS, o->node->id,
                 counters[o->kind], path);
-    /* Half of the truncations end at a batch boundary, namely at position 0. */
+    /* Half of the truncations empty the file, so they end at a batch boundary. */
     uint64_t position =
         o->kind == SIM_TRUNCATED_FILE && nemesis_draw(n, 2) == 0 ? 0 : nemesis_draw(n, o->size);
     if (sim_disk_corrupt(o->node->host, path, position, o->kind) == 0)

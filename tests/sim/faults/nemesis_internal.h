@@ -39,7 +39,8 @@ void nemesis_break_reads(struct nemesis *n, struct sim_node *v);
 void nemesis_schedule_corruption(struct nemesis *n, struct sim_node *node, enum sim_corruption kind);
 void nemesis_record_truncation_points(struct nemesis *n);
 void nemesis_mark_durable_points(struct nemesis *n, const struct journal *journal);
-/* Call it at every step after nemesis_mark_durable_points. */
+/* Invalidates the truncation points that Raft has since overwritten. Call it at every step once
+ * nemesis_mark_durable_points has run. */
 void nemesis_recheck_durable_points(struct nemesis *n, const struct sim_node *node);
 bool nemesis_corruption_is_ready(struct nemesis *n);
 void nemesis_corrupt_file(struct nemesis *n);

@@ -19,9 +19,9 @@ static bool is_lagging(const struct nemesis *n, unsigned i)
     return (n->targeted.lagging >> i & 1) != 0;
 }
 
-/* Returns true if a lagging node still acts as a leader. The fault must then wait: a corrupt replica keeps
- * its term but lacks recently acknowledged entries, and it would count towards the quorum of the deposed
- * leader. */
+/* Returns true if a lagging node still acts as a leader, in which case the fault must wait. A corrupt replica
+ * keeps its term but lacks recently acknowledged entries, so it could help the deposed leader form a
+ * quorum. */
 static bool lagging_node_leads(const struct nemesis *n)
 {
     bool leads = false;
@@ -77,9 +77,11 @@ static void find_unsynced_repair(void *data, struct sim_node *node, struct raft_
     search->found |= journal_durable(search->journal) < g->repair.sequence;
 }
 
-/* Reads the journals, so it also covers replicas that are not open yet. A replica that is rebuilding its log
- * because it fell behind the log start offset counts as corrupt too. If a second replica were corrupted then,
- * only the third would be complete, and a targeted fault could isolate that one. */
+/* This function reads the journals, so it also covers replicas that are not open yet.
+ *
+ * A replica that fell behind the log start offset and is rebuilding its log does not count as intact.
+ * Corrupting a second replica at that time would leave only one complete copy, which a targeted fault could
+ * then isolate. */
 bool nemesis_all_replicas_intact(struct sim_cluster *cluster)
 {
     bool found = false;
@@ -103,7 +105,7 @@ static bool begin_targeted_fault(struct nemesis *n, struct sim_node *victim, enu
     nemesis_heal_environment(n);
     n->faulty_disk = victim;
     n->targeted = (struct targeted_fault){.node = victim, .kind = kind};
-    /* More logs may qualify by now, so the journal's current state must become durable first. */
+    /* More truncation points may have become usable, so wait until the journal's current state is on disk. */
     if (kind == TARGETED_CORRUPTION) {
         nemesis_mark_durable_points(n, victim->node->journal);
         n->corruption.journal_sequence = victim->node->journal->sequence;
@@ -157,8 +159,8 @@ static void trigger_targeted_fault(struct nemesis *n)
 
 /* ---- crashing while a wiped disk is being refilled ---- */
 
-/* Returns true if a controller can refill the wiped disk, which requires that it is neither lagging nor the
- * victim. */
+/* Returns true if the wiped node can catch up from the controller. The controller must be neither a lagging
+ * node nor the victim. */
 static bool can_be_filled(const struct nemesis *n)
 {
     const struct sim_node *controller = cluster_controller_node(n->cluster);
@@ -184,8 +186,8 @@ static void find_metadata_entries(void *data, struct sim_node *node, struct raft
         *(bool *)data = log_last_index(raft_group_log(g)) > FIRST_INDEX;
 }
 
-/* Schedules the crash once the victim has its first metadata entries: either immediately or while it receives
- * the rest. */
+/* Once the victim has received its first metadata entries, schedules the crash. It happens either immediately
+ * or while the victim receives the remaining entries. */
 static void step_filling(struct nemesis *n)
 {
     struct targeted_fault *a = &n->targeted;
@@ -241,8 +243,8 @@ void nemesis_wipe(struct nemesis *n, struct sim_node *v)
         begin_targeted_fault(n, v, TARGETED_WIPE);
 }
 
-/* Injects the pending corruption. After two replicas were corrupted, it waits for their repair, because the
- * third replica has the only complete copy. */
+/* Injects the pending corruption. If two replicas were corrupted earlier, it first waits for their repair,
+ * because the third replica has the only complete copy. */
 void nemesis_inject_corruption(struct nemesis *n)
 {
     bool ends = n->corruption.kind == SIM_TRUNCATED_FILE;

@@ -102,7 +102,8 @@ static void act(struct upgrader *u, const struct nemesis *nemesis)
         install_new_binary(old);
     } else {
         request_upgrade(random_node(u));
-        /* An immediate rollback is the worst: the coordinator still sees the link to the new binary. */
+        /* An immediate rollback is the hardest case, because the node that coordinates the upgrade still
+         * believes that the peer runs the new binary. */
         uint64_t choice = sim_random(sim, 4);
         if (choice < 2)
             roll_back(random_node(u), nemesis);

@@ -1,7 +1,7 @@
-/* Simulates an operator upgrading the cluster. In an upgrade run some nodes start with a binary of
- * feature level 1. While the nemesis injects faults, the operator replaces binaries, rolls nodes back (above
- * all just after requesting an upgrade), and requests upgrades whether or not they can succeed. Every run
- * must end at the highest level. */
+/* Simulates an operator who upgrades the cluster. In an upgrade run, some nodes start with a binary of
+ * feature level 1. While the nemesis injects faults, the operator replaces binaries, rolls nodes back, and
+ * requests upgrades whether or not they can succeed. Rollbacks are most likely right after an upgrade
+ * request. Every run must end at the highest level. */
 #ifndef SIM_FAULTS_UPGRADER_H
 #define SIM_FAULTS_UPGRADER_H
 

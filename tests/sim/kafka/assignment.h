@@ -1,6 +1,6 @@
 /* The consumer protocol of the model's group members: the subscription in JoinGroup and the assignment in
- * SyncGroup. Every member subscribes to the first GROUP_TOPICS topics of the history. Written without the
- * node's decoder, so that the two check each other. */
+ * SyncGroup. Every member subscribes to the first GROUP_TOPICS topics of the history. This code does not use
+ * the node's decoder, so a bug in either one shows up as a mismatch. */
 #ifndef SIM_KAFKA_ASSIGNMENT_H
 #define SIM_KAFKA_ASSIGNMENT_H
 

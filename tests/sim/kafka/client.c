@@ -99,7 +99,8 @@ static struct model_connection *use_bootstrap(struct model_client *c)
     return model_connection_ensure(&c->bootstrap) ? &c->bootstrap : NULL;
 }
 
-/* Like the libraries, prefers an open connection, even to a broker whose responses have been useless. */
+/* Prefers an open connection, as the real libraries do, even if that broker has been returning unusable
+ * metadata. */
 struct model_connection *model_client_any_broker(struct model_client *c)
 {
     struct model_connection *candidate = NULL;
@@ -214,7 +215,7 @@ static void update_topic(struct model_client *c, const struct kafka_metadata_res
         model_client_refresh_metadata(c);
         return;
     }
-    /* The topics exist before any client starts, so UNKNOWN_TOPIC_OR_PARTITION is never true. */
+    /* The topics exist before any client starts, so UNKNOWN_TOPIC_OR_PARTITION is always a bug. */
     if (m->error_code != KAFKA_ERR_NONE) {
         model_fail_on_error(c, KAFKA_API_METADATA, m->error_code);
         return;

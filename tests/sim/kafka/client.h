@@ -1,11 +1,11 @@
 /* A model of a Kafka client library on a simulated host: its connections and its view of the cluster. One
  * producer (producer.h), reader (reader.h) or group member (member.h) runs on top of it.
  *
- * The model follows the libraries of profile.h, including their weaknesses, with timeouts scaled down to the
- * length of a run. It refreshes metadata only when they would, so a node that returns the wrong error code or
- * misleading metadata stalls it, and the run fails for lack of progress.
+ * The model imitates the libraries of profile.h, including their weaknesses, with timeouts scaled down to the
+ * length of a run. It refreshes metadata only when those libraries would. A wrong error code or misleading
+ * metadata from a node therefore stalls the model, and the run fails for lack of progress.
  *
- * Nothing is freed: the memory of a killed client stays behind, like that of a killed node. */
+ * Memory is never freed, not even when the client is killed. */
 #ifndef SIM_KAFKA_CLIENT_H
 #define SIM_KAFKA_CLIENT_H
 
@@ -51,8 +51,9 @@ struct model_client {
     bool metadata_in_flight;
     uint64_t metadata_due_ms;
     uint64_t metadata_backoff_until_ms;
-    uint64_t stalled_until_ms; /* End of the stall that follows a response without brokers. */
-    struct arena arena;        /* Holds the response that is being handled. */
+    /* After a response that lists no brokers, the client sends nothing until this time. */
+    uint64_t stalled_until_ms;
+    struct arena arena; /* Holds the response that is being handled. */
     struct bytes output;
     struct env_timer tick;
     struct env_task task;
@@ -60,8 +61,8 @@ struct model_client {
     void *poll_data;
 };
 
-/* Draws the timeouts from the seed. `poll` is called after every response and every few milliseconds, and is
- * the only place that sends requests. */
+/* Initializes the client with random timeouts. `poll` is called after every response and every few
+ * milliseconds. Requests may be sent only from `poll`. */
 void model_client_init(struct model_client *c, const struct model_options *options,
                        const struct model_profile *profile, void (*poll)(void *data), void *data);
 /* Schedules `poll` for the end of this loop iteration. */
@@ -92,7 +93,7 @@ void model_count_error(struct model_client *c, int16_t api_key, int16_t error);
 void model_trace(const struct model_client *c, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Reports a violation to the history. */
 void model_fail(struct model_client *c, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* Reports an error code that a real client would raise to its application as a violation. */
+/* Reports a violation for an error code that a real client would pass on to its application. */
 void model_fail_on_error(struct model_client *c, int16_t api_key, int16_t error);
 
 #endif

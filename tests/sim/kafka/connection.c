@@ -58,7 +58,8 @@ void model_connection_check_timeout(struct model_connection *c)
 
 /* ---- responses ---- */
 
-/* Returns the response to the oldest request, or NULL if the frame is anything else. */
+/* Decodes the frame as the response to the oldest request. Returns NULL if it is malformed or belongs to
+ * another request. */
 static const void *decode_response(struct model_connection *c, const unsigned char *frame, size_t size)
 {
     const struct pending_request *r = oldest_request(c);

@@ -1,6 +1,6 @@
-/* One connection of a model client to a node's Kafka port: connects on demand, exchanges ApiVersions,
+/* One connection of a model client to a node's Kafka port. It connects on demand, exchanges ApiVersions,
  * pipelines requests, and closes when the oldest request times out. A response that cannot be decoded or
- * arrives out of order is a violation. */
+ * arrives out of order fails the run. */
 #ifndef SIM_KAFKA_CONNECTION_H
 #define SIM_KAFKA_CONNECTION_H
 
@@ -31,8 +31,9 @@ void model_connection_init(struct model_connection *c, struct model_client *clie
 void model_connection_set_address(struct model_connection *c, struct kafka_string host, int32_t port);
 /* Returns true if requests can be sent. Otherwise connects, unless the reconnect backoff is running. */
 bool model_connection_ensure(struct model_connection *c);
-/* Sends a request on a ready connection, in the version of the client's profile. The broker may hold it for
- * `wait_ms` on top of the request timeout. `cb` is called once, never from inside this call. */
+/* Sends a request on a ready connection, using the API version of the client's profile. The timeout is
+ * extended by `wait_ms`, for requests that the broker may delay. `cb` is called once, never from inside this
+ * call. */
 void model_connection_send(struct model_connection *c, int16_t api_key, const void *request, uint64_t wait_ms,
                            model_response_cb cb, void *data);
 /* Fails all requests in flight, oldest first, before it returns. The node may still execute them. */

@@ -31,7 +31,7 @@ static void retry_with_new_metadata(struct model_fetcher *f, struct model_positi
     model_client_refresh_metadata(f->client);
 }
 
-/* Applies auto.offset.reset=earliest, which is justified only if retention has deleted the position. */
+/* Applies auto.offset.reset=earliest. This is a violation unless retention has deleted the position. */
 static void reset_position(struct model_fetcher *f, unsigned topic, unsigned partition, const char *reason)
 {
     struct model_position *position = &f->positions[topic][partition];
@@ -261,7 +261,7 @@ static void on_fetch(void *data, const void *response)
     free(r);
 }
 
-/* Fetches the partitions whose bits are set in `due`, by topic, from one broker. */
+/* Fetches partitions from one broker. `due` holds a bit mask of partitions for each topic. */
 static void fetch(struct model_fetcher *f, unsigned broker, const unsigned due[HISTORY_TOPICS])
 {
     struct kafka_fetch_request request = kafka_fetch_request_default;

@@ -1,9 +1,12 @@
-/* The part of a model consumer that reads partitions: ListOffsets for a missing position,
+/* The part of a model consumer that reads partitions. It sends ListOffsets if it has no position,
  * OffsetForLeaderEpoch after a leader change (KIP-320), and one Fetch at a time per broker. It reports every
  * record to the history.
  *
- * These are violations: a gap or a repetition in the offsets, a log that appears truncated, an offset that is
- * out of range unless retention deleted it, and an error code that the library raises to its application. */
+ * Each of the following fails the run:
+ * - a gap or a repetition in the offsets
+ * - a log that appears truncated
+ * - an offset that is out of range, unless retention deleted it
+ * - an error code that the real library would pass on to its application */
 #ifndef SIM_KAFKA_FETCHER_H
 #define SIM_KAFKA_FETCHER_H
 

@@ -20,9 +20,10 @@ enum member_state { MEMBER_JOINING, MEMBER_SYNCING, MEMBER_STABLE, MEMBER_LEFT, 
 enum coordinator_state { COORDINATOR_UNKNOWN, COORDINATOR_FOUND, COORDINATOR_CONTACTED };
 
 struct member_partition {
-    unsigned tenure;     /* Tenure number in the group's history, or 0 if the partition is not owned. */
-    int64_t processed;   /* Offset after the last record processed in this tenure, or 0. */
-    int64_t committed;   /* Offset of the last acknowledged commit in this tenure. */
+    /* Number of this ownership period (group_history.h), or 0 if the partition is not owned. */
+    unsigned tenure;
+    int64_t processed;   /* Offset after the last record processed as the current owner, or 0. */
+    int64_t committed;   /* Offset of the last commit acknowledged to the current owner. */
     int64_t committing;  /* Offset of the commit in flight, or 0. */
     bool was_superseded; /* True if a later owner had committed when the commit in flight was sent. */
 };
@@ -49,8 +50,9 @@ struct model_member {
     unsigned assignee_count; /* Number of members to which the leader assigns partitions in SyncGroup. */
     char assignees[MAX_MEMBERS][MEMBER_ID_SIZE];
     struct member_partition partitions[GROUP_TOPICS][HISTORY_PARTITIONS];
-    /* A commit whose connection was lost may still reach the coordinator and overwrite later commits of the
-     * same generation; the protocol cannot order them. This is the offset of the first such commit, or 0. */
+    /* Offset of the first commit whose connection was lost, or 0. Such a commit may still reach the
+     * coordinator and overwrite later commits of the same generation, because the protocol does not order
+     * them. */
     int64_t stray_commits[GROUP_TOPICS][HISTORY_PARTITIONS];
 };
 
@@ -167,7 +169,8 @@ static void find_coordinator(struct model_member *m)
     model_connection_send(connection, KAFKA_API_FIND_COORDINATOR, &request, 0, on_coordinator, m);
 }
 
-/* Returns true if the connection to the coordinator is ready. Looks it up again after every failure. */
+/* Returns true if the connection to the coordinator is ready. After every failure, the coordinator is looked
+ * up again. */
 static bool ensure_coordinator(struct model_member *m)
 {
     struct model_connection *connection = &m->client.coordinator;
@@ -295,9 +298,9 @@ static void sync_group(struct model_member *m)
         bytes_close(&encoded[i]);
 }
 
-/* Returns true if the member must start a rebalance because a topic has grown. This is the leader's task.
- * After a restart, a static member may be the leader without knowing it (KIP-814), so it also rejoins, after
- * a delay. */
+/* Returns true if a topic has gained partitions and this member must therefore start a rebalance. Normally
+ * only the group leader does this. A restarted static member may be the leader without knowing it (KIP-814),
+ * so it does the same after a delay. */
 static bool must_assign_new_partitions(const struct model_member *m)
 {
     bool may_lead = !kafka_string_is_null(m->instance_id) &&

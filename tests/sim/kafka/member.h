@@ -18,8 +18,9 @@ struct model_member;
 struct model_member *model_member_create(const struct model_options *options,
                                          const struct model_profile *profile, struct group_history *group,
                                          bool is_static);
-/* Continues a killed member on `host` as if it had only been suspended: once a later owner of one of its
- * partitions has committed, it sends its own last commit, which the coordinator must reject. */
+/* Revives a killed member on `host`, as if it had only been suspended. The member waits until a later owner
+ * of one of its partitions has committed. It then sends its own last commit, which the coordinator must
+ * reject. */
 void model_member_start_zombie(const struct model_member *dead, struct sim_host *host);
 /* Sends only heartbeats for `duration_ns`, as if the application had stopped polling. */
 void model_member_hang(struct model_member *m, uint64_t duration_ns);

@@ -54,8 +54,8 @@ struct model_producer {
     uint64_t init_retry_ms;
     bool bump_pending; /* If true, librdkafka sends nothing until all partitions are drained. */
     bool expires;      /* True if the delivery timeout is shorter than a run. */
-    /* The longest gap between two batches of a partition. It models the time that a real client needs to
-     * write a large batch, during which a node's state can change in the middle of a pipeline. */
+    /* Maximum delay between two batches of a partition. It models the time that a real client needs to write
+     * a large batch, so a node's state can change between two pipelined batches. */
     uint64_t send_gap_ms;
     enum batch_codec codec;
     size_t value_bytes;
@@ -116,7 +116,7 @@ static void fail_batch(struct model_producer *p, struct model_batch *b)
 static void acknowledge_batch(struct model_producer *p, struct model_batch *b, int64_t base_offset)
 {
     struct producer_partition *partition = b->partition;
-    /* librdkafka concludes from the sequence check that the earlier batches are stored too. */
+    /* librdkafka treats all earlier batches as stored too, because the broker checks sequence numbers. */
     while (!is_java(p) && oldest_batch(partition) != b) {
         model_count(&p->client, "model_implicit_acks");
         complete_batch(p, oldest_batch(partition), 0, -1);
@@ -136,7 +136,7 @@ static void retry_batch(struct model_producer *p, struct model_batch *b)
 
 /* ---- epochs ---- */
 
-/* Moves a partition to the producer's epoch, and numbers the batches that were sent from 0 again. */
+/* Moves a partition to the producer's current epoch, and renumbers its already sent batches starting at 0. */
 static void restart_sequence(struct model_producer *p, struct producer_partition *partition)
 {
     partition->epoch = p->epoch;
@@ -176,10 +176,11 @@ static void bump_epoch_if_drained(struct model_producer *p)
         restart_sequence(p, &p->partitions[i]);
 }
 
-/* Applies the delivery timeout to the `count` partitions that one epoch bump renumbers.
+/* Applies the delivery timeout to `count` partitions, which an epoch bump would renumber together.
  *
- * The libraries expire batches one by one, and may then duplicate a younger batch with an unknown outcome. No
- * broker can prevent that, so the model waits until all batches that were sent can expire together. */
+ * The real libraries expire batches one by one. The resulting epoch bump may duplicate a newer batch whose
+ * outcome is unknown. No broker can prevent that, so the model waits until all sent batches can expire
+ * together. */
 static void expire_batches(struct model_producer *p, struct producer_partition *partitions, unsigned count)
 {
     struct producer_partition *expired = NULL;
@@ -379,7 +380,7 @@ static void send_attempt(struct model_producer *p, struct produce_attempt *attem
     struct kafka_produce_request_partition partitions[PARTITIONS];
     struct bytes encoded[PARTITIONS];
     request.acks = -1;
-    /* By default Java gives the broker as long as it waits itself, and librdkafka half of that. */
+    /* By default, Java sends its own request timeout as the broker's timeout. librdkafka sends half of it. */
     request.timeout_ms = (int32_t)(p->client.request_timeout_ms / (is_java(p) ? 1 : 2));
     request.topic_data.items = topics;
     for (unsigned i = 0; i < attempt->count; i++) {
@@ -400,8 +401,8 @@ static void send_attempt(struct model_producer *p, struct produce_attempt *attem
         bytes_close(&encoded[i]);
 }
 
-/* Sends the next batch of partition `first`; Java adds those of the later partitions on the same broker.
- * Returns false if the partition has nothing to send now. */
+/* Sends the next batch of partition `first`. The Java model adds batches of later partitions that have the
+ * same leader. Returns false if the partition has nothing to send now. */
 static bool send_next(struct model_producer *p, unsigned first)
 {
     struct model_connection *leader, *other_leader;

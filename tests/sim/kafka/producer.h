@@ -23,7 +23,7 @@ struct model_producer;
 /* Starts producing. Most values have up to `value_bytes` of padding. */
 struct model_producer *model_producer_create(const struct model_options *options,
                                              const struct model_profile *profile, size_t value_bytes);
-/* Stops creating records and stops expiring them: all pending records must now be delivered. */
+/* Stops creating records and disables the delivery timeout, so all pending records must now be delivered. */
 void model_producer_flush(struct model_producer *p);
 /* Returns true if every record has an outcome. Otherwise `why` describes a pending batch. */
 bool model_producer_is_idle(const struct model_producer *p, char *why, size_t why_size);

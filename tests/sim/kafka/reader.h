@@ -9,7 +9,8 @@ struct model_reader;
 
 struct model_reader *model_reader_create(const struct model_options *options,
                                          const struct model_profile *profile);
-/* Returns true if the reader has reached the known end of every partition. Otherwise `why` names one. */
+/* Returns true if the reader has read every partition up to history_end. Otherwise `why` names a partition
+ * that is behind. */
 bool model_reader_is_idle(const struct model_reader *r, char *why, size_t why_size);
 
 #endif

@@ -1,4 +1,4 @@
-// The torture's driver for Kafka's Java client. tests/torture/kafka_verifier.h defines its arguments, input and output.
+// The torture test's driver for Kafka's Java client. tests/torture/kafka_verifier.h defines its arguments and I/O.
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;

@@ -1,5 +1,5 @@
-/* The torture's driver for librdkafka. tests/torture/kafka_verifier.h defines its arguments, input and
- * output. Each event is one call of printf, so that lines from different threads do not mix. */
+/* The torture test's driver for librdkafka. tests/torture/kafka_verifier.h defines its arguments, input and
+ * output. Each event is one call of printf, so lines from different threads do not mix. */
 #include <endian.h>
 #include <inttypes.h>
 #include <librdkafka/rdkafka.h>
@@ -53,7 +53,8 @@ static rd_kafka_t *create_client(rd_kafka_type_t type, rd_kafka_conf_t *conf, co
 {
     char error[256];
     configure(conf, "bootstrap.servers", bootstrap);
-    /* The Java client's default. With librdkafka's 10 s, the backoff would dominate the measured pauses. */
+    /* Use the Java client's default. With librdkafka's default of 10 s, the backoff would dominate the
+     * measured pauses. */
     configure(conf, "reconnect.backoff.max.ms", "1000");
     rd_kafka_conf_set_error_cb(conf, error_cb);
     rd_kafka_t *client = rd_kafka_new(type, conf, error, sizeof(error));
