@@ -311,7 +311,7 @@ static void wait_for(const struct worker *workers, size_t count)
     }
 }
 
-static void test_api_calls_during_node_faults_return_in_time(void **state)
+static void test_api_calls_return_in_time_during_node_faults(void **state)
 {
     static const struct {
         const char *name;
@@ -371,6 +371,6 @@ static int close_cluster(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test_setup_teardown(
-        test_api_calls_during_node_faults_return_in_time, open_cluster, close_cluster)};
+        test_api_calls_return_in_time_during_node_faults, open_cluster, close_cluster)};
     return cmocka_run_group_tests_name("cluster/api_calls", tests, NULL, NULL);
 }

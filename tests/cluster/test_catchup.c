@@ -100,7 +100,7 @@ static void run_absence(const char *topic, bool with_retention)
     scenario_end(s);
 }
 
-static void test_follower_after_long_absence_catches_up(void **state)
+static void test_follower_catches_up_after_long_absence(void **state)
 {
     (void)state;
     run_absence("away", false);
@@ -113,7 +113,7 @@ static void test_follower_behind_log_start_catches_up(void **state)
 }
 
 /* Kills the catching-up follower and its leader alternately, at random moments during the catch-up. */
-static void test_catchup_interrupted_by_kills_completes(void **state)
+static void test_catchup_completes_despite_repeated_kills(void **state)
 {
     static const char *const config[] = {"segment.bytes", "262144"};
     static const char *const throttled[] = {"--cache-bytes=64KiB", "--entry-memory-bytes=256KiB",
@@ -155,9 +155,9 @@ static void test_catchup_interrupted_by_kills_completes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_follower_after_long_absence_catches_up),
+        cmocka_unit_test(test_follower_catches_up_after_long_absence),
         cmocka_unit_test(test_follower_behind_log_start_catches_up),
-        cmocka_unit_test(test_catchup_interrupted_by_kills_completes),
+        cmocka_unit_test(test_catchup_completes_despite_repeated_kills),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

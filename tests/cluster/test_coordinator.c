@@ -349,7 +349,7 @@ static void follow_coordinator(struct fixture *s)
     }
 }
 
-static void test_members_after_coordinator_kill_keep_assignments(void **state)
+static void test_members_keep_assignments_after_coordinator_is_killed(void **state)
 {
     struct fixture *s = *state;
     (void)find_coordinator(s, 0);
@@ -365,7 +365,7 @@ static void test_members_after_coordinator_kill_keep_assignments(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_members_after_coordinator_kill_keep_assignments, set_up,
+        cmocka_unit_test_setup_teardown(test_members_keep_assignments_after_coordinator_is_killed, set_up,
                                         tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

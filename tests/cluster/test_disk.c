@@ -124,7 +124,7 @@ static void test_corruption_on_running_leader_is_repaired(void **state)
 }
 
 /* The background scrub must find corruption that no client reads, here in a sealed segment of a follower. */
-static void test_unread_corruption_is_found_by_scrub(void **state)
+static void test_scrub_finds_corruption_in_unread_data(void **state)
 {
     (void)state;
     struct scenario *s = scenario_start_files("unread", 12000, 12000, true);
@@ -157,7 +157,7 @@ static bool has_enough_segments(void *data)
 }
 
 /* Kills the node at a moment when it has enough segments to corrupt. A node that is still repairing earlier
- * corruption can remove segments at any time, so only the files of the dead node count. */
+ * corruption can remove segments at any time, so the segments are counted again after the kill. */
 static void kill_with_enough_segments(struct scenario *s, unsigned node)
 {
     struct segment_wait wait = {s, node};
@@ -171,8 +171,8 @@ static void kill_with_enough_segments(struct scenario *s, unsigned node)
     }
 }
 
-/* Corrupts the same node repeatedly under load. Corruption in unread data is found late, so corrupting a
- * second node before the repair could leave new records without an intact majority. */
+/* Corrupts the same node repeatedly under load. The test never corrupts a second node: corruption in unread
+ * data is found late, so two replicas could then be corrupt at once. */
 static void test_repeated_corruption_under_load_loses_nothing(void **state)
 {
     (void)state;
@@ -200,7 +200,7 @@ int main(void)
         cmocka_unit_test(test_corruption_on_stopped_node_is_repaired),
         cmocka_unit_test(test_corruption_on_two_replicas_is_repaired),
         cmocka_unit_test(test_corruption_on_running_leader_is_repaired),
-        cmocka_unit_test(test_unread_corruption_is_found_by_scrub),
+        cmocka_unit_test(test_scrub_finds_corruption_in_unread_data),
         cmocka_unit_test(test_repeated_corruption_under_load_loses_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -179,7 +179,7 @@ static void test_full_disk_rejects_writes_until_space_is_freed(void **state)
     from = scenario_log_size(s, follower);
     scenario_start_node(s, follower);
     scenario_wait_log(s, follower, from, "msg=\"started\"");
-    cli_sleep_ms(1500); /* Gives the node time to fail, if it is going to. */
+    cli_sleep_ms(1500); /* Wait long enough to notice if the node exits. */
     for (unsigned node = 1; node <= 3; node++) {
         assert_running(s, node);
         scenario_free_disk(s, node);
@@ -246,7 +246,7 @@ static void test_write_error_on_leader_moves_leadership(void **state)
 
 /* NFS accepts writes beyond a quota and reports the error at the sync. The journal, the metadata log and the
  * partitions must not acknowledge such writes, and must recover without a restart. */
-static void test_quota_error_at_sync_recovers_without_restart(void **state)
+static void test_node_recovers_without_restart_after_sync_exceeds_disk_quota(void **state)
 {
     (void)state;
     struct scenario *s = scenario_start("quota", 3, SCENARIO_ENDLESS, 5000);
@@ -270,7 +270,7 @@ static void test_quota_error_at_sync_recovers_without_restart(void **state)
 }
 
 /* A new replica waits for disk space for its first entry. That wait must not block the node's shutdown. */
-static void test_shutdown_on_full_disk_completes(void **state)
+static void test_shutdown_completes_on_full_disk(void **state)
 {
     static const char *const no_shutdown_wait[] = {"--shutdown-timeout=0ms"};
     (void)state;
@@ -346,7 +346,7 @@ static void test_metadata_sync_error_stops_replica(void **state)
 }
 
 /* A read error stops the leader's replica, and the consumer receives its records from another replica. */
-static void test_read_error_on_leader_fails_over(void **state)
+static void test_read_error_on_leader_causes_failover(void **state)
 {
     static const char *const config[] = {"segment.bytes", "262144"};
     static const char *const caches[] = {"--cache-bytes=64KiB", "--entry-memory-bytes=256KiB"};
@@ -477,7 +477,7 @@ static void unrestricted(struct lone_node *n)
     (void)n;
 }
 
-static void test_startup_without_write_access_fails(void **state)
+static void test_startup_fails_without_write_access(void **state)
 {
     (void)state;
     struct lone_node n;
@@ -508,7 +508,7 @@ static void test_startup_without_write_access_fails(void **state)
     lone_node_destroy(&n);
 }
 
-static void test_startup_with_low_file_limit_fails(void **state)
+static void test_startup_fails_with_low_file_limit(void **state)
 {
     (void)state;
     struct lone_node n;
@@ -523,15 +523,15 @@ static void test_startup_with_low_file_limit_fails(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_startup_without_write_access_fails),
-        cmocka_unit_test(test_startup_with_low_file_limit_fails),
+        cmocka_unit_test(test_startup_fails_without_write_access),
+        cmocka_unit_test(test_startup_fails_with_low_file_limit),
         cmocka_unit_test_teardown(test_full_disk_rejects_writes_until_space_is_freed, unmount_leftovers),
         cmocka_unit_test(test_write_error_on_leader_moves_leadership),
-        cmocka_unit_test(test_quota_error_at_sync_recovers_without_restart),
-        cmocka_unit_test(test_shutdown_on_full_disk_completes),
+        cmocka_unit_test(test_node_recovers_without_restart_after_sync_exceeds_disk_quota),
+        cmocka_unit_test(test_shutdown_completes_on_full_disk),
         cmocka_unit_test(test_journal_sync_error_stops_node),
         cmocka_unit_test(test_metadata_sync_error_stops_replica),
-        cmocka_unit_test(test_read_error_on_leader_fails_over),
+        cmocka_unit_test(test_read_error_on_leader_causes_failover),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

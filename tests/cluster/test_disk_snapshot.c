@@ -147,7 +147,7 @@ static void corrupt_on_disk(void (*corrupt_fn)(struct journal_file *j), unsigned
     victim_recovers(&v);
 }
 
-static void test_snapshot_corrupt_in_one_copy_is_restored(void **state)
+static void test_corrupt_snapshot_is_restored_from_other_journal_copy(void **state)
 {
     static void (*const ways[])(struct journal_file *) = {cut, flip, zero, swap};
     (void)state;
@@ -156,7 +156,7 @@ static void test_snapshot_corrupt_in_one_copy_is_restored(void **state)
     }
 }
 
-static void test_snapshot_truncated_in_both_copies_uses_previous(void **state)
+static void test_previous_snapshot_is_used_if_newest_is_truncated_in_both_copies(void **state)
 {
     (void)state;
     corrupt_on_disk(cut, JOURNAL_COPIES, "journal: discarded a torn tail");
@@ -244,8 +244,8 @@ static void test_snapshot_not_matching_log_is_rejected_with_advice(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_snapshot_corrupt_in_one_copy_is_restored),
-        cmocka_unit_test(test_snapshot_truncated_in_both_copies_uses_previous),
+        cmocka_unit_test(test_corrupt_snapshot_is_restored_from_other_journal_copy),
+        cmocka_unit_test(test_previous_snapshot_is_used_if_newest_is_truncated_in_both_copies),
         cmocka_unit_test(test_snapshot_with_zero_index_is_ignored),
         cmocka_unit_test(test_snapshot_not_matching_log_is_rejected_with_advice),
     };

@@ -62,7 +62,7 @@ static void run(const char *format, ...)
 
 /* Two of three replicas have lost acknowledged entries, so the committed prefix is unknown. The partition
  * must stay unavailable and discard no data. It recovers when one of the two replicas is restored. */
-static void test_corrupt_majority_waits_and_keeps_data(void **state)
+static void test_partition_stays_offline_and_keeps_data_if_majority_is_corrupt(void **state)
 {
     (void)state;
     struct scenario *s = scenario_start_files("majority", 12000, 12000, false);
@@ -192,7 +192,7 @@ static void assert_startup_fails(struct scenario *s, unsigned node, const struct
     scenario_restart_node(s, node);
 }
 
-static void test_startup_with_unusable_journal_or_identity_fails(void **state)
+static void test_startup_fails_with_unusable_journal_or_identity(void **state)
 {
     (void)state;
     struct scenario *s = scenario_start("refused", 3, SCENARIO_ENDLESS, 5000);
@@ -302,7 +302,7 @@ static void test_swapped_partition_directories_are_repaired(void **state)
 
 /* Follows the advice of the startup errors: without its data directory, the node rejoins with empty
  * replicas. */
-static void test_node_without_data_directory_rejoins(void **state)
+static void test_node_rejoins_after_losing_data_directory(void **state)
 {
     (void)state;
     struct scenario *s = scenario_start_files("lost-disk", 20000, 8000, false);
@@ -325,11 +325,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_corrupt_metadata_log_is_repaired),
-        cmocka_unit_test(test_corrupt_majority_waits_and_keeps_data),
-        cmocka_unit_test(test_startup_with_unusable_journal_or_identity_fails),
+        cmocka_unit_test(test_partition_stays_offline_and_keeps_data_if_majority_is_corrupt),
+        cmocka_unit_test(test_startup_fails_with_unusable_journal_or_identity),
         cmocka_unit_test(test_outdated_journal_is_detected_and_repaired),
         cmocka_unit_test(test_swapped_partition_directories_are_repaired),
-        cmocka_unit_test(test_node_without_data_directory_rejoins),
+        cmocka_unit_test(test_node_rejoins_after_losing_data_directory),
         cmocka_unit_test(test_lost_identity_is_restored_from_journal),
         cmocka_unit_test(test_journal_with_one_corrupt_copy_is_restored),
     };

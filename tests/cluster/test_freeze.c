@@ -25,7 +25,7 @@ static bool led_by_another(void *data)
 }
 
 /* A leader that resumes after SIGSTOP must not acknowledge writes or serve stale data. */
-static void test_frozen_leader_after_resume_loses_nothing(void **state)
+static void test_no_record_is_lost_when_frozen_leader_resumes(void **state)
 {
     (void)state;
     struct scenario *s = scenario_start("frozen", 1, SCENARIO_ENDLESS, 5000);
@@ -174,7 +174,7 @@ static void test_rolling_restart_keeps_other_nodes_ready(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_frozen_leader_after_resume_loses_nothing),
+        cmocka_unit_test(test_no_record_is_lost_when_frozen_leader_resumes),
         cmocka_unit_test(test_isolated_leader_serves_nothing),
         cmocka_unit_test(test_rolling_restart_keeps_other_nodes_ready),
     };

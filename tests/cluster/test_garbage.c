@@ -128,7 +128,7 @@ static void test_request_with_unknown_fields_is_accepted(void **state)
     close(fd);
 }
 
-static void test_node_after_random_bytes_keeps_serving(void **state)
+static void test_node_keeps_serving_after_receiving_random_bytes(void **state)
 {
     (void)state;
     const char *given = getenv("SCENARIO_SEED");
@@ -161,7 +161,7 @@ int main(void)
         cmocka_unit_test(test_oversized_frame_closes_connection),
         cmocka_unit_test(test_hello_with_unknown_version_is_rejected),
         cmocka_unit_test(test_request_with_unknown_fields_is_accepted),
-        cmocka_unit_test(test_node_after_random_bytes_keeps_serving),
+        cmocka_unit_test(test_node_keeps_serving_after_receiving_random_bytes),
     };
     return cmocka_run_group_tests(tests, start, stop);
 }

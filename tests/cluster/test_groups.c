@@ -107,7 +107,7 @@ static void finish(struct consumer_workload *c)
     assert_int_equal(lost, 0);
 }
 
-static void test_clean_joins_and_leaves_process_exactly_once(void **state)
+static void test_records_are_processed_once_when_members_join_and_leave_cleanly(void **state)
 {
     struct consumer_workload *c = start_workload(*state, "in-order", NULL);
     static const unsigned sizes[] = {1, 3, 6, 14, 4, 2};
@@ -318,7 +318,7 @@ static void test_pattern_subscription_gets_new_partitions(void **state)
 }
 
 /* In at-most-once mode, a batch is committed before the poll returns it. */
-static void test_at_most_once_commits_before_delivery(void **state)
+static void test_at_most_once_consumer_commits_before_delivery(void **state)
 {
     static const char *const options[] = {"group", "most", "processing", "at-most-once", NULL};
     struct fixture *s = *state;
@@ -347,12 +347,13 @@ static void test_at_most_once_commits_before_delivery(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_clean_joins_and_leaves_process_exactly_once, stop_workload),
+        cmocka_unit_test_teardown(test_records_are_processed_once_when_members_join_and_leave_cleanly,
+                                  stop_workload),
         cmocka_unit_test_teardown(test_killed_member_is_replaced, stop_workload),
         cmocka_unit_test_teardown(test_frozen_member_is_replaced_and_rejoins, stop_workload),
         cmocka_unit_test(test_restarted_static_member_keeps_assignment),
         cmocka_unit_test(test_pattern_subscription_gets_new_partitions),
-        cmocka_unit_test(test_at_most_once_commits_before_delivery),
+        cmocka_unit_test(test_at_most_once_consumer_commits_before_delivery),
         cmocka_unit_test_teardown(test_coordinator_kill_causes_no_rebalance, stop_workload),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);

@@ -108,7 +108,8 @@ static void test_kills_of_random_node_sets_lose_nothing(void **state)
                 assert_true(local_signal(&s->cluster, node, SIGKILL));
             }
         }
-        cli_sleep_ms((int64_t)scenario_random(s, 400)); /* how long they are away is the point, not a wait */
+        /* The sleep randomizes how long the nodes stay down. */
+        cli_sleep_ms((int64_t)scenario_random(s, 400));
         for (unsigned node = 1; node <= 3; node++) {
             if (set & 1u << (node - 1)) {
                 assert_true(local_wait_down(&s->cluster, node, 10000));

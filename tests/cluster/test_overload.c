@@ -380,7 +380,7 @@ static void test_slow_readers_use_limited_memory(void **state)
     for (size_t i = 0; i < crowd.count; i++) {
         request_large_reads(crowd.sockets[i], s->latency_probe.topic_id, i + 1);
     }
-    /* The limit allows for the per-connection shares and for heap fragmentation. */
+    /* The limit allows for each connection's own memory budget and for heap fragmentation. */
     check_under_load(s, "slow readers", (uint64_t)4 * CLIENTS_BYTES);
     crowd_close(&crowd);
 }
@@ -508,7 +508,7 @@ static void test_slow_kafka_readers_use_limited_memory(void **state)
     crowd_open(&crowd, s->cluster.nodes[s->leader - 1].kafka_port, 300);
     for (unsigned i = 0; i < 32; i++)
         crowd_send(&crowd, fetch.data, fetch.size);
-    /* The limit allows for the per-connection shares and for heap fragmentation. */
+    /* The limit allows for each connection's own memory budget and for heap fragmentation. */
     check_under_load(s, "slow Kafka readers", (uint64_t)3 * CLIENTS_BYTES);
     crowd_close(&crowd);
     bytes_close(&fetch);
@@ -562,7 +562,7 @@ static double flood_rate(struct workload *f, unsigned n, uint64_t began_ns)
 }
 
 /* Runs three producers, each of which could saturate the cluster alone. */
-static void test_producers_beyond_capacity_all_succeed(void **state)
+static void test_all_producers_succeed_when_load_exceeds_capacity(void **state)
 {
     (void)state;
     struct fixture *s = current;
@@ -613,7 +613,7 @@ int main(void)
         ISOLATED(test_many_waiting_fetches_use_limited_memory),
         ISOLATED(test_unknown_peers_are_disconnected),
         ISOLATED(test_long_kafka_partition_lists_use_limited_memory),
-        ISOLATED(test_producers_beyond_capacity_all_succeed),
+        ISOLATED(test_all_producers_succeed_when_load_exceeds_capacity),
         ISOLATED(test_slow_readers_use_limited_memory),
         ISOLATED(test_slow_kafka_readers_use_limited_memory),
     };

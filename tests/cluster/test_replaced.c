@@ -73,7 +73,7 @@ static void test_wiped_node_catches_up(void **state)
 }
 
 /* The wiped node must recover even if it is killed repeatedly before it has caught up. */
-static void test_wiped_node_killed_during_catchup_recovers(void **state)
+static void test_wiped_node_recovers_despite_kills_during_catchup(void **state)
 {
     enum { KILLS = 5 };
     (void)state;
@@ -99,7 +99,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_wiped_node_catches_up),
-        cmocka_unit_test(test_wiped_node_killed_during_catchup_recovers),
+        cmocka_unit_test(test_wiped_node_recovers_despite_kills_during_catchup),
         cmocka_unit_test(test_wiped_and_lagging_replicas_elect_no_leader),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -16,8 +16,8 @@ struct replica_files {
     uint64_t base[CORRUPTION_FILES_MAX]; /* Numbers in the segment file names, in ascending order. */
 };
 
-/* Lists the segments of the largest replica under "<data>/groups". That replica belongs to the workload's
- * topic if the topic has one partition. */
+/* Lists the segments of the largest replica under "<data>/groups". If the workload's topic has one partition,
+ * this is a replica of that partition. */
 bool replica_files_find(const char *data, struct replica_files *files);
 /* Lists the segments of this Raft group's replica. */
 bool replica_files_find_group(const char *data, uint64_t group_id, struct replica_files *files);

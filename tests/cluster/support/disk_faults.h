@@ -9,7 +9,8 @@
 /* Starts a scenario with one partition, small segments and small caches. `scrubbed` enables frequent
  * scrubbing. */
 struct scenario *scenario_start_files(const char *topic, uint64_t count, uint64_t rate, bool scrubbed);
-/* `out` must hold CORRUPTION_PATH_MAX bytes. */
+/* Writes the path of `file` in the node's data directory to `out`, which must hold CORRUPTION_PATH_MAX
+ * bytes. */
 void scenario_data_path(struct scenario *s, unsigned node, const char *file, char *out);
 void scenario_find_files(struct scenario *s, unsigned node, struct replica_files *files);
 /* Runs `flotilla log verify` on a stopped node and fails the test if it finds a problem. */
@@ -19,14 +20,14 @@ void scenario_verify_files(struct scenario *s, unsigned node);
 void scenario_fill_disk(struct scenario *s, unsigned node);
 void scenario_free_disk(struct scenario *s, unsigned node);
 
-/* Preloads disk_fault.c into all nodes that start afterwards; that file lists the values of `how`. One fault
- * is active at a time, on all files whose path contains `where`. */
+/* Preloads disk_fault.c into all nodes that start afterwards. scenario_break_disk then applies the fault
+ * `how` (see disk_fault.c) to all files whose path contains `where`. Only one fault is active at a time. */
 void scenario_make_disks_breakable(struct scenario *s);
 void scenario_break_disk(struct scenario *s, const char *how, const char *where);
 void scenario_restore_disk(struct scenario *s);
 
-/* The functions below corrupt one replica's files and return true on success. They need at least this many
- * segments. */
+/* Minimum number of segments that the functions below need. Each of them corrupts one replica's files and
+ * returns true on success. */
 enum { DISK_FAULT_SEGMENTS = 4 };
 bool corrupt_flip_sealed(struct replica_files *f);
 bool corrupt_flip_header_of_sealed(struct replica_files *f);

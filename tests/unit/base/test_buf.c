@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-static void test_slice_after_buffer_unref_keeps_buffer_alive(void **state)
+static void test_slice_keeps_buffer_alive_after_buffer_is_released(void **state)
 {
     (void)state;
     struct buf *b = buf_create(16);
@@ -29,7 +29,7 @@ static void test_slice_after_buffer_unref_keeps_buffer_alive(void **state)
     slice_unref(&part);
 }
 
-static void test_slice_sub_with_full_or_empty_range_is_valid(void **state)
+static void test_subslice_may_be_empty_or_cover_entire_slice(void **state)
 {
     (void)state;
     struct slice s = slice_copy("abc", 3);
@@ -56,7 +56,7 @@ static void test_slice_of_static_bytes_needs_no_owner(void **state)
     buf_unref(NULL);
 }
 
-static void test_slice_copy_after_source_changes_is_unchanged(void **state)
+static void test_copied_slice_is_unaffected_by_changes_to_source(void **state)
 {
     (void)state;
     char text[] = "before";
@@ -69,7 +69,7 @@ static void test_slice_copy_after_source_changes_is_unchanged(void **state)
     slice_unref(&empty);
 }
 
-static void test_memory_alloc_of_zero_bytes_is_not_null(void **state)
+static void test_allocating_zero_bytes_does_not_return_null(void **state)
 {
     (void)state;
     void *p = memory_alloc(0);
@@ -82,11 +82,11 @@ static void test_memory_alloc_of_zero_bytes_is_not_null(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_slice_after_buffer_unref_keeps_buffer_alive),
-        cmocka_unit_test(test_slice_sub_with_full_or_empty_range_is_valid),
+        cmocka_unit_test(test_slice_keeps_buffer_alive_after_buffer_is_released),
+        cmocka_unit_test(test_subslice_may_be_empty_or_cover_entire_slice),
         cmocka_unit_test(test_slice_of_static_bytes_needs_no_owner),
-        cmocka_unit_test(test_slice_copy_after_source_changes_is_unchanged),
-        cmocka_unit_test(test_memory_alloc_of_zero_bytes_is_not_null),
+        cmocka_unit_test(test_copied_slice_is_unaffected_by_changes_to_source),
+        cmocka_unit_test(test_allocating_zero_bytes_does_not_return_null),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -23,7 +23,7 @@ static int64_t next_colliding_id(int64_t id)
     return id;
 }
 
-static void test_hash_with_keys_chosen_to_collide_keeps_chains_short(void **state)
+static void test_hash_chains_stay_short_for_keys_chosen_to_collide(void **state)
 {
     enum { ITEMS = 16384, LONGEST_CHAIN = 100 };
     static struct item items[ITEMS];
@@ -41,6 +41,6 @@ static void test_hash_with_keys_chosen_to_collide_keeps_chains_short(void **stat
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_hash_with_keys_chosen_to_collide_keeps_chains_short)};
+        cmocka_unit_test(test_hash_chains_stay_short_for_keys_chosen_to_collide)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

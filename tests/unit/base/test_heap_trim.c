@@ -10,7 +10,7 @@
 
 enum { MIB = 1024 * 1024, BLOCKS = 512, BLOCK_BYTES = 100 * 1024 };
 
-static void test_heap_trim_with_persistently_unused_memory_triggers(void **state)
+static void test_heap_is_trimmed_when_memory_stays_unused(void **state)
 {
     (void)state;
     struct heap_trim s = {.sample_count = 0};
@@ -23,7 +23,7 @@ static void test_heap_trim_with_persistently_unused_memory_triggers(void **state
 }
 
 /* Fragmented memory cannot be released, so repeated trims would only waste time. */
-static void test_heap_trim_with_unreleasable_memory_does_not_repeat(void **state)
+static void test_heap_trim_is_not_repeated_for_unreleasable_memory(void **state)
 {
     (void)state;
     struct heap_trim s = {.sample_count = 0};
@@ -44,7 +44,7 @@ static void test_heap_trim_with_unreleasable_memory_does_not_repeat(void **state
     assert_true(heap_trim_sample(&s, 30 * MIB));
 }
 
-static void test_heap_trim_with_reused_memory_does_not_trigger(void **state)
+static void test_heap_is_not_trimmed_while_memory_is_reused(void **state)
 {
     (void)state;
     struct heap_trim s = {.sample_count = 0};
@@ -52,7 +52,7 @@ static void test_heap_trim_with_reused_memory_does_not_trigger(void **state)
         assert_false(heap_trim_sample(&s, i % HEAP_TRIM_SAMPLES == 1 ? 1 * MIB : 40 * MIB));
 }
 
-static void test_heap_trim_release_after_free_reduces_unused_memory(void **state)
+static void test_heap_trim_returns_freed_memory_to_system(void **state)
 {
     (void)state;
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
@@ -77,10 +77,10 @@ static void test_heap_trim_release_after_free_reduces_unused_memory(void **state
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_heap_trim_with_persistently_unused_memory_triggers),
-        cmocka_unit_test(test_heap_trim_with_unreleasable_memory_does_not_repeat),
-        cmocka_unit_test(test_heap_trim_with_reused_memory_does_not_trigger),
-        cmocka_unit_test(test_heap_trim_release_after_free_reduces_unused_memory),
+        cmocka_unit_test(test_heap_is_trimmed_when_memory_stays_unused),
+        cmocka_unit_test(test_heap_trim_is_not_repeated_for_unreleasable_memory),
+        cmocka_unit_test(test_heap_is_not_trimmed_while_memory_is_reused),
+        cmocka_unit_test(test_heap_trim_returns_freed_memory_to_system),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -19,7 +19,7 @@ static int compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-static void test_histogram_quantile_when_empty_is_zero(void **state)
+static void test_quantile_of_empty_histogram_is_zero(void **state)
 {
     (void)state;
     struct histogram h = {0};
@@ -34,7 +34,8 @@ static void test_histogram_bucket_upper_bound_is_at_least_the_value(void **state
             struct histogram h = {0};
             uint64_t value = ((uint64_t)1 << bits) - 1 + around;
             histogram_record(&h, value);
-            /* Keeps the maximum from capping the bucket's upper bound. */
+            /* This larger value keeps the histogram from capping the quantile at the largest recorded
+             * value. */
             histogram_record(&h, UINT64_MAX);
             uint64_t upper = histogram_quantile(&h, 0.5);
             assert_true(upper >= value);
@@ -70,7 +71,7 @@ static void test_histogram_quantile_error_is_at_most_one_eighth(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_histogram_quantile_when_empty_is_zero),
+        cmocka_unit_test(test_quantile_of_empty_histogram_is_zero),
         cmocka_unit_test(test_histogram_bucket_upper_bound_is_at_least_the_value),
         cmocka_unit_test(test_histogram_quantile_error_is_at_most_one_eighth),
     };

@@ -23,7 +23,7 @@ static void test_log_limit_allows_one_line_per_host_and_interval(void **state)
 }
 
 /* The number of lines is limited regardless of the number of hosts. */
-static void test_log_limit_with_many_hosts_uses_overflow_slot(void **state)
+static void test_log_limit_caps_total_lines_from_many_hosts(void **state)
 {
     (void)state;
     struct log_limit l = {0};
@@ -41,7 +41,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_log_limit_allows_one_line_per_host_and_interval),
-        cmocka_unit_test(test_log_limit_with_many_hosts_uses_overflow_slot),
+        cmocka_unit_test(test_log_limit_caps_total_lines_from_many_hosts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -50,7 +50,7 @@ static void test_logger_line_has_documented_format(void **state)
     close(fd);
 }
 
-static void test_logger_with_newlines_in_values_writes_one_line(void **state)
+static void test_logger_writes_one_line_when_values_contain_newlines(void **state)
 {
     (void)state;
     int fd = memfd_create("log", 0);
@@ -79,7 +79,7 @@ static void test_logger_quote_escapes_and_truncates(void **state)
     assert_string_equal(logger_quote(out, 3, "abc"), "\"\"");
 }
 
-static void test_logger_ring_after_wrap_keeps_newest_complete_lines(void **state)
+static void test_logger_ring_keeps_newest_complete_lines_after_wrapping(void **state)
 {
     (void)state;
     enum { LINES = 5000 };
@@ -108,7 +108,7 @@ static void test_logger_ring_after_wrap_keeps_newest_complete_lines(void **state
     close(fd);
 }
 
-static void test_assert_on_failure_dumps_recent_log_lines(void **state)
+static void test_failed_assertion_dumps_recent_log_lines(void **state)
 {
     (void)state;
     int fd = memfd_create("stderr", 0);
@@ -144,10 +144,10 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_logger_line_has_documented_format),
-        cmocka_unit_test(test_logger_with_newlines_in_values_writes_one_line),
+        cmocka_unit_test(test_logger_writes_one_line_when_values_contain_newlines),
         cmocka_unit_test(test_logger_quote_escapes_and_truncates),
-        cmocka_unit_test(test_logger_ring_after_wrap_keeps_newest_complete_lines),
-        cmocka_unit_test(test_assert_on_failure_dumps_recent_log_lines),
+        cmocka_unit_test(test_logger_ring_keeps_newest_complete_lines_after_wrapping),
+        cmocka_unit_test(test_failed_assertion_dumps_recent_log_lines),
         cmocka_unit_test(test_log_level_parse_accepts_only_known_names),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

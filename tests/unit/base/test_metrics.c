@@ -108,7 +108,7 @@ static unsigned count_lines(const struct bytes *text, const char *beginning)
 }
 
 /* Thousands of metrics are printed in several steps, while some are removed and added between the steps. */
-static void test_metrics_incremental_print_tolerates_adds_and_removes(void **state)
+static void test_metrics_can_be_added_and_removed_during_printing(void **state)
 {
     (void)state;
     enum { MANY = 3000 };
@@ -162,7 +162,7 @@ int main(void)
         cmocka_unit_test(test_metrics_with_same_name_are_printed_together),
         cmocka_unit_test(test_metrics_help_text_is_escaped),
         cmocka_unit_test(test_metrics_histogram_buckets_are_cumulative),
-        cmocka_unit_test(test_metrics_incremental_print_tolerates_adds_and_removes),
+        cmocka_unit_test(test_metrics_can_be_added_and_removed_during_printing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

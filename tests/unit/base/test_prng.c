@@ -8,7 +8,7 @@
 
 #include "node/base/prng.h"
 
-static void test_prng_with_same_seed_repeats_sequence(void **state)
+static void test_prng_repeats_sequence_for_same_seed(void **state)
 {
     (void)state;
     struct prng a;
@@ -36,7 +36,7 @@ static void test_prng_output_matches_reference_values(void **state)
         assert_true(prng_next(&p) == expected[i]);
 }
 
-static void test_prng_below_is_uniform(void **state)
+static void test_bounded_random_numbers_are_uniform(void **state)
 {
     (void)state;
     enum { BOUND = 6, DRAWS = 60000 };
@@ -51,13 +51,13 @@ static void test_prng_below_is_uniform(void **state)
     for (int i = 0; i < BOUND; i++)
         assert_in_range(counts[i], DRAWS / BOUND - 500, DRAWS / BOUND + 500);
     assert_int_equal(prng_below(&p, 1), 0);
-    /* This bound rejects a quarter of all draws. Without rejection, half of the results would be multiples of
-     * 3. */
+    /* For this bound, the generator must discard a quarter of its raw values. Otherwise half of the results
+     * would be multiples of 3. */
     unsigned multiples = 0;
     for (int i = 0; i < 3000; i++)
         multiples += prng_below(&p, UINT64_C(3) << 62) % 3 == 0;
     assert_in_range(multiples, 900, 1100);
-    /* With a bound just above 2^63, nearly every second draw is rejected. */
+    /* For a bound just above 2^63, the generator discards nearly every second raw value. */
     for (int i = 0; i < 100; i++)
         assert_true(prng_below(&p, (UINT64_C(1) << 63) + 1) <= UINT64_C(1) << 63);
 }
@@ -65,9 +65,9 @@ static void test_prng_below_is_uniform(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_prng_with_same_seed_repeats_sequence),
+        cmocka_unit_test(test_prng_repeats_sequence_for_same_seed),
         cmocka_unit_test(test_prng_output_matches_reference_values),
-        cmocka_unit_test(test_prng_below_is_uniform),
+        cmocka_unit_test(test_bounded_random_numbers_are_uniform),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

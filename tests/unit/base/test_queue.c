@@ -24,7 +24,7 @@ static void assert_order(const struct queue *head, const int *values, int n)
     assert_int_equal(i, n);
 }
 
-static void test_queue_push_at_both_ends_keeps_order(void **state)
+static void test_queue_keeps_order_when_pushed_at_both_ends(void **state)
 {
     (void)state;
     struct queue head;
@@ -39,7 +39,7 @@ static void test_queue_push_at_both_ends_keeps_order(void **state)
     assert_ptr_equal(queue_last(&head), &items[2].node);
 }
 
-static void test_queue_remove_twice_is_harmless(void **state)
+static void test_removing_queue_node_twice_is_harmless(void **state)
 {
     (void)state;
     struct queue head;
@@ -72,8 +72,8 @@ static void test_queue_move_transfers_all_nodes(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_queue_push_at_both_ends_keeps_order),
-        cmocka_unit_test(test_queue_remove_twice_is_harmless),
+        cmocka_unit_test(test_queue_keeps_order_when_pushed_at_both_ends),
+        cmocka_unit_test(test_removing_queue_node_twice_is_harmless),
         cmocka_unit_test(test_queue_move_transfers_all_nodes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

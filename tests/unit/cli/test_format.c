@@ -45,7 +45,7 @@ static void assert_formatted(const char *format, const struct flotilla_record *r
     free(text);
 }
 
-static void test_format_all_tokens_are_expanded(void **state)
+static void test_format_expands_all_tokens(void **state)
 {
     (void)state;
     const struct flotilla_record r = record();
@@ -54,7 +54,7 @@ static void test_format_all_tokens_are_expanded(void **state)
     assert_formatted("%t/%p@%o %T %k(%K)=%s(%S) %h 100%%", &r, expected, sizeof(expected) - 1);
 }
 
-static void test_format_null_size_differs_from_empty(void **state)
+static void test_format_prints_different_sizes_for_null_and_empty(void **state)
 {
     (void)state;
     struct flotilla_record r = record();
@@ -65,7 +65,7 @@ static void test_format_null_size_differs_from_empty(void **state)
     assert_formatted("%K%S", &r, "00", 2);
 }
 
-static void test_format_escapes_are_expanded(void **state)
+static void test_format_expands_escapes(void **state)
 {
     (void)state;
     const struct flotilla_record r = record();
@@ -74,7 +74,7 @@ static void test_format_escapes_are_expanded(void **state)
     assert_formatted("\\x1", &r, "\\x1", 3);
 }
 
-static void test_format_binary_value_is_unchanged(void **state)
+static void test_format_leaves_binary_value_unchanged(void **state)
 {
     (void)state;
     struct flotilla_record r = record();
@@ -83,7 +83,7 @@ static void test_format_binary_value_is_unchanged(void **state)
     assert_formatted("%s", &r, r.value, 6);
 }
 
-static void test_format_unknown_token_is_rejected(void **state)
+static void test_format_rejects_unknown_token(void **state)
 {
     (void)state;
     char reason[128];
@@ -110,7 +110,7 @@ static json_t *as_json(const struct flotilla_record *r)
     return root;
 }
 
-static void test_json_utf8_record_is_written_as_strings(void **state)
+static void test_utf8_record_is_written_as_json_strings(void **state)
 {
     (void)state;
     const struct flotilla_record r = record();
@@ -127,7 +127,7 @@ static void test_json_utf8_record_is_written_as_strings(void **state)
     json_decref(root);
 }
 
-static void test_json_binary_value_is_written_as_base64(void **state)
+static void test_binary_value_is_written_as_base64_in_json(void **state)
 {
     (void)state;
     static const struct {
@@ -196,7 +196,7 @@ static void test_json_round_trip_preserves_record(void **state)
 }
 
 /* Users may write JSON records by hand, so all fields except the value are optional. */
-static void test_json_with_only_value_uses_defaults(void **state)
+static void test_omitted_json_fields_get_defaults(void **state)
 {
     (void)state;
     static const char line[] = "{\"value\":\"hello\"}";
@@ -210,7 +210,7 @@ static void test_json_with_only_value_uses_defaults(void **state)
     record_json_close(&r);
 }
 
-static void test_json_invalid_record_is_rejected(void **state)
+static void test_invalid_json_record_is_rejected(void **state)
 {
     (void)state;
     static const char *const lines[] = {
@@ -237,16 +237,16 @@ static void test_json_invalid_record_is_rejected(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_format_all_tokens_are_expanded),
-        cmocka_unit_test(test_format_null_size_differs_from_empty),
-        cmocka_unit_test(test_format_escapes_are_expanded),
-        cmocka_unit_test(test_format_binary_value_is_unchanged),
-        cmocka_unit_test(test_format_unknown_token_is_rejected),
-        cmocka_unit_test(test_json_utf8_record_is_written_as_strings),
-        cmocka_unit_test(test_json_binary_value_is_written_as_base64),
+        cmocka_unit_test(test_format_expands_all_tokens),
+        cmocka_unit_test(test_format_prints_different_sizes_for_null_and_empty),
+        cmocka_unit_test(test_format_expands_escapes),
+        cmocka_unit_test(test_format_leaves_binary_value_unchanged),
+        cmocka_unit_test(test_format_rejects_unknown_token),
+        cmocka_unit_test(test_utf8_record_is_written_as_json_strings),
+        cmocka_unit_test(test_binary_value_is_written_as_base64_in_json),
         cmocka_unit_test(test_json_round_trip_preserves_record),
-        cmocka_unit_test(test_json_with_only_value_uses_defaults),
-        cmocka_unit_test(test_json_invalid_record_is_rejected),
+        cmocka_unit_test(test_omitted_json_fields_get_defaults),
+        cmocka_unit_test(test_invalid_json_record_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

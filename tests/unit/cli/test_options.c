@@ -130,7 +130,7 @@ static void test_options_of_every_kind_are_parsed(void **state)
     cli_list_free(&p.list);
 }
 
-static void test_options_not_given_keep_defaults(void **state)
+static void test_omitted_options_keep_defaults(void **state)
 {
     (void)state;
     struct parsed p = PARSE("name", "--", "--flag");
@@ -142,7 +142,7 @@ static void test_options_not_given_keep_defaults(void **state)
     assert_string_equal(p.rest[1], "--flag");
 }
 
-static void test_options_invalid_input_is_rejected_with_reason(void **state)
+static void test_invalid_options_are_rejected_with_reason(void **state)
 {
     (void)state;
     assert_rejected(PARSE("x", "--partitoins", "3"),
@@ -228,8 +228,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_duration_with_unit_is_converted_to_ms),
         cmocka_unit_test(test_options_of_every_kind_are_parsed),
-        cmocka_unit_test(test_options_not_given_keep_defaults),
-        cmocka_unit_test(test_options_invalid_input_is_rejected_with_reason),
+        cmocka_unit_test(test_omitted_options_keep_defaults),
+        cmocka_unit_test(test_invalid_options_are_rejected_with_reason),
         cmocka_unit_test(test_help_shows_usage_and_defaults_within_80_columns),
         cmocka_unit_test(test_counts_and_sizes_are_formatted_readably),
         cmocka_unit_test(test_table_columns_are_aligned),

@@ -81,7 +81,7 @@ static struct verifier_result end(struct fixture *s)
     return v;
 }
 
-static void test_verifier_all_records_read_is_clean(void **state)
+static void test_verifier_finds_no_violation_when_all_records_are_read(void **state)
 {
     (void)state;
     struct fixture s;
@@ -93,7 +93,7 @@ static void test_verifier_all_records_read_is_clean(void **state)
     assert_int_equal(v.read, COUNT);
 }
 
-static void test_verifier_unread_record_is_lost(void **state)
+static void test_verifier_counts_unread_record_as_lost(void **state)
 {
     (void)state;
     for (uint64_t lost = 0; lost < COUNT; lost += 33) {
@@ -108,8 +108,8 @@ static void test_verifier_unread_record_is_lost(void **state)
     }
 }
 
-/* A record that is read at a different offset than its acknowledgement named counts as lost. */
-static void test_verifier_record_at_wrong_offset_is_lost(void **state)
+/* A record counts as lost if it is read at an offset other than the acknowledged one. */
+static void test_verifier_counts_record_at_wrong_offset_as_lost(void **state)
 {
     (void)state;
     struct fixture s;
@@ -121,7 +121,7 @@ static void test_verifier_record_at_wrong_offset_is_lost(void **state)
     assert_int_equal(v.lost, 1);
 }
 
-static void test_verifier_record_read_twice_is_duplicate(void **state)
+static void test_verifier_counts_record_read_twice_as_duplicate(void **state)
 {
     (void)state;
     struct fixture s;
@@ -134,7 +134,7 @@ static void test_verifier_record_read_twice_is_duplicate(void **state)
 }
 
 /* Every duplicate is counted, and the 8-bit counter does not wrap around to "never read". */
-static void test_verifier_many_duplicates_are_all_counted(void **state)
+static void test_verifier_counts_every_duplicate(void **state)
 {
     (void)state;
     struct fixture s;
@@ -148,7 +148,7 @@ static void test_verifier_many_duplicates_are_all_counted(void **state)
     assert_int_equal(v.read, COUNT);
 }
 
-static void test_verifier_swapped_records_are_out_of_order(void **state)
+static void test_verifier_counts_swapped_records_as_out_of_order(void **state)
 {
     (void)state;
     struct fixture s;
@@ -164,7 +164,7 @@ static void test_verifier_swapped_records_are_out_of_order(void **state)
     assert_int_equal(v.lost, 2);
 }
 
-static void test_verifier_decreasing_offset_is_out_of_order(void **state)
+static void test_verifier_counts_decreasing_offset_as_out_of_order(void **state)
 {
     (void)state;
     struct fixture s;
@@ -175,7 +175,7 @@ static void test_verifier_decreasing_offset_is_out_of_order(void **state)
     assert_int_equal(v.out_of_order, 1);
 }
 
-static void test_verifier_changed_value_is_altered(void **state)
+static void test_verifier_counts_changed_value_as_altered(void **state)
 {
     (void)state;
     static const char *const values[] = {"value 98", "value 99 ", "", "Value 99"};
@@ -192,7 +192,7 @@ static void test_verifier_changed_value_is_altered(void **state)
 
 /* The test reads two records that were never sent: one has no number, and the other has a number out of
  * range. */
-static void test_verifier_unsent_record_is_altered(void **state)
+static void test_verifier_counts_unsent_record_as_altered(void **state)
 {
     (void)state;
     struct fixture s;
@@ -208,7 +208,7 @@ static void test_verifier_unsent_record_is_altered(void **state)
 }
 
 /* A record whose delivery failed may or may not be in the log. Neither case is a violation. */
-static void test_verifier_failed_delivery_is_no_violation(void **state)
+static void test_verifier_does_not_count_failed_delivery_as_violation(void **state)
 {
     (void)state;
     struct fixture s;
@@ -231,16 +231,16 @@ static void test_verifier_failed_delivery_is_no_violation(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_verifier_all_records_read_is_clean),
-        cmocka_unit_test(test_verifier_unread_record_is_lost),
-        cmocka_unit_test(test_verifier_record_at_wrong_offset_is_lost),
-        cmocka_unit_test(test_verifier_record_read_twice_is_duplicate),
-        cmocka_unit_test(test_verifier_many_duplicates_are_all_counted),
-        cmocka_unit_test(test_verifier_swapped_records_are_out_of_order),
-        cmocka_unit_test(test_verifier_decreasing_offset_is_out_of_order),
-        cmocka_unit_test(test_verifier_changed_value_is_altered),
-        cmocka_unit_test(test_verifier_unsent_record_is_altered),
-        cmocka_unit_test(test_verifier_failed_delivery_is_no_violation),
+        cmocka_unit_test(test_verifier_finds_no_violation_when_all_records_are_read),
+        cmocka_unit_test(test_verifier_counts_unread_record_as_lost),
+        cmocka_unit_test(test_verifier_counts_record_at_wrong_offset_as_lost),
+        cmocka_unit_test(test_verifier_counts_record_read_twice_as_duplicate),
+        cmocka_unit_test(test_verifier_counts_every_duplicate),
+        cmocka_unit_test(test_verifier_counts_swapped_records_as_out_of_order),
+        cmocka_unit_test(test_verifier_counts_decreasing_offset_as_out_of_order),
+        cmocka_unit_test(test_verifier_counts_changed_value_as_altered),
+        cmocka_unit_test(test_verifier_counts_unsent_record_as_altered),
+        cmocka_unit_test(test_verifier_does_not_count_failed_delivery_as_violation),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

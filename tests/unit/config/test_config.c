@@ -52,7 +52,7 @@ static void load_ok(struct load *l, const char *arguments, const char *environme
 #define DOCUMENTATION GOLDEN_DIR "/../../docs/reference/configuration.md"
 #define PEERS         "1@127.0.0.1:9292,2@127.0.0.1:9293,3@127.0.0.1:9294"
 
-static void test_quota_settings_under_former_names_are_accepted(void **state)
+static void test_former_names_of_quota_settings_are_accepted(void **state)
 {
     (void)state;
     struct load l;
@@ -101,7 +101,7 @@ static void test_flags_of_each_type_are_parsed(void **state)
     assert_string_equal(l.config.rack, "a b");
 }
 
-static void test_listen_and_advertise_hosts_default_from_peers(void **state)
+static void test_listen_and_advertise_hosts_are_derived_from_peer_list(void **state)
 {
     (void)state;
     struct load l;
@@ -337,7 +337,7 @@ static void assert_listeners(const struct load *l, const char *expected)
     assert_string_equal(text, expected);
 }
 
-static void test_listeners_not_set_come_from_the_port_settings(void **state)
+static void test_listeners_default_to_port_settings(void **state)
 {
     (void)state;
     struct load l;
@@ -347,7 +347,7 @@ static void test_listeners_not_set_come_from_the_port_settings(void **state)
                          "default http [::]:9392 [2001:db8::1]:9392\n");
 }
 
-static void test_listeners_omitted_parts_get_defaults(void **state)
+static void test_omitted_parts_of_listener_get_defaults(void **state)
 {
     (void)state;
     struct load l;
@@ -362,7 +362,7 @@ static void test_listeners_omitted_parts_get_defaults(void **state)
                          "default http [fe80::1%eth0]:5 [::1]:6\n");
 }
 
-static void test_listener_on_all_addresses_without_a_host_is_marked_local(void **state)
+static void test_wildcard_listener_is_marked_local_if_it_advertises_no_host(void **state)
 {
     (void)state;
     struct load l;
@@ -474,18 +474,18 @@ int main(int argc, char **argv)
     }
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_empty_configuration_uses_defaults),
-        cmocka_unit_test(test_quota_settings_under_former_names_are_accepted),
+        cmocka_unit_test(test_former_names_of_quota_settings_are_accepted),
         cmocka_unit_test(test_flags_of_each_type_are_parsed),
-        cmocka_unit_test(test_listen_and_advertise_hosts_default_from_peers),
+        cmocka_unit_test(test_listen_and_advertise_hosts_are_derived_from_peer_list),
         cmocka_unit_test(test_cluster_id_is_derived_from_peer_list),
         cmocka_unit_test(test_invalid_settings_are_rejected_with_a_reason),
         cmocka_unit_test(test_unrelated_environment_variables_are_ignored),
         cmocka_unit_test(test_yaml_file_is_parsed),
         cmocka_unit_test(test_flags_override_environment_which_overrides_file),
         cmocka_unit_test(test_invalid_file_is_rejected_with_line_number),
-        cmocka_unit_test(test_listeners_not_set_come_from_the_port_settings),
-        cmocka_unit_test(test_listeners_omitted_parts_get_defaults),
-        cmocka_unit_test(test_listener_on_all_addresses_without_a_host_is_marked_local),
+        cmocka_unit_test(test_listeners_default_to_port_settings),
+        cmocka_unit_test(test_omitted_parts_of_listener_get_defaults),
+        cmocka_unit_test(test_wildcard_listener_is_marked_local_if_it_advertises_no_host),
         cmocka_unit_test(test_listeners_in_the_file_are_replaced_by_the_environment),
         cmocka_unit_test(test_listeners_over_the_limit_are_rejected),
         cmocka_unit_test(test_printed_defaults_are_a_valid_file),

@@ -21,7 +21,7 @@ static int set_up(void **state)
     return 0;
 }
 
-static void test_followers_with_commit_push_apply_immediately(void **state)
+static void test_followers_apply_immediately_when_leader_pushes_commit_index(void **state)
 {
     (void)state;
     for (int i = 0; i < ROUNDS; i++) {
@@ -48,8 +48,8 @@ static void test_commit_push_sends_one_message_per_follower(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_followers_with_commit_push_apply_immediately, set_up,
-                                        simulated_tear_down),
+        cmocka_unit_test_setup_teardown(test_followers_apply_immediately_when_leader_pushes_commit_index,
+                                        set_up, simulated_tear_down),
         cmocka_unit_test_setup_teardown(test_commit_push_sends_one_message_per_follower, set_up,
                                         simulated_tear_down),
     };

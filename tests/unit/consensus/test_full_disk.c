@@ -75,7 +75,7 @@ static void check_recovery(void)
     assert_false(simulated_is_corrupt(&simulated, victim));
 }
 
-static void test_catchup_on_full_disk_resumes_when_space_is_free(void **state)
+static void test_catchup_resumes_when_full_disk_has_space_again(void **state)
 {
     (void)state;
     fall_behind();
@@ -124,7 +124,7 @@ static void test_follower_with_full_disk_is_not_in_sync(void **state)
     (void)state;
     assert_true(counts_as_in_sync(NULL));
     fill_disk(0);
-    while (!is_full(NULL)) /* use up the log's preallocated space */
+    while (!is_full(NULL)) /* Use up the log's preallocated space. */
         simulated_propose(&simulated, 1, 1000);
     assert_true(simulated_run_until(&simulated, 1000, is_out_of_sync, NULL));
     enlarge_disk();
@@ -148,7 +148,7 @@ static void restart_with_corrupt_journal(const char *copy, enum sim_corruption c
 }
 
 /* The second restart succeeds only if the first restart has repaired the first copy. */
-static void test_corrupt_journal_on_full_disk_is_repaired(void **state)
+static void test_corrupt_journal_is_repaired_on_full_disk(void **state)
 {
     (void)state;
     for (unsigned copy = 0; copy < 2; copy++) {
@@ -160,9 +160,9 @@ static void test_corrupt_journal_on_full_disk_is_repaired(void **state)
 }
 
 /* One copy of the journal is lost, and there is no space to rewrite both. The node can then store neither
- * votes nor a new leader's entries. It must report a full disk to retention, although no log has tried to
- * write. */
-static void test_journal_without_space_reports_full_disk(void **state)
+ * votes nor a new leader's entries. It must report a full disk even though no log has tried to write, so that
+ * retention can react. */
+static void test_replica_reports_full_disk_when_journal_has_no_space(void **state)
 {
     (void)state;
     for (unsigned copy = 0; copy < 2; copy++) {
@@ -179,8 +179,8 @@ static bool is_down(void *node)
     return !((struct test_node *)node)->up;
 }
 
-/* This happens when the final sync finds the disk full. An owner that received the failure would close the
- * replica a second time in order to reopen it. */
+/* A replica fails during its close if the final sync finds the disk full. If the failure were reported, the
+ * replica's owner would try to reopen it and would close it a second time. */
 static void test_failure_during_close_is_not_reported(void **state)
 {
     (void)state;
@@ -195,11 +195,11 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_catchup_on_full_disk_resumes_when_space_is_free),
+        TEST(test_catchup_resumes_when_full_disk_has_space_again),
         TEST(test_catchup_on_full_disk_survives_leader_change),
         TEST(test_catchup_on_full_disk_survives_power_loss),
-        TEST(test_corrupt_journal_on_full_disk_is_repaired),
-        TEST(test_journal_without_space_reports_full_disk),
+        TEST(test_corrupt_journal_is_repaired_on_full_disk),
+        TEST(test_replica_reports_full_disk_when_journal_has_no_space),
         TEST(test_follower_with_full_disk_is_not_in_sync),
         TEST(test_failure_during_close_is_not_reported),
     };

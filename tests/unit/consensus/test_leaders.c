@@ -22,7 +22,7 @@ static int set_up(void **state)
     return 0;
 }
 
-static void test_announcement_on_full_link_is_delivered(void **state)
+static void test_leader_announcement_is_delivered_despite_full_send_queue(void **state)
 {
     (void)state;
     struct consensus *leader = cluster->nodes[0].consensus;
@@ -65,7 +65,7 @@ static void receive_announcement(struct consensus *c, uint64_t raft_group_id, ui
     leaders_receive(c, 2, &leaders);
 }
 
-static void test_leader_table_with_unknown_groups_stays_within_limit(void **state)
+static void test_leader_table_stays_within_limit_when_unknown_groups_are_announced(void **state)
 {
     (void)state;
     struct consensus *c = cluster->nodes[0].consensus;
@@ -82,9 +82,9 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_announcement_on_full_link_is_delivered),
+        TEST(test_leader_announcement_is_delivered_despite_full_send_queue),
         TEST(test_leader_table_evicts_deleted_groups),
-        TEST(test_leader_table_with_unknown_groups_stays_within_limit),
+        TEST(test_leader_table_stays_within_limit_when_unknown_groups_are_announced),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

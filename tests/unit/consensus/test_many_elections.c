@@ -1,6 +1,6 @@
-/* Early elections on slow simulated disks. When a node that led hundreds of Raft groups dies, the
- * second-ranked voter must not compete with the first. Otherwise the vote splits, and both wait for a full
- * election timeout. */
+/* Tests early elections, which start as soon as the leader is known to be dead, on slow simulated disks. The
+ * voters campaign in a fixed order. When a node that led hundreds of Raft groups dies, the second voter must
+ * not compete with the first. Otherwise the vote splits, and both wait for a full election timeout. */
 #include "helper_simulated.h"
 #include "node/consensus/raft_group_internal.h"
 #include <setjmp.h>
@@ -21,7 +21,8 @@ enum {
 static struct simulated simulated;
 static struct test_cluster *const cluster = &simulated.cluster;
 
-/* Returns true if the Raft group has a leader, even one whose barrier is not committed yet. */
+/* Returns true if the Raft group has a leader, even if that leader has not committed the first entry of its
+ * term yet. */
 static bool has_elected(unsigned group)
 {
     for (unsigned i = 0; i < NODES; i++)
@@ -80,9 +81,10 @@ static unsigned elections_won(void)
     return (unsigned)won;
 }
 
-/* The barriers of all new leaders queue for the same disks. A leader that waits for its barrier must still
- * count its followers' responses as contact. */
-static void test_new_leaders_with_queued_barriers_keep_leadership(void **state)
+/* Each new leader writes a barrier (the first entry of its term), and all these writes queue for the same
+ * disks. While a leader waits for that write, it must still count its followers as reachable when they
+ * respond. */
+static void test_new_leaders_keep_leadership_while_first_entries_wait_for_disk(void **state)
 {
     (void)state;
     simulated_init(&simulated, NODES, GROUPS);
@@ -100,7 +102,7 @@ static void test_new_leaders_with_queued_barriers_keep_leadership(void **state)
 }
 
 /* A node that has voted must give the candidate time to sync, whichever of the two has the slower disk. */
-static void test_early_election_with_slow_syncs_elects_leader(void **state)
+static void test_early_election_succeeds_despite_slow_syncs(void **state)
 {
     (void)state;
     for (unsigned slow_ms = 2; slow_ms <= 120; slow_ms += 2) {
@@ -141,7 +143,8 @@ static bool has_durable_candidate(void *data)
     return false;
 }
 
-/* Responses from followers must not keep a leader in office that will never store its barrier. */
+/* A leader that cannot store the first entry of its term must step down, even though its followers
+ * respond. */
 static void test_new_leader_with_stalled_disk_steps_down(void **state)
 {
     (void)state;
@@ -164,8 +167,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_elections_of_hundreds_of_groups_do_not_split_votes),
-        cmocka_unit_test(test_new_leaders_with_queued_barriers_keep_leadership),
-        cmocka_unit_test(test_early_election_with_slow_syncs_elects_leader),
+        cmocka_unit_test(test_new_leaders_keep_leadership_while_first_entries_wait_for_disk),
+        cmocka_unit_test(test_early_election_succeeds_despite_slow_syncs),
         cmocka_unit_test(test_new_leader_with_stalled_disk_steps_down)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

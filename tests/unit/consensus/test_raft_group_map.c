@@ -29,7 +29,7 @@ static void test_map_finds_group_only_between_add_and_remove(void **state)
 }
 
 /* Compares the map with an array of the ids that it should contain. */
-static void test_map_after_random_changes_matches_reference(void **state)
+static void test_map_matches_reference_after_random_changes(void **state)
 {
     static bool present[IDS];
     struct raft_group_map t = {.slots = NULL};
@@ -57,7 +57,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_map_finds_group_only_between_add_and_remove),
-        cmocka_unit_test(test_map_after_random_changes_matches_reference),
+        cmocka_unit_test(test_map_matches_reference_after_random_changes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

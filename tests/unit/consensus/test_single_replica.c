@@ -75,7 +75,7 @@ static void test_corrupt_single_replica_continues_after_intact_entries(void **st
 }
 
 /* Consumers may have read the lost records, so their offsets must not be reused. */
-static void test_single_replica_without_intact_entries_continues_after_snapshot(void **state)
+static void test_single_replica_resumes_from_snapshot_if_no_entry_is_intact(void **state)
 {
     (void)state;
     int64_t start = raft_group_trim(replica()->group, INT64_MAX);
@@ -95,7 +95,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_corrupt_single_replica_continues_after_intact_entries),
-        TEST(test_single_replica_without_intact_entries_continues_after_snapshot),
+        TEST(test_single_replica_resumes_from_snapshot_if_no_entry_is_intact),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

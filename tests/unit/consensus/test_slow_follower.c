@@ -58,7 +58,7 @@ static void check_catches_up(void)
         assert_int_equal(cluster->nodes[i].consensus->unstored_bytes, 0);
 }
 
-static void test_follower_with_stalled_disk_limits_memory_and_catches_up(void **state)
+static void test_follower_limits_memory_during_disk_stall_and_then_catches_up(void **state)
 {
     (void)state;
     sim_disk_latency(simulated.hosts[victim], stalled_ns, stalled_ns);
@@ -112,8 +112,9 @@ static bool is_acknowledged(void *count)
     return cluster->acked >= *(uint64_t *)count;
 }
 
-/* In a Raft group whose files have space left, the follower still completes a majority. */
-static void test_follower_with_full_disk_completes_majority_in_other_group(void **state)
+/* The disk is full, but this Raft group's files have preallocated space left, so the follower still counts
+ * toward its majority. */
+static void test_follower_with_full_disk_counts_toward_majority_of_other_group(void **state)
 {
     (void)state;
     sim_disk_capacity(simulated.hosts[victim], 0);
@@ -130,7 +131,8 @@ static void test_follower_with_full_disk_completes_majority_in_other_group(void 
     assert_true(simulated_run_until(&simulated, 500, is_acknowledged, &expected));
 }
 
-/* The leader resends the entries that the follower drops at increasing intervals. */
+/* The follower drops entries while its disk is stalled. The leader must resend them at increasing
+ * intervals. */
 static void test_resends_to_stalled_follower_back_off(void **state)
 {
     enum { BATCH = 500 * 1000 };
@@ -171,7 +173,7 @@ static void test_follower_with_full_disk_limits_memory_across_many_groups(void *
 
 /* After a long time the leader resends very rarely, but the follower must still catch up promptly once it has
  * space. */
-static void test_follower_after_long_full_disk_catches_up_promptly(void **state)
+static void test_follower_catches_up_promptly_after_disk_was_full_for_long(void **state)
 {
     (void)state;
     sim_disk_capacity(simulated.hosts[victim], 0);
@@ -206,7 +208,7 @@ static bool another_leads(void *data)
 }
 
 /* Messages from the new leader are held until the old leader's own writes are durable. */
-static void test_deposed_leader_with_stalled_disk_limits_held_messages(void **state)
+static void test_deposed_leader_limits_queued_messages_while_its_disk_stalls(void **state)
 {
     (void)state;
     struct test_node *old = leader;
@@ -233,14 +235,14 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_follower_with_stalled_disk_limits_memory_and_catches_up),
+        TEST(test_follower_limits_memory_during_disk_stall_and_then_catches_up),
         TEST(test_follower_with_full_disk_still_replicates_other_groups),
-        TEST(test_follower_after_long_full_disk_catches_up_promptly),
-        TEST(test_follower_with_full_disk_completes_majority_in_other_group),
+        TEST(test_follower_catches_up_promptly_after_disk_was_full_for_long),
+        TEST(test_follower_with_full_disk_counts_toward_majority_of_other_group),
         TEST(test_resends_to_stalled_follower_back_off),
         cmocka_unit_test_teardown(test_follower_with_full_disk_limits_memory_across_many_groups,
                                   simulated_tear_down),
-        TEST(test_deposed_leader_with_stalled_disk_limits_held_messages),
+        TEST(test_deposed_leader_limits_queued_messages_while_its_disk_stalls),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

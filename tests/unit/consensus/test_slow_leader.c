@@ -95,14 +95,15 @@ static void lose_power(void)
 static void test_power_loss_of_slow_leader_keeps_committed_entries(void **state)
 {
     (void)state;
-    for (unsigned i = 0; i < 10; i++) { /* unsynced writes survive at random */
+    /* A random part of the unsynced writes survives each power loss. */
+    for (unsigned i = 0; i < 10; i++) {
         lose_power();
         slow_down();
     }
 }
 
 /* Committed entries that are not on the leader's disk stay in its memory, so their size is limited. */
-static void test_commits_ahead_of_leader_disk_are_limited(void **state)
+static void test_leader_limits_committed_bytes_that_are_not_on_its_disk(void **state)
 {
     (void)state;
     uint64_t before = cluster->acked;
@@ -119,7 +120,7 @@ static void test_commits_ahead_of_leader_disk_are_limited(void **state)
 }
 
 /* With one follower down, a majority needs the leader's disk too. */
-static void test_commit_with_one_follower_waits_for_leader_disk(void **state)
+static void test_commit_waits_for_leader_disk_when_one_follower_is_down(void **state)
 {
     (void)state;
     uint64_t before = cluster->acked;
@@ -137,8 +138,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_commit_does_not_wait_for_stalled_leader_disk),
         TEST(test_power_loss_of_slow_leader_keeps_committed_entries),
-        TEST(test_commits_ahead_of_leader_disk_are_limited),
-        TEST(test_commit_with_one_follower_waits_for_leader_disk),
+        TEST(test_leader_limits_committed_bytes_that_are_not_on_its_disk),
+        TEST(test_commit_waits_for_leader_disk_when_one_follower_is_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -118,8 +118,8 @@ static bool all_are_trimmed(void *data)
     return all;
 }
 
-/* The command itself must trigger a snapshot, because no later write does. */
-static void test_log_start_at_end_of_idle_group_frees_all_segments(void **state)
+/* The command that moves the log start must itself trigger a snapshot, because no later write will. */
+static void test_moving_log_start_to_end_frees_all_segments_of_idle_group(void **state)
 {
     (void)state;
     int64_t end = 30;
@@ -142,7 +142,7 @@ int main(void)
         TEST(test_log_start_command_is_applied_on_all_replicas),
         TEST(test_log_start_offset_survives_restart_of_all_nodes),
         TEST(test_log_start_offset_reaches_replica_through_catchup),
-        TEST(test_log_start_at_end_of_idle_group_frees_all_segments),
+        TEST(test_moving_log_start_to_end_frees_all_segments_of_idle_group),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

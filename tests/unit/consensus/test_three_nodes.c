@@ -144,7 +144,8 @@ static bool three_in_sync(struct test_cluster *c, void *data)
 static void test_dead_follower_is_not_in_sync(void **state)
 {
     (void)state;
-    /* The follower's last response does not expire during the test. */
+    /* The long timeout ensures that the follower is not removed from the in-sync set merely because it is
+     * silent. */
     cluster.election_timeout_ms = 2 * WAIT_MS;
     cluster.heartbeat_ms = 100;
     start_all();
@@ -159,7 +160,7 @@ static void test_dead_follower_is_not_in_sync(void **state)
     assert_true(run_until(&cluster, all_open, NULL, WAIT_MS));
 }
 
-static void test_follower_catches_up_through_entries(void **state)
+static void test_follower_catches_up_through_append_entries(void **state)
 {
     (void)state;
     start_all();
@@ -171,7 +172,7 @@ static void test_follower_catches_up_through_entries(void **state)
     assert_true(run_until(&cluster, all_applied, NULL, WAIT_MS));
 }
 
-static void test_follower_catches_up_through_files(void **state)
+static void test_follower_catches_up_by_fetching_segment_files(void **state)
 {
     (void)state;
     cluster.entry_memory_bytes = 256 * 1024;
@@ -207,7 +208,7 @@ static bool transfer_done(struct test_cluster *c, void *data)
     return ((struct transfer *)data)->done;
 }
 
-static void test_transfer_under_load_moves_leadership_without_loss(void **state)
+static void test_leadership_transfer_loses_nothing_under_load(void **state)
 {
     (void)state;
     cluster.election_timeout_ms = WAIT_MS; /* The election timeout also limits the transfer. */
@@ -361,9 +362,9 @@ int main(void)
         TEST(test_restarts_keep_committed_entries),
         TEST(test_leader_stop_triggers_early_election),
         TEST(test_dead_follower_is_not_in_sync),
-        TEST(test_follower_catches_up_through_entries),
-        TEST(test_follower_catches_up_through_files),
-        TEST(test_transfer_under_load_moves_leadership_without_loss),
+        TEST(test_follower_catches_up_through_append_entries),
+        TEST(test_follower_catches_up_by_fetching_segment_files),
+        TEST(test_leadership_transfer_loses_nothing_under_load),
         TEST(test_minority_commits_nothing),
         TEST(test_read_index_succeeds_only_with_majority),
         TEST(test_single_node_starts_new_term_after_each_restart),

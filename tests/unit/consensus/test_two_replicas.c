@@ -54,7 +54,7 @@ static void test_corrupt_leader_is_repaired(void **state)
 }
 
 /* The replica loses even the first entry, which contains libraft's configuration. */
-static void test_replica_without_any_entry_is_repaired(void **state)
+static void test_replica_is_repaired_after_losing_all_entries(void **state)
 {
     (void)state;
     check_repair_of(simulated_leader(&simulated), IN_THE_FIRST_ENTRY);
@@ -146,7 +146,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_corrupt_follower_is_repaired),
         TEST(test_corrupt_leader_is_repaired),
-        TEST(test_replica_without_any_entry_is_repaired),
+        TEST(test_replica_is_repaired_after_losing_all_entries),
         TEST(test_two_corrupt_replicas_elect_no_leader),
         TEST(test_corrupt_replica_does_not_elect_wiped_replica),
         TEST(test_replica_without_any_entry_does_not_elect_wiped_replica),

@@ -62,7 +62,7 @@ static int connect_to(const char *host, uint16_t port)
     return finish(&a);
 }
 
-static void test_connect_with_lookup_longer_than_timeout_succeeds(void **state)
+static void test_connect_succeeds_when_name_lookup_outlasts_timeout(void **state)
 {
     struct attempt a;
     (void)state;
@@ -73,20 +73,21 @@ static void test_connect_with_lookup_longer_than_timeout_succeeds(void **state)
     assert_int_equal(finish(&a), 0);
 }
 
-static void test_connect_with_silent_first_address_uses_second(void **state)
+static void test_connect_tries_second_address_when_first_does_not_respond(void **state)
 {
     (void)state;
     assert_int_equal(connect_to("two", env_listener_port(listener)), 0);
 }
 
-/* The timeout takes precedence, because callers treat ECONNREFUSED as proof that the process is dead. */
-static void test_connect_with_silent_and_closed_address_times_out(void **state)
+/* One address does not respond and the other refuses the connection. The result must be a timeout, because
+ * callers treat ECONNREFUSED as proof that the process is dead. */
+static void test_connect_reports_timeout_if_one_address_hangs_and_other_refuses(void **state)
 {
     (void)state;
     assert_int_equal(connect_to("two", 1), ERR_TIMED_OUT);
 }
 
-static void test_connect_to_unknown_name_is_not_found(void **state)
+static void test_connect_fails_with_not_found_for_unknown_host_name(void **state)
 {
     (void)state;
     assert_int_equal(connect_to("unknown", 1), ERR_NOT_FOUND);
@@ -111,10 +112,10 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_connect_with_lookup_longer_than_timeout_succeeds),
-        TEST(test_connect_with_silent_first_address_uses_second),
-        TEST(test_connect_with_silent_and_closed_address_times_out),
-        TEST(test_connect_to_unknown_name_is_not_found),
+        TEST(test_connect_succeeds_when_name_lookup_outlasts_timeout),
+        TEST(test_connect_tries_second_address_when_first_does_not_respond),
+        TEST(test_connect_reports_timeout_if_one_address_hangs_and_other_refuses),
+        TEST(test_connect_fails_with_not_found_for_unknown_host_name),
         cmocka_unit_test_setup(test_slow_lookups_delay_neither_other_names_nor_shutdown, set_up),
     };
     return cmocka_run_group_tests(tests, fake_resolver_set_up, fake_resolver_tear_down);

@@ -64,8 +64,8 @@ static void test_file_open_honors_create_exclusive_and_truncate(void **state)
     env_file_close(f->env, file);
 }
 
-/* Opening a pipe must also not block. */
-static void test_file_open_on_directory_or_pipe_fails(void **state)
+/* The attempt to open a pipe must fail without blocking. */
+static void test_opening_directory_or_pipe_as_file_fails(void **state)
 {
     struct fixture *f = *state;
     struct env_file *file;
@@ -79,7 +79,7 @@ static void test_file_open_on_directory_or_pipe_fails(void **state)
     }
 }
 
-static void test_file_write_of_many_buffers_reads_back(void **state)
+static void test_data_written_from_many_buffers_is_read_back_intact(void **state)
 {
     struct fixture *f = *state;
     enum { CHUNKS = 3000, TOTAL_MAX = CHUNKS * 400 };
@@ -109,7 +109,7 @@ static void test_file_write_of_many_buffers_reads_back(void **state)
     env_file_close(f->env, file);
 }
 
-static void test_is_cached_after_write_is_true_only_for_written_pages(void **state)
+static void test_only_written_pages_are_reported_as_cached(void **state)
 {
     enum { SIZE = 3 << 20 };
     struct fixture *f = *state;
@@ -142,7 +142,7 @@ static void test_file_allocate_extends_file_with_zeros(void **state)
     env_file_close(f->env, file);
 }
 
-static void test_file_allocate_on_failure_leaves_file_unchanged(void **state)
+static void test_failed_allocation_leaves_file_unchanged(void **state)
 {
     struct fixture *f = *state;
     struct env_file *file = open_file(f, ENV_WRITE | ENV_CREATE);
@@ -188,7 +188,8 @@ static void test_dir_list_returns_entries_in_name_order(void **state)
     snprintf(sub, sizeof(sub), "%s/sub", f->directory);
     assert_int_equal(env_dir_create(f->env, sub), 0);
     assert_int_equal(env_dir_create(f->env, sub), 0);
-    assert_int_equal(env_dir_create(f->env, f->path), ERR_EXISTS); /* A file has this name. */
+    /* A regular file with this name already exists. */
+    assert_int_equal(env_dir_create(f->env, f->path), ERR_EXISTS);
     create_in(f, "sub/inner");
     assert_int_equal(env_dir_sync(f->env, f->directory), 0);
     assert_int_equal(env_dir_list(f->env, f->directory, append_name, names), 0);
@@ -225,8 +226,8 @@ static void create_large(struct fixture *f)
     env_file_close(f->env, file);
 }
 
-/* Duplicates the remover's descriptor of the deleted file, or returns -1 if there is none. A duplicate shares
- * the open file description, so it does not count as another reader. */
+/* Duplicates the descriptor that env_remove keeps open for the deleted file, or returns -1 if there is none.
+ * A duplicate shares the open file description, so it does not count as another reader. */
 static int duplicate_of_removed(const char *path)
 {
     char expected[256];
@@ -248,7 +249,7 @@ static off_t size_of(int fd)
     return status.st_size;
 }
 
-static void test_remove_of_large_file_truncates_after_last_reader_closes(void **state)
+static void test_removed_large_file_is_truncated_after_last_reader_closes(void **state)
 {
     struct fixture *f = *state;
     uint64_t size;
@@ -267,7 +268,7 @@ static void test_remove_of_large_file_truncates_after_last_reader_closes(void **
     close(removed);
 }
 
-static void test_remove_of_hard_linked_file_keeps_its_data(void **state)
+static void test_removing_hard_linked_file_keeps_its_data(void **state)
 {
     struct fixture *f = *state;
     char backup[128];
@@ -276,7 +277,7 @@ static void test_remove_of_hard_linked_file_keeps_its_data(void **state)
     create_large(f);
     assert_int_equal(link(f->path, backup), 0);
     assert_int_equal(env_remove(f->env, f->path), 0);
-    assert_int_equal(duplicate_of_removed(f->path), -1); /* The remover has not kept the file open. */
+    assert_int_equal(duplicate_of_removed(f->path), -1); /* env_remove has not kept the file open. */
     assert_int_equal(stat(backup, &status), 0);
     assert_int_equal(status.st_size, LARGE_BYTES);
 }
@@ -287,16 +288,16 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         WITH_FILES(test_file_open_honors_create_exclusive_and_truncate),
-        WITH_FILES(test_file_open_on_directory_or_pipe_fails),
-        WITH_FILES(test_file_write_of_many_buffers_reads_back),
-        WITH_FILES(test_is_cached_after_write_is_true_only_for_written_pages),
+        WITH_FILES(test_opening_directory_or_pipe_as_file_fails),
+        WITH_FILES(test_data_written_from_many_buffers_is_read_back_intact),
+        WITH_FILES(test_only_written_pages_are_reported_as_cached),
         WITH_FILES(test_file_allocate_extends_file_with_zeros),
-        WITH_FILES(test_file_allocate_on_failure_leaves_file_unchanged),
+        WITH_FILES(test_failed_allocation_leaves_file_unchanged),
         WITH_FILES(test_file_lock_is_exclusive_until_close),
         WITH_FILES(test_dir_list_returns_entries_in_name_order),
         WITH_FILES(test_rename_and_remove_of_missing_file_return_not_found),
-        WITH_FILES(test_remove_of_large_file_truncates_after_last_reader_closes),
-        WITH_FILES(test_remove_of_hard_linked_file_keeps_its_data),
+        WITH_FILES(test_removed_large_file_is_truncated_after_last_reader_closes),
+        WITH_FILES(test_removing_hard_linked_file_keeps_its_data),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

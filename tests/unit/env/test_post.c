@@ -1,4 +1,5 @@
-/* Tests that posts from other threads reach the loop exactly once and in each thread's order. */
+/* Tests that callbacks posted from other threads run on the loop exactly once, in the order in which each
+ * thread posted them. */
 #include "node/env/env.h"
 #include <pthread.h>
 #include <setjmp.h>
@@ -77,7 +78,7 @@ static void take_long(struct env_post *post)
     message->poster->received++;
 }
 
-static void test_posts_with_slow_callbacks_do_not_starve_the_loop(void **state)
+static void test_slow_post_callbacks_do_not_starve_the_loop(void **state)
 {
     (void)state;
     enum { SLOW = 10 };
@@ -99,8 +100,7 @@ static void test_posts_with_slow_callbacks_do_not_starve_the_loop(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_posts_arrive_in_order),
-        cmocka_unit_test(test_posts_with_slow_callbacks_do_not_starve_the_loop)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_posts_arrive_in_order),
+                                       cmocka_unit_test(test_slow_post_callbacks_do_not_starve_the_loop)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -127,7 +127,7 @@ static void write_slices(struct end *e, struct slice *slices, unsigned n)
     job->end = e;
     unsigned before = e->written + e->canceled;
     assert_int_equal(env_stream_write(e->stream, &job->req, slices, n, on_written), 0);
-    assert_int_equal(e->written + e->canceled, before); /* The callback must not run inside the call. */
+    assert_int_equal(e->written + e->canceled, before); /* The callback must not run synchronously. */
 }
 
 static void write_bytes(struct end *e, const void *data, size_t size)
@@ -178,7 +178,7 @@ static unsigned char *random_bytes(size_t size)
     return bytes;
 }
 
-static void test_stream_small_message_is_echoed(void **state)
+static void test_small_message_is_echoed_over_stream(void **state)
 {
     struct fixture *f = *state;
     connect_both(f);
@@ -197,7 +197,7 @@ static void test_stream_small_message_is_echoed(void **state)
     assert_string_equal(env_stream_peer(f->client.stream), expected);
 }
 
-static void test_stream_empty_write_completes(void **state)
+static void test_empty_stream_write_completes(void **state)
 {
     struct fixture *f = *state;
     connect_both(f);
@@ -208,7 +208,7 @@ static void test_stream_empty_write_completes(void **state)
 }
 
 /* Sends many slices, far more than the socket buffer holds, in both directions concurrently. */
-static void test_stream_large_write_arrives_intact(void **state)
+static void test_large_stream_write_arrives_intact(void **state)
 {
     enum { CHUNK = 50000, CHUNKS = 200, SIZE = CHUNK * CHUNKS };
     struct fixture *f = *state;
@@ -245,7 +245,7 @@ static void fill_until_stuck(struct fixture *f, const unsigned char *block, size
     } while (env_stream_pending(f->client.stream) == 0);
 }
 
-static void test_stream_read_stop_applies_back_pressure(void **state)
+static void test_pausing_reads_applies_back_pressure_to_sender(void **state)
 {
     enum { SIZE = 256 * 1024 };
     struct fixture *f = *state;
@@ -310,7 +310,7 @@ static void test_stream_close_cancels_pending_writes(void **state)
     free(block);
 }
 
-static void test_stream_close_right_after_write_completes_write_first(void **state)
+static void test_write_completes_before_close_that_follows_it(void **state)
 {
     struct fixture *f = *state;
     connect_both(f);
@@ -341,7 +341,7 @@ static void test_stream_write_to_closed_peer_fails(void **state)
 
 /* ---- connecting ---- */
 
-static void test_connect_without_listener_fails(void **state)
+static void test_connect_fails_when_port_has_no_listener(void **state)
 {
     struct fixture *f = *state;
     uint16_t port = env_listener_port(f->listener);
@@ -451,7 +451,7 @@ static rlim_t limit_files(rlim_t limit)
 }
 
 /* The connection waits until descriptors are available again, and the loop does not spin in the meantime. */
-static void test_listener_without_descriptors_pauses_accepting(void **state)
+static void test_listener_pauses_accepting_when_out_of_file_descriptors(void **state)
 {
     struct fixture *f = *state;
     struct sockaddr_in address;
@@ -520,21 +520,21 @@ static void test_stream_writes_complete_in_submission_order(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        WITH_LISTENER(test_stream_small_message_is_echoed),
-        WITH_LISTENER(test_stream_empty_write_completes),
-        WITH_LISTENER(test_stream_large_write_arrives_intact),
-        WITH_LISTENER(test_stream_read_stop_applies_back_pressure),
+        WITH_LISTENER(test_small_message_is_echoed_over_stream),
+        WITH_LISTENER(test_empty_stream_write_completes),
+        WITH_LISTENER(test_large_stream_write_arrives_intact),
+        WITH_LISTENER(test_pausing_reads_applies_back_pressure_to_sender),
         WITH_LISTENER(test_stream_writes_complete_in_submission_order),
         WITH_LISTENER(test_stream_close_is_reported_to_peer),
         WITH_LISTENER(test_stream_close_cancels_pending_writes),
-        WITH_LISTENER(test_stream_close_right_after_write_completes_write_first),
+        WITH_LISTENER(test_write_completes_before_close_that_follows_it),
         WITH_LISTENER(test_stream_write_to_closed_peer_fails),
-        WITH_LISTENER(test_connect_without_listener_fails),
+        WITH_LISTENER(test_connect_fails_when_port_has_no_listener),
         WITH_LISTENER(test_connect_by_name_tries_all_addresses),
         WITH_LISTENER(test_connect_is_canceled_by_close),
         WITH_LISTENER(test_connect_to_full_backlog_times_out),
         WITH_LISTENER(test_listen_on_port_in_use_fails),
-        WITH_LISTENER(test_listener_without_descriptors_pauses_accepting),
+        WITH_LISTENER(test_listener_pauses_accepting_when_out_of_file_descriptors),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

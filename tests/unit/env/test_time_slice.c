@@ -33,7 +33,7 @@ static struct sched_attr attributes_now(void)
     return attributes;
 }
 
-static void test_time_slice_under_normal_policy_is_the_only_change(void **state)
+static void test_shortening_time_slice_keeps_policy_and_nice_value(void **state)
 {
     (void)state;
     struct sched_attr before = attributes_now();
@@ -47,7 +47,7 @@ static void test_time_slice_under_normal_policy_is_the_only_change(void **state)
         assert_int_equal(after.sched_runtime, 100 * 1000);
 }
 
-static void test_time_slice_under_other_policy_is_unchanged(void **state)
+static void test_time_slice_is_unchanged_under_batch_scheduling_policy(void **state)
 {
     (void)state;
     struct sched_attr batch = {.size = sizeof(batch), .sched_policy = SCHED_BATCH};
@@ -63,8 +63,8 @@ static void test_time_slice_under_other_policy_is_unchanged(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_time_slice_under_normal_policy_is_the_only_change),
-        cmocka_unit_test(test_time_slice_under_other_policy_is_unchanged),
+        cmocka_unit_test(test_shortening_time_slice_keeps_policy_and_nice_value),
+        cmocka_unit_test(test_time_slice_is_unchanged_under_batch_scheduling_policy),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -65,7 +65,7 @@ static void test_timers_fire_by_deadline_then_start_order(void **state)
     }
 }
 
-static void test_timer_after_stop_does_not_fire(void **state)
+static void test_stopped_timer_does_not_fire(void **state)
 {
     struct env *env = *state;
     struct probe stopped = {.env = env};
@@ -99,7 +99,7 @@ static void on_restart_immediately(struct env_timer *timer)
     env_timer_start(p->env, &p->timer, 0, on_restart_immediately);
 }
 
-static void test_timer_with_zero_delay_does_not_starve_others(void **state)
+static void test_zero_delay_timer_does_not_starve_other_timers(void **state)
 {
     struct env *env = *state;
     struct probe eager = {.env = env};
@@ -134,7 +134,7 @@ static void work_nothing(struct env_work *job)
     (void)job;
 }
 
-static void test_timer_with_earlier_deadline_rearms_the_loop(void **state)
+static void test_loop_wakes_up_earlier_when_shorter_timer_starts(void **state)
 {
     struct env *env = *state;
     struct probe longer = {.env = env};
@@ -142,7 +142,8 @@ static void test_timer_with_earlier_deadline_rearms_the_loop(void **state)
     struct env_work wake;
     env_timer_start(env, &longer.timer, 2000 * MS, on_timer);
     env_work(env, &wake, work_nothing, work_nothing);
-    env_run_once(env, true); /* Arms the long timer. The job ends the wait. */
+    /* The loop waits with the long timer's deadline, until the job's completion wakes it up. */
+    env_run_once(env, true);
     env_timer_start(env, &shorter.timer, 1 * MS, on_timer);
     while (shorter.fired == 0 && longer.fired == 0)
         env_run_once(env, true);
@@ -167,7 +168,7 @@ static int compare_probes(const void *a, const void *b)
 }
 
 /* Applies random starts, restarts and stops, and compares the firing order with a sorted list. */
-static void test_timer_heap_after_random_operations_matches_sorted_list(void **state)
+static void test_timer_heap_matches_sorted_list_after_random_operations(void **state)
 {
     (void)state;
     enum { TIMERS = 300, STEPS = 3000 };
@@ -248,7 +249,7 @@ static void on_defer_from_timer(struct env_timer *timer)
     env_defer(p->env, &p->task, on_task);
 }
 
-static void test_run_without_pending_events_returns(void **state)
+static void test_event_loop_returns_when_no_events_are_pending(void **state)
 {
     struct env *env = *state;
     struct probe p = {.env = env};
@@ -262,7 +263,7 @@ static void on_stop(struct env_timer *timer)
     env_stop(container_of(timer, struct probe, timer)->env);
 }
 
-static void test_run_after_stop_returns(void **state)
+static void test_event_loop_returns_when_stopped(void **state)
 {
     struct env *env = *state;
     struct probe stopper = {.env = env};
@@ -288,7 +289,7 @@ static void test_signal_callback_runs_on_the_loop(void **state)
     RUN_UNTIL(env, seen == SIGUSR1);
 }
 
-static void test_random_depends_on_seed_but_random_bytes_does_not(void **state)
+static void test_seed_determines_env_random_but_not_env_random_bytes(void **state)
 {
     (void)state;
     struct env *a = env_uv_create(5);
@@ -309,18 +310,18 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         WITH_ENV(test_timers_fire_by_deadline_then_start_order),
-        WITH_ENV(test_timer_after_stop_does_not_fire),
+        WITH_ENV(test_stopped_timer_does_not_fire),
         WITH_ENV(test_timer_restart_moves_deadline),
-        WITH_ENV(test_timer_with_zero_delay_does_not_starve_others),
+        WITH_ENV(test_zero_delay_timer_does_not_starve_other_timers),
         WITH_ENV(test_timer_has_submillisecond_precision),
-        WITH_ENV(test_timer_with_earlier_deadline_rearms_the_loop),
-        cmocka_unit_test(test_timer_heap_after_random_operations_matches_sorted_list),
+        WITH_ENV(test_loop_wakes_up_earlier_when_shorter_timer_starts),
+        cmocka_unit_test(test_timer_heap_matches_sorted_list_after_random_operations),
         WITH_ENV(test_task_deferred_twice_runs_once),
         WITH_ENV(test_task_that_defers_itself_does_not_starve_timers),
-        WITH_ENV(test_run_without_pending_events_returns),
-        WITH_ENV(test_run_after_stop_returns),
+        WITH_ENV(test_event_loop_returns_when_no_events_are_pending),
+        WITH_ENV(test_event_loop_returns_when_stopped),
         WITH_ENV(test_signal_callback_runs_on_the_loop),
-        cmocka_unit_test(test_random_depends_on_seed_but_random_bytes_does_not),
+        cmocka_unit_test(test_seed_determines_env_random_but_not_env_random_bytes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

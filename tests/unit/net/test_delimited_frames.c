@@ -65,7 +65,7 @@ static int tear_down(void **state)
     return 0;
 }
 
-/* Takes all complete frames and settles the reader. Returns 0 or the reader's error. */
+/* Takes all complete frames and then calls frame_reader_settle. Returns 0 or the reader's error. */
 static int take_frames(struct fixture *f)
 {
     unsigned char *frame;
@@ -105,7 +105,7 @@ static int feed_letters(struct fixture *f, size_t count, size_t read_size)
     return rv;
 }
 
-static void test_lines_split_anywhere_yield_same_frames(void **state)
+static void test_reader_yields_same_frames_wherever_input_is_split(void **state)
 {
     struct fixture *f = *state;
     static const char stream[] = "PING\r\n\r\nlone\rCR\r\nPUB 5\r\na\r\nbcPONG\r\n";
@@ -117,7 +117,7 @@ static void test_lines_split_anywhere_yield_same_frames(void **state)
     assert_int_equal(f->pool.held_bytes, 0);
 }
 
-static void test_line_of_maximum_size_in_small_reads_costs_linear_work(void **state)
+static void test_reading_longest_line_in_small_pieces_takes_linear_time(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(feed_letters(f, LINE_MAX_BYTES - 2, 16), 0);
@@ -143,7 +143,7 @@ static void test_terminated_line_beyond_limit_is_rejected(void **state)
     assert_string_equal(f->frames, "PING\r\n|");
 }
 
-static void test_announced_payload_beyond_limit_is_rejected_before_allocation(void **state)
+static void test_oversized_payload_is_rejected_before_allocation(void **state)
 {
     struct fixture *f = *state;
     assert_int_equal(feed(f, "PUB 1000000000\r\n", 100), ERR_TOO_LARGE);
@@ -158,11 +158,11 @@ int main(void)
 #name " (dedicated)", name, set_up_dedicated, tear_down, NULL                                        \
     }
     const struct CMUnitTest tests[] = {
-        TEST(test_lines_split_anywhere_yield_same_frames),
-        TEST(test_line_of_maximum_size_in_small_reads_costs_linear_work),
+        TEST(test_reader_yields_same_frames_wherever_input_is_split),
+        TEST(test_reading_longest_line_in_small_pieces_takes_linear_time),
         TEST(test_unterminated_line_is_rejected_at_limit),
         TEST(test_terminated_line_beyond_limit_is_rejected),
-        TEST(test_announced_payload_beyond_limit_is_rejected_before_allocation),
+        TEST(test_oversized_payload_is_rejected_before_allocation),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

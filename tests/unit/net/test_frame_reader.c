@@ -120,7 +120,7 @@ static void stream_finish(struct stream *s)
     bytes_close(&s->bytes);
 }
 
-static void test_stream_read_byte_by_byte_yields_all_frames(void **state)
+static void test_reader_yields_all_frames_when_fed_byte_by_byte(void **state)
 {
     (void)state;
     struct fixture f;
@@ -138,8 +138,9 @@ static void test_stream_read_byte_by_byte_yields_all_frames(void **state)
     fixture_close(&f);
 }
 
-/* Several connections share one pool, read chunks of any size, and are paused with frames left over. */
-static void test_streams_split_at_random_yield_stable_payloads(void **state)
+/* Several connections share one pool. They read chunks of random size, and sometimes pause before all
+ * buffered frames are consumed. */
+static void test_payloads_stay_intact_when_streams_are_split_at_random(void **state)
 {
     (void)state;
     enum { STREAMS = 4 };
@@ -198,8 +199,9 @@ static void test_large_frame_is_contiguous(void **state)
     fixture_close(&f);
 }
 
-/* Only the bytes of the first read must be copied to the frame's own buffer. */
-static void test_large_frame_after_large_frame_starts_with_short_read(void **state)
+/* The bytes of a frame's first read must be copied to the frame's own buffer, so a short first read saves
+ * copying. */
+static void test_reader_limits_size_of_next_read_after_large_frame(void **state)
 {
     (void)state;
     enum { FRAME_BYTES = 256 * 1024, SHORT_READ_BYTES = 8 * 1024 };
@@ -230,7 +232,7 @@ static void test_large_frame_after_large_frame_starts_with_short_read(void **sta
     fixture_close(&f);
 }
 
-static void test_pooled_reader_does_not_allocate_announced_size(void **state)
+static void test_pooled_reader_does_not_allocate_frame_before_data_arrives(void **state)
 {
     (void)state;
     struct fixture f;
@@ -246,7 +248,8 @@ static void test_pooled_reader_does_not_allocate_announced_size(void **state)
     fixture_close(&f);
 }
 
-/* A small payload must not keep a whole chunk alive for as long as a log's cache keeps the batch. */
+/* The log's cache may keep a batch for a long time. A small payload is copied so that it does not keep a
+ * whole read buffer alive. */
 static void test_pooled_reader_copies_small_payload(void **state)
 {
     (void)state;
@@ -339,7 +342,7 @@ static void test_first_bytes_identify_other_protocol(void **state)
     fixture_close(&f);
 }
 
-static void test_corrupt_stream_stays_within_limits(void **state)
+static void test_reader_stays_within_limits_on_corrupt_input(void **state)
 {
     (void)state;
     struct prng prng;
@@ -386,16 +389,16 @@ int main(void)
 {
     seed = unit_seed();
     const struct CMUnitTest common[] = {
-        cmocka_unit_test(test_stream_read_byte_by_byte_yields_all_frames),
-        cmocka_unit_test(test_streams_split_at_random_yield_stable_payloads),
+        cmocka_unit_test(test_reader_yields_all_frames_when_fed_byte_by_byte),
+        cmocka_unit_test(test_payloads_stay_intact_when_streams_are_split_at_random),
         cmocka_unit_test(test_large_frame_is_contiguous),
-        cmocka_unit_test(test_large_frame_after_large_frame_starts_with_short_read),
+        cmocka_unit_test(test_reader_limits_size_of_next_read_after_large_frame),
         cmocka_unit_test(test_invalid_length_is_rejected_before_allocation),
         cmocka_unit_test(test_first_bytes_identify_other_protocol),
-        cmocka_unit_test(test_corrupt_stream_stays_within_limits),
+        cmocka_unit_test(test_reader_stays_within_limits_on_corrupt_input),
     };
     const struct CMUnitTest specific[] = {
-        cmocka_unit_test_setup(test_pooled_reader_does_not_allocate_announced_size, use_pool),
+        cmocka_unit_test_setup(test_pooled_reader_does_not_allocate_frame_before_data_arrives, use_pool),
         cmocka_unit_test_setup(test_pooled_reader_copies_small_payload, use_pool),
         cmocka_unit_test_setup(test_dedicated_reader_returns_small_payload_without_copy, use_no_pool),
         cmocka_unit_test_setup(test_dedicated_reader_allocates_large_frame_once, use_no_pool),

@@ -25,7 +25,7 @@ static int teardown(void **state)
     return 0;
 }
 
-static void test_builder_with_each_codec_makes_valid_batch(void **state)
+static void test_builder_makes_valid_batch_with_each_codec(void **state)
 {
     struct bytes *batch = *state;
 
@@ -61,7 +61,7 @@ static void test_incompressible_batch_stays_uncompressed(void **state)
     }
 }
 
-static void test_builder_after_reset_appends_valid_batch(void **state)
+static void test_builder_appends_valid_batch_after_reset(void **state)
 {
     struct bytes *batch = *state;
     struct batch_options options = {BATCH_ZSTD, 0, 77, 3, 1000};
@@ -86,7 +86,7 @@ static void test_builder_after_reset_appends_valid_batch(void **state)
     batch_builder_close(&b);
 }
 
-static void test_finish_into_produces_same_bytes_as_finish(void **state)
+static void test_builder_produces_same_bytes_with_both_finish_functions(void **state)
 {
     struct bytes *batch = *state;
     struct bytes into;
@@ -341,7 +341,7 @@ static void test_compacted_batch_keeps_record_offsets(void **state)
     assert_int_equal(batch_walk(batch), ERR_CORRUPT);
 }
 
-static void test_reader_after_reset_reads_next_batch(void **state)
+static void test_reader_reads_next_batch_after_reset(void **state)
 {
     struct bytes *batch = *state;
     struct batch_reader r = {0};
@@ -377,10 +377,10 @@ static void test_codec_names_round_trip(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        BATCH_TEST(test_builder_with_each_codec_makes_valid_batch),
+        BATCH_TEST(test_builder_makes_valid_batch_with_each_codec),
         BATCH_TEST(test_incompressible_batch_stays_uncompressed),
-        BATCH_TEST(test_builder_after_reset_appends_valid_batch),
-        BATCH_TEST(test_finish_into_produces_same_bytes_as_finish),
+        BATCH_TEST(test_builder_appends_valid_batch_after_reset),
+        BATCH_TEST(test_builder_produces_same_bytes_with_both_finish_functions),
         BATCH_TEST(test_batch_size_matches_builder_estimates),
         BATCH_TEST(test_corruption_of_any_byte_is_detected),
         BATCH_TEST(test_truncation_at_any_byte_is_detected),
@@ -391,7 +391,7 @@ int main(void)
         BATCH_TEST(test_setting_offset_and_epoch_keeps_crc_valid),
         BATCH_TEST(test_log_append_time_overrides_record_timestamps),
         BATCH_TEST(test_compacted_batch_keeps_record_offsets),
-        BATCH_TEST(test_reader_after_reset_reads_next_batch),
+        BATCH_TEST(test_reader_reads_next_batch_after_reset),
         cmocka_unit_test(test_codec_names_round_trip),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -81,7 +81,7 @@ static void test_corruption_of_any_byte_is_detected(void **state)
     bytes_close(&b);
 }
 
-static void test_start_command_accepts_only_offsets_in_range(void **state)
+static void test_log_start_command_accepts_only_offsets_in_range(void **state)
 {
     (void)state;
     static const struct {
@@ -160,7 +160,7 @@ static void test_control_batch_has_no_records_and_fails_client_validation(void *
     bytes_close(&b);
 }
 
-static void test_control_decode_of_data_batch_fails(void **state)
+static void test_data_batch_cannot_be_decoded_as_control_batch(void **state)
 {
     (void)state;
     struct batch_control control;
@@ -178,11 +178,11 @@ int main(void)
         cmocka_unit_test(test_decode_after_encode_returns_same_fields),
         cmocka_unit_test(test_control_batch_with_empty_payload_is_accepted),
         cmocka_unit_test(test_corruption_of_any_byte_is_detected),
-        cmocka_unit_test(test_start_command_accepts_only_offsets_in_range),
+        cmocka_unit_test(test_log_start_command_accepts_only_offsets_in_range),
         cmocka_unit_test(test_malformed_control_batch_is_rejected),
         cmocka_unit_test(test_truncated_control_batch_is_rejected),
         cmocka_unit_test(test_control_batch_has_no_records_and_fails_client_validation),
-        cmocka_unit_test(test_control_decode_of_data_batch_fails),
+        cmocka_unit_test(test_data_batch_cannot_be_decoded_as_control_batch),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -100,7 +100,7 @@ static void test_varint_over_64_bits_is_rejected(void **state)
     assert_true(r.failed);
 }
 
-static void test_reader_after_failure_stays_failed(void **state)
+static void test_reader_stays_failed_after_first_error(void **state)
 {
     (void)state;
     const unsigned char data[] = {1, 2, 3};
@@ -188,7 +188,7 @@ int main(void)
         cmocka_unit_test(test_random_varints_survive_round_trip),
         cmocka_unit_test(test_truncated_varint_is_rejected),
         cmocka_unit_test(test_varint_over_64_bits_is_rejected),
-        cmocka_unit_test(test_reader_after_failure_stays_failed),
+        cmocka_unit_test(test_reader_stays_failed_after_first_error),
         cmocka_unit_test(test_reader_fails_only_past_end_of_input),
         cmocka_unit_test(test_unaligned_loads_and_stores_keep_byte_order),
         cmocka_unit_test(test_buffer_growth_preserves_contents),

@@ -36,7 +36,7 @@ static uint32_t crc32c_bit_by_bit(const unsigned char *data, size_t size)
     return ~crc;
 }
 
-static void test_crc_at_any_size_and_alignment_matches_reference(void **state)
+static void test_crc_matches_reference_at_any_size_and_alignment(void **state)
 {
     (void)state;
     struct prng p;
@@ -66,7 +66,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_crc_matches_known_vectors),
-        cmocka_unit_test(test_crc_at_any_size_and_alignment_matches_reference),
+        cmocka_unit_test(test_crc_matches_reference_at_any_size_and_alignment),
         cmocka_unit_test(test_incremental_crc_matches_single_pass),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -25,7 +25,8 @@ static void check_type(const struct kafka_type *type, int depth)
             assert_true(f->tag > last_tag);
             last_tag = f->tag;
         }
-        if (f->kind == KAFKA_KIND_OPTIONAL) /* Only a tag or a null marker can encode its absence. */
+        /* An optional field must be tagged or nullable, because otherwise its absence cannot be encoded. */
+        if (f->kind == KAFKA_KIND_OPTIONAL)
             assert_true(kafka_field_is_tagged(f) || f->nullable_since <= f->since);
         if (f->of != NULL)
             check_type(f->of(), depth + 1);
@@ -131,7 +132,7 @@ static void test_field_absent_from_version_decodes_to_default(void **state)
     arena_close(&arena);
 }
 
-static void test_string_too_long_for_old_version_fails_to_encode(void **state)
+static void test_encoding_fails_if_string_is_too_long_for_version(void **state)
 {
     struct kafka_find_coordinator_request request = kafka_find_coordinator_request_default;
     char *key = calloc(1, INT16_MAX + 1);
@@ -456,7 +457,7 @@ int main(void)
         cmocka_unit_test(test_documentation_lists_every_api_version),
         cmocka_unit_test(test_random_messages_survive_round_trip),
         cmocka_unit_test(test_field_absent_from_version_decodes_to_default),
-        cmocka_unit_test(test_string_too_long_for_old_version_fails_to_encode),
+        cmocka_unit_test(test_encoding_fails_if_string_is_too_long_for_version),
         cmocka_unit_test(test_encode_with_gaps_omits_record_bytes),
         cmocka_unit_test(test_invalid_string_length_is_rejected),
         cmocka_unit_test(test_invalid_array_count_is_rejected),

@@ -9,7 +9,8 @@
 
 enum { FILLED_ITEMS = 2 };
 
-/* Returns the field's name in Kafka's schemas, which differs from the table's in one case. */
+/* Returns the field's name in Kafka's schemas. For one field, it differs from the name in our message
+ * table. */
 static const char *schema_name(const struct kafka_type *type, const struct kafka_field *f)
 {
     if (strcmp(type->name, "offset_commit_request") == 0 && strcmp(f->name, "generation_id") == 0)

@@ -12,7 +12,7 @@
 static const char *const names[] = {"retention.ms", "retention.bytes", "segment.bytes", "segment.ms", "acks"};
 enum { NAMES = sizeof names / sizeof names[0] };
 
-static void test_typo_returns_nearest_name(void **state)
+static void test_nearest_name_is_suggested_for_typo(void **state)
 {
     (void)state;
     assert_string_equal(nearest_name("retention.m", names, NAMES), "retention.ms");
@@ -22,7 +22,7 @@ static void test_typo_returns_nearest_name(void **state)
     assert_string_equal(nearest_name("ack", names, NAMES), "acks");
 }
 
-static void test_unrelated_name_returns_no_suggestion(void **state)
+static void test_unrelated_name_gets_no_suggestion(void **state)
 {
     (void)state;
     assert_null(nearest_name("zookeeper", names, NAMES));
@@ -30,7 +30,7 @@ static void test_unrelated_name_returns_no_suggestion(void **state)
     assert_null(nearest_name("retention.ms", names, 0));
 }
 
-static void test_very_long_name_returns_no_suggestion(void **state)
+static void test_very_long_name_gets_no_suggestion(void **state)
 {
     (void)state;
     char long_name[4096];
@@ -42,9 +42,9 @@ static void test_very_long_name_returns_no_suggestion(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_typo_returns_nearest_name),
-        cmocka_unit_test(test_unrelated_name_returns_no_suggestion),
-        cmocka_unit_test(test_very_long_name_returns_no_suggestion),
+        cmocka_unit_test(test_nearest_name_is_suggested_for_typo),
+        cmocka_unit_test(test_unrelated_name_gets_no_suggestion),
+        cmocka_unit_test(test_very_long_name_gets_no_suggestion),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

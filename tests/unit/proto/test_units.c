@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-static void test_parse_size_of_valid_text_returns_bytes(void **state)
+static void test_valid_size_is_parsed_into_bytes(void **state)
 {
     (void)state;
     static const struct {
@@ -31,7 +31,7 @@ static void test_parse_size_of_valid_text_returns_bytes(void **state)
     }
 }
 
-static void test_parse_size_of_invalid_text_fails(void **state)
+static void test_invalid_size_is_rejected(void **state)
 {
     (void)state;
     static const char *const cases[] = {"",
@@ -59,8 +59,8 @@ static void test_parse_size_of_invalid_text_fails(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_parse_size_of_valid_text_returns_bytes),
-        cmocka_unit_test(test_parse_size_of_invalid_text_fails),
+        cmocka_unit_test(test_valid_size_is_parsed_into_bytes),
+        cmocka_unit_test(test_invalid_size_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,7 @@
 /* Tests of connecting, the handshake, failure detection and the events that observers receive. */
 #include "tests/unit/rpc/helper_nodes.h"
 
-static void test_link_after_start_is_up_in_both_directions(void **state)
+static void test_link_is_up_in_both_directions_after_start(void **state)
 {
     struct nodes *s = *state;
     for (uint32_t from = 1; from <= NODES; from++) {
@@ -13,7 +13,7 @@ static void test_link_after_start_is_up_in_both_directions(void **state)
     assert_false(rpc_peer_is_up(s->node[1].rpc, 9));
 }
 
-static void test_link_to_killed_process_reports_death_immediately(void **state)
+static void test_killed_peer_is_reported_dead_immediately(void **state)
 {
     struct nodes *s = *state;
     sim_host_kill(s->node[2].host);
@@ -25,7 +25,7 @@ static void test_link_to_killed_process_reports_death_immediately(void **state)
     assert_int_equal(s->node[1].deaths[2], 1);
 }
 
-static void test_link_to_frozen_process_times_out_without_reporting_death(void **state)
+static void test_frozen_peer_times_out_but_is_not_reported_dead(void **state)
 {
     struct nodes *s = *state;
     sim_host_freeze(s->node[2].host);
@@ -36,7 +36,7 @@ static void test_link_to_frozen_process_times_out_without_reporting_death(void *
     assert_int_equal(s->node[1].deaths[2], 0);
 }
 
-static void test_link_reconnect_reports_restart_only_for_new_process(void **state)
+static void test_reconnect_is_reported_as_restart_only_if_peer_process_is_new(void **state)
 {
     struct nodes *s = *state;
     unsigned restarts = s->node[1].restarts[2];
@@ -55,11 +55,12 @@ static bool node_1_reaches_2(void *data)
 }
 
 /* Each attempt costs both nodes a handshake and log lines, so the reconnect rate must be limited. */
-static void test_link_that_breaks_after_each_handshake_backs_off(void **state)
+static void test_reconnects_back_off_if_link_breaks_after_each_handshake(void **state)
 {
     struct nodes *s = *state;
     uint64_t end_ns = sim_now_ns(s->sim) + UINT64_C(10000000000);
-    /* Node 2 must not connect: losing its connection would make node 1 reconnect immediately. */
+    /* Keep node 2 from connecting to node 1. Otherwise node 1 would reconnect immediately whenever that
+     * inbound connection breaks. */
     rpc_set_peer(s->node[2].rpc, 1, "spare", PORT);
     while (sim_now_ns(s->sim) < end_ns) {
         assert_true(sim_run_until(s->sim, UINT64_C(1000000000), node_1_reaches_2, s));
@@ -69,7 +70,7 @@ static void test_link_that_breaks_after_each_handshake_backs_off(void **state)
     assert_in_range(s->node[1].ups[2], 20, 150);
 }
 
-static void test_peer_that_stays_unreachable_is_logged_at_limited_rate(void **state)
+static void test_unreachable_peer_is_logged_at_limited_rate(void **state)
 {
     struct nodes *s = *state;
     rpc_set_peer(s->node[1].rpc, 2, "n2", PORT + 1);
@@ -95,7 +96,7 @@ static void test_handshake_from_other_cluster_is_rejected(void **state)
 }
 
 /* An operator has copied node 1's settings, including its id, to another host. */
-static void test_handshake_with_duplicate_id_prefers_process_at_configured_address(void **state)
+static void test_process_at_configured_address_wins_if_node_id_is_duplicated(void **state)
 {
     struct nodes *s = *state;
     struct test_node *copy = &s->node[0];
@@ -154,7 +155,7 @@ static void test_ping_carries_clock_and_status(void **state)
     assert_false(rpc_peer_status(s->node[1].rpc, 3).disk_is_full);
 }
 
-static void test_feature_level_above_peer_maximum_closes_and_rejects_its_connections(void **state)
+static void test_peer_is_disconnected_and_rejected_if_it_lacks_feature_level(void **state)
 {
     struct nodes *s = *state;
     rpc_set_feature_levels(s->node[2].rpc, (struct feature_range){1, 1});
@@ -181,17 +182,17 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, nodes_set_up, nodes_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_link_after_start_is_up_in_both_directions),
-        TEST(test_link_to_killed_process_reports_death_immediately),
-        TEST(test_link_to_frozen_process_times_out_without_reporting_death),
-        TEST(test_link_reconnect_reports_restart_only_for_new_process),
-        TEST(test_link_that_breaks_after_each_handshake_backs_off),
-        TEST(test_peer_that_stays_unreachable_is_logged_at_limited_rate),
+        TEST(test_link_is_up_in_both_directions_after_start),
+        TEST(test_killed_peer_is_reported_dead_immediately),
+        TEST(test_frozen_peer_times_out_but_is_not_reported_dead),
+        TEST(test_reconnect_is_reported_as_restart_only_if_peer_process_is_new),
+        TEST(test_reconnects_back_off_if_link_breaks_after_each_handshake),
+        TEST(test_unreachable_peer_is_logged_at_limited_rate),
         TEST(test_handshake_from_other_cluster_is_rejected),
-        TEST(test_handshake_with_duplicate_id_prefers_process_at_configured_address),
+        TEST(test_process_at_configured_address_wins_if_node_id_is_duplicated),
         TEST(test_connections_without_handshake_are_limited_and_time_out),
         TEST(test_ping_carries_clock_and_status),
-        TEST(test_feature_level_above_peer_maximum_closes_and_rejects_its_connections),
+        TEST(test_peer_is_disconnected_and_rejected_if_it_lacks_feature_level),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -31,7 +31,7 @@ static void test_probe_of_running_peers_completes_after_round_trip(void **state)
     assert_true(p.saw_2_up);
 }
 
-static void test_probe_after_kill_sees_link_down(void **state)
+static void test_probe_finds_link_down_after_peer_is_killed(void **state)
 {
     struct nodes *s = *state;
     struct probe p;
@@ -43,8 +43,8 @@ static void test_probe_after_kill_sees_link_down(void **state)
     assert_false(p.saw_2_up);
 }
 
-/* Node 3 is frozen, so each round takes the full 50 ms. */
-static void test_probe_during_round_waits_for_next_round(void **state)
+/* Node 3 is frozen, so each round of probes lasts until its 50 ms timeout. */
+static void test_probe_waits_for_next_round_if_one_is_in_progress(void **state)
 {
     struct nodes *s = *state;
     struct probe first, second;
@@ -60,7 +60,7 @@ static void test_probe_during_round_waits_for_next_round(void **state)
     assert_int_equal(second.completions, 1);
 }
 
-static void test_probe_canceled_during_round_allows_close(void **state)
+static void test_rpc_can_close_after_running_probe_is_canceled(void **state)
 {
     struct nodes *s = *state;
     struct probe p;
@@ -77,9 +77,9 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, nodes_set_up, nodes_tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_probe_of_running_peers_completes_after_round_trip),
-        TEST(test_probe_after_kill_sees_link_down),
-        TEST(test_probe_during_round_waits_for_next_round),
-        TEST(test_probe_canceled_during_round_allows_close),
+        TEST(test_probe_finds_link_down_after_peer_is_killed),
+        TEST(test_probe_waits_for_next_round_if_one_is_in_progress),
+        TEST(test_rpc_can_close_after_running_probe_is_canceled),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -62,7 +62,7 @@ static void test_batched_items_share_a_frame_and_keep_their_order(void **state)
     assert_string_equal(inbox.text, "A122/0 A/7 A3/0 B4/0 B5/0 ");
 }
 
-static void test_frames_of_one_iteration_wait_for_one_write_without_copy(void **state)
+static void test_frames_sent_in_one_loop_iteration_share_one_zero_copy_write(void **state)
 {
     struct nodes *s = *state;
     const struct send_queue *q = &peer_find(s->node[1].rpc, 2)->output;
@@ -78,7 +78,7 @@ static void test_frames_of_one_iteration_wait_for_one_write_without_copy(void **
     slice_unref(&payload);
 }
 
-static void test_queue_below_limit_accepts_frame_of_any_size(void **state)
+static void test_send_queue_accepts_frame_of_any_size_while_below_limit(void **state)
 {
     struct nodes *s = *state;
     struct rpc *rpc = s->node[1].rpc;
@@ -96,7 +96,7 @@ static void test_queue_below_limit_accepts_frame_of_any_size(void **state)
     assert_string_equal(inbox.text, "A/1 A/4096 B/0 A/4096 ");
 }
 
-static void test_message_on_blocked_link_fails_and_releases_payload(void **state)
+static void test_sending_on_blocked_link_fails_and_releases_payload(void **state)
 {
     struct nodes *s = *state;
     struct slice payload = filled_slice(10, 0);
@@ -124,9 +124,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_message_without_handler_is_ignored),
         TEST(test_batched_items_share_a_frame_and_keep_their_order),
-        TEST(test_frames_of_one_iteration_wait_for_one_write_without_copy),
-        TEST(test_queue_below_limit_accepts_frame_of_any_size),
-        TEST(test_message_on_blocked_link_fails_and_releases_payload),
+        TEST(test_frames_sent_in_one_loop_iteration_share_one_zero_copy_write),
+        TEST(test_send_queue_accepts_frame_of_any_size_while_below_limit),
+        TEST(test_sending_on_blocked_link_fails_and_releases_payload),
         TEST(test_broadcast_reaches_every_peer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -89,7 +89,7 @@ static void test_request_with_header_and_payload_is_echoed(void **state)
     slice_unref(&r.payload);
 }
 
-static void test_responses_out_of_order_match_their_requests(void **state)
+static void test_out_of_order_responses_match_their_requests(void **state)
 {
     struct nodes *s = *state;
     struct request first, second;
@@ -115,7 +115,7 @@ static void test_response_after_timeout_is_ignored(void **state)
     assert_int_equal(r.status, ERR_TIMED_OUT);
 }
 
-static void test_request_on_broken_link_fails_immediately(void **state)
+static void test_request_fails_immediately_when_link_breaks(void **state)
 {
     struct nodes *s = *state;
     struct request r;
@@ -127,7 +127,7 @@ static void test_request_on_broken_link_fails_immediately(void **state)
     rpc_respond(held[0], 0, NULL); /* Responding is allowed after the close. */
 }
 
-static void test_request_at_close_is_canceled(void **state)
+static void test_close_cancels_pending_request(void **state)
 {
     struct nodes *s = *state;
     struct request r;
@@ -136,7 +136,7 @@ static void test_request_at_close_is_canceled(void **state)
     assert_int_equal(r.status, ERR_CANCELED);
 }
 
-static void test_response_for_previous_process_is_dropped(void **state)
+static void test_response_is_dropped_if_requester_has_restarted(void **state)
 {
     struct nodes *s = *state;
     struct request before, after;
@@ -165,7 +165,7 @@ static void test_request_without_handler_gets_error(void **state)
     assert_int_equal(unknown.status, ERR_UNSUPPORTED);
 }
 
-static void test_body_larger_than_frame_fails_and_keeps_link(void **state)
+static void test_oversized_body_is_rejected_without_closing_link(void **state)
 {
     struct nodes *s = *state;
     struct request r;
@@ -182,7 +182,8 @@ static void test_body_larger_than_frame_fails_and_keeps_link(void **state)
     assert_int_equal(s->node[1].downs[2], 0);
 }
 
-/* With the limits of node 1, two requests of `size` bytes fill the window. */
+/* Checks the sender's flow control. Node 1 must be configured to allow exactly two outstanding requests of
+ * `size` bytes. */
 static void assert_sender_limits(struct nodes *s, size_t size)
 {
     struct request r[3], other = {.req.data = &other, .status = PENDING};
@@ -191,7 +192,7 @@ static void assert_sender_limits(struct nodes *s, size_t size)
     assert_int_equal(send_bytes(s, &r[2], HOLD, 1, LONG_MS), ERR_OVERLOADED);
     assert_int_equal(s->node[1].rpc->counts.outbound_rejections, 1);
     assert_int_equal(count_log_lines(s, "peer=2 direction=outbound requests=2"), 1);
-    /* Each peer has its own window. */
+    /* The limit applies to each peer separately. */
     assert_int_equal(
         rpc_request_send(s->node[1].rpc, &other.req, 3, HOLD, &(struct rpc_body){0}, LONG_MS, on_response),
         0);
@@ -202,22 +203,23 @@ static void assert_sender_limits(struct nodes *s, size_t size)
     node_close(s, &s->node[1]);
 }
 
-static void test_sender_at_request_limit_rejects_until_response(void **state)
+static void test_sender_rejects_requests_while_too_many_are_outstanding(void **state)
 {
     struct nodes *s = *state;
     s->node[1].rpc->options.requests_max = 2;
     assert_sender_limits(s, 1);
 }
 
-static void test_sender_at_byte_limit_rejects_until_response(void **state)
+static void test_sender_rejects_requests_while_too_many_bytes_are_outstanding(void **state)
 {
     struct nodes *s = *state;
     s->node[1].rpc->options.request_bytes_max = 1000;
     assert_sender_limits(s, 600);
 }
 
-/* With the limits of node 2, two requests of `size` bytes fill the window. Neither their timeout nor a
- * reconnect frees it, because the handler still holds them. */
+/* Checks the receiver's flow control. Node 2 must be configured to allow exactly two outstanding requests of
+ * `size` bytes. They still count after a timeout or a reconnect, because the handler has not responded to
+ * them. */
 static void assert_receiver_limits(struct nodes *s, size_t size)
 {
     struct request r[3];
@@ -238,21 +240,21 @@ static void assert_receiver_limits(struct nodes *s, size_t size)
     assert_int_equal(r[2].status, 0);
 }
 
-static void test_receiver_at_request_limit_rejects_until_handler_responds(void **state)
+static void test_receiver_rejects_requests_while_too_many_are_outstanding(void **state)
 {
     struct nodes *s = *state;
     s->node[2].rpc->options.requests_max = 2;
     assert_receiver_limits(s, 1);
 }
 
-static void test_receiver_at_byte_limit_rejects_until_handler_responds(void **state)
+static void test_receiver_rejects_requests_while_too_many_bytes_are_outstanding(void **state)
 {
     struct nodes *s = *state;
     s->node[2].rpc->options.request_bytes_max = 1000;
     assert_receiver_limits(s, 600);
 }
 
-static void test_envelope_out_of_range_is_rejected(void **state)
+static void test_envelope_with_out_of_range_field_is_rejected(void **state)
 {
     struct nodes *s = *state;
     Flotilla__PeerForward request = FLOTILLA__PEER_FORWARD__INIT;
@@ -275,18 +277,18 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, nodes_tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_request_with_header_and_payload_is_echoed),
-        TEST(test_responses_out_of_order_match_their_requests),
+        TEST(test_out_of_order_responses_match_their_requests),
         TEST(test_response_after_timeout_is_ignored),
-        TEST(test_request_on_broken_link_fails_immediately),
-        TEST(test_request_at_close_is_canceled),
-        TEST(test_response_for_previous_process_is_dropped),
+        TEST(test_request_fails_immediately_when_link_breaks),
+        TEST(test_close_cancels_pending_request),
+        TEST(test_response_is_dropped_if_requester_has_restarted),
         TEST(test_request_without_handler_gets_error),
-        TEST(test_body_larger_than_frame_fails_and_keeps_link),
-        TEST(test_sender_at_request_limit_rejects_until_response),
-        TEST(test_sender_at_byte_limit_rejects_until_response),
-        TEST(test_receiver_at_request_limit_rejects_until_handler_responds),
-        TEST(test_receiver_at_byte_limit_rejects_until_handler_responds),
-        TEST(test_envelope_out_of_range_is_rejected),
+        TEST(test_oversized_body_is_rejected_without_closing_link),
+        TEST(test_sender_rejects_requests_while_too_many_are_outstanding),
+        TEST(test_sender_rejects_requests_while_too_many_bytes_are_outstanding),
+        TEST(test_receiver_rejects_requests_while_too_many_are_outstanding),
+        TEST(test_receiver_rejects_requests_while_too_many_bytes_are_outstanding),
+        TEST(test_envelope_with_out_of_range_field_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -94,7 +94,7 @@ static void test_clocks_with_different_offsets_advance_together(void **state)
     assert_int_equal(env_now_ns(a) - a_ns, 5 * SECOND);
 }
 
-static void test_clock_with_repeating_zero_delay_timer_advances(void **state)
+static void test_clock_advances_despite_repeating_zero_delay_timer(void **state)
 {
     struct sim *sim = *state;
     struct env *env = sim_host_env(sim_host_create(sim, "a"));
@@ -187,7 +187,7 @@ static void test_posts_to_running_process_arrive_in_order(void **state)
     assert_int_equal(count, 3);
 }
 
-static void test_random_bytes_with_same_seed_are_equal(void **state)
+static void test_same_seed_gives_same_random_bytes(void **state)
 {
     (void)state;
     uint64_t values[3];
@@ -207,12 +207,12 @@ int main(void)
     const struct CMUnitTest tests[] = {
         WITH_SIM(test_timers_on_different_hosts_fire_in_order),
         WITH_SIM(test_clocks_with_different_offsets_advance_together),
-        WITH_SIM(test_clock_with_repeating_zero_delay_timer_advances),
+        WITH_SIM(test_clock_advances_despite_repeating_zero_delay_timer),
         WITH_SIM(test_callbacks_of_killed_process_do_not_run),
         WITH_SIM(test_timer_of_frozen_process_fires_after_thaw),
         WITH_SIM(test_signal_with_registered_handler_is_delivered),
         WITH_SIM(test_posts_to_running_process_arrive_in_order),
-        cmocka_unit_test(test_random_bytes_with_same_seed_are_equal),
+        cmocka_unit_test(test_same_seed_gives_same_random_bytes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

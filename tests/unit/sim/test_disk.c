@@ -127,7 +127,7 @@ static void test_write_on_full_disk_is_rejected(void **state)
     assert_int_equal(bytes, 10000);
 }
 
-static void test_sync_on_full_thin_disk_fails(void **state)
+static void test_sync_fails_on_full_thin_provisioned_disk(void **state)
 {
     struct fixture *f = *state;
     struct env_file *file = open_file(f, "/x", ENV_WRITE | ENV_CREATE);
@@ -304,7 +304,7 @@ static void test_power_loss_may_drop_unsynced_directory_with_its_files(void **st
 }
 
 /* As on Linux, the pages are clean after the error, so the next sync succeeds without writing them. */
-static void test_sync_after_failed_sync_does_not_persist_the_data(void **state)
+static void test_retrying_failed_sync_does_not_persist_the_data(void **state)
 {
     (void)state;
     unsigned lost = 0;
@@ -463,13 +463,13 @@ int main(void)
     const struct CMUnitTest tests[] = {
         WITH_DISK(test_file_and_directory_operations_follow_posix),
         WITH_DISK(test_write_on_full_disk_is_rejected),
-        WITH_DISK(test_sync_on_full_thin_disk_fails),
+        WITH_DISK(test_sync_fails_on_full_thin_provisioned_disk),
         WITH_DISK(test_unsynced_data_survives_process_kill),
         cmocka_unit_test(test_power_loss_keeps_synced_writes_and_may_tear_unsynced_ones),
         cmocka_unit_test(test_power_loss_may_keep_a_write_and_drop_a_later_one),
         cmocka_unit_test(test_power_loss_may_drop_unsynced_directory_entries),
         cmocka_unit_test(test_power_loss_may_drop_unsynced_directory_with_its_files),
-        cmocka_unit_test(test_sync_after_failed_sync_does_not_persist_the_data),
+        cmocka_unit_test(test_retrying_failed_sync_does_not_persist_the_data),
         WITH_DISK(test_injected_io_errors_leave_file_unchanged),
         WITH_DISK(test_flipped_bit_persists_after_power_loss),
         WITH_DISK(test_job_with_sync_completes_after_disk_latency),

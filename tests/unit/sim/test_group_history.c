@@ -64,7 +64,7 @@ static void test_late_response_to_old_commit_is_accepted(void **state)
     end(&s, NULL);
 }
 
-static void test_start_after_unprocessed_record_is_detected(void **state)
+static void test_member_skipping_unprocessed_record_is_detected(void **state)
 {
     struct fixture s;
     (void)state;
@@ -73,7 +73,7 @@ static void test_start_after_unprocessed_record_is_detected(void **state)
     end(&s, "has not processed offset 10");
 }
 
-static void test_start_before_committed_offset_is_detected(void **state)
+static void test_member_starting_before_committed_offset_is_detected(void **state)
 {
     struct fixture s;
     (void)state;
@@ -84,7 +84,7 @@ static void test_start_before_committed_offset_is_detected(void **state)
 
 /* The member was frozen with a prefetched record and has not learned that another owner has committed
  * since. */
-static void test_frozen_member_starting_before_committed_offset_is_accepted(void **state)
+static void test_frozen_member_may_start_before_committed_offset(void **state)
 {
     struct fixture s;
     (void)state;
@@ -128,9 +128,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_valid_history_is_accepted),
         cmocka_unit_test(test_late_response_to_old_commit_is_accepted),
-        cmocka_unit_test(test_start_after_unprocessed_record_is_detected),
-        cmocka_unit_test(test_start_before_committed_offset_is_detected),
-        cmocka_unit_test(test_frozen_member_starting_before_committed_offset_is_accepted),
+        cmocka_unit_test(test_member_skipping_unprocessed_record_is_detected),
+        cmocka_unit_test(test_member_starting_before_committed_offset_is_detected),
+        cmocka_unit_test(test_frozen_member_may_start_before_committed_offset),
         cmocka_unit_test(test_commit_of_unprocessed_record_is_detected),
         cmocka_unit_test(test_decreasing_committed_offset_is_detected),
         cmocka_unit_test(test_commit_by_superseded_owner_is_detected),

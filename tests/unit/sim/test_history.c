@@ -143,7 +143,7 @@ static void test_duplicate_record_is_detected(void **state)
     history_close(&s.history);
 }
 
-static void test_record_read_at_other_than_acked_offset_is_detected(void **state)
+static void test_mismatch_between_read_and_acked_offset_is_detected(void **state)
 {
     struct fixture s;
     struct record a;
@@ -274,7 +274,7 @@ static void test_unknown_topic_error_for_existing_topic_is_detected(void **state
     history_close(&s.history);
 }
 
-static void test_lost_record_acked_without_offset_is_detected(void **state)
+static void test_loss_is_detected_even_if_ack_had_no_offset(void **state)
 {
     struct fixture s;
     struct record a, b;
@@ -302,7 +302,7 @@ int main(void)
         cmocka_unit_test(test_lost_log_suffix_is_detected),
         cmocka_unit_test(test_different_record_at_same_offset_is_detected),
         cmocka_unit_test(test_duplicate_record_is_detected),
-        cmocka_unit_test(test_record_read_at_other_than_acked_offset_is_detected),
+        cmocka_unit_test(test_mismatch_between_read_and_acked_offset_is_detected),
         cmocka_unit_test(test_modified_record_is_detected),
         cmocka_unit_test(test_read_of_unsent_record_is_detected),
         cmocka_unit_test(test_read_of_rejected_record_is_detected),
@@ -311,7 +311,7 @@ int main(void)
         cmocka_unit_test(test_stale_end_offset_is_detected),
         cmocka_unit_test(test_record_skipped_by_timestamp_seek_is_detected),
         cmocka_unit_test(test_unknown_topic_error_for_existing_topic_is_detected),
-        cmocka_unit_test(test_lost_record_acked_without_offset_is_detected),
+        cmocka_unit_test(test_loss_is_detected_even_if_ack_had_no_offset),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

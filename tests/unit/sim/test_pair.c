@@ -1,5 +1,5 @@
-/* Tests that the nemesis corrupts two of three replicas only while the third is complete, and that the
- * cluster repairs them. */
+/* Tests that the nemesis (the fault injector) corrupts two of three replicas only while the third has all
+ * entries, and that the cluster repairs them. */
 #include "tests/sim/checkers/probe.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/sim/faults/nemesis_pair.h"
@@ -56,7 +56,7 @@ static bool is_repaired(struct cluster_fixture *g)
 }
 
 /* No records are produced, so no segment is sealed. */
-static void test_pair_corruption_without_sealed_segment_is_skipped(void **state)
+static void test_nemesis_does_not_corrupt_two_replicas_without_sealed_segment(void **state)
 {
     (void)state;
     fixture_start(&fixture, 5, 0, 0);
@@ -87,7 +87,7 @@ static void test_two_corrupt_replicas_are_repaired_from_the_third(void **state)
 }
 
 /* With one node down, the third replica might be incomplete. */
-static void test_pair_corruption_with_a_node_down_is_skipped(void **state)
+static void test_nemesis_does_not_corrupt_two_replicas_while_a_node_is_down(void **state)
 {
     (void)state;
     fixture_start(&fixture, 5, 0, 0);
@@ -105,9 +105,9 @@ static void test_pair_corruption_with_a_node_down_is_skipped(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_pair_corruption_without_sealed_segment_is_skipped),
+        cmocka_unit_test(test_nemesis_does_not_corrupt_two_replicas_without_sealed_segment),
         cmocka_unit_test(test_two_corrupt_replicas_are_repaired_from_the_third),
-        cmocka_unit_test(test_pair_corruption_with_a_node_down_is_skipped),
+        cmocka_unit_test(test_nemesis_does_not_corrupt_two_replicas_while_a_node_is_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

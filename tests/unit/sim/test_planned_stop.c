@@ -97,22 +97,22 @@ static void check_with_one_slow_disk(uint64_t seed, unsigned which)
     assert_non_null(find_leader(&fixture).leader);
 }
 
-static void test_graceful_stop_with_slow_first_follower_does_not_stall_producer(void **state)
+static void test_graceful_stop_does_not_stall_producer_if_first_follower_is_slow(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 5; seed++)
         check_with_one_slow_disk(seed, 1);
 }
 
-static void test_graceful_stop_with_slow_second_follower_does_not_stall_producer(void **state)
+static void test_graceful_stop_does_not_stall_producer_if_second_follower_is_slow(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 5; seed++)
         check_with_one_slow_disk(seed, 2);
 }
 
-/* Four syncs are sequential: the candidate's vote, the voter's vote, the new leader's first entry, and the
- * producer's batch. */
+/* The producer waits for four consecutive syncs: the candidate's vote, the voter's vote, the new leader's
+ * first entry, and the producer's batch. */
 static void test_graceful_stop_of_leader_delays_producer_by_four_syncs(void **state)
 {
     (void)state;
@@ -130,8 +130,8 @@ static void test_graceful_stop_of_leader_delays_producer_by_four_syncs(void **st
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_graceful_stop_with_slow_first_follower_does_not_stall_producer),
-        cmocka_unit_test(test_graceful_stop_with_slow_second_follower_does_not_stall_producer),
+        cmocka_unit_test(test_graceful_stop_does_not_stall_producer_if_first_follower_is_slow),
+        cmocka_unit_test(test_graceful_stop_does_not_stall_producer_if_second_follower_is_slow),
         cmocka_unit_test(test_graceful_stop_of_leader_delays_producer_by_four_syncs),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -44,7 +44,7 @@ static struct sim_node *elect_without_the_leader(struct cluster_fixture *g)
     return NULL;
 }
 
-static void test_vote_kept_after_crash_is_accepted(void **state)
+static void test_checker_accepts_vote_that_survives_crash(void **state)
 {
     (void)state;
     fixture_start(&fixture, 1, 0, 0);
@@ -56,7 +56,7 @@ static void test_vote_kept_after_crash_is_accepted(void **state)
     assert_string_equal(fixture.history.violation, "");
 }
 
-static void test_vote_lost_after_crash_is_detected(void **state)
+static void test_checker_detects_vote_lost_in_crash(void **state)
 {
     (void)state;
     fixture_start(&fixture, 1, UINT64_C(1) << SABOTAGE_VOTE_FORGOTTEN, 0);
@@ -67,8 +67,8 @@ static void test_vote_lost_after_crash_is_detected(void **state)
     assert_non_null(strstr(fixture.history.violation, "has lost that vote"));
 }
 
-/* The checker exempts a node whose disk may have lost synced data. */
-static void test_vote_lost_by_exempt_node_is_accepted(void **state)
+/* A forgotten vote is not a violation if the node's disk may have lost synced data. */
+static void test_checker_accepts_lost_vote_if_disk_may_have_lost_data(void **state)
 {
     (void)state;
     fixture_start(&fixture, 1, UINT64_C(1) << SABOTAGE_VOTE_FORGOTTEN, 0);
@@ -98,7 +98,7 @@ static bool finds_unsynced_voter(unsigned guards_off)
     return fixture_run_until(&fixture, 3000, has_unsynced_voter);
 }
 
-static void test_unsynced_vote_is_counted_only_with_guard_disabled(void **state)
+static void test_unsynced_vote_is_counted_only_if_durability_guard_is_disabled(void **state)
 {
     (void)state;
     assert_true(finds_unsynced_voter(GUARD_HOLD_UNTIL_DURABLE));
@@ -109,10 +109,10 @@ static void test_unsynced_vote_is_counted_only_with_guard_disabled(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_vote_kept_after_crash_is_accepted),
-        cmocka_unit_test(test_vote_lost_after_crash_is_detected),
-        cmocka_unit_test(test_vote_lost_by_exempt_node_is_accepted),
-        cmocka_unit_test(test_unsynced_vote_is_counted_only_with_guard_disabled),
+        cmocka_unit_test(test_checker_accepts_vote_that_survives_crash),
+        cmocka_unit_test(test_checker_detects_vote_lost_in_crash),
+        cmocka_unit_test(test_checker_accepts_lost_vote_if_disk_may_have_lost_data),
+        cmocka_unit_test(test_unsynced_vote_is_counted_only_if_durability_guard_is_disabled),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -396,7 +396,8 @@ static void check_recovered_log(struct crash_test *t)
 /* Starts a truncation below the recorded durable index, a case that random timing rarely produces. */
 static void truncate_below_durable_index(struct crash_test *t)
 {
-    /* Wait until the durable index is recorded: one second in the log, and another in the journal. */
+    /* Wait until the journal has recorded the durable index. The log and the journal each delay that by up to
+     * one second. */
     sim_run_for(t->sim, 2500 * MS);
     do_truncate(t);
     sim_run_for(t->sim, prng_below(&t->prng, 2 * MS));
@@ -404,8 +405,8 @@ static void truncate_below_durable_index(struct crash_test *t)
 
 void crash_run_until_crash(struct crash_test *t)
 {
-    /* Often run no operations, which checks that recovery synced the data that a killed process left in the
-     * page cache. */
+    /* A quarter of the runs perform no operations. They check that recovery has synced the data that a killed
+     * process left in the page cache. */
     unsigned operations = prng_below(&t->prng, 4) == 0 ? 0 : (unsigned)prng_below(&t->prng, 80);
 
     for (unsigned i = 0; i < operations; i++) {

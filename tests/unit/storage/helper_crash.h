@@ -75,10 +75,11 @@ void crash_random_operation(struct crash_test *t);
 
 /* Loads the log's contents into `s`. Returns the status of log_load. */
 int crash_load(struct crash_test *t, struct log_state *s);
-/* Fails the test unless `s` is a state that the crash could have left, with all acknowledged entries up to
+/* Fails the test unless `s` is a valid state after the crash and contains all acknowledged entries up to
  * `required_index`. */
 void crash_check_states(struct crash_test *t, const struct log_state *s, uint64_t required_index);
-/* Returns the last acknowledged index that no later state up to `k` has removed. */
+/* Returns the highest acknowledged index that must still exist, given the truncations and resets up to
+ * states[k]. */
 uint64_t crash_last_required_index(const struct crash_test *t, size_t k);
 /* Restarts the history with `s` as its only state, and takes ownership of `s`. */
 void crash_begin_states(struct crash_test *t, struct log_state *s);

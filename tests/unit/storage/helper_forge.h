@@ -2,8 +2,9 @@
 #ifndef TESTS_UNIT_STORAGE_HELPER_FORGE_H
 #define TESTS_UNIT_STORAGE_HELPER_FORGE_H
 
-/* Changes the records in the batches from number `from` on, keeping their sizes, offsets and terms and fixing
- * their checksums. The result resembles another partition's file or an older copy of this one. */
+/* Changes the records of batch number `from` and all later batches. Sizes, offsets and terms stay the same,
+ * and the checksums are recomputed. The result resembles another partition's file or an older copy of this
+ * one. */
 void helper_forge(const char *path, unsigned from);
 
 #endif

@@ -304,7 +304,7 @@ static void fixture_append(struct fixture *f, const struct log_entry *entries, u
 
     a->fixture = f;
     log_append(f->log, &a->req, entries, n, on_append);
-    assert_int_equal(f->appended, before); /* The callback must not run inside the call. */
+    assert_int_equal(f->appended, before); /* The callback must not run synchronously. */
 }
 
 void fixture_data_at(struct fixture *f, unsigned records, size_t value_size, int64_t timestamp_ms)

@@ -56,8 +56,9 @@ struct fixture {
 int fixture_create(void **state); /* cmocka set-up function. Prints the seed. */
 int fixture_destroy(void **state);
 
-void fixture_open(struct fixture *f);                      /* Fails the test on an error. */
-void fixture_open_with(struct fixture *f, unsigned calls); /* Also appends and syncs random entries. */
+void fixture_open(struct fixture *f); /* Fails the test on an error. */
+/* Opens the log, then appends and syncs random entries. */
+void fixture_open_with(struct fixture *f, unsigned calls);
 /* Opens the log, then appends and syncs a barrier and data batches. */
 void fixture_open_filled(struct fixture *f, unsigned batches, unsigned records, size_t value_size);
 void fixture_try_open(struct fixture *f); /* Stores the result in open_status. */

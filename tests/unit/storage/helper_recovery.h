@@ -20,7 +20,7 @@ bool fixture_is_marked_corrupt(struct fixture *f);
 void fixture_expect_corruption(struct fixture *f, uint64_t index);
 /* Opens the log and expects it to end at `last_index`, without corruption. */
 void fixture_expect_unsynced_end(struct fixture *f, uint64_t last_index);
-/* Returns the index of the known end in the journal, or 0 if it is unknown. */
+/* Returns the log's last index before the corruption, as recorded in the journal, or 0 if it is unknown. */
 uint64_t fixture_known_end(struct fixture *f);
 
 #endif

@@ -50,7 +50,7 @@ static void test_data_dir_of_other_node_or_cluster_is_rejected(void **state)
     data_dir_close(dir);
 }
 
-static void test_data_dir_opened_twice_is_locked(void **state)
+static void test_data_dir_cannot_be_opened_twice(void **state)
 {
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -112,7 +112,7 @@ static void write_journal(const struct test_dir *p, uint64_t owner)
 }
 
 /* The journal header also records the directory's owner. */
-static void test_data_dir_with_lost_identity_restores_it_from_journal(void **state)
+static void test_lost_identity_file_is_restored_from_journal(void **state)
 {
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -146,7 +146,7 @@ static void note_group(void *data, uint64_t raft_group_id)
     *(uint64_t *)data += raft_group_id;
 }
 
-static void test_data_dir_with_bit_flip_in_page_cache_opens(void **state)
+static void test_data_dir_opens_despite_bit_flip_in_page_cache(void **state)
 {
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -194,7 +194,7 @@ static void on_made(struct data_dir_make *req)
     ((struct make_wait *)req)->done = true;
 }
 
-static void test_data_dir_make_groups_creates_missing_directories(void **state)
+static void test_data_dir_creates_missing_group_directories(void **state)
 {
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -215,8 +215,8 @@ static void test_data_dir_make_groups_creates_missing_directories(void **state)
     data_dir_close(dir);
 }
 
-/* Later code would assume that the directories are durable. */
-static void test_data_dir_make_groups_after_failed_sync_removes_directories(void **state)
+/* The directories must be removed, because later code assumes that an existing directory is durable. */
+static void test_new_group_directories_are_removed_if_sync_fails(void **state)
 {
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -235,7 +235,7 @@ static void test_data_dir_make_groups_after_failed_sync_removes_directories(void
     data_dir_close(dir);
 }
 
-static void test_data_dir_with_invalid_arguments_is_rejected(void **state)
+static void test_data_dir_open_rejects_invalid_arguments(void **state)
 {
     struct fixture *f = *state;
     struct test_dir p = test_dir_in(f);
@@ -253,15 +253,15 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_data_dir_of_other_node_or_cluster_is_rejected),
-        TEST(test_data_dir_opened_twice_is_locked),
+        TEST(test_data_dir_cannot_be_opened_twice),
         TEST(test_data_dir_with_unrelated_files_is_rejected),
         TEST(test_data_dir_with_corrupt_identity_is_rejected),
-        TEST(test_data_dir_with_bit_flip_in_page_cache_opens),
-        TEST(test_data_dir_with_lost_identity_restores_it_from_journal),
+        TEST(test_data_dir_opens_despite_bit_flip_in_page_cache),
+        TEST(test_lost_identity_file_is_restored_from_journal),
         TEST(test_data_dir_lists_replicas_and_requires_their_journal),
-        TEST(test_data_dir_make_groups_creates_missing_directories),
-        TEST(test_data_dir_make_groups_after_failed_sync_removes_directories),
-        TEST(test_data_dir_with_invalid_arguments_is_rejected),
+        TEST(test_data_dir_creates_missing_group_directories),
+        TEST(test_new_group_directories_are_removed_if_sync_fails),
+        TEST(test_data_dir_open_rejects_invalid_arguments),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -130,7 +130,7 @@ static void filled(struct fixture *f, bool clean)
         fixture_crash(f);
 }
 
-static void test_inspect_of_intact_log_reports_all_batches(void **state)
+static void test_inspect_reports_all_batches_of_intact_log(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -158,7 +158,7 @@ static void test_inspect_of_intact_log_reports_all_batches(void **state)
     assert_true(index_entries > 0 || !clean || s.bytes <= 2 * INDEX_GAP);
 }
 
-static void test_inspect_with_bit_flip_reports_its_position(void **state)
+static void test_inspect_reports_position_of_bit_flip(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -173,7 +173,7 @@ static void test_inspect_with_bit_flip_reports_its_position(void **state)
     assert_true(seen.problem_position <= at);
 }
 
-static void test_inspect_with_missing_segment_reports_corruption(void **state)
+static void test_inspect_reports_missing_segment_as_corruption(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -195,7 +195,7 @@ static void test_inspect_with_missing_segment_reports_corruption(void **state)
     assert_non_null(strstr(seen.last_problem, "missing"));
 }
 
-static void test_inspect_with_forged_segment_reports_corruption(void **state)
+static void test_inspect_reports_forged_segment_as_corruption(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -217,7 +217,7 @@ static void test_inspect_with_forged_segment_reports_corruption(void **state)
     assert_non_null(strstr(seen.last_problem, "older copy"));
 }
 
-static void test_inspect_with_torn_tail_reports_a_note(void **state)
+static void test_inspect_reports_torn_tail_as_note_not_corruption(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -237,7 +237,7 @@ static void test_inspect_with_torn_tail_reports_a_note(void **state)
     assert_int_equal(seen.problem_position, end);
 }
 
-static void test_inspect_of_data_directory_reports_identity_journal_and_logs(void **state)
+static void test_inspect_reports_identity_journal_and_logs_of_data_directory(void **state)
 {
     struct fixture *f = *state;
     struct data_dir *dir;
@@ -283,7 +283,7 @@ static void test_inspect_of_data_directory_reports_identity_journal_and_logs(voi
     data_dir_close(dir);
 }
 
-static void test_inspect_of_unrelated_path_is_rejected(void **state)
+static void test_inspect_rejects_unrelated_path(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -302,13 +302,13 @@ static void test_inspect_of_unrelated_path_is_rejected(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_inspect_of_intact_log_reports_all_batches),
-        TEST(test_inspect_with_bit_flip_reports_its_position),
-        TEST(test_inspect_with_missing_segment_reports_corruption),
-        TEST(test_inspect_with_forged_segment_reports_corruption),
-        TEST(test_inspect_with_torn_tail_reports_a_note),
-        TEST(test_inspect_of_data_directory_reports_identity_journal_and_logs),
-        TEST(test_inspect_of_unrelated_path_is_rejected),
+        TEST(test_inspect_reports_all_batches_of_intact_log),
+        TEST(test_inspect_reports_position_of_bit_flip),
+        TEST(test_inspect_reports_missing_segment_as_corruption),
+        TEST(test_inspect_reports_forged_segment_as_corruption),
+        TEST(test_inspect_reports_torn_tail_as_note_not_corruption),
+        TEST(test_inspect_reports_identity_journal_and_logs_of_data_directory),
+        TEST(test_inspect_rejects_unrelated_path),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -68,7 +68,8 @@ static struct greedy_reader *start_reader(struct fixture *f, unsigned i, enum th
     return r;
 }
 
-/* Runs with 100 appends per second of the given latency, or with none if it is 0. */
+/* Runs the simulation with 100 appends per second, each of which takes `latency_ns`. If that is 0, there are
+ * no appends. */
 static void run(struct fixture *f, unsigned seconds, uint64_t latency_ns)
 {
     for (unsigned i = 0; i < READERS; i++)
@@ -83,7 +84,7 @@ static void run(struct fixture *f, unsigned seconds, uint64_t latency_ns)
 #define assert_about(value, expected)                                                                        \
     assert_in_range(value, UINT64_C(95) * (expected) / 100, UINT64_C(105) * (expected) / 100)
 
-static void test_throttle_beside_fast_appends_runs_at_maximum_from_the_start(void **state)
+static void test_throttle_starts_at_maximum_rate_while_appends_are_fast(void **state)
 {
     struct fixture *f = *state;
     run(f, 1, fast_ns);
@@ -92,7 +93,7 @@ static void test_throttle_beside_fast_appends_runs_at_maximum_from_the_start(voi
     assert_about(r->bytes, MAX);
 }
 
-static void test_throttle_under_congestion_falls_to_minimum_and_recovers(void **state)
+static void test_throttle_falls_to_minimum_under_congestion_and_recovers(void **state)
 {
     struct fixture *f = *state;
     run(f, 1, fast_ns);
@@ -105,7 +106,7 @@ static void test_throttle_under_congestion_falls_to_minimum_and_recovers(void **
     assert_about(r->bytes, MAX);
 }
 
-static void test_throttle_on_disk_that_is_always_slow_stays_at_maximum(void **state)
+static void test_throttle_stays_at_maximum_if_disk_is_always_slow(void **state)
 {
     struct fixture *f = *state;
     run(f, 1, slow_ns);
@@ -114,7 +115,7 @@ static void test_throttle_on_disk_that_is_always_slow_stays_at_maximum(void **st
     assert_about(r->bytes, MAX);
 }
 
-static void test_throttle_urgent_io_runs_at_maximum_and_leaves_others_the_minimum(void **state)
+static void test_throttle_gives_maximum_rate_to_urgent_io_and_minimum_to_other_io(void **state)
 {
     struct fixture *f = *state;
     struct greedy_reader *normal = start_reader(f, 0, THROTTLE_NORMAL);
@@ -125,7 +126,7 @@ static void test_throttle_urgent_io_runs_at_maximum_and_leaves_others_the_minimu
     assert_about(normal->bytes, MIN);
 }
 
-static void test_throttle_new_limits_apply_to_waiting_requests(void **state)
+static void test_throttle_applies_new_limits_to_waiting_requests(void **state)
 {
     struct fixture *f = *state;
     struct greedy_reader *r = start_reader(f, 0, THROTTLE_NORMAL);
@@ -138,7 +139,7 @@ static void test_throttle_new_limits_apply_to_waiting_requests(void **state)
     assert_about(r->bytes, 2 * MAX);
 }
 
-static void test_throttle_wrong_estimate_is_corrected_on_release(void **state)
+static void test_throttle_corrects_wrong_size_estimate_on_release(void **state)
 {
     struct fixture *f = *state;
     struct greedy_reader *r = start_reader(f, 0, THROTTLE_NORMAL);
@@ -150,7 +151,7 @@ static void test_throttle_wrong_estimate_is_corrected_on_release(void **state)
     assert_about(r->bytes, MAX);
 }
 
-static void test_throttle_canceled_request_leaves_equal_shares_to_the_others(void **state)
+static void test_throttle_shares_rate_equally_after_request_is_canceled(void **state)
 {
     struct fixture *f = *state;
     for (unsigned i = 0; i < READERS; i++)
@@ -165,20 +166,20 @@ static void test_throttle_canceled_request_leaves_equal_shares_to_the_others(voi
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_throttle_beside_fast_appends_runs_at_maximum_from_the_start,
+        cmocka_unit_test_setup_teardown(test_throttle_starts_at_maximum_rate_while_appends_are_fast, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_throttle_falls_to_minimum_under_congestion_and_recovers, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_throttle_stays_at_maximum_if_disk_is_always_slow, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_throttle_gives_maximum_rate_to_urgent_io_and_minimum_to_other_io,
                                         set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_throttle_under_congestion_falls_to_minimum_and_recovers, set_up,
+        cmocka_unit_test_setup_teardown(test_throttle_applies_new_limits_to_waiting_requests, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(test_throttle_on_disk_that_is_always_slow_stays_at_maximum, set_up,
+        cmocka_unit_test_setup_teardown(test_throttle_corrects_wrong_size_estimate_on_release, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(test_throttle_urgent_io_runs_at_maximum_and_leaves_others_the_minimum,
-                                        set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_throttle_new_limits_apply_to_waiting_requests, set_up,
+        cmocka_unit_test_setup_teardown(test_throttle_shares_rate_equally_after_request_is_canceled, set_up,
                                         tear_down),
-        cmocka_unit_test_setup_teardown(test_throttle_wrong_estimate_is_corrected_on_release, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_throttle_canceled_request_leaves_equal_shares_to_the_others,
-                                        set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,8 +10,8 @@
 
 enum { LIMIT_S = PAUSE_LIMIT_MS / 1000 };
 
-/* Samples two partitions once per second, both ends included. Partition 0 always advances; partition 1 stays
- * at `stalled_at`. */
+/* Samples two partitions once per second, from `from_s` to `to_s` inclusive. Partition 0 always advances;
+ * partition 1 stays at `stalled_at`. */
 static void sample_stall(struct pause_meter *meter, uint64_t from_s, uint64_t to_s, uint64_t stalled_at,
                          uint64_t available_since_ns)
 {
@@ -20,7 +20,7 @@ static void sample_stall(struct pause_meter *meter, uint64_t from_s, uint64_t to
     }
 }
 
-static void test_pause_of_one_partition_over_limit_fails(void **state)
+static void test_check_fails_if_one_partition_pauses_too_long(void **state)
 {
     (void)state;
     struct pause_meter meter = {.partitions = 2};
@@ -35,7 +35,7 @@ static void test_pause_of_one_partition_over_limit_fails(void **state)
     assert_int_equal(meter.longest_partition, 1);
 }
 
-static void test_pause_without_any_progress_counts_from_start_of_service(void **state)
+static void test_pause_counts_from_start_of_service_if_partition_never_advances(void **state)
 {
     (void)state;
     struct pause_meter meter = {.partitions = 2};
@@ -43,7 +43,7 @@ static void test_pause_without_any_progress_counts_from_start_of_service(void **
     assert_int_equal(meter.longest_ns, 7 * SECOND_NS);
 }
 
-static void test_pause_across_outage_counts_each_side_separately(void **state)
+static void test_pauses_before_and_after_outage_are_measured_separately(void **state)
 {
     (void)state;
     struct pause_meter meter = {.partitions = 2};
@@ -55,7 +55,7 @@ static void test_pause_across_outage_counts_each_side_separately(void **state)
     assert_int_equal(meter.longest_ns, 5 * SECOND_NS);
 }
 
-static void test_pause_between_late_samples_with_progress_is_zero(void **state)
+static void test_no_pause_is_counted_if_partition_advanced_between_samples(void **state)
 {
     (void)state;
     struct pause_meter meter = {.partitions = 2};
@@ -67,10 +67,10 @@ static void test_pause_between_late_samples_with_progress_is_zero(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_pause_of_one_partition_over_limit_fails),
-        cmocka_unit_test(test_pause_without_any_progress_counts_from_start_of_service),
-        cmocka_unit_test(test_pause_across_outage_counts_each_side_separately),
-        cmocka_unit_test(test_pause_between_late_samples_with_progress_is_zero),
+        cmocka_unit_test(test_check_fails_if_one_partition_pauses_too_long),
+        cmocka_unit_test(test_pause_counts_from_start_of_service_if_partition_never_advances),
+        cmocka_unit_test(test_pauses_before_and_after_outage_are_measured_separately),
+        cmocka_unit_test(test_no_pause_is_counted_if_partition_advanced_between_samples),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,7 +7,7 @@
 
 enum { SELF = 2 };
 
-static void test_followers_first_build_lists_other_replicas_in_order(void **state)
+static void test_follower_list_contains_other_replicas_in_order(void **state)
 {
     (void)state;
     struct followers followers = {0};
@@ -20,7 +20,7 @@ static void test_followers_first_build_lists_other_replicas_in_order(void **stat
     followers_close(&followers);
 }
 
-static void test_followers_rebuild_keeps_state_by_node_id(void **state)
+static void test_rebuilding_follower_list_keeps_state_of_each_node(void **state)
 {
     (void)state;
     struct followers followers = {0};
@@ -41,8 +41,8 @@ static void test_followers_rebuild_keeps_state_by_node_id(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_followers_first_build_lists_other_replicas_in_order),
-        cmocka_unit_test(test_followers_rebuild_keeps_state_by_node_id),
+        cmocka_unit_test(test_follower_list_contains_other_replicas_in_order),
+        cmocka_unit_test(test_rebuilding_follower_list_keeps_state_of_each_node),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

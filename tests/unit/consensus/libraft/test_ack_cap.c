@@ -1,5 +1,6 @@
-/* Reproduces, on simulated nodes, the defect that guard G1 prevents. An old leader's stale suffix counts as a
- * match, so the new leader acknowledges records that no other node has. */
+/* Reproduces, on simulated nodes, the libraft defect that the ack_cap guard (G1) prevents. A former leader
+ * reports its stale log suffix as matching the new leader's log, so the new leader acknowledges records that
+ * no other node has. */
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/consensus/helper_cluster.h"
 #include <setjmp.h>
@@ -119,14 +120,14 @@ static unsigned copies_when_acknowledged(unsigned guards, uint64_t seed)
     return copies;
 }
 
-static void test_acked_record_with_ack_cap_is_on_majority(void **state)
+static void test_acked_record_is_on_majority_with_ack_cap_guard(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++)
         assert_true(copies_when_acknowledged(GUARD_ALL, seed) >= 2);
 }
 
-static void test_acked_record_without_ack_cap_is_on_one_node(void **state)
+static void test_acked_record_is_on_only_one_node_without_ack_cap_guard(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 10; seed++)
@@ -136,8 +137,8 @@ static void test_acked_record_without_ack_cap_is_on_one_node(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_acked_record_with_ack_cap_is_on_majority),
-        cmocka_unit_test(test_acked_record_without_ack_cap_is_on_one_node),
+        cmocka_unit_test(test_acked_record_is_on_majority_with_ack_cap_guard),
+        cmocka_unit_test(test_acked_record_is_on_only_one_node_without_ack_cap_guard),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

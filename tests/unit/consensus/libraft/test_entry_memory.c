@@ -13,8 +13,9 @@ enum { NODES = 3, GROUPS = 12, OWN_BYTES = 256 << 10, TOTAL_BYTES = 2 << 20, PAY
 static struct simulated simulated;
 static struct test_cluster *const cluster = &simulated.cluster;
 
-/* However much one Raft group uses, each keeps a share of the second half of the total. */
-static void test_budget_above_half_of_total_is_shared_equally(void **state)
+/* Once more than half of the node's limit is in use, each Raft group's budget is an equal share of the other
+ * half, however much the other groups use. */
+static void test_groups_get_equal_memory_budgets_once_half_of_total_is_used(void **state)
 {
     struct consensus consensus;
     struct raft_group group = {.entry_memory_bytes = OWN_BYTES};
@@ -116,7 +117,7 @@ static uint64_t applied_bytes_in_memory(const struct raft_group *g)
     return bytes;
 }
 
-static void test_entry_memory_under_load_stays_within_total(void **state)
+static void test_entry_memory_stays_within_node_limit_under_load(void **state)
 {
     (void)state;
     uint64_t peak_bytes = load_all(300);
@@ -133,7 +134,7 @@ static void test_entry_memory_under_load_stays_within_total(void **state)
 }
 
 /* Entries that are loaded at startup count towards the limit too. */
-static void test_entry_memory_after_restart_stays_within_total(void **state)
+static void test_entry_memory_stays_within_node_limit_after_restart(void **state)
 {
     (void)state;
     load_all(300);
@@ -149,10 +150,10 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_budget_above_half_of_total_is_shared_equally),
+        cmocka_unit_test(test_groups_get_equal_memory_budgets_once_half_of_total_is_used),
         cmocka_unit_test(test_large_snapshot_postpones_next_snapshot),
-        TEST(test_entry_memory_under_load_stays_within_total),
-        TEST(test_entry_memory_after_restart_stays_within_total),
+        TEST(test_entry_memory_stays_within_node_limit_under_load),
+        TEST(test_entry_memory_stays_within_node_limit_after_restart),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
-/* Tests each guard function on a hand-built libraft struct: which messages it passes, which fields it
- * changes, and that it can be disabled. The simulator shows that the defects are real. */
+/* Tests the guards, which work around defects in libraft, on a hand-built libraft struct. The tests check
+ * which messages each guard passes, which fields it changes, and that it can be disabled. The simulator shows
+ * that the defects are real. */
 #include "node/consensus/libraft/configuration.h"
 #include "node/consensus/libraft/instance.h"
 #include "node/env/env_ops.h"
@@ -83,7 +84,7 @@ static struct message result_of(uint64_t term, uint64_t rejected)
     return message;
 }
 
-static void test_ack_cap_limits_response_to_verified_index(void **state)
+static void test_follower_acknowledges_only_entries_known_to_match_leader(void **state)
 {
     (void)state;
     struct message heartbeat = append_of(5, 10, 0);
@@ -118,7 +119,7 @@ static void test_ack_cap_limits_response_to_verified_index(void **state)
     assert_int_equal(result.last_log_index, 99);
 }
 
-static void test_own_term_commit_holds_responses_until_barrier_is_stored(void **state)
+static void test_leader_holds_responses_until_first_entry_of_its_term_is_stored(void **state)
 {
     (void)state;
     struct message result = result_of(5, 0);
@@ -140,7 +141,7 @@ static void test_own_term_commit_holds_responses_until_barrier_is_stored(void **
     assert_false(guard_own_term_commit(&instance, &result));
 }
 
-static void test_term_hold_delays_newer_term_during_writes(void **state)
+static void test_message_with_newer_term_is_held_while_writes_are_pending(void **state)
 {
     (void)state;
     struct message newer = append_of(6, 0, 0), same = append_of(5, 0, 0), vote = {.raft_group_id = 1},
@@ -165,7 +166,7 @@ static void test_term_hold_delays_newer_term_during_writes(void **state)
     queue_remove(&newer.node);
 }
 
-static void test_tick_gate_skips_follower_tick_during_writes(void **state)
+static void test_follower_skips_tick_while_writes_are_pending(void **state)
 {
     (void)state;
     assert_false(guard_tick_gate(&instance));
@@ -175,7 +176,7 @@ static void test_tick_gate_skips_follower_tick_during_writes(void **state)
     assert_false(guard_tick_gate(&instance));
 }
 
-static void test_release_step_delays_completion_until_majority(void **state)
+static void test_leader_delays_append_completion_until_majority_has_entries(void **state)
 {
     (void)state;
     struct append_op op = {.first = 21, .last = 30, .durable = true};
@@ -200,7 +201,7 @@ static void test_release_step_delays_completion_until_majority(void **state)
     assert_false(guard_release_step(&instance, &op));
 }
 
-static void test_backoff_hint_on_conflict_reports_commit_index(void **state)
+static void test_follower_reports_commit_index_as_hint_on_log_conflict(void **state)
 {
     (void)state;
     struct message append = append_of(5, 30, 1);
@@ -215,7 +216,7 @@ static void test_backoff_hint_on_conflict_reports_commit_index(void **state)
     assert_int_equal(result.last_log_index, 20);
 }
 
-static void test_one_vote_drops_second_candidate_during_transfer(void **state)
+static void test_vote_request_of_second_candidate_is_dropped_during_transfer(void **state)
 {
     (void)state;
     struct message vote = {.raft_group_id = 1};
@@ -269,7 +270,7 @@ static void test_single_voter_guard_applies_only_to_sole_voter(void **state)
     raft_configuration_close(&single);
 }
 
-static void test_immediate_retry_after_rejection_resets_send_time(void **state)
+static void test_leader_retries_immediately_after_rejected_append(void **state)
 {
     (void)state;
     struct message rejected = result_of(5, 7), accepted = result_of(5, 0);
@@ -322,15 +323,16 @@ static void test_log_start_guard_removes_entries_covered_by_snapshot(void **stat
     assert_int_equal(a->n_entries, 0);
     assert_null(a->entries);
     assert_int_equal(a->leader_commit, 20);
-    /* An entry with a newer term than the snapshot passes that term on, so that libraft detects the
-     * conflict. */
+    /* If a removed entry has a newer term than the snapshot, that term becomes prev_log_term, so libraft
+     * detects the conflict. */
     a = entries_from(&message, 14, 2);
     a->entries[1].term = 4;
     guard_log_start(&instance, &message);
     assert_int_equal(a->prev_log_index, 20);
     assert_int_equal(a->prev_log_term, 4);
     assert_int_equal(consensus_guard_counts(&consensus)[13], 3);
-    /* A message is unchanged if it starts in memory, if its term is old, or if nothing has been compacted. */
+    /* A message is unchanged if its entries are still in the follower's memory, if its term is old, or if
+     * nothing has been compacted. */
     entries_from(&message, 16, 2);
     guard_log_start(&instance, &message);
     message_clear(&message);
@@ -350,17 +352,17 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_ack_cap_limits_response_to_verified_index),
-        TEST(test_own_term_commit_holds_responses_until_barrier_is_stored),
-        TEST(test_term_hold_delays_newer_term_during_writes),
-        TEST(test_tick_gate_skips_follower_tick_during_writes),
-        TEST(test_release_step_delays_completion_until_majority),
-        TEST(test_backoff_hint_on_conflict_reports_commit_index),
-        TEST(test_one_vote_drops_second_candidate_during_transfer),
+        TEST(test_follower_acknowledges_only_entries_known_to_match_leader),
+        TEST(test_leader_holds_responses_until_first_entry_of_its_term_is_stored),
+        TEST(test_message_with_newer_term_is_held_while_writes_are_pending),
+        TEST(test_follower_skips_tick_while_writes_are_pending),
+        TEST(test_leader_delays_append_completion_until_majority_has_entries),
+        TEST(test_follower_reports_commit_index_as_hint_on_log_conflict),
+        TEST(test_vote_request_of_second_candidate_is_dropped_during_transfer),
         TEST(test_uncommitted_configuration_postpones_snapshot),
         TEST(test_prevote_rejection_carries_at_least_current_term),
         TEST(test_single_voter_guard_applies_only_to_sole_voter),
-        TEST(test_immediate_retry_after_rejection_resets_send_time),
+        TEST(test_leader_retries_immediately_after_rejected_append),
         TEST(test_log_start_guard_removes_entries_covered_by_snapshot),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

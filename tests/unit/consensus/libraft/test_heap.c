@@ -43,7 +43,7 @@ static void test_freeing_batch_releases_all_slices(void **state)
 
 /* This imitates libraft, which copies each received entry bytewise into a new block and then frees the
  * batch. */
-static void test_adopted_copy_owns_one_reference(void **state)
+static void test_entry_copied_by_libraft_owns_one_reference(void **state)
 {
     (void)state;
     struct slice bytes = slice_copy("batch", 5);
@@ -84,7 +84,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_freeing_entry_releases_its_slice),
         cmocka_unit_test(test_freeing_batch_releases_all_slices),
-        cmocka_unit_test(test_adopted_copy_owns_one_reference),
+        cmocka_unit_test(test_entry_copied_by_libraft_owns_one_reference),
         cmocka_unit_test(test_plain_blocks_behave_like_malloc),
     };
     return cmocka_run_group_tests(tests, set_up, NULL);

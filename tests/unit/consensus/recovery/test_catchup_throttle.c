@@ -1,4 +1,4 @@
-/* The speed and the order of catch-ups, in simulated time. */
+/* Tests the speed and the order of catch-ups, in simulated time. */
 #include "node/consensus/consensus_internal.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
@@ -51,7 +51,7 @@ static void fill(unsigned group)
     }
 }
 
-/* Runs for 10 ms, optionally beside a producer of 100 small records per second. */
+/* Runs for 10 ms. If `has_producer` is true, a producer writes 100 small records per second meanwhile. */
 static void step(bool has_producer)
 {
     struct test_node *leader = cluster_leader(cluster, LIVE);
@@ -99,7 +99,7 @@ static unsigned refill_ms(bool has_producer)
     return ms;
 }
 
-static void test_refill_beside_light_producer_takes_at_most_twice_the_idle_time(void **state)
+static void test_light_load_at_most_doubles_catchup_time_of_wiped_replica(void **state)
 {
     (void)state;
     open_cluster(3);
@@ -109,8 +109,9 @@ static void test_refill_beside_light_producer_takes_at_most_twice_the_idle_time(
     assert_in_range(refill_ms(true), 1, 2 * idle_ms);
 }
 
-/* The leader's probe backoff for the follower's previous process must not delay the new process. */
-static void test_refill_repeated_on_idle_partition_is_not_delayed(void **state)
+/* The leader backs off while it probes an unresponsive follower. That backoff must not delay the catch-up
+ * after the follower restarts. */
+static void test_catchup_of_idle_partition_is_not_delayed_after_repeated_wipes(void **state)
 {
     (void)state;
     open_cluster(3);
@@ -138,13 +139,13 @@ static unsigned congested_half_ms(unsigned nodes)
     return ms;
 }
 
-static void test_catchup_without_spare_replica_runs_at_maximum_despite_congestion(void **state)
+static void test_catchup_ignores_congestion_if_partition_has_no_spare_replica(void **state)
 {
     (void)state;
     assert_in_range(congested_half_ms(3), 700, 1100);
 }
 
-static void test_catchup_with_spare_replica_slows_to_minimum_under_congestion(void **state)
+static void test_catchup_slows_under_congestion_if_partition_has_spare_replica(void **state)
 {
     (void)state;
     assert_in_range(congested_half_ms(5), 5000, 8500);
@@ -155,8 +156,8 @@ static bool has_caught_up(unsigned group)
     return cluster->nodes[BEHIND].groups[group].next_offset > 0;
 }
 
-/* Of five replicas, LIVE has four in sync and OLD only three. */
-static void test_catchup_of_most_endangered_partition_runs_first(void **state)
+/* Both Raft groups have five replicas. The group LIVE has four in sync, and the group OLD only three. */
+static void test_partition_with_fewest_in_sync_replicas_catches_up_first(void **state)
 {
     (void)state;
     open_cluster(5);
@@ -180,16 +181,16 @@ static void test_catchup_of_most_endangered_partition_runs_first(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_refill_beside_light_producer_takes_at_most_twice_the_idle_time,
-                                        set_up, simulated_tear_down),
-        cmocka_unit_test_setup_teardown(test_catchup_without_spare_replica_runs_at_maximum_despite_congestion,
-                                        set_up, simulated_tear_down),
-        cmocka_unit_test_setup_teardown(test_catchup_with_spare_replica_slows_to_minimum_under_congestion,
-                                        set_up, simulated_tear_down),
-        cmocka_unit_test_setup_teardown(test_catchup_of_most_endangered_partition_runs_first, set_up,
+        cmocka_unit_test_setup_teardown(test_light_load_at_most_doubles_catchup_time_of_wiped_replica, set_up,
                                         simulated_tear_down),
-        cmocka_unit_test_setup_teardown(test_refill_repeated_on_idle_partition_is_not_delayed, set_up,
+        cmocka_unit_test_setup_teardown(test_catchup_ignores_congestion_if_partition_has_no_spare_replica,
+                                        set_up, simulated_tear_down),
+        cmocka_unit_test_setup_teardown(test_catchup_slows_under_congestion_if_partition_has_spare_replica,
+                                        set_up, simulated_tear_down),
+        cmocka_unit_test_setup_teardown(test_partition_with_fewest_in_sync_replicas_catches_up_first, set_up,
                                         simulated_tear_down),
+        cmocka_unit_test_setup_teardown(test_catchup_of_idle_partition_is_not_delayed_after_repeated_wipes,
+                                        set_up, simulated_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

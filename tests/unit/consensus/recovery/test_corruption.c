@@ -118,8 +118,8 @@ static void on_last_read(struct log_range_req *req, int status)
     req->cb = NULL;
 }
 
-/* The leader never acknowledged the entries that were not durable on it, so no other node needs to have them.
- * After the corruption it votes for a candidate that lacks only those entries. */
+/* The leader's log is corrupted while it has unsynced entries. It never acknowledged those entries, so no
+ * other node needs to have them, and it may vote for a candidate that lacks only them. */
 static void test_corrupt_replica_votes_for_candidate_lacking_only_unsynced_entries(void **state)
 {
     (void)state;
@@ -174,7 +174,7 @@ static void test_failed_replica_keeps_corrupt_flag(void **state)
 
 /* The replica's own snapshot is newer than the one that it receives, so the entries between the two are
  * applied again. */
-static void test_repair_with_older_snapshot_reapplies_entries(void **state)
+static void test_repair_reapplies_entries_if_received_snapshot_is_older(void **state)
 {
     (void)state;
     simulated_fill(&simulated);
@@ -223,7 +223,7 @@ static void test_corrupt_replica_does_not_elect_lagging_replica(void **state)
     simulated_settle(&simulated);
 }
 
-static void test_corrupt_replica_without_known_log_end_does_not_vote(void **state)
+static void test_corrupt_replica_does_not_vote_if_its_former_log_end_is_unknown(void **state)
 {
     (void)state;
     simulated_fill(&simulated);
@@ -237,9 +237,10 @@ static void test_corrupt_replica_without_known_log_end_does_not_vote(void **stat
     simulated_await_repair(&simulated, victim);
 }
 
-/* The journal predates the latest terms, so the replica's votes in them are unknown. The truncated log no
- * longer contains those terms, but its recorded end position does. */
-static void test_corrupt_replica_with_outdated_journal_does_not_vote(void **state)
+/* The journal is replaced with an old copy, so the replica does not know how it voted in recent terms. The
+ * entries of those terms are truncated because of the corruption. The replica must still notice that the
+ * journal is outdated, from the term at which its log ended before the truncation. */
+static void test_corrupt_replica_does_not_vote_if_its_journal_is_outdated(void **state)
 {
     (void)state;
     struct journal_group before;
@@ -291,8 +292,9 @@ static bool has_first_entry_of_term(void *data)
     return log_last_term(log_of(h->victim)) == log_last_term(log_of(h->to));
 }
 
-/* A follower learns of a new term from its first entry, and loses power right then. That must not be mistaken
- * for an outdated journal: the term is in the journal before the entry is in the log. */
+/* A follower first learns of a new term by receiving an entry of that term, and immediately loses power.
+ * After the restart its journal must not look outdated, so the term must reach the journal before the entry
+ * reaches the log. */
 static void test_power_loss_at_term_change_does_not_mark_replica_corrupt(void **state)
 {
     enum { ROUNDS = 40, STEP_NS = 100000 };
@@ -345,7 +347,7 @@ static bool has_started_truncation(void *data)
 
 /* Both corrupt replicas lose power while they truncate their logs, at a different moment in each round. They
  * must still remember where their logs ended. */
-static void test_power_loss_during_truncation_keeps_known_log_end(void **state)
+static void test_replica_remembers_former_log_end_after_power_loss_in_truncation(void **state)
 {
     enum { ROUNDS = 6, STEP_NS = 800000 };
     (void)state;
@@ -446,7 +448,7 @@ static void test_replica_that_discarded_its_log_still_votes(void **state)
 }
 
 /* One replica has discarded its log and another one is corrupt, but no data is lost. */
-static void test_discarded_log_and_corrupt_log_elect_intact_replica(void **state)
+static void test_intact_replica_is_elected_when_other_logs_are_discarded_or_corrupt(void **state)
 {
     (void)state;
     unsigned victim = begin_to_start_over();
@@ -460,7 +462,7 @@ static void test_discarded_log_and_corrupt_log_elect_intact_replica(void **state
     simulated_await_repair(&simulated, victim);
 }
 
-/* A wiped replica knows no term. That must not be mistaken for being up to date. */
+/* A wiped replica has no stored term. It must not conclude from this that it is up to date. */
 static void test_wiped_replica_waits_for_intact_leader(void **state)
 {
     (void)state;
@@ -511,16 +513,16 @@ int main(void)
             test_corrupt_replica_votes_for_candidate_lacking_only_unsynced_entries, set_up,
             simulated_tear_down),
         TEST(test_failed_replica_keeps_corrupt_flag),
-        WITH_SNAPSHOTS(test_repair_with_older_snapshot_reapplies_entries),
+        WITH_SNAPSHOTS(test_repair_reapplies_entries_if_received_snapshot_is_older),
         TEST(test_corrupt_replica_does_not_elect_lagging_replica),
-        TEST(test_corrupt_replica_without_known_log_end_does_not_vote),
-        TEST(test_corrupt_replica_with_outdated_journal_does_not_vote),
+        TEST(test_corrupt_replica_does_not_vote_if_its_former_log_end_is_unknown),
+        TEST(test_corrupt_replica_does_not_vote_if_its_journal_is_outdated),
         TEST(test_power_loss_at_term_change_does_not_mark_replica_corrupt),
         TEST(test_two_corrupt_replicas_elect_intact_third),
-        TEST(test_power_loss_during_truncation_keeps_known_log_end),
+        TEST(test_replica_remembers_former_log_end_after_power_loss_in_truncation),
         TEST(test_repair_completes_despite_leader_restarts),
         WITH_SNAPSHOTS(test_replica_that_discarded_its_log_still_votes),
-        WITH_SNAPSHOTS(test_discarded_log_and_corrupt_log_elect_intact_replica),
+        WITH_SNAPSHOTS(test_intact_replica_is_elected_when_other_logs_are_discarded_or_corrupt),
         TEST(test_wiped_replica_waits_for_intact_leader),
         TEST(test_failing_disk_stops_only_its_replica),
     };

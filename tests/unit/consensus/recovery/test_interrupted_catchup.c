@@ -87,7 +87,7 @@ static void test_fetched_entries_are_not_loaded_after_restart(void **state)
 }
 
 /* The catch-up resumes after the fetched entries, and does not fetch them again. */
-static void test_catchup_after_restart_resumes_without_refetching(void **state)
+static void test_catchup_resumes_after_restart_without_refetching(void **state)
 {
     (void)state;
     uint64_t twice = 0;
@@ -125,7 +125,7 @@ static void check_entries_survive_restart(void)
     simulated_settle(&simulated);
 }
 
-static void test_fetched_entries_after_install_survive_restart(void **state)
+static void test_fetched_entries_survive_restart_once_snapshot_is_installed(void **state)
 {
     (void)state;
     fetch_more_than(BATCHES / 2);
@@ -185,8 +185,8 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_fetched_entries_are_not_loaded_after_restart),
-        TEST(test_catchup_after_restart_resumes_without_refetching),
-        TEST(test_fetched_entries_after_install_survive_restart),
+        TEST(test_catchup_resumes_after_restart_without_refetching),
+        TEST(test_fetched_entries_survive_restart_once_snapshot_is_installed),
         TEST(test_entries_that_replace_fetched_entries_survive_restart),
         TEST(test_catchup_completes_after_serving_replica_reopens),
         TEST(test_catchup_waits_for_journal_without_polling),

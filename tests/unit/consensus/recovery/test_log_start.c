@@ -1,6 +1,6 @@
 /* A leader may keep more of the log in memory than a follower, and may resend entries. An AppendEntries can
- * therefore start at an entry that the follower has compacted (guard G13). These tests use simulated
- * disks. */
+ * therefore start at an entry that the follower has compacted. The log_start guard (G13) keeps libraft from
+ * appending such entries again. These tests use simulated disks. */
 #include "node/consensus/libraft/instance.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
@@ -49,8 +49,8 @@ static bool has_sent(void *data)
            *(raft_time *)data;
 }
 
-/* Resets the leader's progress for the follower, as a late response or one from an empty process would. This
- * happens between two heartbeats, so no response in flight corrects it immediately. */
+/* Moves the leader's next index for the follower back, as a delayed response or a response from a wiped node
+ * would. This is done between two heartbeats, so no response in flight corrects it immediately. */
 static void step_back_to(uint64_t next_index)
 {
     struct raft_progress *progress = instance_progress(leader_group()->libraft, a_follower()->node->id);
@@ -111,8 +111,8 @@ static void test_resend_in_several_chunks_is_accepted(void **state)
     follower_survives_from(1);
 }
 
-/* Sends the follower one message that contradicts its committed entries. It stops only if that is
- * repeated. */
+/* Sends the follower one message that conflicts with its committed entries. The follower stops only if such a
+ * conflict is repeated. */
 static void contradict_once(uint64_t prev, uint64_t prev_term, unsigned n)
 {
     struct test_group *follower = a_follower();
@@ -140,21 +140,21 @@ static void contradict(uint64_t prev, uint64_t prev_term, unsigned n)
     assert_true(follower->failed);
 }
 
-static void test_contradiction_in_compacted_entries_stops_replica(void **state)
+static void test_replica_stops_if_leader_conflicts_with_compacted_entries(void **state)
 {
     (void)state;
     compact_followers_only();
     contradict(1, libraft_term(a_follower()->group->libraft) + 1, 0);
 }
 
-static void test_contradiction_up_to_snapshot_stops_replica(void **state)
+static void test_replica_stops_if_leader_conflicts_with_entries_in_snapshot(void **state)
 {
     (void)state;
     compact_followers_only();
     contradict(1, 1, (unsigned)libraft_snapshot_index(a_follower()->group->libraft));
 }
 
-static void test_contradiction_in_memory_stops_replica(void **state)
+static void test_replica_stops_if_leader_conflicts_with_committed_entries_in_memory(void **state)
 {
     (void)state;
     compact_followers_only();
@@ -169,9 +169,9 @@ int main(void)
         TEST(test_resend_from_first_entry_is_accepted),
         TEST(test_resend_from_compacted_entry_is_accepted),
         TEST(test_resend_in_several_chunks_is_accepted),
-        TEST(test_contradiction_in_compacted_entries_stops_replica),
-        TEST(test_contradiction_up_to_snapshot_stops_replica),
-        TEST(test_contradiction_in_memory_stops_replica),
+        TEST(test_replica_stops_if_leader_conflicts_with_compacted_entries),
+        TEST(test_replica_stops_if_leader_conflicts_with_entries_in_snapshot),
+        TEST(test_replica_stops_if_leader_conflicts_with_committed_entries_in_memory),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -42,8 +42,8 @@ static void test_new_replica_opens_without_journal_sync(void **state)
     assert_true(simulated_run_until(&simulated, 2000, first_journal_is_durable, NULL));
 }
 
-/* After a power failure before that write, the replica has no term and starts with the bootstrap term
- * again. */
+/* If the power fails before the journal has stored the bootstrap term, the replica restarts without a term
+ * and uses the bootstrap term again. */
 static void test_new_replica_survives_power_loss_before_journal_sync(void **state)
 {
     (void)state;

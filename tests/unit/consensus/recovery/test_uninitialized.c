@@ -136,13 +136,13 @@ static void starts_again_before_any_leader(bool is_corrupt)
     assert_joins_after_applying(wiped, committed);
 }
 
-static void test_wiped_replica_restarted_before_election_stays_uninitialized(void **state)
+static void test_wiped_replica_stays_uninitialized_if_restarted_before_election(void **state)
 {
     (void)state;
     starts_again_before_any_leader(false);
 }
 
-static void test_wiped_corrupt_replica_restarted_before_election_stays_unjoined(void **state)
+static void test_wiped_corrupt_replica_does_not_join_if_restarted_before_election(void **state)
 {
     (void)state;
     starts_again_before_any_leader(true);
@@ -155,7 +155,7 @@ static void dies_while_it_joins(bool after_a_restart)
     unsigned leader = simulated_leader(&simulated), laggard = simulated_follower(&simulated),
              wiped = NODES - leader - laggard;
     uint64_t committed;
-    if (after_a_restart) { /* the leader is then not the bootstrap leader */
+    if (after_a_restart) { /* After the restart, the leader is no longer the one elected at bootstrap. */
         simulated_kill_all(&simulated);
         simulated_start_all(&simulated);
         assert_true(simulated_run_until(&simulated, 20000, simulated_has_leader, &simulated));
@@ -184,14 +184,14 @@ static void dies_while_it_joins(bool after_a_restart)
     assert_false(is_wiped(wiped));
 }
 
-static void test_wiped_replica_killed_during_repair_does_not_vote(void **state)
+static void test_wiped_replica_does_not_vote_after_being_killed_during_repair(void **state)
 {
     (void)state;
     dies_while_it_joins(true);
 }
 
 /* The bootstrap leader still leads, and remembers that this follower had acknowledged entries before. */
-static void test_wiped_replica_killed_under_bootstrap_leader_does_not_vote(void **state)
+static void test_wiped_replica_does_not_vote_after_kill_during_repair_by_first_leader(void **state)
 {
     (void)state;
     dies_while_it_joins(false);
@@ -285,7 +285,8 @@ static void test_wiped_replica_joins_idle_group(void **state)
     assert_joins_after_applying(wiped, committed);
 }
 
-/* The leader cannot commit its proof entry without the other follower. */
+/* A wiped replica joins only after the leader has committed a new entry, which proves that it still leads.
+ * That commit needs the other follower. */
 static void test_wiped_replica_does_not_join_without_majority(void **state)
 {
     unsigned leader = simulated_leader(&simulated), laggard = simulated_follower(&simulated),
@@ -321,8 +322,8 @@ static void test_late_bootstrap_member_is_not_marked_wiped(void **state)
     assert_false(is_wiped(LATE));
 }
 
-/* All nodes lose power during the first half second, at a different time in each round, and one before the
- * others. */
+/* All nodes lose power during the first half second, at a different time in each round. One node loses power
+ * before the others. */
 static void test_power_loss_during_bootstrap_does_not_deadlock(void **state)
 {
     enum { ROUNDS = 60 };
@@ -349,10 +350,10 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_wiped_replica_trusts_only_ready_leader),
-        TEST(test_wiped_replica_restarted_before_election_stays_uninitialized),
-        TEST(test_wiped_corrupt_replica_restarted_before_election_stays_unjoined),
-        TEST(test_wiped_replica_killed_during_repair_does_not_vote),
-        TEST(test_wiped_replica_killed_under_bootstrap_leader_does_not_vote),
+        TEST(test_wiped_replica_stays_uninitialized_if_restarted_before_election),
+        TEST(test_wiped_corrupt_replica_does_not_join_if_restarted_before_election),
+        TEST(test_wiped_replica_does_not_vote_after_being_killed_during_repair),
+        TEST(test_wiped_replica_does_not_vote_after_kill_during_repair_by_first_leader),
         TEST(test_wiped_replica_votes_after_joining),
         TEST(test_wiped_replica_does_not_help_deposed_leader_commit),
         TEST(test_wiped_replica_does_not_confirm_reads_of_deposed_leader),

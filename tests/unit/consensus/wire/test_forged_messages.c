@@ -83,7 +83,7 @@ static void assert_elects_and_commits(void)
 
 /* ---- terms ---- */
 
-static void test_term_far_ahead_in_any_message_is_rejected(void **state)
+static void test_any_message_with_excessive_term_is_rejected(void **state)
 {
     const uint64_t terms[] = {UINT64_MAX, UINT64_C(1) << 32, INT32_MAX, INT32_MAX - 1,
                               term + MESSAGE_TERM_JUMP_MAX + 1};
@@ -103,7 +103,7 @@ static void test_term_far_ahead_in_any_message_is_rejected(void **state)
     assert_elects_and_commits();
 }
 
-static void test_term_far_ahead_in_heartbeat_is_rejected(void **state)
+static void test_heartbeat_with_excessive_term_is_rejected(void **state)
 {
     struct message heartbeat = {.raft_group_id = GROUP_ID, .type = MESSAGE_APPEND_ENTRIES};
     unsigned char encoded[HEARTBEAT_MAX_SIZE];
@@ -114,7 +114,7 @@ static void test_term_far_ahead_in_heartbeat_is_rejected(void **state)
     assert_int_equal(raft_group_term(group_of(follower)), term);
 }
 
-static void test_term_at_jump_limit_costs_one_election(void **state)
+static void test_largest_allowed_term_increase_causes_only_one_election(void **state)
 {
     (void)state;
     assert_false(REJECTS(follower, .type = MESSAGE_APPEND_ENTRIES, .term = term + MESSAGE_TERM_JUMP_MAX));
@@ -160,7 +160,7 @@ static void test_replica_many_terms_ahead_rejoins(void **state)
 
 /* ---- AppendEntries ---- */
 
-static void test_append_field_out_of_range_is_rejected(void **state)
+static void test_append_with_out_of_range_field_is_rejected(void **state)
 {
     (void)state;
 #define APPEND .type = MESSAGE_APPEND_ENTRIES, .term = term
@@ -195,7 +195,7 @@ static struct slice encoded_voters(uint32_t third)
     return configuration_encode_voters(ids, NODES);
 }
 
-static void test_entry_out_of_range_is_rejected(void **state)
+static void test_entry_with_out_of_range_field_is_rejected(void **state)
 {
     (void)state;
     assert_true(rejects_entry(UINT64_MAX, LOG_BARRIER, slice_copy("barrier!", 8)));
@@ -207,7 +207,7 @@ static void test_entry_out_of_range_is_rejected(void **state)
     assert_elects_and_commits();
 }
 
-static void test_append_to_leader_in_its_own_term_is_rejected(void **state)
+static void test_leader_rejects_append_entries_from_its_own_term(void **state)
 {
     (void)state;
     assert_true(REJECTS(leader, APPEND));
@@ -230,7 +230,7 @@ static void test_false_commit_index_is_replaced_by_next_heartbeat(void **state)
 
 /* ---- the other Raft messages ---- */
 
-static void test_result_out_of_range_is_rejected(void **state)
+static void test_append_result_with_out_of_range_field_is_rejected(void **state)
 {
     uint64_t last = libraft_last_index(group_of(leader)->libraft);
     (void)state;
@@ -242,7 +242,7 @@ static void test_result_out_of_range_is_rejected(void **state)
     assert_elects_and_commits();
 }
 
-static void test_election_field_out_of_range_is_rejected(void **state)
+static void test_election_message_with_out_of_range_field_is_rejected(void **state)
 {
     (void)state;
 #define VOTE        .type = MESSAGE_REQUEST_VOTE, .term = term, .candidate_id = leader + 1
@@ -280,7 +280,7 @@ static bool rejects_install(unsigned to, struct install i)
     return rejected;
 }
 
-static void test_snapshot_field_out_of_range_is_rejected(void **state)
+static void test_snapshot_with_out_of_range_field_is_rejected(void **state)
 {
     (void)state;
     assert_true(rejects_install(follower, (struct install){UINT64_MAX, term, 1, 3, 50, 0}));
@@ -323,7 +323,7 @@ static bool rejects_range(int error, uint64_t index, uint64_t previous_term, int
     return rejected;
 }
 
-static void test_catchup_response_out_of_range_is_rejected(void **state)
+static void test_catchup_response_with_out_of_range_field_is_rejected(void **state)
 {
     (void)state;
     simulated_kill(&simulated, follower);
@@ -357,7 +357,7 @@ static bool follower_knows_leader(void *data)
     return consensus_leader_of(cluster->nodes[follower].consensus, GROUP_ID, NULL) == leader + 1;
 }
 
-static void test_announcement_out_of_range_is_rejected(void **state)
+static void test_leader_announcement_with_out_of_range_field_is_rejected(void **state)
 {
     (void)state;
     assert_true(rejects_announcement(REMOTE_GROUP_ID, 0, UINT64_MAX));
@@ -367,7 +367,7 @@ static void test_announcement_out_of_range_is_rejected(void **state)
     assert_true(follower_knows_leader(NULL));
 }
 
-static void test_false_announcement_in_range_expires(void **state)
+static void test_false_but_well_formed_leader_announcement_expires(void **state)
 {
     (void)state;
     assert_false(rejects_announcement(GROUP_ID, 0, term + 1000));
@@ -379,21 +379,21 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
     const struct CMUnitTest tests[] = {
-        TEST(test_term_far_ahead_in_any_message_is_rejected),
-        TEST(test_term_far_ahead_in_heartbeat_is_rejected),
-        TEST(test_term_at_jump_limit_costs_one_election),
+        TEST(test_any_message_with_excessive_term_is_rejected),
+        TEST(test_heartbeat_with_excessive_term_is_rejected),
+        TEST(test_largest_allowed_term_increase_causes_only_one_election),
         TEST(test_replica_many_terms_behind_catches_up),
         TEST(test_replica_many_terms_ahead_rejoins),
-        TEST(test_append_field_out_of_range_is_rejected),
-        TEST(test_entry_out_of_range_is_rejected),
-        TEST(test_append_to_leader_in_its_own_term_is_rejected),
+        TEST(test_append_with_out_of_range_field_is_rejected),
+        TEST(test_entry_with_out_of_range_field_is_rejected),
+        TEST(test_leader_rejects_append_entries_from_its_own_term),
         TEST(test_false_commit_index_is_replaced_by_next_heartbeat),
-        TEST(test_result_out_of_range_is_rejected),
-        TEST(test_election_field_out_of_range_is_rejected),
-        TEST(test_snapshot_field_out_of_range_is_rejected),
-        TEST(test_catchup_response_out_of_range_is_rejected),
-        TEST(test_announcement_out_of_range_is_rejected),
-        TEST(test_false_announcement_in_range_expires),
+        TEST(test_append_result_with_out_of_range_field_is_rejected),
+        TEST(test_election_message_with_out_of_range_field_is_rejected),
+        TEST(test_snapshot_with_out_of_range_field_is_rejected),
+        TEST(test_catchup_response_with_out_of_range_field_is_rejected),
+        TEST(test_leader_announcement_with_out_of_range_field_is_rejected),
+        TEST(test_false_but_well_formed_leader_announcement_expires),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -40,7 +40,7 @@ static void round_trip(const struct message *message, struct message *decoded)
     bytes_close(&header);
 }
 
-static void test_append_round_trip(void **state)
+static void test_append_entries_survives_round_trip(void **state)
 {
     (void)state;
     size_t live = heap_live_blocks();
@@ -69,7 +69,7 @@ static void test_append_round_trip(void **state)
     assert_int_equal(heap_live_blocks(), live);
 }
 
-static void test_small_messages_round_trip(void **state)
+static void test_small_messages_survive_round_trip(void **state)
 {
     (void)state;
     struct message message = {.raft_group_id = 1, .term = 6}, decoded;
@@ -112,7 +112,7 @@ static void test_small_messages_round_trip(void **state)
     assert_int_equal(decoded.read_round, 4);
 }
 
-static void test_install_round_trip(void **state)
+static void test_install_snapshot_survives_round_trip(void **state)
 {
     (void)state;
     size_t live = heap_live_blocks();
@@ -281,7 +281,7 @@ static void test_decoding_random_bytes_does_not_leak(void **state)
         fail_msg("leak with seed %llu", (unsigned long long)seed);
 }
 
-static void test_drop_entries_keeps_the_rest_and_releases_each_slice_once(void **state)
+static void test_dropping_entries_keeps_the_rest_and_releases_each_slice_once(void **state)
 {
     (void)state;
     struct message message = append_message(helper_entries(3, 5, 100, 20), 3);
@@ -303,13 +303,13 @@ static void test_drop_entries_keeps_the_rest_and_releases_each_slice_once(void *
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_append_round_trip),
-        cmocka_unit_test(test_small_messages_round_trip),
-        cmocka_unit_test(test_install_round_trip),
+        cmocka_unit_test(test_append_entries_survives_round_trip),
+        cmocka_unit_test(test_small_messages_survive_round_trip),
+        cmocka_unit_test(test_install_snapshot_survives_round_trip),
         cmocka_unit_test(test_corrupt_batch_is_rejected),
         cmocka_unit_test(test_inconsistent_log_start_command_is_rejected),
         cmocka_unit_test(test_decoding_random_bytes_does_not_leak),
-        cmocka_unit_test(test_drop_entries_keeps_the_rest_and_releases_each_slice_once),
+        cmocka_unit_test(test_dropping_entries_keeps_the_rest_and_releases_each_slice_once),
     };
     return cmocka_run_group_tests(tests, set_up, NULL);
 }

@@ -91,7 +91,8 @@ static void make_version_1(struct fixture *f)
     assert_int_equal(remove(fixture_journal_copy(f, 1)), 0); /* Version 1 had only one copy. */
 }
 
-/* A file must not contain newer records while its header still shows an older version. */
+/* The file must be rewritten, because it must not contain records of a newer format than its header
+ * declares. */
 static void test_journal_of_older_version_is_rewritten_on_first_put(void **state)
 {
     struct fixture *f = *state;
@@ -112,7 +113,7 @@ static void test_journal_of_older_version_is_rewritten_on_first_put(void **state
 }
 
 /* The snapshot slice from journal_get may be passed to a put. */
-static void test_journal_put_of_its_own_snapshot_slice_is_safe(void **state)
+static void test_journal_put_accepts_snapshot_returned_by_journal_get(void **state)
 {
     struct fixture *f = *state;
     struct slice snapshot = text_slice("the snapshot");
@@ -140,8 +141,8 @@ static void test_journal_puts_for_many_groups_share_syncs(void **state)
         fixture_expect_group(f, id, id, id % 3, 0, false, "");
 }
 
-/* Checks that a lazy put shares the next urgent flush. Returns false if the disk was so slow that the lazy
- * timer may have fired, which makes the check inconclusive. */
+/* Checks that a lazy put is written by the flush of the next non-lazy put. Returns false if the check is
+ * inconclusive, because the disk was so slow that the timer for lazy puts may have fired. */
 static bool lazy_put_shares_next_flush(struct fixture *f)
 {
     f->faults.syncs = 0;
@@ -159,14 +160,14 @@ static bool lazy_put_shares_next_flush(struct fixture *f)
     return true;
 }
 
-static void test_journal_lazy_put_triggers_no_immediate_sync(void **state)
+static void test_lazy_journal_put_triggers_no_immediate_sync(void **state)
 {
     struct fixture *f = *state;
     int attempts = 1;
 
     while (!lazy_put_shares_next_flush(f))
         assert_true(++attempts < 20);
-    /* Without an urgent put, it is flushed after about a second. */
+    /* If no other put triggers a flush, the lazy put is flushed after about a second. */
     uint64_t start_ns = env_clock_ns(f->env);
     fixture_sync_journal(f, journal_put_snapshot_lazy(f->journal, 7, slice_none()));
     assert_true(env_clock_ns(f->env) - start_ns >= 500 * MS);
@@ -216,7 +217,7 @@ static void test_journal_waits_complete_in_sequence_order(void **state)
     assert_int_equal(c.order, 3);
 }
 
-static void test_journal_after_growth_is_compacted(void **state)
+static void test_journal_is_compacted_after_it_grows(void **state)
 {
     struct fixture *f = *state;
     uint64_t term = 0;
@@ -256,8 +257,8 @@ static void test_journal_after_growth_is_compacted(void **state)
     assert_int_equal(g.known_end_index, 100);
 }
 
-/* The live state exceeds the size at which an empty journal would be compacted. */
-static void test_journal_with_many_groups_is_still_compacted(void **state)
+/* The live state alone exceeds the size threshold for a journal's first compaction. */
+static void test_journal_is_compacted_even_with_many_groups(void **state)
 {
     struct fixture *f = *state;
     enum { GROUPS = 6000, MOST_BYTES = 8 << 20 };
@@ -280,13 +281,13 @@ int main(void)
         TEST(test_journal_state_survives_reopen),
         TEST(test_journal_fetched_index_survives_reopen),
         TEST(test_journal_of_older_version_is_rewritten_on_first_put),
-        TEST(test_journal_put_of_its_own_snapshot_slice_is_safe),
+        TEST(test_journal_put_accepts_snapshot_returned_by_journal_get),
         TEST(test_journal_puts_for_many_groups_share_syncs),
-        TEST(test_journal_lazy_put_triggers_no_immediate_sync),
+        TEST(test_lazy_journal_put_triggers_no_immediate_sync),
         TEST(test_journal_close_flushes_lazy_puts),
         TEST(test_journal_waits_complete_in_sequence_order),
-        TEST(test_journal_after_growth_is_compacted),
-        TEST(test_journal_with_many_groups_is_still_compacted),
+        TEST(test_journal_is_compacted_after_it_grows),
+        TEST(test_journal_is_compacted_even_with_many_groups),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -52,12 +52,12 @@ static void tear_tail(struct fixture *f, unsigned copies)
     fixture_expect_group(f, 1, 9, 1, 0, false, "");
 }
 
-static void test_journal_with_tail_torn_at_any_byte_discards_last_frame(void **state)
+static void test_journal_discards_last_frame_torn_at_any_byte(void **state)
 {
     tear_tail(*state, JOURNAL_COPIES);
 }
 
-static void test_journal_with_tail_torn_in_one_copy_uses_the_other(void **state)
+static void test_journal_uses_other_copy_when_one_has_torn_tail(void **state)
 {
     tear_tail(*state, 1);
 }
@@ -137,7 +137,7 @@ static void check_copy_is_restored(struct fixture *f, unsigned copy, unsigned va
     if (g.term < 3)
         fail_msg("copy %u, variant %u, byte %llu: a vote was lost", copy, variant, (unsigned long long)at);
     term = g.term;
-    /* This completes only when both copies are intact. */
+    /* This put becomes durable only after both copies are intact again. */
     fixture_sync_journal(f, journal_put_hard_state(f->journal, 2, 1, 1));
     fixture_close_journal(f);
     assert_int_equal(remove(fixture_journal_copy(f, !copy)), 0);
@@ -149,7 +149,7 @@ static void check_copy_is_restored(struct fixture *f, unsigned copy, unsigned va
     fixture_close_journal(f);
 }
 
-static void test_journal_with_one_corrupt_copy_restores_it(void **state)
+static void test_journal_restores_corrupt_copy_from_intact_one(void **state)
 {
     struct fixture *f = *state;
     uint64_t ends[4];
@@ -163,7 +163,7 @@ static void test_journal_with_one_corrupt_copy_restores_it(void **state)
 }
 
 /* A frame is not lost as long as one copy has it. */
-static void test_journal_with_different_frames_lost_in_each_copy_merges_them(void **state)
+static void test_journal_merges_copies_that_lost_different_frames(void **state)
 {
     struct fixture *f = *state;
     uint64_t ends[4];
@@ -179,7 +179,7 @@ static void test_journal_with_different_frames_lost_in_each_copy_merges_them(voi
 
 /* The last frame may exist only in the corrupt copy, because the other had no space for it. The journal must
  * still open, but no put becomes durable until there is space. */
-static void test_journal_corrupt_on_full_disk_is_restored_when_space_returns(void **state)
+static void test_corrupt_journal_copy_is_restored_once_full_disk_has_space(void **state)
 {
     struct fixture *f = *state;
     uint64_t ends[4];
@@ -203,7 +203,7 @@ static void test_journal_corrupt_on_full_disk_is_restored_when_space_returns(voi
 }
 
 /* A copy restored from a backup is valid, but its votes are outdated. */
-static void test_journal_with_stale_copy_does_not_use_it(void **state)
+static void test_journal_does_not_use_stale_copy(void **state)
 {
     struct fixture *f = *state;
     unsigned char old[JOURNAL_HEADER_SIZE];
@@ -228,8 +228,9 @@ static void test_journal_with_stale_copy_does_not_use_it(void **state)
     f->journal = NULL;
 }
 
-/* The copy cannot be recreated, and only the operator can decide to remove the directory. */
-static void test_journal_with_directory_as_copy_is_rejected(void **state)
+/* A directory has the name of a journal copy, so the copy cannot be recreated. Only the operator may remove
+ * that directory. */
+static void test_journal_fails_to_open_if_copy_is_a_directory(void **state)
 {
     struct fixture *f = *state;
     char message[512];
@@ -253,7 +254,7 @@ static void test_journal_with_directory_as_copy_is_rejected(void **state)
 
 /* ---- corruption of both copies ---- */
 
-static void test_journal_with_both_copies_corrupt_is_rejected(void **state)
+static void test_journal_fails_to_open_if_both_copies_are_corrupt(void **state)
 {
     struct fixture *f = *state;
     uint64_t ends[4];
@@ -279,7 +280,7 @@ static void test_journal_with_both_copies_corrupt_is_rejected(void **state)
     fixture_expect_group(f, 1, 3, 1, 0, false, "");
 }
 
-static void test_journal_with_bit_flip_in_page_cache_loses_no_vote(void **state)
+static void test_journal_loses_no_vote_after_bit_flip_in_page_cache(void **state)
 {
     struct fixture *f = *state;
     uint64_t ends[4];
@@ -334,15 +335,15 @@ static void test_journal_of_other_node_is_rejected(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_journal_with_tail_torn_at_any_byte_discards_last_frame),
-        TEST(test_journal_with_tail_torn_in_one_copy_uses_the_other),
-        TEST(test_journal_with_one_corrupt_copy_restores_it),
-        TEST(test_journal_with_different_frames_lost_in_each_copy_merges_them),
-        TEST(test_journal_corrupt_on_full_disk_is_restored_when_space_returns),
-        TEST(test_journal_with_stale_copy_does_not_use_it),
-        TEST(test_journal_with_directory_as_copy_is_rejected),
-        TEST(test_journal_with_both_copies_corrupt_is_rejected),
-        TEST(test_journal_with_bit_flip_in_page_cache_loses_no_vote),
+        TEST(test_journal_discards_last_frame_torn_at_any_byte),
+        TEST(test_journal_uses_other_copy_when_one_has_torn_tail),
+        TEST(test_journal_restores_corrupt_copy_from_intact_one),
+        TEST(test_journal_merges_copies_that_lost_different_frames),
+        TEST(test_corrupt_journal_copy_is_restored_once_full_disk_has_space),
+        TEST(test_journal_does_not_use_stale_copy),
+        TEST(test_journal_fails_to_open_if_copy_is_a_directory),
+        TEST(test_journal_fails_to_open_if_both_copies_are_corrupt),
+        TEST(test_journal_loses_no_vote_after_bit_flip_in_page_cache),
         TEST(test_journal_with_invalid_headers_is_rejected),
         TEST(test_journal_of_other_node_is_rejected),
     };

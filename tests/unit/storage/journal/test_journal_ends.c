@@ -1,5 +1,5 @@
-/* Tests the journal's state for a corrupt replica: the known end of its log, and whether its disk was
- * replaced. */
+/* Tests the journal's state for a corrupt replica: where its log ended before the corruption, and whether its
+ * disk was replaced. */
 #include "tests/unit/storage/helper_journal.h"
 
 static void expect_end(struct fixture *f, bool corrupt, uint64_t term, uint64_t index)
@@ -17,8 +17,9 @@ static void put_end(struct fixture *f, uint64_t term, uint64_t index)
     fixture_sync_journal(f, journal_put_corrupt_with_end(f->journal, 7, term, index));
 }
 
-/* A known end never moves backwards, and an unknown end stays unknown until the replica is repaired. */
-static void test_journal_known_end_survives_reopen_and_never_decreases(void **state)
+/* The recorded log end never moves backwards. If it is recorded as unknown, it stays unknown until the
+ * replica is repaired. */
+static void test_log_end_before_corruption_survives_reopen_and_never_decreases(void **state)
 {
     struct fixture *f = *state;
 
@@ -57,8 +58,9 @@ static void expect_frozen(struct fixture *f, bool is_frozen)
     assert_int_equal(g.is_frozen, is_frozen);
 }
 
-/* The end stays known despite further losses, but only while the log is frozen. */
-static void test_journal_known_end_while_frozen_stays_known(void **state)
+/* While the log is frozen (nothing has been appended since its end was recorded), further data loss does not
+ * invalidate the recorded end. */
+static void test_log_end_before_corruption_stays_known_until_next_append(void **state)
 {
     struct fixture *f = *state;
 
@@ -85,8 +87,9 @@ static void test_journal_known_end_while_frozen_stays_known(void **state)
     expect_frozen(f, false);
 }
 
-/* An unknown end cannot be frozen, because there is nothing to preserve. */
-static void test_journal_unknown_end_is_never_frozen(void **state)
+/* The frozen flag protects the recorded log end from being invalidated, so it is not set if that end is
+ * unknown. */
+static void test_unknown_log_end_is_never_marked_frozen(void **state)
 {
     struct fixture *f = *state;
 
@@ -145,9 +148,9 @@ static void test_journal_wiped_flag_persists_until_repair(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_journal_known_end_survives_reopen_and_never_decreases),
-        TEST(test_journal_known_end_while_frozen_stays_known),
-        TEST(test_journal_unknown_end_is_never_frozen),
+        TEST(test_log_end_before_corruption_survives_reopen_and_never_decreases),
+        TEST(test_log_end_before_corruption_stays_known_until_next_append),
+        TEST(test_unknown_log_end_is_never_marked_frozen),
         TEST(test_journal_wiped_flag_persists_until_repair),
     };
 

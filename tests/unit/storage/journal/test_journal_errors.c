@@ -27,7 +27,7 @@ static void reopen_journal(struct fixture *f, struct journal_outcome *o)
     assert_int_equal(journal_open(&options, &f->journal, message, sizeof(message)), 0);
 }
 
-static void test_journal_on_full_disk_waits_for_space(void **state)
+static void test_journal_waits_for_space_on_full_disk(void **state)
 {
     struct fixture *f = *state;
     struct journal_outcome o = {0};
@@ -68,9 +68,9 @@ static uint64_t journal_term(const struct fixture *f, uint64_t raft_group_id)
     return g.term;
 }
 
-/* No put is durable until both copies fit, and incomplete new files must not take space from the
- * partitions. */
-static void test_journal_with_missing_copy_on_full_disk_waits_for_space(void **state)
+/* No put is durable until there is space for both copies. Meanwhile, partially written copies must not use up
+ * disk space that the partitions need. */
+static void test_journal_waits_for_disk_space_to_recreate_missing_copy(void **state)
 {
     static const char *const copies[] = {"", ".copy"};
     struct fixture *f = *state;
@@ -160,7 +160,7 @@ static void test_journal_sync_failure_of_one_copy_is_fatal(void **state)
 
 /* If a sync reports ENOSPC (NFS, thin volumes), the kernel may have dropped the dirty pages. The journal must
  * write new files once there is space. */
-static void test_journal_after_enospc_from_sync_recovers(void **state)
+static void test_journal_recovers_after_sync_fails_with_enospc(void **state)
 {
     static const char *const copies[] = {"/journal", "/journal.copy", NULL};
     struct fixture *f = *state;
@@ -188,7 +188,7 @@ static void test_journal_after_enospc_from_sync_recovers(void **state)
 }
 
 /* A truncation waits for the journal. If the journal fails, the log fails too, but can still be closed. */
-static void test_log_waiting_for_failed_journal_fails(void **state)
+static void test_log_fails_if_journal_fails_during_truncation(void **state)
 {
     struct fixture *f = *state;
 
@@ -205,7 +205,7 @@ static void test_log_waiting_for_failed_journal_fails(void **state)
 }
 
 /* A journal on a full disk must not block closing the log. */
-static void test_log_waiting_for_journal_on_full_disk_can_close(void **state)
+static void test_log_can_close_while_journal_waits_for_disk_space(void **state)
 {
     struct fixture *f = *state;
 
@@ -228,9 +228,9 @@ static void note_closed(void *data)
     *(bool *)data = true;
 }
 
-static void test_log_waiting_for_flusher_and_full_journal_can_close(void **state)
+static void test_log_can_close_while_flusher_is_busy_and_disk_is_full(void **state)
 {
-    enum { OTHERS = 2 }; /* Occupies all the flusher's slots for new clients. */
+    enum { OTHERS = 2 }; /* This many other logs occupy all the flush slots that new logs may use. */
     struct fixture *f = *state;
     struct flusher_client others[OTHERS];
     bool closed = false;
@@ -272,14 +272,14 @@ static void test_log_close_completes_pending_truncation(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_journal_on_full_disk_waits_for_space),
-        TEST(test_journal_with_missing_copy_on_full_disk_waits_for_space),
+        TEST(test_journal_waits_for_space_on_full_disk),
+        TEST(test_journal_waits_for_disk_space_to_recreate_missing_copy),
         TEST(test_journal_sync_failure_is_fatal),
         TEST(test_journal_sync_failure_of_one_copy_is_fatal),
-        TEST(test_journal_after_enospc_from_sync_recovers),
-        TEST(test_log_waiting_for_failed_journal_fails),
-        TEST(test_log_waiting_for_journal_on_full_disk_can_close),
-        TEST(test_log_waiting_for_flusher_and_full_journal_can_close),
+        TEST(test_journal_recovers_after_sync_fails_with_enospc),
+        TEST(test_log_fails_if_journal_fails_during_truncation),
+        TEST(test_log_can_close_while_journal_waits_for_disk_space),
+        TEST(test_log_can_close_while_flusher_is_busy_and_disk_is_full),
         TEST(test_log_close_completes_pending_truncation),
     };
 

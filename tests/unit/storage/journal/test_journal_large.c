@@ -89,7 +89,7 @@ static size_t check_frames(const struct fixture *f)
     return end;
 }
 
-static void test_journal_flush_above_frame_size_uses_several_frames(void **state)
+static void test_large_journal_flush_is_split_into_several_frames(void **state)
 {
     struct fixture *f = *state;
 
@@ -125,7 +125,7 @@ int main(void)
         TEST(test_large_journal_that_fits_in_memory_opens),
         TEST(test_large_journal_that_fits_in_memory_can_be_inspected),
         TEST(test_large_journal_that_exceeds_memory_is_rejected_with_advice),
-        TEST(test_journal_flush_above_frame_size_uses_several_frames),
+        TEST(test_large_journal_flush_is_split_into_several_frames),
         TEST(test_journal_corruption_in_last_compacted_frame_is_detected),
     };
 

@@ -47,7 +47,7 @@ static void test_log_read_failure_is_permanent(void **state)
     assert_int_equal(log_writable(f->log), ERR_IO);
 }
 
-static void test_log_after_failure_closes_and_keeps_synced_entries(void **state)
+static void test_failed_log_closes_and_keeps_synced_entries(void **state)
 {
     struct fixture *f = *state;
 
@@ -101,14 +101,14 @@ static void expect_failed_sync_at_second_segment(struct fixture *f, _Atomic int 
     assert_int_equal(flusher_stats(f->flusher)->sync_failures, 1);
 }
 
-static void test_log_sync_failure_of_sealed_segment_is_counted(void **state)
+static void test_failed_sync_of_sealed_segment_is_counted(void **state)
 {
     struct fixture *f = *state;
 
     expect_failed_sync_at_second_segment(f, &f->faults.sync_error);
 }
 
-static void test_log_sync_failure_of_directory_is_counted(void **state)
+static void test_failed_sync_of_log_directory_is_counted(void **state)
 {
     struct fixture *f = *state;
 
@@ -116,7 +116,7 @@ static void test_log_sync_failure_of_directory_is_counted(void **state)
 }
 
 /* If the directory cannot be opened, no sync is attempted, so the error is transient. */
-static void test_log_directory_sync_without_descriptor_is_retried(void **state)
+static void test_directory_sync_is_retried_when_out_of_file_descriptors(void **state)
 {
     struct fixture *f = *state;
 
@@ -131,7 +131,7 @@ static void test_log_directory_sync_without_descriptor_is_retried(void **state)
 
 /* fdatasync may report ENOSPC after it has dropped the pages, so it must not be retried. Reopening the log is
  * safe, because recovery rewrites the unsynced data. */
-static void test_log_after_enospc_from_sync_stays_failed_until_reopened(void **state)
+static void test_log_stays_failed_until_reopened_if_sync_reports_enospc(void **state)
 {
     struct fixture *f = *state;
 
@@ -179,7 +179,7 @@ static void test_new_log_syncs_data_before_directory(void **state)
 }
 
 /* No entry is durable until the directory is synced. */
-static void test_new_log_without_directory_sync_acknowledges_nothing(void **state)
+static void test_new_log_acknowledges_nothing_if_directory_sync_fails(void **state)
 {
     struct fixture *f = *state;
 
@@ -240,15 +240,15 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_log_write_failure_is_permanent),
         TEST(test_log_read_failure_is_permanent),
-        TEST(test_log_after_failure_closes_and_keeps_synced_entries),
+        TEST(test_failed_log_closes_and_keeps_synced_entries),
         TEST(test_log_sync_failure_is_permanent),
         TEST(test_log_sync_failure_during_truncation_is_permanent_and_counted),
-        TEST(test_log_sync_failure_of_sealed_segment_is_counted),
-        TEST(test_log_sync_failure_of_directory_is_counted),
-        TEST(test_log_directory_sync_without_descriptor_is_retried),
-        TEST(test_log_after_enospc_from_sync_stays_failed_until_reopened),
+        TEST(test_failed_sync_of_sealed_segment_is_counted),
+        TEST(test_failed_sync_of_log_directory_is_counted),
+        TEST(test_directory_sync_is_retried_when_out_of_file_descriptors),
+        TEST(test_log_stays_failed_until_reopened_if_sync_reports_enospc),
         TEST(test_new_log_syncs_data_before_directory),
-        TEST(test_new_log_without_directory_sync_acknowledges_nothing),
+        TEST(test_new_log_acknowledges_nothing_if_directory_sync_fails),
         TEST(test_new_log_syncs_directory_when_space_returns),
         TEST(test_new_log_syncs_directory_when_descriptors_return),
     };

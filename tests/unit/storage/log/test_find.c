@@ -82,7 +82,7 @@ static void check_finds(struct fixture *f)
     }
 }
 
-static void test_find_timestamp_matches_model(void **state)
+static void test_timestamp_lookup_matches_model(void **state)
 {
     struct fixture *f = *state;
 
@@ -100,7 +100,7 @@ static void test_find_timestamp_matches_model(void **state)
     }
 }
 
-static void test_find_timestamp_in_empty_log_finds_nothing(void **state)
+static void test_timestamp_lookup_finds_nothing_in_empty_log(void **state)
 {
     struct fixture *f = *state;
     int64_t timestamp_ms;
@@ -151,7 +151,7 @@ static void only_batch(struct fixture *f, struct slice batch)
 }
 
 /* The search must find the exact record within a batch, with every codec. */
-static void test_find_timestamp_inside_batch_returns_exact_record(void **state)
+static void test_timestamp_lookup_finds_exact_record_inside_batch(void **state)
 {
     struct fixture *f = *state;
     int64_t timestamp_ms;
@@ -173,7 +173,7 @@ static void test_find_timestamp_inside_batch_returns_exact_record(void **state)
     }
 }
 
-static void test_find_timestamp_in_undecodable_batch_returns_its_start(void **state)
+static void test_timestamp_lookup_returns_start_of_undecodable_batch(void **state)
 {
     struct fixture *f = *state;
     int64_t timestamp_ms;
@@ -192,7 +192,7 @@ static void test_find_timestamp_in_undecodable_batch_returns_its_start(void **st
     assert_int_equal(find(f, -3, 100, &timestamp_ms), 70);
 }
 
-static void test_find_max_timestamp_ignores_deleted_records(void **state)
+static void test_max_timestamp_lookup_ignores_deleted_records(void **state)
 {
     struct fixture *f = *state;
     int64_t timestamp_ms;
@@ -208,8 +208,9 @@ static void count_close(void *data)
     ++*(unsigned *)data;
 }
 
-/* The close cancels the search in a loop iteration in which another log has already scheduled the flusher. */
-static void test_find_timestamp_on_full_disk_is_canceled_by_close(void **state)
+/* Closing the log cancels the lookup. In the same loop iteration, another log has already submitted work to
+ * the flusher. */
+static void test_closing_log_cancels_timestamp_lookup_on_full_disk(void **state)
 {
     struct fixture *f = *state;
     struct find_wait w = {0};
@@ -240,12 +241,12 @@ static void test_find_timestamp_on_full_disk_is_canceled_by_close(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_find_timestamp_matches_model),
-        TEST(test_find_timestamp_in_empty_log_finds_nothing),
-        TEST(test_find_timestamp_inside_batch_returns_exact_record),
-        TEST(test_find_max_timestamp_ignores_deleted_records),
-        TEST(test_find_timestamp_on_full_disk_is_canceled_by_close),
-        TEST(test_find_timestamp_in_undecodable_batch_returns_its_start),
+        TEST(test_timestamp_lookup_matches_model),
+        TEST(test_timestamp_lookup_finds_nothing_in_empty_log),
+        TEST(test_timestamp_lookup_finds_exact_record_inside_batch),
+        TEST(test_max_timestamp_lookup_ignores_deleted_records),
+        TEST(test_closing_log_cancels_timestamp_lookup_on_full_disk),
+        TEST(test_timestamp_lookup_returns_start_of_undecodable_batch),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -81,16 +81,17 @@ static int tear_down(void **state)
     return 0;
 }
 
-static void test_flusher_with_many_new_clients_keeps_slots_free(void **state)
+static void test_first_flushes_use_at_most_half_of_flush_slots(void **state)
 {
     (void)state;
     assert_int_equal(new_clients_started(), MAX_CONCURRENCY / 2);
     submit(&old);
     run_loop();
-    assert_int_equal(old.started, 2); /* It starts immediately, although new clients are waiting. */
+    /* The established log's flush starts immediately, although new logs are waiting. */
+    assert_int_equal(old.started, 2);
 }
 
-static void test_flusher_starts_each_queued_client_once(void **state)
+static void test_flusher_starts_each_queued_log_once(void **state)
 {
     (void)state;
     while (running > 0) {
@@ -100,7 +101,7 @@ static void test_flusher_starts_each_queued_client_once(void **state)
     assert_int_equal(new_clients_started(), NEW_CLIENTS);
 }
 
-static void test_flusher_after_first_flush_gives_client_normal_priority(void **state)
+static void test_log_gets_normal_priority_after_its_first_flush(void **state)
 {
     (void)state;
     assert_int_equal(fresh[0].started, 1);
@@ -110,7 +111,7 @@ static void test_flusher_after_first_flush_gives_client_normal_priority(void **s
 }
 
 /* A new log's first flush must run even when the flusher is saturated. */
-static void test_flusher_when_saturated_does_not_starve_new_clients(void **state)
+static void test_saturated_flusher_does_not_starve_new_logs(void **state)
 {
     static struct client busy[2 * MAX_CONCURRENCY];
     (void)state;
@@ -164,10 +165,10 @@ static void test_flusher_raises_concurrency_only_for_long_backlog(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_flusher_with_many_new_clients_keeps_slots_free),
-        TEST(test_flusher_starts_each_queued_client_once),
-        TEST(test_flusher_after_first_flush_gives_client_normal_priority),
-        TEST(test_flusher_when_saturated_does_not_starve_new_clients),
+        TEST(test_first_flushes_use_at_most_half_of_flush_slots),
+        TEST(test_flusher_starts_each_queued_log_once),
+        TEST(test_log_gets_normal_priority_after_its_first_flush),
+        TEST(test_saturated_flusher_does_not_starve_new_logs),
         TEST(test_flusher_raises_concurrency_only_for_long_backlog),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-static void test_log_on_full_disk_waits_and_recovers(void **state)
+static void test_log_waits_on_full_disk_and_recovers(void **state)
 {
     struct fixture *f = *state;
 
@@ -36,7 +36,7 @@ static int64_t zero_clock(void *data)
 }
 
 /* Log lines must identify the partition by its user-visible name. */
-static void test_log_on_full_disk_logs_partition_name(void **state)
+static void test_disk_full_message_names_the_partition(void **state)
 {
     struct fixture *f = *state;
     char text[1024] = "";
@@ -60,8 +60,8 @@ static void test_log_on_full_disk_logs_partition_name(void **state)
     assert_non_null(strstr(text, "group=orders/3 msg=\"disk space is available again"));
 }
 
-/* The index header of a log's first segment can be derived, so failing to write it is harmless. */
-static void test_log_on_full_disk_can_open(void **state)
+/* The index header of a log's first segment can be reconstructed, so failing to write it is harmless. */
+static void test_log_can_open_on_full_disk(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -80,7 +80,7 @@ static void test_log_on_full_disk_can_open(void **state)
     fixture_check(f);
 }
 
-static void test_log_after_enospc_from_write_recovers(void **state)
+static void test_log_recovers_after_write_fails_with_enospc(void **state)
 {
     struct fixture *f = *state;
 
@@ -94,8 +94,9 @@ static void test_log_after_enospc_from_write_recovers(void **state)
     fixture_check(f);
 }
 
-/* The blocked operation is either a write to the last segment or its creation. */
-static void test_log_on_full_disk_can_delete_old_segments(void **state)
+/* The full disk blocks either a write to the last segment or the creation of that segment. The test covers
+ * both cases. */
+static void test_log_can_delete_old_segments_on_full_disk(void **state)
 {
     struct fixture *f = *state;
 
@@ -124,7 +125,7 @@ static void test_log_on_full_disk_can_delete_old_segments(void **state)
     }
 }
 
-static void test_log_without_descriptors_waits_and_recovers(void **state)
+static void test_log_recovers_after_running_out_of_file_descriptors(void **state)
 {
     struct fixture *f = *state;
 
@@ -139,7 +140,7 @@ static void test_log_without_descriptors_waits_and_recovers(void **state)
     fixture_check(f);
 }
 
-static void test_log_on_full_disk_can_close(void **state)
+static void test_log_can_close_on_full_disk(void **state)
 {
     struct fixture *f = *state;
 
@@ -160,13 +161,13 @@ static void test_log_on_full_disk_can_close(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_log_on_full_disk_waits_and_recovers),
-        TEST(test_log_on_full_disk_logs_partition_name),
-        TEST(test_log_on_full_disk_can_open),
-        TEST(test_log_after_enospc_from_write_recovers),
-        TEST(test_log_on_full_disk_can_delete_old_segments),
-        TEST(test_log_without_descriptors_waits_and_recovers),
-        TEST(test_log_on_full_disk_can_close),
+        TEST(test_log_waits_on_full_disk_and_recovers),
+        TEST(test_disk_full_message_names_the_partition),
+        TEST(test_log_can_open_on_full_disk),
+        TEST(test_log_recovers_after_write_fails_with_enospc),
+        TEST(test_log_can_delete_old_segments_on_full_disk),
+        TEST(test_log_recovers_after_running_out_of_file_descriptors),
+        TEST(test_log_can_close_on_full_disk),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,7 @@
 /* Tests the log against a model: append, read, roll, truncate, reset, retention and reopen. */
 #include "tests/unit/storage/helper_log.h"
 
-static void test_log_when_new_is_empty(void **state)
+static void test_new_log_is_empty(void **state)
 {
     struct fixture *f = *state;
 
@@ -38,7 +38,7 @@ static void random_entries_survive(void **state, bool clean)
     assert_true(fixture_count_files(f, ".log") > 2);
 }
 
-static void test_log_in_blank_directory_opens_without_recovery(void **state)
+static void test_log_skips_recovery_in_newly_created_directory(void **state)
 {
     struct fixture *f = *state;
 
@@ -89,7 +89,7 @@ static void test_log_load_includes_entries_in_flight(void **state)
     fixture_check_load(f);
 }
 
-static void test_log_after_clean_restart_scans_no_segment(void **state)
+static void test_log_scans_no_segment_after_clean_restart(void **state)
 {
     struct fixture *f = *state;
 
@@ -100,7 +100,7 @@ static void test_log_after_clean_restart_scans_no_segment(void **state)
     assert_true(f->recovery.clean);
     assert_int_equal(f->recovery.scanned_bytes, 0);
     assert_true(f->faults.bytes_read < log_size_bytes(f->log) / 2);
-    /* The marker stays valid across a kill as long as nothing is written. */
+    /* The clean shutdown marker stays valid across a kill as long as nothing is written. */
     fixture_crash(f);
     fixture_open(f);
     assert_true(f->recovery.clean);
@@ -133,7 +133,7 @@ static void test_log_append_callbacks_run_in_order(void **state)
 }
 
 /* Entries from a peer cannot be trusted. */
-static void test_log_continues_stops_at_first_invalid_entry(void **state)
+static void test_log_continuity_check_stops_at_first_invalid_entry(void **state)
 {
     struct fixture *f = *state;
     fixture_open(f);
@@ -166,7 +166,7 @@ static void test_log_continues_stops_at_first_invalid_entry(void **state)
     slice_unref(&gap);
 }
 
-static void test_log_truncation_with_appends_in_flight_matches_model(void **state)
+static void test_log_matches_model_when_truncated_during_appends(void **state)
 {
     struct fixture *f = *state;
 
@@ -216,7 +216,7 @@ static void test_log_truncation_at_first_index_removes_all_entries(void **state)
 
 /* The old suffix must be removed from the file before the new one is written, or it could reappear after a
  * crash. */
-static void test_log_truncated_suffix_is_removed_from_file(void **state)
+static void test_truncated_log_suffix_is_removed_from_file(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -265,7 +265,7 @@ static void test_log_reset_restarts_at_given_position(void **state)
     assert_false(f->recovery.corrupt);
 }
 
-static void test_log_segment_at_size_limit_rolls(void **state)
+static void test_log_segment_rolls_at_size_limit(void **state)
 {
     struct fixture *f = *state;
 
@@ -287,7 +287,7 @@ static void test_log_segment_at_size_limit_rolls(void **state)
     fixture_check(f);
 }
 
-static void test_log_segment_at_age_limit_rolls(void **state)
+static void test_log_segment_rolls_at_age_limit(void **state)
 {
     struct fixture *f = *state;
     uint64_t start_ms;
@@ -367,8 +367,8 @@ static void test_log_retention_applies_size_and_time_limits(void **state)
     assert_true(log_retention_offset(f->log, -1, 1070, 30) <= 30);
     log_truncate_prefix(f->log, by_time, UINT64_MAX);
     assert_int_equal(log_start_offset(f->log), by_time);
-    /* Once the newest record has expired and a start command covers it, all earlier segments can be
-     * deleted. */
+    /* All earlier segments can be deleted once the newest record has expired and a command has moved the log
+     * start offset past it. */
     assert_int_equal(log_retention_offset(f->log, -1, 5000, 100), 100);
     assert_int_equal(log_retention_offset(f->log, 0, -1, 100), 100);
     fixture_start(f, 99);
@@ -445,7 +445,7 @@ static void test_log_read_of_recent_entries_uses_tail_cache(void **state)
     assert_int_equal(f->faults.reads, 0);
 }
 
-static void test_log_when_idle_shrinks_tail_cache(void **state)
+static void test_log_shrinks_tail_cache_when_idle(void **state)
 {
     struct fixture *f = *state;
     struct log_read_req req = {0};
@@ -470,7 +470,7 @@ static void on_cached_read(struct log_read_req *req, int status)
     req->data = req;
 }
 
-static void test_read_cached_on_page_cache_miss_reads_nothing(void **state)
+static void test_cache_only_read_returns_nothing_on_page_cache_miss(void **state)
 {
     struct fixture *f = *state;
     fixture_open_filled(f, 20, 1, 10000);
@@ -529,8 +529,8 @@ static void test_log_flush_uses_one_write_and_one_sync(void **state)
     assert_int_equal(f->faults.syncs, 1);
 }
 
-/* Extending a file's written range updates its metadata, so most small appends should overwrite zeros
- * instead. */
+/* Writing beyond a file's written range also updates the file's metadata, which is slow. The log therefore
+ * writes zeros ahead, and most small appends overwrite them. */
 static void test_log_small_appends_rarely_extend_written_range(void **state)
 {
     struct fixture *f = *state;
@@ -543,13 +543,14 @@ static void test_log_small_appends_rarely_extend_written_range(void **state)
         fixture_sync(f);
     }
     assert_int_equal(f->faults.writes, 300);
-    /* The zeros start at 4 KiB and double up to 64 KiB. */
+    /* The log first writes 4 KiB of zeros ahead, and doubles that amount up to 64 KiB. */
     assert_in_range(f->faults.extending_writes, 1, 10);
     f->faults.extending_writes = 0;
     fixture_data(f, 1, 200000);
     fixture_sync(f);
     assert_int_equal(f->faults.extending_writes, 1);
-    fixture_data(f, 1, 200000); /* Large writes add no zeros, which would double the I/O. */
+    /* No zeros are written ahead of large writes, because that would double the I/O. */
+    fixture_data(f, 1, 200000);
     fixture_sync(f);
     assert_int_equal(f->faults.extending_writes, 2);
     fixture_crash(f);
@@ -562,28 +563,28 @@ static void test_log_small_appends_rarely_extend_written_range(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_log_when_new_is_empty),
-        TEST(test_log_in_blank_directory_opens_without_recovery),
+        TEST(test_new_log_is_empty),
+        TEST(test_log_skips_recovery_in_newly_created_directory),
         TEST(test_log_entries_survive_clean_restart),
         TEST(test_log_entries_survive_unclean_restart),
         TEST(test_log_entries_survive_kill_9),
         TEST(test_log_load_includes_entries_in_flight),
-        TEST(test_log_after_clean_restart_scans_no_segment),
+        TEST(test_log_scans_no_segment_after_clean_restart),
         TEST(test_log_append_callbacks_run_in_order),
-        TEST(test_log_continues_stops_at_first_invalid_entry),
-        TEST(test_log_truncation_with_appends_in_flight_matches_model),
+        TEST(test_log_continuity_check_stops_at_first_invalid_entry),
+        TEST(test_log_matches_model_when_truncated_during_appends),
         TEST(test_log_truncation_at_first_index_removes_all_entries),
-        TEST(test_log_truncated_suffix_is_removed_from_file),
+        TEST(test_truncated_log_suffix_is_removed_from_file),
         TEST(test_log_reset_restarts_at_given_position),
-        TEST(test_log_segment_at_size_limit_rolls),
-        TEST(test_log_segment_at_age_limit_rolls),
+        TEST(test_log_segment_rolls_at_size_limit),
+        TEST(test_log_segment_rolls_at_age_limit),
         TEST(test_log_with_one_entry_uses_little_disk_space),
         TEST(test_log_prefix_truncation_deletes_only_entire_segments),
         TEST(test_log_retention_applies_size_and_time_limits),
         TEST(test_log_read_respects_offset_limits),
         TEST(test_log_read_of_recent_entries_uses_tail_cache),
-        TEST(test_log_when_idle_shrinks_tail_cache),
-        TEST(test_read_cached_on_page_cache_miss_reads_nothing),
+        TEST(test_log_shrinks_tail_cache_when_idle),
+        TEST(test_cache_only_read_returns_nothing_on_page_cache_miss),
         TEST(test_log_close_cancels_reads_and_completes_appends),
         TEST(test_log_flush_uses_one_write_and_one_sync),
         TEST(test_log_small_appends_rarely_extend_written_range),

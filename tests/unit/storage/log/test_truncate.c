@@ -1,5 +1,6 @@
-/* Tests power loss, once or repeatedly, while recovery truncates a corrupt log in the simulator. The known
- * end must survive however far the truncation got. It must not cover entries that are appended later. */
+/* Tests power loss, once or repeatedly, while recovery truncates a corrupt log in the simulator. The journal
+ * records where the log ended before the corruption. That position must survive however far the truncation
+ * got, and must not be trusted if entries that were appended later are lost. */
 #include "node/base/memory.h"
 #include "node/storage/log/log.h"
 #include "proto/error.h"
@@ -229,7 +230,7 @@ static void expect_end(const struct cut_test *t, uint64_t term, uint64_t index)
     assert_int_equal(state.known_end_index, index);
 }
 
-static void test_known_end_survives_power_loss_during_truncation(void **state)
+static void test_log_end_before_corruption_survives_power_loss_during_truncation(void **state)
 {
     unsigned interrupted = 0;
 
@@ -257,9 +258,9 @@ static void test_known_end_survives_power_loss_during_truncation(void **state)
     assert_true(interrupted > SEEDS / 4);
 }
 
-/* Entries acknowledged after the truncation may lie beyond the old known end, so losing them makes the end
- * unknown. */
-static void test_known_end_after_loss_of_later_appends_is_unknown(void **state)
+/* Entries acknowledged after the truncation may lie beyond the log end that was recorded before it. If they
+ * are lost too, the log end becomes unknown. */
+static void test_log_end_becomes_unknown_if_appends_after_truncation_are_lost(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= SEEDS / 4; seed++) {
@@ -284,8 +285,8 @@ static void test_known_end_after_loss_of_later_appends_is_unknown(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_known_end_survives_power_loss_during_truncation),
-        cmocka_unit_test(test_known_end_after_loss_of_later_appends_is_unknown),
+        cmocka_unit_test(test_log_end_before_corruption_survives_power_loss_during_truncation),
+        cmocka_unit_test(test_log_end_becomes_unknown_if_appends_after_truncation_are_lost),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

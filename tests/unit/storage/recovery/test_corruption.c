@@ -15,7 +15,7 @@ static void crash_when_durable(struct fixture *f, char *path)
 }
 
 /* A flipped bit in any field of a batch at or below the recorded durable index is reported as corruption. */
-static void test_recovery_with_bit_flip_below_durable_index_reports_corruption(void **state)
+static void test_recovery_reports_bit_flip_below_durable_index_as_corruption(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -41,8 +41,8 @@ static void test_recovery_with_bit_flip_below_durable_index_reports_corruption(v
         f->model = intact;
         f->model.entries = copy;
         fixture_expect_corruption(f, 4);
-        /* The known end is either exact or unknown. Most flips do not affect the position of the next batch,
-         * so it is usually known. */
+        /* The recorded log end before the corruption must be either exact or unknown. It is usually exact,
+         * because after most flips recovery can still find the next batch. */
         uint64_t end_index = fixture_known_end(f);
         assert_true(end_index == 0 || (end_index == last_index && f->recovery.known_end_term == 1));
         known += end_index != 0;
@@ -56,9 +56,9 @@ static void test_recovery_with_bit_flip_below_durable_index_reports_corruption(v
     f->model = intact;
 }
 
-/* The copy of the corrupt bytes is skipped, because otherwise the repair would have to wait for disk
+/* Recovery does not save a copy of the corrupt bytes, because the repair would then have to wait for disk
  * space. */
-static void test_recovery_on_full_disk_truncates_corrupt_data(void **state)
+static void test_recovery_truncates_corrupt_data_even_on_full_disk(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -73,8 +73,9 @@ static void test_recovery_on_full_disk_truncates_corrupt_data(void **state)
     assert_int_equal(fixture_count_files(f, ".damaged"), 0);
 }
 
-/* The corrupt size skips a control batch, so the offsets still agree although an entry is hidden. */
-static void test_recovery_with_corrupt_batch_size_reports_unknown_end(void **state)
+/* The corrupt size field makes recovery skip a control batch. Control batches use no offsets, so the offsets
+ * still look contiguous although an entry was missed. */
+static void test_recovery_reports_log_end_as_unknown_if_batch_size_is_corrupt(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -99,7 +100,7 @@ static void test_recovery_with_corrupt_batch_size_reports_unknown_end(void **sta
 }
 
 /* A bit is flipped and the file is also truncated, so the last intact batch is not the true end. */
-static void test_recovery_with_end_below_durable_index_reports_unknown_end(void **state)
+static void test_recovery_reports_log_end_as_unknown_if_durable_tail_is_missing(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -114,7 +115,7 @@ static void test_recovery_with_end_below_durable_index_reports_unknown_end(void 
     assert_int_equal(fixture_known_end(f), 0);
 }
 
-static void test_recovery_with_bit_flip_in_control_batch_reports_corruption(void **state)
+static void test_recovery_reports_bit_flip_in_control_batch_as_corruption(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -129,7 +130,7 @@ static void test_recovery_with_bit_flip_in_control_batch_reports_corruption(void
     assert_int_equal(log_last_index(f->log), 0);
 }
 
-static void test_recovery_with_zeroed_synced_entries_reports_corruption(void **state)
+static void test_recovery_reports_zeroed_synced_entries_as_corruption(void **state)
 {
     struct fixture *f = *state;
     static unsigned char zeros[4096];
@@ -142,7 +143,8 @@ static void test_recovery_with_zeroed_synced_entries_reports_corruption(void **s
     helper_fill(path, end - 3 * size, zeros, 3 * size);
     fixture_expect_corruption(f, 9);
     assert_int_equal(fixture_known_end(f), 0);
-    /* The corruption is recorded and truncated, so the next recovery finds none. */
+    /* The first recovery recorded the corruption and truncated the log, so the next one finds no
+     * corruption. */
     fixture_reopen(f, false);
     assert_false(f->recovery.corrupt);
     assert_true(fixture_is_marked_corrupt(f));
@@ -169,8 +171,9 @@ static void test_read_of_corrupt_batch_fails_the_log(void **state)
     assert_int_equal(log_writable(f->log), ERR_CORRUPT);
 }
 
-/* Nothing was appended after the end was recorded, so further losses do not invalidate it. */
-static void test_known_end_survives_later_loss_of_last_segments(void **state)
+/* The journal has recorded where the log ended before the corruption. Nothing was appended since, so further
+ * losses do not invalidate that position. */
+static void test_log_end_before_corruption_survives_loss_of_last_segments(void **state)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -200,9 +203,9 @@ static void test_known_end_survives_later_loss_of_last_segments(void **state)
     assert_false(group.is_frozen);
 }
 
-/* Once corruption is recorded, the next recovery checks every batch and ignores the indexes and the
- * marker. */
-static void test_recovery_with_recorded_corruption_scans_all_segments(void **state)
+/* Once corruption is recorded, the next recovery checks every batch and ignores the indexes and the clean
+ * shutdown marker. */
+static void test_recovery_scans_all_segments_if_log_is_marked_corrupt(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -232,7 +235,7 @@ static void append_few_entries(struct fixture *f, uint64_t term)
 
 /* The entries that replace truncated ones may have the same size, so the old index must not be trusted for
  * them. */
-static void test_recovery_after_truncating_corruption_invalidates_index(void **state)
+static void test_recovery_invalidates_index_when_it_truncates_corrupt_segment(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -260,16 +263,16 @@ static void test_recovery_after_truncating_corruption_invalidates_index(void **s
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_recovery_with_bit_flip_below_durable_index_reports_corruption),
-        TEST(test_recovery_on_full_disk_truncates_corrupt_data),
-        TEST(test_recovery_with_corrupt_batch_size_reports_unknown_end),
-        TEST(test_recovery_with_end_below_durable_index_reports_unknown_end),
-        TEST(test_recovery_with_bit_flip_in_control_batch_reports_corruption),
-        TEST(test_recovery_with_zeroed_synced_entries_reports_corruption),
+        TEST(test_recovery_reports_bit_flip_below_durable_index_as_corruption),
+        TEST(test_recovery_truncates_corrupt_data_even_on_full_disk),
+        TEST(test_recovery_reports_log_end_as_unknown_if_batch_size_is_corrupt),
+        TEST(test_recovery_reports_log_end_as_unknown_if_durable_tail_is_missing),
+        TEST(test_recovery_reports_bit_flip_in_control_batch_as_corruption),
+        TEST(test_recovery_reports_zeroed_synced_entries_as_corruption),
         TEST(test_read_of_corrupt_batch_fails_the_log),
-        TEST(test_known_end_survives_later_loss_of_last_segments),
-        TEST(test_recovery_with_recorded_corruption_scans_all_segments),
-        TEST(test_recovery_after_truncating_corruption_invalidates_index),
+        TEST(test_log_end_before_corruption_survives_loss_of_last_segments),
+        TEST(test_recovery_scans_all_segments_if_log_is_marked_corrupt),
+        TEST(test_recovery_invalidates_index_when_it_truncates_corrupt_segment),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

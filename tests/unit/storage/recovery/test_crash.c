@@ -28,7 +28,7 @@ static void crash_during_reset(struct crash_test *t)
     sim_disk_latency(t->host, 50 * MS, 50 * MS);
     crash_reset(t);
     sim_run_for(t->sim, 200 * MS);
-    /* This put also flushes any lazy durable index. */
+    /* This put also flushes a durable index that is waiting to be written. */
     journal_put_hard_state(t->process.journal, GROUP + 1, 1, 1);
     sim_run_for(t->sim, prng_below(&t->prng, 500 * MS));
     sim_host_crash(t->host);

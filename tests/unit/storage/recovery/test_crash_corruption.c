@@ -51,8 +51,9 @@ static bool begins_with_a_batch(struct env *env, const char *path)
     return n == 1 && magic == 2;
 }
 
-/* Corrupts one of the log's files or one journal copy. Returns true if it was a segment, the only kind that
- * cannot be rebuilt. An empty log is left alone, because only its index records where it starts. */
+/* Corrupts one of the log's files or one journal copy. Returns true if the file was a segment, the only kind
+ * of file that cannot be rebuilt. The files of an empty log are not corrupted, because its index is the only
+ * record of where it starts. */
 static bool corrupt_random_file(struct crash_test *t, struct env *env)
 {
     struct files f = {.sim = t->sim};
@@ -103,7 +104,8 @@ static uint64_t durable_index_of(const struct crash_test *t)
 }
 
 /* Checks that the remaining entries are correct, that any loss up to `required_index` was detected, and that
- * no acknowledged entry lies beyond the known end. Then runs another crash cycle. */
+ * the recorded log end before the corruption covers all acknowledged entries. Then runs another crash
+ * cycle. */
 static void check_remaining_log(struct crash_test *t, uint64_t required_index)
 {
     struct log_state *s = memory_zalloc(sizeof(*s));
@@ -181,7 +183,7 @@ static void corrupt_while_running(struct crash_test *t)
     check_remaining_log(t, required_index);
 }
 
-static void test_corruption_of_open_log_never_returns_wrong_data(void **state)
+static void test_log_never_returns_wrong_data_if_corrupted_while_open(void **state)
 {
     uint64_t first = unit_seed();
 
@@ -190,7 +192,7 @@ static void test_corruption_of_open_log_never_returns_wrong_data(void **state)
         crash_run(first + i, corrupt_while_running);
 }
 
-static void test_corruption_after_crash_never_returns_wrong_data(void **state)
+static void test_log_never_returns_wrong_data_if_corrupted_after_crash(void **state)
 {
     uint64_t first = unit_seed();
 
@@ -203,8 +205,8 @@ int main(void)
 {
     setvbuf(stdout, NULL, _IONBF, 0); /* Show the seed even if an assertion aborts the process. */
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_corruption_after_crash_never_returns_wrong_data),
-        cmocka_unit_test(test_corruption_of_open_log_never_returns_wrong_data),
+        cmocka_unit_test(test_log_never_returns_wrong_data_if_corrupted_after_crash),
+        cmocka_unit_test(test_log_never_returns_wrong_data_if_corrupted_while_open),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-static void test_recovery_with_missing_or_corrupt_indexes_rebuilds_them(void **state)
+static void test_recovery_rebuilds_missing_or_corrupt_indexes(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -59,7 +59,7 @@ static void test_recovery_requires_first_segment_to_start_at_offset_0(void **sta
     }
 }
 
-static void test_recovery_with_orphaned_index_removes_it(void **state)
+static void test_recovery_removes_orphaned_index(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -74,7 +74,7 @@ static void test_recovery_with_orphaned_index_removes_it(void **state)
     fixture_check(f);
 }
 
-static void test_recovery_with_stale_or_corrupt_marker_ignores_it(void **state)
+static void test_recovery_ignores_stale_or_corrupt_clean_shutdown_marker(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -123,7 +123,7 @@ static void replace_with_special_file(const char *path, int kind)
 }
 
 /* A directory or pipe in place of an index, an orphaned index or the marker is moved away or removed. */
-static void test_recovery_with_special_file_as_index_or_marker_succeeds(void **state)
+static void test_recovery_succeeds_if_index_or_marker_is_not_a_regular_file(void **state)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -146,7 +146,7 @@ static void test_recovery_with_special_file_as_index_or_marker_succeeds(void **s
 }
 
 /* A directory or pipe in place of a segment counts as a missing segment. */
-static void test_recovery_with_special_file_as_segment_reports_corruption(void **state)
+static void test_recovery_reports_corruption_if_segment_is_not_a_regular_file(void **state)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -164,12 +164,12 @@ static void test_recovery_with_special_file_as_segment_reports_corruption(void *
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_recovery_with_missing_or_corrupt_indexes_rebuilds_them),
+        TEST(test_recovery_rebuilds_missing_or_corrupt_indexes),
         TEST(test_recovery_requires_first_segment_to_start_at_offset_0),
-        TEST(test_recovery_with_orphaned_index_removes_it),
-        TEST(test_recovery_with_stale_or_corrupt_marker_ignores_it),
-        TEST(test_recovery_with_special_file_as_index_or_marker_succeeds),
-        TEST(test_recovery_with_special_file_as_segment_reports_corruption),
+        TEST(test_recovery_removes_orphaned_index),
+        TEST(test_recovery_ignores_stale_or_corrupt_clean_shutdown_marker),
+        TEST(test_recovery_succeeds_if_index_or_marker_is_not_a_regular_file),
+        TEST(test_recovery_reports_corruption_if_segment_is_not_a_regular_file),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -16,8 +16,9 @@ static bool open_with_wrong_bit(struct fixture *f, unsigned read)
     return is_over;
 }
 
-/* Covers every read, both those that find the end of the log and those that rewrite its data. */
-static void test_recovery_with_bit_flip_during_read_loses_nothing(void **state)
+/* Injects a bit flip into each read of recovery in turn: the reads that find the end of the log, and the
+ * reads of data that is then rewritten. */
+static void test_recovery_loses_nothing_if_bit_flips_during_read(void **state)
 {
     enum { POSITIONS = 8 };
     struct fixture *f = *state;
@@ -37,7 +38,7 @@ static void test_recovery_with_bit_flip_during_read_loses_nothing(void **state)
 
 /* After a failed read, the log either fails to open or is intact. The index is removed, so the start offset
  * must be read from the first batch. */
-static void test_recovery_with_one_failed_read_loses_nothing(void **state)
+static void test_recovery_loses_nothing_if_one_read_fails(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -69,8 +70,8 @@ static void test_recovery_with_one_failed_read_loses_nothing(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_recovery_with_bit_flip_during_read_loses_nothing),
-        TEST(test_recovery_with_one_failed_read_loses_nothing),
+        TEST(test_recovery_loses_nothing_if_bit_flips_during_read),
+        TEST(test_recovery_loses_nothing_if_one_read_fails),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -124,7 +124,7 @@ static uint64_t vote_until_power_loss(struct sim *sim, struct sim_host *host, st
     return durable;
 }
 
-static void test_journal_corruption_after_power_loss_loses_no_vote(void **state)
+static void test_no_vote_is_lost_if_journal_copy_is_corrupted_after_power_loss(void **state)
 {
     static const char *const copies[] = {"/journal", "/journal.copy"};
     (void)state;
@@ -153,7 +153,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_new_data_directory_survives_power_loss),
         cmocka_unit_test(test_journal_reopened_after_failed_sync_survives_power_loss),
-        cmocka_unit_test(test_journal_corruption_after_power_loss_loses_no_vote),
+        cmocka_unit_test(test_no_vote_is_lost_if_journal_copy_is_corrupted_after_power_loss),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static void test_recovery_with_tail_torn_at_any_byte_discards_last_batch(void **state)
+static void test_recovery_discards_last_batch_torn_at_any_byte(void **state)
 {
     struct fixture *f = *state;
     static unsigned char zeros[4096];
@@ -29,7 +29,7 @@ static void test_recovery_with_tail_torn_at_any_byte_discards_last_batch(void **
         helper_fill(path, end - last + kept, zeros, last - kept);
         fixture_open(f);
         assert_int_equal(f->recovery.corrupt, false);
-        /* The first nonzero byte is the eighth. */
+        /* The batch starts with seven zero bytes, so a shorter remainder looks like unused space. */
         assert_int_equal(f->recovery.torn_bytes > 0, kept >= 8);
         fixture_check_state(f);
         fixture_close(f, false);
@@ -42,7 +42,7 @@ static void test_recovery_with_tail_torn_at_any_byte_discards_last_batch(void **
     fixture_check(f);
 }
 
-static void test_recovery_with_file_ending_inside_batch_loses_only_that_batch(void **state)
+static void test_recovery_loses_only_last_batch_if_file_ends_inside_it(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -65,7 +65,7 @@ static void test_recovery_with_file_ending_inside_batch_loses_only_that_batch(vo
     }
 }
 
-static void test_recovery_with_garbage_after_last_batch_discards_it(void **state)
+static void test_recovery_discards_garbage_after_last_batch(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -102,7 +102,7 @@ static size_t crash_and_flip(struct fixture *f, unsigned back)
     return size;
 }
 
-static void test_recovery_with_invalid_batch_in_last_flush_reports_torn_tail(void **state)
+static void test_recovery_treats_invalid_batch_in_last_flush_as_torn_tail(void **state)
 {
     struct fixture *f = *state;
 
@@ -117,8 +117,9 @@ static void test_recovery_with_invalid_batch_in_last_flush_reports_torn_tail(voi
     fixture_check(f);
 }
 
-/* A valid batch further away than one flush can cover proves that the invalid batch had been synced. */
-static void test_recovery_with_valid_batch_far_after_invalid_one_reports_corruption(void **state)
+/* The distance to the next valid batch exceeds the size of one flush. The invalid batch must therefore have
+ * been synced, and cannot be a torn write. */
+static void test_recovery_treats_invalid_batch_before_last_flush_as_corruption(void **state)
 {
     struct fixture *f = *state;
 
@@ -128,7 +129,8 @@ static void test_recovery_with_valid_batch_far_after_invalid_one_reports_corrupt
     fixture_expect_corruption(f, 4);
 }
 
-/* A node that keeps crashing within a second would otherwise never record the index. */
+/* The durable index is normally recorded after a delay. A node that always crashes within a second of
+ * starting would never record it. */
 static void test_recovery_records_durable_index_immediately(void **state)
 {
     struct fixture *f = *state;
@@ -149,11 +151,11 @@ static void test_recovery_records_durable_index_immediately(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_recovery_with_tail_torn_at_any_byte_discards_last_batch),
-        TEST(test_recovery_with_file_ending_inside_batch_loses_only_that_batch),
-        TEST(test_recovery_with_garbage_after_last_batch_discards_it),
-        TEST(test_recovery_with_invalid_batch_in_last_flush_reports_torn_tail),
-        TEST(test_recovery_with_valid_batch_far_after_invalid_one_reports_corruption),
+        TEST(test_recovery_discards_last_batch_torn_at_any_byte),
+        TEST(test_recovery_loses_only_last_batch_if_file_ends_inside_it),
+        TEST(test_recovery_discards_garbage_after_last_batch),
+        TEST(test_recovery_treats_invalid_batch_in_last_flush_as_torn_tail),
+        TEST(test_recovery_treats_invalid_batch_before_last_flush_as_corruption),
         TEST(test_recovery_records_durable_index_immediately),
     };
 

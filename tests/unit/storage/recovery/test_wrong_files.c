@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-static void test_recovery_with_missing_segment_reports_corruption(void **state)
+static void test_recovery_reports_missing_segment_as_corruption(void **state)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -24,7 +24,7 @@ static void test_recovery_with_missing_segment_reports_corruption(void **state)
     fixture_check(f);
 }
 
-static void test_recovery_with_missing_durable_last_segment_reports_corruption(void **state)
+static void test_recovery_reports_corruption_if_synced_last_segment_is_missing(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -43,7 +43,7 @@ static void test_recovery_with_missing_durable_last_segment_reports_corruption(v
     fixture_expect_corruption(f, last);
 }
 
-static void test_recovery_with_all_files_missing_reports_corruption(void **state)
+static void test_recovery_reports_corruption_if_all_files_are_missing(void **state)
 {
     struct fixture *f = *state;
 
@@ -54,7 +54,7 @@ static void test_recovery_with_all_files_missing_reports_corruption(void **state
     fixture_expect_corruption(f, 1);
 }
 
-static void test_recovery_with_swapped_segments_reports_corruption(void **state)
+static void test_recovery_reports_swapped_segments_as_corruption(void **state)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -68,7 +68,7 @@ static void test_recovery_with_swapped_segments_reports_corruption(void **state)
     fixture_expect_corruption(f, inner.second);
 }
 
-static void test_recovery_with_empty_middle_segment_reports_corruption(void **state)
+static void test_recovery_reports_empty_middle_segment_as_corruption(void **state)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -78,7 +78,7 @@ static void test_recovery_with_empty_middle_segment_reports_corruption(void **st
     fixture_expect_corruption(f, inner.second);
 }
 
-static void test_recovery_with_files_of_other_raft_group_reports_corruption(void **state)
+static void test_recovery_reports_files_of_other_raft_group_as_corruption(void **state)
 {
     struct fixture *f = *state;
 
@@ -100,7 +100,7 @@ static void expect_another_file(struct fixture *f, uint64_t index)
     assert_true(fixture_count_files(f, ".damaged") > 0);
 }
 
-static void test_recovery_with_forged_segment_reports_corruption(void **state)
+static void test_recovery_reports_forged_segment_as_corruption(void **state)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -112,7 +112,7 @@ static void test_recovery_with_forged_segment_reports_corruption(void **state)
 }
 
 /* The first half matches, as in a copy taken before a suffix was truncated and rewritten. */
-static void test_recovery_with_older_copy_of_segment_reports_corruption(void **state)
+static void test_recovery_reports_older_copy_of_segment_as_corruption(void **state)
 {
     struct fixture *f = *state;
     struct inner_segments inner = fixture_several_segments(f);
@@ -122,7 +122,7 @@ static void test_recovery_with_older_copy_of_segment_reports_corruption(void **s
     expect_another_file(f, inner.second);
 }
 
-static void test_recovery_with_forged_last_segment_reports_unknown_end(void **state)
+static void test_recovery_reports_log_end_as_unknown_if_last_segment_is_forged(void **state)
 {
     struct fixture *f = *state;
     char path[HELPER_PATH_MAX];
@@ -140,15 +140,15 @@ static void test_recovery_with_forged_last_segment_reports_unknown_end(void **st
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_recovery_with_missing_segment_reports_corruption),
-        TEST(test_recovery_with_missing_durable_last_segment_reports_corruption),
-        TEST(test_recovery_with_all_files_missing_reports_corruption),
-        TEST(test_recovery_with_swapped_segments_reports_corruption),
-        TEST(test_recovery_with_empty_middle_segment_reports_corruption),
-        TEST(test_recovery_with_files_of_other_raft_group_reports_corruption),
-        TEST(test_recovery_with_forged_segment_reports_corruption),
-        TEST(test_recovery_with_older_copy_of_segment_reports_corruption),
-        TEST(test_recovery_with_forged_last_segment_reports_unknown_end),
+        TEST(test_recovery_reports_missing_segment_as_corruption),
+        TEST(test_recovery_reports_corruption_if_synced_last_segment_is_missing),
+        TEST(test_recovery_reports_corruption_if_all_files_are_missing),
+        TEST(test_recovery_reports_swapped_segments_as_corruption),
+        TEST(test_recovery_reports_empty_middle_segment_as_corruption),
+        TEST(test_recovery_reports_files_of_other_raft_group_as_corruption),
+        TEST(test_recovery_reports_forged_segment_as_corruption),
+        TEST(test_recovery_reports_older_copy_of_segment_as_corruption),
+        TEST(test_recovery_reports_log_end_as_unknown_if_last_segment_is_forged),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
