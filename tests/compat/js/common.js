@@ -5,7 +5,7 @@
  *    produce(topic, [{key, value, headers, timestamp}], {compression, idempotent})   resolves when acknowledged
  *    read(topic, partition, {from: 'start' | {offset} | {time}}, count, timeoutMs)
  *        -> [{partition, offset, key, value, headers, timestamp}]
- *    member(topic, group) -> {records: [], assigned(), commit(), close()}
+ *    member(topic, group) -> {records: [], assigned(), commit(), close()}   commit resolves when acknowledged
  *    produceForever(topic, stopped, acked)
  *    codecs: the supported compression codecs
  *
@@ -139,12 +139,14 @@ function features(client) {
       await killNode('--coordinator', group);
       await client.produce(name, values(50, 'd'), {});
       /* A member that rejoins (after half a minute, for kafkajs) rereads from its committed offset. Commit
-       * only when it has reached the end again. */
-      const atEnd = () => seen() >= 150 && member.records.at(-1).offset === 149;
+       * and close only when it is at the end, because closing may commit its current position. */
+      const checkAtEnd = () => check(seen() >= 150 && member.records.at(-1).offset === 149,
+        `${seen()} of 150 records, the last at ${member.records.at(-1).offset}`);
       for (const end = Date.now() + 90000; ; await sleep(200)) {
         try {
-          check(atEnd(), `${seen()} of 150 records, the last at ${member.records.at(-1).offset}`);
+          checkAtEnd();
           await member.commit();
+          checkAtEnd();
           break;
         } catch (e) {
           check(Date.now() < end, `commit: ${e.message}`);

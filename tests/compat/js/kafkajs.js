@@ -74,7 +74,10 @@ main({
   async member(topic, group) {
     const consumer = kafka.consumer({ groupId: group });
     const records = [];
-    let assigned = 0;
+    let assigned = 0, committed = null;
+    consumer.on(consumer.events.COMMIT_OFFSETS, (e) => {
+      committed = String(e.payload.topics[0].partitions[0].offset);
+    });
     consumer.on(consumer.events.GROUP_JOIN, (e) => {
       assigned = (e.payload.memberAssignment[topic] ?? []).length;
     });
@@ -84,8 +87,13 @@ main({
     return {
       records,
       assigned: () => assigned,
-      commit: () =>
-        consumer.commitOffsets([{ topic, partition: 0, offset: String(records[records.length - 1].offset + 1) }]),
+      // commitOffsets also resolves, without committing, if the consumer has stopped in order to restart.
+      // Only the COMMIT_OFFSETS event shows that the coordinator acknowledged the offset.
+      async commit() {
+        const offset = String(records.at(-1).offset + 1);
+        await consumer.commitOffsets([{ topic, partition: 0, offset }]);
+        if (committed !== offset) throw new Error(`offset ${offset} was not acknowledged`);
+      },
       close: () => consumer.disconnect(),
     };
   },
