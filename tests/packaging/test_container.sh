@@ -33,15 +33,23 @@ build_images() {
     quietly "${podman_build[@]}" --tag client "$work/client"
 }
 
+# A Linux bridge takes the lowest MAC address of its ports unless one is set, and older versions of Podman's netavark set none.
+# Stopping a container can then change the gateway's address. The other containers lose DNS and their published ports until
+# their ARP entries expire. The bridge exists once the first container runs.
+pin_bridge_address() {
+    ip link set "$(podman network inspect --format '{{.NetworkInterface}}' flotilla)" address 02:00:00:00:00:01
+}
+
 start_containers() {
     local node arguments
     quietly podman network create flotilla
+    quietly podman run --detach --network flotilla "$process_limit" "$file_limit" --name client client sleep infinity
+    pin_bridge_address
     for node in "${nodes[@]}"; do
         python3 "$source/tests/packaging/compose_arguments.py" "$source/docker/compose.yaml" "$node" >"$work/arguments"
         mapfile -t arguments <"$work/arguments"
         quietly podman run --detach --network flotilla "$process_limit" "${arguments[@]}"
     done
-    quietly podman run --detach --network flotilla "$process_limit" "$file_limit" --name client client sleep infinity
 }
 
 # inside COMMAND... and outside COMMAND... run a client on that side of the network.
