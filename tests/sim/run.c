@@ -279,12 +279,27 @@ static void heal(struct run *r)
     members_end(&r->members);
 }
 
+/* Raises the throttle of all running nodes, as an operator would. At the lowest limit (cluster.c), a consumer
+ * with small fetches and a large backlog makes progress, but does not finish within CONVERGE_MS. */
+static void lift_throttles(struct run *r)
+{
+    const struct throttle_limits limits = {CONFIG_THROTTLE_HIGHEST, CONFIG_THROTTLE_HIGHEST};
+    for (unsigned i = 0; i < r->cluster.count; i++)
+        if (cluster_node_is_up(&r->cluster.nodes[i]))
+            throttle_set_limits(&r->cluster.nodes[i].node->throttle, limits);
+}
+
 static void converge(struct run *r)
 {
     char why[256] = "";
     uint64_t begin_ms = now_ms(r), end_ms = begin_ms + CONVERGE_MS;
+    uint64_t lift_ms = begin_ms + CONVERGE_MS / 4;
     note(r, "converge");
     while (now_ms(r) < end_ms && step(r)) {
+        if (now_ms(r) >= lift_ms) {
+            lift_throttles(r);
+            lift_ms += CONVERGE_MS / 4; /* A node that restarts has the low limit again. */
+        }
         restart_failed(r);
         if (!upgrader_finish(&r->upgrader, why, sizeof(why)))
             continue;

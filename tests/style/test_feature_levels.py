@@ -12,7 +12,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 LEVEL_1_FIELDS = dict(item.split(":") for item in """
 NodeRecord:10 PartitionRecord:4 TopicConfigRecord:3 TopicRecord:7 RegisterNode:1 CreateTopic:1 DeleteTopic:1
 AlterTopic:4 PartitionStart:2 DeleteRecords:2 DrainNode:2 AllocateProducerIds:2 MetadataCommand:7 DeletedTopic:2
-MetadataSnapshot:8 CreateTopicPlan:6 AlterTopicPlan:5 ControllerRequest:8 ControllerAnswer:7 PeerHello:7
+MetadataSnapshot:8 CreateTopicPlan:6 AlterTopicPlan:5 ControllerRequest:8 ControllerResponse:7 PeerHello:7
 PeerHelloResponse:6 PeerPingResponse:2 RaftEntryMeta:3 RaftMessage:23 LeaderInfo:4 PeerLeaders:1 PeerForward:2
 PeerForwardResponse:3 CatchupRequest:4 CatchupResponse:7 WatermarksRequest:1 WatermarksResponse:2 SnapshotRecord:7
 ProducerBatch:4 ProducerRecord:4 PartitionState:5 GroupKey:5 OffsetValue:4 GroupValue:4 MemberValue:12 AssignmentValue:5
