@@ -192,8 +192,8 @@ static int call_check_topic(struct core *core, struct core_call *call)
     if (topic == NULL)
         return 0;
     if (core_topic_missing(core, topic) != 0) {
-        snprintf(call->message, sizeof(call->message), "there is no topic %s", topic->name);
-        return ERR_UNKNOWN_TOPIC;
+        snprintf(call->message, sizeof(call->message), "%s", topic->missing_message);
+        return topic->missing_error;
     }
     if (!topic->known) {
         core_metadata_need(core);

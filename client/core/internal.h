@@ -164,8 +164,11 @@ struct core_topic {
     char name[CORE_TOPIC_SIZE];
     uint8_t id[CORE_TOPIC_ID_SIZE];
     bool known;
-    /* When a node first reported the topic as unknown, or 0 if it is not missing. */
+    /* When a node first reported that the topic is unknown or cannot be created, or 0 if it is not missing.
+     */
     uint64_t missing_since_ns;
+    int missing_error;                       /* The error in the latest such report. */
+    char missing_message[CORE_MESSAGE_SIZE]; /* The message for the application, including the topic name. */
     uint64_t refreshed_ns; /* When a node with up-to-date metadata last reported on this topic. */
     uint32_t partition_count;
     struct core_leader *leaders;
@@ -204,7 +207,7 @@ struct core_topic *core_topic_by_id(struct core *core, const uint8_t *id);
 /* Works like core_metadata_need, but requests all topics. A group member needs this to resolve the topic ids
  * in its assignment. */
 void core_metadata_need_all(struct core *core);
-/* Returns ERR_UNKNOWN_TOPIC if the topic has been missing for CORE_TOPIC_GRACE_MS, otherwise 0. */
+/* Returns the topic's `missing_error` if it has been missing for CORE_TOPIC_GRACE_MS, otherwise 0. */
 int core_topic_missing(const struct core *core, const struct core_topic *topic);
 /* Checks whether a partition of a known topic exists. `since_ns` is the time at which the caller first needed
  * it. Returns 0 if it exists, or ERR_UNKNOWN_PARTITION if it is still missing after CORE_TOPIC_GRACE_MS.

@@ -67,7 +67,7 @@ int core_topic_missing(const struct core *core, const struct core_topic *topic)
 {
     return topic->missing_since_ns != 0 &&
                    core->now - topic->missing_since_ns >= CORE_TOPIC_GRACE_MS * CORE_MS
-               ? ERR_UNKNOWN_TOPIC
+               ? topic->missing_error
                : 0;
 }
 
@@ -185,8 +185,15 @@ void core_metadata_on_ready(struct core *core, struct core_endpoint *e)
 
 /* ---- metadata responses ---- */
 
-static void topic_mark_missing(struct core *core, struct core_topic *topic)
+static void topic_mark_missing(struct core *core, struct core_topic *topic, const Flotilla__Status *status)
 {
+    const char *reason = status->message[0] != '\0' ? status->message : error_text(status->error);
+
+    if (strcmp(reason, error_text(ERR_UNKNOWN_TOPIC)) == 0)
+        snprintf(topic->missing_message, sizeof(topic->missing_message), "there is no topic %s", topic->name);
+    else
+        snprintf(topic->missing_message, sizeof(topic->missing_message), "topic %s: %s", topic->name, reason);
+    topic->missing_error = status->error;
     topic->known = false;
     if (topic->missing_since_ns == 0)
         topic->missing_since_ns = core->now;
@@ -257,8 +264,8 @@ static void topics_apply(struct core *core, const Flotilla__MetadataResponse *m,
             topic->refreshed_ns = core->now;
         if (error == 0 && !topic_is_outdated(topic, info, is_old))
             topic_apply(core, topic, info);
-        else if (error == ERR_UNKNOWN_TOPIC && !is_old)
-            topic_mark_missing(core, topic);
+        else if (error != 0 && !core_error_is_retriable(error) && !is_old)
+            topic_mark_missing(core, topic, info->status);
     }
 }
 

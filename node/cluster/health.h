@@ -21,7 +21,8 @@ enum problem_severity {
       "Start the other nodes, or repair the network to their peer ports.")                                   \
     X(NO_CONTROLLER, "no_controller", NOT_READY,                                                             \
       "Fix the problems of the other nodes: a majority must be able to vote and to write.")                  \
-    X(CATCHING_UP, "catching_up", NOT_READY, "Wait, and stop no other node until it is done.")               \
+    X(CATCHING_UP, "catching_up", NOT_READY,                                                                 \
+      "Wait, and stop no other node until it is done. `flotilla cluster throttle` limits its rate.")         \
     X(DISK_FAILED, "disk_failed", NOT_READY,                                                                 \
       "Check the disk (dmesg), repair or replace it, and restart the node.")                                 \
     X(REPLICA_STOPPED, "replica_stopped", NOT_READY,                                                         \

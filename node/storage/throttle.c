@@ -173,6 +173,7 @@ void throttle_release(struct throttle *t, struct throttle_req *req, size_t bytes
 static void apply_limits(struct throttle *t, struct throttle_limits limits)
 {
     ASSERT(limits.min > 0 && limits.max > 0);
+    t->configured_min = limits.min;
     t->limits.min = limits.min < limits.max ? limits.min : limits.max;
     t->limits.max = t->rate = limits.max;
 }

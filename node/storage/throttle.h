@@ -36,7 +36,8 @@ struct throttle_bucket {
 };
 
 struct throttle {
-    struct throttle_limits limits; /* read-only */
+    struct throttle_limits limits; /* The limits in effect; read-only. */
+    uint64_t configured_min;       /* The minimum as it was set, even if above the maximum; read-only. */
     struct env *env;               /* private from here */
     uint64_t rate;                 /* Rate of normal I/O, in bytes per second. */
     struct throttle_bucket buckets[THROTTLE_PRIORITIES];
@@ -74,8 +75,8 @@ void throttle_init(struct throttle *t, struct env *env, struct metrics *metrics,
 /* No request may be waiting. Has no effect on a zeroed throttle. */
 void throttle_close(struct throttle *t);
 
-/* Replaces the limits, also for waiting requests, and restarts at the maximum. A minimum above the maximum is
- * lowered to it. */
+/* Replaces the limits, also for waiting requests, and restarts at the maximum. While the minimum is above the
+ * maximum, the maximum takes its place. */
 void throttle_set_limits(struct throttle *t, struct throttle_limits limits);
 /* Returns the current rate of normal I/O, in bytes per second. */
 uint64_t throttle_rate(struct throttle *t);

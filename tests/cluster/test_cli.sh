@@ -57,6 +57,8 @@ expect 0 '^[0-9]/[0-9]+ k=v a=b$' sh -c "flotilla consume orders --from beginnin
 expect 1 'nosuch' flotilla produce nosuch <<<x
 expect 0 '"acknowledged":1,' flotilla produce automatic --create --json <<<x
 expect 0 'deleted' flotilla topic delete automatic
+expect 1 'a/b: invalid topic name' timeout 20 flotilla produce a/b --create <<<x
+expect 1 '__consumer_offsets.*internal' timeout 20 flotilla produce __consumer_offsets --create <<<x
 expect 0 '^3$' sh -c "flotilla consume orders --from beginning --count 3 | wc -l"
 
 expect 1 'orders/0: offset 99999 is out of range: the partition has offsets 0 up to' flotilla consume orders --partition 0 --from 99999
@@ -163,7 +165,9 @@ expect 0 '"node":3,"min":33554432,"max":1073741824' flotilla cluster throttle --
 expect 0 'node 2: min 8.* MiB/s, max 8.* MiB/s' flotilla cluster throttle 2 --max 8MiB
 expect 0 '"max":1073741824' flotilla cluster throttle 1 --json
 expect 1 'node 2: .*minimum exceeds the maximum' flotilla cluster throttle --min 64MiB
-expect 1 'between 1MiB and 64GiB' flotilla cluster throttle 2 --max 1KiB
+expect 2 'at least 1(\.0+)? ?MiB' flotilla cluster throttle 2 --max 0
+expect 1 'between 1MiB and 64GiB' flotilla cluster throttle 2 --max 65GiB
+expect 0 '"min":33554432,"max":1073741824,"rate":1073741824' flotilla cluster throttle 2 --max 1GiB --json
 expect 0 '"node":2,"min":33554432,"max":1073741824' flotilla cluster throttle --min 32MiB --max 1GiB --json
 
 # An unhealthy cluster must still report its status promptly.
@@ -318,6 +322,21 @@ expect 3 'binary/[0-9]+ .*was not read to its end' timeout 20 flotilla consume b
 expect 3 'could not join group pair' timeout 20 flotilla consume binary --group pair --exit-at-end --timeout 1s
 flotilla local restart 2 --dir "$directory/c"
 until_shows ' 200 ' get /readyz
+flotilla local destroy --dir "$directory/c"
+
+# A producer learns why its topic cannot be created.
+flotilla local start --nodes 1 --dir "$directory/c" --node-option --default-partitions=1000 --node-option --max-replicas=100 >/dev/null
+eval "$(flotilla local env --dir "$directory/c")"
+expect 1 'topic wide: .*max-replicas' timeout 20 flotilla produce wide --create <<<x
+flotilla local destroy --dir "$directory/c"
+flotilla local start --nodes 1 --dir "$directory/c" --node-option --auto-create-topics=false \
+    --node-option --quota-fetch-bytes-per-second=150KiB >/dev/null
+eval "$(flotilla local env --dir "$directory/c")"
+expect 1 'topic absent: .*auto-create-topics is off' timeout 20 flotilla produce absent --create <<<x
+# The quota delays the second record by almost 5 s, which is longer than --timeout.
+flotilla topic create slow --partitions 1 >/dev/null
+for _ in 1 2; do head -c 900000 /dev/zero | tr '\0' x | flotilla produce slow; done
+expect 0 '^offset 1$' flotilla consume slow --group slow --exit-at-end --timeout 3s --format 'offset %o\n'
 flotilla local destroy --dir "$directory/c"
 
 # Start a node that advertises an unreachable address.

@@ -14,7 +14,13 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { ERROR_SIZE = 512, POLL_MS = 100, COMMIT_EVERY_NS = 1000000000, COMMIT_TIMEOUT_MS = 5000 };
+enum {
+    ERROR_SIZE = 512,
+    POLL_MS = 100,
+    COMMIT_EVERY_NS = 1000000000,
+    COMMIT_TIMEOUT_MS = 5000,
+    PROBE_TIMEOUT_MS = 2000
+};
 
 struct consume {
     const struct cli_command *command;
@@ -211,14 +217,30 @@ static bool waits_for_group(const struct consume *c, struct flotilla_consumer *c
     return waits;
 }
 
-/* With --exit-at-end, fails if nothing arrives within --timeout. Otherwise a script would wait forever for a
- * partition without a leader or a group without a coordinator. Returns CLI_OK or an exit status. */
+/* Returns true if the partition is being read and its leader responds. Its records are then only delayed, for
+ * example by a fetch quota, which does not apply to this request. */
+static bool is_only_delayed(const struct consume *c, struct flotilla_consumer *consumer,
+                            const struct assigned_partition *p)
+{
+    int64_t end;
+    return flotilla_consumer_position(consumer, p->topic, p->partition) >= 0 &&
+           flotilla_offset_list(c->client, p->topic, p->partition, FLOTILLA_OFFSET_END, PROBE_TIMEOUT_MS,
+                                &end, NULL, 0) == 0;
+}
+
+/* With --exit-at-end, fails if nothing arrives within --timeout and the leader does not respond either.
+ * Otherwise a script would wait forever for a partition without a leader or a group without a coordinator.
+ * A response from the leader advances `active_ns`. Returns CLI_OK or an exit status. */
 static int check_idle_timeout(const struct consume *c, struct flotilla_consumer *consumer,
-                              uint64_t last_batch_ns)
+                              uint64_t *active_ns)
 {
     const struct assigned_partition *assigned_partition = assignment_first_unfinished(&c->assignment);
-    uint64_t idle_ms = (cli_now_ns() - last_batch_ns) / 1000000;
+    uint64_t idle_ms = (cli_now_ns() - *active_ns) / 1000000;
     if (!c->exit_at_end || idle_ms < (uint64_t)c->target->timeout_ms) {
+        return CLI_OK;
+    }
+    if (assigned_partition != NULL && is_only_delayed(c, consumer, assigned_partition)) {
+        *active_ns = cli_now_ns();
         return CLI_OK;
     }
     if (assigned_partition != NULL) {
@@ -255,19 +277,19 @@ static int read_all(struct consume *c, struct flotilla_consumer *consumer)
 {
     bool is_done = false;
     int status = CLI_OK;
-    uint64_t last_batch_ns = cli_now_ns();
-    c->committed_ns = last_batch_ns;
+    uint64_t active_ns = cli_now_ns();
+    c->committed_ns = active_ns;
     while (status == CLI_OK && interrupt_count() == 0 &&
            !(is_done = reached_count(c) || all_read(c, consumer))) {
         struct flotilla_batch *batch = flotilla_consumer_poll(consumer, POLL_MS);
         if (batch != NULL) {
             status = handle_batch(c, batch);
             flotilla_batch_release(batch);
-            last_batch_ns = cli_now_ns();
+            active_ns = cli_now_ns();
         } else if (reader_is_gone()) {
             c->output_errno = EPIPE;
         } else {
-            status = check_idle_timeout(c, consumer, last_batch_ns);
+            status = check_idle_timeout(c, consumer, &active_ns);
         }
         if (c->output_errno != 0) {
             return output_failed(c);
@@ -419,7 +441,8 @@ static int run(const struct cli_command *self, int argc, char **argv)
         {"partition", 'p', CLI_NUMBER, &c.partition, "N", "read only this partition", 0, INT32_MAX},
         {"count", 'c', CLI_NUMBER, &c.count, "N", "exit after N records", 1, INT64_MAX},
         {"exit-at-end", 'e', CLI_FLAG, &c.exit_at_end, NULL,
-         "exit at the end of all partitions; fail if no record arrives within --timeout", 0, 0},
+         "exit at the end of all partitions; fail if a leader is unreachable after --timeout without records",
+         0, 0},
         {"format", 'f', CLI_TEXT, &c.format, "TEMPLATE",
          "%s value %k key %o offset %p partition %t topic %T time %h headers", 0, 0},
         {"set", 'X', CLI_LIST, &settings, "NAME=VALUE",

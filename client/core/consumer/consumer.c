@@ -69,7 +69,8 @@ static void topic_check(struct core *core, struct core_consumer *consumer, struc
         return;
     if (missing != 0 && t->begun == 0) {
         t->all = false;
-        core_consumer_push_topic_error(consumer, t->topic->name, missing, "no such topic");
+        core_consumer_push_topic_error(consumer, t->topic->name, missing,
+                                       missing == ERR_UNKNOWN_TOPIC ? "no such topic" : error_text(missing));
     } else if (!t->topic->known) {
         core_metadata_need(core);
     } else {

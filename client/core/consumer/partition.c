@@ -235,7 +235,8 @@ static bool partition_topic_is_usable(struct core *core, struct core_consumer_pa
     int missing = core_topic_missing(core, p->topic);
 
     if (missing != 0) {
-        core_consumer_partition_stop(p, missing, "no such topic");
+        core_consumer_partition_stop(p, missing,
+                                     missing == ERR_UNKNOWN_TOPIC ? "no such topic" : error_text(missing));
         return false;
     }
     /* A group's coordinator may assign a new partition before it appears in this client's metadata. */

@@ -188,7 +188,7 @@ static int await_topic(struct accumulator *a, struct accumulator_topic *topic, i
         return a->fatal;
     topic_clear_error(a, topic);
     if (status != 0)
-        return fail_append(a, status, "there is no topic %s", topic->name);
+        return fail_append(a, status, "%s", topic->message);
     return fail_unknown_partition(a, topic, partition);
 }
 
@@ -450,16 +450,19 @@ static void topic_resize(struct accumulator_topic *topic, uint32_t count)
     topic->is_count_confirmed = false;
 }
 
-void accumulator_set_topic(struct accumulator *a, const char *name, uint32_t partition_count, int status)
+void accumulator_set_topic(struct accumulator *a, const char *name, uint32_t partition_count, int status,
+                           const char *message)
 {
     pthread_mutex_lock(&a->lock);
     struct accumulator_topic *topic = topic_find(a, name);
     if (topic != NULL) {
         topic_resize(topic, partition_count);
-        if (status == ERR_UNKNOWN_PARTITION)
+        if (status == ERR_UNKNOWN_PARTITION) {
             topic->is_count_confirmed = true;
-        else
+        } else {
             topic->status = status;
+            snprintf(topic->message, sizeof(topic->message), "%s", message);
+        }
         broadcast_changed(a);
     }
     pthread_mutex_unlock(&a->lock);

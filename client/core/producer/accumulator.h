@@ -119,8 +119,10 @@ void accumulator_collect(struct accumulator *a,
                          void (*topic)(void *data, const char *name, uint32_t partitions),
                          void (*partition)(void *data, struct accumulator_partition *p), void *data);
 /* [io] Sets a topic's partition count. If `status` is ERR_UNKNOWN_PARTITION, the count is confirmed and any
- * higher partition does not exist. Any other error means that the topic does not exist. */
-void accumulator_set_topic(struct accumulator *a, const char *topic, uint32_t partition_count, int status);
+ * higher partition does not exist. Any other error means that the topic does not exist, and `message` says
+ * why. */
+void accumulator_set_topic(struct accumulator *a, const char *topic, uint32_t partition_count, int status,
+                           const char *message);
 /* [io] Stores why no node is reachable, for the error message of threads that wait for metadata. */
 void accumulator_set_unreachable_reason(struct accumulator *a, const char *why);
 const char *accumulator_topic_name(const struct accumulator_topic *t);

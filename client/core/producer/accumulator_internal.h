@@ -16,6 +16,7 @@ struct accumulator_topic {
     char name[CORE_TOPIC_SIZE];
     bool requested; /* The metadata request has been passed to the core. */
     int status;     /* The topic's error, or 0. With 0 and no partitions, the metadata is not known yet. */
+    char message[CORE_MESSAGE_SIZE]; /* Describes a nonzero `status`. */
     struct accumulator_partition **partitions;
     /* Length of `partitions`. It exceeds partition_count if the topic was re-created with fewer
      * partitions. */

@@ -235,7 +235,7 @@ static bool partition_topic_is_gone(struct core *core, struct core_producer_part
     }
     core_producer_partition_fail(core, p, missing, "the topic no longer exists");
     core_producer_partition_drop_waiting(p, missing, "the topic no longer exists");
-    accumulator_set_topic(p->producer->accumulator, p->topic->name, 0, missing);
+    accumulator_set_topic(p->producer->accumulator, p->topic->name, 0, missing, p->topic->missing_message);
     return true;
 }
 

@@ -115,7 +115,8 @@ static void producer_check_wanted(struct core_producer *producer)
         if (missing == ERR_INTERRUPTED)
             producer->wanted[kept++] = w;
         else
-            accumulator_set_topic(producer->accumulator, w.topic->name, w.topic->partition_count, missing);
+            accumulator_set_topic(producer->accumulator, w.topic->name, w.topic->partition_count, missing,
+                                  w.topic->missing_message);
     }
     producer->wanted_count = kept;
     if (kept > 0)
@@ -154,5 +155,5 @@ void core_producer_on_topic(struct core *core, struct core_topic *topic)
 {
     for (struct core_producer *producer = TAILQ_FIRST(&core->producers); producer != NULL;
          producer = TAILQ_NEXT(producer, link))
-        accumulator_set_topic(producer->accumulator, topic->name, topic->partition_count, 0);
+        accumulator_set_topic(producer->accumulator, topic->name, topic->partition_count, 0, "");
 }

@@ -49,7 +49,8 @@ static bool fill_partitions(struct request *r, Flotilla__TopicInfo *info, const 
     return true;
 }
 
-static Flotilla__TopicInfo *add_topic(struct metadata_builder *a, const char *name, int error)
+static Flotilla__TopicInfo *add_topic(struct metadata_builder *a, const char *name, int error,
+                                      const char *message)
 {
     struct request *r = a->request;
     Flotilla__TopicInfo *info = request_array(r, 1, sizeof(*info));
@@ -60,7 +61,7 @@ static Flotilla__TopicInfo *add_topic(struct metadata_builder *a, const char *na
         return NULL;
     }
     a->has_topic_error |= error != 0;
-    *status = status_make(error, NULL);
+    *status = status_make(error, message);
     flotilla__topic_info__init(info);
     info->status = status;
     info->name = copy;
@@ -81,7 +82,7 @@ static void add_known_topic(void *data, const struct topic_meta *topic)
 {
     struct metadata_builder *a = data;
     Flotilla__TopicInfo *info =
-        reserve_partitions(a, topic->partition_count) ? add_topic(a, topic->name, 0) : NULL;
+        reserve_partitions(a, topic->partition_count) ? add_topic(a, topic->name, 0, NULL) : NULL;
     if (info == NULL)
         return;
     info->id.data = (uint8_t *)(uintptr_t)topic->id;
@@ -94,7 +95,9 @@ static void add_missing_topic(struct metadata_builder *a, const char *name, int 
 {
     const struct auto_create_req *creation = a->request->state;
     int creation_error = creation != NULL ? auto_create_error(creation, name, strlen(name)) : 0;
-    add_topic(a, name, creation_error != 0 ? creation_error : error);
+    if (creation_error != 0)
+        error = creation_error;
+    add_topic(a, name, error, creation != NULL ? auto_create_reason(creation, name, error) : NULL);
 }
 
 static void add_topics(struct metadata_builder *a, const Flotilla__MetadataRequest *m,

@@ -26,6 +26,7 @@ void auto_create_init(struct auto_create_req *req, struct service *service, stru
         (struct auto_create_req){.data = req->data,
                                  .service = service,
                                  .arena = arena,
+                                 .client_allows_creation = client_allows_creation,
                                  .may_create = client_allows_creation && service->config->auto_create_topics};
     queue_init(&req->topics);
 }
@@ -102,6 +103,14 @@ int auto_create_error(const struct auto_create_req *req, const char *name, size_
     if (!req->may_create)
         return 0;
     return topic->status == 0 || topic->status == ERR_TIMED_OUT ? ERR_LEADER_NOT_AVAILABLE : topic->status;
+}
+
+const char *auto_create_reason(const struct auto_create_req *req, const char *name, int error)
+{
+    const struct missing_topic *topic = find_topic(req, name, strlen(name));
+    if (error == ERR_UNKNOWN_TOPIC && req->client_allows_creation && !req->may_create)
+        return "it does not exist, and the node's auto-create-topics is off; use `flotilla topic create`";
+    return topic != NULL && topic->status == error ? topic->admin.message : NULL;
 }
 
 bool auto_create_awaits_metadata(const struct auto_create_req *req)

@@ -22,6 +22,7 @@ struct auto_create_req {
     /* Private. */
     struct service *service;
     struct arena *arena;
+    bool client_allows_creation;
     bool may_create;
     struct queue topics;
     unsigned count;
@@ -42,6 +43,9 @@ bool auto_create_start(const struct session *session, struct auto_create_req *re
 /* Returns the error for a topic that is still missing from the view: ERR_LEADER_NOT_AVAILABLE if it is about
  * to appear, or the reason why creating it failed. Returns 0 if this request has no result for the topic. */
 int auto_create_error(const struct auto_create_req *req, const char *name, size_t size);
+/* Returns why the topic, which is missing with `error`, was not created, or NULL if the error's own text says
+ * it all. The string lives as long as the request's arena. */
+const char *auto_create_reason(const struct auto_create_req *req, const char *name, int error);
 /* Returns true while a topic that already existed at the controller is missing from the view. */
 bool auto_create_awaits_metadata(const struct auto_create_req *req);
 

@@ -16,7 +16,7 @@ int admin_throttle(const struct session *session, uint64_t min, uint64_t max,
                    struct background_io_state *state, const char **message)
 {
     struct throttle *t = session->service->throttle;
-    struct throttle_limits limits = {min != 0 ? min : t->limits.min, max != 0 ? max : t->limits.max};
+    struct throttle_limits limits = {min != 0 ? min : t->configured_min, max != 0 ? max : t->limits.max};
 
     if (!is_in_range(min) || !is_in_range(max)) {
         *message = "a throttle limit must be between 1MiB and 64GiB per second";

@@ -14,8 +14,9 @@ struct background_io_state {
     uint64_t rate; /* The current limit, between `min` and `max`. */
 };
 
-/* Sets the limits and fills `state`; 0 leaves a limit unchanged. A maximum below the current minimum also
- * lowers the minimum. Returns 0, or ERR_INVALID_ARGUMENT with a static `message` and nothing changed. */
+/* Sets the limits and fills `state`; 0 leaves a limit unchanged. A maximum below the minimum also
+ * lowers the minimum in effect, until the maximum is raised again. Returns 0, or ERR_INVALID_ARGUMENT with a
+ * static `message` and nothing changed. */
 int admin_throttle(const struct session *session, uint64_t min, uint64_t max,
                    struct background_io_state *state, const char **message);
 

@@ -162,7 +162,7 @@ static void test_produce_is_rejected_if_partition_is_still_missing_after_topic_g
 
     (void)state;
     assert_int_equal(network_produce(&p->n, 5, 0), ERR_OVERLOADED);
-    accumulator_set_topic(p->n.accumulator, "orders", 2, ERR_UNKNOWN_PARTITION);
+    accumulator_set_topic(p->n.accumulator, "orders", 2, ERR_UNKNOWN_PARTITION, "");
     assert_int_equal(network_produce(&p->n, 5, 0), ERR_UNKNOWN_PARTITION);
     producer_stop(p);
 }
