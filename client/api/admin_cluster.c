@@ -57,18 +57,31 @@ int flotilla_cluster_upgrade(struct flotilla_client *client, int dry_run, int ti
         .message = &m.base,
     };
     struct arena arena;
+    char cause[CORE_MESSAGE_SIZE] = "";
+    bool maybe_applied = false;
 
     m.dry_run = dry_run != 0;
     m.timeout_ms = timeout_ms < 0 ? INT32_MAX : (uint32_t)(timeout_ms - timeout_ms / 10);
     arena_init(&arena, 1024 * 1024);
     int rc = client_request_run(client, &request, &arena, &flotilla__upgrade_cluster_response__descriptor,
-                                &response, NULL, error, error_size);
+                                &response, &maybe_applied, cause, sizeof(cause));
     if (rc == 0 && previous_level != NULL)
         *previous_level = response->previous_feature_level;
     if (rc == 0 && level != NULL)
         *level = response->feature_level;
     arena_close(&arena);
-    return rc == ERR_UNSUPPORTED ? explain_old_nodes(client, timeout_ms, error, error_size) : rc;
+    if (rc == 0)
+        return 0;
+    /* The last attempt may have been rejected without an effect although an earlier one made nodes prepare.
+     */
+    if (maybe_applied && !dry_run && strstr(cause, "rollback") == NULL)
+        return client_error(error, error_size, ERR_TIMED_OUT,
+                            "the upgrade may have begun, so assume that rollback is no longer possible; run "
+                            "the upgrade again (%s)",
+                            cause);
+    if (rc == ERR_UNSUPPORTED)
+        return explain_old_nodes(client, timeout_ms, error, error_size);
+    return client_error(error, error_size, rc, "%s", cause);
 }
 
 int flotilla_node_throttle(struct flotilla_client *client, uint32_t node_id, uint64_t *min, uint64_t *max,

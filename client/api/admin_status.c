@@ -257,7 +257,7 @@ static void check_unresponsive_node(struct survey *s, const struct flotilla_node
     else
         problem_derive(s, node->id, "node_down",
                        "Start the node, or repair the network to it. If it has exited, the end of its log "
-                       "has the reason.",
+                       "has the reason, such as a version that is too old.",
                        "down or unreachable");
 }
 
@@ -277,10 +277,10 @@ static void check_node(struct survey *s, const struct flotilla_node_info *node, 
     for (size_t i = 0; i < s->info->node_count; i++) {
         const struct flotilla_node_info *peer = s->info->nodes[i];
         if ((peer->alive || peer->answered) && !reaches(m, peer->id))
-            problem_derive(
-                s, node->id, "link_down",
-                "Check the network and the peer port between the two; this node's log has the reason.",
-                "cannot reach node %u", peer->id);
+            problem_derive(s, node->id, "link_down",
+                           "Check the network and the peer port between the two, and that neither runs a "
+                           "version that is too old. This node's log has the reason.",
+                           "cannot reach node %u", peer->id);
     }
 }
 
@@ -316,6 +316,10 @@ static void check_feature_level(struct survey *s)
 {
     const struct flotilla_cluster_info *info = s->info;
     size_t newer = 0;
+    /* The advice below assumes that a rollback is still possible. */
+    for (size_t i = 0; i < info->problem_count; i++)
+        if (strcmp(info->problems[i]->code, "upgrade_incomplete") == 0)
+            return;
     for (size_t i = 0; i < info->node_count; i++)
         newer += info->nodes[i]->max_feature_level > info->feature_level;
     if (newer == 0 || info->metadata_missing)

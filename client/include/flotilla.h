@@ -103,7 +103,7 @@ const char *flotilla_error_name(int code);
 const char *flotilla_error_text(int code);
 enum flotilla_error_class flotilla_error_class_of(int code);
 
-/* Returns the library's version, such as "0.1.0". */
+/* Returns the library's version, such as "0.2.0". */
 const char *flotilla_version(void);
 
 /* clang-format off */
@@ -648,7 +648,8 @@ int flotilla_cluster_drain(struct flotilla_client *client, uint32_t node_id, int
  *
  * If `dry_run` is nonzero, it only reports the outcome. `previous_level` and `level` (each may be NULL)
  * receive the levels before and after; they are equal if there was nothing to do. If some nodes are down or
- * too old, it returns FLOTILLA_ERR_UPGRADE_BLOCKED and names them in `error`. */
+ * too old, it returns FLOTILLA_ERR_UPGRADE_BLOCKED and names them in `error`. After
+ * FLOTILLA_ERR_TIMED_OUT, some nodes may already reject the old version: repeat the call. */
 int flotilla_cluster_upgrade(struct flotilla_client *client, int dry_run, int timeout_ms,
                              uint32_t *previous_level, uint32_t *level, char *error, size_t error_size);
 /* Reads or changes a node's limits for background I/O, in bytes per second. Nonzero values in `*min` and

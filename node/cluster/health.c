@@ -1,10 +1,13 @@
-/* Builds a node's problem list from the readiness checks and the disk, clock and in-sync checks. */
+/* Builds a node's problem list from the readiness checks and the disk, clock, in-sync, listener and upgrade
+ * checks. */
 #include "node/cluster/internal.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <strings.h>
 
 enum {
     MIB = 1 << 20,
@@ -91,6 +94,54 @@ static bool has_severity(const struct problem_list *list, enum problem_severity 
     return false;
 }
 
+/* Returns true if the node's record directs native or Kafka clients to this address. */
+static bool advertises(const struct node_meta *node, const char *host, uint16_t port)
+{
+    for (unsigned i = 0; i < node->listener_count; i++) {
+        const struct endpoint *e = &node->listeners[i];
+        if (e->protocol != LISTENER_HTTP && e->address.port == port &&
+            strcasecmp(e->address.host, host) == 0) {
+            return true;
+        }
+    }
+    return (node->client_port == port || node->kafka_port == port) &&
+           strcasecmp(node->client_host, host) == 0;
+}
+
+/* HTTP listeners are not checked, because HTTP clients are never redirected to another node. */
+static void check_listeners(const struct cluster *c, struct problem_list *list)
+{
+    const struct metadata *m = c->metadata_log.metadata;
+    for (unsigned i = 0; i < c->self.listener_count; i++) {
+        const struct endpoint *e = &c->self.listeners[i];
+        if (e->protocol == LISTENER_HTTP) {
+            continue;
+        }
+        const char *protocol = listener_protocol_name(e->protocol);
+        uint16_t primary_port = e->protocol == LISTENER_NATIVE ? c->self.client_port : c->self.kafka_port;
+        bool is_primary =
+            e->address.port == primary_port && strcmp(e->address.host, c->self.client_host) == 0;
+        if (!is_primary && c->peer_count > 1 && metadata_feature_level(m) < FEATURE_LISTENER_LISTS) {
+            problem_add(list, PROBLEM_LISTENER_UNPUBLISHED,
+                        "%s listener \"%s\" is not published below feature level %d, so its clients see only "
+                        "one node",
+                        protocol, e->name, FEATURE_LISTENER_LISTS);
+        }
+        for (unsigned k = 0; k < c->peer_count; k++) {
+            const struct node_meta *other = metadata_node(m, c->peers[k].id);
+            if (other != NULL && other->id != c->self.id &&
+                advertises(other, e->address.host, e->address.port)) {
+                char address[ADDRESS_TEXT_SIZE];
+                problem_add(list, PROBLEM_ADDRESS_CONFLICT,
+                            "%s listener \"%s\" advertises %s, and so does node %" PRIu32
+                            "; clients reach only one of them",
+                            protocol, e->name, address_format(e->address.host, e->address.port, address),
+                            other->id);
+            }
+        }
+    }
+}
+
 void cluster_problems(struct cluster *c, struct problem_list *list)
 {
     list->count = 0;
@@ -104,6 +155,15 @@ void cluster_problems(struct cluster *c, struct problem_list *list)
         check_in_sync(c, list);
     }
     check_clock(c, list);
+    if (c->membership.is_loaded) {
+        check_listeners(c, list);
+    }
+    if (upgrade_is_incomplete(c)) {
+        problem_add(list, PROBLEM_UPGRADE_INCOMPLETE,
+                    "the upgrade to feature level %" PRIu32
+                    " is incomplete, and rollback is no longer possible",
+                    c->prepared.wanted);
+    }
 }
 
 bool cluster_ready(struct cluster *c, char *reason, size_t reason_size)

@@ -18,7 +18,7 @@ enum problem_severity {
     X(AWAITING_BOOTSTRAP, "awaiting_bootstrap", NOT_READY,                                                   \
       "For a new cluster, start every node. If disks were lost, see docs/how-to/lost-majority.md.")          \
     X(NO_MAJORITY, "no_majority", NOT_READY,                                                                 \
-      "Start the other nodes, or repair the network to their peer ports.")                                   \
+      "Start the other nodes, or repair the network to their peer ports. Check that their versions match.")  \
     X(NO_CONTROLLER, "no_controller", NOT_READY,                                                             \
       "Fix the problems of the other nodes: a majority must be able to vote and to write.")                  \
     X(CATCHING_UP, "catching_up", NOT_READY,                                                                 \
@@ -37,6 +37,11 @@ enum problem_severity {
     X(CLOCK_SKEWED, "clock_skewed", UNHEALTHY,                                                               \
       "Correct the clock and check NTP. Until then the node deletes and expires nothing by age.")            \
     X(OUT_OF_SYNC, "out_of_sync", UNHEALTHY, "If this lasts, check the node's disk latency and network.")    \
+    X(ADDRESS_CONFLICT, "address_conflict", UNHEALTHY, "Give each node its own advertised host or port.")    \
+    X(LISTENER_UNPUBLISHED, "listener_unpublished", WARNING,                                                 \
+      "Run flotilla cluster upgrade once all nodes run the new version.")                                    \
+    X(UPGRADE_INCOMPLETE, "upgrade_incomplete", WARNING,                                                     \
+      "Start all nodes with the new version, and run flotilla cluster upgrade again.")                       \
     X(DISK_LOW, "disk_low", WARNING, "Enlarge the disk or shorten retention before it is full.")
 
 enum problem_kind {

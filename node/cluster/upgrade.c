@@ -1,5 +1,5 @@
-/* Coordinates an upgrade: checks the nodes' versions, asks all nodes to prepare, and then asks the controller
- * to raise the level. See upgrade.h. */
+/* Coordinates an upgrade: checks the nodes' versions, probes the nodes, asks them to prepare, and then asks
+ * the controller to raise the level. See upgrade.h. */
 #include "node/cluster/internal.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
@@ -17,7 +17,7 @@ struct participant {
     struct upgrade *upgrade;
     struct rpc_request request;
     bool is_in_flight;
-    int status; /* Status of the node's last response. 0 means that it has prepared. */
+    int status; /* Status of the node's last response. 0 means that it has prepared for `level`. */
 };
 
 struct upgrade {
@@ -25,6 +25,10 @@ struct upgrade {
     struct cluster *cluster;
     /* NULL after the first phase. The struct is then freed when the last in-flight request completes. */
     struct cluster_op *op;
+    /* The level that the nodes are asked to prepare for. It is FEATURE_BASE during the probe: every node is
+     * prepared for that level, so the request changes nothing and only proves that the node responds. */
+    uint32_t level;
+    uint64_t probe_deadline_ns;
     uint64_t deadline_ns;
     struct env_timer timer;
     unsigned in_flight;
@@ -68,10 +72,30 @@ static struct cluster_op *detach(struct upgrade *u)
     return op;
 }
 
+static void prepend_rollback_warning(struct cluster_op *op)
+{
+    char cause[sizeof op->message];
+    memcpy(cause, op->message, sizeof cause);
+    (void)snprintf(
+        op->message, sizeof op->message,
+        "the upgrade is incomplete and rollback is no longer possible; run the upgrade again (%.168s)",
+        cause);
+}
+
+void upgrade_report_incomplete(struct cluster_op *op)
+{
+    op->status = ERR_TIMED_OUT;
+    prepend_rollback_warning(op);
+}
+
 static void finish(struct upgrade *u, int status)
 {
+    bool is_preparing = u->level > FEATURE_BASE;
     struct cluster_op *op = detach(u);
     op->status = status;
+    if (is_preparing) {
+        upgrade_report_incomplete(op);
+    }
     op->cb(op);
 }
 
@@ -113,11 +137,11 @@ static void ask_to_prepare(struct upgrade *u, struct participant *p, uint32_t no
 {
     struct cluster *c = u->cluster;
     if (node_id == c->self.id) {
-        p->status = prepared_level_raise(c, u->op->feature_level);
+        p->status = prepared_level_raise(c, u->level);
         return;
     }
     Flotilla__PrepareLevelRequest request = FLOTILLA__PREPARE_LEVEL_REQUEST__INIT;
-    request.level = u->op->feature_level;
+    request.level = u->level;
     int rc = rpc_request_send(c->options.rpc, &p->request, node_id, RPC_REQUEST_PREPARE_LEVEL,
                               &(struct rpc_body){.header = &request.base}, ATTEMPT_TIMEOUT_MS,
                               on_prepare_response);
@@ -129,10 +153,31 @@ static void ask_to_prepare(struct upgrade *u, struct participant *p, uint32_t no
     u->in_flight++;
 }
 
+static void begin_round(struct upgrade *u, uint32_t level)
+{
+    u->level = level;
+    for (unsigned i = 0; i < u->cluster->peer_count; i++) {
+        u->participants[i] = (struct participant){.upgrade = u, .status = ERR_INTERRUPTED};
+    }
+}
+
+/* Asks the nodes that have not yet confirmed `u->level`. Returns true if all nodes have confirmed it. */
+static bool ask_all(struct upgrade *u)
+{
+    bool all_confirmed = true;
+    for (unsigned i = 0; i < u->cluster->peer_count; i++) {
+        struct participant *p = &u->participants[i];
+        if (p->status != 0 && !p->is_in_flight) {
+            ask_to_prepare(u, p, u->cluster->peers[i].id);
+        }
+        all_confirmed = all_confirmed && p->status == 0;
+    }
+    return all_confirmed;
+}
+
 static void fail_unprepared(struct upgrade *u)
 {
-    explain(u, "not all nodes have prepared for feature level %" PRIu32 "; run the upgrade again",
-            u->op->feature_level);
+    explain(u, "not all nodes have prepared for feature level %" PRIu32, u->op->feature_level);
     for (unsigned i = 0; i < u->cluster->peer_count; i++) {
         int status = u->participants[i].status;
         if (status != 0) {
@@ -152,15 +197,7 @@ static void poll_participants(struct env_timer *timer)
         fail_unprepared(u);
         return;
     }
-    bool all_prepared = true;
-    for (unsigned i = 0; i < c->peer_count; i++) {
-        struct participant *p = &u->participants[i];
-        if (p->status != 0 && !p->is_in_flight) {
-            ask_to_prepare(u, p, c->peers[i].id);
-        }
-        all_prepared = all_prepared && p->status == 0;
-    }
-    if (!all_prepared && !env_sabotaged(c->env, SABOTAGE_UPGRADE_UNPREPARED)) {
+    if (!ask_all(u) && !env_sabotaged(c->env, SABOTAGE_UPGRADE_UNPREPARED)) {
         env_timer_start(c->env, &u->timer, poll_interval_ns, poll_participants);
         return;
     }
@@ -181,23 +218,30 @@ static uint32_t highest_supported(const struct cluster *c)
     return highest;
 }
 
-static void fail_blocked(struct upgrade *u, uint32_t level)
+/* With `after_probe`, a node that has not responded to the probe also counts as down. */
+static void fail_blocked(struct upgrade *u, uint32_t level, bool after_probe)
 {
     const struct cluster *c = u->cluster;
     const char *separator = ":";
     explain(u, "feature level %" PRIu32 " needs every node up and on the new version", level);
     for (unsigned i = 0; i < c->peer_count; i++) {
-        uint32_t max = cluster_node_max_feature_level(c, c->peers[i].id);
+        bool is_silent = after_probe && u->participants[i].status != 0;
+        uint32_t max = is_silent ? 0 : cluster_node_max_feature_level(c, c->peers[i].id);
         if (max < level) {
             explain(u, "%s node %" PRIu32 " is %s", separator, c->peers[i].id, max == 0 ? "down" : "too old");
             separator = ",";
         }
     }
+    if (upgrade_is_incomplete(c)) {
+        prepend_rollback_warning(u->op);
+    } else {
+        explain(u, "; this attempt changed nothing");
+    }
     finish(u, ERR_UPGRADE_BLOCKED);
 }
 
-/* Starts the prepare phase only if every node is reachable and supports the new level, because preparing
- * cannot be undone. */
+/* Starts the prepare phase only if every node supports the new level and responds to a probe, because
+ * preparing cannot be undone. The link to a node that has just frozen still appears to be up. */
 static void check_nodes(struct env_timer *timer)
 {
     struct upgrade *u = container_of(timer, struct upgrade, timer);
@@ -207,12 +251,24 @@ static void check_nodes(struct env_timer *timer)
     op->feature_level = cluster_available_feature_level(c);
     bool can_rise = op->feature_level > op->previous_feature_level;
     if (!can_rise && highest_supported(c) > op->feature_level) {
-        fail_blocked(u, op->feature_level + 1);
+        fail_blocked(u, op->feature_level + 1, false);
+    } else if (can_rise && !env_sabotaged(c->env, SABOTAGE_UPGRADE_UNPREPARED) && !ask_all(u)) {
+        if (env_now_ns(c->env) >= u->probe_deadline_ns) {
+            fail_blocked(u, op->feature_level, true);
+        } else {
+            env_timer_start(c->env, &u->timer, poll_interval_ns, check_nodes);
+        }
     } else if (!can_rise || op->only_check) {
         finish(u, 0);
     } else {
+        begin_round(u, op->feature_level);
         poll_participants(timer);
     }
+}
+
+bool upgrade_is_incomplete(const struct cluster *c)
+{
+    return c->membership.is_loaded && c->prepared.wanted > metadata_feature_level(c->metadata_log.metadata);
 }
 
 void cluster_upgrade(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms,
@@ -223,10 +279,12 @@ void cluster_upgrade(struct cluster *c, struct cluster_op *op, uint64_t timeout_
     op->message[0] = '\0';
     u->cluster = c;
     u->op = op;
-    u->deadline_ns = env_now_ns(c->env) + (timeout_ms != 0 ? timeout_ms : OPERATION_TIMEOUT_MS) * NS_PER_MS;
-    for (unsigned i = 0; i < c->peer_count; i++) {
-        u->participants[i] = (struct participant){.upgrade = u, .status = ERR_INTERRUPTED};
-    }
+    uint64_t timeout_ns = (timeout_ms != 0 ? timeout_ms : OPERATION_TIMEOUT_MS) * NS_PER_MS;
+    uint64_t probe_ns = ATTEMPT_TIMEOUT_MS * NS_PER_MS;
+    u->deadline_ns = env_now_ns(c->env) + timeout_ns;
+    /* The probe leaves at least half of the time for the steps that cannot be undone. */
+    u->probe_deadline_ns = env_now_ns(c->env) + (probe_ns < timeout_ns / 2 ? probe_ns : timeout_ns / 2);
+    begin_round(u, FEATURE_BASE);
     queue_push(&c->upgrades, &u->node);
     env_timer_start(c->env, &u->timer, 0, check_nodes);
 }

@@ -3,7 +3,8 @@
  * An upgrade has two phases. First every node *prepares*: it stops accepting peers that do not support the
  * new level, and records the level in its data directory, which older binaries then cannot open. Once all
  * nodes have prepared, the command that raises the level is proposed to the metadata log. Any node can
- * coordinate an upgrade; an interrupted one is simply run again.
+ * coordinate an upgrade; an interrupted one is simply run again. Preparing cannot be undone, so it starts
+ * only after every node has responded to a probe.
  *
  * Invariant: every data directory is prepared for at least the cluster's level. The exception is a directory
  * that was replaced after the upgrade. Its node prepares when it loads the metadata; until then, its peers
@@ -43,6 +44,11 @@ int prepared_level_raise(struct cluster *c, uint32_t level);
 
 /* Handles RPC_REQUEST_PREPARE_LEVEL. `data` is the cluster. */
 void upgrade_handle_prepare(void *data, struct rpc_call *call, const struct rpc_received *received);
+/* Returns true if this node has begun to prepare for a level that the cluster has not reached. */
+bool upgrade_is_incomplete(const struct cluster *c);
+/* Rewrites the error of an upgrade that failed after nodes were asked to prepare. The status becomes
+ * ERR_TIMED_OUT, which tells a client that the request may have had an effect. */
+void upgrade_report_incomplete(struct cluster_op *op);
 /* Fails the upgrades that are in their first phase. */
 void upgrades_close(struct cluster *c);
 

@@ -54,6 +54,9 @@ __attribute__((format(printf, 3, 4))) static void finish(struct operation *o, in
     (void)vsnprintf(op->message, sizeof op->message, format, arguments);
     va_end(arguments);
     op->status = status;
+    if (status != 0 && o->kind == OPERATION_RAISE_LEVEL) {
+        upgrade_report_incomplete(op);
+    }
     queue_remove(&o->node);
     env_timer_stop(o->cluster->env, &o->timer);
     free(o);

@@ -98,6 +98,16 @@ static void assert_levels(const struct local_nodes *cluster, uint32_t level)
     }
 }
 
+static bool reports_incomplete_upgrade(const struct local_nodes *cluster, unsigned index)
+{
+    struct problem_list list;
+    cluster_problems(cluster_of(cluster, index), &list);
+    for (unsigned i = 0; i < list.count; i++)
+        if (strcmp(list.items[i].code, "upgrade_incomplete") == 0)
+            return true;
+    return false;
+}
+
 static void limit_old_node(struct node_config *config)
 {
     if (config->node_id == OLD + 1)
@@ -194,21 +204,66 @@ static void test_upgrade_makes_every_data_directory_reject_old_binary(void **sta
     }
 }
 
-static void test_upgrade_times_out_while_node_is_frozen_and_succeeds_on_retry(void **state)
+static void test_upgrade_right_after_node_freezes_changes_nothing(void **state)
 {
     struct local_nodes *cluster = *state;
     restart_with_max_level(cluster, OLD, FEATURE_LEVEL_MAX);
     sim_host_freeze(cluster->hosts[OLD]);
     struct cluster_op op = upgrade(cluster, false);
+    sim_host_thaw(cluster->hosts[OLD]);
+    assert_int_equal(op.status, ERR_UPGRADE_BLOCKED);
+    assert_non_null(strstr(op.message, ": node 3 is down; this attempt changed nothing"));
+    AWAIT(cluster, is_settled(cluster));
+    assert_levels(cluster, FEATURE_BASE);
+    assert_false(reports_incomplete_upgrade(cluster, 0));
+}
+
+static void test_upgrade_interrupted_while_preparing_reports_end_of_rollback(void **state)
+{
+    struct local_nodes *cluster = *state;
+    bool done = false;
+    struct cluster_op op = {.data = &done};
+    restart_with_max_level(cluster, OLD, FEATURE_LEVEL_MAX);
+    cluster_upgrade(cluster_of(cluster, 0), &op, 5000, on_done);
+    while (!done && cluster_of(cluster, 0)->prepared.wanted < FEATURE_LEVEL_MAX)
+        sim_run_for(cluster->sim, NS_PER_MS / 10);
+    sim_host_freeze(cluster->hosts[OLD]);
+    AWAIT(cluster, done);
     assert_int_equal(op.status, ERR_TIMED_OUT);
+    assert_non_null(strstr(op.message, "rollback is no longer possible"));
     assert_non_null(strstr(op.message, "node 3: "));
     assert_null(strstr(op.message, "node 2"));
     assert_int_equal(metadata_feature_level(metadata_of(cluster, 0)), FEATURE_BASE);
+    assert_true(reports_incomplete_upgrade(cluster, 1));
+
+    op = upgrade(cluster, false);
+    assert_int_equal(op.status, ERR_UPGRADE_BLOCKED);
+    assert_non_null(strstr(op.message, "rollback is no longer possible"));
+
     sim_host_thaw(cluster->hosts[OLD]);
     AWAIT(cluster, is_settled(cluster));
     assert_int_equal(upgrade(cluster, false).status, 0);
     AWAIT(cluster, is_settled(cluster));
     assert_levels(cluster, FEATURE_LEVEL_MAX);
+    assert_false(reports_incomplete_upgrade(cluster, 1));
+}
+
+static void test_upgrade_interrupted_while_raising_level_reports_end_of_rollback(void **state)
+{
+    struct local_nodes *cluster = *state;
+    bool done = false;
+    struct cluster_op op = {.data = &done};
+    restart_with_max_level(cluster, OLD, FEATURE_LEVEL_MAX);
+    cluster_upgrade(cluster_of(cluster, 0), &op, 5000, on_done);
+    while (!queue_empty(&cluster_of(cluster, 0)->upgrades))
+        sim_run_for(cluster->sim, NS_PER_MS / 100);
+    sim_host_freeze(cluster->hosts[1]);
+    sim_host_freeze(cluster->hosts[2]);
+    AWAIT(cluster, done);
+    sim_host_thaw(cluster->hosts[1]);
+    sim_host_thaw(cluster->hosts[2]);
+    assert_int_equal(op.status, ERR_TIMED_OUT);
+    assert_non_null(strstr(op.message, "rollback is no longer possible"));
 }
 
 static void test_old_binary_on_empty_disk_is_rejected_as_peer(void **state)
@@ -359,7 +414,9 @@ int main(void)
         MIXED(test_upgrade_changes_nothing_and_names_nodes_that_are_old_or_stopped),
         MIXED(test_dry_run_reports_level_and_still_allows_rollback),
         MIXED(test_upgrade_makes_every_data_directory_reject_old_binary),
-        MIXED(test_upgrade_times_out_while_node_is_frozen_and_succeeds_on_retry),
+        MIXED(test_upgrade_right_after_node_freezes_changes_nothing),
+        MIXED(test_upgrade_interrupted_while_preparing_reports_end_of_rollback),
+        MIXED(test_upgrade_interrupted_while_raising_level_reports_end_of_rollback),
         NEW(test_old_binary_on_empty_disk_is_rejected_as_peer),
         NEW(test_unknown_command_stops_metadata_replica_even_after_restart),
         MIXED(test_metadata_log_is_trimmed_only_after_upgrade),
