@@ -333,6 +333,7 @@ static void await_members(struct run *r)
 static void audit(struct run *r)
 {
     note(r, "audit");
+    lift_throttles(r);
     workload_start_audit(&r->workload);
     if (!step_until(r, AUDIT_MS, workload_audit_is_complete))
         history_fail(&r->history, "no progress: a new reader did not reach the end offsets within %d s",
