@@ -79,6 +79,7 @@ struct reconciler {
     uint64_t version;  /* The metadata version that was last reconciled. */
     bool has_run;
     bool orphans_checked;
+    bool has_deferred; /* Some new replicas wait until the metadata has caught up. */
 };
 
 struct transfer_all {

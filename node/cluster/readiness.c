@@ -260,7 +260,8 @@ static bool check_metadata(struct cluster *c, struct problem_list *list)
         problem_add(list, PROBLEM_STARTING, "the nodes are not registered yet");
     } else if (metadata_topic(m, OFFSETS_TOPIC) == NULL) {
         problem_add(list, PROBLEM_STARTING, OFFSETS_TOPIC " is not created yet");
-    } else if (!c->readiness.was_ready && c->reconciler.version != metadata_version(m)) {
+    } else if (c->reconciler.has_deferred ||
+               (!c->readiness.was_ready && c->reconciler.version != metadata_version(m))) {
         problem_add(list, PROBLEM_STARTING, "replicas are being started");
     } else {
         return true;

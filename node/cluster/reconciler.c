@@ -395,11 +395,33 @@ static void retry_failed(struct cluster *c)
 
 /* ---- comparing the metadata with the local replicas ---- */
 
+/* Returns true if this node has caught up with a controller's metadata since it started. */
+static bool has_caught_up(const struct cluster *c)
+{
+    return c->reconciler.orphans_checked ||
+           (cluster_controller(c) != 0 && metadata_log_caught_up(&c->metadata_log));
+}
+
+/* Returns false while opening the replica could bring back a deleted partition. After a restart the metadata
+ * begins at its last snapshot, which may predate a deletion that this node has already carried out. A replica
+ * without local state therefore waits for current metadata. Existing replicas do not wait, so they can serve
+ * without a controller. */
+static bool may_open(const struct cluster *c, uint64_t raft_group_id)
+{
+    struct journal_group state;
+    journal_get(c->options.journal, raft_group_id, &state);
+    return state.term != 0 || state.corrupt || has_caught_up(c);
+}
+
 static void reconcile_partition(struct cluster *c, const struct topic_meta *topic,
                                 const struct partition_meta *partition)
 {
     struct reconciler *r = &c->reconciler;
     struct replica *replica = find(r, partition->raft_group_id);
+    if (replica == NULL && !may_open(c, partition->raft_group_id)) {
+        r->has_deferred = true;
+        return;
+    }
     if (replica == NULL) {
         replica = add(r, partition->raft_group_id);
         replica->is_established = !r->orphans_checked;
@@ -489,8 +511,7 @@ static void check_orphan(void *data, uint64_t raft_group_id)
  * up with the metadata. */
 static void check_orphans(struct cluster *c)
 {
-    if (c->reconciler.orphans_checked || cluster_controller(c) == 0 ||
-        !metadata_log_caught_up(&c->metadata_log)) {
+    if (c->reconciler.orphans_checked || !has_caught_up(c)) {
         return;
     }
     c->reconciler.orphans_checked = true;
@@ -576,6 +597,9 @@ void reconciler_run(struct cluster *c)
         /* The metadata is being reloaded. Topics that are still missing from it must not be treated as
          * deleted. */
         return;
+    }
+    if (r->has_deferred && has_caught_up(c)) {
+        r->has_deferred = r->has_run = false;
     }
     if (!r->has_run || r->version != metadata_version(c->metadata_log.metadata)) {
         compare(c);

@@ -316,6 +316,24 @@ static void test_orphan_scan_erases_only_deleted_partitions(void **state)
     assert_int_equal(n->erased_count, 1);
 }
 
+/* Without a controller, the node cannot know whether its metadata predates a deletion that it has already
+ * carried out. The fake journal has no state for any replica, as after an erasure. */
+static void test_replica_without_local_state_waits_for_current_metadata(void **state)
+{
+    struct fixture *f = *state;
+    struct test_node *n = &f->nodes[0];
+    assert_int_equal(create_on(f, 1, "t", 1, 3), 0);
+    close_node(f, 1);
+    fake_world_elect(&f->world, METADATA_GROUP_ID, 0);
+    memset(n, 0, sizeof *n);
+    start_node(f, 1);
+    RUN_UNTIL(f, n->is_started && topic_on(f, 1, "t") != NULL);
+    fake_world_run(&f->world, 2000);
+    assert_int_equal(n->running_count, 0);
+    fake_world_elect(&f->world, METADATA_GROUP_ID, 2);
+    RUN_UNTIL(f, n->running_count == OFFSETS_PARTITIONS + 1);
+}
+
 static void test_deleted_partition_is_removed_from_leader_table(void **state)
 {
     struct fixture *f = *state;
@@ -365,6 +383,7 @@ int main(void)
         WITH_CLUSTER(test_node_can_close_while_metadata_replica_reopens),
         WITH_CLUSTER(test_node_with_full_disk_starts_and_recovers),
         WITH_CLUSTER(test_orphan_scan_erases_only_deleted_partitions),
+        WITH_CLUSTER(test_replica_without_local_state_waits_for_current_metadata),
         WITH_CLUSTER(test_deleted_partition_is_removed_from_leader_table),
         WITH_CLUSTER(test_existing_replicas_open_with_higher_concurrency_than_new_ones),
     };
