@@ -108,20 +108,37 @@ static void on_batch_read(struct fetch_req *fetch, int status)
         end_search(search, status);
 }
 
+static void on_log_end_confirmed(struct list_offset_req *req, int status)
+{
+    struct epoch_end_call *call = req->data;
+    bool is_current = call->wanted_epoch == req->leader_epoch;
+    call->epoch = is_current ? req->leader_epoch : -1;
+    call->end_offset = is_current ? req->offset : -1;
+    free(req);
+    router_finish(&call->partition, status);
+}
+
 static void run_epoch(struct partition_call *base, struct partition *partition)
 {
     struct epoch_end_call *call = container_of(base, struct epoch_end_call, partition);
-    int32_t current = base->route.leader_epoch;
-    if (call->wanted_epoch < 0 || call->wanted_epoch > current) {
+    if (call->wanted_epoch < 0) {
         call->epoch = -1;
         call->end_offset = -1;
         router_finish_later(base, 0);
         return;
     }
+    /* A deposed leader knows neither later epochs nor where its own epoch ended. Its response would make a
+     * consumer believe that the log was truncated, so a quorum must confirm the leadership first. */
+    if (call->wanted_epoch >= base->route.leader_epoch) {
+        struct list_offset_req *req = memory_zalloc(sizeof(*req));
+        req->data = call;
+        partition_list_offset(partition, req, OFFSET_END, on_log_end_confirmed);
+        return;
+    }
     struct epoch_search *search = memory_zalloc(sizeof(*search));
     search->call = call;
     search->to = partition_high_watermark(partition);
-    search->from = call->wanted_epoch == current ? search->to : partition_start_offset(partition);
+    search->from = partition_start_offset(partition);
     /* An epoch that is older than every retained batch ends at the log start offset. */
     call->epoch = call->wanted_epoch;
     continue_search(search);

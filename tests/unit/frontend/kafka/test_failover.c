@@ -209,6 +209,40 @@ static void test_describe_groups_fails_on_isolated_coordinator(void **state)
     stop(&c);
 }
 
+/* Sends OffsetForLeaderEpoch and returns the error code. */
+static int16_t find_epoch_end(struct kafka_client *c, int32_t epoch)
+{
+    struct kafka_offset_for_leader_epoch_request_partition partition = {0, -1, epoch};
+    struct kafka_offset_for_leader_epoch_request_topic topic = {kafka_string_of(topic_name), {&partition, 1}};
+    struct kafka_offset_for_leader_epoch_request request = kafka_offset_for_leader_epoch_request_default;
+    struct kafka_offset_for_leader_epoch_response response;
+    SET_ITEMS(request.topics, &topic, 1);
+    kafka_client_call(c, KAFKA_API_OFFSET_FOR_LEADER_EPOCH, 4, &request, &response);
+    return response.topics.items[0].partitions.items[0].error_code;
+}
+
+/* A successor may have appended records that the isolated leader lacks. A consumer that has read them would
+ * take the isolated leader's end offset for truncation. */
+static void test_isolated_leader_does_not_report_end_of_own_or_later_epoch(void **state)
+{
+    (void)state;
+    for (int32_t later = 0; later <= 1; later++) {
+        struct kafka_client c;
+        struct kafka_metadata_response metadata;
+        uint32_t leader = start(&c, 1);
+        kafka_client_close(&c);
+        open_node(&c, leader);
+        request_metadata(&c, &metadata);
+        int32_t epoch = metadata.topics.items[0].partitions.items[0].leader_epoch + later;
+        assert_int_equal(find_epoch_end(&c, epoch), KAFKA_ERR_NONE);
+        for (unsigned i = 0; i < NODES; i++)
+            if (i != leader - 1)
+                sim_link_cut(cluster.hosts[i], cluster.hosts[leader - 1]);
+        assert_int_equal(find_epoch_end(&c, epoch), KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
+        stop(&c);
+    }
+}
+
 /* Sends OffsetFetch and returns the error code. On success, checks that the offset is COMMITTED. */
 static int16_t fetch_offset(struct kafka_client *c, const char *name)
 {
@@ -277,6 +311,7 @@ int main(void)
         cmocka_unit_test(test_find_coordinator_does_not_return_crashed_node),
         cmocka_unit_test(test_heartbeat_to_a_new_coordinator_waits_until_it_is_ready),
         cmocka_unit_test(test_commit_to_new_coordinator_waits_until_it_is_ready),
+        cmocka_unit_test(test_isolated_leader_does_not_report_end_of_own_or_later_epoch),
         cmocka_unit_test(test_describe_groups_fails_on_isolated_coordinator),
         cmocka_unit_test(test_dead_broker_stays_in_metadata_for_a_grace_period),
         cmocka_unit_test(test_metadata_responds_within_probe_timeout_when_leader_is_frozen),
