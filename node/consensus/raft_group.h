@@ -132,7 +132,7 @@ struct raft_group_backlog {
     uint64_t stored;  /* Entries in this replica's log. */
     uint64_t missing; /* Committed entries that this replica's log lacks. */
 };
-/* Adds this replica's counts to `sum`. */
+/* Adds this replica's numbers of stored and missing entries to `sum`. */
 void raft_group_add_backlog(const struct raft_group *g, struct raft_group_backlog *sum);
 /* Returns the error that stopped this replica, or 0. Unless `message` is NULL, points it to the reason, which
  * is valid until the group is closed. */

@@ -43,7 +43,8 @@ struct torture {
     int invalid_connections[INVALID_CONNECTIONS];
     unsigned fleeting_next, fleeting_oldest; /* Range of N in the temporary topics "fleeting-N". */
     unsigned outages;                        /* Number of active faults that may prevent service. */
-    uint64_t retransmitted_ns; /* Time by which TCP has resent the packets lost in the last cut. */
+    uint64_t
+        retransmitted_ns; /* Time by which TCP has resent the packets lost in the last network partition. */
     /* The clients. */
     struct commits native_commits[NATIVE_GROUPS];
     struct kafka_client kafka[KAFKA_CLIENTS_MAX];

@@ -21,7 +21,7 @@ struct spread {
     unsigned node_count;
     unsigned replicas;
     uint32_t *together;   /* Entry [a][b] counts the partitions with replicas on both a and b. */
-    uint32_t *successors; /* Entry [a][b] counts the partitions with leader a and successor b. */
+    uint32_t *successors; /* Entry [a][b] counts the partitions led by node a that fail over to node b. */
 };
 
 static bool has_node(const struct partition_meta *p, unsigned node)

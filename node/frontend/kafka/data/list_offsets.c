@@ -9,8 +9,8 @@
 enum {
     EARLIEST_LOCAL = -4, /* Without tiered storage, this equals the log start offset. */
     OLDEST_WITH_NOT_AVAILABLE = 5,
-    /* All searches of a node share one queue. This limit per request caps the delay for other clients, and
-     * the work that is wasted when a client disconnects. */
+    /* All timestamp lookups on a node share one queue. This limit per request caps the delay for other
+     * clients, and the work that is wasted when a client disconnects. */
     CONCURRENT_SEARCHES = 64,
 };
 
