@@ -225,6 +225,9 @@ static void commit_ends(struct sim_member *m, unsigned topic, unsigned index, st
     int64_t committed = committed_of(m, topic, index);
     if (p->commit_tenure == 0 || p->commit_offset_request != core->fetch_number || committed == p->committed)
         return;
+    /* The client core clears its copy when offset.reset selects the position. That is not a commit. */
+    if (committed < 0)
+        return;
     group_history_committed(m->group, m->name, topic, index, p->commit_tenure, committed, p->was_superseded);
 }
 
