@@ -202,6 +202,8 @@ class Suite:
         check(rest[0].offset == 150, "the next member begins at %d" % rest[0].offset)
 
     def kill(self):
+        # The previous check leaves a node down, and kafka-python's admin client does not retry on another one.
+        subprocess.run(["flotilla", "local", "start", "--dir", os.environ["COMPAT_CLUSTER"]], check=True, stdout=subprocess.DEVNULL)
         topic = self.topic(1)
         stop, acked = threading.Event(), []
         producer = threading.Thread(target=lambda: acked.extend(self.client.produce_forever(topic, stop)))
