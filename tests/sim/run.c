@@ -279,14 +279,18 @@ static void heal(struct run *r)
     members_end(&r->members);
 }
 
-/* Raises the throttle of all running nodes, as an operator would. At the lowest limit (cluster.c), a consumer
- * with small fetches and a large backlog makes progress, but does not finish within CONVERGE_MS. */
+/* Raises the throttle of all nodes for the rest of the run, as an operator would. At the lowest limit
+ * (cluster.c), a large backlog or a refill makes progress, but can miss the deadlines of the later phases. */
 static void lift_throttles(struct run *r)
 {
     const struct throttle_limits limits = {CONFIG_THROTTLE_HIGHEST, CONFIG_THROTTLE_HIGHEST};
-    for (unsigned i = 0; i < r->cluster.count; i++)
-        if (cluster_node_is_up(&r->cluster.nodes[i]))
-            throttle_set_limits(&r->cluster.nodes[i].node->throttle, limits);
+    for (unsigned i = 0; i < r->cluster.count; i++) {
+        struct sim_node *n = &r->cluster.nodes[i];
+        n->config.throttle_min_bytes_per_s = limits.min;
+        n->config.throttle_max_bytes_per_s = limits.max;
+        if (cluster_node_is_up(n))
+            throttle_set_limits(&n->node->throttle, limits);
+    }
 }
 
 static void converge(struct run *r)
@@ -298,7 +302,7 @@ static void converge(struct run *r)
     while (now_ms(r) < end_ms && step(r)) {
         if (now_ms(r) >= lift_ms) {
             lift_throttles(r);
-            lift_ms += CONVERGE_MS / 4; /* A node that restarts has the low limit again. */
+            lift_ms += CONVERGE_MS / 4; /* A node may have been starting with the low limit. */
         }
         restart_failed(r);
         if (!upgrader_finish(&r->upgrader, why, sizeof(why)))
