@@ -22,7 +22,7 @@ if [ ! -f "$archive" ]; then
     # apt in the new system must reach the mirror in the same way as apt on this one.
     apt-config dump | grep -E '^Acquire::(https?::Proxy|Check-)' >"$work/root/etc/apt/apt.conf.d/90host" || true
     echo force-unsafe-io >"$work/root/etc/dpkg/dpkg.cfg.d/no-fsync"
-    rm -rf "$work"/root/var/cache/apt/archives/*.deb "$work"/root/var/lib/apt/lists/*_*
+    rm -rf "$work/root/var/cache/apt/archives/"*.deb "$work/root/var/lib/apt/lists/"*_*
     tar -C "$work/root" -cf "$work/root.tar" .
     mv "$work/root.tar" "$archive"
 fi
