@@ -76,7 +76,18 @@ enum error_class {
     X(EARLIER_BATCH_MISSING, -56, RETRIABLE, "an earlier batch of this producer must be retried first")      \
     X(TOO_MANY_PRODUCERS, -57, RETRIABLE, "the limit on idempotent producers is reached")                    \
     X(DUPLICATE_SEQUENCE, -58, FATAL, "the batch is already stored, at an unknown offset")                   \
-    X(UPGRADE_BLOCKED, -59, FATAL, "a node is down or too old for the next feature level")
+    X(UPGRADE_BLOCKED, -59, FATAL, "a node is down or too old for the next feature level")                   \
+    X(AUTHENTICATION_FAILED, -60, FATAL, "authentication failed: the credentials are not valid")             \
+    X(LOGIN_REQUIRED, -61, FATAL, "the node requires a login")                                               \
+    X(UNSUPPORTED_MECHANISM, -62, FATAL, "the SASL mechanism is not available")                              \
+    X(TLS, -63, FATAL, "the TLS connection failed")                                                          \
+    X(TOPIC_DENIED, -64, BAD_ARGUMENT, "not authorized for this operation on the topic")                     \
+    X(GROUP_DENIED, -65, BAD_ARGUMENT, "not authorized for this operation on the group")                     \
+    X(CLUSTER_DENIED, -66, BAD_ARGUMENT, "not authorized for this operation on the cluster")                 \
+    X(TRANSACTIONAL_ID_DENIED, -67, BAD_ARGUMENT, "not authorized to use the transactional id")              \
+    X(SECURITY_DISABLED, -68, BAD_ARGUMENT, "access control is off on this node")                            \
+    X(INVALID_CREDENTIAL, -69, BAD_ARGUMENT, "invalid user name or SCRAM parameters")                        \
+    X(NOT_READY, -70, RETRIABLE, "the node cannot check credentials yet")
 
 enum error_code {
     ERROR_OK = 0,

@@ -68,6 +68,7 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(DELETE_GROUP, 28)                                                                                      \
     X(THROTTLE, 29)                                                                                          \
     X(UPGRADE_CLUSTER, 30)                                                                                   \
+    X(AUTHENTICATE, 31)                                                                                      \
     X(PEER_HELLO, 64)                                                                                        \
     X(PEER_RAFT, 65)                                                                                         \
     X(PEER_LEADERS, 66)                                                                                      \

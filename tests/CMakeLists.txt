@@ -74,6 +74,7 @@ foreach(name votes scenario pair planned_stop) # these run complete nodes in the
   target_link_libraries(unit_sim_${name} PRIVATE simulator)
 endforeach()
 unit_tests(storage storage sim_env)
+unit_tests(security security sim_env)
 unit_tests(rpc rpc sim_env)
 unit_tests(consensus consensus sim_env)
 unit_tests(cluster cluster sim_env)

@@ -140,11 +140,18 @@ static int divide_files(struct start *s)
     return 0;
 }
 
+static int open_audit_log(struct start *s)
+{
+    struct node *n = s->node;
+    return audit_open(n->env, n->logger, &n->metrics, &n->config, &n->audit, s->message, s->message_size);
+}
+
 static int listen_clients(struct start *s)
 {
     struct node *n = s->node;
     n->service =
         (struct service){.env = n->env, .logger = n->logger, .metrics = &n->metrics, .config = &n->config};
+    n->service.audit = n->audit;
     service_init(&n->service);
     n->server = (struct server){.env = n->env,
                                 .logger = n->logger,
@@ -357,7 +364,7 @@ int node_start(struct env *env, const struct node_config *config, struct node **
                size_t message_size)
 {
     static int (*const steps[])(struct start * s) = {
-        check_file_limit, open_data_dir, check_feature_level, divide_files,  listen_clients,
+        check_file_limit, open_data_dir, check_feature_level, divide_files,  open_audit_log, listen_clients,
         open_journal,     start_rpc,     start_consensus,     create_broker, start_cluster};
     struct start s = {create(env, config), message, message_size};
     int rv = config_complete(&s.node->config, message, message_size);

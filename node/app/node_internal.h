@@ -9,6 +9,7 @@
 #include "node/frontend/common/server.h"
 #include "node/frontend/http/endpoints.h"
 #include "node/partition/partition.h"
+#include "node/security/audit.h"
 #include "node/storage/journal/journal.h"
 #include "node/storage/log/log.h"
 #include "node/storage/throttle.h"
@@ -23,6 +24,7 @@ struct node {
     struct metrics metrics;
     struct node_metrics *registered;
     struct data_dir *data_dir;
+    struct audit *audit;
     struct journal *journal;
     struct flusher *flusher;
     struct throttle throttle;

@@ -2,7 +2,7 @@
  * The same chain cleans up after a failed start, so every step skips objects that were never created.
  *
  *    transfer leaderships -> drain clients -> close replicas and the metadata log
- *      -> close consensus and peer connections -> close the journal -> free the node */
+ *      -> close consensus and peer connections -> close the audit log and the journal -> free the node */
 #include "node/app/node_internal.h"
 #include "node/service/groups/coordinators.h"
 #include <inttypes.h>
@@ -42,14 +42,20 @@ static void close_journal(void *data)
         on_journal_closed(n);
 }
 
+static void close_audit_log(void *data)
+{
+    struct node *n = data;
+    audit_close(n->audit, close_journal, n);
+}
+
 static void close_rpc(void *data)
 {
     struct node *n = data;
     n->consensus = NULL;
     if (n->rpc != NULL)
-        rpc_close(n->rpc, close_journal, n);
+        rpc_close(n->rpc, close_audit_log, n);
     else
-        close_journal(n);
+        close_audit_log(n);
 }
 
 static void close_consensus(void *data)

@@ -28,6 +28,57 @@ struct config_peer {
 /* An offline repair that flotillad performs instead of running the node; see app/repair_command.h. */
 enum repair_command { REPAIR_NONE, REPAIR_FORCE_BOOTSTRAP, REPAIR_FORCE_RECOVER, REPAIR_DISCARD_STOPPED };
 
+enum { CONFIG_PATH_SIZE = 1024 };
+
+/* How the node treats clients. The middle value lets an open cluster be secured without downtime. */
+enum access_control {
+    ACCESS_OFF,        /* There are no logins and no ACLs. */
+    ACCESS_PERMISSIVE, /* A login is optional. Denials are written to the audit log, but not applied. */
+    ACCESS_ENFORCE,    /* A login is required, and ACLs apply. */
+};
+
+/* How the node uses TLS with its peers. Nodes that differ by one step can communicate. */
+enum peer_security {
+    PEER_SECURITY_OFF,
+    PEER_SECURITY_ACCEPT, /* Connects in plain text; accepts both. */
+    PEER_SECURITY_PREFER, /* Connects with TLS; accepts both. */
+    PEER_SECURITY_REQUIRE,
+};
+
+/* The part of a client certificate that names the user. */
+enum certificate_user {
+    CERTIFICATE_SUBJECT,
+    CERTIFICATE_SAN_DNS,
+    CERTIFICATE_SAN_URI,
+    CERTIFICATE_SAN_EMAIL
+};
+
+/* The security settings. A text is empty if it is not set. */
+struct security_config {
+    bool insecure;
+
+    enum peer_security peer_security;
+    char peer_cert_file[CONFIG_PATH_SIZE], peer_key_file[CONFIG_PATH_SIZE], peer_ca_file[CONFIG_PATH_SIZE];
+    char peer_secret_file[CONFIG_PATH_SIZE];
+
+    char tls_cert_file[CONFIG_PATH_SIZE], tls_key_file[CONFIG_PATH_SIZE];
+    char tls_client_ca_file[CONFIG_PATH_SIZE];
+    enum certificate_user tls_client_user;
+
+    enum access_control access_control;
+    char super_users[2048]; /* User names, separated by semicolons. */
+    char initial_users_file[CONFIG_PATH_SIZE];
+    uint64_t session_lifetime_ms; /* 0 means that only the credential limits a session. */
+
+    char oauth_issuer[512], oauth_audience[256];
+    char oauth_jwks_url[CONFIG_PATH_SIZE], oauth_ca_file[CONFIG_PATH_SIZE];
+    char oauth_user_claim[64], oauth_user_prefix[64];
+
+    bool audit_log;                        /* Applies only if access control is on. */
+    char audit_log_file[CONFIG_PATH_SIZE]; /* If empty, the file is audit.log in the data directory. */
+    uint64_t audit_log_bytes;              /* The file is rotated at this size. */
+};
+
 struct node_config {
     uint32_t node_id;
     char data_dir[1024];
@@ -43,6 +94,7 @@ struct node_config {
     /* Used only if `listeners` is empty. 0 selects any free port. */
     uint16_t client_port, kafka_port, http_port;
     uint16_t peer_port;
+    struct security_config security;
     char rack[64];
     enum log_level log_level;
     uint32_t default_partitions;

@@ -18,7 +18,12 @@ enum { LISTENERS_MAX = 16, LISTENER_NAME_SIZE = 32 };
 
 /* The values of both enums are stored in the metadata log and must not change. */
 enum listener_protocol { LISTENER_NATIVE, LISTENER_KAFKA, LISTENER_HTTP, LISTENER_PROTOCOLS };
-enum listener_security { LISTENER_PLAINTEXT, LISTENER_SECURITIES };
+enum listener_security {
+    LISTENER_PLAINTEXT,
+    LISTENER_TLS,  /* A client certificate is optional if tls-client-ca-file is set, and ignored otherwise. */
+    LISTENER_MTLS, /* A client certificate is required. */
+    LISTENER_SECURITIES
+};
 
 /* The part of a listener that is published to other nodes and to clients. */
 struct endpoint {

@@ -17,6 +17,7 @@ void service_init(struct service *s)
     ASSERT(s->env != NULL && s->config != NULL);
     s->draining = false;
     s->started_ns = env_now_ns(s->env);
+    queue_init(&s->access_observers);
     wait_queues_init(&s->waits, s->env);
     metrics_add_counter(s->metrics, &s->waits_metric, "flotilla_requests_delayed_total",
                         "Times that a request was queued to wait for a leader or for capacity.", "",

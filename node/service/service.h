@@ -15,6 +15,7 @@
 #include "node/service/session.h"
 #include "node/service/wait_queue.h"
 
+struct audit;
 struct broker;
 struct cluster;
 struct consensus;
@@ -23,6 +24,7 @@ struct env;
 struct logger;
 struct metrics;
 struct node_config;
+struct oauth;
 struct rpc;
 struct throttle;
 
@@ -39,6 +41,8 @@ struct service {
     struct logger *logger;
     struct metrics *metrics;
     const struct node_config *config;
+    struct audit *audit; /* NULL if the node keeps no audit log. */
+    struct oauth *oauth; /* NULL if no issuer is configured. */
 
     /* The lower layers, which frontends must not use. The owner sets them before the first loop iteration. */
     struct rpc *rpc;
@@ -52,6 +56,7 @@ struct service {
     bool draining; /* True while the node is stopping. Calls then complete without waiting. */
 
     /* Private to the service layer. */
+    struct queue access_observers; /* See access/access.h. */
     struct wait_queues waits;
     struct service_quota quotas[QUOTA_KINDS];
     struct log_limit quota_log;

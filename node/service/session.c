@@ -6,9 +6,13 @@
 #include <stdio.h>
 #include <string.h>
 
-void session_init(struct session *session, struct service *service, const char *listener, const char *peer)
+void session_init(struct session *session, struct service *service, const struct endpoint *listener,
+                  const char *peer)
 {
-    *session = (struct session){.service = service, .principal = SESSION_ANONYMOUS, .listener = listener};
+    *session = (struct session){.service = service,
+                                .user = SESSION_ANONYMOUS,
+                                .frontend = listener_protocol_name(listener->protocol),
+                                .listener = listener->name};
     snprintf(session->peer, sizeof(session->peer), "%s", peer);
 }
 

@@ -5,6 +5,7 @@
 #ifndef SERVICE_SESSION_H
 #define SERVICE_SESSION_H
 
+#include "node/cluster/metadata/metadata_access.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -16,14 +17,14 @@ enum {
     SESSION_PEER_SIZE = 64,
 };
 
-enum quota_kind { QUOTA_PRODUCE, QUOTA_FETCH, QUOTA_KINDS };
-
 struct service;
 
 /* All fields are read-only. */
 struct session {
     struct service *service;
-    const char *principal;        /* The authenticated user; always SESSION_ANONYMOUS. */
+    char user[USER_NAME_MAX + 1]; /* The authenticated user, or SESSION_ANONYMOUS. */
+    bool is_authenticated;        /* Set together with `user`, only by a successful login. */
+    const char *frontend;         /* Name of the listener's protocol, such as "kafka". */
     const char *listener;         /* Name of the listener that accepted the connection. */
     char peer[SESSION_PEER_SIZE]; /* The client's address, as host:port. */
     /* If not empty, this host is reported for this node instead of the advertised one; see
@@ -34,7 +35,8 @@ struct session {
 
 /* Starts an anonymous session with an empty client id. `listener` must outlive the service; `peer` is copied.
  */
-void session_init(struct session *session, struct service *service, const char *listener, const char *peer);
+void session_init(struct session *session, struct service *service, const struct endpoint *listener,
+                  const char *peer);
 /* Reports this node to the client under `host`, the address that the client connected to. */
 void session_set_local_host(struct session *session, const char *host);
 /* Sets the client id to a copy of `size` bytes, truncated to fit. `id` may be NULL if `size` is 0. */

@@ -57,7 +57,18 @@
     X(GROUP_NOT_EMPTY, NON_EMPTY_GROUP)                                                                      \
     X(INVALID_GROUP, INVALID_GROUP_ID)                                                                       \
     X(MIXED_PROTOCOLS, INCONSISTENT_GROUP_PROTOCOL)                                                          \
-    X(GROUP_FULL, GROUP_MAX_SIZE_REACHED)
+    X(GROUP_FULL, GROUP_MAX_SIZE_REACHED)                                                                    \
+    X(AUTHENTICATION_FAILED, SASL_AUTHENTICATION_FAILED)                                                     \
+    X(LOGIN_REQUIRED, ILLEGAL_SASL_STATE)                                                                    \
+    X(UNSUPPORTED_MECHANISM, UNSUPPORTED_SASL_MECHANISM)                                                     \
+    X(TLS, NETWORK_EXCEPTION)                                                                                \
+    X(TOPIC_DENIED, TOPIC_AUTHORIZATION_FAILED)                                                              \
+    X(GROUP_DENIED, GROUP_AUTHORIZATION_FAILED)                                                              \
+    X(CLUSTER_DENIED, CLUSTER_AUTHORIZATION_FAILED)                                                          \
+    X(TRANSACTIONAL_ID_DENIED, TRANSACTIONAL_ID_AUTHORIZATION_FAILED)                                        \
+    X(SECURITY_DISABLED, SECURITY_DISABLED)                                                                  \
+    X(INVALID_CREDENTIAL, UNACCEPTABLE_CREDENTIAL)                                                           \
+    X(NOT_READY, REQUEST_TIMED_OUT)
 
 int16_t kafka_error_from(int error)
 {

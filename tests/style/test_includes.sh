@@ -5,12 +5,13 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 # From the bottom up. A layer may include only itself and the layers before it.
-layers=(base env net storage config rpc consensus cluster partition coordinator service frontend app)
+layers=(base env net storage config security rpc consensus cluster partition coordinator service frontend app)
 # The headers below node/service that a frontend may reach: the metadata, which it gets as const, and value types.
 frontend_headers=(
     node/cluster/cluster_op.h
     node/cluster/health.h
     node/cluster/metadata/metadata.h
+    node/cluster/metadata/metadata_access.h
     node/cluster/metadata/topic_config.h
     node/coordinator/classic/classic_messages.h
     node/coordinator/native/engine_push.h

@@ -40,7 +40,7 @@ struct connection *connection_create(struct listener *listener, struct env_strea
     c->server = s;
     c->listener = listener;
     c->stream = stream;
-    session_init(&c->session, s->service, listener->config->advertised.name, env_stream_peer(stream));
+    session_init(&c->session, s->service, &listener->config->advertised, env_stream_peer(stream));
     queue_init(&c->writes);
     queue_init(&c->input_node);
     queue_init(&c->overflow_node);

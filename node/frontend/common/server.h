@@ -31,6 +31,7 @@ struct server_counters {
 /* The connection limit that a connection counts against; see admission.h. */
 enum admission { ADMISSION_CLIENT, ADMISSION_OVERFLOW, ADMISSION_ADMIN, ADMISSIONS };
 
+struct keyring;
 struct server_metrics;
 
 struct connection_protocol;
@@ -56,6 +57,7 @@ struct server {
     struct metrics *metrics;
     const struct node_config *config;
     struct service *service;
+    struct keyring *keyring;
     unsigned overflow_max; /* Limits from struct file_budget. */
     unsigned admin_max;
 

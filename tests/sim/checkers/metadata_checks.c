@@ -83,7 +83,8 @@ void metadata_checks_step(struct metadata_checks *c)
 static bool knows_outside_addresses(struct node *node, uint32_t id)
 {
     struct session session;
-    session_init(&session, &node->service, "outside", "checker");
+    static const struct endpoint outside = {.name = "outside"};
+    session_init(&session, &node->service, &outside, "checker");
     return service_node_address(&session, id, LISTENER_NATIVE).port == CLUSTER_OUTSIDE_CLIENT_PORT + id &&
            service_node_address(&session, id, LISTENER_KAFKA).port == CLUSTER_OUTSIDE_KAFKA_PORT + id;
 }

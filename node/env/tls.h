@@ -1,0 +1,84 @@
+/* TLS as a stream that wraps another stream, implemented with OpenSSL. It works on any env_stream, so every
+ * frontend and the peer connections use the same code.
+ *
+ * A context holds the keys and the policy of one kind of connection, and never changes. To rotate keys,
+ * create a new context; each stream keeps a reference to the context that it started with. All functions run
+ * on the event loop. */
+#ifndef ENV_TLS_H
+#define ENV_TLS_H
+
+#include "node/env/env.h"
+
+enum { TLS_PSK_SIZE = 32, TLS_PSKS_MAX = 2, TLS_NAME_SIZE = 256 };
+
+/* PEM text, or no value if `size` is 0. */
+struct tls_pem {
+    const char *text;
+    size_t size;
+};
+
+enum tls_verify {
+    TLS_VERIFY_NONE,     /* Does not request a certificate from the other side. */
+    TLS_VERIFY_OPTIONAL, /* A certificate may be missing, but not invalid. */
+    TLS_VERIFY_REQUIRED,
+};
+
+/* Either `certificate` and `key`, or `psks` must be set. */
+struct tls_options {
+    struct tls_pem certificate; /* The leaf certificate, followed by any intermediates. */
+    struct tls_pem key;
+    struct tls_pem authorities; /* The CAs that may sign the other side's certificate. */
+    enum tls_verify verify;
+    /* TLS 1.3 pre-shared keys, always combined with ECDHE. The connecting side offers the first key, and the
+     * accepting side accepts each. */
+    uint8_t psks[TLS_PSKS_MAX][TLS_PSK_SIZE];
+    unsigned psk_count;
+    bool only_tls_1_3; /* Otherwise TLS 1.2 is allowed too. */
+};
+
+/* The state that all TLS streams of one event loop share: buffers, counters, and the limit on the time that
+ * handshakes may use in one loop iteration. */
+struct tls;
+struct tls *tls_create(struct env *env);
+void tls_destroy(struct tls *tls); /* All streams must have closed. */
+
+struct tls_context;
+/* Creates a context for both accepting and connecting, with one reference. Nothing in `options` is referenced
+ * afterwards. Returns 0, or ERR_INVALID_CONFIG and a message that contains no secret. */
+int tls_context_create(struct tls *tls, const struct tls_options *options, struct tls_context **context,
+                       char *message, size_t message_size);
+void tls_context_unref(struct tls_context *context);
+
+enum tls_role { TLS_ACCEPT, TLS_CONNECT };
+
+/* Wraps `inner` and takes ownership of it. `received` are bytes that the caller has already read from it, and
+ * may be empty.
+ *
+ * The result follows the contract of env.h. The handshake starts with env_stream_read_start, and writes wait
+ * until it has finished. Plaintext is delivered only after a successful handshake, so the first read callback
+ * with n > 0 proves that the other side was verified. A TLS failure is reported as a read of ERR_TLS. The
+ * owner is responsible for a handshake timeout. */
+struct env_stream *tls_stream_wrap(struct tls_context *context, enum tls_role role, struct env_stream *inner,
+                                   const void *received, size_t received_size);
+
+/* The functions below accept any stream, and treat one without TLS as having no TLS state. */
+
+bool tls_stream_is_encrypted(const struct env_stream *stream);
+/* Returns why the stream failed with ERR_TLS, for a log line, such as "the client sent plain text to a TLS
+ * port" or "certificate has expired". Returns "" if it has not failed. */
+const char *tls_stream_failure(const struct env_stream *stream);
+
+/* Returns true if the other side has presented a certificate, which is then verified. */
+bool tls_stream_has_certificate(const struct env_stream *stream);
+/* Returns when the first certificate of the other side's chain expires, in milliseconds since the epoch; 0 if
+ * there is none. */
+int64_t tls_stream_certificate_expiry_ms(const struct env_stream *stream);
+
+enum tls_name { TLS_NAME_SUBJECT, TLS_NAME_DNS, TLS_NAME_URI, TLS_NAME_EMAIL };
+/* Copies a name from the other side's certificate: the subject in the form of RFC 2253, or the subject
+ * alternative name number `index` of that type. Returns 0, ERR_NOT_FOUND, or ERR_INVALID_ARGUMENT if the name
+ * is empty, does not fit or contains a zero byte. A name is never truncated. */
+int tls_stream_certificate_name(const struct env_stream *stream, enum tls_name type, unsigned index,
+                                char name[TLS_NAME_SIZE]);
+
+#endif

@@ -1,0 +1,34 @@
+/* A set of ACLs and the decision procedure over it. The table is part of the cluster metadata, so it is
+ * deterministic and uses no I/O, clock or randomness.
+ *
+ * The decision follows Kafka's standard authorizer: a matching deny rule wins, otherwise a matching allow
+ * rule permits, and no match denies. An allow rule for read, write, delete or alter also allows describe, and
+ * one for alter-configs also allows describe-configs. Super users are handled by the caller. */
+#ifndef SECURITY_ACL_TABLE_H
+#define SECURITY_ACL_TABLE_H
+
+#include "proto/security/acl.h"
+
+struct acl_table;
+
+/* Describes an attempted operation. */
+struct access_request {
+    const char *user; /* The principal's name, without ACL_USER_PREFIX. */
+    const char *host; /* The client's IP address in the form of inet_ntop; IPv4 for an IPv4-mapped address. */
+    enum acl_operation operation;
+    enum acl_resource resource;
+    const char *name;
+};
+
+/* Returns true if the request is allowed. Unless `rule` is NULL, it receives the rule that decided, or NULL
+ * if none matched; the pointer is valid until the table changes. The cost does not grow with the number of
+ * rules for other resources. */
+bool acl_table_allows(const struct acl_table *t, const struct access_request *request,
+                      const struct acl **rule);
+/* Returns true if the request is allowed for at least one resource of its type (KIP-679). Ignores `name`. */
+bool acl_table_allows_some(const struct acl_table *t, const struct access_request *request);
+/* Calls `each` for the rules that `filter` selects, in a deterministic order. NULL selects all rules. */
+void acl_table_each(const struct acl_table *t, const struct acl *filter,
+                    void (*each)(void *data, const struct acl *rule), void *data);
+
+#endif

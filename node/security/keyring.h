@@ -1,0 +1,32 @@
+/* The keyring holds the node's TLS contexts: one for each kind of listener, and one for peers. It reads the
+ * configured certificate, key, CA and secret files, and reloads them when their content changes.
+ *
+ * Invariant: a context is replaced only by one whose files were read completely and passed the same checks as
+ * at start-up. Otherwise the previous context stays in use, and the failure is logged and counted. Open
+ * connections keep their context. All functions run on the event loop. */
+#ifndef SECURITY_KEYRING_H
+#define SECURITY_KEYRING_H
+
+#include "node/base/metrics.h"
+#include "node/config/config.h"
+#include "node/env/tls.h"
+
+struct keyring;
+
+/* Reads and checks the files. `config` must outlive the keyring. Returns 0, or ERR_INVALID_CONFIG and a
+ * message with the setting, the file and the reason. Succeeds without any context if TLS is not configured.
+ */
+int keyring_open(struct env *env, struct logger *logger, struct metrics *metrics,
+                 const struct node_config *config, struct keyring **keyring, char *message,
+                 size_t message_size);
+/* Frees the keyring. All TLS streams must have closed. */
+void keyring_close(struct keyring *k);
+/* Checks the files now, for example after SIGHUP, instead of at the next periodic check. */
+void keyring_reload(struct keyring *k);
+
+/* Return the current context, which is valid until the caller returns to the event loop, or NULL if that kind
+ * of connection does not use TLS. */
+struct tls_context *keyring_listener_context(const struct keyring *k, enum listener_security security);
+struct tls_context *keyring_peer_context(const struct keyring *k);
+
+#endif

@@ -1,0 +1,28 @@
+/* The state that authentication, authorization and quotas share: the node's view of users, ACLs and quotas,
+ * and the notification of changes to it. */
+#ifndef SERVICE_ACCESS_ACCESS_H
+#define SERVICE_ACCESS_ACCESS_H
+
+#include "node/security/audit.h"
+#include "node/service/service.h"
+
+/* Returns true once this process has applied all metadata that was committed when it started. Before that,
+ * its users and ACLs may be missing or outdated, so no login may succeed and no ACL may allow anything. */
+bool access_is_ready(const struct service *s);
+
+/* Is notified after a user, an ACL or a quota has changed, and when access_is_ready becomes true. */
+struct access_observer {
+    void (*changed)(struct access_observer *observer); /* May remove this observer or any other. */
+    struct queue node;                                 /* Private. */
+};
+/* The observer must stay in place until it is removed. */
+void access_add_observer(struct service *s, struct access_observer *observer);
+void access_remove_observer(struct access_observer *observer);
+/* Notifies all observers. The owner of the service calls this. */
+void access_changed(struct service *s);
+
+/* Writes `event` to the audit log, with the session's address, frontend, listener and client id. If
+ * `event.user` is NULL, it is the session's user. */
+void access_audit(const struct session *session, struct audit_event event);
+
+#endif

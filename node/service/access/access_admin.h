@@ -1,0 +1,71 @@
+/* Administrative calls for users, ACLs and quotas. The changes follow the contract of admin/admin.h,
+ * including `validate_only`. Each call checks the session's rights, and each change is written to the audit
+ * log.
+ *
+ * With access-control off, the calls for users and ACLs fail with ERR_SECURITY_DISABLED. Quotas always work.
+ */
+#ifndef SERVICE_ACCESS_ACCESS_ADMIN_H
+#define SERVICE_ACCESS_ACCESS_ADMIN_H
+
+#include "node/cluster/metadata/metadata_access.h"
+#include "node/service/admin/admin.h"
+
+/* The describing calls return 0 or an error, and call `each` before they return. Its arguments are valid only
+ * during the callback. */
+
+/* ---- users ---- */
+
+struct credential_change {
+    enum scram_mechanism mechanism;
+    bool remove; /* If true, the remaining fields are ignored. */
+    uint32_t iterations;
+    const uint8_t *salt, *salted_password; /* Computed by the client, so no node receives the password. */
+    size_t salt_size, salted_password_size;
+};
+
+enum user_condition { USER_ANY, USER_MUST_BE_NEW, USER_MUST_EXIST };
+
+/* Applies the changes to one user atomically; each mechanism may occur once. Removing the last credential
+ * deletes the user. Fails with ERR_INVALID_CREDENTIAL (name, iterations or sizes), ERR_UNSUPPORTED_MECHANISM,
+ * ERR_EXISTS (a repeated mechanism, or USER_MUST_BE_NEW), or ERR_NOT_FOUND (a missing user or credential). */
+void admin_alter_user(const struct session *session, struct admin_req *req, const char *name,
+                      enum user_condition condition, const struct credential_change *changes, size_t count,
+                      admin_cb cb);
+/* Deletes a user with all credentials. The user's ACLs and quotas remain. */
+void admin_delete_user(const struct session *session, struct admin_req *req, const char *name, admin_cb cb);
+
+struct user_view {
+    const char *name;
+    bool is_super_user;
+    uint32_t iterations[SCRAM_MECHANISMS]; /* Indexed by enum scram_mechanism minus 1; 0 if not set. */
+};
+/* Reports the named user, or all users if `name` is NULL. Returns ERR_NOT_FOUND for an unknown name. */
+int admin_describe_users(const struct session *session, const char *name,
+                         void (*each)(void *data, const struct user_view *user), void *data);
+
+/* ---- ACLs ---- */
+
+/* Returns 0 if `rule` can be created, or ERR_INVALID_ARGUMENT and a message. */
+int admin_check_acl(const struct acl *rule, char *message, size_t message_size);
+/* Creates the rules atomically. A rule that exists already is not an error; an invalid one fails the call. */
+void admin_create_acls(const struct session *session, struct admin_req *req, const struct acl *rules,
+                       size_t count, admin_cb cb);
+/* Deletes the rules that `filter` selects in this node's metadata when the call starts. After success, and
+ * just before `cb`, `deleted` is called for each of them. */
+void admin_delete_acls(const struct session *session, struct admin_req *req, const struct acl *filter,
+                       void (*deleted)(struct admin_req *req, const struct acl *rule), admin_cb cb);
+int admin_describe_acls(const struct session *session, const struct acl *filter,
+                        void (*each)(void *data, const struct acl *rule), void *data);
+
+/* ---- quotas ---- */
+
+struct quota_change {
+    bool changes[QUOTA_KINDS];
+    uint64_t bytes_per_s[QUOTA_KINDS]; /* 0 removes the limit. */
+};
+void admin_alter_quota(const struct session *session, struct admin_req *req,
+                       const struct quota_entity *entity, const struct quota_change *change, admin_cb cb);
+int admin_describe_quotas(const struct session *session,
+                          void (*each)(void *data, const struct quota_meta *quota), void *data);
+
+#endif

@@ -1,0 +1,62 @@
+/* The vocabulary of access control, shared by the node, libflotilla and the tool. The model is Kafka's
+ * (KIP-11, with the prefixed patterns of KIP-290), and every enum uses Kafka's wire values. The values are
+ * also stored in the metadata log and must not change. */
+#ifndef PROTO_SECURITY_ACL_H
+#define PROTO_SECURITY_ACL_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#define ACL_WILDCARD     "*"
+#define ACL_USER_PREFIX  "User:"
+#define ACL_CLUSTER_NAME "kafka-cluster" /* The name of the only resource of type ACL_CLUSTER. */
+
+enum {
+    USER_NAME_MAX = 255, /* Limit in bytes on the name of a principal, without ACL_USER_PREFIX. */
+    ACL_NAME_MAX = 255,  /* Limit in bytes on a resource name. */
+};
+
+/* In each enum, the values that end in _ANY or _MATCH are valid only in filters. */
+enum acl_resource { ACL_RESOURCE_ANY = 1, ACL_TOPIC, ACL_GROUP, ACL_CLUSTER, ACL_TRANSACTIONAL_ID };
+enum acl_pattern {
+    ACL_PATTERN_ANY = 1,
+    ACL_PATTERN_MATCH, /* Selects the rules that apply to the named resource, including wildcard and prefixes.
+                        */
+    ACL_LITERAL,
+    ACL_PREFIXED,
+};
+enum acl_operation {
+    ACL_OPERATION_ANY = 1,
+    ACL_ALL,
+    ACL_READ,
+    ACL_WRITE,
+    ACL_CREATE,
+    ACL_DELETE,
+    ACL_ALTER,
+    ACL_DESCRIBE,
+    ACL_CLUSTER_ACTION, /* Accepted for compatibility with Kafka's tools. No request requires it. */
+    ACL_DESCRIBE_CONFIGS,
+    ACL_ALTER_CONFIGS,
+    ACL_IDEMPOTENT_WRITE,
+};
+enum acl_permission { ACL_PERMISSION_ANY = 1, ACL_DENY, ACL_ALLOW };
+
+/* One rule, or a filter that selects rules. In a filter, a NULL string matches every value. The struct does
+ * not own its strings. */
+struct acl {
+    enum acl_resource resource;
+    enum acl_pattern pattern;
+    const char *name;      /* A resource name, a prefix, or the literal ACL_WILDCARD for all names. */
+    const char *principal; /* "User:NAME", or "User:*" for all users. */
+    const char *host;      /* The client's IP address, or ACL_WILDCARD. */
+    enum acl_operation operation;
+    enum acl_permission permission;
+};
+
+/* Return lowercase names such as "transactional-id" and "describe-configs"; NULL for an invalid value. */
+const char *acl_resource_name(enum acl_resource resource);
+const char *acl_pattern_name(enum acl_pattern pattern);
+const char *acl_operation_name(enum acl_operation operation);
+const char *acl_permission_name(enum acl_permission permission);
+
+#endif
