@@ -3,6 +3,7 @@
 #include "node/base/assert.h"
 #include "node/base/feature_level.h"
 #include "node/config/cluster_id.h"
+#include "node/config/security_rules.h"
 #include "node/config/settings.h"
 #include "proto/error.h"
 #include <ctype.h>
@@ -149,8 +150,10 @@ static int parse_flags(struct settings_state *state, struct arguments *a, bool c
 
 static bool is_client_variable(const char *name)
 {
-    static const char *const known[] = {"FLOTILLA_BOOTSTRAP", "FLOTILLA_HTTP", "FLOTILLA_CONFIG",
-                                        "FLOTILLA_CLUSTER"};
+    static const char *const known[] = {
+        "FLOTILLA_BOOTSTRAP", "FLOTILLA_HTTP",    "FLOTILLA_CONFIG",        "FLOTILLA_CLUSTER",
+        "FLOTILLA_CONTEXT",   "FLOTILLA_CA_FILE", "FLOTILLA_CERT_FILE",     "FLOTILLA_KEY_FILE",
+        "FLOTILLA_MECHANISM", "FLOTILLA_USER",    "FLOTILLA_PASSWORD_FILE", "FLOTILLA_TOKEN_FILE"};
     for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++)
         if (strcmp(name, known[i]) == 0)
             return true;
@@ -271,6 +274,9 @@ static void resolve_listener(const struct node_config *config, struct listener_c
     bool has_specific_host = l->bind.host[0] != '\0' && !host_is_wildcard(l->bind.host);
     if (l->bind.host[0] == '\0')
         strcpy(l->bind.host, config->listen_host);
+    if (!l->security_is_set && l->advertised.security == LISTENER_PLAINTEXT &&
+        config->security.tls_cert_file[0] != '\0')
+        l->advertised.security = LISTENER_TLS;
     if (advertised->port == 0)
         advertised->port = l->bind.port;
     if (advertised->host[0] != '\0')
@@ -395,6 +401,7 @@ int config_complete(struct node_config *config, char *message, size_t message_si
         return ERR_INVALID_CONFIG;
     }
     complete_hosts(config);
+    security_config_complete(&config->security);
     cluster_id_derive(config);
     return check_listeners(config, message, message_size);
 }
@@ -427,5 +434,7 @@ int config_load(struct node_config *config, int argc, char **argv, char **enviro
     if ((rv = check_port_settings(&state, message, message_size)) != 0)
         return rv;
     complete_peer_port(&state);
+    config->security.peer_security_is_set = settings_source(&state, "peer-security") != SOURCE_DEFAULT;
+    config->security.access_control_is_set = settings_source(&state, "access-control") != SOURCE_DEFAULT;
     return config_complete(config, message, message_size);
 }

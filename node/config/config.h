@@ -56,6 +56,9 @@ enum certificate_user {
 /* The security settings. A text is empty if it is not set. */
 struct security_config {
     bool insecure;
+    /* If one of these is false, config_complete replaces "off" with the value that the other settings imply.
+     */
+    bool peer_security_is_set, access_control_is_set;
 
     enum peer_security peer_security;
     char peer_cert_file[CONFIG_PATH_SIZE], peer_key_file[CONFIG_PATH_SIZE], peer_ca_file[CONFIG_PATH_SIZE];

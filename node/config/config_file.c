@@ -37,15 +37,24 @@ static int next_event(struct file_reader *r, yaml_event_t *event)
 
 static int assign(struct file_reader *r, const char *value)
 {
-    char origin[300];
+    char origin[300], path[2 * CONFIG_PATH_SIZE];
+    const struct setting *s = settings_find(r->key);
+    const char *slash = strrchr(r->path, '/');
+    /* Symbolic links are not resolved, because Kubernetes replaces a mounted file by changing a link. */
+    if (s != NULL && s->kind == SETTING_PATH && value[0] != '\0' && value[0] != '/' && slash != NULL) {
+        snprintf(path, sizeof(path), "%.*s/%s", (int)(slash - r->path), r->path, value);
+        value = path;
+    }
     snprintf(origin, sizeof(origin), "%.200s line %lu", r->path, r->key_line);
     return settings_assign(r->state, r->key, value, SOURCE_FILE, origin, r->message, r->message_size);
 }
 
-/* Reads a list and assigns it as a comma-separated value. The caller has consumed the SEQUENCE-START
+/* Reads a list and assigns it as one value with separators. The caller has consumed the SEQUENCE-START
  * event. */
 static int read_list(struct file_reader *r)
 {
+    /* A user name can contain commas, because it can be the subject of a certificate. */
+    const char *separator = strcmp(r->key, "super-users") == 0 ? ";" : ",";
     char joined[4096] = "";
     size_t used = 0;
     for (;;) {
@@ -60,7 +69,7 @@ static int read_list(struct file_reader *r)
         if (event.type != YAML_SCALAR_EVENT) {
             rv = fail(r, event.start_mark.line + 1, "a list may hold plain values only");
         } else {
-            int n = snprintf(joined + used, sizeof(joined) - used, "%s%s", used > 0 ? "," : "",
+            int n = snprintf(joined + used, sizeof(joined) - used, "%s%s", used > 0 ? separator : "",
                              (const char *)event.data.scalar.value);
             if (n < 0 || (size_t)n >= sizeof(joined) - used)
                 rv = fail(r, event.start_mark.line + 1, "the list is too long");

@@ -112,6 +112,7 @@ int listener_draft_set(struct listener_draft *draft, const char *key, const char
         if ((choice = choose(key, value, security_names, LISTENER_SECURITIES, message, message_size)) < 0)
             return choice;
         l->advertised.security = (enum listener_security)choice;
+        l->security_is_set = true;
         return 0;
     }
 }

@@ -36,6 +36,8 @@ struct endpoint {
 struct listener_config {
     struct endpoint advertised;
     struct address bind;
+    bool security_is_set; /* If false, config_listeners replaces plaintext with TLS if there is a certificate.
+                           */
     /* True if the listener binds all addresses, but no host to advertise is configured and the default is a
      * loopback address, which remote clients cannot use. */
     bool advertises_local_address;
@@ -58,7 +60,7 @@ unsigned listener_list_count(const struct listener_list *list, enum listener_pro
 /* The functions below return 0, or ERR_INVALID_CONFIG and a message. */
 
 /* Appends the listeners of a comma-separated list in the compact form
- * [NAME=]PROTOCOL://[HOST]:PORT[?advertise=[HOST][:PORT]][&security=plaintext]. */
+ * [NAME=]PROTOCOL://[HOST]:PORT[?advertise=[HOST][:PORT]][&security=SECURITY]. */
 int listener_list_parse(struct listener_list *list, const char *text, char *message, size_t message_size);
 
 /* A listener that is being read key by key. Start with a zeroed struct. */

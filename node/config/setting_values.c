@@ -64,6 +64,15 @@ static void print_quantity(uint64_t value, const struct unit *units, char *out, 
         snprintf(out, out_size, "%" PRIu64 "%s", value / best->factor, best->name);
 }
 
+static void print_choices(const char *const *choices, char *out, size_t out_size)
+{
+    out[0] = '\0';
+    for (size_t i = 0; choices[i] != NULL; i++) {
+        size_t used = strlen(out);
+        snprintf(out + used, out_size - used, "%s%s", i > 0 ? ", " : "", choices[i]);
+    }
+}
+
 void setting_range(const struct setting *s, char *out, size_t out_size)
 {
     char low[32], high[32];
@@ -71,6 +80,12 @@ void setting_range(const struct setting *s, char *out, size_t out_size)
     case SETTING_TEXT:
         snprintf(out, out_size, "text of %s%zu characters", s->min > 0 ? "1 to " : "at most ",
                  s->capacity - 1);
+        return;
+    case SETTING_PATH:
+        snprintf(out, out_size, "a path of at most %zu characters", s->capacity - 1);
+        return;
+    case SETTING_CHOICE:
+        print_choices(s->choices, out, out_size);
         return;
     case SETTING_HOST:
         snprintf(out, out_size, "a host name or an IP address");
@@ -196,6 +211,22 @@ static int set_text(const struct setting *s, void *field, const char *text, char
     return 0;
 }
 
+static int set_choice(const struct setting *s, void *field, const char *text, char *message,
+                      size_t message_size)
+{
+    ASSERT(s->capacity == sizeof(unsigned));
+    for (unsigned i = 0; s->choices[i] != NULL; i++) {
+        if (strcmp(text, s->choices[i]) == 0) {
+            memcpy(field, &i, sizeof(i));
+            return 0;
+        }
+    }
+    char range[96];
+    setting_range(s, range, sizeof(range));
+    snprintf(message, message_size, "\"%.40s\" is not supported; allowed: %s", text, range);
+    return ERR_INVALID_CONFIG;
+}
+
 static int set_level(struct node_config *config, const char *text, char *message, size_t message_size)
 {
     int level = log_level_parse(text);
@@ -272,7 +303,10 @@ int setting_set(const struct setting *s, struct node_config *config, const char 
     void *field = (char *)config + s->field;
     switch (s->kind) {
     case SETTING_TEXT:
+    case SETTING_PATH:
         return set_text(s, field, text, message, message_size);
+    case SETTING_CHOICE:
+        return set_choice(s, field, text, message, message_size);
     case SETTING_HOST:
         return host_parse(text, field, message, message_size);
     case SETTING_LISTENERS:

@@ -7,14 +7,22 @@
 #include <stdio.h>
 #include <string.h>
 
-#define FIELD(member) offsetof(struct node_config, member), sizeof(((struct node_config *)0)->member)
-#define KIB           ((uint64_t)1024)
-#define MIB           (KIB * 1024)
-#define GIB           (MIB * 1024)
-#define SECOND        ((uint64_t)1000)
-#define MINUTE        (SECOND * 60)
-#define HOUR          (MINUTE * 60)
-#define DAY           (HOUR * 24)
+#define CHOICE(member, names)                                                                                \
+    offsetof(struct node_config, member), sizeof(((struct node_config *)0)->member), names
+#define FIELD(member) CHOICE(member, NULL)
+
+#define KIB    ((uint64_t)1024)
+#define MIB    (KIB * 1024)
+#define GIB    (MIB * 1024)
+#define SECOND ((uint64_t)1000)
+#define MINUTE (SECOND * 60)
+#define HOUR   (MINUTE * 60)
+#define DAY    (HOUR * 24)
+
+/* These names are in the order of their enums in config.h. */
+static const char *const peer_security_names[] = {"off", "accept", "prefer", "require", NULL};
+static const char *const certificate_user_names[] = {"subject", "san-dns", "san-uri", "san-email", NULL};
+static const char *const access_control_names[] = {"off", "permissive", "enforce", NULL};
 
 static const struct setting table[] = {
     {"node-id", SETTING_NUMBER, FIELD(node_id), 1, 65535, "1", NULL,
@@ -53,6 +61,70 @@ static const struct setting table[] = {
      "this node's host in peers; without peers the listen-host",
      "Host that clients should connect to, without a port or a scheme; a listener can advertise another "
      "one."},
+    {"insecure", SETTING_SWITCH, FIELD(security.insecure), 0, 1, "false", NULL,
+     "Whether the node may bind an address other than loopback without full security: peer-security require "
+     "on the peer port, and TLS and access-control enforce on every listener. Anyone who reaches such a port "
+     "can read, change and delete data."},
+    {"peer-security", SETTING_CHOICE, CHOICE(security.peer_security, peer_security_names), 0, 0, "",
+     "require if peer-cert-file or peer-secret-file is set, otherwise off",
+     "Use of TLS between nodes. With accept, the node connects in plain text and accepts both; with prefer, "
+     "it connects with TLS and accepts both. These two steps secure a running cluster by rolling restarts."},
+    {"peer-cert-file", SETTING_PATH, FIELD(security.peer_cert_file), 0, 0, "", "not set",
+     "PEM certificate with which this node identifies itself to other nodes. It must have the URI "
+     "flotilla://CLUSTER-ID/node/NODE-ID as a subject alternative name."},
+    {"peer-key-file", SETTING_PATH, FIELD(security.peer_key_file), 0, 0, "", "not set",
+     "PEM private key of peer-cert-file."},
+    {"peer-ca-file", SETTING_PATH, FIELD(security.peer_ca_file), 0, 0, "", "not set",
+     "PEM certificates of the authorities that issue the nodes' certificates. It holds two during a "
+     "rotation."},
+    {"peer-secret-file", SETTING_PATH, FIELD(security.peer_secret_file), 0, 0, "", "not set",
+     "Secret that all nodes share, instead of peer certificates: one line of 64 hexadecimal digits. During a "
+     "rotation the file has two lines; the node offers the first and accepts both."},
+    {"tls-cert-file", SETTING_PATH, FIELD(security.tls_cert_file), 0, 0, "", "not set",
+     "PEM certificate chain that the listeners present to clients. It must contain every advertised host. If "
+     "it is set, listeners use TLS by default."},
+    {"tls-key-file", SETTING_PATH, FIELD(security.tls_key_file), 0, 0, "", "not set",
+     "PEM private key of tls-cert-file."},
+    {"tls-client-ca-file", SETTING_PATH, FIELD(security.tls_client_ca_file), 0, 0, "",
+     "client certificates are not requested",
+     "PEM certificates of the authorities whose client certificates count as a login."},
+    {"tls-client-user", SETTING_CHOICE, CHOICE(security.tls_client_user, certificate_user_names), 0, 0,
+     "subject", NULL,
+     "Part of a client certificate that is the user name: the whole subject in the form of RFC 2253, or a "
+     "subject alternative name of the given type."},
+    {"access-control", SETTING_CHOICE, CHOICE(security.access_control, access_control_names), 0, 0, "",
+     "enforce if tls-cert-file, super-users, initial-users-file or oauth-issuer is set, otherwise off",
+     "Whether clients must log in and ACLs apply. With permissive, a login is optional, and denials are "
+     "written to the audit log but not applied."},
+    {"super-users", SETTING_TEXT, FIELD(security.super_users), 0, 0, "", "none",
+     "Users to whom ACLs do not apply, separated by semicolons."},
+    {"initial-users-file", SETTING_PATH, FIELD(security.initial_users_file), 0, 0, "", "not set",
+     "Users to create once, when the cluster has none: lines of a name and a SCRAM verifier, as flotilla "
+     "init writes them."},
+    {"session-lifetime", SETTING_DURATION, FIELD(security.session_lifetime_ms), 0, 365 * DAY, "0ms", NULL,
+     "Time after which a client must log in again. With 0ms, only the expiry of its token or certificate "
+     "ends a session."},
+    {"oauth-issuer", SETTING_TEXT, FIELD(security.oauth_issuer), 0, 0, "", "OAUTHBEARER is off",
+     "Required value of the iss claim of tokens. It enables OAUTHBEARER and needs oauth-audience and "
+     "oauth-jwks-url."},
+    {"oauth-audience", SETTING_TEXT, FIELD(security.oauth_audience), 0, 0, "", "not set",
+     "Value that the aud claim of tokens must contain."},
+    {"oauth-jwks-url", SETTING_TEXT, FIELD(security.oauth_jwks_url), 0, 0, "", "not set",
+     "URL of the issuer's public keys, a JSON Web Key Set."},
+    {"oauth-ca-file", SETTING_PATH, FIELD(security.oauth_ca_file), 0, 0, "", "the system's authorities",
+     "PEM certificates with which the server of oauth-jwks-url is verified."},
+    {"oauth-user-claim", SETTING_TEXT, FIELD(security.oauth_user_claim), 1, 0, "sub", NULL,
+     "Claim of a token that holds the user name."},
+    {"oauth-user-prefix", SETTING_TEXT, FIELD(security.oauth_user_prefix), 0, 0, "", "no prefix",
+     "Text that is put before the user name of a token, so that the issuer's users cannot have the names of "
+     "other users."},
+    {"audit-log", SETTING_SWITCH, FIELD(security.audit_log), 0, 1, "true", NULL,
+     "Whether logins, denials and changes are written to the audit log. It applies only if access-control is "
+     "not off."},
+    {"audit-log-file", SETTING_PATH, FIELD(security.audit_log_file), 0, 0, "",
+     "audit.log in the data directory", "File of the audit log, which has one JSON object per line."},
+    {"audit-log-bytes", SETTING_SIZE, FIELD(security.audit_log_bytes), 64 * KIB, 64 * GIB, "64MiB", NULL,
+     "Size at which the audit log is rotated."},
     {"rack", SETTING_TEXT, FIELD(rack), 0, 0, "", "no rack",
      "Rack or zone of this node; replicas are spread over racks first."},
     {"log-level", SETTING_LEVEL, FIELD(log_level), 0, 0, "info", NULL,

@@ -6,6 +6,8 @@
 
 enum setting_kind {
     SETTING_TEXT,
+    SETTING_PATH,     /* Text. In a configuration file, a relative path is relative to that file. */
+    SETTING_CHOICE,   /* Stored as an enum, whose value is the index in `choices`. */
     SETTING_HOST,     /* Stored as char[ADDRESS_HOST_SIZE]. */
     SETTING_PORT,     /* Stored as uint16_t. */
     SETTING_NUMBER,   /* Stored as uint32_t. */
@@ -21,8 +23,9 @@ struct setting {
     /* The key in the file, in kebab-case. The flag is --name and the variable is FLOTILLA_NAME. */
     const char *name;
     enum setting_kind kind;
-    size_t field;    /* Offset of the field in struct node_config. */
-    size_t capacity; /* Size of the field. For text this includes the terminator. */
+    size_t field;               /* Offset of the field in struct node_config. */
+    size_t capacity;            /* Size of the field. For text this includes the terminator. */
+    const char *const *choices; /* The names of a SETTING_CHOICE, followed by NULL. */
     uint64_t min, max;
     const char *default_value; /* The default as text, or "" if there is none. */
     const char *derived;       /* Describes the behavior if the default is empty. */
@@ -43,7 +46,7 @@ void setting_range(const struct setting *s, char *out, size_t out_size);
 /* The source of a setting's current value. A later source may override an earlier one, but one source must
  * not set it twice. */
 enum setting_source { SOURCE_DEFAULT, SOURCE_FILE, SOURCE_ENVIRONMENT, SOURCE_FLAG };
-enum { SETTINGS_MAX = 64 };
+enum { SETTINGS_MAX = 96 };
 struct settings_state {
     struct node_config *config;
     enum setting_source source[SETTINGS_MAX];
