@@ -146,12 +146,19 @@ static int open_audit_log(struct start *s)
     return audit_open(n->env, n->logger, &n->metrics, &n->config, &n->audit, s->message, s->message_size);
 }
 
+static int open_oauth(struct start *s)
+{
+    struct node *n = s->node;
+    return oauth_open(n->env, n->logger, &n->metrics, &n->config, &n->oauth, s->message, s->message_size);
+}
+
 static int listen_clients(struct start *s)
 {
     struct node *n = s->node;
     n->service =
         (struct service){.env = n->env, .logger = n->logger, .metrics = &n->metrics, .config = &n->config};
     n->service.audit = n->audit;
+    n->service.oauth = n->oauth;
     service_init(&n->service);
     n->server = (struct server){.env = n->env,
                                 .logger = n->logger,
@@ -364,8 +371,8 @@ int node_start(struct env *env, const struct node_config *config, struct node **
                size_t message_size)
 {
     static int (*const steps[])(struct start * s) = {
-        check_file_limit, open_data_dir, check_feature_level, divide_files,  open_audit_log, listen_clients,
-        open_journal,     start_rpc,     start_consensus,     create_broker, start_cluster};
+        check_file_limit, open_data_dir, check_feature_level, divide_files,    open_audit_log, open_oauth,
+        listen_clients,   open_journal,  start_rpc,           start_consensus, create_broker,  start_cluster};
     struct start s = {create(env, config), message, message_size};
     int rv = config_complete(&s.node->config, message, message_size);
     for (size_t i = 0; rv == 0 && i < sizeof(steps) / sizeof(steps[0]); i++)

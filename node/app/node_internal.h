@@ -10,6 +10,7 @@
 #include "node/frontend/http/endpoints.h"
 #include "node/partition/partition.h"
 #include "node/security/audit.h"
+#include "node/security/oauth.h"
 #include "node/storage/journal/journal.h"
 #include "node/storage/log/log.h"
 #include "node/storage/throttle.h"
@@ -25,6 +26,7 @@ struct node {
     struct node_metrics *registered;
     struct data_dir *data_dir;
     struct audit *audit;
+    struct oauth *oauth;
     struct journal *journal;
     struct flusher *flusher;
     struct throttle throttle;

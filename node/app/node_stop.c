@@ -48,14 +48,20 @@ static void close_audit_log(void *data)
     audit_close(n->audit, close_journal, n);
 }
 
+static void close_oauth(void *data)
+{
+    struct node *n = data;
+    oauth_close(n->oauth, close_audit_log, n);
+}
+
 static void close_rpc(void *data)
 {
     struct node *n = data;
     n->consensus = NULL;
     if (n->rpc != NULL)
-        rpc_close(n->rpc, close_audit_log, n);
+        rpc_close(n->rpc, close_oauth, n);
     else
-        close_audit_log(n);
+        close_oauth(n);
 }
 
 static void close_consensus(void *data)

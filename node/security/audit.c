@@ -106,7 +106,7 @@ static int append(struct audit *a, const struct batch *batch)
 
 static void write_batch(struct env_work *job)
 {
-    struct audit *a = QUEUE_ENTRY(job, struct audit, job);
+    struct audit *a = container_of(job, struct audit, job);
     a->job_status = append(a, &a->writing);
 }
 
@@ -191,7 +191,7 @@ static bool has_unwritten(const struct audit *a)
 
 static void flush(struct env_timer *timer)
 {
-    struct audit *a = QUEUE_ENTRY(timer, struct audit, timer);
+    struct audit *a = container_of(timer, struct audit, timer);
     if (a->writing.lines.size == 0) {
         if (a->unreported_drops > 0)
             encode_gap(a);
@@ -224,7 +224,7 @@ static void destroy(struct audit *a)
 
 static void on_written(struct env_work *job)
 {
-    struct audit *a = QUEUE_ENTRY(job, struct audit, job);
+    struct audit *a = container_of(job, struct audit, job);
     char path[PATH_SIZE + 2];
     a->job_running = false;
     if (a->job_status == 0) {

@@ -32,7 +32,8 @@ struct oauth_check {
 };
 
 /* Validates a token, which is copied. `cb` runs exactly once, never from inside this call, unless the check
- * is canceled. Its status is 0, ERR_AUTHENTICATION_FAILED, or ERR_NOT_READY if the node has no keys yet. */
+ * is canceled. Its status is 0, ERR_AUTHENTICATION_FAILED, or ERR_NOT_READY if the key is unknown and the
+ * issuer cannot be reached. */
 void oauth_check_token(struct oauth *oauth, struct oauth_check *check, const char *token, size_t token_size,
                        void (*cb)(struct oauth_check *check, int status));
 /* Cancels the callback, after which `check` may be freed. Has no effect on a zeroed or completed check. */

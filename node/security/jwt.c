@@ -1,0 +1,239 @@
+/* Selects the key for a token, has cjose verify the signature, and checks the claims. */
+#include "node/security/jwt.h"
+#include "node/base/memory.h"
+#include "proto/error.h"
+#include <cjose/cjose.h>
+#include <ctype.h>
+#include <jansson.h>
+#include <openssl/err.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { RSA_MODULUS_TEXT_MIN = (2048 + 5) / 6 };
+/* Keeps the lifetime representable in nanoseconds, whatever the token claims. */
+#define LIFETIME_MAX_MS (366.0 * 24 * 3600 * 1000)
+
+struct algorithm {
+    const char *name;
+    const char *curve; /* NULL for RSA. */
+};
+
+static const struct algorithm algorithms[] = {
+    {"RS256", NULL}, {"RS384", NULL},    {"RS512", NULL},    {"PS256", NULL},    {"PS384", NULL},
+    {"PS512", NULL}, {"ES256", "P-256"}, {"ES384", "P-384"}, {"ES512", "P-521"},
+};
+
+struct key {
+    json_t *fields;
+    cjose_jwk_t *jwk;
+};
+
+struct jwk_set {
+    size_t count;
+    struct key keys[];
+};
+
+static bool text_equals(const json_t *value, const char *text)
+{
+    return json_is_string(value) && strcmp(json_string_value(value), text) == 0;
+}
+
+static bool field_equals(const json_t *object, const char *name, const char *text)
+{
+    return text_equals(json_object_get(object, name), text);
+}
+
+static bool field_is_absent_or_equals(const json_t *object, const char *name, const char *text)
+{
+    return json_object_get(object, name) == NULL || field_equals(object, name, text);
+}
+
+/* ---- keys ---- */
+
+static bool key_is_usable(const json_t *fields)
+{
+    if (!field_is_absent_or_equals(fields, "use", "sig"))
+        return false;
+    if (field_equals(fields, "kty", "RSA"))
+        return json_string_length(json_object_get(fields, "n")) >= RSA_MODULUS_TEXT_MIN;
+    return field_equals(fields, "kty", "EC");
+}
+
+struct jwk_set *jwk_set_parse(const char *text, size_t size)
+{
+    json_t *root = json_loadb(text, size, JSON_REJECT_DUPLICATES, NULL);
+    json_t *list = json_object_get(root, "keys");
+    struct jwk_set *set = NULL;
+    if (json_is_array(list) && json_array_size(list) <= JWK_SET_KEYS_MAX) {
+        set = memory_zalloc(sizeof(*set) + json_array_size(list) * sizeof(struct key));
+        for (size_t i = 0; i < json_array_size(list); i++) {
+            json_t *fields = json_array_get(list, i);
+            cjose_jwk_t *jwk = key_is_usable(fields) ? cjose_jwk_import_json(fields, NULL) : NULL;
+            if (jwk != NULL)
+                set->keys[set->count++] = (struct key){json_incref(fields), jwk};
+        }
+    }
+    json_decref(root);
+    ERR_clear_error();
+    return set;
+}
+
+void jwk_set_destroy(struct jwk_set *set)
+{
+    for (size_t i = 0; set != NULL && i < set->count; i++) {
+        json_decref(set->keys[i].fields);
+        cjose_jwk_release(set->keys[i].jwk);
+    }
+    free(set);
+}
+
+size_t jwk_set_count(const struct jwk_set *set)
+{
+    return set != NULL ? set->count : 0;
+}
+
+static bool key_suits(const struct key *key, const struct algorithm *algorithm)
+{
+    if (!field_is_absent_or_equals(key->fields, "alg", algorithm->name))
+        return false;
+    if (algorithm->curve == NULL)
+        return field_equals(key->fields, "kty", "RSA");
+    return field_equals(key->fields, "kty", "EC") && field_equals(key->fields, "crv", algorithm->curve);
+}
+
+/* ---- the header ---- */
+
+static int reject(struct jwt_result *result, const char *reason)
+{
+    result->reason = reason;
+    return ERR_AUTHENTICATION_FAILED;
+}
+
+/* Returns true if the token consists of three base64url parts that are not empty. */
+static bool is_compact_jws(const char *token, size_t size)
+{
+    unsigned dots = 0;
+    for (size_t i = 0; i < size; i++) {
+        if (token[i] == '.' && i > 0 && i + 1 < size && token[i - 1] != '.')
+            dots++;
+        else if (!isalnum((unsigned char)token[i]) && token[i] != '-' && token[i] != '_')
+            return false;
+    }
+    return dots == 2;
+}
+
+static json_t *parse_header(const char *token, size_t size)
+{
+    uint8_t *text;
+    size_t text_size, encoded_size = (size_t)((const char *)memchr(token, '.', size) - token);
+    if (!cjose_base64url_decode(token, encoded_size, &text, &text_size, NULL))
+        return NULL;
+    json_t *header = json_loadb((const char *)text, text_size, JSON_REJECT_DUPLICATES, NULL);
+    cjose_get_dealloc()(text);
+    return header;
+}
+
+static int select_key(const struct jwk_set *keys, const json_t *header, const struct key **key,
+                      struct jwt_result *result)
+{
+    const struct algorithm *algorithm = NULL;
+    for (size_t i = 0; i < sizeof(algorithms) / sizeof(algorithms[0]); i++)
+        if (field_equals(header, "alg", algorithms[i].name))
+            algorithm = &algorithms[i];
+    if (algorithm == NULL)
+        return reject(result, "the token's algorithm is not allowed");
+    if (json_object_get(header, "crit") != NULL)
+        return reject(result, "the token requires an extension");
+
+    const char *id = json_string_value(json_object_get(header, "kid"));
+    unsigned named = 0, suitable = 0;
+    for (size_t i = 0; i < jwk_set_count(keys); i++) {
+        if (id != NULL && !field_equals(keys->keys[i].fields, "kid", id))
+            continue;
+        named++;
+        if (key_suits(&keys->keys[i], algorithm) && suitable++ == 0)
+            *key = &keys->keys[i];
+    }
+    if (named == 0) {
+        result->reason = "the issuer has no key with the token's key id";
+        return ERR_NOT_FOUND;
+    }
+    if (suitable == 0)
+        return reject(result, "the token's algorithm does not match the issuer's key");
+    /* Trying every key would multiply the CPU time that one forged token costs. */
+    if (suitable > 1 && id == NULL)
+        return reject(result, "the token has no key id, and the issuer has several keys");
+    return 0;
+}
+
+/* ---- the claims ---- */
+
+static bool has_audience(const json_t *claim, const char *audience)
+{
+    for (size_t i = 0; i < json_array_size(claim); i++)
+        if (text_equals(json_array_get(claim, i), audience))
+            return true;
+    return text_equals(claim, audience);
+}
+
+static int check_claims(const json_t *claims, const struct jwt_policy *policy, int64_t now_ms,
+                        struct jwt_result *result)
+{
+    const json_t *expiry = json_object_get(claims, "exp"), *start = json_object_get(claims, "nbf");
+    const json_t *user = json_object_get(claims, policy->user_claim);
+    if (!json_is_object(claims))
+        return reject(result, "the token's claims are malformed");
+    if (!field_equals(claims, "iss", policy->issuer))
+        return reject(result, "the token's issuer is not oauth-issuer");
+    if (!has_audience(json_object_get(claims, "aud"), policy->audience))
+        return reject(result, "the token's audience is not oauth-audience");
+    if (!json_is_number(expiry))
+        return reject(result, "the token has no expiry time");
+    double lifetime_ms = json_number_value(expiry) * 1000 - (double)now_ms;
+    if (lifetime_ms < 1)
+        return reject(result, "the token has expired");
+    if (start != NULL &&
+        (!json_is_number(start) || json_number_value(start) * 1000 > (double)now_ms + JWT_CLOCK_SKEW_MS))
+        return reject(result, "the token is not valid yet");
+    if (json_string_length(user) == 0)
+        return reject(result, "the token lacks the claim that oauth-user-claim names");
+    if (strlen(policy->user_prefix) + json_string_length(user) > USER_NAME_MAX)
+        return reject(result, "the token's user name is too long");
+    snprintf(result->user, sizeof(result->user), "%s%s", policy->user_prefix, json_string_value(user));
+    result->lifetime_ms = (uint64_t)(lifetime_ms < LIFETIME_MAX_MS ? lifetime_ms : LIFETIME_MAX_MS);
+    return 0;
+}
+
+/* The claims are parsed only after the signature has been verified. */
+static int verify(const struct key *key, const struct jwt_policy *policy, const char *token, size_t size,
+                  int64_t now_ms, struct jwt_result *result)
+{
+    uint8_t *text;
+    size_t text_size;
+    int rv;
+    cjose_jws_t *jws = cjose_jws_import(token, size, NULL);
+    if (jws != NULL && cjose_jws_verify(jws, key->jwk, NULL) &&
+        cjose_jws_get_plaintext(jws, &text, &text_size, NULL)) {
+        json_t *claims = json_loadb((const char *)text, text_size, JSON_REJECT_DUPLICATES, NULL);
+        rv = check_claims(claims, policy, now_ms, result);
+        json_decref(claims);
+    } else {
+        rv = reject(result, "the token's signature is not valid");
+    }
+    cjose_jws_release(jws);
+    ERR_clear_error(); /* The TLS streams of this thread share OpenSSL's error queue. */
+    return rv;
+}
+
+int jwt_validate(const struct jwk_set *keys, const struct jwt_policy *policy, const char *token, size_t size,
+                 int64_t now_ms, struct jwt_result *result)
+{
+    *result = (struct jwt_result){0};
+    json_t *header = is_compact_jws(token, size) ? parse_header(token, size) : NULL;
+    const struct key *key = NULL;
+    int rv = json_is_object(header) ? select_key(keys, header, &key, result)
+                                    : reject(result, "the token is not a signed JWT");
+    json_decref(header);
+    return rv != 0 ? rv : verify(key, policy, token, size, now_ms, result);
+}

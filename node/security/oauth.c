@@ -1,0 +1,305 @@
+/* Keeps the issuer's keys current, and queues the tokens that await validation.
+ *
+ * A token with an unknown key id may be signed with a key that the issuer has just published. Clients treat a
+ * rejection as fatal, so such a token waits for a download that starts after its arrival. */
+#include "node/security/oauth.h"
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/security/download.h"
+#include "node/security/jwt.h"
+#include "proto/util/units.h"
+#include <openssl/err.h>
+#include <openssl/x509_vfy.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    REFRESH_MS = 5 * 60 * 1000,
+    RETRY_MS = 10 * 1000,
+    /* Limits the rate of the downloads that forged tokens can cause. */
+    DOWNLOAD_GAP_MS = 3000,
+    /* One signature costs up to a millisecond of CPU time. */
+    TOKENS_PER_ITERATION = 8,
+};
+
+struct pending_token {
+    struct queue node;
+    struct oauth_check *check;
+    void (*cb)(struct oauth_check *check, int status);
+    bool has_waited; /* True once a download that started after the token's arrival has ended. */
+    size_t size;
+    char token[];
+};
+
+struct oauth {
+    struct env *env;
+    struct logger *logger;
+    struct jwt_policy policy;
+    struct jwk_set *keys; /* NULL until the first download has succeeded. */
+
+    struct download download;
+    bool downloading;
+    bool failing; /* True if the last download failed. */
+    uint64_t next_download_ns, last_download_ns;
+    struct env_timer download_timer;
+
+    /* Each pending token is in one of these queues. */
+    struct queue to_validate, awaiting_next_download, awaiting_this_download;
+    struct env_timer validate_timer;
+
+    uint64_t downloads, download_failures;
+    struct metric metrics[3];
+    void (*closed)(void *data);
+    void *closed_data;
+};
+
+static void validate_later(struct oauth *o);
+
+/* ---- the issuer's keys ---- */
+
+/* Replaces the keys with the result of the download. Returns false, with the reason in `download.error`, if
+ * it failed; the previous keys then stay in use. */
+static bool take_keys(struct oauth *o)
+{
+    struct download *d = &o->download;
+    struct jwk_set *keys = NULL;
+    if (d->error[0] == '\0' && (keys = jwk_set_parse((const char *)d->body.data, d->body.size)) == NULL)
+        snprintf(d->error, sizeof(d->error), "the document is not a JWK set of at most %d keys",
+                 JWK_SET_KEYS_MAX);
+    bytes_close(&d->body);
+    if (keys == NULL)
+        return false;
+    jwk_set_destroy(o->keys);
+    o->keys = keys;
+    return true;
+}
+
+static void destroy(struct oauth *o)
+{
+    jwk_set_destroy(o->keys);
+    download_library_close();
+    free(o);
+}
+
+static void start_download(struct env_timer *timer);
+
+static void schedule_download(struct oauth *o)
+{
+    uint64_t now_ns = env_now_ns(o->env), at_ns = o->next_download_ns;
+    if (!queue_empty(&o->awaiting_next_download) && o->downloads > 0)
+        at_ns = o->last_download_ns + DOWNLOAD_GAP_MS * NS_PER_MS;
+    if (!o->downloading)
+        env_timer_start(o->env, &o->download_timer, at_ns > now_ns ? at_ns - now_ns : 0, start_download);
+}
+
+static void log_download(struct oauth *o, bool succeeded, size_t previous_count)
+{
+    char url[CONFIG_PATH_SIZE + 2], reason[DOWNLOAD_ERROR_SIZE + 2];
+    logger_quote(url, sizeof(url), o->download.url);
+    if (!succeeded && !o->failing)
+        LOG(o->logger, LOG_WARN, "cannot fetch the keys of the OAuth issuer", "url=%s reason=%s keys=%zu",
+            url, logger_quote(reason, sizeof(reason), o->download.error), jwk_set_count(o->keys));
+    else if (succeeded && (o->failing || o->downloads == 1 || jwk_set_count(o->keys) != previous_count))
+        LOG(o->logger, LOG_INFO, "fetched the keys of the OAuth issuer", "url=%s keys=%zu", url,
+            jwk_set_count(o->keys));
+}
+
+static void on_downloaded(struct download *d)
+{
+    struct oauth *o = container_of(d, struct oauth, download);
+    size_t previous_count = jwk_set_count(o->keys);
+    bool succeeded = take_keys(o);
+    o->downloading = false;
+    if (o->closed != NULL) {
+        void (*closed)(void *data) = o->closed;
+        void *data = o->closed_data;
+        destroy(o);
+        closed(data);
+        return;
+    }
+    log_download(o, succeeded, previous_count);
+    o->failing = !succeeded;
+    o->download_failures += !succeeded;
+    o->next_download_ns = env_now_ns(o->env) + (succeeded ? REFRESH_MS : RETRY_MS) * NS_PER_MS;
+    while (!queue_empty(&o->awaiting_this_download)) {
+        struct pending_token *p =
+            QUEUE_ENTRY(queue_first(&o->awaiting_this_download), struct pending_token, node);
+        p->has_waited = true;
+        queue_remove(&p->node);
+        queue_push(&o->to_validate, &p->node);
+    }
+    validate_later(o);
+    schedule_download(o);
+}
+
+static void start_download(struct env_timer *timer)
+{
+    struct oauth *o = container_of(timer, struct oauth, download_timer);
+    o->downloading = true;
+    o->downloads++;
+    o->last_download_ns = env_now_ns(o->env);
+    queue_move(&o->awaiting_next_download, &o->awaiting_this_download);
+    download_start(o->env, &o->download, on_downloaded);
+}
+
+/* ---- tokens ---- */
+
+void oauth_check_cancel(struct oauth_check *check)
+{
+    struct pending_token *p = check->private_;
+    if (p == NULL)
+        return;
+    check->private_ = NULL;
+    queue_remove(&p->node);
+    explicit_bzero(p->token, p->size);
+    free(p);
+}
+
+static void validate(struct oauth *o, struct pending_token *p)
+{
+    struct jwt_result result;
+    int status = jwt_validate(o->keys, &o->policy, p->token, p->size, env_wall_ms(o->env), &result);
+    if (status == ERR_NOT_FOUND && !p->has_waited) {
+        queue_remove(&p->node);
+        queue_push(&o->awaiting_next_download, &p->node);
+        schedule_download(o);
+        return;
+    }
+    if (status == ERR_NOT_FOUND)
+        status = o->failing ? ERR_NOT_READY : ERR_AUTHENTICATION_FAILED;
+    struct oauth_check *check = p->check;
+    void (*cb)(struct oauth_check * check, int status) = p->cb;
+    memcpy(check->user, result.user, sizeof(check->user));
+    check->lifetime_ms = result.lifetime_ms;
+    check->reason =
+        status == ERR_NOT_READY ? "the keys of the OAuth issuer cannot be fetched" : result.reason;
+    oauth_check_cancel(check);
+    cb(check, status);
+}
+
+static void validate_some(struct env_timer *timer)
+{
+    struct oauth *o = container_of(timer, struct oauth, validate_timer);
+    for (unsigned i = 0; i < TOKENS_PER_ITERATION && !queue_empty(&o->to_validate); i++)
+        validate(o, QUEUE_ENTRY(queue_first(&o->to_validate), struct pending_token, node));
+    validate_later(o);
+}
+
+static void validate_later(struct oauth *o)
+{
+    /* A timer with a delay cannot expire in the loop iteration that started it. */
+    if (!queue_empty(&o->to_validate) && !env_timer_running(&o->validate_timer))
+        env_timer_start(o->env, &o->validate_timer, 1, validate_some);
+}
+
+void oauth_check_token(struct oauth *o, struct oauth_check *check, const char *token, size_t token_size,
+                       void (*cb)(struct oauth_check *check, int status))
+{
+    size_t size = token_size <= OAUTH_TOKEN_MAX ? token_size : 0; /* An empty token is rejected. */
+    struct pending_token *p = memory_alloc(sizeof(*p) + size);
+    *p = (struct pending_token){.check = check, .cb = cb, .size = size};
+    if (size > 0)
+        memcpy(p->token, token, size);
+    check->private_ = p;
+    queue_push(&o->to_validate, &p->node);
+    validate_later(o);
+}
+
+/* ---- opening and closing ---- */
+
+static bool has_certificates(const char *path)
+{
+    X509_STORE *store = X509_STORE_new();
+    bool loaded = store != NULL && X509_STORE_load_file(store, path) == 1;
+    X509_STORE_free(store);
+    ERR_clear_error();
+    return loaded;
+}
+
+/* Checks everything that does not depend on the network. */
+static int check_key_source(struct oauth *o, char *message, size_t message_size)
+{
+    struct download *d = &o->download;
+    bool is_file;
+    const char *problem = download_check_url(d->url, &is_file);
+    if (problem != NULL) {
+        snprintf(message, message_size, "oauth-jwks-url is not valid: %s", problem);
+        return ERR_INVALID_CONFIG;
+    }
+    if (d->ca_file[0] != '\0' && !has_certificates(d->ca_file)) {
+        snprintf(message, message_size, "oauth-ca-file %s: the file is unreadable or has no PEM certificate",
+                 d->ca_file);
+        return ERR_INVALID_CONFIG;
+    }
+    if (!is_file)
+        return 0;
+    download_run(d);
+    if (take_keys(o) && jwk_set_count(o->keys) > 0)
+        return 0;
+    snprintf(message, message_size, "oauth-jwks-url %s: %s", d->url,
+             d->error[0] != '\0'
+                 ? d->error
+                 : "the set has no EC signing key and no RSA signing key of 2048 bits or more");
+    return ERR_INVALID_CONFIG;
+}
+
+static double read_key_count(void *data)
+{
+    const struct oauth *o = data;
+    return (double)jwk_set_count(o->keys);
+}
+
+int oauth_open(struct env *env, struct logger *logger, struct metrics *metrics,
+               const struct node_config *config, struct oauth **oauth, char *message, size_t message_size)
+{
+    const struct security_config *c = &config->security;
+    *oauth = NULL;
+    if (c->oauth_issuer[0] == '\0')
+        return 0;
+    struct oauth *o = memory_zalloc(sizeof(*o));
+    o->env = env;
+    o->logger = logger;
+    o->policy =
+        (struct jwt_policy){c->oauth_issuer, c->oauth_audience, c->oauth_user_claim, c->oauth_user_prefix};
+    o->download.url = c->oauth_jwks_url;
+    o->download.ca_file = c->oauth_ca_file;
+    queue_init(&o->to_validate);
+    queue_init(&o->awaiting_next_download);
+    queue_init(&o->awaiting_this_download);
+    download_library_init();
+    int rv = check_key_source(o, message, message_size);
+    if (rv != 0) {
+        destroy(o);
+        return rv;
+    }
+    metrics_add_gauge(metrics, &o->metrics[0], "flotilla_oauth_keys",
+                      "Keys of the OAuth issuer with which this node can verify tokens.", "", read_key_count,
+                      o);
+    metrics_add_counter(metrics, &o->metrics[1], "flotilla_oauth_key_fetches_total",
+                        "Attempts to fetch the keys of the OAuth issuer.", "", &o->downloads);
+    metrics_add_counter(metrics, &o->metrics[2], "flotilla_oauth_key_fetch_failures_total",
+                        "Failed attempts to fetch the keys of the OAuth issuer.", "", &o->download_failures);
+    schedule_download(o);
+    *oauth = o;
+    return 0;
+}
+
+void oauth_close(struct oauth *o, void (*closed)(void *data), void *data)
+{
+    if (o != NULL) {
+        ASSERT(queue_empty(&o->to_validate) && queue_empty(&o->awaiting_next_download) &&
+               queue_empty(&o->awaiting_this_download));
+        for (size_t i = 0; i < sizeof(o->metrics) / sizeof(o->metrics[0]); i++)
+            metrics_remove(&o->metrics[i]);
+        env_timer_stop(o->env, &o->validate_timer);
+        env_timer_stop(o->env, &o->download_timer);
+        if (o->downloading) {
+            o->closed = closed;
+            o->closed_data = data;
+            download_abort(&o->download);
+            return;
+        }
+        destroy(o);
+    }
+    closed(data);
+}
