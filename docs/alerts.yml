@@ -97,6 +97,10 @@ groups:
         expr: increase(flotilla_raft_messages_corrupt_total[5m]) > 0 or increase(flotilla_rpc_messages_invalid_total[5m]) > 0
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} received corrupt or invalid messages from a peer"}
+      - alert: FlotillaInsecure
+        expr: flotilla_insecure > 0
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} runs with insecure: true; anyone who reaches it may change data"}
       - alert: FlotillaRestarted
         expr: flotilla_uptime_seconds < 120
         labels: {severity: info}

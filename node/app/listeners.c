@@ -1,6 +1,7 @@
 /* Opens, describes and logs the node's listeners. */
 #include "node/app/listeners.h"
 #include "node/app/node_internal.h"
+#include "node/config/security_rules.h"
 #include "node/frontend/kafka/kafka_connection.h"
 #include "node/frontend/native/native_connection.h"
 #include "proto/error.h"
@@ -96,6 +97,22 @@ void listeners_describe(struct node *n, struct node_meta *self)
     self->http_port = primary_port(list, LISTENER_HTTP);
 }
 
+static void warn_about_open_ports(const struct node *n)
+{
+    const struct security_config *s = &n->config.security;
+    char exposure[SECURITY_EXPOSURE_SIZE], quoted[SECURITY_EXPOSURE_SIZE + 2];
+    if (s->insecure) {
+        bool is_exposed = security_find_exposure(&n->config, exposure);
+        LOG(n->logger, LOG_WARN, "insecure is set: ports may be open to the network", "reason=%s",
+            logger_quote(quoted, sizeof(quoted),
+                         is_exposed ? exposure : "no port needs the setting; remove it"));
+    }
+    if (s->access_control == ACCESS_ENFORCE && s->peer_security != PEER_SECURITY_REQUIRE &&
+        n->config.peer_count > 1)
+        LOG(n->logger, LOG_WARN, "the peer port bypasses access control: set peer-security to require",
+            "bind=%s", config_peer_bind_host(&n->config));
+}
+
 void listeners_log(const struct node *n)
 {
     const char *local_host = NULL;
@@ -113,6 +130,7 @@ void listeners_log(const struct node *n)
     if (local_host != NULL)
         LOG(n->logger, LOG_WARN, "clients on other machines can't use this address: set advertise-host",
             "advertise=%s", local_host);
+    warn_about_open_ports(n);
 }
 
 static uint16_t first_port(const struct node *n, enum listener_protocol protocol)

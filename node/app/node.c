@@ -197,10 +197,10 @@ static int start_rpc(struct start *s)
                                         .handshakes_max = n->files.peer_handshakes};
     n->rpc = rpc_create(&options);
     n->service.rpc = n->rpc;
-    int rv = rpc_listen(n->rpc, c->listen_host, c->peer_port);
+    int rv = rpc_listen(n->rpc, config_peer_bind_host(c), c->peer_port);
     return rv == 0 ? 0
-                   : listeners_report_failure("peer-port", c->listen_host, c->peer_port, rv, s->message,
-                                              s->message_size);
+                   : listeners_report_failure("peer-port", config_peer_bind_host(c), c->peer_port, rv,
+                                              s->message, s->message_size);
 }
 
 static int start_consensus(struct start *s)

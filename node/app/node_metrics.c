@@ -14,6 +14,7 @@ struct node_metrics {
     uint64_t sampled_ns;
     struct metric build;
     struct metric uptime;
+    struct metric insecure;
     struct metric write, sync;
     struct metric rounds, bytes, failures;
     struct metric guards[CONSENSUS_GUARDS];
@@ -44,6 +45,12 @@ static double read_uptime(void *data)
 {
     const struct node *n = data;
     return (double)(env_now_ns(n->env) - n->service.started_ns) / 1e9;
+}
+
+static double read_insecure(void *data)
+{
+    const struct node *n = data;
+    return n->config.security.insecure;
 }
 
 /* ---- resources of the host ---- */
@@ -159,6 +166,9 @@ void node_metrics_add(struct node *n)
                       "Always 1. The labels hold the version and the node id.", labels, read_one, NULL);
     metrics_add_gauge(&n->metrics, &m->uptime, "flotilla_uptime_seconds", "Time since this node started.", "",
                       read_uptime, n);
+    metrics_add_gauge(&n->metrics, &m->insecure, "flotilla_insecure",
+                      "1 if the setting insecure allows ports that are open to the network.", "",
+                      read_insecure, n);
     add_resources(n, m);
     add_flusher(n, m);
     add_guards(n, m);
@@ -170,7 +180,8 @@ void node_metrics_remove(struct node *n)
     struct node_metrics *m = n->registered;
     if (m == NULL)
         return;
-    struct metric *all[] = {&m->build, &m->uptime, &m->write, &m->sync, &m->rounds, &m->bytes, &m->failures};
+    struct metric *all[] = {&m->build, &m->uptime, &m->insecure, &m->write,
+                            &m->sync,  &m->rounds, &m->bytes,    &m->failures};
     for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++)
         metrics_remove(all[i]);
     for (unsigned i = 0; i < CONSENSUS_GUARDS; i++)

@@ -99,7 +99,15 @@ const char *address_format(const char *host, uint16_t port, char out[ADDRESS_TEX
 
 bool host_is_loopback(const char *host)
 {
-    return strncmp(host, "127.", 4) == 0 || strcmp(host, "::1") == 0 || strcasecmp(host, "localhost") == 0;
+    struct in_addr ipv4;
+    struct in6_addr ipv6;
+    /* inet_aton also reads the short forms that resolvers accept, such as "127.1". */
+    if (inet_aton(host, &ipv4) != 0)
+        return ntohl(ipv4.s_addr) >> 24 == IN_LOOPBACKNET;
+    if (inet_pton(AF_INET6, host, &ipv6) == 1)
+        return IN6_IS_ADDR_LOOPBACK(&ipv6) ||
+               (IN6_IS_ADDR_V4MAPPED(&ipv6) && ipv6.s6_addr[12] == IN_LOOPBACKNET);
+    return strcasecmp(host, "localhost") == 0;
 }
 
 bool host_is_wildcard(const char *host)

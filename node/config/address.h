@@ -24,6 +24,7 @@ int address_parse(const char *text, struct address *address, char *message, size
 /* Writes "host:port" or "[IPv6 literal]:port" and returns `out`. */
 const char *address_format(const char *host, uint16_t port, char out[ADDRESS_TEXT_SIZE]);
 
+/* Returns true for "localhost" and for a loopback address in any spelling. */
 bool host_is_loopback(const char *host);
 /* Returns true for 0.0.0.0 and ::, in any spelling. */
 bool host_is_wildcard(const char *host);

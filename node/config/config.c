@@ -242,6 +242,12 @@ static const char *default_listen_host(const struct node_config *config, const s
     return local ? "127.0.0.1" : "0.0.0.0";
 }
 
+const char *config_peer_bind_host(const struct node_config *config)
+{
+    bool is_unused = config->peer_count <= 1 && config->security.peer_security == PEER_SECURITY_OFF;
+    return is_unused && !host_is_loopback(config->listen_host) ? "127.0.0.1" : config->listen_host;
+}
+
 static void complete_hosts(struct node_config *config)
 {
     const struct config_peer *self = config_own_peer(config);
@@ -351,7 +357,7 @@ static int check_listeners(const struct node_config *config, char *message, size
     for (unsigned i = 0; i < list.count; i++) {
         const struct listener_config *l = &list.items[i];
         char label[LISTENER_LABEL_SIZE];
-        if (binds_clash(&l->bind, config->listen_host, config->peer_port))
+        if (binds_clash(&l->bind, config_peer_bind_host(config), config->peer_port))
             return report_port_clash(config_listener_label(config, &l->advertised, label), "peer-port",
                                      l->bind.port, message, message_size);
         for (unsigned k = 0; k < i; k++) {
@@ -403,7 +409,8 @@ int config_complete(struct node_config *config, char *message, size_t message_si
     complete_hosts(config);
     security_config_complete(&config->security);
     cluster_id_derive(config);
-    return check_listeners(config, message, message_size);
+    int rv = check_listeners(config, message, message_size);
+    return rv != 0 ? rv : security_config_check(config, message, message_size);
 }
 
 static void complete_peer_port(struct settings_state *state)
@@ -421,7 +428,7 @@ int config_load(struct node_config *config, int argc, char **argv, char **enviro
     const char *path = NULL, *ignored = "";
     config_defaults(config);
     int rv = parse_flags(&state, &arguments, true, &path);
-    if (rv != 0 || config->help || config->version || config->print_defaults)
+    if (rv != 0 || config->help || config->version || config->print_defaults || config->man)
         return rv;
     if ((rv = parse_environment(NULL, environment, &path, message, message_size)) != 0)
         return rv;
@@ -436,5 +443,9 @@ int config_load(struct node_config *config, int argc, char **argv, char **enviro
     complete_peer_port(&state);
     config->security.peer_security_is_set = settings_source(&state, "peer-security") != SOURCE_DEFAULT;
     config->security.access_control_is_set = settings_source(&state, "access-control") != SOURCE_DEFAULT;
-    return config_complete(config, message, message_size);
+    char reason[768];
+    if ((rv = config_complete(config, reason, sizeof(reason))) != 0)
+        snprintf(message, message_size, "%.200s%s%s", path != NULL ? path : "", path != NULL ? ": " : "",
+                 reason);
+    return rv;
 }

@@ -170,6 +170,9 @@ const char *config_listener_label(const struct node_config *config, const struct
                                   char out[LISTENER_LABEL_SIZE]);
 /* Returns this node's entry in `peers`, or NULL if the node runs alone. */
 const struct config_peer *config_own_peer(const struct node_config *config);
+/* Returns the address that the peer port binds: listen-host, or loopback on a single node without peer
+ * credentials, to which no other node connects. */
+const char *config_peer_bind_host(const struct node_config *config);
 void config_print_help(int fd);
 /* Prints the man page. A test checks that docs/man/flotillad.8 equals this output. */
 void config_print_man(int fd);

@@ -50,10 +50,10 @@ static const char tail[] =
     ".TP\n\\fBFLOTILLA_CONFIG\\fR\nThe configuration file, as with \\fB\\-\\-config\\fR.\n"
     ".TP\n\\fBFLOTILLA_\\fISETTING\\fR\nA setting in capitals, with underscores.\n"
     ".SH EXAMPLES\n"
-    "One node of a cluster on three machines:\n"
+    "Create the keys and configuration of a cluster on three machines, and start one node:\n"
     ".PP\n.nf\n"
-    "  flotillad \\-\\-node\\-id 1 \\-\\-peers 1@ten:9292,2@eleven:9292,3@twelve:9292 \\-\\-data\\-dir "
-    "/var/lib/flotilla\n"
+    "  flotilla init \\-\\-peers 1@ten:9292,2@eleven:9292,3@twelve:9292\n"
+    "  flotillad \\-\\-config flotilla\\-cluster/node\\-1/flotilla.yaml\n"
     ".fi\n"
     ".SH SEE ALSO\n"
     "\\fBflotilla\\fR(1)\n";

@@ -52,7 +52,8 @@ static const struct setting table[] = {
      "Port for the native client protocol. 0 selects any free port."},
     {"peer-port", SETTING_PORT, FIELD(peer_port), 0, 65535, "",
      "the port of this node's entry in peers, otherwise 9292",
-     "Port for connections from other nodes. 0 selects any free port."},
+     "Port for connections from other nodes. 0 selects any free port. A single node without peer credentials "
+     "binds it to loopback."},
     {"http-port", SETTING_PORT, FIELD(http_port), 0, 65535, "9392", NULL,
      "Port for /livez, /readyz and /metrics. 0 selects any free port."},
     {"kafka-port", SETTING_PORT, FIELD(kafka_port), 0, 65535, "9092", NULL,

@@ -13,7 +13,8 @@
 int posix_dir_create(struct env *env, const char *path)
 {
     (void)env;
-    if (mkdir(path, 0750) == 0)
+    /* The data directory holds the verifiers of passwords. */
+    if (mkdir(path, 0700) == 0)
         return 0;
     int cause = errno;
     struct stat status;

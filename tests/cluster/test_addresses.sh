@@ -37,7 +37,7 @@ seq 100 | flotilla produce orders
 wait_for "an address that can be given to --bootstrap" status_has "[::1]:$((base + 13))"
 ! status_has 'does not respond' || fail "$(cat "$directory/status")"
 
-restart 3 --listen-host :: --advertise-host 127.0.0.1
+restart 3 --listen-host :: --insecure true --advertise-host 127.0.0.1
 wait_for 'HTTP on "::" accepts IPv4, like the other ports' is_ready 3 127.0.0.1
 wait_for "node 3 responds over IPv4" status_has "\"host\":\"127.0.0.1\",\"port\":$((base + 13)),\"alive\":true,\"answered\":true" --json
 
@@ -46,6 +46,6 @@ wait_for "the status names the unreachable node" status_has "node 3: up, but doe
 status_has '"alive":true,"answered":false' --json || fail "$(cat "$directory/status")"
 
 doctor() { flotilla doctor --json -- --node-id 1 --peers "$peers" --data-dir "$directory/1" "$@" || true; }
-[[ $(doctor --listen-host 0.0.0.0) == *'has no IPv4 address'* ]] || fail "doctor does not report the unreachable listen address"
+[[ $(doctor --listen-host 0.0.0.0 --insecure true) == *'has no IPv4 address'* ]] || fail "doctor does not report the unreachable listen address"
 [[ $(doctor) != *'has no IPv4 address'* ]] || fail "doctor reports a problem with the default listen address"
 echo "passed"

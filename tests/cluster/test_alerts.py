@@ -298,8 +298,9 @@ try:
     local("kill", "2")
     expect(healthy, "FlotillaNoController", "FlotillaPartitionsLeaderless")
     local("restart", "2", environment=preload)
-    local("restart", "3", environment={"LD_PRELOAD": f"{build}/clock_fault.so", "CLOCK_FAULT_SECONDS": "3600"})
-    expect(healthy, "FlotillaClockSkewed")
+    local("restart", "3", environment={"LD_PRELOAD": f"{build}/clock_fault.so", "CLOCK_FAULT_SECONDS": "3600",
+                                       "FLOTILLA_INSECURE": "true"})
+    expect(healthy, "FlotillaClockSkewed", "FlotillaInsecure")
     flotilla("topic", "create", "large", "--partitions", "24", "--replicas", "3", "--bootstrap", bootstrap)
     local("kill", "3")
     local("restart", "3", file_limit=128, check=False)

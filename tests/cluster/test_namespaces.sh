@@ -60,7 +60,7 @@ each_peer() { # ACTION NODE: applies ACTION to both directions of the node's pee
 
 peers=1@$(address 1):9292,2@$(address 2):9292,3@$(address 3):9292
 for node in 1 2 3; do
-    within $node flotillad --node-id=$node --peers=$peers --data-dir="$directory/node-$node" >node-$node.log 2>&1 &
+    within $node flotillad --node-id=$node --peers=$peers --insecure=true --data-dir="$directory/node-$node" >node-$node.log 2>&1 &
 done
 
 # The node that the test's client connects to. It is never the isolated node.

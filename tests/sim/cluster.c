@@ -29,6 +29,7 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     config_defaults(c);
     c->node_id = n->id;
     c->http_off = true;
+    c->security.insecure = true;
     c->guards_off = options->guards_off;
     if ((options->old_binaries >> (n->id - 1) & 1) != 0)
         c->max_feature_level = FEATURE_BASE;

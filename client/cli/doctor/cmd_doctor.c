@@ -72,6 +72,6 @@ const struct cli_command cmd_doctor = {
     .arguments = "[-- NODE OPTIONS]",
     .summary = "Check this host and a node's settings, and recommend changes",
     .examples = "  flotilla doctor --config /etc/flotilla/flotilla.yaml\n"
-                "  flotilla doctor -- --node-id 1 --peers 1@ten:9292,2@eleven:9292,3@twelve:9292",
+                "  flotilla doctor -- --data-dir /srv/flotilla --max-connections 50000",
     .run = run,
 };

@@ -114,7 +114,7 @@ void doctor_ports(struct doctor_report *r, const struct node_config *config)
         char label[LISTENER_LABEL_SIZE];
         check_port(r, l->bind.host, l->bind.port, config_listener_label(config, &l->advertised, label));
     }
-    check_port(r, config->listen_host, config->peer_port, "peer-port");
+    check_port(r, config_peer_bind_host(config), config->peer_port, "peer-port");
 }
 
 /* Returns true if the peers are on more than one host. */

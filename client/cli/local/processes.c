@@ -185,6 +185,9 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
     argument(a, "--http-port=%u", n->http_port);
     argument(a, "--kafka-port=%u", n->kafka_port);
     peers_argument(c, a);
+    if (strncmp(n->host, "127.", 4) != 0) {
+        argument(a, "--insecure=true");
+    }
     char extra[sizeof(c->extra)];
     memcpy(extra, c->extra, sizeof(extra));
     char *rest = NULL;

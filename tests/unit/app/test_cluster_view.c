@@ -263,6 +263,7 @@ static void test_node_without_replica_reports_same_isr_as_leader(void **state)
 
 static void advertise_localhost(struct node_config *config)
 {
+    config->security.insecure = true;
     snprintf(config->listen_host, sizeof(config->listen_host), "0.0.0.0");
     snprintf(config->advertise_host, sizeof(config->advertise_host), "localhost");
 }

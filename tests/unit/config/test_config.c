@@ -105,14 +105,14 @@ static void test_listen_and_advertise_hosts_are_derived_from_peer_list(void **st
 {
     (void)state;
     struct load l;
-    load_ok(&l, "--node-id|2|--peers|1@ten:9292,2@eleven:9292", "");
+    load_ok(&l, "--node-id|2|--peers|1@ten:9292,2@eleven:9292", "FLOTILLA_INSECURE=true");
     assert_string_equal(l.config.listen_host, "0.0.0.0");
     assert_string_equal(l.config.advertise_host, "eleven");
     load_ok(&l, "--node-id|2|--peers|1@[::1]:9292,2@[::1]:9293|--advertise-host|public", "");
     assert_string_equal(l.config.peers[0].host, "::1");
     assert_string_equal(l.config.advertise_host, "public");
     assert_string_equal(l.config.listen_host, "::1");
-    load_ok(&l, "--node-id|2|--peers|1@[2001:db8::1]:9292,2@[2001:db8::2]:9292", "");
+    load_ok(&l, "--node-id|2|--peers|1@[2001:db8::1]:9292,2@[2001:db8::2]:9292", "FLOTILLA_INSECURE=true");
     assert_string_equal(l.config.listen_host, "::");
 }
 
@@ -342,7 +342,8 @@ static void test_listeners_default_to_port_settings(void **state)
 {
     (void)state;
     struct load l;
-    load(&l, "--listen-host|::|--advertise-host|[2001:db8::1]|--kafka-port|0", "FLOTILLA_LISTENERS=");
+    load(&l, "--listen-host|::|--advertise-host|[2001:db8::1]|--kafka-port|0|--insecure|true",
+         "FLOTILLA_LISTENERS=");
     assert_listeners(&l, "default native [::]:9192 [2001:db8::1]:9192\n"
                          "default kafka [::]:0 [2001:db8::1]:0\n"
                          "default http [::]:9392 [2001:db8::1]:9392\n");
@@ -352,7 +353,7 @@ static void test_omitted_parts_of_listener_get_defaults(void **state)
 {
     (void)state;
     struct load l;
-    load(&l, "--peers|1@one:9292,2@two:9292",
+    load(&l, "--peers|1@one:9292,2@two:9292|--insecure|true",
          "FLOTILLA_LISTENERS=native://:1, a=native://10.0.0.1:2\n b=native://10.0.0.2:2?advertise=:3,"
          "a=kafka://[::]:4?advertise=example.org&security=plaintext,http://"
          "[fe80::1%eth0]:5?advertise=[::1]:6");
@@ -367,7 +368,8 @@ static void test_wildcard_listener_is_marked_local_if_it_advertises_no_host(void
 {
     (void)state;
     struct load l;
-    load(&l, "--listeners|native://:1,kafka://0.0.0.0:2,a=kafka://0.0.0.0:3?advertise=localhost", "");
+    load(&l, "--listeners|native://:1,kafka://0.0.0.0:2,a=kafka://0.0.0.0:3?advertise=localhost",
+         "FLOTILLA_INSECURE=true");
     assert_listeners(&l, "default native 127.0.0.1:1 127.0.0.1:1\n"
                          "default kafka 0.0.0.0:2 127.0.0.1:2 local\n"
                          "a kafka 0.0.0.0:3 localhost:3\n");
@@ -379,7 +381,7 @@ static void test_listeners_in_the_file_are_replaced_by_the_environment(void **st
     struct load l;
     const char *file = "listeners:\n  - native://:1\n  - {protocol: http, bind: \"[::1]:2\"}\n"
                        "  - name: outside\n    protocol: kafka\n    bind: 0.0.0.0:3\n"
-                       "    advertise: example.org:4\n    security: plaintext\nrack: r\n";
+                       "    advertise: example.org:4\n    security: plaintext\nrack: r\ninsecure: true\n";
     with_file(&l, file, "", "");
     assert_listeners(&l, "default native 127.0.0.1:1 127.0.0.1:1\n"
                          "default http [::1]:2 [::1]:2\n"
@@ -401,6 +403,196 @@ static void test_listeners_over_the_limit_are_rejected(void **state)
         assert_int_equal(l.status, count <= LISTENERS_MAX ? 0 : ERR_INVALID_CONFIG);
     }
     assert_contains(l.message, "at most 16 listeners");
+}
+
+/* ---- security ---- */
+
+#define REMOTE      "--peers=1@ten:9292,2@eleven:9292|"
+#define PEER_FILES  "--peer-cert-file=c|--peer-key-file=k|--peer-ca-file=ca|"
+#define PEER_SECRET "--peer-secret-file=s|"
+#define TLS_FILES   "--tls-cert-file=c|--tls-key-file=k|"
+#define ADMIN       "--super-users=admin|"
+#define OAUTH       "--oauth-issuer=i|--oauth-audience=a|--oauth-jwks-url=u|"
+
+struct security_case {
+    const char *arguments, *reason;
+};
+
+static void assert_rejected(const struct security_case *c, struct load *l)
+{
+    load(l, c->arguments, "");
+    if (l->status != ERR_INVALID_CONFIG)
+        fail_msg("accepted: %s", c->arguments);
+    assert_contains(l->message, c->reason);
+}
+
+static void test_security_defaults_are_strict_once_credentials_are_set(void **state)
+{
+    (void)state;
+    struct load l;
+    struct listener_list list;
+    load_ok(&l, "", "");
+    assert_int_equal(l.config.security.peer_security, PEER_SECURITY_OFF);
+    assert_int_equal(l.config.security.access_control, ACCESS_OFF);
+    load_ok(&l, REMOTE PEER_FILES TLS_FILES ADMIN, "");
+    assert_int_equal(l.config.security.peer_security, PEER_SECURITY_REQUIRE);
+    assert_int_equal(l.config.security.access_control, ACCESS_ENFORCE);
+    config_listeners(&l.config, &list);
+    for (unsigned i = 0; i < LISTENER_PROTOCOLS; i++)
+        assert_int_equal(list.items[i].advertised.security, LISTENER_TLS);
+    load_ok(&l,
+            REMOTE PEER_SECRET TLS_FILES ADMIN
+            "--listeners=native://:1,http://127.0.0.1:2?security=plaintext",
+            "");
+    assert_int_equal(l.config.security.peer_security, PEER_SECURITY_REQUIRE);
+    config_listeners(&l.config, &list);
+    assert_int_equal(list.items[0].advertised.security, LISTENER_TLS);
+    assert_int_equal(list.items[1].advertised.security, LISTENER_PLAINTEXT);
+}
+
+static void test_explicit_security_values_are_kept_when_completed_again(void **state)
+{
+    (void)state;
+    struct load l;
+    load_ok(&l, PEER_SECRET TLS_FILES "--peer-security=accept|--access-control=off", "");
+    assert_int_equal(config_complete(&l.config, l.message, sizeof(l.message)), 0);
+    assert_int_equal(l.config.security.peer_security, PEER_SECURITY_ACCEPT);
+    assert_int_equal(l.config.security.access_control, ACCESS_OFF);
+}
+
+/* Lesson: a broker accepted a TLS setting for its peer port and ignored it, so the port stayed open. */
+static void test_partial_or_ineffective_security_settings_are_rejected(void **state)
+{
+    static const struct security_case cases[] = {
+        {"--peer-security=on", "allowed: off, accept, prefer, require"},
+        {"--peer-security=accept", "peer-security needs peer-secret-file"},
+        {PEER_SECRET "--peer-security=off", "peer-security is off"},
+        {PEER_FILES "--peer-security=off", "peer-security is off"},
+        {PEER_FILES PEER_SECRET, "cannot be combined"},
+        {PEER_SECRET "--peer-ca-file=ca", "cannot be combined"},
+        {"--peer-cert-file=c|--peer-ca-file=ca", "needs peer-key-file"},
+        {"--peer-cert-file=c|--peer-key-file=k", "needs peer-ca-file"},
+        {"--peer-key-file=k", "peer-key-file needs peer-cert-file"},
+        {"--peer-ca-file=ca", "peer-ca-file needs peer-cert-file"},
+        {"--tls-cert-file=c", "needs tls-key-file"},
+        {"--tls-key-file=k", "tls-key-file needs tls-cert-file"},
+        {"--listeners=native://:1?security=tls", "security tls or mtls needs tls-cert-file"},
+        {"--tls-client-ca-file=ca", "tls-client-ca-file needs tls-cert-file"},
+        {TLS_FILES ADMIN "--listeners=native://:1?security=plaintext", "tls-cert-file has no effect"},
+        {TLS_FILES ADMIN "--listeners=native://:1?security=mtls", "mtls needs tls-client-ca-file"},
+        {TLS_FILES ADMIN "--tls-client-user=san-dns", "tls-client-user has no effect"},
+        {TLS_FILES "--access-control=off|--tls-client-ca-file=ca", "tls-client-ca-file has no effect"},
+        {ADMIN "--oauth-issuer=i|--oauth-jwks-url=u", "needs oauth-audience"},
+        {ADMIN "--oauth-issuer=i|--oauth-audience=a", "needs oauth-jwks-url"},
+        {ADMIN "--oauth-audience=a", "without oauth-issuer"},
+        {ADMIN "--oauth-jwks-url=u", "without oauth-issuer"},
+        {ADMIN "--oauth-ca-file=ca", "without oauth-issuer"},
+        {ADMIN "--oauth-user-claim=email", "without oauth-issuer"},
+        {ADMIN "--oauth-user-prefix=p", "without oauth-issuer"},
+        {TLS_FILES, "super-users is empty"},
+        {OAUTH, "super-users is empty"},
+        {"--initial-users-file=u", "super-users is empty"},
+        {"--super-users= ;", "super-users is empty"},
+        {ADMIN "--access-control=off", "super-users has no effect"},
+        {OAUTH "--access-control=off", "oauth-issuer has no effect"},
+        {"--initial-users-file=u|--access-control=off", "initial-users-file has no effect"},
+        {"--session-lifetime=1h", "session-lifetime has no effect"},
+        {"--audit-log-file=a", "audit-log-file has no effect while"},
+        {ADMIN "--audit-log=false|--audit-log-file=a", "because audit-log is false"},
+    };
+    struct load l;
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
+        assert_rejected(&cases[i], &l);
+}
+
+/* Lesson: a configuration that secured only a part of a broker left the rest open, without any notice. */
+static void test_port_off_loopback_needs_full_security_or_insecure(void **state)
+{
+    static const struct security_case cases[] = {
+        {REMOTE, "peer-port binds 0.0.0.0 without peer-security: require"},
+        {REMOTE TLS_FILES ADMIN, "peer-port binds"},
+        {REMOTE TLS_FILES ADMIN PEER_SECRET "--peer-security=prefer", "peer-port binds"},
+        {REMOTE PEER_SECRET, "client-port binds 0.0.0.0 without TLS and access-control: enforce"},
+        {REMOTE PEER_SECRET ADMIN, "client-port binds 0.0.0.0 without TLS,"},
+        {REMOTE PEER_SECRET TLS_FILES "--access-control=permissive", "without access-control: enforce"},
+        {TLS_FILES ADMIN "--listeners=native://:1,a=http://10.0.0.1:2?security=plaintext",
+         "http listener \"a\" binds 10.0.0.1"},
+        {"--peers=1@127.0.0.1:1,2@127.example.org:1", "peer-port binds 0.0.0.0"},
+        {"--listen-host=127.example.org", "binds 127.example.org"},
+        {"--listen-host=127.0.0.1.example.org", "binds 127.0.0.1.example.org"},
+        {"--listen-host=localhost.example.org", "binds localhost.example.org"},
+        {"--listen-host=0", "binds 0 "},
+        {"--listen-host=::", "binds :: "},
+        {"--listen-host=::ffff:0.0.0.0", "binds ::ffff:0.0.0.0"},
+        {"--listen-host=::ffff:10.0.0.127", "binds ::ffff:10.0.0.127"},
+        {"--listen-host=::127.0.0.1", "binds ::127.0.0.1"},
+    };
+    struct load l;
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        assert_rejected(&cases[i], &l);
+        assert_contains(l.message, "`insecure: true`");
+        assert_contains(l.message, "`flotilla init`");
+        load_ok(&l, cases[i].arguments, "FLOTILLA_INSECURE=true");
+    }
+}
+
+static void test_node_on_loopback_may_be_open(void **state)
+{
+    static const char *const hosts[] = {"127.0.0.1", "127.3.2.1",        "127.1",    "::1",
+                                        "0:0::1",    "::ffff:127.0.0.1", "localhost"};
+    struct load l;
+    (void)state;
+    for (size_t i = 0; i < sizeof(hosts) / sizeof(hosts[0]); i++) {
+        char flags[128];
+        snprintf(flags, sizeof(flags), "--peers=" PEERS "|--listen-host=%s", hosts[i]);
+        load_ok(&l, flags, "");
+    }
+}
+
+static void test_peer_port_binds_loopback_on_single_node_without_credentials(void **state)
+{
+    (void)state;
+    struct load l;
+    load_ok(&l, TLS_FILES ADMIN "--listen-host=0.0.0.0", "");
+    assert_string_equal(config_peer_bind_host(&l.config), "127.0.0.1");
+    load_ok(&l, TLS_FILES ADMIN PEER_SECRET "--listen-host=0.0.0.0", "");
+    assert_string_equal(config_peer_bind_host(&l.config), "0.0.0.0");
+}
+
+static void test_security_paths_in_a_file_are_relative_to_that_file(void **state)
+{
+    (void)state;
+    struct load l;
+    with_file(&l, "tls-cert-file: keys/c\ntls-key-file: /k\nsuper-users: [admin, \"CN=a,O=b\"]\n", "",
+              "FLOTILLA_PEER_SECRET_FILE=s");
+    assert_int_equal(l.status, 0);
+    assert_string_equal(l.config.security.tls_cert_file, "/tmp/keys/c");
+    assert_string_equal(l.config.security.tls_key_file, "/k");
+    assert_string_equal(l.config.security.peer_secret_file, "s");
+    assert_string_equal(l.config.security.super_users, "admin;CN=a,O=b");
+}
+
+static void test_security_error_names_the_configuration_file(void **state)
+{
+    (void)state;
+    struct load l;
+    with_file(&l, "tls-key-file: k\n", "", "");
+    assert_int_equal(l.status, ERR_INVALID_CONFIG);
+    assert_memory_equal(l.message, "/tmp/", strlen("/tmp/"));
+    assert_contains(l.message, ": tls-key-file needs tls-cert-file");
+}
+
+static void test_credential_variables_of_the_tool_are_ignored(void **state)
+{
+    (void)state;
+    struct load l;
+    load_ok(&l, "",
+            "FLOTILLA_CA_FILE=a|FLOTILLA_USER=b|FLOTILLA_PASSWORD_FILE=c|FLOTILLA_CERT_FILE=d|FLOTILLA_KEY_"
+            "FILE=e|"
+            "FLOTILLA_TOKEN_FILE=f|FLOTILLA_MECHANISM=g|FLOTILLA_CONTEXT=h");
+    assert_int_equal(l.config.security.access_control, ACCESS_OFF);
 }
 
 /* ---- generated text ---- */
@@ -489,6 +681,15 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_wildcard_listener_is_marked_local_if_it_advertises_no_host),
         cmocka_unit_test(test_listeners_in_the_file_are_replaced_by_the_environment),
         cmocka_unit_test(test_listeners_over_the_limit_are_rejected),
+        cmocka_unit_test(test_security_defaults_are_strict_once_credentials_are_set),
+        cmocka_unit_test(test_explicit_security_values_are_kept_when_completed_again),
+        cmocka_unit_test(test_partial_or_ineffective_security_settings_are_rejected),
+        cmocka_unit_test(test_port_off_loopback_needs_full_security_or_insecure),
+        cmocka_unit_test(test_node_on_loopback_may_be_open),
+        cmocka_unit_test(test_peer_port_binds_loopback_on_single_node_without_credentials),
+        cmocka_unit_test(test_security_paths_in_a_file_are_relative_to_that_file),
+        cmocka_unit_test(test_security_error_names_the_configuration_file),
+        cmocka_unit_test(test_credential_variables_of_the_tool_are_ignored),
         cmocka_unit_test(test_printed_defaults_are_a_valid_file),
         cmocka_unit_test(test_help_lists_settings_and_examples),
         cmocka_unit_test(test_documentation_matches_settings_table),

@@ -45,7 +45,8 @@ static void configure(struct local_nodes *cluster, unsigned index, const uint16_
     config_defaults(c);
     c->node_id = index + 1;
     c->client_port = c->kafka_port = c->http_port = 0;
-    c->http_off = cluster->sim != NULL; /* The HTTP library cannot use the simulated network. */
+    c->http_off = cluster->sim != NULL;          /* The HTTP library cannot use the simulated network. */
+    c->security.insecure = cluster->sim != NULL; /* Simulated hosts are not on loopback. */
     c->log_level = getenv("LOCAL_NODES_LOG") != NULL ? LOG_DEBUG : LOG_ERROR;
     c->offsets_partitions = 2;
     c->heartbeat_ms = 30;
