@@ -3,6 +3,7 @@
 #include "node/app/node_internal.h"
 #include "node/base/memory.h"
 #include "node/config/cluster_id.h"
+#include "node/service/access/access.h"
 #include "node/service/groups/coordinators.h"
 #include "proto/batch.h"
 #include "proto/error.h"
@@ -67,6 +68,12 @@ static void on_peer_changed(void *data, uint32_t node_id, bool up)
     (void)node_id;
     (void)up;
     service_peer_changed(&n->service);
+}
+
+static void on_access_changed(void *data)
+{
+    struct node *n = data;
+    access_changed(&n->service);
 }
 
 static void on_cluster_started(void *data, int status, const char *message)
@@ -308,6 +315,8 @@ static int start_cluster(struct start *s)
                                             .open_replicas_max = n->files.open_replicas,
                                             .replicas = &broker_replica_callbacks,
                                             .replicas_data = n->broker,
+                                            .access_control = n->config.security.access_control,
+                                            .access_changed = on_access_changed,
                                             .data = n};
     int rv = cluster_start(&options, &n->cluster, on_cluster_started);
     if (rv != 0) {

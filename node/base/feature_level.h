@@ -25,9 +25,13 @@ enum feature_level {
     FEATURE_LISTENER_LISTS = 2,    /* Node records hold a list of listeners. */
     FEATURE_METADATA_TRIMMING = 2, /* The metadata log is trimmed up to its snapshot. */
 
+    /* Level 3. */
+    FEATURE_ACCESS_CONTROL = 3, /* The metadata holds users, ACLs and quotas. */
+    FEATURE_TLS_LISTENERS = 3,  /* A listener record may have a security other than plaintext. */
+
     /* The range that this binary supports. */
     FEATURE_LEVEL_MIN = 1,
-    FEATURE_LEVEL_MAX = 2,
+    FEATURE_LEVEL_MAX = 3,
 };
 
 /* An inclusive range of levels. */

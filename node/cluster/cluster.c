@@ -22,6 +22,7 @@ static void run_steps(struct env_task *task)
         prepared_level_step(c);
         metadata_log_trim(&c->metadata_log);
         membership_step(c);
+        access_state_step(c);
         controller_step(c);
         requests_step(c);
         operations_step(c);

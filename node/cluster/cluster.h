@@ -14,7 +14,8 @@
 
 #include "node/cluster/cluster_op.h"
 #include "node/cluster/health.h"
-#include "node/cluster/metadata/metadata.h"
+#include "node/cluster/metadata/metadata_access.h"
+#include "node/config/config.h"
 #include "node/consensus/raft_group.h"
 #include "node/rpc/rpc.h"
 
@@ -66,6 +67,13 @@ struct cluster_options {
     uint32_t open_replicas_max;
     const struct cluster_replica_callbacks *replicas;
     void *replicas_data; /* The `data` argument of the replica callbacks. */
+    enum access_control access_control;
+    /* Users that are created unless their names were seeded before. The array must outlive the cluster. */
+    const struct user_meta *initial_users;
+    size_t initial_user_count;
+    /* Called after a user, an ACL or a quota has changed, and when cluster_access_ready becomes true. It is
+     * never called while a command is being applied. May be NULL. */
+    void (*access_changed)(void *data);
     void *data;
 };
 
@@ -124,6 +132,9 @@ void cluster_problems(struct cluster *c, struct problem_list *list);
  * It then stays true. Until then, the metadata comes from the last snapshot, may be empty or stale, and must
  * not be shown to clients. */
 bool cluster_metadata_loaded(const struct cluster *c);
+/* Returns true once this process has caught up with the controller, and the initial users are seeded. It then
+ * stays true, even while the node is cut off from the majority and its users and ACLs become outdated. */
+bool cluster_access_ready(const struct cluster *c);
 /* Returns true if the partition was created after this node loaded its metadata. */
 bool cluster_partition_is_new(const struct cluster *c, const struct partition_meta *partition);
 /* Returns true if this node knows the controller and has applied every entry that the controller has
@@ -199,6 +210,12 @@ void cluster_drain_node(struct cluster *c, struct cluster_op *op, uint32_t node_
  * (upgrade.h). */
 void cluster_upgrade(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms,
                      void (*cb)(struct cluster_op *op));
+/* Changes users, ACLs or quotas. The change is copied and receives its id here, and it takes effect at most
+ * once. Fails with ERR_UNSUPPORTED below FEATURE_ACCESS_CONTROL, with ERR_TOO_LARGE if the encoded change
+ * exceeds ACCESS_CHANGE_BYTES_MAX, or with the error of metadata_check_access. */
+enum { ACCESS_CHANGE_BYTES_MAX = 1 << 20 };
+void cluster_change_access(struct cluster *c, struct cluster_op *op, const Flotilla__ChangeAccess *change,
+                           uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
 /* Allocates a producer id that is unique in the cluster, from a block reserved for this node. */
 void cluster_new_producer_id(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op));
 

@@ -7,7 +7,8 @@
 
 struct cluster_op {
     void *data;
-    /* For create, alter and upgrade: validate the request and fill in the results, but change nothing. */
+    /* For create, alter, upgrade and access changes: validate the request and fill in the results, but change
+     * nothing. */
     bool only_check;
     int status; /* This and the following result fields are set before `cb` is called. */
     char message[256];

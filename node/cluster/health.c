@@ -158,6 +158,11 @@ void cluster_problems(struct cluster *c, struct problem_list *list)
     if (c->membership.is_loaded) {
         check_listeners(c, list);
     }
+    if (access_state_needs_upgrade(c)) {
+        problem_add(list, PROBLEM_ACCESS_NEEDS_UPGRADE,
+                    "access control is on, but users and ACLs cannot be stored below feature level %d",
+                    FEATURE_ACCESS_CONTROL);
+    }
     if (upgrade_is_incomplete(c)) {
         problem_add(list, PROBLEM_UPGRADE_INCOMPLETE,
                     "the upgrade to feature level %" PRIu32

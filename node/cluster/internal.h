@@ -125,6 +125,18 @@ struct membership {
     uint64_t first_new_group_id;
 };
 
+struct access_state {
+    bool is_ready;   /* The value that cluster_access_ready returns. */
+    bool has_seeded; /* The metadata lists all initial users of this node as seeded. */
+    bool is_seeding;
+    struct cluster_op seeding;
+    uint64_t not_before_ns; /* Earliest time for the next attempt to seed. */
+    bool has_logged_upgrade;
+    /* The state at the last call of access_changed. */
+    uint64_t reported_version;
+    bool reported_ready;
+};
+
 struct readiness {
     bool was_ready;
     bool had_controller;
@@ -174,6 +186,7 @@ struct cluster {
     struct leadership leadership;
     struct controller controller;
     struct membership membership;
+    struct access_state access;
     struct readiness readiness;
     struct cluster_clock clock;
     struct id_range ids;
@@ -219,6 +232,14 @@ void cluster_replicas_closed(struct cluster *c);
 /* Returns the node's entry in the static peer list, or NULL if it has none. */
 struct peer_state *cluster_peer_state(struct cluster *c, uint32_t node_id);
 bool cluster_node_draining(const struct cluster *c, uint32_t node_id);
+
+/* ---- access_state.c ---- */
+
+void access_state_step(struct cluster *c);
+/* Updates the result of cluster_access_ready. */
+void access_state_check_ready(struct cluster *c);
+/* Returns true if access control is on, but the operator must raise the level before users can be stored. */
+bool access_state_needs_upgrade(const struct cluster *c);
 
 /* ---- clock.c ---- */
 

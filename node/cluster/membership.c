@@ -29,9 +29,24 @@ static bool has_own_levels(const struct cluster *c, const struct node_meta *node
                                        node->feature_levels.max == c->self.feature_levels.max);
 }
 
-static bool is_registered(const struct cluster *c)
+/* Returns this node's description as the current level can store it. Binaries below FEATURE_TLS_LISTENERS
+ * reject a record with a TLS listener, so such a listener is published as plaintext. Clients still reach it,
+ * because they receive only its address. */
+static struct node_meta published_self(const struct cluster *c, struct endpoint listeners[LISTENERS_MAX])
 {
-    const struct node_meta *self = &c->self;
+    struct node_meta self = c->self;
+    if (metadata_feature_level(c->metadata_log.metadata) < FEATURE_TLS_LISTENERS) {
+        for (unsigned i = 0; i < self.listener_count; i++) {
+            listeners[i] = self.listeners[i];
+            listeners[i].security = LISTENER_PLAINTEXT;
+        }
+        self.listeners = listeners;
+    }
+    return self;
+}
+
+static bool is_registered(const struct cluster *c, const struct node_meta *self)
+{
     const struct node_meta *node = metadata_node(c->metadata_log.metadata, self->id);
     return node != NULL && strcmp(node->peer_address, self->peer_address) == 0 &&
            strcmp(node->client_host, self->client_host) == 0 && strcmp(node->rack, self->rack) == 0 &&
@@ -103,7 +118,9 @@ bool cluster_partition_is_new(const struct cluster *c, const struct partition_me
 void membership_step(struct cluster *c)
 {
     membership_check_loaded(c);
-    if (c->membership.is_registering || cluster_controller(c) == 0 || is_registered(c) ||
+    struct endpoint endpoints[LISTENERS_MAX];
+    const struct node_meta self = published_self(c, endpoints);
+    if (c->membership.is_registering || cluster_controller(c) == 0 || is_registered(c, &self) ||
         metadata_version(c->metadata_log.metadata) < c->membership.version ||
         env_now_ns(c->env) < c->membership.not_before_ns) {
         return;
@@ -122,7 +139,7 @@ void membership_step(struct cluster *c)
     node.replica_capacity = c->self.replica_capacity;
     struct listener_records listeners;
     if (publishes_listeners(c)) {
-        node_listeners_encode(&c->self, &listeners, &node);
+        node_listeners_encode(&self, &listeners, &node);
     }
     if (stores_level_ranges(c)) {
         node.min_feature_level = c->self.feature_levels.min;

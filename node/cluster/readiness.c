@@ -252,6 +252,7 @@ static bool check_metadata(struct cluster *c, struct problem_list *list)
 {
     const struct metadata *m = c->metadata_log.metadata;
     membership_check_loaded(c);
+    access_state_check_ready(c);
     if (!has_controller(c)) {
         report_no_controller(c, list);
     } else if (!update_caught_up(c->metadata_log.group, &c->readiness.metadata_caught_up)) {
@@ -260,6 +261,8 @@ static bool check_metadata(struct cluster *c, struct problem_list *list)
         problem_add(list, PROBLEM_STARTING, "the nodes are not registered yet");
     } else if (metadata_topic(m, OFFSETS_TOPIC) == NULL) {
         problem_add(list, PROBLEM_STARTING, OFFSETS_TOPIC " is not created yet");
+    } else if (!cluster_access_ready(c)) {
+        problem_add(list, PROBLEM_STARTING, "the users and ACLs are not loaded yet");
     } else if (c->reconciler.has_deferred ||
                (!c->readiness.was_ready && c->reconciler.version != metadata_version(m))) {
         problem_add(list, PROBLEM_STARTING, "replicas are being started");

@@ -3,13 +3,35 @@
  *
  * The decision follows Kafka's standard authorizer: a matching deny rule wins, otherwise a matching allow
  * rule permits, and no match denies. An allow rule for read, write, delete or alter also allows describe, and
- * one for alter-configs also allows describe-configs. Super users are handled by the caller. */
+ * one for alter-configs also allows describe-configs. Super users are handled by the caller.
+ *
+ * The table is a sorted set of principals, each with a sorted set of its rules. A decision allocates nothing:
+ * it runs a few binary searches in the rules of the user and in those of User:*. Hosts are stored in the form
+ * of access_request.host, so all spellings of an address are the same rule. */
 #ifndef SECURITY_ACL_TABLE_H
 #define SECURITY_ACL_TABLE_H
 
 #include "proto/security/acl.h"
 
 struct acl_table;
+
+struct acl_table *acl_table_create(void);
+void acl_table_destroy(struct acl_table *t); /* Accepts NULL. */
+
+/* Return NULL if the rule or the filter is valid, and otherwise a constant text that states the fault. */
+const char *acl_check(const struct acl *rule);
+const char *acl_check_filter(const struct acl *filter);
+
+/* In the next three functions, `rule` must be valid. Adding copies it. Adding and removing return false if
+ * they change nothing. */
+bool acl_table_add(struct acl_table *t, const struct acl *rule);
+bool acl_table_remove(struct acl_table *t, const struct acl *rule);
+bool acl_table_contains(const struct acl_table *t, const struct acl *rule);
+
+size_t acl_table_count(const struct acl_table *t);
+/* Return the total length of the names, principals and hosts of one rule or of all rules. */
+size_t acl_text_bytes(const struct acl *rule);
+size_t acl_table_text_bytes(const struct acl_table *t);
 
 /* Describes an attempted operation. */
 struct access_request {
@@ -21,8 +43,8 @@ struct access_request {
 };
 
 /* Returns true if the request is allowed. Unless `rule` is NULL, it receives the rule that decided, or NULL
- * if none matched; the pointer is valid until the table changes. The cost does not grow with the number of
- * rules for other resources. */
+ * if none matched; the pointer is valid until the table changes. The cost is logarithmic in the number of
+ * rules. */
 bool acl_table_allows(const struct acl_table *t, const struct access_request *request,
                       const struct acl **rule);
 /* Returns true if the request is allowed for at least one resource of its type (KIP-679). Ignores `name`. */

@@ -103,17 +103,21 @@ static void on_first_upgrade_done(struct cluster_op *op)
 
 /* Upgrades a new cluster, and returns true while that upgrade is in progress. A new cluster starts at level
  * 1, because one of its nodes may run an older binary. It is upgraded automatically before __consumer_offsets
- * is created; once that topic exists, only the operator can upgrade the cluster. */
+ * is created; once that topic exists, only the operator can upgrade the cluster. A cluster that enforces
+ * access control waits for the upgrade without a deadline, because no user could log in to request it later.
+ */
 static bool upgrade_new_cluster(struct cluster *c)
 {
     struct controller *controller = &c->controller;
     uint64_t waited_ns = env_now_ns(c->env) - controller->since_ns;
-    if (!controller->is_upgrading && waited_ns < bootstrap_wait_ns &&
-        cluster_available_feature_level(c) > metadata_feature_level(c->metadata_log.metadata)) {
+    uint32_t level = metadata_feature_level(c->metadata_log.metadata);
+    bool is_required = c->options.access_control == ACCESS_ENFORCE && level < FEATURE_ACCESS_CONTROL;
+    if (!controller->is_upgrading && (waited_ns < bootstrap_wait_ns || is_required) &&
+        cluster_available_feature_level(c) > level) {
         controller->is_upgrading = true;
         cluster_upgrade(c, &controller->first_upgrade, bootstrap_wait_ns / NS_PER_MS, on_first_upgrade_done);
     }
-    return controller->is_upgrading;
+    return controller->is_upgrading || is_required;
 }
 
 static void create_offsets_topic(struct cluster *c)

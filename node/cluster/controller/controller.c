@@ -274,6 +274,35 @@ static void serve_raise_level(struct controller_request *r)
     (void)propose(r, &command);
 }
 
+static void serve_change_access(struct controller_request *r)
+{
+    const struct metadata *m = r->cluster->metadata_log.metadata;
+    const Flotilla__ChangeAccessPlan *plan = r->request->change_access;
+    Flotilla__ChangeAccess change = *plan->change;
+    uint8_t salt_secret[SALT_SECRET_SIZE];
+    if (metadata_needs_salt_secret(m, &change)) {
+        env_random_bytes(r->cluster->env, salt_secret, sizeof salt_secret);
+        change.salt_secret = (ProtobufCBinaryData){sizeof salt_secret, salt_secret};
+    }
+    char reason[sizeof r->message];
+    int rc = metadata_check_access(m, &change, reason, sizeof reason);
+    if (rc != 0) {
+        (void)controller_reject(r, rc, "%s", reason);
+    }
+    if (rc != 0 || plan->only_check) {
+        respond_now(r);
+        return;
+    }
+    /* The audit log of the requesting node has the details. */
+    const ProtobufCFieldDescriptor *kind =
+        protobuf_c_message_descriptor_get_field(change.base.descriptor, change.change_case);
+    (void)snprintf(r->summary, sizeof r->summary, "change=%s", kind->name);
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_ACCESS;
+    command.change_access = &change;
+    (void)propose(r, &command);
+}
+
 static void serve(struct controller_request *r)
 {
     char reason[sizeof r->message];
@@ -305,6 +334,9 @@ static void serve(struct controller_request *r)
         break;
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_RAISE_FEATURE_LEVEL:
         serve_raise_level(r);
+        break;
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_ACCESS:
+        serve_change_access(r);
         break;
     default:
         (void)controller_reject(

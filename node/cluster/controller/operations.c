@@ -17,6 +17,7 @@ enum operation_kind {
     OPERATION_DELETE_RECORDS,
     OPERATION_DRAIN,
     OPERATION_RAISE_LEVEL,
+    OPERATION_CHANGE_ACCESS,
 };
 
 struct operation {
@@ -169,6 +170,7 @@ static void check(struct operation *o, bool is_late)
     case OPERATION_DELETE:
     case OPERATION_DELETE_RECORDS:
     case OPERATION_RAISE_LEVEL:
+    case OPERATION_CHANGE_ACCESS:
         finish(o, 0, "%s", "");
         break;
     case OPERATION_DRAIN:
@@ -284,6 +286,20 @@ static void on_rejected(struct env_timer *timer)
     finish(o, o->op->status, "%s", reason);
 }
 
+/* Returns 0 if the request may be sent, or an error and a message in the operation. */
+static int check_request(const struct operation *o, const Flotilla__ControllerRequest *request)
+{
+    uint32_t level = metadata_feature_level(o->cluster->metadata_log.metadata);
+    if (o->kind == OPERATION_CHANGE_ACCESS && level < FEATURE_ACCESS_CONTROL) {
+        (void)snprintf(o->op->message, sizeof o->op->message,
+                       "users, ACLs and quotas need feature level %d, but the cluster is at level %" PRIu32
+                       ": run flotilla cluster upgrade",
+                       FEATURE_ACCESS_CONTROL, level);
+        return ERR_UNSUPPORTED;
+    }
+    return request_check_size(request, o->op->message, sizeof o->op->message);
+}
+
 static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind kind, const char *name,
                   const Flotilla__ControllerRequest *request, uint64_t timeout_ms,
                   void (*cb)(struct cluster_op *op), struct operation *o)
@@ -298,7 +314,7 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
     (void)snprintf(o->name, sizeof o->name, "%s", name);
     o->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
     queue_push(&c->operations, &o->node);
-    op->status = request_check_size(request, op->message, sizeof op->message);
+    op->status = check_request(o, request);
     if (op->status != 0) {
         /* The callback must not run inside this call. */
         env_timer_start(c->env, &o->timer, 0, on_rejected);
@@ -442,6 +458,21 @@ void cluster_drain_node(struct cluster *c, struct cluster_op *op, uint32_t node_
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_DRAIN_NODE;
     request.drain_node = &body;
     begin(c, op, OPERATION_DRAIN, "", &request, timeout_ms, cb, o);
+}
+
+void cluster_change_access(struct cluster *c, struct cluster_op *op, const Flotilla__ChangeAccess *change,
+                           uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
+{
+    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
+    Flotilla__ChangeAccessPlan plan = FLOTILLA__CHANGE_ACCESS_PLAN__INIT;
+    Flotilla__ChangeAccess identified = *change;
+    env_random_bytes(c->env, &identified.id, sizeof identified.id);
+    plan.change = &identified;
+    plan.only_check = op->only_check;
+    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_ACCESS;
+    request.change_access = &plan;
+    begin(c, op, OPERATION_CHANGE_ACCESS, "", &request, timeout_ms, cb,
+          memory_zalloc(sizeof(struct operation)));
 }
 
 void operation_raise_feature_level(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms)

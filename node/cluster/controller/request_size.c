@@ -65,6 +65,22 @@ static int check_alter(const Flotilla__AlterTopicPlan *plan, char *reason, size_
                    : check_settings(plan->set, plan->n_set, plan->reset, plan->n_reset, reason, reason_size);
 }
 
+static int check_access(const Flotilla__ChangeAccessPlan *plan, char *reason, size_t reason_size)
+{
+    if (plan->change == NULL) {
+        (void)snprintf(reason, reason_size, "the request has no change");
+        return ERR_INVALID_ARGUMENT;
+    }
+    size_t size = flotilla__change_access__get_packed_size(plan->change);
+    if (size > ACCESS_CHANGE_BYTES_MAX) {
+        (void)snprintf(reason, reason_size,
+                       "the change has %zu bytes, allowed: at most %d; split it into smaller requests", size,
+                       ACCESS_CHANGE_BYTES_MAX);
+        return ERR_TOO_LARGE;
+    }
+    return 0;
+}
+
 int request_check_size(const Flotilla__ControllerRequest *request, char *reason, size_t reason_size)
 {
     switch (request->request_case) {
@@ -74,6 +90,8 @@ int request_check_size(const Flotilla__ControllerRequest *request, char *reason,
         return check_alter(request->alter_topic, reason, reason_size);
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_DELETE_TOPIC:
         return check_topic_name(request->delete_topic, ERR_UNKNOWN_TOPIC, reason, reason_size);
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_ACCESS:
+        return check_access(request->change_access, reason, reason_size);
     default:
         return 0;
     }

@@ -12,16 +12,8 @@ struct metadata *metadata_create(void)
     struct metadata *m = memory_zalloc(sizeof *m);
     m->feature_level = FEATURE_BASE;
     m->next_group_id = METADATA_GROUP_ID + 1;
+    access_tables_init(&m->access);
     return m;
-}
-
-void metadata_destroy(struct metadata *m)
-{
-    if (m == NULL) {
-        return;
-    }
-    tables_clear(m);
-    free(m);
 }
 
 /* ---- nodes ---- */
@@ -72,7 +64,7 @@ static struct node_meta *node_insert(struct metadata *m, uint32_t id)
 int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool keep_draining)
 {
     bool has_listeners = m->feature_level >= FEATURE_LISTENER_LISTS;
-    if (!node_record_ok(record) || (has_listeners && !node_listeners_are_valid(record))) {
+    if (!node_record_ok(record) || (has_listeners && !node_listeners_are_valid(record, m->feature_level))) {
         return ERR_INVALID_ARGUMENT;
     }
     struct node_meta *node = tables_node(m, record->id);
@@ -330,8 +322,11 @@ void tables_remove_topic(struct metadata *m, struct topic_entry *topic)
     m->deleted = m->version + 1;
 }
 
-void tables_clear(struct metadata *m)
+void metadata_destroy(struct metadata *m)
 {
+    if (m == NULL) {
+        return;
+    }
     struct group_entry *group;
     struct group_entry *next;
     HASH_ITER (by_group, m->groups, group, next) {
@@ -348,7 +343,8 @@ void tables_clear(struct metadata *m)
     }
     free(m->topics);
     free(m->nodes);
-    *m = (struct metadata){.feature_level = FEATURE_BASE, .next_group_id = METADATA_GROUP_ID + 1};
+    access_tables_close(&m->access);
+    free(m);
 }
 
 /* ---- lookups ---- */

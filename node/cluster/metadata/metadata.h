@@ -1,4 +1,5 @@
-/* The cluster metadata: nodes, topics, partitions and topic configuration.
+/* The cluster metadata: nodes, topics, partitions and topic configuration. Users, ACLs and quotas are
+ * declared in metadata_access.h.
  *
  * `struct metadata` is a deterministic state machine that is driven by the commands in the metadata log.
  * Nodes that apply the same commands have identical metadata. This module therefore uses no I/O, clock or

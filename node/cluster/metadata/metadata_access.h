@@ -8,8 +8,22 @@
 #include "node/security/acl_table.h"
 #include "proto/security/scram.h"
 
+/* Limits on the tables. Together they keep this part of a snapshot below 24 MiB. Applying a command checks
+ * them, so a different value needs a new feature level. */
+enum {
+    USERS_MAX = 10000,
+    ACLS_MAX = 100000,
+    ACLS_BYTES_MAX = 8 << 20, /* See acl_table_text_bytes. */
+    QUOTAS_MAX = 10000,
+};
+
 /* Returns a number that increases when a user, an ACL or a quota changes, and when a snapshot is restored. */
 uint64_t metadata_access_version(const struct metadata *m);
+
+/* Returns the result that applying `change` would have now, and describes an error in `message`, which never
+ * contains a part of the change. */
+int metadata_check_access(const struct metadata *m, const Flotilla__ChangeAccess *change, char *message,
+                          size_t message_size);
 
 /* ---- users ---- */
 
@@ -30,11 +44,17 @@ const struct user_meta *metadata_user(const struct metadata *m, const char *name
 /* Calls `each` for every user, in name order. */
 void metadata_each_user(const struct metadata *m, void (*each)(void *data, const struct user_meta *user),
                         void *data);
+size_t metadata_user_count(const struct metadata *m);
+/* Returns true if a node has ever proposed this name as an initial user, even if the user existed already or
+ * has been deleted since. Such a name is never seeded again. */
+bool metadata_user_was_seeded(const struct metadata *m, const char *name);
 
 enum { SALT_SECRET_SIZE = 32 };
 /* Returns the cluster's random secret from which the salts of unknown users are derived, so that all nodes
  * report the same salt. Returns NULL until the first user has been created. */
 const uint8_t *metadata_salt_secret(const struct metadata *m);
+/* Returns true if the controller must add a new secret to `change`. */
+bool metadata_needs_salt_secret(const struct metadata *m, const Flotilla__ChangeAccess *change);
 
 /* ---- ACLs ---- */
 
@@ -44,11 +64,13 @@ const struct acl_table *metadata_acls(const struct metadata *m);
 
 enum quota_kind { QUOTA_PRODUCE, QUOTA_FETCH, QUOTA_KINDS };
 
+/* Ordered from the least to the most specific. The values are stored in the metadata log. */
 enum quota_scope {
     QUOTA_UNUSED,  /* The quota does not depend on this part of the client's identity. */
     QUOTA_DEFAULT, /* Applies separately to each value that has no more specific quota. */
     QUOTA_NAMED,
 };
+#define QUOTA_SCOPES (QUOTA_NAMED + 1u)
 
 /* Selects clients by user, by client id, or by both (KIP-55). At least one scope is not QUOTA_UNUSED. A name
  * is NULL unless its scope is QUOTA_NAMED. */
@@ -62,6 +84,13 @@ struct quota_meta {
     uint64_t bytes_per_s[QUOTA_KINDS]; /* The limit on each node; 0 if it is not set. */
 };
 
+/* Returns NULL if the entity is valid, and otherwise a constant text that states the fault. */
+const char *quota_check(const struct quota_entity *entity);
+/* Returns the most specific quota that limits this kind of traffic for a client, or NULL. As in Kafka, the
+ * user scope takes precedence over the client id scope. */
+const struct quota_meta *metadata_quota_for(const struct metadata *m, enum quota_kind kind, const char *user,
+                                            const char *client_id);
+size_t metadata_quota_count(const struct metadata *m);
 /* Calls `each` for every quota, in a deterministic order. */
 void metadata_each_quota(const struct metadata *m, void (*each)(void *data, const struct quota_meta *quota),
                          void *data);

@@ -217,6 +217,7 @@ static const struct command_type {
     /* Level 1 binaries do not know this command, but the upgrade's prepare phase locks them out before it is
      * proposed. */
     {FLOTILLA__METADATA_COMMAND__COMMAND_RAISE_FEATURE_LEVEL, FEATURE_BASE, apply_raise_feature_level},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_ACCESS, FEATURE_ACCESS_CONTROL, access_apply},
 };
 
 static const struct command_type *find_type(const Flotilla__MetadataCommand *command)

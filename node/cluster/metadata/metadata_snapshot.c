@@ -137,8 +137,14 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     snapshot.topics = topic_list;
     struct deleted_pack deleted;
     fill_deleted(&snapshot, &deleted, &m->deleted_topics);
+    struct access_pack access;
+    access_pack_init(&access, &m->access);
+    if (m->feature_level >= FEATURE_ACCESS_CONTROL) {
+        snapshot.access = &access.snapshot;
+    }
     size_t size = flotilla__metadata_snapshot__get_packed_size(&snapshot);
     flotilla__metadata_snapshot__pack(&snapshot, bytes_extend(out, size));
+    access_pack_close(&access);
     for (size_t i = 0; i < m->topic_count; i++) {
         topic_pack_free(&topics[i]);
     }
@@ -201,6 +207,9 @@ static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *s
             return ERR_CORRUPT;
         }
     }
+    if (snapshot->access != NULL && access_tables_restore(&m->access, snapshot->access) != 0) {
+        return ERR_CORRUPT;
+    }
     return read_deleted(&m->deleted_topics, snapshot);
 }
 
@@ -209,6 +218,8 @@ void metadata_swap(struct metadata *a, struct metadata *b)
     struct metadata former = *a;
     *a = *b;
     *b = former;
+    uint64_t highest = a->access.version > b->access.version ? a->access.version : b->access.version;
+    a->access.version = b->access.version = highest + 1;
 }
 
 int metadata_restore(struct metadata *m, const void *data, size_t size)

@@ -4,6 +4,7 @@
 #define CLUSTER_METADATA_METADATA_TABLES_H
 
 #include "node/base/hash.h"
+#include "node/cluster/metadata/access_tables.h"
 #include "node/cluster/metadata/metadata.h"
 
 enum {
@@ -52,10 +53,8 @@ struct metadata {
     size_t partition_count;
     struct topic_entry *topics_by_id;
     struct group_entry *groups;
+    struct access_tables access;
 };
-
-/* Frees all nodes and topics, and resets `m` to its initial state. */
-void tables_clear(struct metadata *m);
 
 /* Adds or replaces a node. If `keep_draining` is true, an existing node keeps its draining flag. Returns 0 or
  * ERR_INVALID_ARGUMENT. */

@@ -1,5 +1,11 @@
 /* Notifies the observers of users, ACLs and quotas, and adds a session's identity to audit events. */
 #include "node/service/access/access.h"
+#include "node/cluster/cluster.h"
+
+bool access_is_ready(const struct service *s)
+{
+    return cluster_access_ready(s->cluster);
+}
 
 void access_add_observer(struct service *s, struct access_observer *observer)
 {

@@ -7,7 +7,11 @@
 #include "node/service/service.h"
 
 /* Returns true once this process has applied all metadata that was committed when it started. Before that,
- * its users and ACLs may be missing or outdated, so no login may succeed and no ACL may allow anything. */
+ * its users and ACLs may be missing or outdated, so no login may succeed and no ACL may allow anything. The
+ * node also waits until its initial users are seeded, unless the cluster's feature level is too low for that.
+ *
+ * The result never becomes false again. A node that is cut off from the majority keeps deciding by the users
+ * and ACLs that it last received. */
 bool access_is_ready(const struct service *s);
 
 /* Is notified after a user, an ACL or a quota has changed, and when access_is_ready becomes true. */

@@ -1,0 +1,118 @@
+/* Seeds the initial users, decides when this node may rely on its users, ACLs and quotas, and reports changes
+ * of them to the cluster's owner. */
+#include "node/cluster/internal.h"
+#include "node/cluster/metadata/access_records.h"
+#include "proto/error.h"
+#include <inttypes.h>
+
+static const uint64_t retry_pause_ns = 1000 * NS_PER_MS;
+
+static bool stores_users(const struct cluster *c)
+{
+    return metadata_feature_level(c->metadata_log.metadata) >= FEATURE_ACCESS_CONTROL;
+}
+
+/* ---- seeding ---- */
+
+static bool is_seeded(const struct cluster *c)
+{
+    for (size_t i = 0; i < c->options.initial_user_count; i++)
+        if (!metadata_user_was_seeded(c->metadata_log.metadata, c->options.initial_users[i].name))
+            return false;
+    return true;
+}
+
+static void on_seeded(struct cluster_op *op)
+{
+    struct cluster *c = container_of(op, struct cluster, access.seeding);
+    char reason[sizeof op->message + 2];
+    c->access.is_seeding = false;
+    c->access.not_before_ns = env_now_ns(c->env) + retry_pause_ns;
+    if (op->status != 0 && op->status != ERR_SHUTTING_DOWN)
+        LOG(c->logger, LOG_WARN, "cannot create the initial users, will try again", "error=%s reason=%s",
+            error_name(op->status), logger_quote(reason, sizeof reason, op->message));
+}
+
+/* Every node with initial users proposes them. The metadata applies each name only once. */
+static void seed(struct cluster *c)
+{
+    struct user_records records = {0};
+    for (size_t i = 0; i < c->options.initial_user_count; i++)
+        if (!metadata_user_was_seeded(c->metadata_log.metadata, c->options.initial_users[i].name))
+            user_records_add(&records, &c->options.initial_users[i]);
+    Flotilla__UserList list = FLOTILLA__USER_LIST__INIT;
+    list.users = records.list;
+    list.n_users = records.count;
+    Flotilla__ChangeAccess change = FLOTILLA__CHANGE_ACCESS__INIT;
+    change.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_SEED_USERS;
+    change.seed_users = &list;
+    c->access.is_seeding = true;
+    cluster_change_access(c, &c->access.seeding, &change, 0, on_seeded);
+    user_records_close(&records);
+}
+
+/* ---- readiness ---- */
+
+/* Returns true if the cluster will stay below FEATURE_ACCESS_CONTROL until the operator upgrades it. A new
+ * cluster raises its level itself, before it creates __consumer_offsets. */
+static bool awaits_upgrade(const struct cluster *c)
+{
+    return !stores_users(c) && metadata_topic(c->metadata_log.metadata, OFFSETS_TOPIC) != NULL;
+}
+
+static bool is_caught_up(struct cluster *c)
+{
+    return cluster_metadata_loaded(c) && cluster_metadata_current(c) && metadata_log_joined(&c->metadata_log);
+}
+
+void access_state_check_ready(struct cluster *c)
+{
+    /* A node does not wait for users that the cluster cannot store. Otherwise a rolling restart, which must
+     * precede the upgrade, would stop at the first node. */
+    if (!c->access.is_ready && is_caught_up(c) && (is_seeded(c) || awaits_upgrade(c))) {
+        c->access.is_ready = true;
+        cluster_wake(c);
+    }
+}
+
+bool cluster_access_ready(const struct cluster *c)
+{
+    return c->access.is_ready;
+}
+
+bool access_state_needs_upgrade(const struct cluster *c)
+{
+    return c->options.access_control != ACCESS_OFF && c->access.is_ready && awaits_upgrade(c);
+}
+
+static void log_needed_upgrade(struct cluster *c)
+{
+    if (c->access.has_logged_upgrade || c->options.access_control != ACCESS_ENFORCE ||
+        !access_state_needs_upgrade(c))
+        return;
+    c->access.has_logged_upgrade = true;
+    LOG(c->logger, LOG_ERROR,
+        "access control is enforced, but the cluster cannot store users or ACLs yet: restart with "
+        "access-control permissive, run flotilla cluster upgrade, and then enforce it again",
+        "feature_level=%" PRIu32 " needed=%d", metadata_feature_level(c->metadata_log.metadata),
+        FEATURE_ACCESS_CONTROL);
+}
+
+void access_state_step(struct cluster *c)
+{
+    struct access_state *access = &c->access;
+    access_state_check_ready(c);
+    log_needed_upgrade(c);
+    if (!access->has_seeded && stores_users(c) && is_caught_up(c)) {
+        access->has_seeded = is_seeded(c);
+        if (!access->has_seeded && !access->is_seeding && env_now_ns(c->env) >= access->not_before_ns)
+            seed(c);
+    }
+    uint64_t version = metadata_access_version(c->metadata_log.metadata);
+    if (version == access->reported_version && access->is_ready == access->reported_ready)
+        return;
+    access->reported_version = version;
+    access->reported_ready = access->is_ready;
+    if (c->options.access_changed != NULL)
+        c->options.access_changed(c->options.data);
+}

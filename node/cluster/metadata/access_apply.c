@@ -1,0 +1,299 @@
+/* Validates and applies the ChangeAccess command. Each kind of change has a check, which changes nothing, and
+ * an apply function, which cannot fail. The controller runs the check to explain a rejection, and every node
+ * runs it again on the committed command, because another command may have been applied in between. */
+#include "node/cluster/metadata/metadata_tables.h"
+#include "node/security/names.h"
+#include "proto/error.h"
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+struct check {
+    const struct metadata *m;
+    char *message;
+    size_t message_size;
+};
+
+__attribute__((format(printf, 3, 4))) static int reject(const struct check *c, int error, const char *format,
+                                                        ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(c->message, c->message_size, format, arguments);
+    va_end(arguments);
+    return error;
+}
+
+/* ---- users ---- */
+
+/* Returns the user as it is after a change with a valid name and valid credentials. */
+static struct user_meta altered_user(const struct metadata *m, const Flotilla__AlterUser *change)
+{
+    uint64_t version = m->version + 1;
+    const struct user_meta *former = metadata_user(m, change->name);
+    struct user_meta user = {.created = version, .password_changed = version};
+    if (former != NULL && !change->remove_all)
+        user = *former;
+    strcpy(user.name, change->name);
+    for (size_t i = 0; i < change->n_remove; i++) {
+        user.verifiers[change->remove[i] - 1] = (struct scram_verifier){0};
+        user.password_changed = version;
+    }
+    for (size_t i = 0; i < change->n_set; i++) {
+        struct scram_verifier *verifier = &user.verifiers[change->set[i]->mechanism - 1];
+        if (verifier->mechanism != 0)
+            user.password_changed = version;
+        *verifier = verifier_decode(change->set[i]);
+    }
+    return user;
+}
+
+static int check_credentials(const struct check *c, const Flotilla__AlterUser *change)
+{
+    bool is_used[SCRAM_MECHANISMS] = {false};
+    if (change->remove_all == (change->n_set + change->n_remove > 0))
+        return reject(c, ERR_INVALID_CREDENTIAL, "a change must either list credentials or delete the user");
+    for (size_t i = 0; i < change->n_set + change->n_remove; i++) {
+        bool is_set = i < change->n_set;
+        uint32_t mechanism = is_set ? change->set[i]->mechanism : change->remove[i - change->n_set];
+        const char *name = scram_mechanism_name(mechanism);
+        if (name == NULL)
+            return reject(c, ERR_UNSUPPORTED_MECHANISM, "%s", error_text(ERR_UNSUPPORTED_MECHANISM));
+        if (is_used[mechanism - 1])
+            return reject(c, ERR_EXISTS, "the request changes the user's %s credential twice", name);
+        is_used[mechanism - 1] = true;
+        if (is_set && !verifier_record_is_valid(change->set[i]))
+            return reject(c, ERR_INVALID_CREDENTIAL, "%s", error_text(ERR_INVALID_CREDENTIAL));
+    }
+    return 0;
+}
+
+static bool is_last_administrator(const struct metadata *m, const Flotilla__AlterUser *change)
+{
+    bool is_listed = false;
+    for (size_t i = 0; i < change->n_administrators; i++) {
+        if (strcmp(change->administrators[i], change->name) == 0)
+            is_listed = true;
+        else if (metadata_user(m, change->administrators[i]) != NULL)
+            return false;
+    }
+    return is_listed;
+}
+
+static int check_alter_user(const struct check *c, const Flotilla__AlterUser *change)
+{
+    if (!user_name_is_valid(change->name))
+        return reject(c, ERR_INVALID_CREDENTIAL, "a user name must be " USER_NAME_RULE);
+    int rc = check_credentials(c, change);
+    if (rc != 0)
+        return rc;
+    const struct user_meta *former = metadata_user(c->m, change->name);
+    if (former != NULL && change->must_be_new)
+        return reject(c, ERR_EXISTS, "the user already exists");
+    if (former == NULL && (change->must_exist || change->remove_all || change->n_remove > 0))
+        return reject(c, ERR_NOT_FOUND, "there is no such user");
+    if (former == NULL && metadata_user_count(c->m) >= USERS_MAX)
+        return reject(c, ERR_TOO_LARGE, "the cluster has reached its limit of %d users; delete unused ones",
+                      USERS_MAX);
+    for (size_t i = 0; i < change->n_remove; i++)
+        if (former->verifiers[change->remove[i] - 1].mechanism == 0)
+            return reject(c, ERR_NOT_FOUND, "the user has no %s credential",
+                          scram_mechanism_name(change->remove[i]));
+    const struct user_meta user = altered_user(c->m, change);
+    if (!user_has_verifier(&user) && is_last_administrator(c->m, change))
+        return reject(c, ERR_INVALID_ARGUMENT,
+                      "this is the last super user that can log in; first create another user that the "
+                      "super-users setting lists");
+    return 0;
+}
+
+static void apply_alter_user(struct metadata *m, const Flotilla__AlterUser *change)
+{
+    const struct user_meta user = altered_user(m, change);
+    access_tables_put_user(&m->access, &user);
+}
+
+/* USERS_MAX does not apply, because seeding is also the way to regain access to a cluster. */
+static int check_seed_users(const struct check *c, const Flotilla__UserList *list)
+{
+    for (size_t i = 0; i < list->n_users; i++)
+        if (!user_record_is_valid(list->users[i]))
+            return reject(c, ERR_INVALID_CREDENTIAL, "%s", error_text(ERR_INVALID_CREDENTIAL));
+    return 0;
+}
+
+static void apply_seed_users(struct metadata *m, const Flotilla__UserList *list)
+{
+    for (size_t i = 0; i < list->n_users; i++) {
+        struct user_meta user = user_decode(list->users[i]);
+        user.created = user.password_changed = m->version + 1;
+        if (!metadata_user_was_seeded(m, user.name) && metadata_user(m, user.name) == NULL)
+            access_tables_put_user(&m->access, &user);
+        access_tables_mark_seeded(&m->access, user.name);
+    }
+}
+
+/* ---- ACLs ---- */
+
+static int check_rules(const struct check *c, const Flotilla__AclList *list)
+{
+    for (size_t i = 0; i < list->n_rules; i++) {
+        const struct acl rule = acl_decode(list->rules[i]);
+        const char *fault = acl_check(&rule);
+        if (fault != NULL)
+            return reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
+    }
+    return 0;
+}
+
+static int check_create_acls(const struct check *c, const Flotilla__AclList *list)
+{
+    int rc = check_rules(c, list);
+    if (rc != 0)
+        return rc;
+    const struct acl_table *acls = c->m->access.acls;
+    size_t added = 0, added_bytes = 0;
+    for (size_t i = 0; i < list->n_rules; i++) {
+        const struct acl rule = acl_decode(list->rules[i]);
+        if (!acl_table_contains(acls, &rule)) {
+            added++;
+            added_bytes += acl_text_bytes(&rule);
+        }
+    }
+    if (added > 0 && (acl_table_count(acls) + added > ACLS_MAX ||
+                      acl_table_text_bytes(acls) + added_bytes > ACLS_BYTES_MAX))
+        return reject(c, ERR_TOO_LARGE,
+                      "the cluster holds at most %d ACLs with %d MiB of names, and has %zu with %zu KiB; "
+                      "delete unused rules, or replace literal rules with prefixed ones",
+                      ACLS_MAX, ACLS_BYTES_MAX >> 20, acl_table_count(acls),
+                      acl_table_text_bytes(acls) >> 10);
+    return 0;
+}
+
+static void apply_acls(struct metadata *m, const Flotilla__AclList *list,
+                       bool (*change)(struct acl_table *t, const struct acl *rule))
+{
+    for (size_t i = 0; i < list->n_rules; i++) {
+        const struct acl rule = acl_decode(list->rules[i]);
+        (void)change(m->access.acls, &rule);
+    }
+}
+
+/* ---- quotas ---- */
+
+/* Returns the quota as it is after a change with a valid entity. */
+static struct quota_meta altered_quota(const struct metadata *m, const Flotilla__AlterQuota *change)
+{
+    const bool changes[QUOTA_KINDS] = {
+        [QUOTA_PRODUCE] = change->changes_produce, [QUOTA_FETCH] = change->changes_fetch};
+    struct quota_meta quota = quota_decode(change->quota);
+    const struct quota_meta *former = access_tables_quota(&m->access, &quota.entity);
+    for (unsigned kind = 0; kind < QUOTA_KINDS; kind++)
+        if (!changes[kind])
+            quota.bytes_per_s[kind] = former != NULL ? former->bytes_per_s[kind] : 0;
+    return quota;
+}
+
+static int check_alter_quota(const struct check *c, const Flotilla__AlterQuota *change)
+{
+    if (change->quota == NULL)
+        return reject(c, ERR_INVALID_ARGUMENT, "the change has no quota");
+    struct quota_meta quota = quota_decode(change->quota);
+    const char *fault = quota_check(&quota.entity);
+    if (fault != NULL)
+        return reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
+    quota = altered_quota(c->m, change);
+    bool has_limit = quota.bytes_per_s[QUOTA_PRODUCE] != 0 || quota.bytes_per_s[QUOTA_FETCH] != 0;
+    if (has_limit && metadata_quota_count(c->m) >= QUOTAS_MAX &&
+        access_tables_quota(&c->m->access, &quota.entity) == NULL)
+        return reject(c, ERR_TOO_LARGE,
+                      "the cluster has reached its limit of %d quotas; delete some, or use a default quota",
+                      QUOTAS_MAX);
+    return 0;
+}
+
+static void apply_alter_quota(struct metadata *m, const Flotilla__AlterQuota *change)
+{
+    const struct quota_meta quota = altered_quota(m, change);
+    access_tables_put_quota(&m->access, &quota);
+}
+
+/* ---- the command ---- */
+
+static bool was_applied(const struct access_tables *t, uint64_t id)
+{
+    for (size_t i = 0; i < t->recent_change_count; i++)
+        if (t->recent_changes[i] == id)
+            return id != 0;
+    return false;
+}
+
+static void remember_change(struct access_tables *t, uint64_t id)
+{
+    if (t->recent_change_count == RECENT_CHANGES_MAX)
+        memmove(t->recent_changes, t->recent_changes + 1, --t->recent_change_count * sizeof(id));
+    t->recent_changes[t->recent_change_count++] = id;
+}
+
+bool metadata_needs_salt_secret(const struct metadata *m, const Flotilla__ChangeAccess *change)
+{
+    return !m->access.has_salt_secret && (change->change_case == FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER ||
+                                          change->change_case == FLOTILLA__CHANGE_ACCESS__CHANGE_SEED_USERS);
+}
+
+int metadata_check_access(const struct metadata *m, const Flotilla__ChangeAccess *change, char *message,
+                          size_t message_size)
+{
+    const struct check c = {m, message, message_size};
+    if (was_applied(&m->access, change->id))
+        return 0;
+    if (metadata_needs_salt_secret(m, change) && change->salt_secret.len != SALT_SECRET_SIZE)
+        return reject(&c, ERR_INVALID_ARGUMENT, "the change that creates the first user has no salt secret");
+    switch (change->change_case) {
+    case FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER:
+        return check_alter_user(&c, change->alter_user);
+    case FLOTILLA__CHANGE_ACCESS__CHANGE_SEED_USERS:
+        return check_seed_users(&c, change->seed_users);
+    case FLOTILLA__CHANGE_ACCESS__CHANGE_CREATE_ACLS:
+        return check_create_acls(&c, change->create_acls);
+    case FLOTILLA__CHANGE_ACCESS__CHANGE_DELETE_ACLS:
+        return check_rules(&c, change->delete_acls);
+    case FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_QUOTA:
+        return check_alter_quota(&c, change->alter_quota);
+    default:
+        return reject(&c, ERR_UNSUPPORTED_VERSION, "this version does not know the change");
+    }
+}
+
+int access_apply(struct metadata *m, const Flotilla__MetadataCommand *command)
+{
+    const Flotilla__ChangeAccess *change = command->change_access;
+    struct access_tables *t = &m->access;
+    int rc = metadata_check_access(m, change, NULL, 0);
+    if (rc != 0 || was_applied(t, change->id))
+        return rc;
+    if (metadata_needs_salt_secret(m, change)) {
+        memcpy(t->salt_secret, change->salt_secret.data, SALT_SECRET_SIZE);
+        t->has_salt_secret = true;
+    }
+    switch (change->change_case) {
+    case FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER:
+        apply_alter_user(m, change->alter_user);
+        break;
+    case FLOTILLA__CHANGE_ACCESS__CHANGE_SEED_USERS:
+        apply_seed_users(m, change->seed_users);
+        break;
+    case FLOTILLA__CHANGE_ACCESS__CHANGE_CREATE_ACLS:
+        apply_acls(m, change->create_acls, acl_table_add);
+        break;
+    case FLOTILLA__CHANGE_ACCESS__CHANGE_DELETE_ACLS:
+        apply_acls(m, change->delete_acls, acl_table_remove);
+        break;
+    default:
+        apply_alter_quota(m, change->alter_quota);
+        break;
+    }
+    remember_change(t, change->id);
+    t->version++;
+    return 0;
+}

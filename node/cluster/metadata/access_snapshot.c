@@ -1,0 +1,90 @@
+/* Encodes and decodes the users, ACLs and quotas in a metadata snapshot. Decoding validates each record, but
+ * does not apply the limits on the size of the tables, which only restrict changes. */
+#include "node/base/memory.h"
+#include "node/cluster/metadata/access_tables.h"
+#include "proto/error.h"
+#include <stdlib.h>
+#include <string.h>
+
+static void pack_acl(void *data, const struct acl *rule)
+{
+    struct access_pack *pack = data;
+    size_t i = pack->snapshot.n_acls++;
+    pack->acls[i] = acl_encode(rule);
+    pack->snapshot.acls[i] = &pack->acls[i];
+}
+
+void access_pack_init(struct access_pack *pack, const struct access_tables *t)
+{
+    *pack = (struct access_pack){.snapshot = FLOTILLA__ACCESS_SNAPSHOT__INIT};
+    Flotilla__AccessSnapshot *snapshot = &pack->snapshot;
+
+    for (size_t i = 0; i < t->users.count; i++)
+        user_records_add(&pack->users, t->users.items[i]);
+    snapshot->users = pack->users.list;
+    snapshot->n_users = pack->users.count;
+    snapshot->seeded_users = (char **)t->seeded.items;
+    snapshot->n_seeded_users = t->seeded.count;
+    if (t->has_salt_secret)
+        snapshot->salt_secret = (ProtobufCBinaryData){SALT_SECRET_SIZE, (uint8_t *)t->salt_secret};
+
+    pack->acls = memory_alloc((acl_table_count(t->acls) + 1) * sizeof(*pack->acls));
+    snapshot->acls = memory_alloc((acl_table_count(t->acls) + 1) * sizeof(*snapshot->acls));
+    acl_table_each(t->acls, NULL, pack_acl, pack);
+
+    pack->quotas = memory_alloc((t->quotas.count + 1) * sizeof(*pack->quotas));
+    snapshot->quotas = memory_alloc((t->quotas.count + 1) * sizeof(*snapshot->quotas));
+    snapshot->n_quotas = t->quotas.count;
+    for (size_t i = 0; i < t->quotas.count; i++) {
+        pack->quotas[i] = quota_encode(t->quotas.items[i]);
+        snapshot->quotas[i] = &pack->quotas[i];
+    }
+
+    snapshot->recent_changes = (uint64_t *)t->recent_changes;
+    snapshot->n_recent_changes = t->recent_change_count;
+}
+
+void access_pack_close(struct access_pack *pack)
+{
+    user_records_close(&pack->users);
+    free(pack->acls);
+    free(pack->snapshot.acls);
+    free(pack->quotas);
+    free(pack->snapshot.quotas);
+}
+
+static bool restore_users(struct access_tables *t, const Flotilla__AccessSnapshot *snapshot)
+{
+    for (size_t i = 0; i < snapshot->n_users; i++) {
+        if (!user_record_is_valid(snapshot->users[i]))
+            return false;
+        const struct user_meta user = user_decode(snapshot->users[i]);
+        access_tables_put_user(t, &user);
+    }
+    for (size_t i = 0; i < snapshot->n_seeded_users; i++)
+        access_tables_mark_seeded(t, snapshot->seeded_users[i]);
+    t->has_salt_secret = snapshot->salt_secret.len == SALT_SECRET_SIZE;
+    if (t->has_salt_secret)
+        memcpy(t->salt_secret, snapshot->salt_secret.data, SALT_SECRET_SIZE);
+    return t->has_salt_secret || (snapshot->salt_secret.len == 0 && snapshot->n_users == 0);
+}
+
+int access_tables_restore(struct access_tables *t, const Flotilla__AccessSnapshot *snapshot)
+{
+    if (!restore_users(t, snapshot) || snapshot->n_recent_changes > RECENT_CHANGES_MAX)
+        return ERR_CORRUPT;
+    for (size_t i = 0; i < snapshot->n_acls; i++) {
+        const struct acl rule = acl_decode(snapshot->acls[i]);
+        if (acl_check(&rule) != NULL || !acl_table_add(t->acls, &rule))
+            return ERR_CORRUPT;
+    }
+    for (size_t i = 0; i < snapshot->n_quotas; i++) {
+        const struct quota_meta quota = quota_decode(snapshot->quotas[i]);
+        if (quota_check(&quota.entity) != NULL)
+            return ERR_CORRUPT;
+        access_tables_put_quota(t, &quota);
+    }
+    for (size_t i = 0; i < snapshot->n_recent_changes; i++)
+        t->recent_changes[t->recent_change_count++] = snapshot->recent_changes[i];
+    return 0;
+}

@@ -1,0 +1,58 @@
+/* The private data structures behind metadata_access.h. They are shared by metadata_access.c (storage and
+ * lookups), access_apply.c (the ChangeAccess command) and access_snapshot.c. */
+#ifndef CLUSTER_METADATA_ACCESS_TABLES_H
+#define CLUSTER_METADATA_ACCESS_TABLES_H
+
+#include "node/base/sorted_set.h"
+#include "node/cluster/metadata/access_records.h"
+
+enum { RECENT_CHANGES_MAX = 1024 };
+
+struct access_tables {
+    uint64_t version;         /* See metadata_access_version. It is local to the node. */
+    struct sorted_set users;  /* Of struct user_meta, by name. */
+    struct sorted_set seeded; /* Of strings; see metadata_user_was_seeded. */
+    struct acl_table *acls;
+    struct sorted_set quotas; /* Of struct quota_meta, by entity. */
+    /* The number of quotas that limit a kind of traffic, indexed by the kind, the user scope and the client
+     * id scope. A lookup skips the combinations that are not in use. */
+    unsigned quota_counts[QUOTA_KINDS][QUOTA_SCOPES][QUOTA_SCOPES];
+    bool has_salt_secret;
+    uint8_t salt_secret[SALT_SECRET_SIZE];
+    /* The ids of the last applied changes, from oldest to newest. A node sends a change again if the response
+     * is lost. The copy must not fail because of the original's effect, nor undo a later change. */
+    uint64_t recent_changes[RECENT_CHANGES_MAX];
+    size_t recent_change_count;
+};
+
+void access_tables_init(struct access_tables *t);
+void access_tables_close(struct access_tables *t);
+
+bool user_has_verifier(const struct user_meta *user);
+
+/* The arguments of these functions must be valid. */
+
+/* Adds or replaces a user. A user without a verifier is deleted. */
+void access_tables_put_user(struct access_tables *t, const struct user_meta *user);
+void access_tables_mark_seeded(struct access_tables *t, const char *name);
+const struct quota_meta *access_tables_quota(const struct access_tables *t,
+                                             const struct quota_entity *entity);
+/* Adds or replaces a quota. A quota without a limit is deleted. */
+void access_tables_put_quota(struct access_tables *t, const struct quota_meta *quota);
+
+/* Applies a ChangeAccess command, as described at metadata_apply. */
+int access_apply(struct metadata *m, const Flotilla__MetadataCommand *command);
+
+/* Storage for the AccessSnapshot of the tables while it is packed. It points into the tables. */
+struct access_pack {
+    Flotilla__AccessSnapshot snapshot;
+    struct user_records users;
+    Flotilla__AclRecord *acls;
+    Flotilla__QuotaRecord *quotas;
+};
+void access_pack_init(struct access_pack *pack, const struct access_tables *t);
+void access_pack_close(struct access_pack *pack);
+/* Fills empty tables from a snapshot. Returns 0 or ERR_CORRUPT. */
+int access_tables_restore(struct access_tables *t, const Flotilla__AccessSnapshot *snapshot);
+
+#endif

@@ -1,0 +1,189 @@
+/* Stores the users, ACLs and quotas of the cluster metadata, and implements the lookups. */
+#include "node/base/memory.h"
+#include "node/cluster/metadata/metadata_tables.h"
+#include "node/security/names.h"
+#include <stdlib.h>
+#include <string.h>
+
+static void quota_destroy(void *item)
+{
+    struct quota_meta *quota = item;
+    free((char *)quota->entity.user);
+    free((char *)quota->entity.client_id);
+    free(quota);
+}
+
+void access_tables_init(struct access_tables *t)
+{
+    *t = (struct access_tables){.acls = acl_table_create()};
+}
+
+void access_tables_close(struct access_tables *t)
+{
+    sorted_set_clear(&t->users, free);
+    sorted_set_clear(&t->seeded, free);
+    sorted_set_clear(&t->quotas, quota_destroy);
+    acl_table_destroy(t->acls);
+}
+
+uint64_t metadata_access_version(const struct metadata *m)
+{
+    return m->access.version;
+}
+
+/* ---- users ---- */
+
+static int compare_user(const void *name, const void *item)
+{
+    return strcmp(name, ((const struct user_meta *)item)->name);
+}
+
+static int compare_text(const void *text, const void *item)
+{
+    return strcmp(text, item);
+}
+
+bool user_has_verifier(const struct user_meta *user)
+{
+    for (unsigned i = 0; i < SCRAM_MECHANISMS; i++)
+        if (user->verifiers[i].mechanism != 0)
+            return true;
+    return false;
+}
+
+void access_tables_put_user(struct access_tables *t, const struct user_meta *user)
+{
+    free(sorted_set_remove(&t->users, user->name, compare_user));
+    if (user_has_verifier(user))
+        sorted_set_insert(&t->users, user->name, compare_user, memory_dup(user, sizeof(*user)));
+}
+
+void access_tables_mark_seeded(struct access_tables *t, const char *name)
+{
+    if (sorted_set_find(&t->seeded, name, compare_text) == NULL)
+        sorted_set_insert(&t->seeded, name, compare_text, memory_strdup(name));
+}
+
+const struct user_meta *metadata_user(const struct metadata *m, const char *name)
+{
+    return sorted_set_find(&m->access.users, name, compare_user);
+}
+
+void metadata_each_user(const struct metadata *m, void (*each)(void *data, const struct user_meta *user),
+                        void *data)
+{
+    for (size_t i = 0; i < m->access.users.count; i++)
+        each(data, m->access.users.items[i]);
+}
+
+size_t metadata_user_count(const struct metadata *m)
+{
+    return m->access.users.count;
+}
+
+bool metadata_user_was_seeded(const struct metadata *m, const char *name)
+{
+    return sorted_set_find(&m->access.seeded, name, compare_text) != NULL;
+}
+
+const uint8_t *metadata_salt_secret(const struct metadata *m)
+{
+    return m->access.has_salt_secret ? m->access.salt_secret : NULL;
+}
+
+/* ---- ACLs ---- */
+
+const struct acl_table *metadata_acls(const struct metadata *m)
+{
+    return m->access.acls;
+}
+
+/* ---- quotas ---- */
+
+const char *quota_check(const struct quota_entity *entity)
+{
+    if (entity->user_scope >= QUOTA_SCOPES || entity->client_id_scope >= QUOTA_SCOPES ||
+        (entity->user_scope == QUOTA_UNUSED && entity->client_id_scope == QUOTA_UNUSED))
+        return "a quota must apply to a user, a client id, or both";
+    if (entity->user_scope == QUOTA_NAMED && !name_is_valid(entity->user))
+        return "the user name must be " NAME_RULE;
+    if (entity->client_id_scope == QUOTA_NAMED && !name_is_valid(entity->client_id))
+        return "the client id must be " NAME_RULE;
+    return NULL;
+}
+
+/* Ignores a name whose scope is not QUOTA_NAMED. */
+static int compare_entity(const void *key, const void *item)
+{
+    const struct quota_entity *a = key, *b = &((const struct quota_meta *)item)->entity;
+    int order = (int)a->user_scope - (int)b->user_scope;
+    if (order == 0 && a->user_scope == QUOTA_NAMED)
+        order = strcmp(a->user, b->user);
+    if (order == 0)
+        order = (int)a->client_id_scope - (int)b->client_id_scope;
+    if (order == 0 && a->client_id_scope == QUOTA_NAMED)
+        order = strcmp(a->client_id, b->client_id);
+    return order;
+}
+
+const struct quota_meta *access_tables_quota(const struct access_tables *t, const struct quota_entity *entity)
+{
+    return sorted_set_find(&t->quotas, entity, compare_entity);
+}
+
+static struct quota_meta *quota_copy(const struct quota_meta *quota)
+{
+    struct quota_meta *copy = memory_dup(quota, sizeof(*quota));
+    struct quota_entity *e = &copy->entity;
+    e->user = e->user_scope == QUOTA_NAMED ? memory_strdup(e->user) : NULL;
+    e->client_id = e->client_id_scope == QUOTA_NAMED ? memory_strdup(e->client_id) : NULL;
+    return copy;
+}
+
+void access_tables_put_quota(struct access_tables *t, const struct quota_meta *quota)
+{
+    const struct quota_entity *entity = &quota->entity;
+    struct quota_meta *former = sorted_set_remove(&t->quotas, entity, compare_entity);
+    bool has_limit = false;
+    for (unsigned kind = 0; kind < QUOTA_KINDS; kind++) {
+        unsigned *count = &t->quota_counts[kind][entity->user_scope][entity->client_id_scope];
+        *count -= former != NULL && former->bytes_per_s[kind] != 0;
+        *count += quota->bytes_per_s[kind] != 0;
+        has_limit = has_limit || quota->bytes_per_s[kind] != 0;
+    }
+    if (has_limit)
+        sorted_set_insert(&t->quotas, entity, compare_entity, quota_copy(quota));
+    if (former != NULL)
+        quota_destroy(former);
+}
+
+const struct quota_meta *metadata_quota_for(const struct metadata *m, enum quota_kind kind, const char *user,
+                                            const char *client_id)
+{
+    const struct access_tables *t = &m->access;
+    if (t->quotas.count == 0)
+        return NULL;
+    for (unsigned user_scope = QUOTA_SCOPES; user_scope-- > 0;) {
+        for (unsigned client_id_scope = QUOTA_SCOPES; client_id_scope-- > 0;) {
+            if (t->quota_counts[kind][user_scope][client_id_scope] == 0)
+                continue;
+            const struct quota_meta *quota =
+                access_tables_quota(t, &(struct quota_entity){user_scope, client_id_scope, user, client_id});
+            if (quota != NULL && quota->bytes_per_s[kind] != 0)
+                return quota;
+        }
+    }
+    return NULL;
+}
+
+void metadata_each_quota(const struct metadata *m, void (*each)(void *data, const struct quota_meta *quota),
+                         void *data)
+{
+    for (size_t i = 0; i < m->access.quotas.count; i++)
+        each(data, m->access.quotas.items[i]);
+}
+
+size_t metadata_quota_count(const struct metadata *m)
+{
+    return m->access.quotas.count;
+}

@@ -1,0 +1,408 @@
+/* Stores ACLs and decides requests; see acl_table.h. */
+#include "node/security/acl_table.h"
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/base/sorted_set.h"
+#include "node/security/names.h"
+#include <arpa/inet.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { PREFIX_SIZE = sizeof(ACL_USER_PREFIX) - 1 };
+
+/* The rules of one principal. It exists while it has a rule. */
+struct principal {
+    struct sorted_set rules; /* Of struct entry, in the order of compare_rule. */
+    char name[];             /* Includes ACL_USER_PREFIX. */
+};
+
+struct entry {
+    struct acl rule;
+    char text[]; /* The rule's name and host. */
+};
+
+struct acl_table {
+    struct sorted_set principals;
+    size_t count, text_bytes;
+};
+
+/* ---- validation ---- */
+
+/* Returns the form of `host` that the table stores, which may point into `buffer`. Returns NULL if `host` is
+ * neither an IP address nor the wildcard. */
+static const char *normalize_host(const char *host, char buffer[INET6_ADDRSTRLEN])
+{
+    struct in_addr v4;
+    struct in6_addr v6;
+    if (strcmp(host, ACL_WILDCARD) == 0)
+        return host;
+    if (inet_pton(AF_INET, host, &v4) == 1)
+        return inet_ntop(AF_INET, &v4, buffer, INET6_ADDRSTRLEN);
+    if (inet_pton(AF_INET6, host, &v6) != 1)
+        return NULL;
+    if (IN6_IS_ADDR_V4MAPPED(&v6))
+        return inet_ntop(AF_INET, &v6.s6_addr[12], buffer, INET6_ADDRSTRLEN);
+    return inet_ntop(AF_INET6, &v6, buffer, INET6_ADDRSTRLEN);
+}
+
+const char *acl_check(const struct acl *rule)
+{
+    char buffer[INET6_ADDRSTRLEN];
+    if (rule->resource == ACL_RESOURCE_ANY || acl_resource_name(rule->resource) == NULL)
+        return "the resource type must be topic, group, cluster or transactional-id";
+    if (rule->pattern != ACL_LITERAL && rule->pattern != ACL_PREFIXED)
+        return "the pattern type must be literal or prefixed";
+    if (!name_is_valid(rule->name))
+        return "the resource name must be " NAME_RULE;
+    if (rule->resource == ACL_CLUSTER && strcmp(rule->name, ACL_CLUSTER_NAME) != 0)
+        return "the name of the cluster resource must be " ACL_CLUSTER_NAME;
+    if (rule->principal == NULL || strncmp(rule->principal, ACL_USER_PREFIX, PREFIX_SIZE) != 0 ||
+        !name_is_valid(rule->principal + PREFIX_SIZE))
+        return "the principal must be " ACL_USER_PREFIX " followed by * or by " NAME_RULE;
+    if (rule->host == NULL || normalize_host(rule->host, buffer) == NULL)
+        return "the host must be an IPv4 address, an IPv6 address or *; names and ranges are not supported";
+    if (rule->operation == ACL_OPERATION_ANY || acl_operation_name(rule->operation) == NULL)
+        return "the operation must be a specific one, or all";
+    if (rule->permission != ACL_ALLOW && rule->permission != ACL_DENY)
+        return "the permission must be allow or deny";
+    return NULL;
+}
+
+const char *acl_check_filter(const struct acl *filter)
+{
+    if (acl_resource_name(filter->resource) == NULL)
+        return "the filter has an unknown resource type";
+    if (acl_pattern_name(filter->pattern) == NULL)
+        return "the filter has an unknown pattern type";
+    if (acl_operation_name(filter->operation) == NULL)
+        return "the filter has an unknown operation";
+    if (acl_permission_name(filter->permission) == NULL)
+        return "the filter has an unknown permission";
+    return NULL;
+}
+
+size_t acl_text_bytes(const struct acl *rule)
+{
+    return strlen(rule->name) + strlen(rule->principal) + strlen(rule->host);
+}
+
+/* ---- order ---- */
+
+static int compare_user(const void *user, const void *item)
+{
+    return strcmp(user, ((const struct principal *)item)->name + PREFIX_SIZE);
+}
+
+/* Selects the rules of a principal for one resource pattern and host. Searching with an empty host finds the
+ * pattern's first rule. */
+struct key {
+    enum acl_resource resource;
+    enum acl_pattern pattern;
+    const char *name; /* Need not be terminated, so that it can be a prefix of a request's name. */
+    size_t name_size;
+    const char *host;
+};
+
+static int compare_pattern(const struct key *key, const struct acl *rule)
+{
+    if (key->resource != rule->resource)
+        return (int)key->resource - (int)rule->resource;
+    if (key->pattern != rule->pattern)
+        return (int)key->pattern - (int)rule->pattern;
+    int order = strncmp(key->name, rule->name, key->name_size);
+    return order != 0 ? order : -(rule->name[key->name_size] != '\0');
+}
+
+static int compare_key(const void *data, const void *item)
+{
+    const struct key *key = data;
+    const struct acl *rule = item;
+    int order = compare_pattern(key, rule);
+    return order != 0 ? order : strcmp(key->host, rule->host);
+}
+
+static int compare_rule(const void *data, const void *item)
+{
+    const struct acl *a = data, *b = item;
+    int order = compare_key(&(struct key){a->resource, a->pattern, a->name, strlen(a->name), a->host}, b);
+    if (order == 0)
+        order = (int)a->operation - (int)b->operation;
+    return order != 0 ? order : (int)a->permission - (int)b->permission;
+}
+
+static struct principal *find_principal(const struct acl_table *t, const char *user)
+{
+    return sorted_set_find(&t->principals, user, compare_user);
+}
+
+/* ---- changes ---- */
+
+struct acl_table *acl_table_create(void)
+{
+    return memory_zalloc(sizeof(struct acl_table));
+}
+
+static void principal_destroy(void *item)
+{
+    struct principal *p = item;
+    sorted_set_clear(&p->rules, free);
+    free(p);
+}
+
+void acl_table_destroy(struct acl_table *t)
+{
+    if (t == NULL)
+        return;
+    sorted_set_clear(&t->principals, principal_destroy);
+    free(t);
+}
+
+static struct acl normalize(const struct acl *rule, char host[INET6_ADDRSTRLEN])
+{
+    struct acl normalized = *rule;
+    normalized.host = normalize_host(rule->host, host);
+    ASSERT(normalized.host != NULL);
+    return normalized;
+}
+
+bool acl_table_contains(const struct acl_table *t, const struct acl *rule)
+{
+    char host[INET6_ADDRSTRLEN];
+    const struct acl key = normalize(rule, host);
+    const struct principal *p = find_principal(t, rule->principal + PREFIX_SIZE);
+    return p != NULL && sorted_set_find(&p->rules, &key, compare_rule) != NULL;
+}
+
+static struct entry *entry_create(const struct principal *p, const struct acl *rule)
+{
+    size_t name_size = strlen(rule->name) + 1, host_size = strlen(rule->host) + 1;
+    struct entry *e = memory_alloc(sizeof(*e) + name_size + host_size);
+    e->rule = *rule;
+    e->rule.name = memcpy(e->text, rule->name, name_size);
+    e->rule.host = memcpy(e->text + name_size, rule->host, host_size);
+    e->rule.principal = p->name;
+    return e;
+}
+
+bool acl_table_add(struct acl_table *t, const struct acl *rule)
+{
+    if (acl_table_contains(t, rule))
+        return false;
+    char host[INET6_ADDRSTRLEN];
+    const struct acl key = normalize(rule, host);
+    struct principal *p = find_principal(t, rule->principal + PREFIX_SIZE);
+    if (p == NULL) {
+        p = memory_zalloc(sizeof(*p) + strlen(rule->principal) + 1);
+        strcpy(p->name, rule->principal);
+        sorted_set_insert(&t->principals, p->name + PREFIX_SIZE, compare_user, p);
+    }
+    sorted_set_insert(&p->rules, &key, compare_rule, entry_create(p, &key));
+    t->count++;
+    t->text_bytes += acl_text_bytes(&key);
+    return true;
+}
+
+bool acl_table_remove(struct acl_table *t, const struct acl *rule)
+{
+    char host[INET6_ADDRSTRLEN];
+    const struct acl key = normalize(rule, host);
+    struct principal *p = find_principal(t, rule->principal + PREFIX_SIZE);
+    struct entry *e = p != NULL ? sorted_set_remove(&p->rules, &key, compare_rule) : NULL;
+    if (e == NULL)
+        return false;
+    t->count--;
+    t->text_bytes -= acl_text_bytes(&e->rule);
+    free(e);
+    if (p->rules.count == 0)
+        principal_destroy(sorted_set_remove(&t->principals, p->name + PREFIX_SIZE, compare_user));
+    return true;
+}
+
+size_t acl_table_count(const struct acl_table *t)
+{
+    return t->count;
+}
+
+size_t acl_table_text_bytes(const struct acl_table *t)
+{
+    return t->text_bytes;
+}
+
+/* ---- decisions ---- */
+
+static bool covers_operation(const struct acl *rule, enum acl_operation operation)
+{
+    if (rule->operation == operation || rule->operation == ACL_ALL)
+        return true;
+    if (rule->permission == ACL_DENY)
+        return false;
+    if (operation == ACL_DESCRIBE)
+        return rule->operation == ACL_READ || rule->operation == ACL_WRITE || rule->operation == ACL_DELETE ||
+               rule->operation == ACL_ALTER;
+    return operation == ACL_DESCRIBE_CONFIGS && rule->operation == ACL_ALTER_CONFIGS;
+}
+
+struct decision {
+    const struct access_request *request;
+    const struct acl *rule; /* The first deny rule that matched; without one, the first allow rule. */
+};
+
+static void match_key(struct decision *d, const struct sorted_set *rules, const struct key *key)
+{
+    size_t at = sorted_set_position(rules, key, compare_key);
+    for (; at < rules->count && compare_key(key, rules->items[at]) == 0; at++) {
+        const struct acl *rule = rules->items[at];
+        bool overrides =
+            d->rule == NULL || (d->rule->permission == ACL_ALLOW && rule->permission == ACL_DENY);
+        if (overrides && covers_operation(rule, d->request->operation))
+            d->rule = rule;
+    }
+}
+
+static void match_pattern(struct decision *d, const struct sorted_set *rules, enum acl_pattern pattern,
+                          const char *name, size_t name_size)
+{
+    match_key(d, rules, &(struct key){d->request->resource, pattern, name, name_size, ACL_WILDCARD});
+    match_key(d, rules, &(struct key){d->request->resource, pattern, name, name_size, d->request->host});
+}
+
+/* Compares like compare_pattern, but places the key behind all rules with its pattern. */
+static int compare_pattern_end(const void *key, const void *item)
+{
+    return compare_pattern(key, item) < 0 ? -1 : 1;
+}
+
+/* Matches the rules whose name is a prefix of `name`, from the longest to the shortest. All prefixes of a
+ * name sort before it. If the closest such rule is not a prefix itself, no prefix can be longer than the part
+ * that it has in common with the name, so the search continues with that part. */
+static void match_prefixes(struct decision *d, const struct sorted_set *rules, const char *name)
+{
+    struct key key = {d->request->resource, ACL_PREFIXED, name, strlen(name), ""};
+    while (key.name_size > 0) {
+        size_t end = sorted_set_position(rules, &key, compare_pattern_end);
+        const struct acl *closest = end > 0 ? rules->items[end - 1] : NULL;
+        if (closest == NULL || closest->resource != key.resource || closest->pattern != ACL_PREFIXED)
+            return;
+        size_t common = 0;
+        while (common < key.name_size && closest->name[common] == name[common])
+            common++;
+        key.name_size = common;
+        if (closest->name[common] == '\0') {
+            match_pattern(d, rules, ACL_PREFIXED, name, common);
+            key.name_size--;
+        }
+    }
+}
+
+/* The principals whose rules apply to a user: the user itself and the wildcard. Either may be NULL. */
+struct principals {
+    const struct principal *items[2];
+};
+
+static struct principals principals_of(const struct acl_table *t, const char *user)
+{
+    return (struct principals){{find_principal(t, user), find_principal(t, ACL_WILDCARD)}};
+}
+
+/* Returns the rule that decides about the resource `name`, or NULL. If `pattern` is ACL_PREFIXED, only the
+ * rules that apply to every name with that prefix count. */
+static const struct acl *decide(const struct principals *principals, const struct access_request *request,
+                                enum acl_pattern pattern, const char *name)
+{
+    struct decision d = {.request = request};
+    for (unsigned i = 0; i < 2; i++) {
+        if (principals->items[i] == NULL)
+            continue;
+        const struct sorted_set *rules = &principals->items[i]->rules;
+        if (pattern == ACL_LITERAL)
+            match_pattern(&d, rules, ACL_LITERAL, name, strlen(name));
+        match_prefixes(&d, rules, name);
+        match_pattern(&d, rules, ACL_LITERAL, ACL_WILDCARD, strlen(ACL_WILDCARD));
+    }
+    return d.rule;
+}
+
+bool acl_table_allows(const struct acl_table *t, const struct access_request *request,
+                      const struct acl **rule)
+{
+    const struct principals principals = principals_of(t, request->user);
+    const struct acl *decided = decide(&principals, request, ACL_LITERAL, request->name);
+    if (rule != NULL)
+        *rule = decided;
+    return decided != NULL && decided->permission == ACL_ALLOW;
+}
+
+static bool is_wildcard(const struct acl *rule)
+{
+    return rule->pattern == ACL_LITERAL && strcmp(rule->name, ACL_WILDCARD) == 0;
+}
+
+/* Returns true if `rule` allows the request for a resource that no deny rule covers. */
+static bool allows_some(const struct principals *principals, const struct access_request *request,
+                        const struct acl *rule)
+{
+    if (rule->resource != request->resource || rule->permission != ACL_ALLOW ||
+        !covers_operation(rule, request->operation) ||
+        (strcmp(rule->host, ACL_WILDCARD) != 0 && strcmp(rule->host, request->host) != 0))
+        return false;
+    const struct acl *decided = is_wildcard(rule) ? decide(principals, request, ACL_PREFIXED, "")
+                                                  : decide(principals, request, rule->pattern, rule->name);
+    return decided->permission == ACL_ALLOW;
+}
+
+bool acl_table_allows_some(const struct acl_table *t, const struct access_request *request)
+{
+    const struct principals principals = principals_of(t, request->user);
+    for (unsigned i = 0; i < 2; i++) {
+        const struct principal *p = principals.items[i];
+        for (size_t k = 0; p != NULL && k < p->rules.count; k++)
+            if (allows_some(&principals, request, p->rules.items[k]))
+                return true;
+    }
+    return false;
+}
+
+/* ---- filters ---- */
+
+static bool selects_pattern(const struct acl *filter, const struct acl *rule)
+{
+    if (filter->pattern != ACL_PATTERN_ANY && filter->pattern != ACL_PATTERN_MATCH &&
+        filter->pattern != rule->pattern)
+        return false;
+    if (filter->name == NULL || strcmp(filter->name, rule->name) == 0)
+        return true;
+    if (filter->pattern != ACL_PATTERN_MATCH)
+        return false;
+    return rule->pattern == ACL_PREFIXED ? strncmp(filter->name, rule->name, strlen(rule->name)) == 0
+                                         : is_wildcard(rule);
+}
+
+static bool selects(const struct acl *filter, const struct acl *rule)
+{
+    return (filter->resource == ACL_RESOURCE_ANY || filter->resource == rule->resource) &&
+           (filter->operation == ACL_OPERATION_ANY || filter->operation == rule->operation) &&
+           (filter->permission == ACL_PERMISSION_ANY || filter->permission == rule->permission) &&
+           (filter->host == NULL || strcmp(filter->host, rule->host) == 0) && selects_pattern(filter, rule);
+}
+
+void acl_table_each(const struct acl_table *t, const struct acl *filter,
+                    void (*each)(void *data, const struct acl *rule), void *data)
+{
+    char host[INET6_ADDRSTRLEN];
+    struct acl f = {.resource = ACL_RESOURCE_ANY,
+                    .pattern = ACL_PATTERN_ANY,
+                    .operation = ACL_OPERATION_ANY,
+                    .permission = ACL_PERMISSION_ANY};
+    if (filter != NULL)
+        f = *filter;
+    if (f.host != NULL && (f.host = normalize_host(f.host, host)) == NULL)
+        return;
+    for (size_t i = 0; i < t->principals.count; i++) {
+        const struct principal *p = t->principals.items[i];
+        if (f.principal != NULL && strcmp(f.principal, p->name) != 0)
+            continue;
+        for (size_t k = 0; k < p->rules.count; k++)
+            if (selects(&f, p->rules.items[k]))
+                each(data, p->rules.items[k]);
+    }
+}
