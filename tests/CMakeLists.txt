@@ -199,6 +199,7 @@ fuzz_target(kafka fuzz/corpus/kafka 20000 proto)
 fuzz_target(segment fuzz/corpus/segment 2000 storage fuzz/scratch.c)
 fuzz_target(journal fuzz/corpus/journal 20000 storage fuzz/scratch.c)
 fuzz_target(config fuzz/corpus/config 10000 config fuzz/scratch.c)
+fuzz_target(jwt fuzz/corpus/jwt 3000 security unit/security/helper_issuer.c)
 fuzz_target(client fuzz/corpus/client 4000 flotilla_client)
 fuzz_target(requests fuzz/corpus/requests 500 test_support fuzz/request_generator.c)
 

@@ -104,6 +104,16 @@ static void log_download(struct oauth *o, bool succeeded, size_t previous_count)
             jwk_set_count(o->keys));
 }
 
+static void resume_tokens(struct oauth *o, struct queue *waiting, bool has_waited)
+{
+    while (!queue_empty(waiting)) {
+        struct pending_token *p = QUEUE_ENTRY(queue_first(waiting), struct pending_token, node);
+        p->has_waited = has_waited;
+        queue_remove(&p->node);
+        queue_push(&o->to_validate, &p->node);
+    }
+}
+
 static void on_downloaded(struct download *d)
 {
     struct oauth *o = container_of(d, struct oauth, download);
@@ -121,13 +131,9 @@ static void on_downloaded(struct download *d)
     o->failing = !succeeded;
     o->download_failures += !succeeded;
     o->next_download_ns = env_now_ns(o->env) + (succeeded ? REFRESH_MS : RETRY_MS) * NS_PER_MS;
-    while (!queue_empty(&o->awaiting_this_download)) {
-        struct pending_token *p =
-            QUEUE_ENTRY(queue_first(&o->awaiting_this_download), struct pending_token, node);
-        p->has_waited = true;
-        queue_remove(&p->node);
-        queue_push(&o->to_validate, &p->node);
-    }
+    resume_tokens(o, &o->awaiting_this_download, true);
+    /* The download may also have the keys of the tokens that arrived while it ran. */
+    resume_tokens(o, &o->awaiting_next_download, false);
     validate_later(o);
     schedule_download(o);
 }

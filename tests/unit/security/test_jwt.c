@@ -1,0 +1,171 @@
+/* Tests the validation of tokens. Lesson: brokers have accepted tokens without checking their signature,
+ * issuer, audience or expiry. */
+#include "node/security/jwt.h"
+#include "proto/error.h"
+#include "tests/unit/run_until.h"
+#include "tests/unit/security/helper_issuer.h"
+#include <stdio.h>
+#include <string.h>
+
+#define NOW_MS    INT64_C(1000000)
+#define SCOPE     "'iss':'https://issuer.test','aud':'flotilla'"
+#define CLAIMS    "{" SCOPE ",'sub':'alice','exp':1060}"
+#define EC_HEADER "{'alg':'ES256','kid':'ec'}"
+
+static const struct jwt_policy policy = {"https://issuer.test", "flotilla", "sub", "sso:"};
+static cjose_jwk_t *ec, *rsa;
+static struct jwk_set *keys;
+static char token[ISSUER_TEXT_SIZE], key_set[ISSUER_TEXT_SIZE];
+static struct jwt_result result;
+
+static int set_up(void **state)
+{
+    (void)state;
+    ec = issuer_key("ec", 0);
+    rsa = issuer_key("rsa", 2048);
+    issuer_key_set(key_set, ec, rsa, NULL);
+    keys = jwk_set_parse(key_set, strlen(key_set));
+    return jwk_set_count(keys) != 2;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    jwk_set_destroy(keys);
+    cjose_jwk_release(ec);
+    cjose_jwk_release(rsa);
+    return 0;
+}
+
+static int validate(const char *text)
+{
+    return jwt_validate(keys, &policy, text, strlen(text), NOW_MS, &result);
+}
+
+static void assert_rejected(const char *text, const char *reason)
+{
+    assert_int_equal(validate(text), ERR_AUTHENTICATION_FAILED);
+    assert_string_equal(result.user, "");
+    if (strstr(result.reason, reason) == NULL)
+        fail_msg("expected \"%s\" in \"%s\"", reason, result.reason);
+}
+
+static void test_token_is_accepted_with_each_kind_of_key(void **state)
+{
+    (void)state;
+    assert_int_equal(validate(issuer_sign(token, ec, EC_HEADER, CLAIMS)), 0);
+    assert_string_equal(result.user, "sso:alice");
+    assert_int_equal(result.lifetime_ms, 60000);
+    assert_int_equal(validate(issuer_sign(token, rsa, "{'alg':'RS256','kid':'rsa'}", CLAIMS)), 0);
+    assert_int_equal(validate(issuer_sign(token, rsa, "{'alg':'PS512','kid':'rsa'}", CLAIMS)), 0);
+    assert_int_equal(validate(issuer_sign(token, rsa, "{'alg':'RS384'}", CLAIMS)), 0);
+}
+
+static void test_token_is_accepted_with_audience_list_and_small_clock_skew(void **state)
+{
+    (void)state;
+    const char *claims =
+        "{'iss':'https://issuer.test','aud':['x','flotilla'],'sub':'a','exp':1e300,'nbf':1059.5}";
+    assert_int_equal(validate(issuer_sign(token, ec, EC_HEADER, claims)), 0);
+    assert_true(result.lifetime_ms < UINT64_MAX / 1000000);
+}
+
+static void test_token_is_rejected_with_wrong_claims(void **state)
+{
+    static const char *const cases[][2] = {
+        {"{'aud':'flotilla','sub':'a','exp':1060}", "issuer"},
+        {"{'iss':'https://issuer.test/','aud':'flotilla','sub':'a','exp':1060}", "issuer"},
+        {"{'iss':'https://issuer.test','sub':'a','exp':1060}", "audience"},
+        {"{'iss':'https://issuer.test','aud':['flotilla2',['flotilla']],'sub':'a','exp':1060}", "audience"},
+        {"{" SCOPE ",'sub':'a'}", "no expiry"},
+        {"{" SCOPE ",'sub':'a','exp':'1060'}", "no expiry"},
+        {"{" SCOPE ",'sub':'a','exp':1000}", "expired"},
+        {"{" SCOPE ",'sub':'a','exp':-1e300}", "expired"},
+        {"{" SCOPE ",'sub':'a','exp':2000,'nbf':1061}", "not valid yet"},
+        {"{" SCOPE ",'sub':'a','exp':2000,'nbf':null}", "not valid yet"},
+        {"{" SCOPE ",'exp':1060}", "oauth-user-claim"},
+        {"{" SCOPE ",'sub':'','exp':1060}", "oauth-user-claim"},
+        {"{" SCOPE ",'sub':7,'exp':1060}", "oauth-user-claim"},
+        {"{" SCOPE ",'sub':'admin\\u0000x','exp':1060}", "malformed"},
+        {"{" SCOPE ",'sub':'a','sub':'admin','exp':1060}", "malformed"},
+        {"[]", "malformed"},
+    };
+    char claims[512];
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
+        assert_rejected(issuer_sign(token, ec, EC_HEADER, cases[i][0]), cases[i][1]);
+    snprintf(claims, sizeof(claims), "{" SCOPE ",'exp':1060,'sub':'%0252d'}", 0);
+    assert_rejected(issuer_sign(token, ec, EC_HEADER, claims), "too long");
+}
+
+static void test_token_is_rejected_without_the_issuers_signature(void **state)
+{
+    char good[ISSUER_TEXT_SIZE], header[1024], zeros[87] = {0};
+    (void)state;
+    const char *signature = strrchr(issuer_sign(good, ec, EC_HEADER, CLAIMS), '.') + 1;
+    assert_rejected(issuer_forge(token, EC_HEADER, "{" SCOPE ",'sub':'admin','exp':1060}", signature),
+                    "signature");
+    assert_rejected(issuer_forge(token, EC_HEADER, CLAIMS, memset(zeros, 'A', 86)), "signature");
+    assert_rejected(issuer_forge(token, EC_HEADER, CLAIMS, "AA"), "signature");
+    assert_rejected(issuer_forge(token, "{'alg':'none'}", CLAIMS, ""), "not a signed JWT");
+    assert_rejected(issuer_forge(token, "{'alg':'none','kid':'ec'}", CLAIMS, "AA"), "not allowed");
+    assert_rejected(issuer_forge(token, "{'alg':'ES256','alg':'none'}", CLAIMS, "AA"), "not a signed JWT");
+
+    cjose_jwk_t *attacker = issuer_key("ec", 0);
+    char *public_key = cjose_jwk_to_json(attacker, false, NULL);
+    snprintf(header, sizeof(header), "{'alg':'ES256','kid':'ec','jku':'https://evil.test','jwk':%s}",
+             public_key);
+    assert_rejected(issuer_sign(token, attacker, header, CLAIMS), "signature");
+    cjose_get_dealloc()(public_key);
+    cjose_jwk_release(attacker);
+}
+
+static void test_token_is_rejected_if_algorithm_and_key_disagree(void **state)
+{
+    (void)state;
+    cjose_jwk_t *public_as_secret =
+        cjose_jwk_create_oct_spec((const uint8_t *)key_set, strlen(key_set), NULL);
+    assert_rejected(issuer_sign(token, public_as_secret, "{'alg':'HS256','kid':'rsa'}", CLAIMS),
+                    "not allowed");
+    cjose_jwk_release(public_as_secret);
+    assert_rejected(issuer_sign(token, ec, "{'alg':'ES256','kid':'rsa'}", CLAIMS), "does not match");
+    assert_rejected(issuer_forge(token, "{'alg':'ES512','kid':'ec'}", CLAIMS, "AA"), "does not match");
+    assert_rejected(issuer_sign(token, ec, "{'alg':'ES256','kid':'ec','crit':['b64']}", CLAIMS), "extension");
+}
+
+static void test_unknown_key_id_is_reported_separately(void **state)
+{
+    (void)state;
+    assert_int_equal(validate(issuer_sign(token, ec, "{'alg':'ES256','kid':'new'}", CLAIMS)), ERR_NOT_FOUND);
+    issuer_sign(token, ec, EC_HEADER, CLAIMS);
+    assert_int_equal(jwt_validate(NULL, &policy, token, strlen(token), NOW_MS, &result), ERR_NOT_FOUND);
+}
+
+static void test_key_set_skips_unsuitable_keys(void **state)
+{
+    char text[ISSUER_TEXT_SIZE];
+    (void)state;
+    cjose_jwk_t *weak = issuer_key("weak", 1024), *symmetric = cjose_jwk_create_oct_random(256, NULL);
+    issuer_key_set(text, weak, symmetric, ec, NULL);
+    struct jwk_set *set = jwk_set_parse(text, strlen(text));
+    assert_int_equal(jwk_set_count(set), 1);
+    jwk_set_destroy(set);
+    assert_null(jwk_set_parse("<html>", 6));
+    assert_null(jwk_set_parse("{\"keys\":{}}", 11));
+    cjose_jwk_release(weak);
+    cjose_jwk_release(symmetric);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_token_is_accepted_with_each_kind_of_key),
+        cmocka_unit_test(test_token_is_accepted_with_audience_list_and_small_clock_skew),
+        cmocka_unit_test(test_token_is_rejected_with_wrong_claims),
+        cmocka_unit_test(test_token_is_rejected_without_the_issuers_signature),
+        cmocka_unit_test(test_token_is_rejected_if_algorithm_and_key_disagree),
+        cmocka_unit_test(test_unknown_key_id_is_reported_separately),
+        cmocka_unit_test(test_key_set_skips_unsuitable_keys),
+    };
+    return cmocka_run_group_tests(tests, set_up, tear_down);
+}

@@ -1,0 +1,220 @@
+/* Tests how the issuer's keys are fetched, against a small HTTP server on the test's own event loop. */
+#include "node/base/memory.h"
+#include "node/security/oauth.h"
+#include "tests/unit/run_until.h"
+#include "tests/unit/security/helper_issuer.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+#define CLAIMS "{'iss':'issuer','aud':'flotilla','sub':'alice','exp':99999999999}"
+
+enum { PENDING = 1, FORGED_TOKENS = 50 };
+
+struct fixture {
+    struct env *env;
+    struct metrics metrics;
+    struct node_config config;
+    struct oauth *oauth;
+    char message[2048];
+    cjose_jwk_t *old_key, *new_key;
+
+    struct env_listener *listener;
+    struct env_stream *stream;
+    struct env_write write;
+    unsigned char input[1024];
+    int http_status; /* 0 means that the server never responds. */
+    char key_set[ISSUER_TEXT_SIZE];
+    unsigned requests;
+};
+
+struct login {
+    struct oauth_check check;
+    int status;
+};
+
+static void on_alloc(void *data, unsigned char **into, size_t *size)
+{
+    struct fixture *f = data;
+    *into = f->input;
+    *size = sizeof(f->input);
+}
+
+static void on_written(struct env_write *req, int status)
+{
+    (void)req, (void)status;
+}
+
+static void on_read(void *data, ssize_t n)
+{
+    struct fixture *f = data;
+    if (n <= 0 || memcmp(f->input, "GET /keys ", 10) != 0)
+        return;
+    f->requests++;
+    if (f->http_status == 0)
+        return;
+    char text[ISSUER_TEXT_SIZE + 128];
+    int size =
+        snprintf(text, sizeof(text), "HTTP/1.1 %d X\r\nLocation: /keys\r\nContent-Length: %zu\r\n\r\n%s",
+                 f->http_status, strlen(f->key_set), f->key_set);
+    struct slice response = slice_copy(text, (size_t)size);
+    assert_int_equal(env_stream_write(f->stream, &f->write, &response, 1, on_written), 0);
+}
+
+static void on_accepted(void *data, struct env_stream *stream)
+{
+    static const struct env_stream_callbacks callbacks = {on_alloc, on_read};
+    struct fixture *f = data;
+    if (f->stream != NULL)
+        env_stream_close(f->stream, NULL, NULL);
+    f->stream = stream;
+    env_stream_read_start(stream, &callbacks, f);
+}
+
+static int set_up(void **state)
+{
+    struct fixture *f = *state = memory_zalloc(sizeof(*f));
+    struct security_config *c = &f->config.security;
+    f->env = env_uv_create(0);
+    metrics_init(&f->metrics);
+    assert_int_equal(env_listen(f->env, "127.0.0.1", 0, &f->listener, on_accepted, f), 0);
+    config_defaults(&f->config);
+    strcpy(c->oauth_issuer, "issuer");
+    strcpy(c->oauth_audience, "flotilla");
+    snprintf(c->oauth_jwks_url, sizeof(c->oauth_jwks_url), "http://127.0.0.1:%u/keys",
+             env_listener_port(f->listener));
+    f->old_key = issuer_key("old", 0);
+    f->new_key = issuer_key("new", 0);
+    issuer_key_set(f->key_set, f->old_key, NULL);
+    f->http_status = 200;
+    return 0;
+}
+
+static void on_closed(void *data)
+{
+    *(bool *)data = true;
+}
+
+static int tear_down(void **state)
+{
+    struct fixture *f = *state;
+    bool closed = false;
+    oauth_close(f->oauth, on_closed, &closed);
+    RUN_UNTIL(f->env, closed);
+    if (f->stream != NULL)
+        env_stream_close(f->stream, NULL, NULL);
+    env_listener_close(f->listener);
+    env_destroy(f->env);
+    metrics_close(&f->metrics);
+    cjose_jwk_release(f->old_key);
+    cjose_jwk_release(f->new_key);
+    free(f);
+    return 0;
+}
+
+static int open_oauth(struct fixture *f)
+{
+    return oauth_open(f->env, NULL, &f->metrics, &f->config, &f->oauth, f->message, sizeof(f->message));
+}
+
+static void on_checked(struct oauth_check *check, int status)
+{
+    container_of(check, struct login, check)->status = status;
+}
+
+static void start_login(struct fixture *f, struct login *login, const cjose_jwk_t *key)
+{
+    char header[64], token[ISSUER_TEXT_SIZE];
+    snprintf(header, sizeof(header), "{'alg':'ES256','kid':'%s'}", cjose_jwk_get_kid(key, NULL));
+    issuer_sign(token, key, header, CLAIMS);
+    *login = (struct login){.status = PENDING};
+    oauth_check_token(f->oauth, &login->check, token, strlen(token), on_checked);
+}
+
+static int log_in(struct fixture *f, const cjose_jwk_t *key)
+{
+    struct login login;
+    start_login(f, &login, key);
+    RUN_UNTIL(f->env, login.status != PENDING);
+    assert_string_equal(login.check.user, login.status == 0 ? "alice" : "");
+    return login.status;
+}
+
+static void test_new_key_is_accepted_and_forged_key_ids_share_one_download(void **state)
+{
+    struct fixture *f = *state;
+    struct login forged[FORGED_TOKENS];
+    assert_int_equal(open_oauth(f), 0);
+    assert_int_equal(log_in(f, f->old_key), 0);
+    assert_int_equal(f->requests, 1);
+
+    issuer_key_set(f->key_set, f->new_key, NULL);
+    cjose_jwk_t *unknown = issuer_key("unknown", 0);
+    for (size_t i = 0; i < FORGED_TOKENS; i++)
+        start_login(f, &forged[i], unknown);
+    cjose_jwk_release(unknown);
+    assert_int_equal(log_in(f, f->new_key), 0);
+    for (size_t i = 0; i < FORGED_TOKENS; i++)
+        assert_int_equal(forged[i].status, ERR_AUTHENTICATION_FAILED);
+    assert_in_range(f->requests, 2, 3);
+}
+
+static void test_known_key_stays_valid_while_the_issuer_fails(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(open_oauth(f), 0);
+    assert_int_equal(log_in(f, f->old_key), 0);
+    issuer_key_set(f->key_set, f->new_key, NULL);
+    f->http_status = 302;
+    assert_int_equal(log_in(f, f->new_key), ERR_NOT_READY);
+    assert_int_equal(log_in(f, f->old_key), 0);
+    assert_int_equal(f->requests, 2);
+}
+
+static void test_close_completes_during_a_stalled_download(void **state)
+{
+    struct fixture *f = *state;
+    struct login login;
+    f->http_status = 0;
+    assert_int_equal(open_oauth(f), 0);
+    start_login(f, &login, f->old_key);
+    RUN_UNTIL(f->env, f->requests == 1);
+    oauth_check_cancel(&login.check);
+    assert_int_equal(login.status, PENDING);
+}
+
+static void test_start_fails_with_an_unsafe_or_unreadable_key_source(void **state)
+{
+    static const char *const cases[][2] = {
+        {"http://issuer.test/keys", "use https://"},
+        {"http://127.0.0.1.issuer.test/keys", "use https://"},
+        {"ftp://127.0.0.1/keys", "must begin with"},
+        {"keys.json", "must begin with"},
+        {"https://user:hunter2@issuer.test/keys", "must not contain"},
+        {"file:///nonexistent/keys.json", "/nonexistent/keys.json"},
+        {"file:///dev/zero", "larger than"},
+        {"file:///dev/null", "not a JWK set"},
+    };
+    struct fixture *f = *state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        strcpy(f->config.security.oauth_jwks_url, cases[i][0]);
+        assert_int_equal(open_oauth(f), ERR_INVALID_CONFIG);
+        if (strstr(f->message, cases[i][1]) == NULL || strstr(f->message, "hunter2") != NULL)
+            fail_msg("%s: %s", cases[i][0], f->message);
+    }
+    strcpy(f->config.security.oauth_jwks_url, "https://issuer.test/keys");
+    strcpy(f->config.security.oauth_ca_file, "/dev/null");
+    assert_int_equal(open_oauth(f), ERR_INVALID_CONFIG);
+    assert_non_null(strstr(f->message, "oauth-ca-file /dev/null"));
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+    const struct CMUnitTest tests[] = {
+        TEST(test_new_key_is_accepted_and_forged_key_ids_share_one_download),
+        TEST(test_known_key_stays_valid_while_the_issuer_fails),
+        TEST(test_close_completes_during_a_stalled_download),
+        TEST(test_start_fails_with_an_unsafe_or_unreadable_key_source),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
