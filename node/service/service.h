@@ -16,6 +16,7 @@
 #include "node/service/wait_queue.h"
 
 struct audit;
+struct authorizer;
 struct broker;
 struct cluster;
 struct consensus;
@@ -57,6 +58,8 @@ struct service {
 
     /* Private to the service layer. */
     struct queue access_observers; /* See access/access.h. */
+    struct authorizer *authorizer;
+    uint64_t sessions; /* Number of sessions so far. */
     struct wait_queues waits;
     struct service_quota quotas[QUOTA_KINDS];
     struct log_limit quota_log;

@@ -10,6 +10,7 @@ void session_init(struct session *session, struct service *service, const struct
                   const char *peer)
 {
     *session = (struct session){.service = service,
+                                .id = ++service->sessions,
                                 .user = SESSION_ANONYMOUS,
                                 .frontend = listener_protocol_name(listener->protocol),
                                 .listener = listener->name};

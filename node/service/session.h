@@ -22,6 +22,7 @@ struct service;
 /* All fields are read-only. */
 struct session {
     struct service *service;
+    uint64_t id;                  /* Unique among the sessions of this process. */
     char user[USER_NAME_MAX + 1]; /* The authenticated user, or SESSION_ANONYMOUS. */
     bool is_authenticated;        /* Set together with `user`, only by a successful login. */
     const char *frontend;         /* Name of the listener's protocol, such as "kafka". */
