@@ -101,6 +101,14 @@ static int check_file_limit(struct start *s)
     return ERR_TOO_MANY_FILES;
 }
 
+static int read_initial_users(struct start *s)
+{
+    struct node *n = s->node;
+    const char *path = n->config.security.initial_users_file;
+    return path[0] == '\0' ? 0
+                           : initial_users_read(&n->initial_users, n->env, path, s->message, s->message_size);
+}
+
 static int open_data_dir(struct start *s)
 {
     struct node *n = s->node;
@@ -316,6 +324,8 @@ static int start_cluster(struct start *s)
                                             .replicas = &broker_replica_callbacks,
                                             .replicas_data = n->broker,
                                             .access_control = n->config.security.access_control,
+                                            .initial_users = n->initial_users.items,
+                                            .initial_user_count = n->initial_users.count,
                                             .access_changed = on_access_changed,
                                             .data = n};
     int rv = cluster_start(&options, &n->cluster, on_cluster_started);
@@ -380,8 +390,9 @@ int node_start(struct env *env, const struct node_config *config, struct node **
                size_t message_size)
 {
     static int (*const steps[])(struct start * s) = {
-        check_file_limit, open_data_dir, check_feature_level, divide_files,    open_audit_log, open_oauth,
-        listen_clients,   open_journal,  start_rpc,           start_consensus, create_broker,  start_cluster};
+        check_file_limit, read_initial_users, open_data_dir,  check_feature_level, divide_files,
+        open_audit_log,   open_oauth,         listen_clients, open_journal,        start_rpc,
+        start_consensus,  create_broker,      start_cluster};
     struct start s = {create(env, config), message, message_size};
     int rv = config_complete(&s.node->config, message, message_size);
     for (size_t i = 0; rv == 0 && i < sizeof(steps) / sizeof(steps[0]); i++)

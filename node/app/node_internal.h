@@ -3,6 +3,7 @@
 #define APP_NODE_INTERNAL_H
 
 #include "node/app/consumer_lag.h"
+#include "node/app/initial_users.h"
 #include "node/app/node.h"
 #include "node/consensus/consensus.h"
 #include "node/frontend/common/file_budget.h"
@@ -26,6 +27,7 @@ struct node {
     struct node_metrics *registered;
     struct data_dir *data_dir;
     struct audit *audit;
+    struct initial_users initial_users;
     struct oauth *oauth;
     struct journal *journal;
     struct flusher *flusher;

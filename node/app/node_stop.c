@@ -24,6 +24,7 @@ static void on_journal_closed(void *data)
         server_close(&n->server);
         service_close(&n->service);
     }
+    initial_users_close(&n->initial_users);
     metrics_close(&n->metrics);
     if (n->started)
         LOG(n->logger, LOG_INFO, "stopped", "clean=%d", n->clean);

@@ -100,8 +100,8 @@ static const struct setting table[] = {
     {"super-users", SETTING_TEXT, FIELD(security.super_users), 0, 0, "", "none",
      "Users to whom ACLs do not apply, separated by semicolons."},
     {"initial-users-file", SETTING_PATH, FIELD(security.initial_users_file), 0, 0, "", "not set",
-     "Users to create once, when the cluster has none: lines of a name and a SCRAM verifier, as flotilla "
-     "init writes them."},
+     "Users to create: lines of a name and a SCRAM verifier, as flotilla init writes them. Each name is "
+     "created at most once per cluster, and an existing user is never changed."},
     {"session-lifetime", SETTING_DURATION, FIELD(security.session_lifetime_ms), 0, 365 * DAY, "0ms", NULL,
      "Time after which a client must log in again. With 0ms, only the expiry of its token or certificate "
      "ends a session."},

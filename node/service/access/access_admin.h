@@ -3,7 +3,11 @@
  * log.
  *
  * With access-control off, the calls for users and ACLs fail with ERR_SECURITY_DISABLED. Quotas always work.
- */
+ * A denial takes precedence over that error. Every call fails with ERR_NOT_READY until access_is_ready.
+ *
+ * A change takes effect at most once, even if it is forwarded again after a lost response. It fails with
+ * ERR_UNSUPPORTED if the cluster's feature level is too low, and with ERR_TOO_LARGE at a limit of
+ * metadata_access.h. The arguments and the session are not used after the submitting call returns. */
 #ifndef SERVICE_ACCESS_ACCESS_ADMIN_H
 #define SERVICE_ACCESS_ACCESS_ADMIN_H
 
@@ -27,7 +31,10 @@ enum user_condition { USER_ANY, USER_MUST_BE_NEW, USER_MUST_EXIST };
 
 /* Applies the changes to one user atomically; each mechanism may occur once. Removing the last credential
  * deletes the user. Fails with ERR_INVALID_CREDENTIAL (name, iterations or sizes), ERR_UNSUPPORTED_MECHANISM,
- * ERR_EXISTS (a repeated mechanism, or USER_MUST_BE_NEW), or ERR_NOT_FOUND (a missing user or credential). */
+ * ERR_EXISTS (a repeated mechanism, or USER_MUST_BE_NEW), or ERR_NOT_FOUND (a missing user or credential).
+ *
+ * Deleting the last super user fails with ERR_INVALID_ARGUMENT, unless clients can also log in with a
+ * certificate or a token. */
 void admin_alter_user(const struct session *session, struct admin_req *req, const char *name,
                       enum user_condition condition, const struct credential_change *changes, size_t count,
                       admin_cb cb);
@@ -45,13 +52,17 @@ int admin_describe_users(const struct session *session, const char *name,
 
 /* ---- ACLs ---- */
 
+/* Limit on the rules that one call creates or deletes. The audit log can buffer about this many events. */
+enum { ACLS_PER_CHANGE_MAX = 5000 };
+
 /* Returns 0 if `rule` can be created, or ERR_INVALID_ARGUMENT and a message. */
 int admin_check_acl(const struct acl *rule, char *message, size_t message_size);
 /* Creates the rules atomically. A rule that exists already is not an error; an invalid one fails the call. */
 void admin_create_acls(const struct session *session, struct admin_req *req, const struct acl *rules,
                        size_t count, admin_cb cb);
 /* Deletes the rules that `filter` selects in this node's metadata when the call starts. After success, and
- * just before `cb`, `deleted` is called for each of them. */
+ * just before `cb`, `deleted` is called for each of them. Fails with ERR_NOT_READY while the node knows that
+ * its metadata may be outdated. */
 void admin_delete_acls(const struct session *session, struct admin_req *req, const struct acl *filter,
                        void (*deleted)(struct admin_req *req, const struct acl *rule), admin_cb cb);
 int admin_describe_acls(const struct session *session, const struct acl *filter,

@@ -1,0 +1,112 @@
+/* Parses initial-users-file; see initial_users.h. */
+#include "node/app/initial_users.h"
+#include "node/base/memory.h"
+#include "node/security/names.h"
+#include "node/storage/segment/segment.h"
+#include "proto/error.h"
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { FILE_BYTES_MAX = 1 << 20 };
+
+static bool is_blank(char c)
+{
+    return c == ' ' || c == '\t' || c == '\r';
+}
+
+/* Removes the blanks at both ends of the text from `start` to `end`, terminates it, and returns its start. */
+static char *trim(char *start, char *end)
+{
+    while (start < end && is_blank(*start))
+        start++;
+    while (start < end && is_blank(end[-1]))
+        end--;
+    *end = '\0';
+    return start;
+}
+
+/* Returns the named user, or a new entry. Returns NULL if the list is full. */
+static struct user_meta *find_or_add(struct initial_users *users, const char *name)
+{
+    for (size_t i = 0; i < users->count; i++)
+        if (strcmp(users->items[i].name, name) == 0)
+            return &users->items[i];
+    if (users->count == INITIAL_USERS_MAX)
+        return NULL;
+    users->items = memory_realloc(users->items, (users->count + 1) * sizeof(*users->items));
+    struct user_meta *user = &users->items[users->count++];
+    *user = (struct user_meta){0};
+    strcpy(user->name, name);
+    return user;
+}
+
+/* Returns NULL, or the reason why the line is invalid. */
+static const char *parse_line(struct initial_users *users, char *start, char *end)
+{
+    if (memchr(start, '\0', (size_t)(end - start)) != NULL)
+        return "the line contains a zero byte";
+    char *line = trim(start, end);
+    if (line[0] == '\0' || line[0] == '#')
+        return NULL;
+    /* A name may contain blanks, but a verifier may not. */
+    char *text = line + strlen(line);
+    while (text > line && !is_blank(text[-1]))
+        text--;
+    if (text == line)
+        return "expected a user name and a verifier, separated by a space";
+    const char *name = trim(line, text - 1);
+    if (!user_name_is_valid(name))
+        return "a user name must be " USER_NAME_RULE;
+    struct scram_verifier verifier;
+    if (!scram_verifier_parse(text, &verifier))
+        return "expected a verifier such as SCRAM-SHA-256$ITERATIONS:SALT$STORED-KEY:SERVER-KEY, with 4096 "
+               "to "
+               "16384 iterations; the file must not contain passwords";
+    struct user_meta *user = find_or_add(users, name);
+    if (user == NULL)
+        return "the file has more than 100 users; create the others with flotilla user create";
+    if (user->verifiers[verifier.mechanism - 1].mechanism != 0)
+        return "an earlier line has the same user and mechanism";
+    user->verifiers[verifier.mechanism - 1] = verifier;
+    return NULL;
+}
+
+/* Parses `size` bytes that end with a newline. Returns NULL, or the reason why line `*number` is invalid. */
+static const char *parse(struct initial_users *users, char *text, size_t size, unsigned *number)
+{
+    const char *fault = NULL;
+    for (char *start = text; start < text + size && fault == NULL; ++*number) {
+        char *end = memchr(start, '\n', (size_t)(text + size - start));
+        fault = parse_line(users, start, end);
+        start = end + 1;
+    }
+    return fault;
+}
+
+int initial_users_read(struct initial_users *users, struct env *env, const char *path, char *message,
+                       size_t message_size)
+{
+    struct bytes content;
+    unsigned number = 0;
+    bytes_init(&content);
+    int status = segment_read_file(env, path, FILE_BYTES_MAX, &content);
+    bytes_append(&content, "\n", 1);
+    const char *fault = status == 0 ? parse(users, (char *)content.data, content.size, &number) : NULL;
+    bytes_close(&content);
+    if (status != 0)
+        snprintf(message, message_size, "cannot read initial-users-file %s: %s", path, error_text(status));
+    else if (fault != NULL)
+        snprintf(message, message_size, "initial-users-file %s, line %u: %s", path, number, fault);
+    else if (users->count == 0)
+        snprintf(message, message_size, "initial-users-file %s has no users; add one or remove the setting",
+                 path);
+    else
+        return 0;
+    return ERR_INVALID_CONFIG;
+}
+
+void initial_users_close(struct initial_users *users)
+{
+    free(users->items);
+}

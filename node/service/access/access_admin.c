@@ -1,0 +1,465 @@
+/* Authorizes and validates changes of users, ACLs and quotas, submits them to the controller, and writes
+ * their outcome to the audit log. The checks that depend on the metadata are in access_apply.c. */
+#include "node/service/access/access_admin.h"
+#include "node/base/memory.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/metadata/access_records.h"
+#include "node/service/access/access.h"
+#include "node/service/access/authorize.h"
+#include "node/service/metadata_view.h"
+#include "proto/error.h"
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { TEXT_SIZE = 1024 };
+
+/* Returns 0 if the session may perform `operation` on the cluster, and the node can serve the call. */
+static int check_call(const struct session *session, enum acl_operation operation)
+{
+    const struct service *s = session->service;
+    bool is_quota_call = operation == ACL_DESCRIBE_CONFIGS || operation == ACL_ALTER_CONFIGS;
+    int denial = authorize(session, operation, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    if (denial != 0)
+        return denial;
+    if (!is_quota_call && s->config->security.access_control == ACCESS_OFF)
+        return ERR_SECURITY_DISABLED;
+    return access_is_ready(s) ? 0 : ERR_NOT_READY;
+}
+
+__attribute__((format(printf, 2, 3))) static void append(char text[TEXT_SIZE], const char *format, ...)
+{
+    va_list arguments;
+    size_t used = strlen(text);
+    va_start(arguments, format);
+    vsnprintf(text + used, TEXT_SIZE - used, format, arguments);
+    va_end(arguments);
+}
+
+/* ---- the life cycle of a change ---- */
+
+struct change {
+    struct admin_req *req;
+    struct session session; /* A copy, because the change may outlive the connection. */
+    /* The content of the audit event. A change of ACLs has one event for each of its rules instead.
+     * `operation` is NULL after a denial, which the authorizer records itself. */
+    const char *operation, *resource;
+    char name[TEXT_SIZE], detail[TEXT_SIZE];
+    struct acl_table *rules;
+    void (*deleted)(struct admin_req *req, const struct acl *rule);
+};
+
+static void audit_change(const struct change *c, const char *resource, const char *name, const char *content)
+{
+    const struct cluster_op *op = &c->req->op;
+    char detail[TEXT_SIZE] = "";
+    append(detail, "%s", content);
+    if (op->status != 0)
+        append(detail, "%s%s: %s", content[0] != '\0' ? "; " : "", error_name(op->status), op->message);
+    access_audit(&c->session, (struct audit_event){.kind = AUDIT_CHANGE,
+                                                   .operation = c->operation,
+                                                   .resource = resource,
+                                                   .name = name,
+                                                   .allowed = op->status == 0,
+                                                   .detail = detail});
+}
+
+static void audit_rule(void *data, const struct acl *rule)
+{
+    char content[TEXT_SIZE] = "";
+    append(content, "%s %s pattern=%s host=%s principal=%s", acl_permission_name(rule->permission),
+           acl_operation_name(rule->operation), acl_pattern_name(rule->pattern), rule->host, rule->principal);
+    audit_change(data, acl_resource_name(rule->resource), rule->name, content);
+}
+
+static void report_deleted(void *data, const struct acl *rule)
+{
+    struct change *c = data;
+    c->deleted(c->req, rule);
+}
+
+static void on_done(struct cluster_op *op)
+{
+    struct change *c = op->data;
+    struct admin_req *req = c->req;
+    if (!req->validate_only && c->operation != NULL) {
+        if (c->rules != NULL)
+            acl_table_each(c->rules, NULL, audit_rule, c);
+        else
+            audit_change(c, c->resource, c->name, c->detail);
+    }
+    if (op->status == 0 && c->deleted != NULL)
+        acl_table_each(c->rules, NULL, report_deleted, c);
+    acl_table_destroy(c->rules);
+    free(c);
+    req->cb(req, op->status);
+}
+
+static void on_rejected(struct env_task *task)
+{
+    on_done(&container_of(task, struct admin_req, task)->op);
+}
+
+__attribute__((format(printf, 3, 4))) static void reject(struct change *c, int status, const char *format,
+                                                         ...)
+{
+    struct cluster_op *op = &c->req->op;
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(op->message, sizeof(op->message), format, arguments);
+    va_end(arguments);
+    op->status = status;
+    env_defer(c->session.service->env, &c->req->task, on_rejected);
+}
+
+/* Starts a change that needs `right` on the cluster. Returns NULL if the call has been rejected. */
+static struct change *begin(const struct session *session, struct admin_req *req, enum acl_operation right,
+                            const char *operation, const char *resource, admin_cb cb)
+{
+    struct change *c = memory_zalloc(sizeof(*c));
+    c->req = req;
+    c->session = *session;
+    *req = (struct admin_req){.data = req->data,
+                              .timeout_ms = req->timeout_ms,
+                              .validate_only = req->validate_only,
+                              .message = req->op.message,
+                              .cb = cb,
+                              .op = {.data = c, .only_check = req->validate_only}};
+    int status = check_call(session, right);
+    if (status != 0) {
+        reject(c, status, "%s",
+               status == ERR_NOT_READY ? "this node has not loaded its users and ACLs yet; try again"
+                                       : error_text(status));
+        return NULL;
+    }
+    c->operation = operation;
+    c->resource = resource;
+    return c;
+}
+
+static void submit(struct change *c, const Flotilla__ChangeAccess *command)
+{
+    cluster_change_access(c->session.service->cluster, &c->req->op, command,
+                          admin_timeout_ms(c->req->timeout_ms), on_done);
+}
+
+/* ---- users ---- */
+
+/* Submits a change of the user in `c->name`. If passwords are the only way to log in, the command lists the
+ * super users, so that the metadata keeps one of them even if several nodes delete users concurrently. */
+static void submit_user(struct change *c, Flotilla__AlterUser *body)
+{
+    const struct security_config *security = &c->session.service->config->security;
+    char names[sizeof(security->super_users)], *list[sizeof(names) / 2], *rest;
+    memcpy(names, security->super_users, sizeof(names));
+    body->name = c->name;
+    body->administrators = list;
+    if (security->tls_client_ca_file[0] == '\0' && security->oauth_issuer[0] == '\0')
+        for (char *name = strtok_r(names, ";", &rest); name != NULL; name = strtok_r(NULL, ";", &rest))
+            list[body->n_administrators++] = name;
+    Flotilla__ChangeAccess command = FLOTILLA__CHANGE_ACCESS__INIT;
+    command.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER;
+    command.alter_user = body;
+    submit(c, &command);
+    body->administrators = NULL;
+}
+
+static bool check_credential(struct change *c, const struct credential_change *credential)
+{
+    const char *mechanism = scram_mechanism_name(credential->mechanism);
+    if (mechanism == NULL)
+        reject(c, ERR_UNSUPPORTED_MECHANISM, "the mechanism must be SCRAM-SHA-256 or SCRAM-SHA-512");
+    else if (credential->remove)
+        return true;
+    else if (credential->iterations < SCRAM_ITERATIONS_MIN || credential->iterations > SCRAM_ITERATIONS_MAX)
+        reject(c, ERR_INVALID_CREDENTIAL, "the number of iterations must be between %d and %d",
+               SCRAM_ITERATIONS_MIN, SCRAM_ITERATIONS_MAX);
+    else if (credential->salt_size == 0 || credential->salt_size > SCRAM_SALT_MAX)
+        reject(c, ERR_INVALID_CREDENTIAL, "the salt must have 1 to %d bytes", SCRAM_SALT_MAX);
+    else if (credential->salted_password_size != scram_key_size(credential->mechanism))
+        reject(c, ERR_INVALID_CREDENTIAL, "a salted password for %s must have %zu bytes", mechanism,
+               scram_key_size(credential->mechanism));
+    else
+        return true;
+    return false;
+}
+
+/* Returns true if the changes are valid, which implies that there are at most SCRAM_MECHANISMS of them.
+ * Otherwise rejects the call. */
+static bool check_credentials(struct change *c, const struct credential_change *changes, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (!check_credential(c, &changes[i]))
+            return false;
+        for (size_t k = 0; k < i; k++) {
+            if (changes[k].mechanism == changes[i].mechanism) {
+                reject(c, ERR_EXISTS, "the request changes the user's %s credential twice",
+                       scram_mechanism_name(changes[i].mechanism));
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+static struct scram_verifier verifier_of(const struct credential_change *credential)
+{
+    struct scram_verifier verifier = {.mechanism = credential->mechanism,
+                                      .iterations = credential->iterations,
+                                      .salt_size = credential->salt_size};
+    memcpy(verifier.salt, credential->salt, credential->salt_size);
+    scram_verifier_set_keys(&verifier, credential->salted_password);
+    return verifier;
+}
+
+void admin_alter_user(const struct session *session, struct admin_req *req, const char *name,
+                      enum user_condition condition, const struct credential_change *changes, size_t count,
+                      admin_cb cb)
+{
+    struct change *c = begin(session, req, ACL_ALTER,
+                             condition == USER_MUST_BE_NEW ? "create-user" : "alter-user", "user", cb);
+    if (c == NULL)
+        return;
+    append(c->name, "%s", name);
+    if (!check_credentials(c, changes, count))
+        return;
+    struct scram_verifier verifiers[SCRAM_MECHANISMS];
+    Flotilla__VerifierRecord records[SCRAM_MECHANISMS], *set[SCRAM_MECHANISMS];
+    uint32_t remove[SCRAM_MECHANISMS];
+    Flotilla__AlterUser body = FLOTILLA__ALTER_USER__INIT;
+    body.set = set;
+    body.remove = remove;
+    body.must_be_new = condition == USER_MUST_BE_NEW;
+    body.must_exist = condition == USER_MUST_EXIST;
+    for (size_t i = 0; i < count; i++) {
+        append(c->detail, "%s%s %s", i > 0 ? ", " : "", changes[i].remove ? "remove" : "set",
+               scram_mechanism_name(changes[i].mechanism));
+        if (changes[i].remove) {
+            remove[body.n_remove++] = changes[i].mechanism;
+        } else {
+            verifiers[i] = verifier_of(&changes[i]);
+            records[i] = verifier_encode(&verifiers[i]);
+            set[body.n_set++] = &records[i];
+        }
+    }
+    submit_user(c, &body);
+}
+
+void admin_delete_user(const struct session *session, struct admin_req *req, const char *name, admin_cb cb)
+{
+    struct change *c = begin(session, req, ACL_ALTER, "delete-user", "user", cb);
+    if (c == NULL)
+        return;
+    append(c->name, "%s", name);
+    Flotilla__AlterUser body = FLOTILLA__ALTER_USER__INIT;
+    body.remove_all = true;
+    submit_user(c, &body);
+}
+
+struct user_listing {
+    const struct service *service;
+    void (*each)(void *data, const struct user_view *user);
+    void *data;
+};
+
+static void list_user(void *data, const struct user_meta *user)
+{
+    const struct user_listing *listing = data;
+    struct user_view view = {.name = user->name,
+                             .is_super_user = authorize_is_super_user(listing->service, user->name)};
+    for (unsigned i = 0; i < SCRAM_MECHANISMS; i++)
+        view.iterations[i] = user->verifiers[i].iterations;
+    listing->each(listing->data, &view);
+}
+
+int admin_describe_users(const struct session *session, const char *name,
+                         void (*each)(void *data, const struct user_view *user), void *data)
+{
+    int status = check_call(session, ACL_DESCRIBE);
+    if (status != 0)
+        return status;
+    const struct metadata *m = view_metadata(session->service);
+    struct user_listing listing = {session->service, each, data};
+    if (name == NULL) {
+        metadata_each_user(m, list_user, &listing);
+        return 0;
+    }
+    const struct user_meta *user = metadata_user(m, name);
+    if (user == NULL)
+        return ERR_NOT_FOUND;
+    list_user(&listing, user);
+    return 0;
+}
+
+/* ---- ACLs ---- */
+
+int admin_check_acl(const struct acl *rule, char *message, size_t message_size)
+{
+    const char *fault = acl_check(rule);
+    if (fault == NULL)
+        return 0;
+    snprintf(message, message_size, "%s", fault);
+    return ERR_INVALID_ARGUMENT;
+}
+
+struct rule_records {
+    Flotilla__AclList list;
+    Flotilla__AclRecord *items;
+};
+
+static void encode_rule(void *data, const struct acl *rule)
+{
+    struct rule_records *records = data;
+    size_t i = records->list.n_rules++;
+    records->items[i] = acl_encode(rule);
+    records->list.rules[i] = &records->items[i];
+}
+
+static void submit_rules(struct change *c, bool creates)
+{
+    size_t capacity = acl_table_count(c->rules) + 1;
+    struct rule_records records = {FLOTILLA__ACL_LIST__INIT, memory_alloc(capacity * sizeof(*records.items))};
+    records.list.rules = memory_alloc(capacity * sizeof(*records.list.rules));
+    acl_table_each(c->rules, NULL, encode_rule, &records);
+    Flotilla__ChangeAccess command = FLOTILLA__CHANGE_ACCESS__INIT;
+    if (creates) {
+        command.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_CREATE_ACLS;
+        command.create_acls = &records.list;
+    } else {
+        command.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_DELETE_ACLS;
+        command.delete_acls = &records.list;
+    }
+    submit(c, &command);
+    free(records.list.rules);
+    free(records.items);
+}
+
+void admin_create_acls(const struct session *session, struct admin_req *req, const struct acl *rules,
+                       size_t count, admin_cb cb)
+{
+    struct change *c = begin(session, req, ACL_ALTER, "create-acl", "acl", cb);
+    if (c == NULL)
+        return;
+    if (count > ACLS_PER_CHANGE_MAX) {
+        reject(c, ERR_TOO_LARGE, "the request has %zu rules, allowed: at most %d; split it", count,
+               ACLS_PER_CHANGE_MAX);
+        return;
+    }
+    for (size_t i = 0; i < count; i++) {
+        const char *fault = acl_check(&rules[i]);
+        if (fault != NULL) {
+            reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
+            return;
+        }
+    }
+    c->rules = acl_table_create();
+    for (size_t i = 0; i < count; i++)
+        acl_table_add(c->rules, &rules[i]);
+    submit_rules(c, true);
+}
+
+struct selection {
+    struct acl_table *rules; /* The first ACLS_PER_CHANGE_MAX rules. */
+    size_t count;
+};
+
+static void select_rule(void *data, const struct acl *rule)
+{
+    struct selection *selection = data;
+    if (++selection->count <= ACLS_PER_CHANGE_MAX)
+        acl_table_add(selection->rules, rule);
+}
+
+void admin_delete_acls(const struct session *session, struct admin_req *req, const struct acl *filter,
+                       void (*deleted)(struct admin_req *req, const struct acl *rule), admin_cb cb)
+{
+    struct change *c = begin(session, req, ACL_ALTER, "delete-acl", "acl", cb);
+    if (c == NULL)
+        return;
+    const char *fault = acl_check_filter(filter);
+    if (fault != NULL) {
+        reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
+        return;
+    }
+    /* Outdated metadata would select too few rules, and the call would report a revocation that is
+     * incomplete. */
+    if (!view_is_current(session->service)) {
+        reject(c, ERR_NOT_READY,
+               "this node may not know all ACLs at the moment; try again or use another node");
+        return;
+    }
+    struct selection selection = {acl_table_create(), 0};
+    acl_table_each(metadata_acls(view_metadata(session->service)), filter, select_rule, &selection);
+    if (selection.count > ACLS_PER_CHANGE_MAX) {
+        acl_table_destroy(selection.rules);
+        reject(c, ERR_TOO_LARGE, "the filter selects %zu rules, allowed: at most %d; use a narrower filter",
+               selection.count, ACLS_PER_CHANGE_MAX);
+        return;
+    }
+    c->rules = selection.rules;
+    c->deleted = deleted;
+    submit_rules(c, false);
+}
+
+int admin_describe_acls(const struct session *session, const struct acl *filter,
+                        void (*each)(void *data, const struct acl *rule), void *data)
+{
+    int status = check_call(session, ACL_DESCRIBE);
+    if (status != 0)
+        return status;
+    if (filter != NULL && acl_check_filter(filter) != NULL)
+        return ERR_INVALID_ARGUMENT;
+    acl_table_each(metadata_acls(view_metadata(session->service)), filter, each, data);
+    return 0;
+}
+
+/* ---- quotas ---- */
+
+static void append_scope(char text[TEXT_SIZE], const char *label, enum quota_scope scope, const char *name)
+{
+    if (scope != QUOTA_UNUSED)
+        append(text, "%s%s=%s", text[0] != '\0' ? " " : "", label, scope == QUOTA_NAMED ? name : "<default>");
+}
+
+void admin_alter_quota(const struct session *session, struct admin_req *req,
+                       const struct quota_entity *entity, const struct quota_change *change, admin_cb cb)
+{
+    struct change *c = begin(session, req, ACL_ALTER_CONFIGS, "alter-quota", "quota", cb);
+    if (c == NULL)
+        return;
+    const char *fault = quota_check(entity);
+    if (fault != NULL) {
+        reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
+        return;
+    }
+    append_scope(c->name, "user", entity->user_scope, entity->user);
+    append_scope(c->name, "client-id", entity->client_id_scope, entity->client_id);
+    struct quota_meta quota = {.entity = *entity};
+    for (unsigned kind = 0; kind < QUOTA_KINDS; kind++) {
+        if (!change->changes[kind])
+            continue;
+        quota.bytes_per_s[kind] = change->bytes_per_s[kind];
+        append(c->detail, "%s%s=%" PRIu64, c->detail[0] != '\0' ? " " : "",
+               kind == QUOTA_PRODUCE ? "produce" : "fetch", change->bytes_per_s[kind]);
+    }
+    Flotilla__QuotaRecord record = quota_encode(&quota);
+    Flotilla__AlterQuota body = FLOTILLA__ALTER_QUOTA__INIT;
+    body.quota = &record;
+    body.changes_produce = change->changes[QUOTA_PRODUCE];
+    body.changes_fetch = change->changes[QUOTA_FETCH];
+    Flotilla__ChangeAccess command = FLOTILLA__CHANGE_ACCESS__INIT;
+    command.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_QUOTA;
+    command.alter_quota = &body;
+    submit(c, &command);
+}
+
+int admin_describe_quotas(const struct session *session,
+                          void (*each)(void *data, const struct quota_meta *quota), void *data)
+{
+    int status = check_call(session, ACL_DESCRIBE_CONFIGS);
+    if (status == 0)
+        metadata_each_quota(view_metadata(session->service), each, data);
+    return status;
+}
