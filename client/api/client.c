@@ -100,6 +100,20 @@ static int add_bootstrap_list(struct driver *driver, const char *list, char *err
 
 /* ---- client lifecycle ---- */
 
+static int start_driver(struct flotilla_client *client, const struct flotilla_options *options, char *error,
+                        size_t error_size)
+{
+    struct client_security security;
+    char message[2 * OPTION_PATH_SIZE] = "";
+
+    const char *problem = client_security_from(&security, options);
+    int rc = problem != NULL
+                 ? ERR_INVALID_ARGUMENT
+                 : driver_create(&client->driver, &client->settings, &security, message, sizeof(message));
+    client_security_wipe(&security);
+    return client_error(error, error_size, rc, "%s", problem != NULL ? problem : message);
+}
+
 int flotilla_client_create(struct flotilla_client **out, const char *bootstrap,
                            const struct flotilla_options *options, char *error, size_t error_size)
 {
@@ -109,10 +123,10 @@ int flotilla_client_create(struct flotilla_client **out, const char *bootstrap,
     if (client == NULL)
         return client_error(error, error_size, ERR_OUT_OF_MEMORY, "out of memory");
     client_settings_from(&client->settings, options);
-    int rc = driver_create(&client->driver, &client->settings);
+    int rc = start_driver(client, options, error, error_size);
     if (rc != 0) {
         free(client);
-        return client_error(error, error_size, rc, "cannot start the client: %s", error_text(rc));
+        return rc;
     }
     rc = add_bootstrap_list(client->driver, bootstrap != NULL ? bootstrap : "", error, error_size);
     if (rc != 0) {

@@ -1,5 +1,6 @@
 /* Entry point of the flotilla program: finds the sub-command and runs it. */
 #include "client/cli/commands/commands.h"
+#include "client/cli/util/connect.h"
 #include "client/cli/util/interrupt.h"
 #include "client/cli/util/man.h"
 
@@ -18,7 +19,8 @@ static void print_overview(FILE *out)
         out,
         "\n`flotilla COMMAND --help` shows a command's options with examples. Commands that connect to a "
         "cluster take\n"
-        "--bootstrap HOST:PORT,... or FLOTILLA_BOOTSTRAP from the environment (default 127.0.0.1:9192).\n\n"
+        "--bootstrap HOST:PORT,... or FLOTILLA_BOOTSTRAP from the environment (default 127.0.0.1:9192).\n"
+        "`flotilla help connection` describes the options for TLS and login.\n\n"
         "Exit status: 0 success; 1 rejected or failed; 2 invalid command line; 3 no node responded;\n4 lost, "
         "duplicated, reordered or corrupt data found; 5 cluster unhealthy; 130 interrupted.\n");
 }
@@ -122,6 +124,10 @@ static int run_help(int argc, char **argv)
     const struct cli_command *command = find_command(argc, argv, &words);
     if (command != NULL) {
         return command->run(command, 2, arguments);
+    }
+    if (argc == 1 && strcmp(argv[0], "connection") == 0) {
+        fputs(cli_connection_help, stdout);
+        return CLI_OK;
     }
     return argc == 1 && print_group(argv[0]) ? CLI_OK : unknown_command(argc, argv);
 }

@@ -208,6 +208,21 @@ static int call_check_topic(struct core *core, struct core_call *call)
     return rc;
 }
 
+/* Returns an access error if that is why the call cannot be sent, otherwise 0. */
+static int call_check_access(struct core *core, struct core_call *call)
+{
+    const struct core_endpoint *target =
+        call->options.target == CORE_NODE
+            ? call_target_endpoint(core, call)
+            : core_last_leader(core, call->leader_topic, call->leader_partition);
+    const char *message;
+
+    int rc = core_access_error(core, call->topic, target, &message);
+    if (rc != 0)
+        snprintf(call->message, sizeof(call->message), "%s", message);
+    return rc;
+}
+
 /* Sends the request if its target is reachable. Returns 0, or an error that ends the call. */
 static int call_try(struct core *core, struct core_call *call)
 {
@@ -215,11 +230,12 @@ static int call_try(struct core *core, struct core_call *call)
     int rc = grace_expired ? call_check_node(core, call) : 0;
     if (rc == 0)
         rc = call_check_topic(core, call);
-    if (rc != 0)
-        return rc != ERR_INTERRUPTED ? rc : 0;
-    struct core_endpoint *e = call_endpoint(core, call);
-    if (e != NULL)
-        call_send(call, e);
+    if (rc != 0 && rc != ERR_INTERRUPTED)
+        return rc;
+    struct core_endpoint *e = rc == 0 ? call_endpoint(core, call) : NULL;
+    if (e == NULL)
+        return call_check_access(core, call);
+    call_send(call, e);
     return 0;
 }
 

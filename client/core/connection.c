@@ -2,6 +2,10 @@
 #include "client/core/connection.h"
 #include <stdarg.h>
 
+/* Limit on a TLS handshake beyond the connect timeout. A node rate-limits handshakes, so a client that
+ * started again after a short timeout would only add to its work. */
+enum { SLOW_HANDSHAKE_MS = 10000 };
+
 static void endpoint_on_timer(struct core *core, struct core_timer *timer);
 
 static void on_hello(struct core *core, struct core_request *request, int status,
@@ -20,6 +24,7 @@ void core_endpoint_init(struct core *core, struct core_endpoint *e, const char *
     e->timer.cb = endpoint_on_timer;
     e->hello.done = on_hello;
     e->ping.done = core_request_ignore;
+    core_login_init(e);
     TAILQ_INIT(&e->out);
     core->endpoints[core->endpoint_count++] = e;
 }
@@ -27,6 +32,7 @@ void core_endpoint_init(struct core *core, struct core_endpoint *e, const char *
 void core_endpoint_close(struct core_endpoint *e)
 {
     core_timer_clear(&e->core->timers, &e->timer);
+    core_timer_clear(&e->core->timers, &e->renewal);
     core_output_reset(e, ERR_CANCELED);
     core_input_reset(e);
     core_requests_reset(e);
@@ -48,7 +54,7 @@ static void endpoint_connect(struct core_endpoint *e)
     e->wanted = false;
     core->totals.connects++;
     e->first_correlation = e->next_correlation = 1;
-    e->resolving = e->has_next_address = e->slow = false;
+    e->resolving = e->has_next_address = e->securing = e->slow = false;
     endpoint_start_connect_timer(e);
     core->io.connect(core->io.data, e->number, e->host, e->port);
 }
@@ -87,6 +93,31 @@ void core_connecting(struct core *core, uint32_t connection, bool has_next_addre
     endpoint_start_connect_timer(e);
 }
 
+void core_securing(struct core *core, uint32_t connection)
+{
+    struct core_endpoint *e = core->endpoints[connection];
+
+    core_connecting(core, connection, false);
+    e->securing = true;
+    e->slow = false;
+}
+
+void core_tls_failed(struct core *core, uint32_t connection, const char *reason)
+{
+    struct core_endpoint *e = core->endpoints[connection];
+
+    core_endpoint_fail(e, e->state == ENDPOINT_READY ? ERR_CONNECTION_LOST : ERR_TLS, "%s", reason);
+    core_run(core);
+}
+
+void core_endpoint_await_handshake(struct core_endpoint *e)
+{
+    struct core *core = e->core;
+
+    core_timer_set(&core->timers, &e->timer,
+                   core->now + (uint64_t)core->settings.request_timeout_ms * CORE_MS);
+}
+
 void core_connected(struct core *core, uint32_t connection)
 {
     struct core_endpoint *e = core->endpoints[connection];
@@ -99,7 +130,7 @@ void core_connected(struct core *core, uint32_t connection)
     e->received_ns = core->now;
     e->view = 0;
     core_input_begin(e);
-    core_timer_set(&core->timers, &e->timer, core->now + (uint64_t)s->request_timeout_ms * CORE_MS);
+    core_endpoint_await_handshake(e);
     hello.min_version = FRAME_PROTOCOL_MIN;
     hello.max_version = FRAME_PROTOCOL_MAX;
     hello.client_id = (char *)s->client_id;
@@ -131,13 +162,21 @@ static void on_hello(struct core *core, struct core_request *request, int status
         core_endpoint_fail(e, ERR_NODE_MISMATCH, "is node %u, not node %u", hello->node_id, e->node_id);
         return;
     }
+    core_log(core, FLOTILLA_LOG_DEBUG, "msg=connected node=%u address=%s:%u", hello->node_id, e->host,
+             e->port);
+    core_login_begin(e, hello);
+}
+
+void core_endpoint_ready(struct core_endpoint *e)
+{
+    struct core *core = e->core;
+
     e->state = ENDPOINT_READY;
+    e->rejection = 0;
     e->connection = ++core->connections_made;
     e->failing_since_ns = 0;
     core_timer_clear(&core->timers, &e->timer);
     core_endpoint_watch_liveness(e);
-    core_log(core, FLOTILLA_LOG_DEBUG, "msg=connected node=%u address=%s:%u", hello->node_id, e->host,
-             e->port);
     core_metadata_on_ready(core, e);
     core_wake_all(core);
 }
@@ -152,12 +191,15 @@ static void endpoint_lost(struct core_endpoint *e, int status)
         e->failing_since_ns = core->now;
         core_metadata_invalidate(core);
     }
-    e->retry_ns = core->now + core_backoff_ns(core, e->failing_since_ns);
+    bool is_new_rejection = core_error_is_rejection(status) && status != e->rejection;
+    e->retry_ns = core->now + core_access_on_failure(e, status);
     e->subscriptions = 0;
-    core_log(core, is_first ? FLOTILLA_LOG_WARNING : FLOTILLA_LOG_DEBUG,
+    core_timer_clear(&core->timers, &e->renewal);
+    core_log(core, is_first || is_new_rejection ? FLOTILLA_LOG_WARNING : FLOTILLA_LOG_DEBUG,
              "msg=\"connection lost\" node=%u address=%s:%u error=%s reason=\"%s\"", e->node_id, e->host,
              e->port, error_name(status), e->reason);
-    core_requests_fail(e, status);
+    /* A rejected renewal says nothing about the other requests in flight, which may have taken effect. */
+    core_requests_fail(e, e->rejection != 0 ? ERR_CONNECTION_LOST : status);
     core_wake_all(core);
 }
 
@@ -180,7 +222,11 @@ void core_disconnected(struct core *core, uint32_t connection, int reason)
 {
     struct core_endpoint *e = core->endpoints[connection];
     bool was_closing = e->state == ENDPOINT_CLOSING;
-    bool was_in_handshake = e->state == ENDPOINT_HANDSHAKE;
+    const char *phase = e->state == ENDPOINT_HANDSHAKE
+                            ? " during the handshake (a node's client port is 9192 by default)"
+                        : e->state == ENDPOINT_CONNECTING && e->securing
+                            ? " during the TLS handshake (check that this port uses TLS)"
+                            : "";
 
     if (reason == 0)
         reason = ERR_CLOSED;
@@ -190,8 +236,7 @@ void core_disconnected(struct core *core, uint32_t connection, int reason)
     core_input_reset(e);
     if (!was_closing) {
         snprintf(e->reason, sizeof(e->reason), "%s%s",
-                 reason == ERR_NOT_FOUND ? "cannot resolve the host name" : error_text(reason),
-                 was_in_handshake ? " during the handshake (a node's client port is 9192 by default)" : "");
+                 reason == ERR_NOT_FOUND ? "cannot resolve the host name" : error_text(reason), phase);
         endpoint_lost(e, reason);
     } else {
         core_wake_all(core);
@@ -257,6 +302,13 @@ static void endpoint_on_connect_timeout(struct core_endpoint *e)
 
     if (e->resolving) {
         snprintf(e->reason, sizeof(e->reason), "name resolution takes more than %lld ms", timeout_ms);
+    } else if (e->securing && !e->slow) {
+        snprintf(e->reason, sizeof(e->reason), "the TLS handshake takes more than %lld ms", timeout_ms);
+        core_timer_set(&core->timers, &e->timer, core->now + SLOW_HANDSHAKE_MS * CORE_MS);
+    } else if (e->securing) {
+        core_endpoint_fail(e, ERR_UNREACHABLE, "no TLS handshake within %lld ms",
+                           timeout_ms + SLOW_HANDSHAKE_MS);
+        return;
     } else if (e->has_next_address) {
         snprintf(e->reason, sizeof(e->reason), "no connection within %lld ms; trying the next address",
                  timeout_ms);

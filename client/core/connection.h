@@ -1,9 +1,18 @@
-/* Declares the functions that connection.c, output.c and input.c share. The rest of the client core uses the
- * connection interface in internal.h. */
+/* Declares the functions that connection.c, login.c, output.c and input.c share. The rest of the client core
+ * uses the connection interface in internal.h. */
 #ifndef CLIENT_CORE_CONNECTION_H
 #define CLIENT_CORE_CONNECTION_H
 
 #include "client/core/internal.h"
+
+/* Gives the node request.timeout.ms for its next response during the handshake. */
+void core_endpoint_await_handshake(struct core_endpoint *e);
+/* Ends the handshake, and lets requests use the connection. */
+void core_endpoint_ready(struct core_endpoint *e);
+
+void core_login_init(struct core_endpoint *e);
+/* Continues the handshake after HELLO. It ends with core_endpoint_ready or a failed connection. */
+void core_login_begin(struct core_endpoint *e, const Flotilla__HelloResponse *hello);
 
 /* Drops all queued frames and passes `status` to their `sent` callbacks. */
 void core_output_reset(struct core_endpoint *e, int status);

@@ -31,6 +31,12 @@ static void on_statistics_timer(struct core *core, struct core_timer *timer)
     core_timer_set(&core->timers, timer, core->now + statistics_interval(core));
 }
 
+static void on_wake_timer(struct core *core, struct core_timer *timer)
+{
+    (void)timer;
+    core_wake_all(core);
+}
+
 void core_statistics(const struct core *core, struct flotilla_statistics *out)
 {
     *out = core->totals;
@@ -55,6 +61,7 @@ struct core *core_create(const struct client_settings *settings, const struct co
     TAILQ_INIT(&core->producers);
     TAILQ_INIT(&core->consumers);
     core_metadata_init(core);
+    core->wake_timer.cb = on_wake_timer;
     core->statistics_timer.cb = on_statistics_timer;
     if (settings->statistics_cb != NULL)
         core_timer_set(&core->timers, &core->statistics_timer, now_ns + statistics_interval(core));
@@ -70,8 +77,11 @@ void core_destroy(struct core *core)
         free(core->endpoints[i]);
     }
     core_timer_clear(&core->timers, &core->statistics_timer);
+    core_timer_clear(&core->timers, &core->wake_timer);
     core_timers_close(&core->timers);
     arena_close(&core->arena);
+    client_security_wipe(&core->security);
+    explicit_bzero(&core->key_cache, sizeof(core->key_cache));
     free(core);
 }
 
@@ -82,6 +92,11 @@ bool core_add_bootstrap(struct core *core, const char *host, uint16_t port)
     struct core_endpoint *e = core_alloc(sizeof(*e));
     core_endpoint_init(core, e, host, port, 0);
     return true;
+}
+
+void core_set_security(struct core *core, const struct client_security *security)
+{
+    core->security = *security;
 }
 
 void core_stop(struct core *core)
@@ -153,6 +168,12 @@ void core_wake_all(struct core *core)
     core_calls_wake(core);
     core_producers_wake(core);
     core_consumers_wake(core);
+}
+
+void core_wake_after_denial(struct core *core)
+{
+    if (core->wake_timer.heap_index == 0)
+        core_timer_set(&core->timers, &core->wake_timer, core->now + CORE_DENIAL_MS * CORE_MS);
 }
 
 static void announce_output(struct core *core)

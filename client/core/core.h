@@ -9,7 +9,7 @@
  * A driver calls core_advance with the current time before every other input, and afterwards sleeps until
  * core_deadline. All functions must be called on the driver's thread; only accumulators and inboxes are
  * shared with application threads. The core calls the driver only through struct core_io, whose functions
- * must not call the core, except as noted for core_resolving and core_connecting. */
+ * must not call the core, except core_log and as noted for core_resolving and core_connecting. */
 #ifndef CLIENT_CORE_CORE_H
 #define CLIENT_CORE_CORE_H
 
@@ -52,6 +52,12 @@ struct core_io {
      * requests elsewhere, so a late delivery could apply an old offset commit after a newer one. The driver
      * must call core_disconnected once it no longer uses memory from core_output. */
     void (*close)(void *data, uint32_t connection);
+    /* Fills `out` with unpredictable bytes for a SCRAM nonce. May be NULL if the client does not use SCRAM.
+     */
+    void (*random)(void *data, void *out, size_t size);
+    /* Reads a password or token file into `out`. Returns the length, or an error such as ERR_TOO_LARGE. May
+     * be NULL if the options name no such file. */
+    int (*read_secret)(void *data, const char *path, char *out, size_t size);
 };
 
 /* Creates a core with copies of `settings` and `io`. Never returns NULL. */
@@ -63,6 +69,10 @@ void core_destroy(struct core *core);
 /* Adds a bootstrap address; do this before the first call. Returns false if there are too many addresses or
  * the host name is too long. */
 bool core_add_bootstrap(struct core *core, const char *host, uint16_t port);
+/* Makes the core log in on every connection with a copy of `security`, which client_security_from has
+ * accepted. Call it before the first call. If `security->tls` is set, the driver must encrypt the
+ * connections. */
+void core_set_security(struct core *core, const struct client_security *security);
 /* Ends all calls with ERR_CANCELED and prevents new connections. */
 void core_stop(struct core *core);
 const struct client_settings *core_settings(const struct core *core);
@@ -75,7 +85,12 @@ void core_advance(struct core *core, uint64_t now_ns);
  * `connect`. The connect timeout does not apply during name resolution. Each address gets a full timeout. */
 void core_resolving(struct core *core, uint32_t connection);
 void core_connecting(struct core *core, uint32_t connection, bool has_next_address);
+/* Reports that the TLS handshake has begun. core_connected follows when it has succeeded. */
+void core_securing(struct core *core, uint32_t connection);
 void core_connected(struct core *core, uint32_t connection);
+/* Reports a TLS failure that another attempt would repeat, such as an untrusted certificate. The core closes
+ * the connection. */
+void core_tls_failed(struct core *core, uint32_t connection, const char *reason);
 /* Reports the end of a connection or attempt. `reason` is 0 for an orderly close, ERR_NOT_FOUND if the host
  * name did not resolve, or another error such as ERR_CONNECTION_REFUSED. */
 void core_disconnected(struct core *core, uint32_t connection, int reason);
@@ -122,6 +137,10 @@ struct core_call_options {
 void core_call(struct core *core, const struct core_call_options *options);
 
 void *core_alloc(size_t size); /* Returns zeroed memory. Aborts if memory is exhausted. */
+
+/* Passes a key=value message to the application's log callback, if there is one. */
+void core_log(struct core *core, enum flotilla_log_level level, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
 
 /* Copies the current counters to `out`. */
 void core_statistics(const struct core *core, struct flotilla_statistics *out);

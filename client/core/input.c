@@ -57,8 +57,9 @@ static void dispatch_error(struct core_endpoint *e, const struct core_frame *fra
         dispatch_unknown_request(e, frame);
         return;
     }
-    core_endpoint_fail(e, ERR_CONNECTION_LOST, "the node closed the connection: %s: %s",
-                       error_name(status->error), status->message);
+    bool is_rejection = e->state == ENDPOINT_HANDSHAKE && core_error_is_rejection(status->error);
+    core_endpoint_fail(e, is_rejection ? status->error : ERR_CONNECTION_LOST,
+                       "the node closed the connection: %s: %s", error_name(status->error), status->message);
 }
 
 static void dispatch(struct core_endpoint *e, const unsigned char *data, const struct frame_head *head,
@@ -117,11 +118,24 @@ static void input_begin_large(struct core_endpoint *e, const unsigned char *at, 
     e->large_used = used;
 }
 
+/* Returns true if the response to HELLO is a TLS alert, which is shorter than a frame head. Read as a frame
+ * length, its first bytes exceed 64 KiB, and the response to HELLO is never that large. */
+static bool input_is_tls_alert(const struct core_endpoint *e)
+{
+    enum { TLS_ALERT = 21, TLS_MAJOR = 3, TLS_MINOR_MAX = 4 };
+
+    return e->hello.endpoint != NULL && e->input_used >= 3 && e->input[0] == TLS_ALERT &&
+           e->input[1] == TLS_MAJOR && e->input[2] >= 1 && e->input[2] <= TLS_MINOR_MAX;
+}
+
 static void input_parse_small(struct core_endpoint *e)
 {
     size_t at = 0;
     struct frame_head head;
 
+    if (input_is_tls_alert(e))
+        core_endpoint_fail(e, ERR_TLS,
+                           "this port requires TLS: turn TLS on and provide the cluster's CA certificate");
     while (endpoint_is_open(e) && e->input_used - at >= FRAME_HEAD_SIZE) {
         const unsigned char *frame = e->input + at;
         size_t available = e->input_used - at;

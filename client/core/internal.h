@@ -5,6 +5,7 @@
 
 #include "client/core/buffer.h"
 #include "client/core/core.h"
+#include "client/core/sasl.h"
 #include "client/core/timer.h"
 #include "proto/arena.h"
 #include "proto/client.pb-c.h"
@@ -24,6 +25,8 @@ enum {
     CORE_BACKOFF_MAX_MS = 100,
     /* How long a topic or partition must be missing before the application gets an error. */
     CORE_TOPIC_GRACE_MS = 1000,
+    /* How long the client relies on a denial before it asks the cluster again. */
+    CORE_DENIAL_MS = 1000,
 };
 
 /* ---- connection.c, output.c, input.c: connections, requests, framing ---- */
@@ -55,7 +58,7 @@ TAILQ_HEAD(core_out_list, core_out);
 enum core_endpoint_state {
     ENDPOINT_IDLE,       /* Not connected. The next attempt may start at retry_ns. */
     ENDPOINT_CONNECTING, /* Waiting for the driver to connect. */
-    ENDPOINT_HANDSHAKE,  /* Waiting for the response to HELLO. */
+    ENDPOINT_HANDSHAKE,  /* Waiting for the response to HELLO, or logging in. */
     ENDPOINT_READY,
     ENDPOINT_CLOSING, /* Waiting for the driver to call core_disconnected. */
 };
@@ -76,11 +79,16 @@ struct core_endpoint {
     bool wanted;           /* Connect as soon as the backoff ends. */
     bool resolving;        /* While CONNECTING: the driver is resolving the host name. */
     bool has_next_address; /* While CONNECTING: the host has another address to try. */
+    bool securing;         /* While CONNECTING: the TLS handshake has begun. */
     bool slow;             /* While CONNECTING: the attempt continues beyond the connect timeout. */
     /* Start of the current series of failures, or 0 after a successful handshake. */
     uint64_t failing_since_ns;
     uint64_t retry_ns;
     char reason[CORE_MESSAGE_SIZE]; /* Description of the last failure. */
+    /* The error with which TLS or the login failed in the last attempt, or 0. See access.c. */
+    int rejection;
+    uint64_t rejected_since_ns;                /* Start of the current series of rejections. */
+    char rejection_message[CORE_MESSAGE_SIZE]; /* The address and `reason`, for the application. */
     /* Drives the backoff, the connect and handshake timeouts, and the liveness check. */
     struct core_timer timer;
 
@@ -101,6 +109,9 @@ struct core_endpoint {
     size_t large_used;
 
     struct core_request hello;
+    struct core_request authenticate;
+    struct sasl_exchange exchange;
+    struct core_timer renewal; /* Fires when the session must be renewed by another login. */
     struct core_request ping;
     struct core_request metadata;
     /* Token that identifies the node's last metadata response, so the node can omit unchanged metadata. 0
@@ -167,7 +178,8 @@ struct core_topic {
     /* When a node first reported that the topic is unknown or cannot be created, or 0 if it is not missing.
      */
     uint64_t missing_since_ns;
-    int missing_error;                       /* The error in the latest such report. */
+    /* The error in the latest such report, or a denial, which leaves `missing_since_ns` at 0. */
+    int missing_error;
     char missing_message[CORE_MESSAGE_SIZE]; /* The message for the application, including the topic name. */
     uint64_t refreshed_ns; /* When a node with up-to-date metadata last reported on this topic. */
     uint32_t partition_count;
@@ -238,8 +250,28 @@ const char *core_describe_partition(struct core *core, const struct core_topic *
  * `out`. */
 const char *core_describe_unreachable_leader(struct core *core, const struct core_topic *topic,
                                              uint32_t partition, char *out, size_t size);
+/* Returns the endpoint of the partition's last known leader, or NULL. `topic` may be NULL. */
+const struct core_endpoint *core_last_leader(struct core *core, const struct core_topic *topic,
+                                             uint32_t partition);
 /* Describes why no node is reachable. Returns `out`. */
 const char *core_describe_unreachable(const struct core *core, char *out, size_t size);
+
+/* ---- access.c: rejected connections and denied requests ---- */
+
+/* Returns true for the errors of the authorizer, such as ERR_TOPIC_DENIED. */
+bool core_error_is_denial(int error);
+/* Returns true for the errors with which TLS or a login fails. */
+bool core_error_is_rejection(int error);
+/* Returns true for both kinds. They are reported immediately, but an administrator can remove their cause, so
+ * they never end a producer or consumer. */
+bool core_error_is_access(int error);
+/* Checks whether an operation that cannot be sent should fail instead of waiting. `topic` and `target` are
+ * the topic and node that it needs; each may be NULL. Returns 0, or an access error and its `message`, which
+ * is valid until the core's next input. */
+int core_access_error(const struct core *core, const struct core_topic *topic,
+                      const struct core_endpoint *target, const char **message);
+/* Records the result of a failed attempt or connection. Returns the delay before the next attempt. */
+uint64_t core_access_on_failure(struct core_endpoint *e, int status);
 
 /* ---- core.c ---- */
 
@@ -257,6 +289,8 @@ TAILQ_HEAD(core_consumer_list, core_consumer);
 
 struct core {
     struct client_settings settings;
+    struct client_security security;
+    struct sasl_key_cache key_cache;
     struct core_io io;
     uint64_t now;
     uint64_t random;
@@ -275,6 +309,7 @@ struct core {
     unsigned rotation;
     struct flotilla_statistics totals; /* Cumulative counters. core_statistics adds the gauges. */
     struct core_timer statistics_timer;
+    struct core_timer wake_timer; /* See core_wake_after_denial. */
 };
 
 void core_work_queue(struct core *core, struct core_work *work);
@@ -282,10 +317,10 @@ void core_work_cancel(struct core *core, struct core_work *work);
 /* Queues the work of all calls, producers and consumers. It is called when a connection opens or closes and
  * when metadata arrives. */
 void core_wake_all(struct core *core);
+/* Schedules core_wake_all within CORE_DENIAL_MS, for a caller that retries after an access error. */
+void core_wake_after_denial(struct core *core);
 void core_run(struct core *core);
 uint64_t core_random(struct core *core);
-void core_log(struct core *core, enum flotilla_log_level level, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
 /* Returns the delay before the next retry: a quarter of the time since `failing_since_ns`, limited by
  * CORE_BACKOFF_MIN_MS and CORE_BACKOFF_MAX_MS. The backoff therefore extends an outage such as an election by
  * about a quarter at most. */

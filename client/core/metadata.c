@@ -195,7 +195,9 @@ static void topic_mark_missing(struct core *core, struct core_topic *topic, cons
         snprintf(topic->missing_message, sizeof(topic->missing_message), "topic %s: %s", topic->name, reason);
     topic->missing_error = status->error;
     topic->known = false;
-    if (topic->missing_since_ns == 0)
+    if (core_error_is_denial(status->error))
+        topic->missing_since_ns = 0;
+    else if (topic->missing_since_ns == 0)
         topic->missing_since_ns = core->now;
 }
 
@@ -239,6 +241,7 @@ static void topic_apply(struct core *core, struct core_topic *topic, const Floti
     }
     topic->known = topic->partition_count > 0;
     topic->missing_since_ns = 0;
+    topic->missing_error = 0;
     core_producer_on_topic(core, topic);
 }
 
@@ -455,11 +458,11 @@ struct core_endpoint *core_any_endpoint(struct core *core, unsigned rotation)
     return NULL;
 }
 
-/* Returns the endpoint of the partition's last known leader, or NULL. */
-static const struct core_endpoint *last_known_leader(struct core *core, const struct core_topic *topic,
-                                                     uint32_t partition)
+const struct core_endpoint *core_last_leader(struct core *core, const struct core_topic *topic,
+                                             uint32_t partition)
 {
-    uint32_t leader = partition < topic->partition_count ? topic->leaders[partition].node_id : 0;
+    uint32_t leader =
+        topic != NULL && partition < topic->partition_count ? topic->leaders[partition].node_id : 0;
 
     return leader != 0 ? core_node_endpoint(core, leader) : NULL;
 }
@@ -467,7 +470,7 @@ static const struct core_endpoint *last_known_leader(struct core *core, const st
 const char *core_describe_partition(struct core *core, const struct core_topic *topic, uint32_t partition,
                                     char *out, size_t size)
 {
-    const struct core_endpoint *e = last_known_leader(core, topic, partition);
+    const struct core_endpoint *e = core_last_leader(core, topic, partition);
 
     if (e != NULL)
         snprintf(out, size, "%s/%u at node %u (%s:%u)", topic->name, partition, e->node_id, e->host, e->port);
@@ -479,7 +482,7 @@ const char *core_describe_partition(struct core *core, const struct core_topic *
 const char *core_describe_unreachable_leader(struct core *core, const struct core_topic *topic,
                                              uint32_t partition, char *out, size_t size)
 {
-    const struct core_endpoint *e = last_known_leader(core, topic, partition);
+    const struct core_endpoint *e = core_last_leader(core, topic, partition);
 
     if (e != NULL && e->state != ENDPOINT_READY && e->reason[0] != '\0')
         snprintf(out, size, "%s:%u: %s", e->host, e->port, e->reason);

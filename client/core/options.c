@@ -9,19 +9,25 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum option_kind { OPTION_NUMBER, OPTION_SIZE, OPTION_CHOICE, OPTION_TEXT };
+enum option_kind { OPTION_NUMBER, OPTION_SIZE, OPTION_CHOICE, OPTION_TEXT, OPTION_SECRET };
 
 struct option {
     const char *name;
     enum option_kind kind;
-    size_t at; /* Offset of the field in struct client_settings. */
+    size_t at; /* Offset of the field in struct option_values. */
     const char *default_value;
     int64_t min; /* Limits on a number's value or on a string's length. */
     int64_t max;
     const char *choices; /* Space-separated choices. The stored value is the index of the choice. */
 };
 
-#define AT(field) offsetof(struct client_settings, field)
+struct option_values {
+    struct client_settings settings;
+    struct client_security security;
+};
+
+#define AT(field)       offsetof(struct option_values, settings.field)
+#define SECURITY(field) offsetof(struct option_values, security.field)
 #define FLAG(name, field, default_value)                                                                     \
     {                                                                                                        \
         name, OPTION_CHOICE, AT(field), default_value, 0, 0, "false true"                                    \
@@ -40,6 +46,17 @@ static const struct option option_table[] = {
     {"connect.timeout.ms", OPTION_NUMBER, AT(connect_timeout_ms), "1000", 10, 60000, NULL},
     {"metadata.refresh.ms", OPTION_NUMBER, AT(metadata_refresh_ms), "30000", 100, HOUR_MS, NULL},
     FLAG("auto.create.topics", auto_create_topics, "false"),
+    {"tls", OPTION_CHOICE, SECURITY(tls), "false", 0, 0, "false true"},
+    {"tls.ca.file", OPTION_TEXT, SECURITY(ca_file), "", 0, OPTION_PATH_SIZE - 1, NULL},
+    {"tls.cert.file", OPTION_TEXT, SECURITY(cert_file), "", 0, OPTION_PATH_SIZE - 1, NULL},
+    {"tls.key.file", OPTION_TEXT, SECURITY(key_file), "", 0, OPTION_PATH_SIZE - 1, NULL},
+    {"tls.server.name", OPTION_TEXT, SECURITY(server_name), "", 0, 255, NULL},
+    {"sasl.mechanism", OPTION_CHOICE, SECURITY(mechanism), "auto", 0, 0,
+     "auto SCRAM-SHA-256 SCRAM-SHA-512 PLAIN OAUTHBEARER"},
+    {"sasl.user", OPTION_TEXT, SECURITY(user), "", 0, 255, NULL},
+    {"sasl.password", OPTION_SECRET, SECURITY(password), "", 0, OPTION_PASSWORD_SIZE - 1, NULL},
+    {"sasl.password.file", OPTION_TEXT, SECURITY(password_file), "", 0, OPTION_PATH_SIZE - 1, NULL},
+    {"sasl.token.file", OPTION_TEXT, SECURITY(token_file), "", 0, OPTION_PATH_SIZE - 1, NULL},
     {"acks", OPTION_CHOICE, AT(acks), "all", 0, 0, "all 1 0"},
     FLAG("idempotence", idempotence, "true"),
     FLAG("retry.unknown", retry_unknown, "false"),
@@ -69,9 +86,14 @@ static const struct option option_table[] = {
 enum { OPTION_COUNT = sizeof(option_table) / sizeof(option_table[0]) };
 
 struct flotilla_options {
-    struct client_settings settings;
-    char text[OPTION_COUNT][OPTION_TEXT_SIZE];
+    struct option_values values;
+    char text[OPTION_COUNT][OPTION_TEXT_SIZE]; /* Numbers and choices as the application wrote them. */
 };
+
+static bool option_is_string(const struct option *o)
+{
+    return o->kind == OPTION_TEXT || o->kind == OPTION_SECRET;
+}
 
 static bool parse_number(const char *text, bool is_size, int64_t *value)
 {
@@ -99,18 +121,21 @@ static bool parse_choice(const char *text, const char *choices, int64_t *value)
     return false;
 }
 
-static bool option_store(const struct option *o, struct client_settings *settings, const char *text)
+static bool option_store(const struct option *o, struct option_values *values, const char *text)
 {
-    char *field = (char *)settings + o->at;
+    char *field = (char *)values + o->at;
     int64_t value;
     int64_t length = (int64_t)strlen(text);
 
-    if (o->kind == OPTION_TEXT) {
+    if (option_is_string(o)) {
         if (length < o->min || length > o->max)
             return false;
-        memcpy(field, text, (size_t)length + 1);
+        memmove(field, text, (size_t)length);
+        memset(field + length, 0, (size_t)(o->max + 1 - length)); /* Leaves no part of an earlier password. */
         return true;
     }
+    if (length >= OPTION_TEXT_SIZE)
+        return false;
     if (o->kind == OPTION_CHOICE) {
         if (!parse_choice(text, o->choices, &value))
             return false;
@@ -128,6 +153,7 @@ static void describe_bad_value(const struct option *o, const char *value, char *
         snprintf(error, error_size, "option %s: '%.64s' is not one of: %s", o->name, value, o->choices);
         break;
     case OPTION_TEXT:
+    case OPTION_SECRET:
         snprintf(error, error_size, "option %s: must have %" PRId64 " to %" PRId64 " characters", o->name,
                  o->min, o->max);
         break;
@@ -167,13 +193,15 @@ struct flotilla_options *flotilla_options_create(void)
 
     for (size_t i = 0; options != NULL && i < OPTION_COUNT; i++) {
         strcpy(options->text[i], option_table[i].default_value);
-        option_store(&option_table[i], &options->settings, option_table[i].default_value);
+        option_store(&option_table[i], &options->values, option_table[i].default_value);
     }
     return options;
 }
 
 void flotilla_options_destroy(struct flotilla_options *options)
 {
+    if (options != NULL)
+        client_security_wipe(&options->values.security);
     free(options);
 }
 
@@ -196,11 +224,12 @@ int flotilla_options_set(struct flotilla_options *options, const char *name, con
         describe_unknown(name, error, error_size);
         return FLOTILLA_ERR_INVALID_ARGUMENT;
     }
-    if (strlen(value) >= OPTION_TEXT_SIZE || !option_store(o, &options->settings, value)) {
+    if (!option_store(o, &options->values, value)) {
         describe_bad_value(o, value, error, error_size);
         return FLOTILLA_ERR_INVALID_ARGUMENT;
     }
-    strcpy(options->text[o - option_table], value);
+    if (!option_is_string(o))
+        strcpy(options->text[o - option_table], value);
     error[0] = '\0';
     return 0;
 }
@@ -209,39 +238,102 @@ const char *flotilla_options_get(const struct flotilla_options *options, const c
 {
     const struct option *o = option_find(name);
 
-    return o != NULL ? options->text[o - option_table] : NULL;
+    if (o == NULL)
+        return NULL;
+    if (!option_is_string(o))
+        return options->text[o - option_table];
+    const char *value = (const char *)&options->values + o->at;
+    return o->kind == OPTION_SECRET && value[0] != '\0' ? "(hidden)" : value;
+}
+
+void flotilla_options_set_token(struct flotilla_options *options, flotilla_token_cb cb, void *data)
+{
+    options->values.security.token_cb = cb;
+    options->values.security.token_data = data;
 }
 
 void flotilla_options_set_log(struct flotilla_options *options, flotilla_log_cb cb, void *data)
 {
-    options->settings.log_cb = cb;
-    options->settings.log_data = data;
+    options->values.settings.log_cb = cb;
+    options->values.settings.log_data = data;
 }
 
 void flotilla_options_set_partitioner(struct flotilla_options *options, flotilla_partitioner_cb cb,
                                       void *data)
 {
-    options->settings.partitioner_cb = cb;
-    options->settings.partitioner_data = data;
+    options->values.settings.partitioner_cb = cb;
+    options->values.settings.partitioner_data = data;
 }
 
 void flotilla_options_set_statistics(struct flotilla_options *options, int interval_ms,
                                      flotilla_statistics_cb cb, void *data)
 {
-    options->settings.statistics_cb = interval_ms > 0 ? cb : NULL;
-    options->settings.statistics_data = data;
-    options->settings.statistics_interval_ms = interval_ms;
+    options->values.settings.statistics_cb = interval_ms > 0 ? cb : NULL;
+    options->values.settings.statistics_data = data;
+    options->values.settings.statistics_interval_ms = interval_ms;
 }
 
 void client_settings_from(struct client_settings *settings, const struct flotilla_options *options)
 {
     if (options != NULL) {
-        *settings = options->settings;
+        *settings = options->values.settings;
         return;
     }
-    memset(settings, 0, sizeof(*settings));
+    struct option_values defaults = {0};
     for (size_t i = 0; i < OPTION_COUNT; i++)
-        option_store(&option_table[i], settings, option_table[i].default_value);
+        option_store(&option_table[i], &defaults, option_table[i].default_value);
+    *settings = defaults.settings;
+}
+
+/* Returns NULL if the SASL options form exactly one complete set of credentials, or none. */
+static const char *security_check_sasl(const struct client_security *s)
+{
+    int passwords = (s->password[0] != '\0') + (s->password_file[0] != '\0');
+    int tokens = (s->token_cb != NULL) + (s->token_file[0] != '\0');
+
+    if (s->mechanism == MECHANISM_OAUTHBEARER) {
+        if (s->user[0] != '\0' || passwords > 0)
+            return "OAUTHBEARER takes the user from the token: remove sasl.user and the password";
+        return tokens == 1 ? NULL : "OAUTHBEARER needs either sasl.token.file or a token callback";
+    }
+    if (tokens > 0)
+        return "a token needs sasl.mechanism OAUTHBEARER";
+    if (s->user[0] == '\0')
+        return s->mechanism != MECHANISM_AUTO || passwords > 0 ? "a login with a password needs sasl.user"
+                                                               : NULL;
+    if (passwords != 1)
+        return "sasl.user needs either sasl.password or sasl.password.file";
+    if (s->mechanism == MECHANISM_PLAIN && !s->tls)
+        return "PLAIN sends the password itself and needs TLS: set tls or tls.ca.file, or use SCRAM-SHA-256";
+    return NULL;
+}
+
+const char *client_security_from(struct client_security *s, const struct flotilla_options *options)
+{
+    memset(s, 0, sizeof(*s));
+    if (options != NULL)
+        *s = options->values.security;
+    if (s->ca_file[0] != '\0' || s->cert_file[0] != '\0' || s->server_name[0] != '\0')
+        s->tls = true;
+    if (s->mechanism == MECHANISM_AUTO && (s->token_cb != NULL || s->token_file[0] != '\0'))
+        s->mechanism = MECHANISM_OAUTHBEARER;
+    if (s->mechanism == MECHANISM_AUTO && s->user[0] != '\0')
+        s->mechanism = MECHANISM_SCRAM_SHA_256;
+    if ((s->cert_file[0] == '\0') != (s->key_file[0] == '\0'))
+        return "a client certificate needs both tls.cert.file and tls.key.file";
+    return security_check_sasl(s);
+}
+
+void client_security_wipe(struct client_security *security)
+{
+    explicit_bzero(security, sizeof(*security));
+}
+
+const char *client_security_mechanism(const struct client_security *security)
+{
+    static const char *const names[] = {"", "SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", "OAUTHBEARER"};
+
+    return names[security->mechanism];
 }
 
 bool client_settings_auto_commit(const struct client_settings *settings)

@@ -1,11 +1,13 @@
-/* Defines struct client_settings, the parsed form of the named options that flotilla.h documents. */
+/* Defines the parsed form of the named options that flotilla.h documents. Every producer and consumer has a
+ * copy of struct client_settings. The options for TLS and login are in struct client_security instead, so the
+ * password is not copied with them. */
 #ifndef CLIENT_CORE_OPTIONS_H
 #define CLIENT_CORE_OPTIONS_H
 
 #include "client/include/flotilla.h"
 #include <stdbool.h>
 
-enum { OPTION_TEXT_SIZE = 256 };
+enum { OPTION_TEXT_SIZE = 256, OPTION_PATH_SIZE = 1024, OPTION_PASSWORD_SIZE = 1025 };
 enum { ACKS_OPTION_ALL, ACKS_OPTION_LEADER, ACKS_OPTION_NONE }; /* Values of `acks`. */
 enum { RESET_EARLIEST, RESET_LATEST, RESET_ERROR };             /* Values of `reset`. */
 enum { AT_LEAST_ONCE, AT_MOST_ONCE };                           /* Values of `processing`. */
@@ -55,6 +57,40 @@ struct client_settings {
     void *statistics_data;
     int64_t statistics_interval_ms;
 };
+
+/* Values of `mechanism`. MECHANISM_AUTO remains only if the client has no SASL credentials. */
+enum {
+    MECHANISM_AUTO,
+    MECHANISM_SCRAM_SHA_256,
+    MECHANISM_SCRAM_SHA_512,
+    MECHANISM_PLAIN,
+    MECHANISM_OAUTHBEARER
+};
+
+/* Whoever holds a copy wipes it with client_security_wipe. */
+struct client_security {
+    int64_t tls;
+    char ca_file[OPTION_PATH_SIZE];
+    char cert_file[OPTION_PATH_SIZE];
+    char key_file[OPTION_PATH_SIZE];
+    char server_name[OPTION_TEXT_SIZE];
+
+    int64_t mechanism;
+    char user[OPTION_TEXT_SIZE];
+    char password[OPTION_PASSWORD_SIZE];
+    char password_file[OPTION_PATH_SIZE];
+    char token_file[OPTION_PATH_SIZE];
+    flotilla_token_cb token_cb;
+    void *token_data;
+};
+
+/* Copies the security options from `options`, which may be NULL, and sets `tls` and `mechanism` where other
+ * options imply them. Returns NULL, or a static message if the options are incomplete or contradict each
+ * other. */
+const char *client_security_from(struct client_security *security, const struct flotilla_options *options);
+void client_security_wipe(struct client_security *security);
+/* Returns the SASL name of the mechanism, such as "SCRAM-SHA-256". */
+const char *client_security_mechanism(const struct client_security *security);
 
 /* Returns true if the consumer has a group and commits processed records automatically. */
 bool client_settings_auto_commit(const struct client_settings *settings);

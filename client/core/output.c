@@ -9,6 +9,7 @@ struct core_out {
     struct core_wire *payload;
     void (*sent)(void *data, int status);
     void *data;
+    bool is_secret; /* `bytes` is wiped before it is freed. */
     size_t size;
     unsigned char bytes[];
 };
@@ -46,6 +47,7 @@ static struct core_out *out_create(uint16_t type, uint64_t correlation, size_t h
     out->payload = payload;
     out->sent = NULL;
     out->data = NULL;
+    out->is_secret = type == FRAME_AUTHENTICATE;
     out->size = FRAME_HEAD_SIZE + header_size;
     if (payload != NULL)
         payload->references++;
@@ -65,6 +67,8 @@ static void out_remove(struct core_endpoint *e, struct core_out *out, int status
     if (out->sent != NULL)
         out->sent(out->data, status);
     core_wire_unref(out->payload);
+    if (out->is_secret)
+        explicit_bzero(out->bytes, out->size);
     free(out);
 }
 

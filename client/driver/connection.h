@@ -3,11 +3,14 @@
 #define CLIENT_DRIVER_CONNECTION_H
 
 #include "client/core/core.h"
+#include "client/driver/tls.h"
 #include "client/driver/uv.h"
 #include "proto/error.h"
 #include "proto/util/name_lookup.h"
 #include <pthread.h>
 #include <uv.h>
+
+enum { DRIVER_CIPHERTEXT_SIZE = 256 * 1024 };
 
 struct driver_task {
     TAILQ_ENTRY(driver_task) link;
@@ -24,6 +27,7 @@ struct driver_connection {
     bool is_resolving; /* The `resolved` handle is open or closing. */
     bool is_open;      /* The `tcp` handle is open or closing. */
     bool is_connected;
+    bool is_securing; /* The TLS handshake is in progress. */
     bool is_writing;
     bool is_closing; /* The core has requested the close. */
     bool has_output;
@@ -35,7 +39,8 @@ struct driver_connection {
     uv_tcp_t tcp;
     uv_connect_t connect;
     uv_write_t write;
-    size_t write_size;
+    size_t write_size;              /* The number of the core's bytes that `write` completes. */
+    struct client_tls_session *tls; /* NULL without TLS. */
 };
 
 struct driver {
@@ -51,6 +56,8 @@ struct driver {
     struct core *core;
     struct driver_connection *connections[CORE_MAX_CONNECTIONS];
     bool has_output;
+    struct client_tls *tls; /* NULL without TLS. */
+    char *ciphertext; /* With TLS, the read buffer of all connections. Each read is decrypted immediately. */
     pthread_mutex_t lock; /* Protects all fields below. */
     pthread_cond_t task_done;
     TAILQ_HEAD(, driver_task) tasks;

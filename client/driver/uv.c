@@ -3,9 +3,13 @@
 #include "client/driver/connection.h"
 #include "proto/util/thread.h"
 #include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/eventfd.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
@@ -198,24 +202,95 @@ bool driver_is_forked(const struct driver *driver)
     return driver->canary != NULL && *driver->canary == 0;
 }
 
-int driver_create(struct driver **out, const struct client_settings *settings)
+/* ---- credentials ---- */
+
+static void driver_random(void *data, void *out, size_t size)
 {
-    struct driver *driver = calloc(1, sizeof(*driver));
+    (void)data;
+    if (uv_random(NULL, NULL, out, size, 0, NULL) != 0)
+        abort(); /* A predictable nonce would allow a replay of the node's responses. */
+}
+
+/* Only a regular file is accepted, because it is read again for each login and must not block the loop. */
+static int driver_read_secret(void *data, const char *path, char *out, size_t size)
+{
+    struct stat status;
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+
+    (void)data;
+    if (fd < 0)
+        return error_from_errno(errno);
+    int rc = fstat(fd, &status) != 0         ? error_from_errno(errno)
+             : !S_ISREG(status.st_mode)      ? ERR_NOT_A_FILE
+             : (size_t)status.st_size > size ? ERR_TOO_LARGE
+                                             : 0;
+    if (rc == 0) {
+        ssize_t done = read(fd, out, size);
+        rc = done >= 0 ? (int)done : error_from_errno(errno);
+    }
+    close(fd);
+    return rc;
+}
+
+/* Loads the certificates. Returns false after writing a message if they are unusable, or if the password file
+ * is. A token file may appear later, because another program usually writes it. */
+static bool driver_load_security(struct driver *driver, const struct client_security *security, char *error,
+                                 size_t error_size)
+{
+    char password[OPTION_PASSWORD_SIZE + 1];
+    int rc = security->password_file[0] != '\0'
+                 ? driver_read_secret(NULL, security->password_file, password, sizeof(password))
+                 : 0;
+
+    explicit_bzero(password, sizeof(password));
+    if (rc < 0) {
+        snprintf(error, error_size, "cannot read the password file %s: %s", security->password_file,
+                 error_text(rc));
+        return false;
+    }
+    if (!security->tls)
+        return true;
+    driver->tls = client_tls_create(security, error, error_size);
+    if (driver->tls != NULL)
+        driver->ciphertext = core_alloc(DRIVER_CIPHERTEXT_SIZE);
+    return driver->tls != NULL;
+}
+
+/* ---- lifecycle ---- */
+
+static void driver_free(struct driver *driver)
+{
+    client_tls_destroy(driver->tls);
+    free(driver->ciphertext);
+    canary_destroy(driver);
+    pthread_cond_destroy(&driver->task_done);
+    pthread_mutex_destroy(&driver->lock);
+    free(driver);
+}
+
+int driver_create(struct driver **out, const struct client_settings *settings,
+                  const struct client_security *security, char *error, size_t error_size)
+{
+    struct driver *driver = core_alloc(sizeof(*driver));
     struct core_io io = {
         .data = driver,
         .connect = driver_connection_open,
         .next_address = driver_connection_next_address,
         .output = driver_connection_output,
         .close = driver_connection_abort,
+        .random = driver_random,
+        .read_secret = driver_read_secret,
     };
 
-    if (driver == NULL)
-        return ERR_OUT_OF_MEMORY;
     pthread_mutex_init(&driver->lock, NULL);
     pthread_cond_init(&driver->task_done, NULL);
     TAILQ_INIT(&driver->tasks);
     TAILQ_INIT(&driver->sources);
     canary_create(driver);
+    if (!driver_load_security(driver, security, error, error_size)) {
+        driver_free(driver);
+        return ERR_INVALID_ARGUMENT;
+    }
     int rc = driver_init_loop(driver);
     if (rc != 0)
         goto free_driver;
@@ -223,6 +298,7 @@ int driver_create(struct driver **out, const struct client_settings *settings)
     if (uv_random(NULL, NULL, &seed, sizeof(seed), 0, NULL) != 0)
         seed = uv_hrtime() ^ (uint64_t)uv_os_getpid() << 32;
     driver->core = core_create(settings, &io, seed, uv_hrtime());
+    core_set_security(driver->core, security);
     rc = error_from_errno(thread_start(&driver->thread, driver_main, driver));
     if (rc != 0)
         goto close_loop;
@@ -234,10 +310,8 @@ close_loop:
     driver_end_loop(driver);
     core_destroy(driver->core);
 free_driver:
-    canary_destroy(driver);
-    pthread_cond_destroy(&driver->task_done);
-    pthread_mutex_destroy(&driver->lock);
-    free(driver);
+    driver_free(driver);
+    snprintf(error, error_size, "cannot start the client: %s", error_text(rc));
     return rc;
 }
 
@@ -257,10 +331,7 @@ void driver_destroy(struct driver *driver)
     driver_end_loop(driver);
     core_destroy(driver->core);
     driver_connections_free(driver);
-    canary_destroy(driver);
-    pthread_cond_destroy(&driver->task_done);
-    pthread_mutex_destroy(&driver->lock);
-    free(driver);
+    driver_free(driver);
 }
 
 bool driver_is_own_thread(const struct driver *driver)

@@ -1,5 +1,5 @@
-/* The driver runs a client core on one background thread with libuv, and provides its sockets, name lookups
- * and clock.
+/* The driver runs a client core on one background thread with libuv, and provides its sockets, TLS, name
+ * lookups, files, randomness and clock.
  *
  * struct driver (connection.h) holds the event loop and a mutex-protected queue of tasks. Only the background
  * thread calls the core. Application threads reach the core through the functions below, and tasks run in the
@@ -20,8 +20,9 @@ struct driver_source {
     void *data;
 };
 
-/* Creates a driver and starts its thread. Returns 0 or an error. */
-int driver_create(struct driver **driver, const struct client_settings *settings);
+/* Creates a driver and starts its thread. Returns 0, or an error after writing its message to `error`. */
+int driver_create(struct driver **driver, const struct client_settings *settings,
+                  const struct client_security *security, char *error, size_t error_size);
 /* Cancels all calls, closes the connections and joins the thread. Must not be called on the background
  * thread. */
 void driver_destroy(struct driver *driver);

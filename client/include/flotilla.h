@@ -133,6 +133,25 @@ const char *flotilla_version(void);
  *     metadata.refresh.ms   30000     100..3600000  Interval of the periodic metadata refresh.
  *     auto.create.topics    false     flag          Creates a missing topic with the default settings when this
  *                                                   client uses it, if the node's auto-create-topics allows that.
+ *   security, read by flotilla_client_create
+ *     tls                   false     flag          Encrypts every connection, and verifies that the node's
+ *                                                   certificate names the host or IP address that the client
+ *                                                   connects to. Each tls.* option implies it.
+ *     tls.ca.file           (system)  path          The trusted CA certificates, in PEM format.
+ *     tls.cert.file         (none)    path          The client's certificate chain, in PEM format.
+ *     tls.key.file          (none)    path          The certificate's private key, without a passphrase. New
+ *                                                   connections read all three files again if one has changed.
+ *     tls.server.name       (host)    0..255 chars  The name to expect in every node's certificate instead.
+ *     sasl.mechanism        auto      auto, SCRAM-SHA-256, SCRAM-SHA-512, PLAIN, OAUTHBEARER
+ *                                                   auto: OAUTHBEARER with a token, SCRAM-SHA-256 with a user,
+ *                                                   and otherwise no login. PLAIN needs TLS, and so does
+ *                                                   OAUTHBEARER except on a loopback address.
+ *     sasl.user             (none)    0..255 chars  The user to log in as. The client then uses only nodes that
+ *                                                   accept the login, and never continues anonymously.
+ *     sasl.password         (none)    0..1024 chars flotilla_options_get returns "(hidden)" in its place.
+ *     sasl.password.file    (none)    path          Holds the password, and is read at each login. A final line
+ *                                                   break is ignored.
+ *     sasl.token.file       (none)    path          Holds an OAuth bearer token, and is read at each login.
  *   producer
  *     acks                  all       all, 1, 0     all: on a quorum's disks; 1: on the leader's disk; 0: sent.
  *     idempotence           true      flag          Retries never duplicate or reorder records. Off with acks=0.
@@ -202,6 +221,13 @@ enum flotilla_log_level { FLOTILLA_LOG_DEBUG, FLOTILLA_LOG_INFO, FLOTILLA_LOG_WA
 typedef void (*flotilla_log_cb)(void *data, enum flotilla_log_level level, const char *message);
 void flotilla_options_set_log(struct flotilla_options *options, flotilla_log_cb cb, void *data);
 
+/* The token callback provides the OAuth bearer token, as an alternative to sasl.token.file. It is called for
+ * each login, including the renewal of a session. It writes the token to `token`, which has space for `size`
+ * bytes, and returns its length, or a negative value if no token is available. It runs on the background
+ * thread, and must not block or call the library: fetch tokens on another thread. */
+typedef int (*flotilla_token_cb)(void *data, char *token, size_t size);
+void flotilla_options_set_token(struct flotilla_options *options, flotilla_token_cb cb, void *data);
+
 /* A custom partitioner selects the partition of each record produced with FLOTILLA_PARTITION_ANY. It runs on
  * the producing thread, and must not block or call the library. If it returns FLOTILLA_PARTITION_ANY, the
  * default partitioner decides. */
@@ -242,7 +268,13 @@ struct flotilla_client;
 
 /* Creates a client. `bootstrap` is "host:port,host:port,..."; the port defaults to 9192. The client connects
  * in the background, so an unreachable cluster is not an error here. `options` may be NULL, and may be
- * destroyed after the call. */
+ * destroyed after the call. Returns FLOTILLA_ERR_INVALID_ARGUMENT if the security options are incomplete or a
+ * file that they name is unusable.
+ *
+ * If the nodes reject the client, operations fail without waiting for their timeout, with FLOTILLA_ERR_TLS,
+ * FLOTILLA_ERR_LOGIN_REQUIRED, FLOTILLA_ERR_AUTHENTICATION_FAILED, FLOTILLA_ERR_UNSUPPORTED_MECHANISM or
+ * FLOTILLA_ERR_SECURITY_DISABLED. After these errors and after a denial (FLOTILLA_ERR_*_DENIED), the client
+ * and its producers and consumers remain usable, and work again once the cause is removed. */
 int flotilla_client_create(struct flotilla_client **client, const char *bootstrap,
                            const struct flotilla_options *options, char *error, size_t error_size);
 /* Destroys a client. Destroy its producers and consumers first. Accepts NULL. */

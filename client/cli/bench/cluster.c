@@ -105,7 +105,10 @@ bool bench_cluster_open(struct bench_cluster *b, const struct cli_command *comma
     pthread_mutex_init(&b->lock, NULL);
     b->command = command;
     b->target = *target;
-    b->scratch = target->bootstrap == NULL && getenv("FLOTILLA_BOOTSTRAP") == NULL;
+    b->scratch = !cli_target_is_explicit(target);
+    if (!b->scratch && !cli_resolve(command, &b->target)) {
+        return false;
+    }
     if (!bench_measure_disk_baseline(b)) {
         return false;
     }
@@ -124,6 +127,8 @@ bool bench_cluster_open(struct bench_cluster *b, const struct cli_command *comma
         b->idle_mib = bench_resident_mib(b);
         local_bootstrap(&b->local, b->bootstrap, sizeof(b->bootstrap));
         b->target.bootstrap = b->bootstrap;
+        /* The user's credentials are not meant for this cluster. */
+        snprintf(b->target.profile.bootstrap, sizeof(b->target.profile.bootstrap), "%s", b->bootstrap);
     }
     b->client = cli_connect(command, &b->target, NULL);
     return b->client != NULL;
@@ -142,7 +147,7 @@ bool bench_require_scratch(const struct bench_cluster *b)
 {
     if (!b->scratch) {
         cli_error(b->command, "this benchmark kills nodes, so it runs only on a temporary cluster; omit "
-                              "--bootstrap and unset FLOTILLA_BOOTSTRAP");
+                              "--bootstrap and --context, and unset FLOTILLA_BOOTSTRAP");
     }
     return b->scratch;
 }

@@ -205,7 +205,8 @@ bool bench_groups_churn(struct bench_cluster *b, struct bench_report *r, unsigne
     if (!bench_create_unique_topic(b, "groups", PARTITIONS, c.topic, sizeof(c.topic))) {
         return false;
     }
-    c.workload.bootstrap = b->target.bootstrap != NULL ? b->target.bootstrap : cli_bootstrap(&b->target);
+    c.workload.bootstrap = cli_bootstrap(&b->target);
+    c.workload.profile = &b->target.profile;
     c.workload.topic = c.workload.group = c.topic;
     c.workload.partitions = PARTITIONS;
     c.workload.rate = RATE;

@@ -22,8 +22,8 @@ static bool crowd_open(struct crowd *c, struct bench_cluster *b)
     memset(c, 0, sizeof(*c));
     c->b = b;
     for (int i = 0; i < CLIENTS; i++) {
-        if (flotilla_client_create(&c->clients[i], cli_bootstrap(&b->target), NULL, c->error,
-                                   sizeof(c->error)) != 0) {
+        if (cli_client_create(&c->clients[i], cli_bootstrap(&b->target), &b->target.profile, NULL, c->error,
+                              sizeof(c->error)) != 0) {
             return false;
         }
     }

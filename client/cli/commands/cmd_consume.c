@@ -24,7 +24,7 @@ enum {
 
 struct consume {
     const struct cli_command *command;
-    const struct cli_target *target;
+    struct cli_target *target;
     struct flotilla_client *client;
     char **topics;
     size_t topic_count;
@@ -336,7 +336,7 @@ static int subscribe(struct consume *c, struct flotilla_consumer *consumer, char
     return rc;
 }
 
-static int consume(struct consume *c, const struct flotilla_options *options)
+static int consume(struct consume *c, struct flotilla_options *options)
 {
     char error[ERROR_SIZE] = "";
     struct flotilla_consumer *consumer = NULL;

@@ -248,8 +248,7 @@ static int produce_from(struct produce *p, const struct cli_target *target, stru
     return status;
 }
 
-static int produce(struct produce *p, const struct cli_target *target, const struct flotilla_options *options,
-                   FILE *in)
+static int produce(struct produce *p, struct cli_target *target, struct flotilla_options *options, FILE *in)
 {
     struct flotilla_client *client = cli_connect(p->command, target, options);
     if (client == NULL) {

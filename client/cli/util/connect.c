@@ -12,21 +12,151 @@ enum { ERROR_SIZE = 512, LEADER_TIMEOUT_MS = 1000 };
 
 static char waiting_notice[256]; /* Formatted in advance, because a signal handler cannot call snprintf. */
 
-const char *cli_bootstrap(const struct cli_target *target)
+/* ---- choosing the cluster and the credentials ---- */
+
+const char cli_connection_help[] =
+    "Every command that connects to a cluster accepts these options.\n"
+    "\n"
+    "  --context NAME|FILE   use a context, or the file that `flotilla init` wrote\n"
+    "  --tls                 use TLS and trust the system's CAs\n"
+    "  --ca-file FILE        use TLS and trust these CAs\n"
+    "  --server-name NAME    expect this name in certificates, not the node's host\n"
+    "  --cert-file FILE      present this client certificate\n"
+    "  --key-file FILE       the private key of the client certificate\n"
+    "  --user NAME           log in as this user\n"
+    "  --password-file FILE  the user's password; without it, a terminal prompts\n"
+    "  --token-file FILE     log in with this OAuth bearer token\n"
+    "  --mechanism NAME      SCRAM-SHA-256, SCRAM-SHA-512, PLAIN or OAUTHBEARER\n"
+    "\n"
+    "An option that is not given comes from its variable, such as FLOTILLA_CA_FILE\n"
+    "for --ca-file, and then from the current context. FLOTILLA_CONTEXT selects\n"
+    "another current context, or none. With --context, the variables are ignored.\n"
+    "\n"
+    "If --bootstrap or FLOTILLA_BOOTSTRAP differs from the addresses of the current\n"
+    "context, that context is not used, so its credentials reach no other cluster.\n";
+
+static const char *variable(const char *name)
 {
-    const char *environment = getenv("FLOTILLA_BOOTSTRAP");
-    if (target->bootstrap != NULL) {
-        return target->bootstrap;
-    }
-    return environment != NULL && environment[0] != 0 ? environment : "127.0.0.1:9192";
+    const char *value = getenv(name);
+    return value != NULL && value[0] != 0 ? value : NULL;
 }
 
-struct flotilla_client *cli_connect(const struct cli_command *command, const struct cli_target *target,
-                                    const struct flotilla_options *options)
+/* Sets the fields for which `values`, in the order of cli_profile_fields, has an entry. */
+static bool profile_from(const struct cli_command *command, const char *const *values,
+                         struct cli_profile *profile)
+{
+    memset(profile, 0, sizeof(*profile));
+    for (size_t i = 0; i < CLI_PROFILE_FIELDS; i++) {
+        if (values[i] != NULL &&
+            (values[i][0] == 0 || !cli_profile_set(profile, &cli_profile_fields[i], values[i]))) {
+            cli_error(command, "%s must have 1 to %d characters", cli_profile_fields[i].key,
+                      CLI_PROFILE_TEXT_SIZE - 1);
+            return false;
+        }
+    }
+    return true;
+}
+
+bool cli_target_flags(const struct cli_command *command, const struct cli_target *t,
+                      struct cli_profile *profile)
+{
+    const char *values[CLI_PROFILE_FIELDS] = {t->bootstrap,     t->ca_file,    t->server_name,
+                                              t->cert_file,     t->key_file,   t->user,
+                                              t->password_file, t->token_file, t->mechanism};
+    bool ok = profile_from(command, values, profile);
+    profile->tls = t->tls;
+    return ok;
+}
+
+static bool add_variables(const struct cli_command *command, struct cli_profile *profile)
+{
+    const char *values[CLI_PROFILE_FIELDS];
+    struct cli_profile environment;
+    for (size_t i = 0; i < CLI_PROFILE_FIELDS; i++) {
+        values[i] = variable(cli_profile_fields[i].variable);
+    }
+    bool ok = profile_from(command, values, &environment);
+    cli_profile_fill(profile, &environment);
+    return ok;
+}
+
+static bool add_context(const struct cli_command *command, struct cli_target *target)
+{
+    char current[CLI_CONTEXT_NAME_SIZE], error[ERROR_SIZE];
+    struct cli_profile context, *profile = &target->profile;
+    const char *name = target->context != NULL ? target->context : variable("FLOTILLA_CONTEXT");
+    if (name == NULL) {
+        cli_context_current(current);
+        name = current;
+    }
+    if (strcmp(name, CLI_CONTEXT_NONE) == 0) {
+        return true;
+    }
+    if (!cli_context_load(&context, name, error, sizeof(error))) {
+        cli_error(command, "%s", error);
+        return false;
+    }
+    target->skipped_context = target->context == NULL && profile->bootstrap[0] != 0 &&
+                              strcmp(profile->bootstrap, context.bootstrap) != 0;
+    if (!target->skipped_context) {
+        cli_profile_fill(profile, &context);
+    }
+    return true;
+}
+
+static bool add_password(const struct cli_command *command, struct cli_profile *profile)
+{
+    char prompt[ERROR_SIZE];
+    if (profile->user[0] == 0 || profile->password_file[0] != 0 || profile->token_file[0] != 0) {
+        return true;
+    }
+    snprintf(prompt, sizeof(prompt), "Password of %.200s at %.200s: ", profile->user, profile->bootstrap);
+    if (!cli_prompt_password(prompt, profile->password)) {
+        cli_error(command, "user %s needs a password: pass --password-file or set FLOTILLA_PASSWORD_FILE",
+                  profile->user);
+        return false;
+    }
+    return true;
+}
+
+bool cli_resolve(const struct cli_command *command, struct cli_target *target)
+{
+    struct cli_profile *profile = &target->profile;
+    if (profile->bootstrap[0] != 0) {
+        return true;
+    }
+    if (!cli_target_flags(command, target, profile) ||
+        (target->context == NULL && !add_variables(command, profile)) || !add_context(command, target)) {
+        return false;
+    }
+    if (profile->bootstrap[0] == 0) {
+        strcpy(profile->bootstrap, "127.0.0.1:9192");
+    }
+    return add_password(command, profile);
+}
+
+bool cli_target_is_explicit(const struct cli_target *target)
+{
+    return target->bootstrap != NULL || target->context != NULL || variable("FLOTILLA_BOOTSTRAP") != NULL;
+}
+
+const char *cli_bootstrap(const struct cli_target *target)
+{
+    return target->profile.bootstrap;
+}
+
+/* ---- clients and their errors ---- */
+
+struct flotilla_client *cli_connect(const struct cli_command *command, struct cli_target *target,
+                                    struct flotilla_options *options)
 {
     struct flotilla_client *client = NULL;
     char error[ERROR_SIZE] = "";
-    int status = flotilla_client_create(&client, cli_bootstrap(target), options, error, sizeof(error));
+    if (!cli_resolve(command, target)) {
+        return NULL;
+    }
+    int status =
+        cli_client_create(&client, cli_bootstrap(target), &target->profile, options, error, sizeof(error));
     if (status != 0) {
         cli_error(command, "%s", error[0] != 0 ? error : flotilla_error_text(status));
         return NULL;
@@ -57,6 +187,22 @@ int cli_failed(const struct cli_command *command, const struct cli_target *targe
         return CLI_FAILED;
     case FLOTILLA_ERR_UNKNOWN_GROUP:
         cli_error(command, "%s. List groups with `flotilla group list`", text);
+        return CLI_FAILED;
+    case FLOTILLA_ERR_TLS:
+    case FLOTILLA_ERR_LOGIN_REQUIRED:
+    case FLOTILLA_ERR_AUTHENTICATION_FAILED:
+    case FLOTILLA_ERR_UNSUPPORTED_MECHANISM:
+        cli_error(
+            command, "%s. %s", text,
+            target->skipped_context
+                ? "The current context is for other addresses and was not used; --context NAME applies it"
+                : "See `flotilla help connection` for options such as --ca-file and --user");
+        return CLI_FAILED;
+    case FLOTILLA_ERR_TOPIC_DENIED:
+    case FLOTILLA_ERR_GROUP_DENIED:
+    case FLOTILLA_ERR_CLUSTER_DENIED:
+    case FLOTILLA_ERR_TRANSACTIONAL_ID_DENIED:
+        cli_error(command, "%s. An administrator can find the reason with `flotilla acl explain`", text);
         return CLI_FAILED;
     default:
         cli_error(command, "%s", text);
@@ -170,6 +316,7 @@ int cli_end(const struct cli_command *command, struct cli_session *s, int status
     wait_end();
     flotilla_client_destroy(s->client);
     s->client = NULL;
+    explicit_bzero(s->target.profile.password, sizeof(s->target.profile.password));
     return status != 0 ? cli_failed(command, &s->target, status, s->error) : -1;
 }
 

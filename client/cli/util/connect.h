@@ -4,30 +4,66 @@
 #define CLI_UTIL_CONNECT_H
 
 #include "client/cli/cli.h"
+#include "client/cli/util/context.h"
 #include "flotilla.h"
 #include <jansson.h>
 
+/* The cluster that a command addresses. The pointers hold the command line's options, or NULL. */
 struct cli_target {
-    const char *bootstrap; /* NULL selects FLOTILLA_BOOTSTRAP, or 127.0.0.1:9192 if that is unset. */
+    const char *bootstrap;
     int64_t timeout_ms;
     bool json;
+    const char *context;
+    bool tls;
+    const char *ca_file, *server_name, *cert_file, *key_file, *user, *password_file, *token_file, *mechanism;
+
+    /* The result of cli_resolve. If `profile.bootstrap` is already set, cli_resolve changes nothing. */
+    struct cli_profile profile;
+    bool skipped_context; /* The current context was not used, because it is for other addresses. */
 };
 
 #define CLI_TARGET_DEFAULT                                                                                   \
     {                                                                                                        \
-        NULL, 10000, false                                                                                   \
+        .timeout_ms = 10000                                                                                  \
     }
-#define CLI_BOOTSTRAP_HELP "nodes to connect to first; default: FLOTILLA_BOOTSTRAP, or 127.0.0.1:9192"
+#define CLI_BOOTSTRAP_HELP                                                                                   \
+    "nodes to connect to first; default: FLOTILLA_BOOTSTRAP, the context's, or 127.0.0.1:9192"
+/* clang-format off */
+/* Expands to the option table entries for TLS and the login. */
+#define CLI_SECURITY_OPTIONS(target)                                                                         \
+    {"tls", 0, CLI_FLAG, &(target).tls, NULL, NULL, 0, 0},                                                   \
+    {"ca-file", 0, CLI_TEXT, &(target).ca_file, NULL, NULL, 0, 0},                                           \
+    {"server-name", 0, CLI_TEXT, &(target).server_name, NULL, NULL, 0, 0},                                   \
+    {"cert-file", 0, CLI_TEXT, &(target).cert_file, NULL, NULL, 0, 0},                                       \
+    {"key-file", 0, CLI_TEXT, &(target).key_file, NULL, NULL, 0, 0},                                         \
+    {"user", 0, CLI_TEXT, &(target).user, NULL, NULL, 0, 0},                                                 \
+    {"password-file", 0, CLI_TEXT, &(target).password_file, NULL, NULL, 0, 0},                               \
+    {"token-file", 0, CLI_TEXT, &(target).token_file, NULL, NULL, 0, 0},                                     \
+    {"mechanism", 0, CLI_TEXT, &(target).mechanism, NULL, NULL, 0, 0}
 /* Expands to the option table entries that fill a struct cli_target. */
 #define CLI_TARGET_OPTIONS(target)                                                                           \
     {"bootstrap", 'b', CLI_TEXT, &(target).bootstrap, "HOST:PORT,...", CLI_BOOTSTRAP_HELP, 0, 0},            \
-        {"timeout", 0,       CLI_DURATION, &(target).timeout_ms, "TIME", "how long to wait for a response",  \
-         1,         86400000},                                                                               \
-    {                                                                                                        \
-        "json", 0, CLI_FLAG, &(target).json, NULL, "print JSON instead of text", 0, 0                        \
-    }
+    {"timeout", 0, CLI_DURATION, &(target).timeout_ms, "TIME", "how long to wait for a response", 1,         \
+     86400000},                                                                                              \
+    {"json", 0, CLI_FLAG, &(target).json, NULL, "print JSON instead of text", 0, 0},                         \
+    {"context", 0, CLI_TEXT, &(target).context, NULL, NULL, 0, 0},                                           \
+    CLI_SECURITY_OPTIONS(target)
+/* clang-format on */
 
+/* Copies the command line's options into `profile`. Returns false after printing an error. */
+bool cli_target_flags(const struct cli_command *command, const struct cli_target *target,
+                      struct cli_profile *profile);
+/* Determines `target->profile` as cli_connection_help describes, and prompts for a missing password. Returns
+ * false after printing an error. */
+bool cli_resolve(const struct cli_command *command, struct cli_target *target);
+/* Returns true if the command line or FLOTILLA_BOOTSTRAP names a cluster. The current context does not count.
+ */
+bool cli_target_is_explicit(const struct cli_target *target);
+/* Returns the addresses of a resolved target. */
 const char *cli_bootstrap(const struct cli_target *target);
+/* The text of `flotilla help connection`. */
+extern const char cli_connection_help[];
+
 /* The state of a command that makes its calls through one client. Typical use:
  *
  *     struct cli_session s = CLI_SESSION;
@@ -62,9 +98,10 @@ int cli_find_topic(const struct cli_command *command, const struct cli_target *t
                    struct flotilla_client *client, const char *topic, int64_t partition, size_t *partitions);
 /* Prints `root` to stdout as one line and frees it. */
 void cli_print_json(json_t *root);
-/* Creates a client; `options` may be NULL. Returns NULL after printing an error. */
-struct flotilla_client *cli_connect(const struct cli_command *command, const struct cli_target *target,
-                                    const struct flotilla_options *options);
+/* Resolves the target and creates a client. The TLS and login options are added to `options`, which may be
+ * NULL. Returns NULL after printing an error. */
+struct flotilla_client *cli_connect(const struct cli_command *command, struct cli_target *target,
+                                    struct flotilla_options *options);
 /* Prints a library error with advice, and returns the corresponding exit status. */
 int cli_failed(const struct cli_command *command, const struct cli_target *target, int status,
                const char *error);

@@ -1,5 +1,6 @@
 /* Prints the man page in roff format. */
 #include "client/cli/util/man.h"
+#include "client/cli/util/connect.h"
 
 #include <string.h>
 
@@ -86,7 +87,7 @@ void man_print_command(const struct cli_command *command, const struct cli_optio
         fputs("Takes the common options.\n", stdout);
     }
     for (size_t i = 0; i < count; i++) {
-        if (!common || !is_common(&options[i])) {
+        if (options[i].help != NULL && (!common || !is_common(&options[i]))) {
             put_option(&options[i]);
         }
     }
@@ -111,7 +112,7 @@ static const char head[] =
     ".TP\n"
     "\\fB\\-b\\fR, \\fB\\-\\-bootstrap\\fR \\fIHOST:PORT,...\\fR\n"
     "Nodes to connect to first; the others are discovered from them. The default is "
-    "\\fBFLOTILLA_BOOTSTRAP\\fR, or 127.0.0.1:9192.\n"
+    "\\fBFLOTILLA_BOOTSTRAP\\fR, the context\\(aqs, or 127.0.0.1:9192.\n"
     ".TP\n"
     "\\fB\\-\\-timeout\\fR \\fITIME\\fR\n"
     "How long to wait for a response, such as 250ms, 10s or 5m. [10 s]\n"
@@ -121,7 +122,7 @@ static const char head[] =
     ".TP\n"
     "\\fB\\-h\\fR, \\fB\\-\\-help\\fR\n"
     "Show the command\\(aqs options and examples.\n"
-    ".SH COMMANDS\n";
+    ".SH CONNECTION OPTIONS\n.nf\n";
 
 static const char tail[] =
     ".SH EXIT STATUS\n"
@@ -140,11 +141,15 @@ static const char tail[] =
     "All other commands end immediately.\n"
     ".SH ENVIRONMENT\n"
     ".TP\n\\fBFLOTILLA_BOOTSTRAP\\fR\nNodes to connect to first, as with \\fB\\-\\-bootstrap\\fR.\n"
+    ".TP\n\\fBFLOTILLA_CONTEXT\\fR\nThe context to use instead of the current one, or none.\n"
+    ".TP\n\\fBFLOTILLA_CA_FILE\\fR, \\fBFLOTILLA_USER\\fR, \\fBFLOTILLA_PASSWORD_FILE\\fR, ...\nDefaults of "
+    "the connection options with the same names.\n"
     ".TP\n\\fBNO_COLOR\\fR\nDisables colours on a terminal.\n"
     ".TP\n\\fBTMPDIR\\fR\nDirectory for the temporary clusters of \\fBdemo\\fR and \\fBbench\\fR. [/tmp]\n"
     ".SH FILES\n"
     ".TP\n\\fI.flotilla\\fR\nDefault directory of the \\fBlocal\\fR commands. It contains cluster.json and "
     "the data, log and pid file of each\nnode.\n"
+    ".TP\n\\fI~/.config/flotilla\\fR\nHolds the contexts. \\fBXDG_CONFIG_HOME\\fR replaces ~/.config.\n"
     ".SH SEE ALSO\n"
     "\\fBflotillad\\fR(8)\n";
 
@@ -153,6 +158,8 @@ void man_print(void)
     char program[] = "flotilla", flag[] = MAN_FLAG;
     char *arguments[] = {program, flag, NULL};
     fputs(head, stdout);
+    put(cli_connection_help);
+    fputs(".fi\n.SH COMMANDS\n", stdout);
     for (size_t i = 0; cli_commands[i] != NULL; i++) {
         cli_commands[i]->run(cli_commands[i], 2, arguments);
     }

@@ -192,6 +192,28 @@ static void print_description_column(const struct cli_option *o)
     putchar('\n');
 }
 
+/* Lists the connection options by name. `flotilla help connection` describes them once for all commands. */
+static void print_connection_options(const struct cli_option *options, size_t count)
+{
+    size_t column = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (options[i].help != NULL) {
+            continue;
+        }
+        if (column == 0) {
+            printf("\nConnection options (see `flotilla help connection`):");
+        }
+        if (column == 0 || column + strlen(options[i].name) + 3 > HELP_WIDTH) {
+            printf("\n ");
+            column = 1;
+        }
+        column += (size_t)printf(" --%s", options[i].name);
+    }
+    if (column > 0) {
+        putchar('\n');
+    }
+}
+
 static void print_help(const struct cli_command *command, const struct cli_option *options, size_t count)
 {
     printf("%s\n\nUsage: %s %s%s%s%s\n", command->summary, cli_program(command), command->name,
@@ -199,6 +221,9 @@ static void print_help(const struct cli_command *command, const struct cli_optio
     printf("\nOptions:\n");
     for (size_t i = 0; i < count; i++) {
         const struct cli_option *o = &options[i];
+        if (o->help == NULL) {
+            continue;
+        }
         char left[80];
         char letter[8] = "    ";
         if (o->letter != 0) {
@@ -209,6 +234,7 @@ static void print_help(const struct cli_command *command, const struct cli_optio
         print_description_column(o);
     }
     printf("  %-36s %s\n", "-h, --help", "show this help");
+    print_connection_options(options, count);
     if (command->examples[0] != 0) {
         printf("\nExamples:\n%s\n", command->examples);
     }
@@ -272,6 +298,19 @@ static const struct cli_option *find_option(const struct cli_option *options, si
     return NULL;
 }
 
+/* Returns false after printing an error if a connection option was abbreviated. getopt would otherwise read
+ * `--password SECRET` as --password-file, and the next error would print the secret as a file name. */
+static bool check_spelled_out(const struct cli_command *command, const struct cli_option *option, char **argv)
+{
+    const char *typed = argv[optind - (optarg == argv[optind - 1] ? 2 : 1)];
+    size_t size = strcspn(typed, "=");
+    if (option->help != NULL || size == strlen(option->name) + 2) {
+        return true;
+    }
+    cli_error(command, "unknown option %.*s; did you mean --%s?", (int)size, typed, option->name);
+    return false;
+}
+
 static int check_rest(const struct cli_command *command, int given, int min_rest, int max_rest)
 {
     if (given < min_rest) {
@@ -321,7 +360,8 @@ int cli_parse(const struct cli_command *command, const struct cli_option *option
             return CLI_USAGE;
         }
         const struct cli_option *option = find_option(options, count, code);
-        if (option == NULL || !store_value(command, option, optarg)) {
+        if (option == NULL || !check_spelled_out(command, option, argv) ||
+            !store_value(command, option, optarg)) {
             return CLI_USAGE;
         }
     }

@@ -106,7 +106,7 @@ static void *producer_main(void *argument)
     struct flotilla_producer *producer = NULL;
     struct flotilla_options *options = flotilla_options_create();
     flotilla_options_set(options, "delivery.thread", "io", NULL, 0);
-    if (flotilla_client_create(&client, c->bootstrap, options, c->error, sizeof(c->error)) == 0 &&
+    if (cli_client_create(&client, c->bootstrap, c->profile, options, c->error, sizeof(c->error)) == 0 &&
         flotilla_producer_create(&producer, client, options, on_delivery, c, c->error, sizeof(c->error)) ==
             0) {
         produce_steadily(c, producer);
@@ -123,7 +123,7 @@ bool consumer_workload_start(struct consumer_workload *c)
     for (uint32_t i = 0; i < c->partitions; i++) {
         c->partition[i].reader = c->partition[i].watched_reader = CONSUMER_WORKLOAD_NO_MEMBER;
     }
-    if (flotilla_client_create(&c->client, c->bootstrap, NULL, c->error, sizeof(c->error)) != 0) {
+    if (cli_client_create(&c->client, c->bootstrap, c->profile, NULL, c->error, sizeof(c->error)) != 0) {
         return false;
     }
     return pthread_create(&c->producer, NULL, producer_main, c) == 0;

@@ -101,7 +101,8 @@ static void *thread_main(void *argument)
     for (const char *const *o = m->workload->options; o != NULL && *o != NULL; o += 2) {
         flotilla_options_set(options, o[0], o[1], m->error, sizeof(m->error));
     }
-    if (flotilla_client_create(&client, m->workload->bootstrap, options, m->error, sizeof(m->error)) == 0) {
+    if (cli_client_create(&client, m->workload->bootstrap, m->workload->profile, options, m->error,
+                          sizeof(m->error)) == 0) {
         consume(m, client, options);
     }
     flotilla_client_destroy(client);

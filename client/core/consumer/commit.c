@@ -72,6 +72,22 @@ static void run_end(struct core_commit_run *run, int status, const char *message
     free(run);
 }
 
+/* Queues an error event for the denial of a commit that has no callback, such as an automatic one. Further
+ * denials are not reported until a commit has succeeded. */
+static void report_denial(struct core_consumer *consumer, const struct core_commit_run *run, int status,
+                          const char *why)
+{
+    char message[2 * CORE_MESSAGE_SIZE];
+
+    if (status == 0)
+        consumer->commit_denial = 0;
+    if (!core_error_is_denial(status) || run->commit.cb != NULL || consumer->commit_denial == status)
+        return;
+    consumer->commit_denial = status;
+    snprintf(message, sizeof(message), "group %s: cannot commit: %s", run->group, why);
+    core_consumer_push_group_error(consumer, status, message);
+}
+
 static void on_commit(void *data, int status, const char *message, const uint8_t *header, size_t size,
                       bool maybe_applied)
 {
@@ -81,6 +97,7 @@ static void on_commit(void *data, int status, const char *message, const uint8_t
     (void)header, (void)size, (void)maybe_applied;
     if (consumer != NULL) {
         consumer->committing = NULL;
+        report_denial(consumer, run, status, message);
         for (size_t i = 0; status == 0 && i < run->count; i++)
             if (run->entries[i].shared != NULL)
                 inbox_set_committed(consumer->inbox, run->entries[i].shared, run->entries[i].offset);

@@ -59,6 +59,24 @@ static void topic_begin_partitions(struct core_consumer *consumer, struct core_c
     }
 }
 
+/* Requests the metadata of a topic that is not known. An access error is reported once, unless the topic's
+ * partitions have started and report it themselves. */
+static void topic_await_metadata(struct core *core, struct core_consumer *consumer,
+                                 struct core_consumer_topic *t)
+{
+    const char *message;
+    int status = core_access_error(core, t->topic, NULL, &message);
+
+    if (status == 0) {
+        core_metadata_need(core);
+        return;
+    }
+    if (t->begun == 0 && t->access_error != status)
+        core_consumer_push_topic_error(consumer, t->topic->name, status, message);
+    t->access_error = status;
+    core_wake_after_denial(core);
+}
+
 /* For a subscription to all partitions, starts the partitions that are now known, or reports that the topic
  * is missing. */
 static void topic_check(struct core *core, struct core_consumer *consumer, struct core_consumer_topic *t)
@@ -72,7 +90,7 @@ static void topic_check(struct core *core, struct core_consumer *consumer, struc
         core_consumer_push_topic_error(consumer, t->topic->name, missing,
                                        missing == ERR_UNKNOWN_TOPIC ? "no such topic" : error_text(missing));
     } else if (!t->topic->known) {
-        core_metadata_need(core);
+        topic_await_metadata(core, consumer, t);
     } else {
         topic_begin_partitions(consumer, t);
     }
@@ -97,6 +115,7 @@ void core_consumer_subscribe(struct core_consumer *consumer, const char *topic_n
         t->start = start;
         t->value = value;
         t->begun = 0;
+        t->access_error = 0;
         topic_check(core, consumer, t);
     }
     core_run(core);

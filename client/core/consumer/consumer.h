@@ -66,6 +66,7 @@ struct core_consumer_partition {
     int64_t window;
     int64_t credit; /* Bytes that the leader may still push. Negative if a batch exceeded the credit. */
     unsigned corrupt;
+    int access_error; /* The access error that was reported since the last subscription, or 0. */
     uint64_t failing_since_ns;
     uint64_t retry_ns;
 };
@@ -84,6 +85,7 @@ struct core_consumer_topic {
     bool all; /* The subscription covers all partitions, including future ones. */
     enum flotilla_start start;
     int64_t value;
+    int access_error;                  /* The access error that was reported for the whole topic, or 0. */
     uint32_t begun;                    /* With `all`, the number of partitions that have been started. */
     struct core_consumer_fetch *fetch; /* The FETCH_OFFSETS call in flight, or NULL. */
 };
@@ -105,6 +107,7 @@ struct core_consumer {
     struct core_member *member;      /* NULL if the consumer has never joined a group. */
     /* The commit in flight, or NULL. Allowing only one keeps commits in order. */
     struct core_commit_run *committing;
+    int commit_denial; /* The denial that was reported since the last successful commit, or 0. */
 };
 
 struct core_consumer_partition *core_consumer_partition_create(struct core_consumer *consumer,

@@ -38,6 +38,7 @@ void core_member_begin(struct core_member *m)
     m->target_count = 0; /* Discards the assignment of the previous membership. */
     m->targets_changed = m->is_stable = false;
     m->failing_since_ns = m->retry_ns = 0;
+    m->access_error = 0;
     m->polled_ns = core_of(m)->now;
 }
 
@@ -225,6 +226,18 @@ static void member_back_off(struct core_member *m, bool immediately)
     core_work_queue(core, &m->work);
 }
 
+/* Reports an access error once, and schedules the next attempt to join. */
+static void member_await_access(struct core_member *m, int status, const char *why)
+{
+    char message[2 * CORE_MESSAGE_SIZE];
+
+    snprintf(message, sizeof(message), "group %s: %s", settings_of(m)->group, why);
+    if (m->access_error != status)
+        core_consumer_push_group_error(m->consumer, status, message);
+    m->access_error = status;
+    m->retry_ns = core_of(m)->now + CORE_DENIAL_MS * CORE_MS;
+}
+
 static void member_on_error(struct core_member *m, const Flotilla__Status *status)
 {
     const char *why = status->message[0] != '\0' ? status->message : error_text(status->error);
@@ -236,6 +249,11 @@ static void member_on_error(struct core_member *m, const Flotilla__Status *statu
         bool was_new = m->epoch == 0;
         member_lose(m, why);
         member_back_off(m, !was_new);
+    } else if (core_error_is_denial(status->error)) {
+        if (m->epoch > 0)
+            member_lose(m, why);
+        core_member_detach(m);
+        member_await_access(m, status->error, why);
     } else if (core_error_is_retriable(status->error)) {
         bool moved = m->coordinator != NULL &&
                      core_leader_learn(core_of(m), m->coordinator, m->coordinator_partition, from, status);
@@ -276,8 +294,14 @@ static void member_join(struct core_member *m)
         return;
     struct core_endpoint *e =
         core_coordinator_endpoint(core, s->group, m->rotation, &m->coordinator, &m->coordinator_partition);
-    if (e == NULL)
+    if (e == NULL) {
+        const char *why;
+        int status = core_access_error(
+            core, NULL, core_last_leader(core, m->coordinator, m->coordinator_partition), &why);
+        if (status != 0)
+            member_await_access(m, status, why);
         return;
+    }
     join.group = (char *)s->group;
     join.member_id = m->id;
     join.member_epoch = m->epoch;
@@ -322,6 +346,7 @@ static void on_join(struct core *core, struct core_request *request, int status,
     if (is_new)
         m->epoch = response->member_epoch;
     m->state = MEMBER_IN;
+    m->access_error = 0;
     m->failing_since_ns = 0;
     m->lease_start_ns = m->requested_ns;
     m->interval_ns = response->heartbeat_interval_ms > 0

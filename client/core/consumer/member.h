@@ -43,6 +43,7 @@ struct core_member {
     uint64_t failing_since_ns;
     uint64_t retry_ns;
     unsigned rotation;
+    int access_error;      /* The access error that was reported since the last successful join, or 0. */
     uint64_t interval_ns;  /* The heartbeat interval. */
     uint64_t heartbeat_ns; /* When the next heartbeat is due. */
     uint64_t requested_ns; /* When the last join or heartbeat was sent. */

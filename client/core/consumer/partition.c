@@ -61,6 +61,34 @@ static void partition_back_off(struct core_consumer_partition *p, bool immediate
     core_work_queue(core, &p->work);
 }
 
+/* Handles an error that is not retriable. An access error is reported once, and the partition tries again at
+ * intervals. Any other error stops the partition. */
+static void partition_fail(struct core_consumer_partition *p, int status, const char *why)
+{
+    struct core *core = core_of(p);
+
+    if (!core_error_is_access(status)) {
+        core_consumer_partition_stop(p, status, why);
+        return;
+    }
+    if (p->access_error != status)
+        push_error(p->consumer, p->shared, status, why);
+    p->access_error = status;
+    p->retry_ns = core->now + CORE_DENIAL_MS * CORE_MS;
+    core_timer_set(&core->timers, &p->timer, p->retry_ns);
+}
+
+/* Returns false after handling an access error that prevents the partition from reaching its leader. */
+static bool partition_check_access(struct core *core, struct core_consumer_partition *p)
+{
+    const char *message;
+    int status = core_access_error(core, p->topic, core_last_leader(core, p->topic, p->index), &message);
+
+    if (status != 0)
+        partition_fail(p, status, message);
+    return status == 0;
+}
+
 /* Applies offset.reset. It is called if the position is out of range, or if the group has no committed
  * offset. */
 static void partition_reset_position(struct core_consumer_partition *p, const char *why)
@@ -92,7 +120,7 @@ void core_consumer_partition_on_error(struct core_consumer_partition *p, uint32_
         return;
     }
     if (!core_response_is_retriable(status->error)) {
-        core_consumer_partition_stop(p, status->error, message);
+        partition_fail(p, status->error, message);
         return;
     }
     if (status->error == ERR_UNKNOWN_TOPIC || status->error == ERR_LEADER_NOT_AVAILABLE)
@@ -160,8 +188,7 @@ static void on_list_offset(void *data, int status, const char *message, const ui
     } else if (status != 0 && core_error_is_retriable(status)) {
         partition_back_off(p, false);
     } else {
-        core_consumer_partition_stop(p, status != 0 ? status : ERR_PROTOCOL,
-                                     status != 0 ? message : "malformed offset");
+        partition_fail(p, status != 0 ? status : ERR_PROTOCOL, status != 0 ? message : "malformed offset");
     }
 }
 
@@ -202,7 +229,7 @@ void core_consumer_committed_found(struct core_consumer_partition *p, int64_t of
 void core_consumer_stop_committed(struct core_consumer_partition *p, int status, const char *why)
 {
     if (p->state == CONSUMER_FINDING && p->start == FLOTILLA_START_COMMITTED)
-        core_consumer_partition_stop(p, status, why);
+        partition_fail(p, status, why);
 }
 
 static void partition_find(struct core_consumer_partition *p)
@@ -239,6 +266,8 @@ static bool partition_topic_is_usable(struct core *core, struct core_consumer_pa
                                      missing == ERR_UNKNOWN_TOPIC ? "no such topic" : error_text(missing));
         return false;
     }
+    if (!p->topic->known && !partition_check_access(core, p))
+        return false;
     /* A group's coordinator may assign a new partition before it appears in this client's metadata. */
     bool is_new = p->index >= p->topic->partition_count && p->hold != HOLD_NONE;
     if (p->topic->missing_since_ns != 0 || !p->topic->known || is_new) {
@@ -302,6 +331,8 @@ static void partition_run(struct core *core, struct core_work *work)
     struct core_endpoint *e = core_leader_endpoint(core, p->topic, p->index);
     if (e != NULL)
         core_consumer_stream_begin(p, e);
+    else
+        partition_check_access(core, p);
 }
 
 static void partition_on_timer(struct core *core, struct core_timer *timer)
@@ -343,6 +374,7 @@ void core_consumer_partition_begin(struct core_consumer_partition *p, enum floti
     p->end_reported_at = -1;
     p->fetch_number = 0;
     p->corrupt = 0;
+    p->access_error = 0;
     p->is_before_log_start = false;
     p->is_new_to_group = false;
     p->failing_since_ns = 0;

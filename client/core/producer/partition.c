@@ -8,22 +8,16 @@ enum {
     STALL_MS = 200,
 };
 
-void core_producer_partition_fail(struct core *core, struct core_producer_partition *p, int status,
-                                  const char *why)
+void core_producer_partition_fail_all(struct core *core, struct core_producer_partition *p, int status,
+                                      const char *why)
 {
+    struct accumulator *a = p->producer->accumulator;
     struct core_batch *batch;
 
     while ((batch = TAILQ_FIRST(&p->in_flight)) != NULL) {
         batch->is_unknown |= batch->is_sent;
         core_producer_batch_fail(core, p, batch, status, why);
     }
-}
-
-void core_producer_partition_drop_waiting(struct core_producer_partition *p, int status, const char *why)
-{
-    struct accumulator *a = p->producer->accumulator;
-    struct core_batch *batch;
-
     while ((batch = accumulator_take(a, p->shared)) != NULL) {
         batch->status = status;
         snprintf(batch->message, sizeof(batch->message), "%s/%u: %s", p->topic->name, p->index, why);
@@ -219,8 +213,7 @@ static bool partition_is_gone(struct core *core, struct core_producer_partition 
         p->missing_since_ns = core->now;
     if (core_partition_missing(core, p->topic, p->index, p->missing_since_ns) != ERR_UNKNOWN_PARTITION)
         return false;
-    core_producer_partition_fail(core, p, ERR_UNKNOWN_PARTITION, why);
-    core_producer_partition_drop_waiting(p, ERR_UNKNOWN_PARTITION, why);
+    core_producer_partition_fail_all(core, p, ERR_UNKNOWN_PARTITION, why);
     return true;
 }
 
@@ -233,10 +226,20 @@ static bool partition_topic_is_gone(struct core *core, struct core_producer_part
             core_metadata_need(core);
         return false;
     }
-    core_producer_partition_fail(core, p, missing, "the topic no longer exists");
-    core_producer_partition_drop_waiting(p, missing, "the topic no longer exists");
+    core_producer_partition_fail_all(core, p, missing, "the topic no longer exists");
     accumulator_set_topic(p->producer->accumulator, p->topic->name, 0, missing, p->topic->missing_message);
     return true;
+}
+
+/* Fails the batches if an access error is why the leader cannot be used. Responses that are due arrive first,
+ * because they report the outcome of their batches. */
+static void partition_check_access(struct core *core, struct core_producer_partition *p)
+{
+    const char *message;
+    int status = core_access_error(core, p->topic, core_last_leader(core, p->topic, p->index), &message);
+
+    if (status != 0 && p->sent == 0)
+        core_producer_partition_fail_all(core, p, status, message);
 }
 
 /* Sends all batches that may be sent now. Returns the time at which to try again, or UINT64_MAX to wait for
@@ -257,6 +260,8 @@ static uint64_t partition_proceed(struct core *core, struct core_producer_partit
                                            accumulator_peek(p->producer->accumulator, p->shared, &created));
     if (has_work)
         e = core_leader_endpoint(core, p->topic, p->index);
+    if (has_work && e == NULL)
+        partition_check_access(core, p);
     if (e == NULL || !core_producer_partition_has_id(core, p))
         return UINT64_MAX;
     uint64_t next = partition_pull(core, p);

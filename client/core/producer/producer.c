@@ -21,8 +21,7 @@ void core_producer_fail(struct core_producer *producer, int status, const char *
     producer->closing = true;
     accumulator_fail(producer->accumulator, status, message);
     for (p = TAILQ_FIRST(&producer->partitions); p != NULL; p = TAILQ_NEXT(p, link)) {
-        core_producer_partition_fail(producer->core, p, status, message);
-        core_producer_partition_drop_waiting(p, status, message);
+        core_producer_partition_fail_all(producer->core, p, status, message);
         core_timer_clear(&producer->core->timers, &p->timer);
     }
 }
@@ -79,8 +78,7 @@ void core_producer_destroy(struct core_producer *producer)
     accumulator_collect(producer->accumulator, want_topic, wake_partition, producer);
     producer->closing = true;
     while ((p = TAILQ_FIRST(&producer->partitions)) != NULL) {
-        core_producer_partition_fail(core, p, ERR_CANCELED, "the producer was destroyed");
-        core_producer_partition_drop_waiting(p, ERR_CANCELED, "the producer was destroyed");
+        core_producer_partition_fail_all(core, p, ERR_CANCELED, "the producer was destroyed");
         core_producer_partition_close(p);
     }
     core_producer_cancel_id_request(producer);
@@ -89,11 +87,15 @@ void core_producer_destroy(struct core_producer *producer)
     free(producer);
 }
 
-/* Returns 0 if the needed partitions exist, ERR_INTERRUPTED while metadata is being fetched, or an error. */
-static int wanted_check(struct core *core, const struct core_wanted *w)
+/* Returns 0 if the needed partitions exist, ERR_INTERRUPTED while metadata is being fetched, or an error and
+ * its `message`. */
+static int wanted_check(struct core *core, const struct core_wanted *w, const char **message)
 {
     int missing = core_topic_missing(core, w->topic);
 
+    *message = w->topic->missing_message;
+    if (missing == 0 && !w->topic->known)
+        missing = core_access_error(core, w->topic, NULL, message);
     if (missing != 0)
         return missing;
     if (!w->topic->known) {
@@ -111,12 +113,13 @@ static void producer_check_wanted(struct core_producer *producer)
 
     for (size_t i = 0; i < producer->wanted_count; i++) {
         struct core_wanted w = producer->wanted[i];
-        int missing = wanted_check(producer->core, &w);
+        const char *message;
+        int missing = wanted_check(producer->core, &w, &message);
         if (missing == ERR_INTERRUPTED)
             producer->wanted[kept++] = w;
         else
             accumulator_set_topic(producer->accumulator, w.topic->name, w.topic->partition_count, missing,
-                                  w.topic->missing_message);
+                                  message);
     }
     producer->wanted_count = kept;
     if (kept > 0)

@@ -67,6 +67,10 @@ struct core_producer {
     int64_t producer_id;
     int16_t producer_epoch;
     struct producer_id_call *id_call;
+    /* After INIT_PRODUCER is denied, batches fail with this error until `id_retry_ns`. */
+    int id_denial;
+    char id_denial_message[CORE_MESSAGE_SIZE];
+    uint64_t id_retry_ns;
 };
 
 /* ---- producer.c ---- */
@@ -78,9 +82,9 @@ struct core_producer_partition *core_producer_partition_get(struct core_producer
                                                             struct accumulator_partition *shared);
 /* Frees a partition, which must hold no batches. */
 void core_producer_partition_close(struct core_producer_partition *p);
-void core_producer_partition_fail(struct core *core, struct core_producer_partition *p, int status,
-                                  const char *why);
-void core_producer_partition_drop_waiting(struct core_producer_partition *p, int status, const char *why);
+/* Fails the partition's unacknowledged batches and those that wait in the accumulator. */
+void core_producer_partition_fail_all(struct core *core, struct core_producer_partition *p, int status,
+                                      const char *why);
 
 /* ---- batch.c ---- */
 void core_producer_batch_send(struct core *core, struct core_producer_partition *p, struct core_batch *batch,

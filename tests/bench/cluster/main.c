@@ -105,7 +105,7 @@ static int run_all(const struct cli_command *self, int argc, char **argv)
     struct bench_options o = bench_default_options();
     o.fill_bytes = START_BYTES;
     int status = bench_parse(self, &o, "psdaKkD", argc, argv);
-    bool scratch = o.target.bootstrap == NULL && getenv("FLOTILLA_BOOTSTRAP") == NULL;
+    bool scratch = !cli_target_is_explicit(&o.target);
     /* Two steps measure the creation of many files, and they must not run back to back. On ext4 without a
      * journal, creating a file is slow for a minute after many files were deleted, because it scans every
      * deleted inode. */

@@ -1,0 +1,164 @@
+/* Stores named connection profiles in the user's configuration directory. */
+#include "client/cli/util/context.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static const char suffix[] = ".json";
+static const char no_home[] = "contexts need a configuration directory: set HOME or XDG_CONFIG_HOME";
+
+/* Formats the path of `entry` in the configuration directory. Returns false if there is no such directory. */
+static bool config_path(char path[PATH_MAX], const char *entry)
+{
+    const char *config = getenv("XDG_CONFIG_HOME"), *home = getenv("HOME");
+    if (config != NULL && config[0] == '/') {
+        return snprintf(path, PATH_MAX, "%s/flotilla/%s", config, entry) < PATH_MAX;
+    }
+    return home != NULL && home[0] == '/' &&
+           snprintf(path, PATH_MAX, "%s/.config/flotilla/%s", home, entry) < PATH_MAX;
+}
+
+/* Creates the missing directories above `path`. A failure shows when the file is written. */
+static void create_parents(char *path)
+{
+    for (char *slash = strchr(path + 1, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+        *slash = 0;
+        (void)mkdir(path, 0700);
+        *slash = '/';
+    }
+}
+
+static bool has_suffix(const char *name)
+{
+    return strlen(name) > strlen(suffix) && strcmp(name + strlen(name) - strlen(suffix), suffix) == 0;
+}
+
+static bool is_valid_name(const char *name)
+{
+    size_t size = strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-");
+    return size > 0 && size < CLI_CONTEXT_NAME_SIZE && name[size] == 0 && name[0] != '.' &&
+           !has_suffix(name) && strcmp(name, CLI_CONTEXT_NONE) != 0;
+}
+
+static bool context_path(char path[PATH_MAX], const char *name, char *error, size_t error_size)
+{
+    char entry[CLI_CONTEXT_NAME_SIZE + 16];
+    if (!is_valid_name(name)) {
+        snprintf(error, error_size,
+                 "invalid context name \"%.80s\": use 1 to 64 of a-z A-Z 0-9 . _ - , but not none, .NAME or "
+                 "NAME.json",
+                 name);
+        return false;
+    }
+    snprintf(entry, sizeof(entry), "contexts/%s%s", name, suffix);
+    if (!config_path(path, entry)) {
+        snprintf(error, error_size, "%s", no_home);
+        return false;
+    }
+    return true;
+}
+
+static bool existing_path(char path[PATH_MAX], const char *name, char *error, size_t error_size)
+{
+    if (!context_path(path, name, error, error_size)) {
+        return false;
+    }
+    if (access(path, F_OK) != 0 && errno == ENOENT) {
+        snprintf(error, error_size, "there is no context %s. List contexts with `flotilla context list`",
+                 name);
+        return false;
+    }
+    return true;
+}
+
+bool cli_context_exists(const char *name)
+{
+    char path[PATH_MAX];
+    return existing_path(path, name, NULL, 0);
+}
+
+bool cli_context_load(struct cli_profile *profile, const char *name, char *error, size_t error_size)
+{
+    char path[PATH_MAX];
+    if (strchr(name, '/') != NULL || has_suffix(name)) {
+        return cli_profile_load(profile, name, error, error_size);
+    }
+    return existing_path(path, name, error, error_size) && cli_profile_load(profile, path, error, error_size);
+}
+
+bool cli_context_save(const struct cli_profile *profile, const char *name, char *error, size_t error_size)
+{
+    char path[PATH_MAX];
+    if (!context_path(path, name, error, error_size)) {
+        return false;
+    }
+    create_parents(path);
+    return cli_profile_save(profile, path, error, error_size);
+}
+
+bool cli_context_delete(const char *name, char *error, size_t error_size)
+{
+    char path[PATH_MAX], current[CLI_CONTEXT_NAME_SIZE];
+    cli_context_current(current);
+    if (!existing_path(path, name, error, error_size) ||
+        (strcmp(current, name) == 0 && !cli_context_use(CLI_CONTEXT_NONE, error, error_size))) {
+        return false;
+    }
+    if (unlink(path) != 0) {
+        snprintf(error, error_size, "cannot delete %s: %s", path, strerror(errno));
+        return false;
+    }
+    return true;
+}
+
+json_t *cli_context_names(void)
+{
+    char path[PATH_MAX];
+    struct dirent **entries = NULL;
+    json_t *names = json_array();
+    int count = config_path(path, "contexts") ? scandir(path, &entries, NULL, alphasort) : 0;
+    for (int i = 0; i < count; i++) {
+        char *name = entries[i]->d_name;
+        if (has_suffix(name)) {
+            name[strlen(name) - strlen(suffix)] = 0;
+            if (is_valid_name(name)) {
+                json_array_append_new(names, json_string(name));
+            }
+        }
+        free(entries[i]);
+    }
+    free(entries);
+    return names;
+}
+
+void cli_context_current(char name[CLI_CONTEXT_NAME_SIZE])
+{
+    char path[PATH_MAX];
+    FILE *file = config_path(path, "current") ? fopen(path, "re") : NULL;
+    if (file == NULL || fgets(name, CLI_CONTEXT_NAME_SIZE, file) == NULL) {
+        strcpy(name, CLI_CONTEXT_NONE);
+    }
+    name[strcspn(name, "\n")] = 0;
+    if (file != NULL) {
+        fclose(file);
+    }
+}
+
+bool cli_context_use(const char *name, char *error, size_t error_size)
+{
+    char path[PATH_MAX];
+    if (strcmp(name, CLI_CONTEXT_NONE) != 0 && !existing_path(path, name, error, error_size)) {
+        return false;
+    }
+    if (!config_path(path, "current")) {
+        snprintf(error, error_size, "%s", no_home);
+        return false;
+    }
+    create_parents(path);
+    return cli_write_private_file(path, name, error, error_size);
+}
