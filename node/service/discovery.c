@@ -1,9 +1,10 @@
 /* The waits for metadata, partition leaders and group coordinators; see discovery.h. */
 #include "node/service/discovery.h"
 #include "node/base/memory.h"
-#include "node/service/groups/groups.h"
+#include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
 #include "proto/util/units.h"
+#include <string.h>
 
 enum {
     /* Longer than an election takes after all nodes restart. Giving up earlier would close the connection,
@@ -14,7 +15,7 @@ enum {
 
 static void begin(const struct session *session, struct discovery *d, discovery_cb cb)
 {
-    *d = (struct discovery){.data = d->data, .service = session->service, .cb = cb};
+    *d = (struct discovery){.data = d->data, .service = session->service, .session = session, .cb = cb};
 }
 
 /* ---- metadata ---- */
@@ -52,11 +53,12 @@ static void start_wait(struct discovery *d, size_t count,
     leader_wait_start(d->service, &d->wait, settled, on_settled);
 }
 
-static const struct topic_meta *find_topic(const struct service *s, const struct topic_ref *ref)
+/* Ignores the topics that the client may not describe, because a delay would reveal that they exist. */
+static const struct topic_meta *find_topic(const struct session *session, const struct topic_ref *ref)
 {
     if (ref->id != NULL)
-        return metadata_topic_by_id(view_metadata(s), ref->id);
-    return ref->name != NULL ? metadata_topic(view_metadata(s), ref->name) : NULL;
+        return view_visible_topic_by_id(session, ref->id);
+    return ref->name != NULL ? view_visible_topic(session, ref->name, strlen(ref->name)) : NULL;
 }
 
 static bool topics_have_leaders(struct leader_wait *wait, uint64_t *raft_group_id)
@@ -64,7 +66,7 @@ static bool topics_have_leaders(struct leader_wait *wait, uint64_t *raft_group_i
     const struct discovery *d = container_of(wait, struct discovery, wait);
     uint32_t budget = TOPIC_PARTITIONS_MAX; /* Limits the CPU time of one check. */
     for (size_t i = 0; i < d->count; i++) {
-        const struct topic_meta *topic = find_topic(d->service, &d->topics[i]);
+        const struct topic_meta *topic = find_topic(d->session, &d->topics[i]);
         for (uint32_t k = 0; topic != NULL && k < topic->partition_count && budget > 0; k++, budget--) {
             if (view_live_leader(d->service, &topic->partitions[k]) == 0) {
                 *raft_group_id = topic->partitions[k].raft_group_id;

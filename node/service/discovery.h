@@ -3,8 +3,9 @@
  * A client treats such a response as a fact and backs off if it is unusable, so a short wait on the node is
  * cheaper than a retry. After the callback, the frontend builds its response from the metadata view.
  *
- * The caller owns the `struct discovery`, and keeps it and the arguments valid until the callback. The
- * callback runs exactly once and never from inside the submitting call, unless discovery_stop comes first. */
+ * The caller owns the `struct discovery`, and keeps it, the session and the arguments valid until the
+ * callback. The callback runs exactly once and never from inside the submitting call, unless discovery_stop
+ * comes first. */
 #ifndef SERVICE_DISCOVERY_H
 #define SERVICE_DISCOVERY_H
 
@@ -27,6 +28,7 @@ struct discovery {
 
     /* Private. */
     struct service *service;
+    const struct session *session;
     discovery_cb cb;
     bool awaits_leaders;
     struct leader_wait wait;

@@ -2,6 +2,7 @@
 #include "node/service/metadata_view.h"
 #include "node/config/config.h"
 #include "node/partition/partition.h"
+#include "node/service/access/authorize.h"
 #include "node/storage/log/log.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
@@ -11,6 +12,14 @@
 const struct metadata *view_metadata(const struct service *s)
 {
     return cluster_metadata(s->cluster);
+}
+
+int view_whole_cluster(const struct session *session, enum acl_operation operation,
+                       const struct metadata **metadata)
+{
+    int denial = authorize(session, operation, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    *metadata = denial == 0 ? view_metadata(session->service) : NULL;
+    return denial;
 }
 
 /* ---- freshness ---- */
@@ -36,6 +45,16 @@ uint64_t view_version(const struct service *s)
     return 1 + s->liveness_changes + metadata_version(view_metadata(s));
 }
 
+uint64_t view_metadata_version(const struct service *s)
+{
+    return metadata_version(view_metadata(s));
+}
+
+uint32_t view_feature_level(const struct service *s)
+{
+    return metadata_feature_level(view_metadata(s));
+}
+
 /* ---- topics and partitions ---- */
 
 int view_missing_error(const struct service *s, int error)
@@ -43,22 +62,107 @@ int view_missing_error(const struct service *s, int error)
     return view_is_loaded(s) && view_is_current(s) ? error : ERR_LEADER_NOT_AVAILABLE;
 }
 
-const struct topic_meta *view_topic_by_name(const struct service *s, const char *name, size_t size)
+static bool copy_name(char text[TOPIC_NAME_MAX + 1], const char *name, size_t size)
 {
-    char text[TOPIC_NAME_MAX + 1];
     if (size == 0 || size > TOPIC_NAME_MAX || memchr(name, '\0', size) != NULL)
-        return NULL;
+        return false;
     memcpy(text, name, size);
     text[size] = '\0';
-    return metadata_topic(view_metadata(s), text);
+    return true;
 }
 
-int view_find_topic(const struct service *s, const char *name, const struct topic_meta **topic)
+int view_topic_by_name(const struct session *session, enum acl_operation operation, const char *name,
+                       size_t size, const struct topic_meta **topic)
 {
-    *topic = view_is_loaded(s) ? metadata_topic(view_metadata(s), name) : NULL;
-    if (*topic != NULL)
+    char text[TOPIC_NAME_MAX + 1];
+    *topic = NULL;
+    if (!copy_name(text, name, size))
         return 0;
-    return topic_name_check(name) != 0 ? ERR_INVALID_TOPIC : view_missing_error(s, ERR_UNKNOWN_TOPIC);
+    int denial = authorize(session, operation, ACL_TOPIC, text);
+    if (denial == 0)
+        *topic = metadata_topic(view_metadata(session->service), text);
+    return denial;
+}
+
+int view_topic_by_id(const struct session *session, enum acl_operation operation,
+                     const uint8_t id[TOPIC_ID_SIZE], const struct topic_meta **topic)
+{
+    const struct topic_meta *found = metadata_topic_by_id(view_metadata(session->service), id);
+    int denial = found != NULL ? authorize(session, operation, ACL_TOPIC, found->name) : 0;
+    *topic = denial == 0 ? found : NULL;
+    return denial;
+}
+
+static const struct topic_meta *if_visible(const struct session *session, const struct topic_meta *topic)
+{
+    return topic != NULL && authorize_permits(session, ACL_DESCRIBE, ACL_TOPIC, topic->name) ? topic : NULL;
+}
+
+const struct topic_meta *view_visible_topic(const struct session *session, const char *name, size_t size)
+{
+    char text[TOPIC_NAME_MAX + 1];
+    if (!copy_name(text, name, size))
+        return NULL;
+    return if_visible(session, metadata_topic(view_metadata(session->service), text));
+}
+
+const struct topic_meta *view_visible_topic_by_id(const struct session *session,
+                                                  const uint8_t id[TOPIC_ID_SIZE])
+{
+    return if_visible(session, metadata_topic_by_id(view_metadata(session->service), id));
+}
+
+static bool locates_coordinators(const struct session *session, const char *name)
+{
+    return session->is_authenticated && strcmp(name, OFFSETS_TOPIC) == 0;
+}
+
+struct topic_filter {
+    const struct session *session;
+    bool with_coordinators;
+    void (*each)(void *data, const struct topic_meta *topic);
+    void *data;
+};
+
+static void filter_topic(void *data, const struct topic_meta *topic)
+{
+    const struct topic_filter *f = data;
+    if (if_visible(f->session, topic) != NULL ||
+        (f->with_coordinators && locates_coordinators(f->session, topic->name)))
+        f->each(f->data, topic);
+}
+
+void view_each_topic(const struct session *session, void (*each)(void *data, const struct topic_meta *topic),
+                     void *data)
+{
+    struct topic_filter filter = {session, false, each, data};
+    metadata_each_topic(view_metadata(session->service), filter_topic, &filter);
+}
+
+size_t view_max_topics(const struct service *s)
+{
+    return metadata_topic_count(view_metadata(s));
+}
+
+int view_find_routable_topic(const struct session *session, const char *name, const struct topic_meta **topic)
+{
+    const struct service *s = session->service;
+    *topic = NULL;
+    if (topic_name_check(name) != 0)
+        return ERR_INVALID_TOPIC;
+    int denial = locates_coordinators(session, name) ? 0 : authorize(session, ACL_DESCRIBE, ACL_TOPIC, name);
+    if (denial != 0)
+        return denial;
+    if (view_is_loaded(s))
+        *topic = metadata_topic(view_metadata(s), name);
+    return *topic != NULL ? 0 : view_missing_error(s, ERR_UNKNOWN_TOPIC);
+}
+
+void view_each_routable_topic(const struct session *session,
+                              void (*each)(void *data, const struct topic_meta *topic), void *data)
+{
+    struct topic_filter filter = {session, true, each, data};
+    metadata_each_topic(view_metadata(session->service), filter_topic, &filter);
 }
 
 size_t view_max_partitions_per_response(const struct service *s)
@@ -107,6 +211,24 @@ bool view_local_replica(const struct service *s, const struct partition_meta *pa
 }
 
 /* ---- nodes ---- */
+
+const struct node_meta *view_node(const struct service *s, uint32_t node_id)
+{
+    return metadata_node(view_metadata(s), node_id);
+}
+
+void view_each_node(const struct service *s, void (*each)(void *data, const struct node_meta *node),
+                    void *data)
+{
+    metadata_each_node(view_metadata(s), each, data);
+}
+
+int view_node_config(const struct session *session, const struct node_config **config)
+{
+    int denial = authorize(session, ACL_DESCRIBE_CONFIGS, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    *config = denial == 0 ? session->service->config : NULL;
+    return denial;
+}
 
 uint32_t view_controller(const struct service *s)
 {
@@ -219,13 +341,20 @@ static void count_topic(void *data, const struct topic_meta *topic)
         count_partition(partition_counter, &topic->partitions[i]);
 }
 
-void view_cluster_status(const struct service *s, struct cluster_status *status, struct node_view *nodes,
-                         size_t node_count)
+int view_cluster_status(const struct session *session, struct cluster_status *status, struct node_view *nodes,
+                        size_t node_count)
 {
+    const struct service *s = session->service;
+    const struct metadata *metadata;
+    int denial = view_whole_cluster(session, ACL_DESCRIBE, &metadata);
+    if (denial != 0)
+        return denial;
     struct partition_counter partition_counter = {s, status, {nodes, node_count}};
     *status = (struct cluster_status){.uptime_ms = (env_now_ns(s->env) - s->started_ns) / NS_PER_MS};
     if (view_is_loaded(s))
-        metadata_each_topic(view_metadata(s), count_topic, &partition_counter);
+        metadata_each_topic(metadata, count_topic, &partition_counter);
+    view_problems(s, &status->problems);
+    return 0;
 }
 
 void view_problems(const struct service *s, struct problem_list *list)

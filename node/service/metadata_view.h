@@ -6,6 +6,9 @@
  * returns immediately and changes nothing. Returned pointers are valid until control returns to the event
  * loop.
  *
+ * A frontend obtains a topic only from a function that takes the session and checks its rights. Nodes and
+ * their addresses are visible to every client.
+ *
  * The local metadata may be behind the cluster's. A frontend must therefore never report that a topic does
  * not exist merely because it is missing here: see view_missing_error. */
 #ifndef SERVICE_METADATA_VIEW_H
@@ -15,8 +18,12 @@
 #include "node/cluster/metadata/metadata.h"
 #include "node/service/service.h"
 
-/* Returns the metadata, for the const accessors of cluster/metadata/metadata.h. */
+/* Returns the metadata without any check. Frontends must not call it (tests/style/test_includes.sh). */
 const struct metadata *view_metadata(const struct service *s);
+/* Returns the metadata with all its topics, for a request that needs `operation` on the cluster. Returns 0 or
+ * ERR_CLUSTER_DENIED. */
+int view_whole_cluster(const struct session *session, enum acl_operation operation,
+                       const struct metadata **metadata);
 
 /* ---- freshness ---- */
 
@@ -29,19 +36,47 @@ bool view_is_current(const struct service *s);
 /* Returns true if this node's replica of the metadata log has failed, so that the view no longer advances. */
 bool view_has_failed(const struct service *s);
 /* Returns a nonzero number that grows whenever the metadata, a leader or the liveness of a node changes. The
- * count restarts with the process. */
+ * metadata includes the ACLs. The count restarts with the process. */
 uint64_t view_version(const struct service *s);
+/* Return metadata_version and metadata_feature_level. */
+uint64_t view_metadata_version(const struct service *s);
+uint32_t view_feature_level(const struct service *s);
 
 /* ---- topics and partitions ---- */
 
 /* Returns the error for a topic or partition that is missing from the view: `error` if the view is loaded and
  * current, otherwise the retriable ERR_LEADER_NOT_AVAILABLE. */
 int view_missing_error(const struct service *s, int error);
-/* Returns the topic, or NULL if it is missing or the `size` bytes are not a valid name. */
-const struct topic_meta *view_topic_by_name(const struct service *s, const char *name, size_t size);
-/* Finds a topic in order to describe it to a client. Returns 0, ERR_INVALID_TOPIC, or view_missing_error of
- * ERR_UNKNOWN_TOPIC. */
-int view_find_topic(const struct service *s, const char *name, const struct topic_meta **topic);
+
+/* Checks the right to `operation` and then looks up the topic. Returns ERR_TOPIC_DENIED whether or not the
+ * topic exists, or 0. Sets `*topic` to NULL if the topic is denied or missing, or if the `size` bytes are not
+ * a valid name. */
+int view_topic_by_name(const struct session *session, enum acl_operation operation, const char *name,
+                       size_t size, const struct topic_meta **topic);
+/* Works like view_topic_by_name. An unknown id has no name to check, so the result for it is 0 and NULL. */
+int view_topic_by_id(const struct session *session, enum acl_operation operation,
+                     const uint8_t id[TOPIC_ID_SIZE], const struct topic_meta **topic);
+/* These look up a topic that the client did not ask for, such as one in a group's assignment. They return
+ * NULL, and record no denial, if the session may not describe it. */
+const struct topic_meta *view_visible_topic(const struct session *session, const char *name, size_t size);
+const struct topic_meta *view_visible_topic_by_id(const struct session *session,
+                                                  const uint8_t id[TOPIC_ID_SIZE]);
+/* Calls `each` for the topics that the session may describe, in name order. */
+void view_each_topic(const struct session *session, void (*each)(void *data, const struct topic_meta *topic),
+                     void *data);
+/* Returns the number of all topics, as a capacity for the results of view_each_topic. */
+size_t view_max_topics(const struct service *s);
+
+/* The next two functions serve protocols whose clients find a group's coordinator in the partitions of
+ * __consumer_offsets. They show that topic to every client, because using a group needs no right on it. */
+
+/* Finds a topic in order to describe it to a client. Returns 0, ERR_TOPIC_DENIED, ERR_INVALID_TOPIC, or
+ * view_missing_error of ERR_UNKNOWN_TOPIC. */
+int view_find_routable_topic(const struct session *session, const char *name,
+                             const struct topic_meta **topic);
+void view_each_routable_topic(const struct session *session,
+                              void (*each)(void *data, const struct topic_meta *topic), void *data);
+
 /* Returns the limit on partitions in one response. It allows for all partitions of the cluster, plus some
  * that a request names twice. */
 size_t view_max_partitions_per_response(const struct service *s);
@@ -78,6 +113,13 @@ bool view_local_replica(const struct service *s, const struct partition_meta *pa
 
 /* ---- nodes ---- */
 
+/* Returns the record of a registered node, or NULL. */
+const struct node_meta *view_node(const struct service *s, uint32_t node_id);
+/* Calls `each` for every registered node. There are at most view_max_nodes. */
+void view_each_node(const struct service *s, void (*each)(void *data, const struct node_meta *node),
+                    void *data);
+/* Returns this node's settings. Returns 0, or ERR_CLUSTER_DENIED without the right to describe them. */
+int view_node_config(const struct session *session, const struct node_config **config);
 /* Returns the node that leads the metadata log if this node can reach it, otherwise 0. */
 uint32_t view_controller(const struct service *s);
 /* Returns true for this node, and for a peer whose connection is up. */
@@ -111,11 +153,12 @@ struct cluster_status {
     /* Counts only partitions that this node leads, so the counts of all nodes can be summed. */
     uint32_t under_replicated;
     uint64_t uptime_ms; /* Uptime of this node. */
+    struct problem_list problems;
 };
-/* Counts the partitions, in total and for each of `nodes` (from view_nodes). All counts are 0 until the view
- * is loaded. */
-void view_cluster_status(const struct service *s, struct cluster_status *status, struct node_view *nodes,
-                         size_t node_count);
+/* Lists this node's problems, and counts the partitions, in total and for each of `nodes` (from view_nodes).
+ * All counts are 0 until the view is loaded. Returns 0 or ERR_CLUSTER_DENIED. */
+int view_cluster_status(const struct session *session, struct cluster_status *status, struct node_view *nodes,
+                        size_t node_count);
 /* Lists this node's problems. */
 void view_problems(const struct service *s, struct problem_list *list);
 

@@ -10,7 +10,7 @@
 #ifndef SERVICE_PARTITION_CALL_H
 #define SERVICE_PARTITION_CALL_H
 
-#include "node/service/session.h"
+#include "node/service/access/authorize.h"
 #include "node/service/wait_queue.h"
 
 enum {
@@ -23,16 +23,18 @@ enum {
 struct partition_id {
     uint8_t topic[PARTITION_ID_TOPIC_SIZE];
     uint32_t index;
+    bool is_denied; /* Set by partition_id_by_name. */
 };
 
 struct partition_id partition_id_of(const uint8_t topic_id[PARTITION_ID_TOPIC_SIZE], uint32_t index);
-/* Returns the id of a partition of the named topic. The name need not be zero-terminated. If there is no such
- * topic, returns an id for which every call fails as it does for a deleted topic. */
-struct partition_id partition_id_by_name(const struct session *session, const char *name, size_t name_size,
-                                         uint32_t index);
+/* Returns the id of a partition of the named topic, for a call that needs the right to `operation`. The name
+ * need not be zero-terminated. Without that right, every call with the id fails with ERR_TOPIC_DENIED,
+ * whether or not the topic exists. Otherwise, if there is no such topic, calls fail as for a deleted one. */
+struct partition_id partition_id_by_name(const struct session *session, enum acl_operation operation,
+                                         const char *name, size_t name_size, uint32_t index);
 
 enum route_kind {
-    ROUTE_UNKNOWN,   /* The partition is not in this node's metadata. */
+    ROUTE_UNKNOWN,   /* The partition is not in this node's metadata, or the call was denied. */
     ROUTE_LOCAL,     /* This node is the leader and is ready. */
     ROUTE_REMOTE,    /* Another node is the leader, and the client should be redirected to it. */
     ROUTE_NO_LEADER, /* No leader is known, or this node was elected and is not ready yet. */
@@ -44,10 +46,17 @@ struct route {
     int32_t leader_epoch;
 };
 
+/* The right that a call needs on its topic, and the last decision about it. */
+struct topic_access {
+    enum acl_operation operation;
+    struct access_decision decision;
+};
+
 struct partition_call_ops;
 
 /* Any call can fail with these errors:
  *
+ *   ERR_TOPIC_DENIED          checked first, and again when a call resumes after a wait
  *   ERR_UNKNOWN_TOPIC, ERR_UNKNOWN_PARTITION
  *   ERR_LEADER_NOT_AVAILABLE  no ready leader; or ROUTE_UNKNOWN while this node's metadata may be stale
  *   ERR_NOT_LEADER            another node leads, or this node has no replica
@@ -65,6 +74,7 @@ struct partition_call {
     const struct partition_call_ops *ops;
     struct service *service;
     const struct session *session; /* NULL once the call is canceled. */
+    struct topic_access access;
     uint64_t raft_group_id;
     struct waiter waiter;
     struct env_task task;

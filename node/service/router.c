@@ -1,5 +1,6 @@
 /* Resolves partitions, and runs, queues and cancels the calls to them; see router.h. */
 #include "node/service/router.h"
+#include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/partition/partition.h"
 #include "node/service/metadata_view.h"
@@ -17,11 +18,13 @@ struct partition_id partition_id_of(const uint8_t topic_id[PARTITION_ID_TOPIC_SI
     return id;
 }
 
-struct partition_id partition_id_by_name(const struct session *session, const char *name, size_t name_size,
-                                         uint32_t index)
+struct partition_id partition_id_by_name(const struct session *session, enum acl_operation operation,
+                                         const char *name, size_t name_size, uint32_t index)
 {
-    const struct partition_id missing = {.index = index}; /* No topic has the all-zero id. */
-    const struct topic_meta *topic = view_topic_by_name(session->service, name, name_size);
+    const struct topic_meta *topic;
+    int denial = view_topic_by_name(session, operation, name, name_size, &topic);
+    /* No topic has the all-zero id. */
+    const struct partition_id missing = {.index = index, .is_denied = denial != 0};
     return topic != NULL ? partition_id_of(topic->id, index) : missing;
 }
 
@@ -45,20 +48,54 @@ static int find_leader(const struct service *s, uint64_t raft_group_id, struct r
     return status;
 }
 
-int router_resolve(const struct session *session, const struct partition_id *id, int32_t expected_epoch,
-                   struct route *route, struct partition **partition)
+static const struct topic_meta *find_topic(const struct service *s, const struct partition_id *id)
 {
-    const struct service *s = session->service;
-    const struct topic_meta *topic = metadata_topic_by_id(cluster_metadata(s->cluster), id->topic);
-    if (topic == NULL || id->index >= topic->partition_count) {
-        *route = (struct route){.kind = ROUTE_UNKNOWN};
-        *partition = NULL;
-        return view_missing_error(s, topic == NULL ? ERR_UNKNOWN_TOPIC : ERR_UNKNOWN_PARTITION);
-    }
-    int status = find_leader(s, topic->partitions[id->index].raft_group_id, route, partition);
+    return metadata_topic_by_id(cluster_metadata(s->cluster), id->topic);
+}
+
+static int authorize_topic(const struct session *session, const struct partition_id *id,
+                           const struct topic_meta *topic, struct topic_access *access)
+{
+    if (topic == NULL)
+        return id->is_denied ? ERR_TOPIC_DENIED : 0;
+    return authorize_again(session, &access->decision, access->operation, ACL_TOPIC, topic->name);
+}
+
+int router_authorize(const struct session *session, const struct partition_id *id,
+                     struct topic_access *access)
+{
+    if (!authorize_is_enforced(session->service))
+        return 0;
+    return authorize_topic(session, id, find_topic(session->service, id), access);
+}
+
+static int no_route(int error, struct route *route, struct partition **partition)
+{
+    *route = (struct route){.kind = ROUTE_UNKNOWN};
+    *partition = NULL;
+    return error;
+}
+
+static int locate(const struct service *s, const struct topic_meta *topic, uint32_t index,
+                  int32_t expected_epoch, struct route *route, struct partition **partition)
+{
+    if (topic == NULL || index >= topic->partition_count)
+        return no_route(view_missing_error(s, topic == NULL ? ERR_UNKNOWN_TOPIC : ERR_UNKNOWN_PARTITION),
+                        route, partition);
+    int status = find_leader(s, topic->partitions[index].raft_group_id, route, partition);
     if (status == 0 && expected_epoch >= 0 && expected_epoch != route->leader_epoch)
         return ERR_FENCED_EPOCH;
     return status;
+}
+
+int router_resolve(const struct session *session, const struct partition_id *id, struct topic_access *access,
+                   int32_t expected_epoch, struct route *route, struct partition **partition)
+{
+    const struct topic_meta *topic = find_topic(session->service, id);
+    int denial = authorize_topic(session, id, topic, access);
+    if (denial != 0)
+        return no_route(denial, route, partition);
+    return locate(session->service, topic, id->index, expected_epoch, route, partition);
 }
 
 struct route router_route(const struct service *s, uint64_t raft_group_id)
@@ -133,10 +170,22 @@ void router_retry_or_finish(struct partition_call *call, int status)
         call->ops->done(call, status);
 }
 
+static int resolve_call(struct partition_call *call, struct partition **partition)
+{
+    if (call->ops->authorize == NULL)
+        return router_resolve(call->session, &call->id, &call->access, call->expected_epoch, &call->route,
+                              partition);
+    int denial = call->ops->authorize(call);
+    if (denial != 0)
+        return no_route(denial, &call->route, partition);
+    return locate(call->service, find_topic(call->service, &call->id), call->id.index, call->expected_epoch,
+                  &call->route, partition);
+}
+
 static void attempt(struct partition_call *call)
 {
     struct partition *partition;
-    int status = router_resolve(call->session, &call->id, call->expected_epoch, &call->route, &partition);
+    int status = resolve_call(call, &partition);
     if (partition == NULL) {
         router_finish_later(call, status);
         return;
@@ -160,7 +209,9 @@ static void on_retry(struct waiter *w)
 void router_start(struct partition_call *call, const struct session *session,
                   const struct partition_call_ops *ops)
 {
+    ASSERT((ops->operation != 0) != (ops->authorize != NULL));
     call->ops = ops;
+    call->access = (struct topic_access){.operation = ops->operation};
     call->service = session->service;
     call->session = session;
     waiter_init(&call->service->waits, &call->waiter, ops->ordered, on_retry);

@@ -18,6 +18,11 @@
 struct partition;
 
 struct partition_call_ops {
+    /* The right that the call needs on the topic. Exactly one of this and `authorize` must be set. */
+    enum acl_operation operation;
+    /* Checks another right instead, for a call that only uses the partition internally. Returns 0 or a
+     * denial. */
+    int (*authorize)(struct partition_call *call);
     bool ordered;
     /* Executes the call on the local leader. It must end the call with router_finish, router_finish_later or
      * router_retry_or_finish, and may be called from inside router_start. If it is NULL, the call only waits
@@ -31,10 +36,14 @@ struct partition_call_ops {
  * `expected_epoch`, otherwise one of the errors in partition_call.h. Sets `*partition` to the local replica,
  * leader or not, or to NULL; the pointer is valid until the end of the loop iteration.
  *
- * Every access of a client to a partition passes through this function, with its session. Authorization
- * belongs here. */
-int router_resolve(const struct session *session, const struct partition_id *id, int32_t expected_epoch,
-                   struct route *route, struct partition **partition);
+ * Every access of a client to a topic's partition passes through this function, which checks
+ * `access` first. */
+int router_resolve(const struct session *session, const struct partition_id *id, struct topic_access *access,
+                   int32_t expected_epoch, struct route *route, struct partition **partition);
+/* Checks the right again for a call that has resolved its partition. Returns ERR_TOPIC_DENIED if the session
+ * has lost it. Returns 0 otherwise, and if the topic has been deleted. */
+int router_authorize(const struct session *session, const struct partition_id *id,
+                     struct topic_access *access);
 /* Returns the current route of a partition that exists. */
 struct route router_route(const struct service *s, uint64_t raft_group_id);
 

@@ -17,6 +17,11 @@ void session_init(struct session *session, struct service *service, const struct
     snprintf(session->peer, sizeof(session->peer), "%s", peer);
 }
 
+void session_set_local(struct session *session)
+{
+    session->is_local = true;
+}
+
 void session_set_local_host(struct session *session, const char *host)
 {
     snprintf(session->local_host, sizeof(session->local_host), "%s", host);

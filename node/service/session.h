@@ -28,6 +28,7 @@ struct session {
     const char *frontend;         /* Name of the listener's protocol, such as "kafka". */
     const char *listener;         /* Name of the listener that accepted the connection. */
     char peer[SESSION_PEER_SIZE]; /* The client's address, as host:port. */
+    bool is_local;                /* True if the client runs on this node's machine. */
     /* If not empty, this host is reported for this node instead of the advertised one; see
      * session_set_local_host. */
     char local_host[SESSION_PEER_SIZE];
@@ -38,6 +39,8 @@ struct session {
  */
 void session_init(struct session *session, struct service *service, const struct endpoint *listener,
                   const char *peer);
+/* Records that the client runs on this node's machine. */
+void session_set_local(struct session *session);
 /* Reports this node to the client under `host`, the address that the client connected to. */
 void session_set_local_host(struct session *session, const char *host);
 /* Sets the client id to a copy of `size` bytes, truncated to fit. `id` may be NULL if `size` is 0. */

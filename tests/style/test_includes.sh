@@ -67,6 +67,9 @@ hidden=$(find node/{storage,rpc,consensus,cluster,partition,coordinator} -name '
 while read -r file; do
     fail "$file: reaches a header below node/service that frontend_headers in $0 does not list"
 done < <(matching "$(including "#include \"($hidden)\"")" node/frontend)
+while read -r file; do
+    fail "$file: reads topics or groups without a session; use the functions of metadata_view.h that take one"
+done < <(matching '\bview_metadata\(|service->(cluster|broker|consensus|coordinators|rpc)\b' node/frontend)
 forbid node/rpc 'node/storage/' "the RPC layer must not depend on storage"
 frontends=$(find node/frontend -mindepth 1 -maxdepth 1 -type d ! -name common -printf '%f\n')
 for frontend in common $frontends; do

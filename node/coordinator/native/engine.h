@@ -56,6 +56,11 @@ struct engine_topics {
     size_t count;
     /* Returns true if the partition has a replica in the rack. May be NULL. */
     bool (*in_rack)(void *data, const struct engine_topic *topic, uint32_t partition, const char *rack);
+    /* The rights of a member. Both are NULL if every member has all rights. A member that may not read its
+     * group is removed, and a member is assigned only topics that it may describe. A change of rights must be
+     * reported with engine_topics_changed. */
+    bool (*may_read_group)(void *data, const Flotilla__MemberValue *member, const char *group);
+    bool (*may_describe_topic)(void *data, const Flotilla__MemberValue *member, const char *topic);
     void *data;
 };
 

@@ -28,7 +28,7 @@ static uint32_t next_marked(const bool *marks, size_t from, size_t count)
     return (uint32_t)(mark != NULL ? (size_t)(mark - marks) : count);
 }
 
-/* Marks the topics that one member subscribes to. */
+/* Marks the topics that one member subscribes to and may describe. */
 static void mark_subscribed(const struct engine_group *g, const struct engine_topics *topics,
                             const Flotilla__MemberValue *value, bool *subscribed)
 {
@@ -41,6 +41,11 @@ static void mark_subscribed(const struct engine_group *g, const struct engine_to
     }
     for (size_t i = 0; i < topics->count && pattern != NULL; i++)
         subscribed[i] |= pattern_has_topic(pattern, i);
+    if (topics->may_describe_topic == NULL)
+        return;
+    for (size_t i = next_marked(subscribed, 0, topics->count); i < topics->count;
+         i = next_marked(subscribed, i + 1, topics->count))
+        subscribed[i] = topics->may_describe_topic(topics->data, value, topics->items[i].name);
 }
 
 /* ---- assignor input ---- */
@@ -68,8 +73,12 @@ static int compare_with_id(const void *id, const void *topic)
     return memcmp(id, (*(const struct engine_topic *const *)topic)->id, TOPIC_ID_SIZE);
 }
 
-static bool same_subscriptions(const Flotilla__MemberValue *a, const Flotilla__MemberValue *b)
+static bool same_subscriptions(const struct engine_topics *topics, const Flotilla__MemberValue *a,
+                               const Flotilla__MemberValue *b)
 {
+    if (topics->may_describe_topic != NULL &&
+        (strcmp(a->user, b->user) != 0 || strcmp(a->host, b->host) != 0))
+        return false;
     if (a->n_topics != b->n_topics || strcmp(a->pattern, b->pattern) != 0)
         return false;
     for (size_t i = 0; i < a->n_topics; i++)
@@ -105,7 +114,7 @@ static void collect_subscriptions(struct target *t, bool *used)
     const struct draft_member *members = t->draft->members;
     for (size_t i = 0; i < t->draft->count; i++) {
         struct assign_member *m = &t->members[i];
-        if (i > 0 && same_subscriptions(members[i - 1].value, members[i].value))
+        if (i > 0 && same_subscriptions(t->topics, members[i - 1].value, members[i].value))
             *m = m[-1];
         else
             find_subscriptions(t, i, subscribed, used);

@@ -265,6 +265,17 @@ static void remove_dead(struct draft *d, struct engine_transition *transition, u
     }
 }
 
+static void remove_unauthorized(struct draft *d, struct engine_transition *transition,
+                                const struct engine_topics *topics)
+{
+    for (size_t i = d->count; topics->may_read_group != NULL && i-- > 0;) {
+        if (topics->may_read_group(topics->data, d->members[i].value, d->group->name))
+            continue;
+        record_dead_member(transition, &d->members[i], "its user may not read the group");
+        draft_remove(d, &d->members[i]);
+    }
+}
+
 static void apply_reports(struct draft *d)
 {
     for (size_t i = 0; i < d->count; i++) {
@@ -448,6 +459,7 @@ struct engine_transition *engine_transition_build(struct engine_group *g, const 
     take_events(&d, transition);
     if (!other_protocol(&d)) {
         remove_dead(&d, transition, time.now_ms);
+        remove_unauthorized(&d, transition, topics);
         apply_reports(&d);
         if (d.retarget)
             draft_retarget(&d, topics);

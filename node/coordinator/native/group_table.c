@@ -34,7 +34,8 @@ size_t member_value_bytes(const Flotilla__MemberValue *value)
 {
     if (value == NULL)
         return 0;
-    size_t bytes = MEMBER_BYTES + strlen(value->instance_id) + strlen(value->rack) + strlen(value->pattern);
+    size_t bytes = MEMBER_BYTES + strlen(value->instance_id) + strlen(value->rack) + strlen(value->pattern) +
+                   strlen(value->user);
     for (size_t i = 0; i < value->n_topics; i++)
         bytes += TOPIC_NAME_BYTES + strlen(value->topics[i]);
     return bytes;

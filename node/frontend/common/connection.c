@@ -41,6 +41,8 @@ struct connection *connection_create(struct listener *listener, struct env_strea
     c->listener = listener;
     c->stream = stream;
     session_init(&c->session, s->service, &listener->config->advertised, env_stream_peer(stream));
+    if (env_stream_is_loopback(stream))
+        session_set_local(&c->session);
     queue_init(&c->writes);
     queue_init(&c->input_node);
     queue_init(&c->overflow_node);

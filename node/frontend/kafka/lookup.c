@@ -2,16 +2,26 @@
 #include "node/frontend/kafka/lookup.h"
 
 #include "proto/error.h"
+#include <stdio.h>
 #include <string.h>
 
-const struct topic_meta *kafka_topic_by_name(const struct server *s, struct kafka_string name)
+int16_t kafka_topic_by_name(const struct request *r, enum acl_operation operation, struct kafka_string name,
+                            const struct topic_meta **topic)
 {
-    return name.size > 0 ? view_topic_by_name(s->service, name.data, (size_t)name.size) : NULL;
+    *topic = NULL;
+    if (r->connection == NULL)
+        return KAFKA_ERR_TOPIC_AUTHORIZATION_FAILED;
+    size_t size = name.size > 0 ? (size_t)name.size : 0;
+    return kafka_error_from(view_topic_by_name(request_session(r), operation, name.data, size, topic));
 }
 
-const struct topic_meta *kafka_topic_by_id(const struct server *s, struct kafka_uuid id)
+int16_t kafka_topic_by_id(const struct request *r, enum acl_operation operation, struct kafka_uuid id,
+                          const struct topic_meta **topic)
 {
-    return metadata_topic_by_id(view_metadata(s->service), id.bytes);
+    *topic = NULL;
+    if (r->connection == NULL)
+        return KAFKA_ERR_TOPIC_AUTHORIZATION_FAILED;
+    return kafka_error_from(view_topic_by_id(request_session(r), operation, id.bytes, topic));
 }
 
 struct kafka_uuid kafka_topic_uuid(const struct topic_meta *topic)
@@ -37,6 +47,19 @@ int16_t kafka_missing_topic(struct request *r, struct kafka_string name)
     const char *text = kafka_request_text(r, name);
     bool possible = text != NULL && topic_name_check(text) == 0;
     return possible ? kafka_unknown_topic(r->server) : KAFKA_ERR_INVALID_TOPIC_EXCEPTION;
+}
+
+int32_t kafka_cluster_operations(const struct request *r)
+{
+    uint32_t operations = authorize_operations(request_session(r), ACL_CLUSTER, ACL_CLUSTER_NAME);
+    return (operations & 1u << ACL_DESCRIBE) != 0 ? (int32_t)operations : 0;
+}
+
+int32_t kafka_topic_operations(const struct request *r, struct kafka_string name)
+{
+    char text[TOPIC_NAME_MAX + 1];
+    snprintf(text, sizeof(text), "%.*s", name.size > 0 ? name.size : 0, name.size > 0 ? name.data : "");
+    return (int32_t)authorize_operations(request_session(r), ACL_TOPIC, text);
 }
 
 struct node_address kafka_node_address(const struct request *r, uint32_t node_id)

@@ -3,12 +3,17 @@
 #define FRONTEND_KAFKA_LOOKUP_H
 
 #include "node/frontend/kafka/kafka_request.h"
+#include "node/service/access/authorize.h"
 #include "node/service/addresses.h"
 #include "node/service/metadata_view.h"
 
-/* Returns the topic, or NULL if it does not exist or the name is invalid. */
-const struct topic_meta *kafka_topic_by_name(const struct server *s, struct kafka_string name);
-const struct topic_meta *kafka_topic_by_id(const struct server *s, struct kafka_uuid id);
+/* These check the client's right to `operation` and look up the topic. They return KAFKA_ERR_NONE or
+ * TOPIC_AUTHORIZATION_FAILED, which is also the result once the connection has closed. `*topic` is NULL if
+ * the topic is denied or missing, or the name is invalid. */
+int16_t kafka_topic_by_name(const struct request *r, enum acl_operation operation, struct kafka_string name,
+                            const struct topic_meta **topic);
+int16_t kafka_topic_by_id(const struct request *r, enum acl_operation operation, struct kafka_uuid id,
+                          const struct topic_meta **topic);
 struct kafka_uuid kafka_topic_uuid(const struct topic_meta *topic);
 
 /* Returns the Kafka error for a topic or partition that is missing from this node's metadata. The error is
@@ -18,6 +23,11 @@ int16_t kafka_unknown_topic_id(const struct server *s);
 /* Returns INVALID_TOPIC_EXCEPTION if `name` is not a valid topic name, otherwise the result of
  * kafka_unknown_topic. */
 int16_t kafka_missing_topic(struct request *r, struct kafka_string name);
+
+/* Returns the value of an "authorized operations" field (KIP-430) for the cluster. As in Kafka, it is empty
+ * unless the client may describe the cluster. */
+int32_t kafka_cluster_operations(const struct request *r);
+int32_t kafka_topic_operations(const struct request *r, struct kafka_string name);
 
 /* Returns the address at which this client reaches the node; the port is 0 if there is none. */
 struct node_address kafka_node_address(const struct request *r, uint32_t node_id);

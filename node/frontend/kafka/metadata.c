@@ -1,7 +1,6 @@
 /* Handles Metadata, which returns the brokers and the partitions and leaders of topics. Missing topics are
  * first created or looked up at the controller (service/admin/auto_create.h), and then the request waits for
  * pending elections (service/discovery.h). */
-#include "node/frontend/kafka/authorized_operations.h"
 #include "node/frontend/kafka/cluster_view.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/duplicate_names.h"
@@ -50,12 +49,12 @@ static void add_broker(void *data, const struct node_meta *node)
 static bool fill_brokers(struct metadata_call *call, struct kafka_metadata_response *response)
 {
     struct request *r = call->request;
-    const struct metadata *metadata = view_metadata(r->server->service);
     struct brokers b = {call, response};
-    response->brokers.items = KAFKA_NEW(&r->arena, metadata_response_broker, metadata_node_count(metadata));
+    response->brokers.items =
+        KAFKA_NEW(&r->arena, metadata_response_broker, view_max_nodes(r->server->service));
     if (response->brokers.items == NULL)
         return false;
-    metadata_each_node(metadata, add_broker, &b);
+    view_each_node(r->server->service, add_broker, &b);
     response->controller_id = kafka_controller_id(r);
     response->cluster_id = kafka_string_of(r->server->config->cluster_id);
     return true;
@@ -108,27 +107,25 @@ static int16_t missing_error(struct metadata_call *call, struct kafka_string nam
     return error != 0 ? kafka_error_from(error) : kafka_missing_topic(call->request, name);
 }
 
-static const struct topic_meta *find_topic(const struct server *s,
-                                           const struct kafka_metadata_request_topic *requested)
-{
-    return kafka_uuid_is_zero(requested->topic_id) ? kafka_topic_by_name(s, requested->name)
-                                                   : kafka_topic_by_id(s, requested->topic_id);
-}
-
 static void fill_requested_topic(struct metadata_call *call,
                                  const struct kafka_metadata_request_topic *requested,
                                  struct kafka_metadata_response_topic *t)
 {
     bool by_id = !kafka_uuid_is_zero(requested->topic_id);
-    const struct topic_meta *topic = find_topic(call->request->server, requested);
+    const struct topic_meta *topic;
+    int16_t denial = by_id ? kafka_topic_by_id(call->request, ACL_DESCRIBE, requested->topic_id, &topic)
+                           : kafka_topic_by_name(call->request, ACL_DESCRIBE, requested->name, &topic);
     if (topic != NULL) {
         fill_topic(call, topic, t);
         return;
     }
     t->name = by_id ? kafka_string_null() : requested->name;
     t->topic_id = requested->topic_id;
-    t->error_code =
-        by_id ? kafka_unknown_topic_id(call->request->server) : missing_error(call, requested->name);
+    if (denial != KAFKA_ERR_NONE)
+        t->error_code = denial;
+    else
+        t->error_code =
+            by_id ? kafka_unknown_topic_id(call->request->server) : missing_error(call, requested->name);
 }
 
 static bool wants_all(const struct request *r, const struct kafka_metadata_request *m)
@@ -149,8 +146,7 @@ static void fill_topics(struct metadata_call *call, struct kafka_metadata_respon
 {
     struct request *r = call->request;
     const struct kafka_metadata_request *m = r->message;
-    const struct metadata *metadata = view_metadata(r->server->service);
-    size_t count = wants_all(r, m) ? metadata_topic_count(metadata) : (size_t)m->topics.count;
+    size_t count = wants_all(r, m) ? view_max_topics(r->server->service) : (size_t)m->topics.count;
     response->topics.items = KAFKA_NEW(&r->arena, metadata_response_topic, count);
     if (response->topics.items == NULL) {
         call->full = true;
@@ -158,7 +154,7 @@ static void fill_topics(struct metadata_call *call, struct kafka_metadata_respon
     }
     if (wants_all(r, m)) {
         struct topics t = {call, response};
-        metadata_each_topic(metadata, add_topic, &t);
+        view_each_topic(request_session(r), add_topic, &t);
         return;
     }
     const enum repeat *repeats = repeats_find(&r->arena, m->topics.items, count, id_or_name);
@@ -171,25 +167,32 @@ static void fill_topics(struct metadata_call *call, struct kafka_metadata_respon
 
 /* ---- the request ---- */
 
-static void fill_authorized_operations(const struct kafka_metadata_request *m,
-                                       struct kafka_metadata_response *response)
+static void fill_authorized_operations(struct request *r, struct kafka_metadata_response *response)
 {
+    const struct kafka_metadata_request *m = r->message;
     if (m->include_cluster_authorized_operations)
-        response->cluster_authorized_operations = KAFKA_CLUSTER_OPERATIONS;
-    for (int32_t i = 0; m->include_topic_authorized_operations && i < response->topics.count; i++)
-        if (response->topics.items[i].error_code != KAFKA_ERR_UNKNOWN_TOPIC_ID)
-            response->topics.items[i].topic_authorized_operations = KAFKA_TOPIC_OPERATIONS;
+        response->cluster_authorized_operations = kafka_cluster_operations(r);
+    for (int32_t i = 0; m->include_topic_authorized_operations && i < response->topics.count; i++) {
+        struct kafka_metadata_response_topic *t = &response->topics.items[i];
+        if (t->error_code != KAFKA_ERR_UNKNOWN_TOPIC_ID &&
+            t->error_code != KAFKA_ERR_TOPIC_AUTHORIZATION_FAILED)
+            t->topic_authorized_operations = kafka_topic_operations(r, t->name);
+    }
 }
 
 static void respond(struct request *r)
 {
     struct metadata_call *call = r->state;
     struct kafka_metadata_response response = kafka_metadata_response_default;
+    if (r->connection == NULL) {
+        kafka_finish_silently(r);
+        return;
+    }
     if (fill_brokers(call, &response))
         fill_topics(call, &response);
     else
         call->full = true;
-    fill_authorized_operations(r->message, &response);
+    fill_authorized_operations(r, &response);
     if (call->full)
         kafka_reject_too_large(r);
     else
@@ -248,12 +251,12 @@ void kafka_metadata(struct request *r)
     struct metadata_call *call = request_state(r, sizeof(*call));
     call->request = r;
     call->creation.data = call;
-    auto_create_init(&call->creation, r->server->service, &r->arena, m->allow_auto_topic_creation);
+    auto_create_init(&call->creation, request_session(r), &r->arena, m->allow_auto_topic_creation);
     for (int32_t i = 0; i < m->topics.count; i++) {
         const struct kafka_metadata_request_topic *requested = &m->topics.items[i];
         if (kafka_uuid_is_zero(requested->topic_id) && requested->name.size > 0)
             auto_create_add(&call->creation, requested->name.data, (size_t)requested->name.size);
     }
-    if (!auto_create_start(request_session(r), &call->creation, on_topics_created))
+    if (!auto_create_start(&call->creation, on_topics_created))
         await_leaders(call);
 }

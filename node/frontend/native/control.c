@@ -49,11 +49,6 @@ static void on_controlled(struct admin_req *req, int status)
 void native_node_control(struct request *r, const ProtobufCMessage *message)
 {
     const Flotilla__NodeControlRequest *m = (const Flotilla__NodeControlRequest *)message;
-    if (!env_stream_is_loopback(r->connection->stream)) {
-        request_fail(r, ERR_PERMISSION,
-                     "node control is allowed from the node's own machine only (loopback)");
-        return;
-    }
     const struct node_control control = {.log_level = m->log_level,
                                          .set_blocked_peers = m->set_blocked_peers,
                                          .blocked_peers = m->blocked_peers,

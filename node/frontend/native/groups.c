@@ -121,9 +121,10 @@ static void encoded_member_close(struct encoded_member *member)
     free(member->classic_topics);
 }
 
-/* Decodes the subscriptions and assignments of Kafka consumers. Topics that do not exist are left out. */
+/* Decodes the subscriptions and assignments of Kafka consumers. Topics that do not exist, or that the session
+ * may not describe, are left out. */
 struct consumer_decoder {
-    const struct service *service;
+    const struct session *session;
     struct encoded_member *member;
     /* Remaining number of topics and partitions to decode, for all members together. */
     size_t subscribed_budget, assigned_budget;
@@ -144,7 +145,7 @@ static bool add_subscribed(void *data, const struct consumer_topic *topic)
     if (!spend(&d->subscribed_budget, 1))
         return false;
     const struct topic_meta *meta =
-        view_topic_by_name(d->service, topic->name.data, (size_t)topic->name.size);
+        view_visible_topic(d->session, topic->name.data, (size_t)topic->name.size);
     if (meta == NULL)
         return true;
     /* Grow the array if it is full. Its capacity is always a power of two minus one. */
@@ -161,7 +162,7 @@ static bool add_assigned(void *data, const struct consumer_topic *topic)
     if (!spend(&d->assigned_budget, 1 + (size_t)topic->partition_count))
         return false;
     const struct topic_meta *meta =
-        view_topic_by_name(d->service, topic->name.data, (size_t)topic->name.size);
+        view_visible_topic(d->session, topic->name.data, (size_t)topic->name.size);
     for (uint32_t i = 0; meta != NULL && i < topic->partition_count; i++) {
         uint32_t partition = consumer_topic_partition(topic, i);
         if (partition < meta->partition_count)
@@ -222,7 +223,7 @@ static void respond_description(struct request *r, const struct group_descriptio
 {
     size_t count = group->summary.member_count;
     size_t budget = 2 * view_max_partitions_per_response(r->server->service);
-    struct consumer_decoder decoder = {r->server->service, NULL, budget, budget};
+    struct consumer_decoder decoder = {request_session(r), NULL, budget, budget};
     /* Allocate the members on the heap, because they are cleaned up after the response has freed the
      * request's arena. */
     struct encoded_member *members = memory_zalloc((count + 1) * sizeof(*members));
@@ -255,7 +256,7 @@ static void on_described(struct group_req *base, int error)
     const struct group_read_req *req = container_of(base, struct group_read_req, base);
     struct offset_list offsets;
     if (error == 0)
-        error = offset_list_build(&offsets, req, NULL);
+        error = offset_list_build(&offsets, req);
     if (error == 0)
         respond_description(base->data, req->description, &offsets);
     else

@@ -21,9 +21,7 @@ struct offset_list {
     Flotilla__CommitOffset **items;
     size_t count, capacity;
 };
-/* Encodes the offsets of one topic, or of all if `topic_id` is NULL. Returns 0, or the error for the
- * response.
- */
-int offset_list_build(struct offset_list *list, const struct group_read_req *req, const uint8_t *topic_id);
+/* Encodes the offsets that `req` selects. Returns 0, or the error for the response. */
+int offset_list_build(struct offset_list *list, const struct group_read_req *req);
 
 #endif

@@ -93,26 +93,26 @@ static void add_known_topic(void *data, const struct topic_meta *topic)
 
 static void add_missing_topic(struct metadata_builder *a, const char *name, int error)
 {
-    const struct auto_create_req *creation = a->request->state;
+    const struct auto_create_req *creation = error != ERR_TOPIC_DENIED ? a->request->state : NULL;
     int creation_error = creation != NULL ? auto_create_error(creation, name, strlen(name)) : 0;
     if (creation_error != 0)
         error = creation_error;
     add_topic(a, name, error, creation != NULL ? auto_create_reason(creation, name, error) : NULL);
 }
 
-static void add_topics(struct metadata_builder *a, const Flotilla__MetadataRequest *m,
-                       const struct metadata *metadata)
+static void add_topics(struct metadata_builder *a, const Flotilla__MetadataRequest *m)
 {
-    a->capacity = m->all_topics ? metadata_topic_count(metadata) : m->n_topics;
+    const struct session *session = request_session(a->request);
+    a->capacity = m->all_topics ? view_max_topics(session->service) : m->n_topics;
     a->topics = request_array(a->request, a->capacity, sizeof(a->topics[0]));
     a->full = a->topics == NULL;
     if (m->all_topics) {
-        metadata_each_topic(metadata, add_known_topic, a);
+        view_each_routable_topic(session, add_known_topic, a);
         return;
     }
     for (size_t i = 0; i < m->n_topics && !a->full; i++) {
         const struct topic_meta *topic;
-        int error = view_find_topic(a->request->server->service, m->topics[i], &topic);
+        int error = view_find_routable_topic(session, m->topics[i], &topic);
         if (error == 0)
             add_known_topic(a, topic);
         else if (reserve_partitions(a, 1))
@@ -127,7 +127,7 @@ static void respond(struct request *r)
     Flotilla__Status status = status_make(0, NULL);
     Flotilla__MetadataResponse response = FLOTILLA__METADATA_RESPONSE__INIT;
     response.status = &status;
-    response.version = metadata_version(view_metadata(s));
+    response.version = view_metadata_version(s);
     response.view = view_version(s);
     response.unchanged = m->known_view == response.view;
     if (response.unchanged) {
@@ -137,7 +137,7 @@ static void respond(struct request *r)
 
     struct metadata_builder a = {.request = r, .partitions_left = view_max_partitions_per_response(s)};
     struct node_infos nodes;
-    add_topics(&a, m, view_metadata(s));
+    add_topics(&a, m);
     if (a.full || !node_infos_build(r, &nodes)) {
         request_fail(r, ERR_TOO_LARGE, "the response is too large; request fewer topics at a time");
         return;
@@ -168,10 +168,10 @@ static bool create_missing_topics(struct request *r, const Flotilla__MetadataReq
 {
     struct auto_create_req *creation = request_state(r, sizeof(*creation));
     creation->data = r;
-    auto_create_init(creation, r->server->service, &r->arena, true);
+    auto_create_init(creation, request_session(r), &r->arena, true);
     for (size_t i = 0; i < m->n_topics; i++)
         auto_create_add(creation, m->topics[i], strlen(m->topics[i]));
-    return auto_create_start(request_session(r), creation, on_topics_created);
+    return auto_create_start(creation, on_topics_created);
 }
 
 void native_metadata(struct request *r, const ProtobufCMessage *message)

@@ -30,7 +30,7 @@ static void open(struct connection *base)
     quota_gate_init(&c->fetch_gate, base, QUOTA_FETCH, on_fetch_gate_opened);
     queue_init(&c->subscriptions);
     queue_init(&c->push_waiting);
-    member_channel_init(&c->members, native_push_assignment);
+    member_channel_init(&c->members, &base->session, native_push_assignment);
     env_timer_start(s->env, &base->timer, NATIVE_HELLO_TIMEOUT_MS * NS_PER_MS, on_hello_timeout);
 }
 

@@ -85,13 +85,13 @@ static void add_offset(void *data, const struct offset_commit *commit)
     list->items[list->count++] = o;
 }
 
-int offset_list_build(struct offset_list *list, const struct group_read_req *req, const uint8_t *topic_id)
+int offset_list_build(struct offset_list *list, const struct group_read_req *req)
 {
     *list = (struct offset_list){.request = req->base.data};
     int error = request_check_output(list->request);
     if (error != 0)
         return error;
-    group_each_offset(req, topic_id, add_offset, list);
+    group_each_offset(req, add_offset, list);
     return list->request->arena.ran_out ? ERR_TOO_LARGE : 0;
 }
 
@@ -100,11 +100,9 @@ int offset_list_build(struct offset_list *list, const struct group_read_req *req
 static void on_fetched(struct group_req *base, int error)
 {
     struct request *r = base->data;
-    const Flotilla__FetchOffsetsRequest *m = (const Flotilla__FetchOffsetsRequest *)r->message;
     struct offset_list list;
     if (error == 0)
-        error = offset_list_build(&list, container_of(base, struct group_read_req, base),
-                                  m->topic_id.len == 0 ? NULL : m->topic_id.data);
+        error = offset_list_build(&list, container_of(base, struct group_read_req, base));
     if (error != 0) {
         native_group_respond(base, error);
         return;
@@ -125,5 +123,6 @@ void native_fetch_offsets(struct request *r, const ProtobufCMessage *message)
         return;
     }
     struct group_read_req *req = native_group_call(r, sizeof(*req), m->group);
+    req->topic_id = m->topic_id.len == 0 ? NULL : m->topic_id.data;
     group_fetch_offsets(request_session(r), req, on_fetched);
 }

@@ -106,5 +106,7 @@ void native_init_producer(struct request *r, const ProtobufCMessage *message)
     (void)message;
     struct producer_id_call *call = request_state(r, sizeof(*call));
     call->data = r;
-    service_new_producer_id(request_session(r), call, on_producer_id);
+    int denial = service_new_producer_id(request_session(r), call, on_producer_id);
+    if (denial != 0)
+        request_fail(r, denial, "an idempotent producer needs the right to write to at least one topic");
 }

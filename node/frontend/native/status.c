@@ -1,6 +1,7 @@
 /* Handles CLUSTER_STATUS and DESCRIBE_TOPIC. Both report the state as this node knows it. */
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/node_info.h"
+#include "node/service/access/authorize.h"
 #include "node/service/addresses.h"
 #include "proto/error.h"
 #include <stdio.h>
@@ -31,23 +32,19 @@ static bool fill_listeners(struct request *r, Flotilla__NodeStatus *node)
     return true;
 }
 
-static bool fill_nodes(struct request *r, Flotilla__ClusterStatusResponse *response)
+static bool fill_nodes(struct request *r, const struct node_infos *all, const struct cluster_status *totals,
+                       Flotilla__ClusterStatusResponse *response)
 {
     const struct service *s = r->server->service;
-    struct node_infos all;
-    struct cluster_status totals;
-    if (!node_infos_build(r, &all))
-        return false;
-    Flotilla__NodeStatus *nodes = request_array(r, all.count, sizeof(*nodes));
-    response->nodes = request_array(r, all.count, sizeof(*response->nodes));
+    Flotilla__NodeStatus *nodes = request_array(r, all->count, sizeof(*nodes));
+    response->nodes = request_array(r, all->count, sizeof(*response->nodes));
     if (nodes == NULL || response->nodes == NULL)
         return false;
 
-    view_cluster_status(s, &totals, all.views, all.count);
-    for (size_t i = 0; i < all.count; i++) {
-        const struct node_view *node = &all.views[i];
+    for (size_t i = 0; i < all->count; i++) {
+        const struct node_view *node = &all->views[i];
         flotilla__node_status__init(&nodes[i]);
-        nodes[i].node = all.infos[i];
+        nodes[i].node = all->infos[i];
         if (!fill_listeners(r, &nodes[i]))
             return false;
         nodes[i].max_feature_level = view_max_feature_level(s, node->id);
@@ -57,14 +54,14 @@ static bool fill_nodes(struct request *r, Flotilla__ClusterStatusResponse *respo
         if (node->meta != NULL && node->meta->software != NULL)
             nodes[i].software = node->meta->software;
         if (node->id == s->config->node_id)
-            nodes[i].uptime_ms = totals.uptime_ms;
+            nodes[i].uptime_ms = totals->uptime_ms;
         response->nodes[i] = &nodes[i];
     }
-    response->n_nodes = all.count;
-    response->topics = totals.topics;
-    response->partitions = totals.partitions;
-    response->leaderless = totals.leaderless;
-    response->under_replicated = totals.under_replicated;
+    response->n_nodes = all->count;
+    response->topics = totals->topics;
+    response->partitions = totals->partitions;
+    response->leaderless = totals->leaderless;
+    response->under_replicated = totals->under_replicated;
     return true;
 }
 
@@ -77,7 +74,6 @@ static bool fill_problems(struct request *r, struct problem_list *list,
     response->problems = request_array(r, PROBLEM_KINDS, sizeof(*response->problems));
     if (problems == NULL || response->problems == NULL)
         return false;
-    view_problems(r->server->service, list);
     for (unsigned i = 0; i < list->count; i++) {
         flotilla__node_problem__init(&problems[i]);
         problems[i].code = (char *)(uintptr_t)list->items[i].code;
@@ -95,16 +91,23 @@ void native_cluster_status(struct request *r, const ProtobufCMessage *message)
     const struct service *s = r->server->service;
     Flotilla__Status status = status_make(0, NULL);
     Flotilla__ClusterStatusResponse response = FLOTILLA__CLUSTER_STATUS_RESPONSE__INIT;
-    struct problem_list problems;
-    if (!fill_nodes(r, &response) || !fill_problems(r, &problems, &response)) {
-        request_fail(r, ERR_TOO_LARGE, NULL);
+    struct node_infos all;
+    struct cluster_status totals;
+    int error = node_infos_build(r, &all)
+                    ? view_cluster_status(request_session(r), &totals, all.views, all.count)
+                    : ERR_TOO_LARGE;
+    if (error == 0 &&
+        !(fill_nodes(r, &all, &totals, &response) && fill_problems(r, &totals.problems, &response)))
+        error = ERR_TOO_LARGE;
+    if (error != 0) {
+        request_fail(r, error, NULL);
         return;
     }
     response.status = &status;
     response.metadata_missing = !view_is_loaded(s);
     response.cluster_id = (char *)(uintptr_t)s->config->cluster_id;
     response.controller_id = view_controller(s);
-    response.feature_level = metadata_feature_level(view_metadata(s));
+    response.feature_level = view_feature_level(s);
     response.answered_by = s->config->node_id;
     request_respond(r, &response.base);
 }
@@ -134,7 +137,8 @@ static bool fill_config(struct request *r, const struct topic_meta *topic,
     return true;
 }
 
-static Flotilla__PartitionStatus *partition_status(struct request *r, const struct partition_meta *meta)
+static Flotilla__PartitionStatus *partition_status(struct request *r, const struct partition_meta *meta,
+                                                   bool with_replica)
 {
     Flotilla__PartitionStatus *status = request_array(r, 1, sizeof(*status));
     uint32_t *ids = request_array(r, 2 * meta->replica_count, sizeof(*ids));
@@ -143,7 +147,7 @@ static Flotilla__PartitionStatus *partition_status(struct request *r, const stru
     struct partition_view view;
     struct replica_view replica;
     view_partition(r->server->service, meta, &view);
-    if (!view_local_replica(r->server->service, meta, &replica))
+    if (!with_replica || !view_local_replica(r->server->service, meta, &replica))
         replica = (struct replica_view){.start_offset = -1, .high_watermark = -1, .end_offset = -1};
 
     flotilla__partition_status__init(status);
@@ -164,11 +168,13 @@ static Flotilla__PartitionStatus *partition_status(struct request *r, const stru
 static bool fill_partitions(struct request *r, const struct topic_meta *topic,
                             Flotilla__DescribeTopicResponse *response)
 {
+    /* Every client may see the leaders of __consumer_offsets, but not its offsets and sizes. */
+    bool with_replicas = authorize_permits(request_session(r), ACL_DESCRIBE, ACL_TOPIC, topic->name);
     response->partitions = request_array(r, topic->partition_count, sizeof(response->partitions[0]));
     if (response->partitions == NULL)
         return false;
     for (uint32_t i = 0; i < topic->partition_count; i++) {
-        response->partitions[i] = partition_status(r, &topic->partitions[i]);
+        response->partitions[i] = partition_status(r, &topic->partitions[i], with_replicas);
         if (response->partitions[i] == NULL)
             return false;
     }
@@ -180,7 +186,7 @@ void native_describe_topic(struct request *r, const ProtobufCMessage *message)
 {
     const Flotilla__DescribeTopicRequest *m = (const Flotilla__DescribeTopicRequest *)message;
     const struct topic_meta *topic;
-    int error = view_find_topic(r->server->service, m->name, &topic);
+    int error = view_find_routable_topic(request_session(r), m->name, &topic);
     if (error != 0) {
         char text[300];
         snprintf(text, sizeof(text), "there is no topic %.249s", m->name);
@@ -189,7 +195,8 @@ void native_describe_topic(struct request *r, const ProtobufCMessage *message)
     }
     Flotilla__Status status = status_make(0, NULL);
     Flotilla__DescribeTopicResponse response = FLOTILLA__DESCRIBE_TOPIC_RESPONSE__INIT;
-    if (!fill_config(r, topic, &response) || !fill_partitions(r, topic, &response)) {
+    bool with_config = authorize_permits(request_session(r), ACL_DESCRIBE_CONFIGS, ACL_TOPIC, topic->name);
+    if ((with_config && !fill_config(r, topic, &response)) || !fill_partitions(r, topic, &response)) {
         request_fail(r, ERR_TOO_LARGE, NULL);
         return;
     }

@@ -6,6 +6,10 @@ bool access_is_ready(const struct service *s)
 {
     return cluster_access_ready(s->cluster);
 }
+#include "node/base/memory.h"
+#include "proto/error.h"
+#include <stdio.h>
+#include <stdlib.h>
 
 void access_add_observer(struct service *s, struct access_observer *observer)
 {
@@ -39,4 +43,43 @@ void access_audit(const struct session *session, struct audit_event event)
     event.listener = session->listener;
     event.client_id = session->client_id;
     audit_record(session->service->audit, &event);
+}
+
+struct audited_change {
+    struct session session;
+    const char *operation, *resource;
+    char name[ACL_NAME_MAX + 1];
+    char detail[AUDITED_DETAIL_SIZE];
+};
+
+struct audited_change *access_change_begin(const struct session *session, const char *operation,
+                                           const char *resource, const char *name, const char *detail)
+{
+    if (session->service->audit == NULL)
+        return NULL;
+    struct audited_change *change = memory_alloc(sizeof(*change));
+    change->session = *session;
+    change->operation = operation;
+    change->resource = resource;
+    snprintf(change->name, sizeof(change->name), "%s", name);
+    snprintf(change->detail, sizeof(change->detail), "%s", detail);
+    return change;
+}
+
+void access_change_end(struct audited_change *change, int status)
+{
+    enum { ERROR_SIZE = 64 };
+    char detail[ERROR_SIZE + AUDITED_DETAIL_SIZE];
+    if (change == NULL)
+        return;
+    if (status != 0)
+        snprintf(detail, sizeof(detail), "error=%s%s%s", error_name(status),
+                 change->detail[0] != '\0' ? " " : "", change->detail);
+    access_audit(&change->session, (struct audit_event){.kind = AUDIT_CHANGE,
+                                                        .operation = change->operation,
+                                                        .resource = change->resource,
+                                                        .name = change->name,
+                                                        .allowed = status == 0,
+                                                        .detail = status != 0 ? detail : change->detail});
+    free(change);
 }

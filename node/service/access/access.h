@@ -29,4 +29,15 @@ void access_changed(struct service *s);
  * `event.user` is NULL, it is the session's user. */
 void access_audit(const struct session *session, struct audit_event event);
 
+enum { AUDITED_DETAIL_SIZE = 512 };
+
+/* An administrative change whose outcome is not known yet. It may outlive its session. */
+struct audited_change;
+/* The arguments become the fields of struct audit_event. `operation` and `resource` must be static, and the
+ * others are copied. Returns NULL if the node keeps no audit log. */
+struct audited_change *access_change_begin(const struct session *session, const char *operation,
+                                           const char *resource, const char *name, const char *detail);
+/* Writes the outcome to the audit log and frees `change`. Accepts NULL. */
+void access_change_end(struct audited_change *change, int status);
+
 #endif

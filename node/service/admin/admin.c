@@ -5,9 +5,12 @@
 #include "node/config/config.h"
 #include "node/partition/partition.h"
 #include "node/rpc/rpc.h"
+#include "node/service/access/access.h"
+#include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"
 #include "node/service/router.h"
 #include "proto/error.h"
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,9 +24,7 @@ uint64_t admin_timeout_ms(uint64_t requested_ms)
     return requested_ms < TIMEOUT_MAX_MS ? requested_ms : TIMEOUT_MAX_MS;
 }
 
-/* Every administrative call passes through this function before it has any effect. Authorization belongs
- * here. */
-static struct service *begin(const struct session *session, struct admin_req *req, admin_cb cb)
+static void reset(struct admin_req *req, admin_cb cb)
 {
     *req = (struct admin_req){.data = req->data,
                               .timeout_ms = req->timeout_ms,
@@ -31,7 +32,6 @@ static struct service *begin(const struct session *session, struct admin_req *re
                               .message = req->op.message,
                               .cb = cb,
                               .op = {.data = req, .only_check = req->validate_only}};
-    return session->service;
 }
 
 static void on_done(struct cluster_op *op)
@@ -41,6 +41,7 @@ static void on_done(struct cluster_op *op)
     req->previous_feature_level = op->previous_feature_level;
     req->feature_level = op->feature_level;
     free(req->scratch);
+    access_change_end(req->change, op->status);
     req->cb(req, op->status);
 }
 
@@ -57,7 +58,59 @@ static void finish_locally(struct service *s, struct admin_req *req, int status,
     env_defer(s->env, &req->task, on_done_locally);
 }
 
+/* Returns true if the session has the right. Otherwise completes the call with the denial. */
+static bool require(const struct session *session, struct admin_req *req, enum acl_operation operation,
+                    enum acl_resource resource, const char *name)
+{
+    char message[sizeof(req->op.message)];
+    int denial = authorize(session, operation, resource, name);
+    if (denial == 0)
+        return true;
+    snprintf(message, sizeof(message), "user %.100s lacks the right to %s on this %s", session->user,
+             acl_operation_name(operation), acl_resource_name(resource));
+    finish_locally(session->service, req, denial, message);
+    return false;
+}
+
+/* Every administrative call starts with this function. Returns false if the call was denied. */
+static bool begin(const struct session *session, struct admin_req *req, enum acl_operation operation,
+                  enum acl_resource resource, const char *name, admin_cb cb)
+{
+    reset(req, cb);
+    return require(session, req, operation, resource, name);
+}
+
+/* Arranges for the outcome of the call to be written to the audit log. */
+static void audit_change(const struct session *session, struct admin_req *req, const char *operation,
+                         const char *resource, const char *name, const char *detail)
+{
+    if (!req->validate_only)
+        req->change = access_change_begin(session, operation, resource, name, detail);
+}
+
 /* ---- topics ---- */
+
+static void audit_spec(const struct session *session, struct admin_req *req, const char *operation,
+                       const struct topic_spec *spec)
+{
+    static const char *const signs[] = {
+        [TOPIC_CONFIG_SET] = "=", [TOPIC_CONFIG_APPEND] = "+=", [TOPIC_CONFIG_SUBTRACT] = "-="};
+    char detail[AUDITED_DETAIL_SIZE] = "";
+    size_t used = 0;
+    if (spec->partitions > 0)
+        used += (size_t)snprintf(detail, sizeof(detail), "partitions=%" PRIu32 " ", spec->partitions);
+    if (spec->replicas > 0)
+        used +=
+            (size_t)snprintf(detail + used, sizeof(detail) - used, "replicas=%" PRIu32 " ", spec->replicas);
+    for (size_t i = 0; i < spec->config_count && used < sizeof(detail); i++) {
+        const struct topic_config_entry *e = &spec->config[i];
+        used += (size_t)snprintf(detail + used, sizeof(detail) - used, "%s%s%s ", e->name,
+                                 signs[e->operation], e->value != NULL ? e->value : "default");
+    }
+    if (used > 0 && used < sizeof(detail))
+        detail[used - 1] = '\0';
+    audit_change(session, req, operation, "topic", spec->name, detail);
+}
 
 static void on_created(struct cluster_op *op)
 {
@@ -72,9 +125,20 @@ static void on_created(struct cluster_op *op)
 void admin_create_topic(const struct session *session, struct admin_req *req, const struct topic_spec *spec,
                         admin_cb cb)
 {
-    struct service *s = begin(session, req, cb);
+    struct service *s = session->service;
+    if (!begin(session, req, ACL_CREATE, ACL_TOPIC, spec->name, cb))
+        return;
+    audit_spec(session, req, "create-topic", spec);
     cluster_create_topic(s->cluster, &req->op, spec->name, spec->partitions, spec->replicas, spec->config,
                          spec->config_count, admin_timeout_ms(req->timeout_ms), on_created);
+}
+
+void admin_probe_topic(const struct session *session, struct admin_req *req, const char *name, admin_cb cb)
+{
+    req->validate_only = true;
+    if (begin(session, req, ACL_DESCRIBE, ACL_TOPIC, name, cb))
+        cluster_create_topic(session->service->cluster, &req->op, name, 0, 0, NULL, 0,
+                             admin_timeout_ms(req->timeout_ms), on_done);
 }
 
 static bool spec_has_setting(const struct topic_spec *spec, const char *name)
@@ -105,18 +169,27 @@ static void add_resets(struct admin_req *req, struct topic_spec *spec, const str
 void admin_alter_topic(const struct session *session, struct admin_req *req, const struct topic_spec *spec,
                        admin_cb cb)
 {
-    struct service *s = begin(session, req, cb);
+    struct service *s = session->service;
+    bool grows = spec->partitions > 0, configures = spec->config_count > 0 || spec->reset_other_settings;
+    if (!begin(session, req, grows ? ACL_ALTER : ACL_ALTER_CONFIGS, ACL_TOPIC, spec->name, cb))
+        return;
+    if (grows && configures && !require(session, req, ACL_ALTER_CONFIGS, ACL_TOPIC, spec->name))
+        return;
     const struct topic_meta *topic = metadata_topic(view_metadata(s), spec->name);
     struct topic_spec change = *spec;
     if (spec->reset_other_settings && topic != NULL && topic->config_count > 0)
         add_resets(req, &change, topic);
+    audit_spec(session, req, "alter-topic", &change);
     cluster_alter_topic(s->cluster, &req->op, change.name, change.partitions, change.config,
                         change.config_count, admin_timeout_ms(req->timeout_ms), on_done);
 }
 
 void admin_delete_topic(const struct session *session, struct admin_req *req, const char *name, admin_cb cb)
 {
-    struct service *s = begin(session, req, cb);
+    struct service *s = session->service;
+    if (!begin(session, req, ACL_DELETE, ACL_TOPIC, name, cb))
+        return;
+    audit_change(session, req, "delete-topic", "topic", name, "");
     const struct topic_meta *topic = metadata_topic(view_metadata(s), name);
     if (topic != NULL)
         memcpy(req->topic_id, topic->id, TOPIC_ID_SIZE);
@@ -124,7 +197,7 @@ void admin_delete_topic(const struct session *session, struct admin_req *req, co
 }
 
 static int check_deletion(const struct session *session, const struct topic_meta *topic,
-                          struct record_deletion *d)
+                          struct topic_access *access, struct record_deletion *d)
 {
     if (topic == NULL)
         return view_missing_error(session->service, ERR_UNKNOWN_TOPIC);
@@ -133,7 +206,7 @@ static int check_deletion(const struct session *session, const struct topic_meta
     struct partition_id id = partition_id_of(topic->id, (uint32_t)d->partition);
     struct route route;
     struct partition *p;
-    int status = router_resolve(session, &id, LEADER_EPOCH_ANY, &route, &p);
+    int status = router_resolve(session, &id, access, LEADER_EPOCH_ANY, &route, &p);
     if (status != 0)
         return route.kind == ROUTE_NO_LEADER && status == ERR_LEADER_NOT_AVAILABLE ? ERR_NOT_LEADER : status;
 
@@ -145,49 +218,84 @@ static int check_deletion(const struct session *session, const struct topic_meta
     return 0;
 }
 
+static void audit_starts(const struct session *session, struct admin_req *req, const char *name,
+                         const struct cluster_partition_start *starts, size_t count)
+{
+    char detail[AUDITED_DETAIL_SIZE] = "start_offsets=";
+    for (size_t i = 0, used = strlen(detail); i < count && used < sizeof(detail); i++)
+        used += (size_t)snprintf(detail + used, sizeof(detail) - used, "%s%" PRIu32 ":%" PRId64,
+                                 i > 0 ? "," : "", starts[i].index, starts[i].offset);
+    audit_change(session, req, "delete-records", "topic", name, detail);
+}
+
 void admin_delete_records(const struct session *session, struct admin_req *req, const char *name,
                           struct record_deletion *deletions, size_t count, admin_cb cb)
 {
-    struct service *s = begin(session, req, cb);
+    struct service *s = session->service;
+    if (!begin(session, req, ACL_DELETE, ACL_TOPIC, name, cb))
+        return;
+    struct topic_access access = {.operation = ACL_DELETE};
     const struct topic_meta *topic = metadata_topic(view_metadata(s), name);
     struct cluster_partition_start *starts = req->scratch = memory_alloc((count + 1) * sizeof(*starts));
     size_t start_count = 0;
     for (size_t i = 0; i < count; i++) {
         struct record_deletion *d = &deletions[i];
-        d->status = check_deletion(session, topic, d);
+        d->status = check_deletion(session, topic, &access, d);
         if (d->status == 0)
             starts[start_count++] = (struct cluster_partition_start){(uint32_t)d->partition, d->start_offset};
     }
-    if (start_count == 0)
+    if (start_count == 0) {
         finish_locally(s, req, 0, "");
-    else
-        cluster_delete_records(s->cluster, &req->op, topic->id, starts, start_count,
-                               admin_timeout_ms(req->timeout_ms), on_done);
+        return;
+    }
+    audit_starts(session, req, name, starts, start_count);
+    cluster_delete_records(s->cluster, &req->op, topic->id, starts, start_count,
+                           admin_timeout_ms(req->timeout_ms), on_done);
 }
 
 /* ---- nodes ---- */
 
+static void audit_node(const struct session *session, struct admin_req *req, const char *operation,
+                       uint32_t node_id, const char *detail)
+{
+    char name[16];
+    snprintf(name, sizeof(name), "%" PRIu32, node_id);
+    audit_change(session, req, operation, "node", name, detail);
+}
+
 void admin_drain_node(const struct session *session, struct admin_req *req, uint32_t node_id, bool drain,
                       admin_cb cb)
 {
-    struct service *s = begin(session, req, cb);
+    struct service *s = session->service;
+    if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+        return;
+    audit_node(session, req, drain ? "drain-node" : "undrain-node", node_id, "");
     uint64_t timeout_ms = req->timeout_ms > 0 ? req->timeout_ms : TIMEOUT_DEFAULT_MS;
     cluster_drain_node(s->cluster, &req->op, node_id, drain, timeout_ms, on_done);
 }
 
 void admin_upgrade_cluster(const struct session *session, struct admin_req *req, admin_cb cb)
 {
-    struct service *s = begin(session, req, cb);
+    struct service *s = session->service;
+    if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+        return;
+    audit_change(session, req, "upgrade-cluster", "cluster", "", "");
     if (view_is_loaded(s))
         cluster_upgrade(s->cluster, &req->op, admin_timeout_ms(req->timeout_ms), on_done);
     else
         finish_locally(s, req, ERR_LEADER_NOT_AVAILABLE, "this node has not loaded the cluster metadata yet");
 }
 
-static int apply_control(struct service *s, const struct node_control *control, const char **message)
+static int apply_control(const struct session *session, const struct node_control *control,
+                         const char **message)
 {
+    struct service *s = session->service;
     bool sets_level = control->log_level[0] != '\0';
     int level = sets_level ? log_level_parse(control->log_level) : 0;
+    if (!session->is_local) {
+        *message = "node control is allowed from the node's own machine only (loopback)";
+        return ERR_PERMISSION;
+    }
     /* Requiring a loopback connection is not enough, because it may come through a proxy or a tunnel. */
     if (control->set_blocked_peers && !s->config->allow_fault_injection) {
         *message = "blocking peers requires a node that was started with allow-fault-injection";
@@ -215,8 +323,14 @@ static int apply_control(struct service *s, const struct node_control *control, 
 void admin_control_node(const struct session *session, struct admin_req *req,
                         const struct node_control *control, admin_cb cb)
 {
-    struct service *s = begin(session, req, cb);
+    struct service *s = session->service;
+    if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+        return;
+    char detail[96];
+    snprintf(detail, sizeof(detail), "log_level=%.16s%s", control->log_level,
+             control->set_blocked_peers ? " set_blocked_peers=true" : "");
+    audit_node(session, req, "control-node", s->config->node_id, detail);
     const char *message = "";
-    int status = apply_control(s, control, &message);
+    int status = apply_control(session, control, &message);
     finish_locally(s, req, status, message);
 }

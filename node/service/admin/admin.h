@@ -4,7 +4,10 @@
  * visible in this node's metadata view.
  *
  * The caller owns the `struct admin_req` and keeps it, and everything that the arguments point to, in place
- * until the callback. The callback runs exactly once, never from inside the submitting call. */
+ * until the callback. The callback runs exactly once, never from inside the submitting call.
+ *
+ * Each call first checks the session's rights (docs/reference/permissions.md), and writes the outcome of a
+ * change to the audit log. The session is not used after the submitting call has returned. */
 #ifndef SERVICE_ADMIN_ADMIN_H
 #define SERVICE_ADMIN_ADMIN_H
 
@@ -12,6 +15,7 @@
 #include "node/service/service.h"
 
 struct admin_req;
+struct audited_change;
 typedef void (*admin_cb)(struct admin_req *req, int status);
 
 struct admin_req {
@@ -37,6 +41,7 @@ struct admin_req {
     admin_cb cb;
     struct cluster_op op;
     struct env_task task;
+    struct audited_change *change;
     void *scratch; /* Heap memory that is freed on completion. */
 };
 
@@ -59,6 +64,9 @@ struct topic_spec {
  * call returns. */
 void admin_create_topic(const struct session *session, struct admin_req *req, const struct topic_spec *spec,
                         admin_cb cb);
+/* Asks the controller whether a topic exists, which needs only the right to describe it. Fails with
+ * ERR_TOPIC_EXISTS if it does. */
+void admin_probe_topic(const struct session *session, struct admin_req *req, const char *name, admin_cb cb);
 /* Changes settings and adds partitions. Completes once every partition has a leader. */
 void admin_alter_topic(const struct session *session, struct admin_req *req, const struct topic_spec *spec,
                        admin_cb cb);
@@ -99,8 +107,8 @@ struct node_control {
     const uint32_t *blocked_peers; /* All traffic with these nodes is dropped. Only for tests. */
     size_t blocked_peer_count;
 };
-/* Applies `control` to this node. Fails with ERR_PERMISSION if peers are to be blocked and the node does not
- * allow fault injection. */
+/* Applies `control` to this node. Fails with ERR_PERMISSION if the client is on another machine, or if peers
+ * are to be blocked and the node does not allow fault injection. */
 void admin_control_node(const struct session *session, struct admin_req *req,
                         const struct node_control *control, admin_cb cb);
 

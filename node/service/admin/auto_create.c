@@ -2,6 +2,7 @@
 #include "node/service/admin/auto_create.h"
 #include "node/base/memory.h"
 #include "node/config/config.h"
+#include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
 #include <string.h>
@@ -16,15 +17,18 @@ struct missing_topic {
     struct queue node;
     struct admin_req admin;
     int status;
+    int denial; /* Set if the topic would have been created, but the session lacks the right. */
     char name[];
 };
 
-void auto_create_init(struct auto_create_req *req, struct service *service, struct arena *arena,
+void auto_create_init(struct auto_create_req *req, const struct session *session, struct arena *arena,
                       bool client_allows_creation)
 {
+    struct service *service = session->service;
     *req =
         (struct auto_create_req){.data = req->data,
                                  .service = service,
+                                 .session = session,
                                  .arena = arena,
                                  .client_allows_creation = client_allows_creation,
                                  .may_create = client_allows_creation && service->config->auto_create_topics};
@@ -60,6 +64,8 @@ void auto_create_add(struct auto_create_req *req, const char *name, size_t size)
     if (strlen(text) != size || metadata_topic(view_metadata(req->service), text) != NULL ||
         topic_name_check(text) != 0 || !should_ask_controller(req) || find_topic(req, name, size) != NULL)
         return;
+    if (!authorize_permits(req->session, ACL_DESCRIBE, ACL_TOPIC, text))
+        return;
 
     struct missing_topic *topic = arena_alloc(req->arena, sizeof(*topic) + size + 1);
     if (topic == NULL)
@@ -78,18 +84,28 @@ static void on_topic_done(struct admin_req *admin, int status)
         req->cb(req);
 }
 
-bool auto_create_start(const struct session *session, struct auto_create_req *req,
-                       void (*cb)(struct auto_create_req *req))
+static void start_topic(struct auto_create_req *req, struct missing_topic *topic)
+{
+    topic->admin.data = req;
+    if (req->may_create && authorize_permits(req->session, ACL_CREATE, ACL_TOPIC, topic->name)) {
+        topic->admin.timeout_ms = CREATE_TIMEOUT_MS;
+        admin_create_topic(req->session, &topic->admin, &(struct topic_spec){.name = topic->name},
+                           on_topic_done);
+        return;
+    }
+    /* Clients give up after a denial, so it is reported only if the controller does not have the topic. */
+    if (req->may_create)
+        topic->denial = authorize(req->session, ACL_CREATE, ACL_TOPIC, topic->name);
+    topic->admin.timeout_ms = CHECK_TIMEOUT_MS;
+    admin_probe_topic(req->session, &topic->admin, topic->name, on_topic_done);
+}
+
+bool auto_create_start(struct auto_create_req *req, void (*cb)(struct auto_create_req *req))
 {
     req->cb = cb;
     req->pending = req->count;
-    QUEUE_FOREACH (node, &req->topics) {
-        struct missing_topic *topic = QUEUE_ENTRY(node, struct missing_topic, node);
-        topic->admin.data = req;
-        topic->admin.validate_only = !req->may_create;
-        topic->admin.timeout_ms = req->may_create ? CREATE_TIMEOUT_MS : CHECK_TIMEOUT_MS;
-        admin_create_topic(session, &topic->admin, &(struct topic_spec){.name = topic->name}, on_topic_done);
-    }
+    QUEUE_FOREACH (node, &req->topics)
+        start_topic(req, QUEUE_ENTRY(node, struct missing_topic, node));
     return req->count > 0;
 }
 
@@ -102,6 +118,8 @@ int auto_create_error(const struct auto_create_req *req, const char *name, size_
         return ERR_LEADER_NOT_AVAILABLE;
     if (!req->may_create)
         return 0;
+    if (topic->denial != 0 && topic->status != ERR_TIMED_OUT && topic->status != ERR_LEADER_NOT_AVAILABLE)
+        return topic->denial;
     return topic->status == 0 || topic->status == ERR_TIMED_OUT ? ERR_LEADER_NOT_AVAILABLE : topic->status;
 }
 
@@ -110,6 +128,8 @@ const char *auto_create_reason(const struct auto_create_req *req, const char *na
     const struct missing_topic *topic = find_topic(req, name, strlen(name));
     if (error == ERR_UNKNOWN_TOPIC && req->client_allows_creation && !req->may_create)
         return "it does not exist, and the node's auto-create-topics is off; use `flotilla topic create`";
+    if (topic != NULL && topic->denial == error)
+        return "it does not exist, and this user lacks the right to create it";
     return topic != NULL && topic->status == error ? topic->admin.message : NULL;
 }
 

@@ -4,6 +4,8 @@
  * setting allow it. Otherwise the controller is only asked whether the topic exists, because another node may
  * have created it a moment ago. Nothing is sent while this node's metadata is not current.
  *
+ * Creating a topic needs the right to create it, and any other result needs the right to describe it.
+ *
  * Usage: auto_create_init, auto_create_add for each name in the client's request, auto_create_start; after
  * the callback, describe the topics from the metadata view, and use auto_create_error for those that are
  * still missing. */
@@ -21,6 +23,7 @@ struct auto_create_req {
 
     /* Private. */
     struct service *service;
+    const struct session *session; /* Not used after auto_create_start. */
     struct arena *arena;
     bool client_allows_creation;
     bool may_create;
@@ -31,14 +34,14 @@ struct auto_create_req {
 };
 
 /* Prepares an empty request. Its memory comes from `arena`, so it needs no closing. */
-void auto_create_init(struct auto_create_req *req, struct service *service, struct arena *arena,
+void auto_create_init(struct auto_create_req *req, const struct session *session, struct arena *arena,
                       bool client_allows_creation);
-/* Adds the topic, unless it exists, its name is invalid or a limit is reached. Copies the `size` bytes. */
+/* Adds the topic, unless it exists, the session may not describe it, its name is invalid or a limit is
+ * reached. Copies the `size` bytes. */
 void auto_create_add(struct auto_create_req *req, const char *name, size_t size);
 /* Starts creating or checking the added topics. Returns false if there are none. Otherwise `cb` runs exactly
  * once, within 5 s and never from inside this call. */
-bool auto_create_start(const struct session *session, struct auto_create_req *req,
-                       void (*cb)(struct auto_create_req *req));
+bool auto_create_start(struct auto_create_req *req, void (*cb)(struct auto_create_req *req));
 
 /* Returns the error for a topic that is still missing from the view: ERR_LEADER_NOT_AVAILABLE if it is about
  * to appear, or the reason why creating it failed. Returns 0 if this request has no result for the topic. */

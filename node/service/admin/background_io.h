@@ -15,8 +15,8 @@ struct background_io_state {
 };
 
 /* Sets the limits and fills `state`; 0 leaves a limit unchanged. A maximum below the minimum also
- * lowers the minimum in effect, until the maximum is raised again. Returns 0, or ERR_INVALID_ARGUMENT with a
- * static `message` and nothing changed. */
+ * lowers the minimum in effect, until the maximum is raised again. Returns 0, or ERR_CLUSTER_DENIED or
+ * ERR_INVALID_ARGUMENT with a static `message` and nothing changed. */
 int admin_throttle(const struct session *session, uint64_t min, uint64_t max,
                    struct background_io_state *state, const char **message);
 

@@ -1,6 +1,7 @@
 /* Polls partitions until their preferred replicas lead; see election.h. */
 #include "node/service/admin/election.h"
 #include "node/base/memory.h"
+#include "node/service/access/authorize.h"
 #include "node/service/admin/admin.h"
 #include "node/service/metadata_view.h"
 #include "proto/util/units.h"
@@ -52,16 +53,20 @@ static void on_poll(struct env_timer *timer)
         req->cb(req);
 }
 
-void admin_elect_leaders(const struct session *session, struct election_req *req,
-                         void (*cb)(struct election_req *req))
+int admin_elect_leaders(const struct session *session, struct election_req *req,
+                        void (*cb)(struct election_req *req))
 {
     struct service *s = session->service;
+    int denial = authorize(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    if (denial != 0)
+        return denial;
     req->service = s;
     req->cb = cb;
     req->deadline_ns = env_now_ns(s->env) + admin_timeout_ms(req->timeout_ms) * NS_PER_MS;
     for (size_t i = 0; i < req->count; i++)
         req->partitions[i].outcome = first_outcome(req, &req->partitions[i]);
     env_timer_start(s->env, &req->timer, 0, on_poll);
+    return 0;
 }
 
 static void on_expired(struct env_task *task)

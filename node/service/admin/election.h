@@ -40,10 +40,10 @@ struct election_req {
     void (*cb)(struct election_req *req);
 };
 
-/* Calls `cb` exactly once, never from inside this call, when every outcome is final or the timeout has
- * expired. */
-void admin_elect_leaders(const struct session *session, struct election_req *req,
-                         void (*cb)(struct election_req *req));
+/* Returns ERR_CLUSTER_DENIED or 0. After 0, calls `cb` exactly once, never from inside this call, when every
+ * outcome is final or the timeout has expired. */
+int admin_elect_leaders(const struct session *session, struct election_req *req,
+                        void (*cb)(struct election_req *req));
 /* Ends the wait as if the timeout had expired. May be called only before the callback, which still runs
  * later. */
 void admin_elect_leaders_expire(struct election_req *req);

@@ -3,6 +3,7 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/partition/partition.h"
+#include "node/service/access/access.h"
 #include "node/service/router.h"
 #include "node/service/service.h"
 #include "proto/error.h"
@@ -17,6 +18,7 @@ struct cursor {
      * never dangles. */
     struct partition *partition;
     struct partition_watcher watcher;
+    struct access_observer observer; /* Added while the replica is watched. */
     struct fetch_req fetch;
     bool opening;
     bool reading;
@@ -25,8 +27,10 @@ struct cursor {
 
 static void stop_watching(struct cursor *c)
 {
-    if (c->partition != NULL)
-        partition_unwatch(&c->watcher);
+    if (c->partition == NULL)
+        return;
+    partition_unwatch(&c->watcher);
+    access_remove_observer(&c->observer);
     c->partition = NULL;
 }
 
@@ -46,6 +50,19 @@ static void on_watch(struct partition_watcher *w, int status)
         c->callbacks->readable(c->data);
 }
 
+static int check_access(struct cursor *c)
+{
+    return router_authorize(c->call.session, &c->call.id, &c->call.access);
+}
+
+static void on_access_changed(struct access_observer *observer)
+{
+    struct cursor *c = container_of(observer, struct cursor, observer);
+    int denial = check_access(c);
+    if (denial != 0)
+        fail(c, denial);
+}
+
 /* ---- opening and closing ---- */
 
 static int start_watching(struct cursor *c)
@@ -53,16 +70,22 @@ static int start_watching(struct cursor *c)
     struct partition *partition = router_replica(&c->call);
     if (partition == NULL)
         return ERR_NOT_LEADER;
+    int status = check_access(c); /* The observer would miss a change since the call was routed. */
+    if (status != 0)
+        return status;
     c->position.high_watermark = partition_high_watermark(partition);
     c->position.log_start_offset = partition_start_offset(partition);
     if (c->position.next_offset < c->position.log_start_offset)
         return ERR_OFFSET_OUT_OF_RANGE;
-    int status = partition_watch(partition, &c->watcher, on_watch);
-    if (status == 0)
-        c->partition = partition;
-    else
+    status = partition_watch(partition, &c->watcher, on_watch);
+    if (status != 0) {
         c->call.route = router_route(c->call.service, c->call.raft_group_id);
-    return status;
+        return status;
+    }
+    c->partition = partition;
+    c->observer.changed = on_access_changed;
+    access_add_observer(c->call.service, &c->observer);
+    return 0;
 }
 
 static void on_routed(struct partition_call *call, int status)
@@ -82,7 +105,7 @@ static void on_routed(struct partition_call *call, int status)
 struct cursor *cursor_open(const struct session *session, struct partition_id id, int64_t offset,
                            const struct cursor_callbacks *callbacks, void *data)
 {
-    static const struct partition_call_ops ops = {.done = on_routed};
+    static const struct partition_call_ops ops = {.operation = ACL_READ, .done = on_routed};
     struct cursor *c = memory_zalloc(sizeof(*c));
     c->callbacks = callbacks;
     c->data = data;
@@ -127,6 +150,14 @@ static void on_read(struct fetch_req *fetch, int status)
     c->reading = false;
     if (c->closed) {
         free(c); /* A canceled read has no slices to release. */
+        return;
+    }
+    /* The observer may be notified later than the ACLs change, so check before every delivery. */
+    int denial = status == 0 ? check_access(c) : 0;
+    if (denial != 0) {
+        for (unsigned i = 0; i < fetch->read.n; i++)
+            slice_unref(&fetch->read.slices[i]);
+        fail(c, denial);
         return;
     }
     c->position.high_watermark = fetch->high_watermark;

@@ -5,7 +5,8 @@
  *   cursor_open --> opened --> (readable --> cursor_read --> read)* --> failed
  *
  * Invariants: at most one read is in flight. A cursor belongs to one leadership of this node and fails when
- * that ends. No callback fires from inside a cursor function, or after cursor_close. */
+ * that ends, or when its session loses the right to read the topic. No callback fires from inside a cursor
+ * function, or after cursor_close. */
 #ifndef SERVICE_DATA_CURSOR_H
 #define SERVICE_DATA_CURSOR_H
 
@@ -38,7 +39,7 @@ struct cursor_callbacks {
     /* Called when the high watermark has advanced. */
     void (*readable)(void *data);
     void (*read)(void *data, const struct cursor_records *records);
-    /* Called when a read has failed, or this node no longer leads the partition. */
+    /* Called when a read has failed, this node no longer leads the partition, or the right was revoked. */
     void (*failed)(void *data, int status);
     /* Returns how many of `wanted_bytes` fit into memory now. Called when a read from disk starts, which may
      * be long after cursor_read. */

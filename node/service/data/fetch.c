@@ -27,6 +27,8 @@ static void complete(struct fetch_op *f)
     bool canceled = f->session == NULL;
     stop_watching(f);
     env_timer_stop(f->service->env, &f->deadline);
+    if (f->has_waited)
+        access_remove_observer(&f->observer);
     if (canceled)
         fetch_drop_chunks(f);
     call->throttle_ms = canceled ? 0 : session_charge(f->session, QUOTA_FETCH, f->size_bytes);
@@ -84,9 +86,25 @@ static bool watch(struct fetch_item *item)
     return item->watching;
 }
 
+/* Ends the wait if a right was revoked. The next pass reports the denial. */
+static void on_access_changed(struct access_observer *observer)
+{
+    struct fetch_op *f = container_of(observer, struct fetch_op, observer);
+    for (unsigned i = 0; f->session != NULL && i < f->call->partition_count; i++) {
+        if (router_authorize(f->session, &f->items[i].partition->id, &f->items[i].access) != 0) {
+            service_fetch_expire(f->call);
+            return;
+        }
+    }
+}
+
 static void wait_for_records(struct fetch_op *f)
 {
-    f->service->fetch_waits += !f->has_waited;
+    if (!f->has_waited) {
+        f->service->fetch_waits++;
+        f->observer.changed = on_access_changed;
+        access_add_observer(f->service, &f->observer);
+    }
     f->has_waited = true;
     fetch_drop_chunks(f);
     for (unsigned i = 0; i < f->call->partition_count; i++) {
@@ -155,7 +173,7 @@ static void on_leader_wait_done(struct partition_call *call, int status)
 
 static void wait_for_leader(struct fetch_op *f)
 {
-    static const struct partition_call_ops ops = {.done = on_leader_wait_done};
+    static const struct partition_call_ops ops = {.operation = ACL_READ, .done = on_leader_wait_done};
     f->awaiting_leader = true;
     partition_call_init(&f->leader_wait, f->call->partitions[0].id);
     router_start(&f->leader_wait, f->session, &ops);
@@ -180,6 +198,7 @@ void service_fetch(const struct session *session, struct fetch_call *call,
     queue_init(&f->reads);
     for (unsigned i = 0; i < call->partition_count; i++) {
         f->items[i].fetch = f;
+        f->items[i].access.operation = ACL_READ;
         f->items[i].partition = &call->partitions[i];
     }
     f->expired = call->max_wait_ms == 0;

@@ -9,7 +9,8 @@
  *        +-- watch them all <--+
  *
  * Invariants: records are never copied; they remain slices of the tail cache or of a disk read. A waiting
- * fetch holds no records. Only the first batch of a result may exceed the caller's size limits (KIP-74). */
+ * fetch holds no records. Only the first batch of a result may exceed the caller's size limits (KIP-74). A
+ * result has no records that were read after the session lost the right to read them. */
 #ifndef SERVICE_DATA_FETCH_H
 #define SERVICE_DATA_FETCH_H
 

@@ -3,12 +3,14 @@
 #define SERVICE_DATA_FETCH_OP_H
 
 #include "node/partition/partition.h"
+#include "node/service/access/access.h"
 #include "node/service/data/fetch.h"
 #include "node/service/service.h"
 
 struct fetch_item {
     struct fetch_op *fetch;
     struct fetch_partition *partition;
+    struct topic_access access;
     struct slice *chunks;
     unsigned chunk_count, chunk_capacity;
     struct partition_watcher watcher;
@@ -26,6 +28,7 @@ struct fetch_op {
     bool awaiting_leader;
     bool expired;
     bool has_waited;
+    struct access_observer observer; /* Added when `has_waited` is set. */
     struct env_timer deadline;
     struct env_timer delayed_pass;
     struct env_task pass;
@@ -61,7 +64,7 @@ void fetch_drop_chunks(struct fetch_op *f);
 /* Moves the chunks of all partitions into one array, which the caller frees. */
 struct slice *fetch_take_chunks(struct fetch_op *f);
 /* Calls router_resolve for the item, and updates its route. */
-int fetch_resolve(const struct fetch_item *item, struct partition **partition);
+int fetch_resolve(struct fetch_item *item, struct partition **partition);
 
 /* ---- fetch.c ---- */
 

@@ -90,10 +90,11 @@ struct slice *fetch_take_chunks(struct fetch_op *f)
 
 /* ---- partitions ---- */
 
-int fetch_resolve(const struct fetch_item *item, struct partition **partition)
+int fetch_resolve(struct fetch_item *item, struct partition **partition)
 {
     struct fetch_partition *p = item->partition;
-    return router_resolve(item->fetch->session, &p->id, p->expected_epoch, &p->route, partition);
+    return router_resolve(item->fetch->session, &p->id, &item->access, p->expected_epoch, &p->route,
+                          partition);
 }
 
 static int check_item(struct fetch_item *item, int64_t offset, struct partition **partition)
@@ -217,11 +218,15 @@ static void handle_read(struct fetch_read *read, int status)
 {
     struct fetch_item *item = read->item;
     struct log_read_req *result = &read->req.read;
+    int denial = router_authorize(item->fetch->session, &item->partition->id, &item->access);
     if (status != 0) {
         struct partition *partition;
         /* Refresh the route, because a leader change may have caused the error. */
         (void)fetch_resolve(item, &partition);
         fail_item(item, status);
+    } else if (denial != 0) { /* The right was revoked during the read. */
+        discard(item->fetch, result);
+        fail_item(item, denial);
     } else if (exceeds_caller_limits(item, result->size)) {
         discard(item->fetch, result);
     } else {

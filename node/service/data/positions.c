@@ -41,7 +41,8 @@ static void list_done(struct partition_call *base, int status)
 void service_list_offset(const struct session *session, struct list_offset_call *call,
                          void (*cb)(struct list_offset_call *call, int status))
 {
-    static const struct partition_call_ops ops = {.run = run_list, .done = list_done};
+    static const struct partition_call_ops ops = {
+        .operation = ACL_DESCRIBE, .run = run_list, .done = list_done};
     call->cb = cb;
     router_start(&call->partition, session, &ops);
 }
@@ -153,7 +154,8 @@ static void epoch_done(struct partition_call *base, int status)
 void service_find_epoch_end(const struct session *session, struct epoch_end_call *call,
                             void (*cb)(struct epoch_end_call *call, int status))
 {
-    static const struct partition_call_ops ops = {.run = run_epoch, .done = epoch_done};
+    static const struct partition_call_ops ops = {
+        .operation = ACL_DESCRIBE, .run = run_epoch, .done = epoch_done};
     call->cb = cb;
     router_start(&call->partition, session, &ops);
 }

@@ -1,9 +1,11 @@
 /* Routes produce calls to partitions, and allocates producer ids. */
 #include "node/service/data/produce.h"
 #include "node/base/memory.h"
+#include "node/config/config.h"
 #include "node/partition/partition.h"
 #include "node/service/router.h"
 #include "node/service/service.h"
+#include "proto/batch.h"
 #include "proto/error.h"
 #include <stdlib.h>
 
@@ -14,11 +16,25 @@ static void on_produced(struct produce_req *req, int status)
     router_retry_or_finish(&call->partition, status);
 }
 
+/* The batch's own flag decides, because a request may omit the transactional id that its batches use. */
+static int authorize_transaction(const struct produce_call *call)
+{
+    const struct session *session = call->partition.session;
+    struct batch_header header;
+    if (session->service->config->security.access_control == ACCESS_OFF ||
+        batch_header_decode(call->batch.data, call->batch.size, SIZE_MAX, &header) != 0 ||
+        !batch_is_transactional(&header))
+        return 0;
+    return authorize(session, ACL_WRITE, ACL_TRANSACTIONAL_ID,
+                     call->transactional_id != NULL ? call->transactional_id : "");
+}
+
 static void run(struct partition_call *base, struct partition *partition)
 {
     struct produce_call *call = container_of(base, struct produce_call, partition);
-    if (partition_is_internal(partition)) {
-        router_finish_later(base, ERR_INVALID_TOPIC);
+    int status = partition_is_internal(partition) ? ERR_INVALID_TOPIC : authorize_transaction(call);
+    if (status != 0) {
+        router_finish_later(base, status);
         return;
     }
     call->req.earlier = call->earlier;
@@ -45,7 +61,8 @@ static void done(struct partition_call *base, int status)
 uint32_t service_produce(const struct session *session, struct produce_call *call,
                          void (*cb)(struct produce_call *call, int status))
 {
-    static const struct partition_call_ops ops = {.ordered = true, .run = run, .done = done};
+    static const struct partition_call_ops ops = {
+        .operation = ACL_WRITE, .ordered = true, .run = run, .done = done};
     call->cb = cb;
     call->message = "";
     call->rejection = 0;
@@ -70,11 +87,15 @@ static void on_allocated(struct cluster_op *op)
     free(a);
 }
 
-void service_new_producer_id(const struct session *session, struct producer_id_call *call,
-                             void (*cb)(struct producer_id_call *call, int status))
+int service_new_producer_id(const struct session *session, struct producer_id_call *call,
+                            void (*cb)(struct producer_id_call *call, int status))
 {
+    int denial = authorize(session, ACL_IDEMPOTENT_WRITE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    if (denial != 0)
+        return denial;
     struct allocation *a = memory_zalloc(sizeof(*a));
     a->call = call;
     a->cb = cb;
     cluster_new_producer_id(session->service->cluster, &a->op, on_allocated);
+    return 0;
 }

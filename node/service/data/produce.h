@@ -16,7 +16,8 @@ struct produce_call {
     int acks;           /* ACKS_ALL, ACKS_LEADER or ACKS_NONE. */
     /* The producer's earlier unacknowledged batches; all zeros if the frontend does not track them. */
     struct unacked_sequences earlier;
-    size_t quota_bytes; /* Bytes to charge to the quota, including protocol overhead. */
+    const char *transactional_id; /* NULL if there is none. Valid until the callback or a cancellation. */
+    size_t quota_bytes;           /* Bytes to charge to the quota, including protocol overhead. */
 
     /* Results. */
     int64_t base_offset;
@@ -47,9 +48,9 @@ struct producer_id_call {
     const char *message; /* Details of an error, or "". Valid only during the callback. */
 };
 
-/* Allocates an id that no other producer of the cluster has. `cb` runs exactly once, never from inside this
- * call. */
-void service_new_producer_id(const struct session *session, struct producer_id_call *call,
-                             void (*cb)(struct producer_id_call *call, int status));
+/* Allocates an id that no other producer of the cluster has. Returns ERR_CLUSTER_DENIED, or 0, after which
+ * `cb` runs exactly once, never from inside this call. */
+int service_new_producer_id(const struct session *session, struct producer_id_call *call,
+                            void (*cb)(struct producer_id_call *call, int status));
 
 #endif

@@ -29,7 +29,8 @@ static void run_join(struct group_req *base, struct partition *partition, struct
 
 void group_classic_join(const struct session *session, struct classic_join_req *req, group_cb cb)
 {
-    static const struct group_op op = {.defers_start = true, .run = run_join, .abandon = abandon};
+    static const struct group_op op = {
+        .operation = ACL_READ, .defers_start = true, .run = run_join, .abandon = abandon};
     req->host[0] = '/'; /* Kafka's tools show hosts as "/10.0.0.7". */
     session_peer_host(session, req->host + 1);
     req->join.group = req->base.group;
@@ -58,7 +59,8 @@ static void run_sync(struct group_req *base, struct partition *partition, struct
 
 void group_classic_sync(const struct session *session, struct classic_sync_req *req, group_cb cb)
 {
-    static const struct group_op op = {.defers_start = true, .run = run_sync, .abandon = abandon};
+    static const struct group_op op = {
+        .operation = ACL_READ, .defers_start = true, .run = run_sync, .abandon = abandon};
     req->sync.group = req->base.group;
     req->sync.request = &req->base;
     group_req_start(session, &req->base, &op, cb);
@@ -83,7 +85,7 @@ static void run_heartbeat(struct group_req *base, struct partition *partition,
 
 void group_classic_heartbeat(const struct session *session, struct classic_members_req *req, group_cb cb)
 {
-    static const struct group_op op = {.run = run_heartbeat};
+    static const struct group_op op = {.operation = ACL_READ, .run = run_heartbeat};
     group_req_start(session, &req->base, &op, cb);
 }
 
@@ -103,6 +105,6 @@ static void run_leave(struct group_req *base, struct partition *partition, struc
 
 void group_classic_leave(const struct session *session, struct classic_members_req *req, group_cb cb)
 {
-    static const struct group_op op = {.run = run_leave};
+    static const struct group_op op = {.operation = ACL_READ, .run = run_leave};
     group_req_start(session, &req->base, &op, cb);
 }

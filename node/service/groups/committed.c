@@ -7,8 +7,30 @@
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
 #include <stdlib.h>
+#include <string.h>
+
+/* Checks a right on the topic with this id. The offsets of a deleted topic need no right, but a topic that is
+ * missing from stale metadata may exist. */
+static int authorize_topic(const struct group_req *req, enum acl_operation operation, const uint8_t *id)
+{
+    const struct topic_meta *topic;
+    int denial = view_topic_by_id(req->session, operation, id, &topic);
+    if (denial == 0 && topic == NULL && authorize_is_enforced(req->service))
+        return view_missing_error(req->service, 0);
+    return denial;
+}
 
 /* ---- commit ---- */
+
+static int authorize_commit(struct group_req *base)
+{
+    const struct group_commit_req *req = container_of(base, struct group_commit_req, base);
+    int status = 0;
+    for (size_t i = 0; i < req->count && status == 0; i++)
+        if (i == 0 || memcmp(req->offsets[i].topic_id, req->offsets[i - 1].topic_id, TOPIC_ID_SIZE) != 0)
+            status = authorize_topic(base, ACL_READ, req->offsets[i].topic_id);
+    return status;
+}
 
 static struct offsets_commit_req *create_commit(struct group_req *base)
 {
@@ -57,8 +79,12 @@ static void run_classic_commit(struct group_req *base, struct partition *partiti
 
 void group_commit_offsets(const struct session *session, struct group_commit_req *req, group_cb cb)
 {
-    static const struct group_op native = {.run = run_native_commit};
-    static const struct group_op classic = {.name_rule = GROUP_NAME_MAY_BE_EMPTY, .run = run_classic_commit};
+    static const struct group_op native = {
+        .operation = ACL_READ, .authorize_topics = authorize_commit, .run = run_native_commit};
+    static const struct group_op classic = {.operation = ACL_READ,
+                                            .authorize_topics = authorize_commit,
+                                            .name_rule = GROUP_NAME_MAY_BE_EMPTY,
+                                            .run = run_classic_commit};
     group_req_start(session, &req->base, req->classic_member != NULL ? &classic : &native, cb);
 }
 
@@ -69,6 +95,8 @@ static void on_read_confirmed(struct read_index_req *read_index, int status)
 {
     struct group_read_req *req = read_index->data;
     free(read_index);
+    if (status == 0)
+        status = group_req_authorize(&req->base);
     if (status == 0 && (req->partition = group_req_partition(&req->base)) == NULL)
         status = ERR_NOT_LEADER;
     if (status == 0)
@@ -94,23 +122,55 @@ static void read_offsets(struct group_read_req *req)
     group_req_finish(&req->base, 0);
 }
 
+static int authorize_read(struct group_req *base)
+{
+    const uint8_t *topic_id = container_of(base, struct group_read_req, base)->topic_id;
+    return topic_id != NULL ? authorize_topic(base, ACL_DESCRIBE, topic_id) : 0;
+}
+
 void group_fetch_offsets(const struct session *session, struct group_read_req *req, group_cb cb)
 {
-    static const struct group_op op = {.name_rule = GROUP_NAME_UNCHECKED, .run = group_confirm_read};
+    static const struct group_op op = {.operation = ACL_DESCRIBE,
+                                       .authorize_topics = authorize_read,
+                                       .name_rule = GROUP_NAME_UNCHECKED,
+                                       .run = group_confirm_read};
     req->read = read_offsets;
     group_req_start(session, &req->base, &op, cb);
 }
 
-void group_each_offset(const struct group_read_req *req, const uint8_t *topic_id,
+static bool is_hidden(const struct group_read_req *req, const uint8_t *topic_id)
+{
+    const struct service *s = req->base.service;
+    const struct topic_meta *topic =
+        authorize_is_enforced(s) ? metadata_topic_by_id(view_metadata(s), topic_id) : NULL;
+    return topic != NULL && !authorize_permits(req->base.session, ACL_DESCRIBE, ACL_TOPIC, topic->name);
+}
+
+struct offset_filter {
+    const struct group_read_req *req;
+    void (*each)(void *data, const struct offset_commit *offset);
+    void *data;
+};
+
+static void filter_offset(void *data, const struct offset_commit *offset)
+{
+    const struct offset_filter *f = data;
+    if (!is_hidden(f->req, offset->topic_id))
+        f->each(f->data, offset);
+}
+
+void group_each_offset(const struct group_read_req *req,
                        void (*each)(void *data, const struct offset_commit *offset), void *data)
 {
-    (void)offsets_each(req->partition, req->base.group, topic_id, each, data);
+    struct offset_filter filter = {req, each, data};
+    (void)offsets_each(req->partition, req->base.group, req->topic_id, filter_offset, &filter);
 }
 
 bool group_find_offset(const struct group_read_req *req, const uint8_t *topic_id, uint32_t partition,
                        struct offset_commit *offset)
 {
-    return offsets_find(req->partition, req->base.group, topic_id, partition, offset);
+    return !is_hidden(req, topic_id) &&
+           offsets_find(req->partition, req->base.group, topic_id, partition, offset);
 }
 
 /* ---- delete ---- */
@@ -163,9 +223,22 @@ static void run_delete_offsets(struct group_req *base, struct partition *partiti
         coordinator_delete(coordinator, base->group, &req->partitions, create_deletion(req), on_deleted);
 }
 
+static int authorize_offset_deletion(struct group_req *base)
+{
+    const struct partition_set *set = &container_of(base, struct group_delete_req, base)->partitions;
+    int status = 0;
+    for (size_t i = 0; i < set->count && status == 0; i++)
+        if (i == 0 || memcmp(set->items[i].topic_id, set->items[i - 1].topic_id, TOPIC_ID_SIZE) != 0)
+            status = authorize_topic(base, ACL_READ, set->items[i].topic_id);
+    return status;
+}
+
 void group_delete_offsets(const struct session *session, struct group_delete_req *req, group_cb cb)
 {
-    static const struct group_op op = {.run = run_delete_offsets};
+    static const struct group_op op = {.operation = ACL_DELETE,
+                                       .authorize_topics = authorize_offset_deletion,
+                                       .change = "delete-offsets",
+                                       .run = run_delete_offsets};
     group_req_start(session, &req->base, &op, cb);
 }
 
@@ -178,6 +251,9 @@ static void run_delete(struct group_req *base, struct partition *partition, stru
 
 void group_delete(const struct session *session, struct group_delete_req *req, group_cb cb)
 {
-    static const struct group_op op = {.name_rule = GROUP_NAME_MAY_BE_EMPTY, .run = run_delete};
+    static const struct group_op op = {.operation = ACL_DELETE,
+                                       .change = "delete-group",
+                                       .name_rule = GROUP_NAME_MAY_BE_EMPTY,
+                                       .run = run_delete};
     group_req_start(session, &req->base, &op, cb);
 }

@@ -28,7 +28,8 @@ struct group_commit_req {
 
 /* Commits all offsets atomically, and completes once they are durable on a quorum. Fails with
  * ERR_GROUP_NOT_EMPTY if the group has members and the caller is not one of them, with ERR_UNKNOWN_MEMBER or
- * ERR_FENCED_MEMBER, or with ERR_TOO_LARGE. A classic member may pass no offsets, and is then only checked.
+ * ERR_FENCED_MEMBER, or with ERR_TOPIC_DENIED or ERR_TOO_LARGE. A classic member may pass no offsets, and is
+ * then only checked.
  */
 void group_commit_offsets(const struct session *session, struct group_commit_req *req, group_cb cb);
 
@@ -39,6 +40,7 @@ struct partition;
 
 struct group_read_req {
     struct group_req base;
+    const uint8_t *topic_id; /* Set by the caller to read the offsets of one topic; NULL selects all. */
     const struct group_description *description; /* The result of group_describe (inspect.h). */
 
     /* Private. */
@@ -47,11 +49,12 @@ struct group_read_req {
 };
 
 /* Confirms with a quorum that this node is still the coordinator. A callback with status 0 may then call the
- * two functions below. A group that does not exist has no offsets. */
+ * two functions below, which omit the topics that the session may not describe. A group that does not exist
+ * has no offsets. */
 void group_fetch_offsets(const struct session *session, struct group_read_req *req, group_cb cb);
-/* Visits the offsets of one topic, or of all topics if `topic_id` is NULL, in no particular order. Their
+/* Visits the offsets that `req->topic_id` selects, in no particular order. Their
  * metadata is valid until the request's callback returns. */
-void group_each_offset(const struct group_read_req *req, const uint8_t *topic_id,
+void group_each_offset(const struct group_read_req *req,
                        void (*each)(void *data, const struct offset_commit *offset), void *data);
 /* Looks up the committed offset of a partition. Returns false if there is none. */
 bool group_find_offset(const struct group_read_req *req, const uint8_t *topic_id, uint32_t partition,

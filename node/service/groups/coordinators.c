@@ -2,6 +2,7 @@
 #include "node/service/groups/coordinators.h"
 #include "node/base/memory.h"
 #include "node/config/config.h"
+#include "node/service/access/authorize.h"
 #include "node/service/groups/group_op.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -76,6 +77,9 @@ static const struct engine_topics *topics(void *data, uint64_t *version)
     if (cluster == NULL || (c->version == 0 && !cluster_metadata_current(cluster)))
         return NULL;
     const struct metadata *m = cluster_metadata(cluster);
+    /* Missing or outdated ACLs would remove members from their groups. */
+    if (c->view.may_read_group != NULL && (!access_is_ready(c->service) || metadata_version(m) < c->version))
+        return NULL;
     if (metadata_version(m) > c->version)
         copy_topics(c, m);
     *version = c->version;
@@ -113,6 +117,22 @@ static const char *topic_name(void *data, const uint8_t topic_id[TOPIC_ID_SIZE])
     return topic != NULL ? topic->name : NULL;
 }
 
+/* ---- rights ---- */
+
+/* A change of the ACLs increases the metadata version, so the coordinators then ask again for every member.
+ */
+static bool may_read_group(void *data, const Flotilla__MemberValue *member, const char *group)
+{
+    const struct coordinators *c = data;
+    return authorize_permits_user(c->service, member->user, member->host, ACL_READ, ACL_GROUP, group);
+}
+
+static bool may_describe_topic(void *data, const Flotilla__MemberValue *member, const char *topic)
+{
+    const struct coordinators *c = data;
+    return authorize_permits_user(c->service, member->user, member->host, ACL_DESCRIBE, ACL_TOPIC, topic);
+}
+
 /* ---- create, destroy ---- */
 
 struct coordinators *coordinators_create(struct service *s)
@@ -121,6 +141,10 @@ struct coordinators *coordinators_create(struct service *s)
     const struct node_config *config = s->config;
     c->service = s;
     c->view.in_rack = in_rack;
+    if (authorize_is_enforced(s)) {
+        c->view.may_read_group = may_read_group;
+        c->view.may_describe_topic = may_describe_topic;
+    }
     c->view.data = c;
     const struct groups_options options = {
         .env = s->env,

@@ -15,6 +15,10 @@ enum group_name_rule {
 };
 
 struct group_op {
+    enum acl_operation operation; /* The right that the call needs on the group. Must be set. */
+    /* Checks the rights on the topics that the call names, and returns 0 or an error. May be NULL. */
+    int (*authorize_topics)(struct group_req *req);
+    const char *change; /* If not NULL, the outcome is written to the audit log under this name. */
     enum group_name_rule name_rule;
     /* True if `run` must be deferred until the submitting function has returned. This is needed if the result
      * is valid only while `run` executes. */
@@ -26,13 +30,18 @@ struct group_op {
     void (*abandon)(struct group_req *req, struct coordinator *coordinator);
 };
 
-/* Starts a call about a named group. Every such call passes through here with its session, so authorization
- * belongs here. */
+/* Returns the partition whose leader coordinates the group, or NULL while __consumer_offsets does not exist.
+ */
+const struct partition_meta *group_partition(const struct service *s, const char *group);
+
+/* Starts a call about a named group. Every such call passes through here, and is checked against `op`. */
 void group_req_start(const struct session *session, struct group_req *req, const struct group_op *op,
                      group_cb cb);
 /* Fails a call with invalid arguments, in place of group_req_start. `message` is static. */
 void group_req_reject(const struct session *session, struct group_req *req, int status, const char *message,
                       group_cb cb);
+/* Checks the call's rights again after a wait. Returns 0, a denial, or ERR_CANCELED if it has no session. */
+int group_req_authorize(struct group_req *req);
 /* Runs the callback: immediately, or later if the submitting function has not returned yet. */
 void group_req_finish(struct group_req *req, int status);
 /* Returns the local replica on which the call ran, or NULL if that replica is no longer the coordinator. */

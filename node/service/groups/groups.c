@@ -1,5 +1,6 @@
 /* Routes, completes and cancels calls about a consumer group; see groups.h. */
 #include "node/service/groups/groups.h"
+#include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/config/config.h"
 #include "node/service/groups/group_op.h"
@@ -20,12 +21,26 @@ const struct partition_meta *group_partition(const struct service *s, const char
     return topic != NULL ? &topic->partitions[offsets_partition_for(group, topic->partition_count)] : NULL;
 }
 
+int group_find_coordinator(const struct session *session, const char *group, uint32_t *node_id)
+{
+    int denial = authorize(session, ACL_DESCRIBE, ACL_GROUP, group);
+    const struct partition_meta *partition = denial == 0 ? group_partition(session->service, group) : NULL;
+    *node_id = partition != NULL ? view_live_leader(session->service, partition) : 0;
+    if (denial != 0)
+        return denial;
+    return *node_id != 0 ? 0 : ERR_LEADER_NOT_AVAILABLE;
+}
+
 /* ---- completion ---- */
 
 static void run_callback(struct group_req *req, int status)
 {
     req->state = GROUP_REQ_IDLE;
     env_task_cancel(req->service->env, &req->task);
+    if (req->waits_at_coordinator)
+        access_remove_observer(&req->observer);
+    req->waits_at_coordinator = false;
+    access_change_end(req->change, status);
     req->cb(req, status);
 }
 
@@ -62,6 +77,42 @@ bool group_req_found_loading_coordinator(const struct group_req *req)
     return req->call.route.leader_id == req->service->config->node_id;
 }
 
+/* Completes a call that waits at the coordinator, and makes the coordinator drop its reference. */
+static void abandon(struct group_req *req, int status)
+{
+    struct partition *partition = group_req_partition(req);
+    finish_later(req, status);
+    if (partition != NULL)
+        req->op->abandon(req, coordinator_of(partition));
+}
+
+/* ---- rights ---- */
+
+int group_req_authorize(struct group_req *req)
+{
+    if (req->session == NULL)
+        return ERR_CANCELED;
+    uint64_t checked_version = req->decision.version;
+    int status = authorize_again(req->session, &req->decision, req->op->operation, ACL_GROUP, req->group);
+    /* The version changes only if access control is on and the decision is new. */
+    if (status == 0 && req->decision.version != checked_version && req->op->authorize_topics != NULL)
+        status = req->decision.status = req->op->authorize_topics(req);
+    return status;
+}
+
+static int authorize_routed_call(struct partition_call *call)
+{
+    return group_req_authorize(container_of(call, struct group_req, call));
+}
+
+static void on_access_changed(struct access_observer *observer)
+{
+    struct group_req *req = container_of(observer, struct group_req, observer);
+    int denial = req->state == GROUP_REQ_ROUTED ? group_req_authorize(req) : 0;
+    if (denial != 0)
+        abandon(req, denial);
+}
+
 /* ---- submission ---- */
 
 static void on_cancel_task(struct env_task *task)
@@ -79,14 +130,20 @@ static void run_on_leader(struct partition_call *call, struct partition *partiti
         return;
     }
     req->waits_at_coordinator = req->op->abandon != NULL;
+    if (req->waits_at_coordinator) {
+        req->observer.changed = on_access_changed;
+        access_add_observer(req->service, &req->observer);
+    }
     /* Schedule this first, because `run` may complete the call and free it. */
     if (req->waits_at_coordinator && req->must_not_wait)
         env_defer(req->service->env, &req->task, on_cancel_task);
+    if (req->op->change != NULL)
+        req->change = access_change_begin(req->session, req->op->change, "group", req->group, "");
     req->op->run(req, partition, coordinator);
 }
 
 static const struct partition_call_ops routed_ops = {
-    .ordered = true, .run = run_on_leader, .done = on_routed_call_done};
+    .authorize = authorize_routed_call, .ordered = true, .run = run_on_leader, .done = on_routed_call_done};
 
 static void route(struct group_req *req)
 {
@@ -109,8 +166,6 @@ static void on_start_task(struct env_task *task)
 
 static bool name_is_valid(const char *name, enum group_name_rule rule)
 {
-    if (name == NULL)
-        return false;
     if (rule == GROUP_NAME_UNCHECKED)
         return true;
     return strlen(name) <= GROUP_NAME_MAX && (name[0] != '\0' || rule == GROUP_NAME_MAY_BE_EMPTY);
@@ -128,14 +183,18 @@ void group_req_reject(const struct session *session, struct group_req *req, int 
 void group_req_start(const struct session *session, struct group_req *req, const struct group_op *op,
                      group_cb cb)
 {
-    if (!name_is_valid(req->group, op->name_rule)) {
-        group_req_reject(session, req, ERR_INVALID_GROUP, NULL, cb);
-        return;
-    }
+    ASSERT(op->operation != 0);
     req->op = op;
     req->session = session;
     req->service = session->service;
     req->cb = cb;
+    int status = req->group != NULL ? group_req_authorize(req) : ERR_INVALID_GROUP;
+    if (status == 0 && !name_is_valid(req->group, op->name_rule))
+        status = ERR_INVALID_GROUP;
+    if (status != 0) {
+        finish_later(req, status);
+        return;
+    }
     if (op->defers_start) {
         req->state = GROUP_REQ_DEFERRED;
         env_defer(req->service->env, &req->task, on_start_task);
@@ -164,12 +223,8 @@ void group_req_cancel(struct group_req *req)
     if (req->state != GROUP_REQ_ROUTED)
         return;
     (void)partition_call_cancel(&req->call);
-    if (!req->waits_at_coordinator)
-        return;
-    struct partition *partition = group_req_partition(req);
-    finish_later(req, ERR_CANCELED);
-    if (partition != NULL)
-        req->op->abandon(req, coordinator_of(partition));
+    if (req->waits_at_coordinator)
+        abandon(req, ERR_CANCELED);
 }
 
 void group_req_end_wait(struct group_req *req)

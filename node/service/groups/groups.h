@@ -1,8 +1,9 @@
 /* Consumer groups in the service layer: the part that all calls about one group have in common.
  *
  * A group's coordinator is the leader of the __consumer_offsets partition that its name hashes to. Each call
- * validates the name, is routed to that partition (partition_call.h), waits briefly if the coordinator is
- * changing, and then runs on the local coordinator. Calls run in the order of their submission.
+ * checks the session's rights, validates the name, is routed to that partition (partition_call.h), waits
+ * briefly if the coordinator is changing, and then runs on the local coordinator. Calls run in the order of
+ * their submission.
  *
  *   committed.h        commit and fetch offsets; delete offsets and groups
  *   inspect.h          list and describe groups
@@ -13,12 +14,13 @@
  * place until the callback, which runs exactly once and never from inside the submitting call. The session
  * stays valid until the callback or group_req_cancel.
  *
- * Any call can fail with ERR_INVALID_GROUP, ERR_NOT_LEADER (another node coordinates) or
- * ERR_LEADER_NOT_AVAILABLE (no coordinator is ready). */
+ * Any call can fail with ERR_GROUP_DENIED (also if the right is revoked while it waits), ERR_INVALID_GROUP,
+ * ERR_NOT_LEADER (another node coordinates) or ERR_LEADER_NOT_AVAILABLE (no coordinator is ready). */
 #ifndef SERVICE_GROUPS_GROUPS_H
 #define SERVICE_GROUPS_GROUPS_H
 
 #include "node/cluster/metadata/metadata.h"
+#include "node/service/access/access.h"
 #include "node/service/partition_call.h"
 #include "node/service/service.h"
 
@@ -44,6 +46,9 @@ struct group_req {
     struct service *service;
     group_cb cb;
     struct env_task task;
+    struct access_decision decision;
+    struct access_observer observer; /* Added while `waits_at_coordinator` is true. */
+    struct audited_change *change;
     int status;
     enum { GROUP_REQ_IDLE, GROUP_REQ_DEFERRED, GROUP_REQ_ROUTED, GROUP_REQ_FINISHING } state;
     bool is_submitting;
@@ -61,8 +66,8 @@ void group_req_end_wait(struct group_req *req);
 /* Returns true if the call failed because this node was elected as the coordinator and is not ready yet. */
 bool group_req_found_loading_coordinator(const struct group_req *req);
 
-/* Returns the partition whose leader coordinates the group, or NULL while __consumer_offsets does not exist.
- */
-const struct partition_meta *group_partition(const struct service *s, const char *group);
+/* Finds the live node that coordinates the group. Returns 0, ERR_GROUP_DENIED, or ERR_LEADER_NOT_AVAILABLE if
+ * there is none. */
+int group_find_coordinator(const struct session *session, const char *group, uint32_t *node_id);
 
 #endif

@@ -45,10 +45,18 @@ static const struct classic *classic_groups(struct coordinator *coordinator)
 /* ---- list ---- */
 
 struct listing {
+    const struct session *session;
+    bool sees_all;
     struct coordinator *coordinator;
     void (*each)(void *data, const struct group_summary *group);
     void *data;
 };
+
+static void report(const struct listing *listing, struct group_summary summary)
+{
+    if (listing->sees_all || authorize_permits(listing->session, ACL_DESCRIBE, ACL_GROUP, summary.name))
+        listing->each(listing->data, &summary);
+}
 
 static void list_native(void *data, const struct group_info *info)
 {
@@ -58,8 +66,7 @@ static void list_native(void *data, const struct group_info *info)
         classic_view_close(&view);
         return;
     }
-    struct group_summary summary = summarize_native(info);
-    listing->each(listing->data, &summary);
+    report(listing, summarize_native(info));
 }
 
 static void list_classic(void *data, const struct classic_view *view)
@@ -68,8 +75,7 @@ static void list_classic(void *data, const struct classic_view *view)
     struct group_info native;
     if (coordinator_find_group(listing->coordinator, view->group, &native) && native.members > 0)
         return;
-    struct group_summary summary = summarize_classic(view);
-    listing->each(listing->data, &summary);
+    report(listing, summarize_classic(view));
 }
 
 /* Returns true if the partition has a replica on this node and no coordinator anywhere. */
@@ -93,9 +99,11 @@ int group_list(const struct session *session, void (*each)(void *data, const str
         if (lacks_coordinator(s, &topic->partitions[i]))
             return ERR_LEADER_NOT_AVAILABLE;
 
+    bool sees_all = authorize_permits(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
     for (uint32_t i = 0; i < partition_count; i++) {
         struct partition *partition = broker_partition(s->broker, topic->partitions[i].raft_group_id);
-        struct listing listing = {partition != NULL ? coordinator_of(partition) : NULL, each, data};
+        struct listing listing = {session, sees_all, partition != NULL ? coordinator_of(partition) : NULL,
+                                  each, data};
         if (listing.coordinator == NULL)
             continue;
         classic_each(classic_groups(listing.coordinator), list_classic, &listing);
@@ -114,6 +122,53 @@ static void finish_description(struct group_read_req *req, struct group_summary 
     req->description = &description;
     group_req_finish(&req->base, 0);
     free(members);
+}
+
+/* The topics and partitions of a native member that the session may describe. */
+struct visible_share {
+    const char **topics;
+    struct partition_set assigned, target;
+};
+
+static void copy_visible(const struct session *session, const struct partition_set *from,
+                         struct partition_set *to)
+{
+    for (size_t i = 0; i < from->count; i++)
+        if (view_visible_topic_by_id(session, from->items[i].topic_id) != NULL)
+            partition_set_append(to, from->items[i].topic_id, from->items[i].partition);
+}
+
+/* Makes `member` refer to filtered copies, which are stored in `share`. */
+static void hide_topics(const struct session *session, struct group_member_view *member,
+                        struct visible_share *share)
+{
+    size_t count = 0;
+    share->topics = memory_alloc((member->topic_count + 1) * sizeof(share->topics[0]));
+    for (size_t i = 0; i < member->topic_count; i++)
+        if (authorize_permits(session, ACL_DESCRIBE, ACL_TOPIC, member->topics[i]))
+            share->topics[count++] = member->topics[i];
+    copy_visible(session, member->assigned, &share->assigned);
+    copy_visible(session, member->target, &share->target);
+    member->topics = share->topics;
+    member->topic_count = count;
+    member->assigned = &share->assigned;
+    member->target = &share->target;
+}
+
+static void finish_native_description(struct group_read_req *req, struct group_summary summary,
+                                      struct group_member_view *members)
+{
+    size_t count = authorize_is_enforced(req->base.service) ? summary.member_count : 0;
+    struct visible_share *shares = memory_zalloc((count + 1) * sizeof(*shares));
+    for (size_t i = 0; i < count; i++)
+        hide_topics(req->base.session, &members[i], &shares[i]);
+    finish_description(req, summary, members);
+    for (size_t i = 0; i < count; i++) {
+        free(shares[i].topics);
+        partition_set_close(&shares[i].assigned);
+        partition_set_close(&shares[i].target);
+    }
+    free(shares);
 }
 
 static void describe_native(struct group_read_req *req, const struct coordinator *coordinator,
@@ -141,7 +196,7 @@ static void describe_native(struct group_read_req *req, const struct coordinator
             .target = &m->share.target};
     }
     summary.member_count = count;
-    finish_description(req, summary, members);
+    finish_native_description(req, summary, members);
 }
 
 static void describe_classic(struct group_read_req *req, const struct classic_view *view)
@@ -180,7 +235,8 @@ static void describe(struct group_read_req *req)
 
 void group_describe(const struct session *session, struct group_read_req *req, group_cb cb)
 {
-    static const struct group_op op = {.name_rule = GROUP_NAME_MAY_BE_EMPTY, .run = group_confirm_read};
+    static const struct group_op op = {
+        .operation = ACL_DESCRIBE, .name_rule = GROUP_NAME_MAY_BE_EMPTY, .run = group_confirm_read};
     req->read = describe;
     group_req_start(session, &req->base, &op, cb);
 }

@@ -39,7 +39,7 @@ struct group_member_view {
     int64_t epoch;
     uint64_t heartbeat_age_ms;
 
-    /* These fields are set only in a native group. */
+    /* These fields are set only in a native group. They omit the topics that the session may not describe. */
     const char *rack;
     const char *const *topics;
     size_t topic_count;
@@ -57,9 +57,10 @@ struct group_description {
     const struct group_member_view *members; /* Array of summary.member_count entries. */
 };
 
-/* Visits the groups that this node coordinates; a client queries every node and merges the results. The
- * strings of a summary are valid until control returns to the event loop. Returns 0, or
- * ERR_LEADER_NOT_AVAILABLE without visiting any group if the merged list could be incomplete. */
+/* Visits the groups that this node coordinates; a client queries every node and merges the results. A session
+ * that may not describe the cluster sees only the groups that it may describe. The strings of a summary are
+ * valid until control returns to the event loop. Returns 0, or ERR_LEADER_NOT_AVAILABLE without visiting any
+ * group if the merged list could be incomplete. */
 int group_list(const struct session *session, void (*each)(void *data, const struct group_summary *group),
                void *data);
 

@@ -19,9 +19,10 @@ enum {
 
 /* ---- channels ---- */
 
-void member_channel_init(struct member_channel *channel,
+void member_channel_init(struct member_channel *channel, const struct session *session,
                          bool (*push)(struct member_channel *channel, const struct engine_push *assignment))
 {
+    channel->session = session;
     channel->push = push;
     engine_connection_init(&channel->connection);
 }
@@ -35,7 +36,13 @@ bool native_members_push(void *data, struct engine_connection *connection, const
 {
     struct member_channel *channel = container_of(connection, struct member_channel, connection);
     (void)data;
-    return channel->push(channel, push);
+    if (authorize_permits(channel->session, ACL_READ, ACL_GROUP, push->group))
+        return channel->push(channel, push);
+    const struct engine_push denial = {.status =
+                                           authorize(channel->session, ACL_READ, ACL_GROUP, push->group),
+                                       .group = push->group,
+                                       .member_id = push->member_id};
+    return channel->push(channel, &denial);
 }
 
 void native_members_respond(void *data, void *request, int status, const char *message, int64_t epoch)
@@ -112,6 +119,8 @@ static Flotilla__MemberValue *create_member_value(const struct session *session,
     value.instance_id = (char *)(uintptr_t)spec->instance_id;
     value.client_id = (char *)(uintptr_t)session->client_id;
     value.host = host;
+    if (session->is_authenticated)
+        value.user = (char *)(uintptr_t)session->user;
     value.rack = (char *)(uintptr_t)spec->rack;
     value.topics = spec->topics;
     value.n_topics = spec->topic_count;
@@ -160,10 +169,20 @@ static uint32_t heartbeat_interval_ms(const struct node_config *config, const st
     return (uint32_t)(ms > 0 ? ms : 1);
 }
 
+static int authorize_subscription(struct group_req *base)
+{
+    const struct member_spec *spec = &container_of(base, struct member_req, base)->spec;
+    int denial = 0;
+    for (size_t i = 0; i < spec->topic_count && denial == 0; i++)
+        denial = authorize(base->session, ACL_DESCRIBE, ACL_TOPIC, spec->topics[i]);
+    return denial;
+}
+
 void group_join(const struct session *session, struct member_req *req, struct member_channel *channel,
                 group_cb cb)
 {
-    static const struct group_op op = {.run = run_join};
+    static const struct group_op op = {
+        .operation = ACL_READ, .authorize_topics = authorize_subscription, .run = run_join};
     const char *problem = check_join(req);
     if (problem != NULL) {
         group_req_reject(session, &req->base, ERR_INVALID_ARGUMENT, problem, cb);
@@ -187,7 +206,7 @@ static void run_heartbeat(struct group_req *base, struct partition *partition,
 
 void group_heartbeat(const struct session *session, struct member_req *req, group_cb cb)
 {
-    static const struct group_op op = {.run = run_heartbeat};
+    static const struct group_op op = {.operation = ACL_READ, .run = run_heartbeat};
     group_req_start(session, &req->base, &op, cb);
 }
 
@@ -200,7 +219,7 @@ static void run_leave(struct group_req *base, struct partition *partition, struc
 
 void group_leave(const struct session *session, struct member_req *req, group_cb cb)
 {
-    static const struct group_op op = {.run = run_leave};
+    static const struct group_op op = {.operation = ACL_READ, .run = run_leave};
     if (req->member_id[0] == '\0' && req->spec.instance_id[0] == '\0')
         group_req_reject(session, &req->base, ERR_INVALID_ARGUMENT, "member_id or instance_id must be given",
                          cb);

@@ -9,13 +9,15 @@
 /* Delivers assignments to group members. Each connection embeds one, which all of its members share. */
 struct member_channel {
     /* Private. */
+    const struct session *session;
     bool (*push)(struct member_channel *channel, const struct engine_push *assignment);
     struct engine_connection connection;
 };
 
 /* Initializes a channel. `push` returns false if the connection is full, and is then called again after the
- * member's next heartbeat. */
-void member_channel_init(struct member_channel *channel,
+ * member's next heartbeat. A member whose session loses the right to read the group is removed, and its last
+ * push has the status ERR_GROUP_DENIED. */
+void member_channel_init(struct member_channel *channel, const struct session *session,
                          bool (*push)(struct member_channel *channel, const struct engine_push *assignment));
 /* Starts the grace period of the channel's members. `push` is not called again. */
 void member_channel_close(struct member_channel *channel, struct service *s);
@@ -51,7 +53,8 @@ struct member_req {
 };
 
 /* Joins a group, and completes once the membership is committed. Assignments follow through `channel`, which
- * must stay open until the callback or group_req_cancel. */
+ * must stay open until the callback or group_req_cancel. They contain only topics that the session may
+ * describe. Fails with ERR_TOPIC_DENIED if `spec.topics` names any other. */
 void group_join(const struct session *session, struct member_req *req, struct member_channel *channel,
                 group_cb cb);
 /* Renews the member's session. Can fail with ERR_UNKNOWN_MEMBER or ERR_FENCED_MEMBER. */

@@ -133,9 +133,9 @@ static void test_produce_to_missing_partition_fails(void **state)
 {
     (void)state;
     struct append a;
-    start_append(&a, 0, partition_id_by_name(&sessions[0], "missing", 7, 0));
+    start_append(&a, 0, partition_id_by_name(&sessions[0], ACL_WRITE, "missing", 7, 0));
     assert_int_equal(await(&a.outcome), ERR_UNKNOWN_TOPIC);
-    start_append(&a, 0, partition_id_by_name(&sessions[0], "t", 1, 1));
+    start_append(&a, 0, partition_id_by_name(&sessions[0], ACL_WRITE, "t", 1, 1));
     assert_int_equal(await(&a.outcome), ERR_UNKNOWN_PARTITION);
     assert_int_equal(a.call.partition.route.kind, ROUTE_UNKNOWN);
 }

@@ -1,6 +1,7 @@
 /* Validates the items of an administrative request and runs them with limited concurrency. */
 #include "node/frontend/kafka/admin/admin_call.h"
 #include "node/frontend/kafka/duplicate_names.h"
+#include "node/frontend/kafka/lookup.h"
 #include "proto/error.h"
 #include <string.h>
 
@@ -45,6 +46,23 @@ void admin_item_set_topic(struct admin_item *item, struct kafka_string name, int
         admin_reject(item, error_if_invalid, error_text(ERR_INVALID_TOPIC));
     else
         item->name = text;
+}
+
+bool admin_item_authorize(struct admin_item *item, enum acl_operation operation,
+                          const struct topic_meta **topic)
+{
+    int16_t denial = kafka_topic_by_name(item->call->request, operation, item->key, topic);
+    if (denial != KAFKA_ERR_NONE)
+        admin_reject(item, denial, error_text(ERR_TOPIC_DENIED));
+    return denial == KAFKA_ERR_NONE;
+}
+
+const struct topic_meta *admin_item_find_topic(struct admin_item *item, enum acl_operation operation)
+{
+    const struct topic_meta *topic;
+    if (admin_item_authorize(item, operation, &topic) && topic == NULL)
+        admin_reject(item, kafka_unknown_topic(item->call->request->server), "there is no such topic");
+    return topic;
 }
 
 static struct kafka_string item_key(const void *items, size_t index)

@@ -44,6 +44,12 @@ struct admin_call *admin_call_create(struct request *r, size_t count);
 void admin_reject(struct admin_item *item, int16_t error, const char *message);
 /* Sets the item's key and name. Rejects the item with `error_if_invalid` if no topic can have that name. */
 void admin_item_set_topic(struct admin_item *item, struct kafka_string name, int16_t error_if_invalid);
+/* Looks up the item's topic, which may be missing. Rejects the item and returns false if the client lacks the
+ * right to `operation`. */
+bool admin_item_authorize(struct admin_item *item, enum acl_operation operation,
+                          const struct topic_meta **topic);
+/* Returns the item's topic. Rejects the item and returns NULL if the topic is denied or missing. */
+const struct topic_meta *admin_item_find_topic(struct admin_item *item, enum acl_operation operation);
 /* Rejects all items that share a key, because they may contradict each other, and sets their `is_repeat`. */
 void admin_reject_duplicates(struct admin_call *call);
 /* Starts the items that have no error. `call` may be freed before this function returns. */

@@ -3,7 +3,6 @@
 #include "node/frontend/kafka/admin/config_change.h"
 #include "node/frontend/kafka/admin/config_view.h"
 #include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/lookup.h"
 #include <string.h>
 
 /* Kafka's wire codes for the operations on a setting. */
@@ -35,7 +34,6 @@ static struct admin_call *call_create(struct request *r, int32_t count)
 
 static void set_resource(struct admin_call *call, size_t index, int8_t type, struct kafka_string name)
 {
-    const struct server *s = call->request->server;
     struct admin_item *item = &call->items[index];
     results_of(call)[index].resource_type = type;
     results_of(call)[index].resource_name = name;
@@ -45,8 +43,8 @@ static void set_resource(struct admin_call *call, size_t index, int8_t type, str
     }
     admin_item_set_topic(item, name,
                          name.size > 0 ? KAFKA_ERR_INVALID_TOPIC_EXCEPTION : KAFKA_ERR_INVALID_REQUEST);
-    if (item->error == KAFKA_ERR_NONE && kafka_topic_by_name(s, name) == NULL)
-        admin_reject(item, kafka_unknown_topic(s), "there is no such topic");
+    if (item->error == KAFKA_ERR_NONE)
+        (void)admin_item_find_topic(item, ACL_ALTER_CONFIGS);
 }
 
 static void fill_results(struct admin_call *call)

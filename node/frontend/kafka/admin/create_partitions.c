@@ -1,7 +1,6 @@
 /* Handles CreatePartitions, which adds partitions to existing topics. */
 #include "node/frontend/kafka/admin/admin_call.h"
 #include "node/frontend/kafka/dispatch.h"
-#include "node/frontend/kafka/lookup.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -20,10 +19,10 @@ static const char *format_too_few_partitions(struct request *r, const struct top
 static void check(struct admin_item *item, const struct kafka_create_partitions_request_topic *requested)
 {
     struct request *r = item->call->request;
-    const struct topic_meta *topic = kafka_topic_by_name(r->server, requested->name);
+    const struct topic_meta *topic = admin_item_find_topic(item, ACL_ALTER);
     if (topic == NULL)
-        admin_reject(item, kafka_unknown_topic(r->server), "there is no such topic");
-    else if (requested->assignments.count > 0)
+        return;
+    if (requested->assignments.count > 0)
         admin_reject(item, KAFKA_ERR_INVALID_REPLICA_ASSIGNMENT,
                      "manual replica assignment is not supported; omit the assignment");
     else if (requested->count <= 0 || (uint32_t)requested->count <= topic->partition_count)

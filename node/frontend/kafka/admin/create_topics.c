@@ -97,13 +97,15 @@ static bool fill_configs(struct request *r, const struct kafka_create_topics_req
  * ignore that error. */
 static bool exists_with_other_parameters(const struct admin_item *item)
 {
+    const struct topic_meta *topic;
     switch (item->error) {
     case KAFKA_ERR_INVALID_TOPIC_EXCEPTION: /* The name is that of an internal topic. */
     case KAFKA_ERR_INVALID_PARTITIONS:
     case KAFKA_ERR_INVALID_REPLICATION_FACTOR:
     case KAFKA_ERR_INVALID_REPLICA_ASSIGNMENT:
     case KAFKA_ERR_INVALID_CONFIG:
-        return kafka_topic_by_name(item->call->request->server, item->key) != NULL;
+        (void)kafka_topic_by_name(item->call->request, ACL_CREATE, item->key, &topic);
+        return topic != NULL;
     default:
         return false;
     }
@@ -125,6 +127,10 @@ static bool fill(const struct admin_item *item, const struct kafka_create_topics
     }
     if (!item->req.validate_only)
         memcpy(t->topic_id.bytes, item->req.topic_id, sizeof(t->topic_id.bytes));
+    if (!authorize_permits(&item->call->session, ACL_DESCRIBE_CONFIGS, ACL_TOPIC, item->name)) {
+        t->topic_config_error_code = KAFKA_ERR_TOPIC_AUTHORIZATION_FAILED;
+        return true;
+    }
     t->num_partitions = (int32_t)item->req.partitions;
     t->replication_factor = (int16_t)item->req.replicas;
     return fill_configs(item->call->request, requested, t);
@@ -154,7 +160,9 @@ void kafka_create_topics(struct request *r)
         return;
     for (size_t i = 0; i < call->count; i++) {
         admin_item_set_topic(&call->items[i], m->topics.items[i].name, KAFKA_ERR_INVALID_TOPIC_EXCEPTION);
-        if (call->items[i].error == KAFKA_ERR_NONE)
+        const struct topic_meta *existing;
+        if (call->items[i].error == KAFKA_ERR_NONE &&
+            admin_item_authorize(&call->items[i], ACL_CREATE, &existing))
             check_numbers(&call->items[i], &m->topics.items[i]);
     }
     admin_reject_duplicates(call);

@@ -2,6 +2,7 @@
 #include "node/frontend/kafka/admin/admin_call.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
+#include "proto/error.h"
 
 enum { FIRST_WITH_IDS = 6 };
 
@@ -12,14 +13,19 @@ static void set_by_name(struct admin_item *item, struct kafka_string name)
 
 static void set_by_id(struct admin_item *item, const struct kafka_uuid *id)
 {
-    const struct topic_meta *topic = kafka_topic_by_id(item->call->request->server, *id);
+    const struct topic_meta *topic;
+    /* The response contains the topic's name, so resolving the id needs the right to describe it. */
+    int16_t denial = kafka_topic_by_id(item->call->request, ACL_DESCRIBE, *id, &topic);
     if (topic != NULL) {
         set_by_name(item, kafka_string_of(topic->name));
         return;
     }
     item->key = (struct kafka_string){(const char *)id->bytes, sizeof(id->bytes)};
-    admin_reject(item, kafka_unknown_topic_id(item->call->request->server),
-                 "this node has no topic with this id");
+    if (denial != KAFKA_ERR_NONE)
+        admin_reject(item, denial, error_text(ERR_TOPIC_DENIED));
+    else
+        admin_reject(item, kafka_unknown_topic_id(item->call->request->server),
+                     "this node has no topic with this id");
 }
 
 static void set_by_name_or_id(struct admin_item *item,

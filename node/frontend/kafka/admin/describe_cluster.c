@@ -1,5 +1,4 @@
 /* Handles DescribeCluster, which lists the nodes and identifies the controller. */
-#include "node/frontend/kafka/authorized_operations.h"
 #include "node/frontend/kafka/cluster_view.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
@@ -32,17 +31,16 @@ static void add_node(void *data, const struct node_meta *node)
 static bool fill(struct request *r, struct kafka_describe_cluster_response *response)
 {
     const struct kafka_describe_cluster_request *m = r->message;
-    const struct metadata *metadata = view_metadata(r->server->service);
     struct listing listing = {r, m->include_fenced_brokers, response};
     response->brokers.items =
-        KAFKA_NEW(&r->arena, describe_cluster_response_broker, metadata_node_count(metadata));
+        KAFKA_NEW(&r->arena, describe_cluster_response_broker, view_max_nodes(r->server->service));
     if (response->brokers.items == NULL)
         return false;
-    metadata_each_node(metadata, add_node, &listing);
+    view_each_node(r->server->service, add_node, &listing);
     response->cluster_id = kafka_string_of(r->server->config->cluster_id);
     response->controller_id = kafka_controller_id(r);
     if (m->include_cluster_authorized_operations)
-        response->cluster_authorized_operations = KAFKA_CLUSTER_OPERATIONS;
+        response->cluster_authorized_operations = kafka_cluster_operations(r);
     return true;
 }
 

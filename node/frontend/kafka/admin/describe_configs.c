@@ -2,6 +2,7 @@
 #include "node/frontend/kafka/admin/config_view.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
+#include "proto/error.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -79,9 +80,15 @@ static void add_synonyms(struct description *d, struct kafka_describe_configs_re
 
 static void describe_topic(struct description *d)
 {
-    const struct topic_meta *topic = kafka_topic_by_name(d->request->server, d->requested->resource_name);
+    const struct topic_meta *topic;
+    int16_t denial =
+        kafka_topic_by_name(d->request, ACL_DESCRIBE_CONFIGS, d->requested->resource_name, &topic);
     size_t count;
     const struct topic_config_key *keys = topic_config_keys(&count);
+    if (denial != KAFKA_ERR_NONE) {
+        reject(d, denial, error_text(ERR_TOPIC_DENIED));
+        return;
+    }
     if (topic == NULL) {
         reject(d, kafka_missing_topic(d->request, d->requested->resource_name), "there is no such topic");
         return;
@@ -122,10 +129,8 @@ __attribute__((format(printf, 4, 5))) static void add_setting(struct description
 
 /* Lists the node settings that tools commonly read, under Kafka's names. They are read-only, because they
  * come from the node's configuration. */
-static void describe_node(struct description *d)
+static void describe_node(struct description *d, const struct node_config *config)
 {
-    const struct server *s = d->request->server;
-    const struct node_config *config = s->config;
     size_t count;
     const struct topic_config_key *keys = topic_config_keys(&count);
     if (!allocate_configs(d, BROKER_SETTINGS_MAX + count))
@@ -157,11 +162,17 @@ static void describe_node(struct description *d)
 static void describe_broker(struct description *d)
 {
     char self[16];
-    (void)snprintf(self, sizeof(self), "%" PRIu32, d->request->server->config->node_id);
+    const struct node_config *config;
+    int denial = view_node_config(request_session(d->request), &config);
+    if (denial != 0) {
+        reject(d, kafka_error_from(denial), error_text(denial));
+        return;
+    }
+    (void)snprintf(self, sizeof(self), "%" PRIu32, config->node_id);
     if (kafka_string_is_empty(d->requested->resource_name))
         return;
     if (kafka_string_is(d->requested->resource_name, self))
-        describe_node(d);
+        describe_node(d, config);
     else
         reject(d, KAFKA_ERR_INVALID_REQUEST,
                "a node describes only its own settings; send the request to that node");

@@ -13,6 +13,7 @@ struct replica {
 
 struct listing {
     struct request *request;
+    const struct metadata *metadata;
     struct replica *replicas; /* Allocated in the arena. */
     size_t count;
     size_t capacity;
@@ -43,8 +44,8 @@ static int by_topic(const void *a, const void *b)
 
 static void add_requested(struct listing *l, const struct kafka_describe_log_dirs_request_topic *requested)
 {
-    const struct server *s = l->request->server;
-    const struct topic_meta *topic = kafka_topic_by_name(s, requested->topic);
+    const char *name = kafka_request_text(l->request, requested->topic);
+    const struct topic_meta *topic = name != NULL ? metadata_topic(l->metadata, name) : NULL;
     for (int32_t i = 0; i < requested->partitions.count && topic != NULL; i++) {
         int32_t index = requested->partitions.items[i];
         if (index >= 0 && (uint32_t)index < topic->partition_count)
@@ -64,17 +65,16 @@ static void drop_repeats(struct listing *l)
 static bool collect(struct listing *l)
 {
     const struct kafka_describe_log_dirs_request *m = l->request->message;
-    const struct metadata *metadata = view_metadata(l->request->server->service);
     bool all = m->topics.count < 0;
     if (all)
-        l->capacity = metadata_partition_count(metadata);
+        l->capacity = metadata_partition_count(l->metadata);
     for (int32_t i = 0; i < m->topics.count; i++)
         l->capacity += (size_t)m->topics.items[i].partitions.count;
     l->replicas = arena_alloc(&l->request->arena, l->capacity * sizeof(*l->replicas));
     if (l->replicas == NULL)
         return false;
     if (all)
-        metadata_each_topic(metadata, add_all_replicas, l);
+        metadata_each_topic(l->metadata, add_all_replicas, l);
     for (int32_t i = 0; i < m->topics.count; i++)
         add_requested(l, &m->topics.items[i]);
     qsort(l->replicas, l->count, sizeof(l->replicas[0]), by_topic);
@@ -136,9 +136,15 @@ void kafka_describe_log_dirs(struct request *r)
     struct kafka_describe_log_dirs_response_result result = kafka_describe_log_dirs_response_result_default;
     struct kafka_describe_log_dirs_response response = kafka_describe_log_dirs_response_default;
     struct listing listing = {.request = r};
+    response.error_code =
+        kafka_error_from(view_whole_cluster(request_session(r), ACL_DESCRIBE, &listing.metadata));
+    if (response.error_code != KAFKA_ERR_NONE) {
+        kafka_respond(r, &response);
+        return;
+    }
     response.results.items = &result;
     response.results.count = 1;
-    if (fill(&listing, &result))
+    if (fill(&listing, &result) && !r->arena.ran_out)
         kafka_respond(r, &response);
     else
         kafka_reject_too_large(r);

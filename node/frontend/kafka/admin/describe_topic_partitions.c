@@ -1,6 +1,5 @@
 /* Handles DescribeTopicPartitions. It lists topics in name order with a limited number of partitions per
  * response, and returns a cursor for the next page. */
-#include "node/frontend/kafka/authorized_operations.h"
 #include "node/frontend/kafka/cluster_view.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
@@ -45,13 +44,13 @@ static void drop_repeats(struct description *d)
 
 static bool collect_names(struct description *d, const struct kafka_describe_topic_partitions_request *m)
 {
-    const struct metadata *metadata = view_metadata(d->request->server->service);
-    size_t count = m->topics.count > 0 ? (size_t)m->topics.count : metadata_topic_count(metadata);
+    const struct session *session = request_session(d->request);
+    size_t count = m->topics.count > 0 ? (size_t)m->topics.count : view_max_topics(session->service);
     d->names = arena_alloc(&d->request->arena, count * sizeof(*d->names));
     if (d->names == NULL)
         return false;
     if (m->topics.count == 0)
-        metadata_each_topic(metadata, add_name, d);
+        view_each_topic(session, add_name, d);
     for (int32_t i = 0; i < m->topics.count; i++)
         d->names[d->name_count++] = m->topics.items[i].name;
     qsort(d->names, d->name_count, sizeof(d->names[0]), by_name);
@@ -104,9 +103,12 @@ static void fill_topic(struct description *d, struct kafka_string name)
     struct request *r = d->request;
     struct kafka_describe_topic_partitions_response_topic *t =
         &d->response.topics.items[d->response.topics.count++];
-    const struct topic_meta *topic = kafka_topic_by_name(r->server, name);
+    const struct topic_meta *topic;
     t->name = name;
-    t->topic_authorized_operations = KAFKA_TOPIC_OPERATIONS;
+    t->error_code = kafka_topic_by_name(r, ACL_DESCRIBE, name, &topic);
+    if (t->error_code != KAFKA_ERR_NONE)
+        return;
+    t->topic_authorized_operations = kafka_topic_operations(r, name);
     if (topic == NULL) {
         t->error_code = kafka_missing_topic(r, name);
         return;

@@ -2,6 +2,7 @@
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
 #include "node/service/admin/election.h"
+#include "proto/error.h"
 #include <string.h>
 
 enum { ELECT_PREFERRED = 0, ELECT_UNCLEAN = 1 };
@@ -46,7 +47,13 @@ static void add_all_partitions(void *data, const struct topic_meta *topic)
 static bool decode(struct election_call *call, const struct kafka_elect_leaders_request *m)
 {
     struct arena *arena = &call->request->arena;
-    const struct metadata *metadata = view_metadata(call->request->server->service);
+    const struct metadata *metadata = NULL;
+    if (call->all) {
+        call->response.error_code =
+            kafka_error_from(view_whole_cluster(request_session(call->request), ACL_ALTER, &metadata));
+        if (metadata == NULL)
+            return true;
+    }
     size_t topics = call->all ? metadata_topic_count(metadata) : (size_t)m->topic_partitions.count;
     size_t partitions = call->all ? metadata_partition_count(metadata) : 0;
     for (int32_t i = 0; i < m->topic_partitions.count; i++)
@@ -70,7 +77,8 @@ static bool decode(struct election_call *call, const struct kafka_elect_leaders_
 static int16_t error_of(const struct election_call *call, enum election_outcome outcome, const char **message)
 {
     if (call->response.error_code != KAFKA_ERR_NONE) {
-        *message = "unknown election type";
+        *message = call->response.error_code == KAFKA_ERR_INVALID_REQUEST ? "unknown election type"
+                                                                          : error_text(ERR_CLUSTER_DENIED);
         return call->response.error_code;
     }
     switch (outcome) {
@@ -138,11 +146,15 @@ void kafka_elect_leaders(struct request *r)
     call->election.timeout_ms = m->timeout_ms > 0 ? (uint64_t)m->timeout_ms : 0;
     if (!decode(call, m)) {
         kafka_reject_too_large(r);
-    } else if (m->election_type != ELECT_PREFERRED && m->election_type != ELECT_UNCLEAN) {
-        call->response.error_code = KAFKA_ERR_INVALID_REQUEST;
-        respond(&call->election);
-    } else {
-        r->cancel = r->end_wait = end_wait;
-        admin_elect_leaders(request_session(r), &call->election, respond);
+        return;
     }
+    int16_t *error = &call->response.error_code;
+    if (*error == KAFKA_ERR_NONE && m->election_type != ELECT_PREFERRED && m->election_type != ELECT_UNCLEAN)
+        *error = KAFKA_ERR_INVALID_REQUEST;
+    if (*error == KAFKA_ERR_NONE)
+        *error = kafka_error_from(admin_elect_leaders(request_session(r), &call->election, respond));
+    if (*error == KAFKA_ERR_NONE)
+        r->cancel = r->end_wait = end_wait;
+    else
+        respond(&call->election);
 }

@@ -113,8 +113,9 @@ static void decode_partitions(const struct request *r, struct fetch_partition *p
     const struct kafka_fetch_request *m = r->message;
     for (int32_t i = 0; i < m->topics.count; i++) {
         const struct kafka_fetch_request_topic *topic = &m->topics.items[i];
-        struct partition_id id = r->version >= OLDEST_WITH_IDS ? partition_id_of(topic->topic_id.bytes, 0)
-                                                               : kafka_partition_id(r, topic->topic, 0);
+        struct partition_id id = r->version >= OLDEST_WITH_IDS
+                                     ? partition_id_of(topic->topic_id.bytes, 0)
+                                     : kafka_partition_id(r, ACL_READ, topic->topic, 0);
         for (int32_t k = 0; k < topic->partitions.count; k++) {
             const struct kafka_fetch_request_partition *requested = &topic->partitions.items[k];
             id.index = (uint32_t)requested->partition;

@@ -34,5 +34,7 @@ void kafka_init_producer_id(struct request *r)
     }
     struct producer_id_call *call = request_state(r, sizeof(*call));
     call->data = r;
-    service_new_producer_id(request_session(r), call, on_allocated);
+    int denial = service_new_producer_id(request_session(r), call, on_allocated);
+    if (denial != 0)
+        respond(r, kafka_error_from(denial), -1, -1);
 }

@@ -13,7 +13,7 @@ static bool add_node(struct leader_hints *h, const struct node_meta *node)
         if (h->nodes[i] == node)
             return true;
     if (h->nodes == NULL) {
-        h->capacity = metadata_node_count(view_metadata(h->request->server->service));
+        h->capacity = view_max_nodes(h->request->server->service);
         h->nodes = arena_alloc(&h->request->arena, h->capacity * sizeof(h->nodes[0]));
     }
     if (h->nodes == NULL || h->count == h->capacity)
@@ -30,8 +30,7 @@ bool leader_hints_find(struct leader_hints *h, int16_t error, const struct route
     if (!led_elsewhere || route->kind == ROUTE_UNKNOWN)
         return false;
     uint32_t leader = route->leader_id;
-    const struct node_meta *node =
-        view_node_is_alive(s, leader) ? metadata_node(view_metadata(s), leader) : NULL;
+    const struct node_meta *node = view_node_is_alive(s, leader) ? view_node(s, leader) : NULL;
     bool stale_self = leader == s->config->node_id && error == KAFKA_ERR_NOT_LEADER_OR_FOLLOWER;
     if (node == NULL || kafka_node_address(h->request, leader).port == 0 || stale_self || !add_node(h, node))
         return false;

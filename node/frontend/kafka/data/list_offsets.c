@@ -94,7 +94,8 @@ static void start_call(struct request *r, struct kafka_string topic,
     struct list_offset_call *call = &item->call;
     list->free_items = item->next_free;
     item->result = result;
-    partition_call_init(&call->partition, kafka_partition_id(r, topic, requested->partition_index));
+    partition_call_init(&call->partition,
+                        kafka_partition_id(r, ACL_DESCRIBE, topic, requested->partition_index));
     call->partition.expected_epoch = requested->current_leader_epoch;
     /* After one failure, later partitions do not wait for a leader, so the delays cannot add up. */
     call->partition.may_wait = !list->has_failed;

@@ -44,7 +44,8 @@ static void search_next(struct request *r)
     const struct kafka_offset_for_leader_epoch_request_partition *requested =
         &topic->partitions.items[epochs->partition];
     struct epoch_end_call *call = &epochs->call;
-    partition_call_init(&call->partition, kafka_partition_id(r, topic->topic, requested->partition));
+    partition_call_init(&call->partition,
+                        kafka_partition_id(r, ACL_DESCRIBE, topic->topic, requested->partition));
     call->partition.expected_epoch = requested->current_leader_epoch;
     /* After one failure, later partitions do not wait for a leader, so the delays cannot add up. */
     call->partition.may_wait = !epochs->has_failed;

@@ -2,11 +2,12 @@
 #include "node/frontend/kafka/data/partitions.h"
 #include "proto/error.h"
 
-struct partition_id kafka_partition_id(const struct request *r, struct kafka_string topic, int32_t index)
+struct partition_id kafka_partition_id(const struct request *r, enum acl_operation operation,
+                                       struct kafka_string topic, int32_t index)
 {
     /* A negative index converts to a large one that no topic has. */
-    return partition_id_by_name(request_session(r), topic.data, topic.size > 0 ? (size_t)topic.size : 0,
-                                (uint32_t)index);
+    return partition_id_by_name(request_session(r), operation, topic.data,
+                                topic.size > 0 ? (size_t)topic.size : 0, (uint32_t)index);
 }
 
 int16_t kafka_partition_error(int status, const struct route *route, int32_t expected_epoch)

@@ -5,8 +5,9 @@
 #include "node/frontend/kafka/kafka_request.h"
 #include "node/service/partition_call.h"
 
-/* Returns the id of a partition. If the topic or the index does not exist, calls with this id fail. */
-struct partition_id kafka_partition_id(const struct request *r, struct kafka_string topic, int32_t index);
+/* Returns the id of a partition; see partition_id_by_name. */
+struct partition_id kafka_partition_id(const struct request *r, enum acl_operation operation,
+                                       struct kafka_string topic, int32_t index);
 /* Returns Kafka's error code for the status of a call to a partition. */
 int16_t kafka_partition_error(int status, const struct route *route, int32_t expected_epoch);
 

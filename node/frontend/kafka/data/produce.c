@@ -202,7 +202,9 @@ static void start_item(struct kafka_produce *produce, struct produce_item *item,
     const struct request *r = produce->request;
     const struct kafka_produce_request *m = r->message;
     int16_t error = KAFKA_ERR_INVALID_REQUIRED_ACKS;
-    if (m->acks >= ACKS_ALL && m->acks <= ACKS_LEADER)
+    if (item->call.partition.id.is_denied) /* As in Kafka, a denial takes precedence. */
+        error = KAFKA_ERR_TOPIC_AUTHORIZATION_FAILED;
+    else if (m->acks >= ACKS_ALL && m->acks <= ACKS_LEADER)
         error = check_records(r->version, records);
     item->call.data = produce;
     if (error != KAFKA_ERR_NONE) {
@@ -252,12 +254,15 @@ static void on_timeout(struct env_timer *timer)
 static void start_items(struct kafka_produce *produce, const struct kafka_produce_request *m)
 {
     struct produce_item *item = produce->items;
+    const char *transactional_id =
+        m->transactional_id.size > 0 ? kafka_request_text(produce->request, m->transactional_id) : NULL;
     for (int32_t i = 0; i < m->topic_data.count; i++) {
         const struct kafka_produce_request_topic *topic = &m->topic_data.items[i];
-        struct partition_id id = kafka_partition_id(produce->request, topic->name, 0);
+        struct partition_id id = kafka_partition_id(produce->request, ACL_WRITE, topic->name, 0);
         for (int32_t k = 0; k < topic->partition_data.count; k++, item++) {
             id.index = (uint32_t)topic->partition_data.items[k].index;
             partition_call_init(&item->call.partition, id);
+            item->call.transactional_id = transactional_id;
             start_item(produce, item, topic->name, &topic->partition_data.items[k].records);
         }
     }

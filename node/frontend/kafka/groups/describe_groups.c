@@ -1,6 +1,5 @@
 /* Handles DescribeGroups. Native groups are presented as classic ones. */
 #include "node/base/memory.h"
-#include "node/frontend/kafka/authorized_operations.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
 #include "node/service/metadata_view.h"
@@ -42,12 +41,12 @@ static struct kafka_bytes encode_subscription(struct request *r, const struct gr
 
 static struct kafka_bytes encode_assignment(struct request *r, const struct partition_set *assigned)
 {
-    const struct metadata *metadata = view_metadata(r->server->service);
     struct consumer_partition *partitions = memory_alloc((assigned->count + 1) * sizeof(*partitions));
     size_t count = 0;
     struct bytes encoded;
     for (size_t i = 0; i < assigned->count; i++) {
-        const struct topic_meta *topic = metadata_topic_by_id(metadata, assigned->items[i].topic_id);
+        const struct topic_meta *topic =
+            view_visible_topic_by_id(request_session(r), assigned->items[i].topic_id);
         if (topic != NULL)
             partitions[count++] = (struct consumer_partition){topic->name, assigned->items[i].partition};
     }
@@ -119,8 +118,10 @@ static void on_described(struct group_req *base, int status)
         item->result->error_code = kafka_group_error(base, status);
     else if (!r->arena.ran_out)
         encode_group(r, item->req.description, item->result);
-    if (item->result->error_code == KAFKA_ERR_NONE && m->include_authorized_operations)
-        item->result->authorized_operations = KAFKA_GROUP_OPERATIONS;
+    if (item->result->error_code == KAFKA_ERR_NONE && m->include_authorized_operations &&
+        r->connection != NULL)
+        item->result->authorized_operations =
+            (int32_t)authorize_operations(request_session(r), ACL_GROUP, base->group);
     group_batch_release(batch);
 }
 

@@ -3,6 +3,7 @@
 #include "node/frontend/kafka/lookup.h"
 #include "node/service/discovery.h"
 #include "node/service/groups/groups.h"
+#include "proto/error.h"
 
 enum {
     KEY_GROUP = 0,
@@ -32,11 +33,12 @@ static void find(struct request *r, struct kafka_string key, int8_t key_type,
         c->error_code = KAFKA_ERR_INVALID_GROUP_ID;
         return;
     }
-    const struct partition_meta *partition = group_partition(r->server->service, group);
-    uint32_t node_id = partition != NULL ? view_live_leader(r->server->service, partition) : 0;
+    uint32_t node_id;
+    int status = group_find_coordinator(request_session(r), group, &node_id);
     struct node_address address = kafka_node_address(r, node_id);
-    if (node_id == 0 || address.port == 0) {
-        c->error_code = KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
+    if (status != 0 || address.port == 0) {
+        c->error_code = status == ERR_GROUP_DENIED ? KAFKA_ERR_GROUP_AUTHORIZATION_FAILED
+                                                   : KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
         return;
     }
     c->node_id = (int32_t)node_id;
@@ -91,7 +93,7 @@ static void on_coordinators_known(struct discovery *discovery)
 static void cancel_discovery(struct request *r)
 {
     discovery_stop(r->state);
-    respond(r);
+    kafka_finish_silently(r);
 }
 
 void kafka_find_coordinator(struct request *r)

@@ -94,10 +94,11 @@ static void collect_all(struct commit_call *call, const struct kafka_offset_comm
 {
     for (int32_t i = 0; i < m->topics.count; i++) {
         const struct kafka_offset_commit_request_topic *requested = &m->topics.items[i];
-        const struct topic_meta *topic = kafka_topic_by_name(call->request->server, requested->name);
+        const struct topic_meta *topic;
+        int16_t denial = kafka_topic_by_name(call->request, ACL_READ, requested->name, &topic);
         for (int32_t k = 0; k < requested->partitions.count; k++)
             call->results.topics[i].partitions.items[k].error_code =
-                collect(call, topic, &requested->partitions.items[k]);
+                denial != KAFKA_ERR_NONE ? denial : collect(call, topic, &requested->partitions.items[k]);
     }
 }
 

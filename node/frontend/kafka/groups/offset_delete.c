@@ -35,10 +35,13 @@ static void collect(struct delete_call *call)
     const struct server *s = call->request->server;
     for (int32_t i = 0; i < call->results.count; i++) {
         const struct kafka_offset_commit_response_topic *t = &call->results.topics[i];
-        const struct topic_meta *topic = kafka_topic_by_name(s, t->name);
+        const struct topic_meta *topic;
+        int16_t denial = kafka_topic_by_name(call->request, ACL_READ, t->name, &topic);
         for (int32_t k = 0; k < t->partitions.count; k++) {
             int32_t index = t->partitions.items[k].partition_index;
-            if (topic != NULL && index >= 0 && (uint32_t)index < topic->partition_count)
+            if (denial != KAFKA_ERR_NONE)
+                t->partitions.items[k].error_code = denial;
+            else if (topic != NULL && index >= 0 && (uint32_t)index < topic->partition_count)
                 partition_set_append(&call->req.partitions, topic->id, (uint32_t)index);
             else if (view_is_current(s->service))
                 t->partitions.items[k].error_code = KAFKA_ERR_UNKNOWN_TOPIC_OR_PARTITION;
@@ -53,7 +56,8 @@ static void mark_skipped(struct delete_call *call)
 {
     for (int32_t i = 0; i < call->results.count; i++) {
         const struct kafka_offset_commit_response_topic *t = &call->results.topics[i];
-        const struct topic_meta *topic = kafka_topic_by_name(call->request->server, t->name);
+        const struct topic_meta *topic = view_visible_topic(request_session(call->request), t->name.data,
+                                                            t->name.size > 0 ? (size_t)t->name.size : 0);
         for (int32_t k = 0; topic != NULL && k < t->partitions.count; k++) {
             struct topic_partition partition = {.partition =
                                                     (uint32_t)t->partitions.items[k].partition_index};

@@ -54,9 +54,11 @@ static bool fill_topic(struct fetch_group *g, bool with_offsets,
                        const struct kafka_offset_fetch_request_topic *requested,
                        struct kafka_offset_fetch_response_topic *t)
 {
-    const struct topic_meta *topic = kafka_topic_by_name(g->request->server, requested->name);
+    const struct topic_meta *topic = NULL;
+    int16_t denial = with_offsets ? kafka_topic_by_name(g->request, ACL_DESCRIBE, requested->name, &topic)
+                                  : KAFKA_ERR_NONE;
     int32_t count = requested->partition_indexes.count;
-    g->unknown_topic |= topic == NULL;
+    g->unknown_topic |= topic == NULL && denial == KAFKA_ERR_NONE;
     t->name = requested->name;
     t->partitions.items = KAFKA_NEW(&g->request->arena, offset_fetch_response_partition, (size_t)count);
     if (t->partitions.items == NULL)
@@ -65,10 +67,10 @@ static bool fill_topic(struct fetch_group *g, bool with_offsets,
     for (int32_t i = 0; i < count; i++) {
         uint32_t partition = (uint32_t)requested->partition_indexes.items[i];
         struct offset_commit found;
-        bool known =
-            topic != NULL && with_offsets && group_find_offset(&g->req, topic->id, partition, &found);
+        bool known = topic != NULL && group_find_offset(&g->req, topic->id, partition, &found);
         if (!fill_offset(g, &t->partitions.items[i], partition, known ? &found : NULL))
             return false;
+        t->partitions.items[i].error_code = denial;
     }
     return true;
 }
@@ -129,8 +131,7 @@ static size_t run_length(const struct offset_commit *at, const struct offset_com
 
 static bool fill_topic_from_offsets(struct fetch_group *g, const struct offset_commit *run, size_t n)
 {
-    const struct metadata *metadata = view_metadata(g->request->server->service);
-    const struct topic_meta *topic = metadata_topic_by_id(metadata, run->topic_id);
+    const struct topic_meta *topic = view_visible_topic_by_id(request_session(g->request), run->topic_id);
     if (topic == NULL) {
         g->unknown_topic = true;
         return true;
@@ -154,7 +155,7 @@ static bool fill_all(struct fetch_group *g)
     /* An earlier group filled the arena, so the request will be rejected. */
     if (g->request->arena.ran_out)
         return false;
-    group_each_offset(&g->req, NULL, on_offset, g);
+    group_each_offset(&g->req, on_offset, g);
     if (g->count == 0)
         return true;
     qsort(g->found, g->count, sizeof(g->found[0]), by_topic_and_partition);
