@@ -63,9 +63,13 @@ if(NOT FLOTILLA_SANITIZE) # Sabotage (a deliberately injected bug) tests the che
   set_tests_properties(sim/cluster_sabotage PROPERTIES TIMEOUT 900 PROCESSORS 2 LABELS long)
 endif()
 
+# Generates keys and certificates at run time, for the tests of any layer.
+add_library(test_certificates STATIC unit/support/certificates.c)
+target_link_libraries(test_certificates PUBLIC env)
+
 unit_tests(proto base)
 unit_tests(base base)
-unit_tests(env env)
+unit_tests(env env test_certificates)
 unit_tests(sim sim_env)
 target_sources(unit_sim_history PRIVATE sim/checkers/history.c sim/counters.c)
 target_sources(unit_sim_group_history PRIVATE sim/checkers/group_history.c sim/checkers/history.c sim/counters.c)
@@ -74,8 +78,8 @@ foreach(name votes scenario pair planned_stop) # these run complete nodes in the
   target_link_libraries(unit_sim_${name} PRIVATE simulator)
 endforeach()
 unit_tests(storage storage sim_env)
-unit_tests(security security sim_env)
-unit_tests(rpc rpc sim_env)
+unit_tests(security security sim_env test_certificates)
+unit_tests(rpc rpc sim_env test_certificates)
 unit_tests(consensus consensus sim_env)
 unit_tests(cluster cluster sim_env)
 # These programs replace the consensus layer with an in-memory fake.
@@ -87,8 +91,9 @@ unit_tests(coordinator coordinator sim_env)
 target_sources(unit_coordinator_single_node PRIVATE unit/coordinator/single_node.c)
 # Complete nodes in one process, and clients for both protocols.
 file(GLOB SUPPORT_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/support/*.c)
+list(FILTER SUPPORT_SOURCES EXCLUDE REGEX "/certificates\\.c$")
 add_library(test_support STATIC ${SUPPORT_SOURCES})
-target_link_libraries(test_support PUBLIC app sim_env ${CMOCKA_LIBRARY})
+target_link_libraries(test_support PUBLIC app sim_env test_certificates ${CMOCKA_LIBRARY})
 foreach(layer net config service frontend app)
   unit_tests(${layer} test_support)
 endforeach()

@@ -185,6 +185,11 @@ int env_file_size(struct env_file *file, uint64_t *size)
     return file->ops->size(file, size);
 }
 
+unsigned env_file_permissions(struct env_file *file)
+{
+    return file->ops->permissions != NULL ? file->ops->permissions(file) : 0;
+}
+
 int env_file_lock(struct env_file *file)
 {
     return file->ops->lock(file);

@@ -129,6 +129,8 @@ int env_file_sync(struct env_file *file);
 int env_file_allocate(struct env_file *file, uint64_t position, uint64_t size);
 int env_file_truncate(struct env_file *file, uint64_t size);
 int env_file_size(struct env_file *file, uint64_t *size);
+/* Returns the permission bits, such as 0640. Returns 0 if they are unknown, as in the simulator. */
+unsigned env_file_permissions(struct env_file *file);
 /* Takes an exclusive advisory lock that lasts until the file is closed. Returns ERR_LOCKED if the file is
  * already locked. */
 int env_file_lock(struct env_file *file);

@@ -76,6 +76,7 @@ struct env_file_ops {
     int (*allocate)(struct env_file *file, uint64_t position, uint64_t size);
     int (*truncate)(struct env_file *file, uint64_t size);
     int (*size)(struct env_file *file, uint64_t *size);
+    unsigned (*permissions)(struct env_file *file); /* May be NULL. */
     int (*lock)(struct env_file *file);
 };
 

@@ -177,6 +177,12 @@ static int file_allocate(struct env_file *file, uint64_t position, uint64_t size
     return rv;
 }
 
+static unsigned file_permissions(struct env_file *file)
+{
+    struct stat status;
+    return fstat(fd_of(file), &status) == 0 ? status.st_mode & ACCESSPERMS : 0;
+}
+
 static int file_lock(struct env_file *file)
 {
     if (flock(fd_of(file), LOCK_EX | LOCK_NB) == 0)
@@ -194,6 +200,7 @@ static const struct env_file_ops file_ops = {
     .allocate = file_allocate,
     .truncate = file_truncate,
     .size = file_size,
+    .permissions = file_permissions,
     .lock = file_lock,
 };
 

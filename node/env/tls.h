@@ -3,7 +3,7 @@
  *
  * A context holds the keys and the policy of one kind of connection, and never changes. To rotate keys,
  * create a new context; each stream keeps a reference to the context that it started with. All functions run
- * on the event loop. */
+ * on the event loop, except those marked [any thread]. */
 #ifndef ENV_TLS_H
 #define ENV_TLS_H
 
@@ -23,8 +23,13 @@ enum tls_verify {
     TLS_VERIFY_REQUIRED,
 };
 
+/* Each kind of connection has its own counters and its own time budget for handshakes, so a peer's handshake
+ * never waits behind those of clients. */
+enum tls_kind { TLS_FOR_CLIENTS, TLS_FOR_PEERS, TLS_KINDS };
+
 /* Either `certificate` and `key`, or `psks` must be set. */
 struct tls_options {
+    enum tls_kind kind;
     struct tls_pem certificate; /* The leaf certificate, followed by any intermediates. */
     struct tls_pem key;
     struct tls_pem authorities; /* The CAs that may sign the other side's certificate. */
@@ -42,12 +47,19 @@ struct tls;
 struct tls *tls_create(struct env *env);
 void tls_destroy(struct tls *tls); /* All streams must have closed. */
 
+struct tls_counters {
+    uint64_t handshakes; /* Completed handshakes. */
+    uint64_t failed_handshakes;
+};
+const struct tls_counters *tls_counters(const struct tls *tls, enum tls_kind kind);
+
 struct tls_context;
 /* Creates a context for both accepting and connecting, with one reference. Nothing in `options` is referenced
- * afterwards. Returns 0, or ERR_INVALID_CONFIG and a message that contains no secret. */
+ * afterwards. Returns 0, or ERR_INVALID_CONFIG and a message that contains no secret. `tls` is only stored
+ * here, and dates are not checked. [any thread] */
 int tls_context_create(struct tls *tls, const struct tls_options *options, struct tls_context **context,
                        char *message, size_t message_size);
-void tls_context_unref(struct tls_context *context);
+void tls_context_unref(struct tls_context *context); /* Accepts NULL. */
 
 enum tls_role { TLS_ACCEPT, TLS_CONNECT };
 
@@ -57,7 +69,9 @@ enum tls_role { TLS_ACCEPT, TLS_CONNECT };
  * The result follows the contract of env.h. The handshake starts with env_stream_read_start, and writes wait
  * until it has finished. Plaintext is delivered only after a successful handshake, so the first read callback
  * with n > 0 proves that the other side was verified. A TLS failure is reported as a read of ERR_TLS. The
- * owner is responsible for a handshake timeout. */
+ * owner is responsible for a handshake timeout. If the other side closes, with or without close_notify, all
+ * complete records are delivered before ERR_CLOSED, and writing remains possible. Certificates are verified
+ * against env_wall_ms; checking their names is the owner's task. */
 struct env_stream *tls_stream_wrap(struct tls_context *context, enum tls_role role, struct env_stream *inner,
                                    const void *received, size_t received_size);
 
@@ -70,7 +84,7 @@ const char *tls_stream_failure(const struct env_stream *stream);
 
 /* Returns true if the other side has presented a certificate, which is then verified. */
 bool tls_stream_has_certificate(const struct env_stream *stream);
-/* Returns when the first certificate of the other side's chain expires, in milliseconds since the epoch; 0 if
+/* Returns the earliest expiry in the other side's certificate chain, in milliseconds since the epoch; 0 if
  * there is none. */
 int64_t tls_stream_certificate_expiry_ms(const struct env_stream *stream);
 
@@ -80,5 +94,26 @@ enum tls_name { TLS_NAME_SUBJECT, TLS_NAME_DNS, TLS_NAME_URI, TLS_NAME_EMAIL };
  * is empty, does not fit or contains a zero byte. A name is never truncated. */
 int tls_stream_certificate_name(const struct env_stream *stream, enum tls_name type, unsigned index,
                                 char name[TLS_NAME_SIZE]);
+
+/* ---- certificates without a connection [any thread] ---- */
+
+enum tls_part { TLS_PART_CERTIFICATE, TLS_PART_KEY, TLS_PART_AUTHORITIES, TLS_PARTS };
+
+struct tls_report {
+    /* In milliseconds since the epoch: the earliest expiry in the chain, and among the CAs that have not
+     * expired yet. The latter is 0 without CAs. */
+    int64_t certificate_expiry_ms, authority_expiry_ms;
+    enum tls_part faulty_part; /* After an error: the text that is at fault, and why. */
+    char reason[192];
+};
+
+/* Checks that the certificate and key of `options` are usable at `now_ms`: well-formed, matching, strong
+ * enough, within their dates and allowed for a server. For TLS_FOR_PEERS the certificate must also be allowed
+ * for a client, and be signed by one of the authorities. Returns 0 or ERR_INVALID_CONFIG. */
+int tls_check_certificates(const struct tls_options *options, int64_t now_ms, struct tls_report *report);
+/* Like tls_stream_certificate_name, for the first certificate of `pem`. */
+int tls_pem_name(struct tls_pem pem, enum tls_name type, unsigned index, char name[TLS_NAME_SIZE]);
+/* Returns true if a subject alternative name of the first certificate matches the host name or IP address. */
+bool tls_pem_covers_host(struct tls_pem pem, const char *host);
 
 #endif
