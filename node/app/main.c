@@ -76,6 +76,14 @@ static void on_signal(void *data, int number)
     stop(d, true);
 }
 
+static void on_hangup(void *data, int number)
+{
+    struct daemon *d = data;
+    (void)number;
+    if (!d->stopping)
+        node_reload(d->node);
+}
+
 static void on_fatal(void *data, const char *message)
 {
     struct daemon *d = data;
@@ -132,7 +140,7 @@ static int run(struct node_config *config)
                        .status = EXIT_STOPPED};
     char message[1024];
     signal(SIGPIPE, SIG_IGN);
-    signal(SIGHUP, SIG_IGN); /* Keep running when the terminal closes. */
+    signal(SIGHUP, SIG_IGN); /* Until on_hangup is registered. */
     keep_freed_memory();
     if (node_start(d.env, config, &d.node, message, sizeof(message)) != 0) {
         fprintf(stderr, "flotillad: %s\n", message);
@@ -143,6 +151,7 @@ static int run(struct node_config *config)
     node_on_fatal(d.node, on_fatal, &d);
     env_on_signal(d.env, SIGTERM, on_signal, &d);
     env_on_signal(d.env, SIGINT, on_signal, &d);
+    env_on_signal(d.env, SIGHUP, on_hangup, &d);
     notify_systemd();
     while (d.node != NULL)
         env_run(d.env);

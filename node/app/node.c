@@ -109,6 +109,12 @@ static int read_initial_users(struct start *s)
                            : initial_users_read(&n->initial_users, n->env, path, s->message, s->message_size);
 }
 
+static int open_keyring(struct start *s)
+{
+    struct node *n = s->node;
+    return keyring_open(n->env, n->logger, &n->metrics, &n->config, &n->keyring, s->message, s->message_size);
+}
+
 static int open_data_dir(struct start *s)
 {
     struct node *n = s->node;
@@ -180,6 +186,7 @@ static int listen_clients(struct start *s)
                                 .metrics = &n->metrics,
                                 .config = &n->config,
                                 .service = &n->service,
+                                .keyring = n->keyring,
                                 .overflow_max = n->files.overflow_connections,
                                 .admin_max = n->files.admin_connections};
     server_init(&n->server);
@@ -390,9 +397,9 @@ int node_start(struct env *env, const struct node_config *config, struct node **
                size_t message_size)
 {
     static int (*const steps[])(struct start * s) = {
-        check_file_limit, read_initial_users, open_data_dir,  check_feature_level, divide_files,
-        open_audit_log,   open_oauth,         listen_clients, open_journal,        start_rpc,
-        start_consensus,  create_broker,      start_cluster};
+        check_file_limit, open_keyring,    read_initial_users, open_data_dir,  check_feature_level,
+        divide_files,     open_audit_log,  open_oauth,         listen_clients, open_journal,
+        start_rpc,        start_consensus, create_broker,      start_cluster};
     struct start s = {create(env, config), message, message_size};
     int rv = config_complete(&s.node->config, message, message_size);
     for (size_t i = 0; rv == 0 && i < sizeof(steps) / sizeof(steps[0]); i++)
@@ -408,6 +415,11 @@ int node_start(struct env *env, const struct node_config *config, struct node **
     listeners_log(s.node);
     *node = s.node;
     return 0;
+}
+
+void node_reload(struct node *n)
+{
+    keyring_reload(n->keyring);
 }
 
 /* ---- accessors ---- */

@@ -19,6 +19,8 @@ int node_start(struct env *env, const struct node_config *config, struct node **
  * and closes the replicas cleanly. If `planned` is false, the node closes without transferring leaderships.
  * `stopped` is called after the node has been freed. */
 void node_stop(struct node *n, bool planned, void (*stopped)(void *data), void *data);
+/* Checks the certificate, key and secret files now, and reloads those that have changed. */
+void node_reload(struct node *n);
 /* Registers a callback for errors from which the node cannot recover, such as a journal failure. The owner
  * should then stop the node. */
 void node_on_fatal(struct node *n, void (*fatal)(void *data, const char *message), void *data);

@@ -11,6 +11,7 @@
 #include "node/frontend/http/endpoints.h"
 #include "node/partition/partition.h"
 #include "node/security/audit.h"
+#include "node/security/keyring.h"
 #include "node/security/oauth.h"
 #include "node/storage/journal/journal.h"
 #include "node/storage/log/log.h"
@@ -26,6 +27,7 @@ struct node {
     struct metrics metrics;
     struct node_metrics *registered;
     struct data_dir *data_dir;
+    struct keyring *keyring;
     struct audit *audit;
     struct initial_users initial_users;
     struct oauth *oauth;

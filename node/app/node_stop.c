@@ -25,6 +25,7 @@ static void on_journal_closed(void *data)
         service_close(&n->service);
     }
     initial_users_close(&n->initial_users);
+    keyring_close(n->keyring);
     metrics_close(&n->metrics);
     if (n->started)
         LOG(n->logger, LOG_INFO, "stopped", "clean=%d", n->clean);

@@ -19,7 +19,7 @@ struct keyring;
 int keyring_open(struct env *env, struct logger *logger, struct metrics *metrics,
                  const struct node_config *config, struct keyring **keyring, char *message,
                  size_t message_size);
-/* Frees the keyring. All TLS streams must have closed. */
+/* Frees the keyring. All TLS streams must have closed. Accepts NULL. */
 void keyring_close(struct keyring *k);
 /* Checks the files now, for example after SIGHUP, instead of at the next periodic check. */
 void keyring_reload(struct keyring *k);

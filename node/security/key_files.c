@@ -1,0 +1,223 @@
+/* Turns the configured files into TLS contexts; see key_files.h. */
+#include "node/security/key_files.h"
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include <ctype.h>
+#include <openssl/crypto.h>
+#include <openssl/evp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+enum { FILE_MAX_BYTES = 1024 * 1024 };
+
+static void set_file(struct key_source *source, enum tls_part part, const char *setting, const char *path)
+{
+    source->files[part].setting = setting;
+    snprintf(source->files[part].path, CONFIG_PATH_SIZE, "%s", path);
+}
+
+static void format_peer_uri(const struct node_config *config, char uri[TLS_NAME_SIZE])
+{
+    uri += sprintf(uri, "flotilla://");
+    for (const unsigned char *c = (const unsigned char *)config->cluster_id; *c != '\0'; c++)
+        uri +=
+            isalnum(*c) || strchr("-._~", *c) != NULL ? sprintf(uri, "%c", *c) : sprintf(uri, "%%%02X", *c);
+    sprintf(uri, "/node/%u", config->node_id);
+}
+
+bool key_source_init(struct key_source *source, const struct node_config *config, enum tls_kind kind)
+{
+    const struct security_config *c = &config->security;
+    *source = (struct key_source){.kind = kind};
+    if (kind == TLS_FOR_CLIENTS) {
+        set_file(source, TLS_PART_CERTIFICATE, "tls-cert-file", c->tls_cert_file);
+        set_file(source, TLS_PART_KEY, "tls-key-file", c->tls_key_file);
+        set_file(source, TLS_PART_AUTHORITIES, "tls-client-ca-file", c->tls_client_ca_file);
+        return c->tls_cert_file[0] != '\0';
+    }
+    source->is_secret = c->peer_secret_file[0] != '\0';
+    if (source->is_secret) {
+        set_file(source, TLS_PART_KEY, "peer-secret-file", c->peer_secret_file);
+    } else {
+        set_file(source, TLS_PART_CERTIFICATE, "peer-cert-file", c->peer_cert_file);
+        set_file(source, TLS_PART_KEY, "peer-key-file", c->peer_key_file);
+        set_file(source, TLS_PART_AUTHORITIES, "peer-ca-file", c->peer_ca_file);
+        format_peer_uri(config, source->peer_uri);
+    }
+    return c->peer_security != PEER_SECURITY_OFF;
+}
+
+static int reject(const struct key_file *file, const char *reason, char message[KEY_MESSAGE_SIZE])
+{
+    snprintf(message, KEY_MESSAGE_SIZE, "%s: can't use %s: %s", file->setting, file->path, reason);
+    return ERR_INVALID_CONFIG;
+}
+
+/* ---- reading ---- */
+
+/* Returns NULL, or the reason why the file is unusable. */
+static const char *read_text(struct env_file *file, struct tls_pem *pem)
+{
+    uint64_t size;
+    int rv = env_file_size(file, &size);
+    if (rv != 0)
+        return error_text(rv);
+    if (size > FILE_MAX_BYTES)
+        return "the file is larger than 1 MiB";
+    char *text = memory_alloc(size + 1);
+    ssize_t n = env_file_read(file, text, size, 0);
+    *pem = (struct tls_pem){text, n > 0 ? (size_t)n : 0};
+    return n < 0 ? error_text((int)n) : n == 0 ? "the file is empty" : NULL;
+}
+
+static const char *read_file(struct key_set *set, struct env *env, const char *path, enum tls_part part)
+{
+    struct env_file *file;
+    int rv = env_file_open(env, path, ENV_READ, &file);
+    if (rv != 0)
+        return rv == ERR_NOT_FOUND ? "the file does not exist" : error_text(rv);
+    unsigned permissions = env_file_permissions(file);
+    const char *reason = read_text(file, &set->texts[part]);
+    env_file_close(env, file);
+    if (part == TLS_PART_KEY)
+        set->key_is_world_readable = (permissions & S_IROTH) != 0;
+    if (reason == NULL && (permissions & S_IWOTH) != 0)
+        return "every user of this host can write to the file; run chmod o-w on it";
+    return reason;
+}
+
+int key_set_read(struct key_set *set, struct env *env, const struct key_source *source,
+                 char message[KEY_MESSAGE_SIZE])
+{
+    for (enum tls_part part = 0; part < TLS_PARTS; part++) {
+        const struct key_file *file = &source->files[part];
+        const char *reason = file->path[0] != '\0' ? read_file(set, env, file->path, part) : NULL;
+        if (reason != NULL)
+            return reject(file, reason, message);
+    }
+    return 0;
+}
+
+void key_set_digest(const struct key_set *set, uint8_t digest[KEY_DIGEST_SIZE])
+{
+    EVP_MD_CTX *hash = EVP_MD_CTX_new();
+    bool ok = hash != NULL && EVP_DigestInit_ex(hash, EVP_sha256(), NULL) == 1;
+    for (enum tls_part part = 0; ok && part < TLS_PARTS; part++)
+        ok = EVP_DigestUpdate(hash, &set->texts[part].size, sizeof(size_t)) == 1 &&
+             EVP_DigestUpdate(hash, set->texts[part].text, set->texts[part].size) == 1;
+    ok = ok && EVP_DigestFinal_ex(hash, digest, NULL) == 1;
+    ASSERT(ok);
+    EVP_MD_CTX_free(hash);
+}
+
+/* ---- checking ---- */
+
+static bool parse_secret(const char *digits, uint8_t secret[TLS_PSK_SIZE])
+{
+    for (unsigned i = 0; i < TLS_PSK_SIZE; i++) {
+        int high = OPENSSL_hexchar2int((unsigned char)digits[2 * i]);
+        int low = OPENSSL_hexchar2int((unsigned char)digits[2 * i + 1]);
+        if (high < 0 || low < 0)
+            return false;
+        secret[i] = (uint8_t)(high << 4 | low);
+    }
+    return true;
+}
+
+static bool parse_secrets(struct tls_pem file, struct tls_options *options)
+{
+    for (size_t at = 0; at < file.size; at++) {
+        size_t start = at;
+        while (at < file.size && !isspace((unsigned char)file.text[at]))
+            at++;
+        if (at == start)
+            continue;
+        if (at - start != 2 * TLS_PSK_SIZE || options->psk_count == TLS_PSKS_MAX ||
+            !parse_secret(file.text + start, options->psks[options->psk_count++]))
+            return false;
+    }
+    return options->psk_count > 0;
+}
+
+static bool has_uri(struct tls_pem certificate, const char *uri)
+{
+    char name[TLS_NAME_SIZE];
+    int rv;
+    for (unsigned i = 0; (rv = tls_pem_name(certificate, TLS_NAME_URI, i, name)) != ERR_NOT_FOUND; i++)
+        if (rv == 0 && strcmp(name, uri) == 0)
+            return true;
+    return false;
+}
+
+static int use_secrets(const struct key_set *set, const struct key_source *source,
+                       struct tls_options *options, char message[KEY_MESSAGE_SIZE])
+{
+    if (parse_secrets(set->texts[TLS_PART_KEY], options))
+        return 0;
+    return reject(&source->files[TLS_PART_KEY],
+                  "it must contain one or two lines of 64 hexadecimal digits; create one with "
+                  "`openssl rand -hex 32`",
+                  message);
+}
+
+static int use_certificates(struct key_set *set, const struct key_source *source, int64_t now_ms,
+                            struct tls_options *options, char message[KEY_MESSAGE_SIZE])
+{
+    options->certificate = set->texts[TLS_PART_CERTIFICATE];
+    options->key = set->texts[TLS_PART_KEY];
+    options->authorities = set->texts[TLS_PART_AUTHORITIES];
+    if (tls_check_certificates(options, now_ms, &set->report) != 0)
+        return reject(&source->files[set->report.faulty_part], set->report.reason, message);
+    if (source->kind == TLS_FOR_CLIENTS || has_uri(options->certificate, source->peer_uri))
+        return 0;
+    char reason[TLS_NAME_SIZE + 128];
+    snprintf(
+        reason, sizeof(reason),
+        "the certificate does not name this cluster and node; it needs the subject alternative name URI:%s",
+        source->peer_uri);
+    return reject(&source->files[TLS_PART_CERTIFICATE], reason, message);
+}
+
+/* ---- building ---- */
+
+static bool needs_context(const struct key_set *set, enum tls_kind kind, enum tls_verify verify)
+{
+    if (kind == TLS_FOR_PEERS)
+        return verify == TLS_VERIFY_REQUIRED;
+    return (verify != TLS_VERIFY_NONE) == (set->texts[TLS_PART_AUTHORITIES].size > 0);
+}
+
+int key_set_build(struct key_set *set, struct tls *tls, const struct key_source *source, int64_t now_ms,
+                  char message[KEY_MESSAGE_SIZE])
+{
+    bool for_peers = source->kind == TLS_FOR_PEERS;
+    struct tls_options options = {.kind = source->kind,
+                                  .verify = for_peers ? TLS_VERIFY_REQUIRED : TLS_VERIFY_NONE,
+                                  .only_tls_1_3 = for_peers};
+    int rv = source->is_secret ? use_secrets(set, source, &options, message)
+                               : use_certificates(set, source, now_ms, &options, message);
+    for (options.verify = 0; rv == 0 && options.verify <= TLS_VERIFY_REQUIRED; options.verify++) {
+        char reason[256];
+        if (needs_context(set, source->kind, options.verify) &&
+            tls_context_create(tls, &options, &set->contexts[options.verify], reason, sizeof(reason)) != 0)
+            rv = reject(&source->files[source->is_secret ? TLS_PART_KEY : TLS_PART_CERTIFICATE], reason,
+                        message);
+    }
+    OPENSSL_cleanse(options.psks, sizeof(options.psks));
+    return rv;
+}
+
+void key_set_close(struct key_set *set)
+{
+    for (enum tls_part part = 0; part < TLS_PARTS; part++) {
+        char *text = (char *)(uintptr_t)set->texts[part].text;
+        if (text != NULL)
+            OPENSSL_cleanse(text, set->texts[part].size);
+        free(text);
+    }
+    for (unsigned i = 0; i <= TLS_VERIFY_REQUIRED; i++)
+        tls_context_unref(set->contexts[i]);
+    *set = (struct key_set){0};
+}

@@ -1,0 +1,50 @@
+/* Reads and checks the certificate, key, CA and secret files of one kind of connection, and builds the TLS
+ * contexts from them. This header is private to the keyring. The functions use only their arguments, so they
+ * may run on a worker thread. */
+#ifndef SECURITY_KEY_FILES_H
+#define SECURITY_KEY_FILES_H
+
+#include "node/config/config.h"
+#include "node/env/tls.h"
+
+enum { KEY_MESSAGE_SIZE = CONFIG_PATH_SIZE + 512 };
+
+struct key_file {
+    const char *setting;
+    char path[CONFIG_PATH_SIZE]; /* Empty if the file is not configured. */
+};
+
+/* The settings for one kind of connection. They are copied, because a job may outlive the configuration. */
+struct key_source {
+    enum tls_kind kind;
+    struct key_file files[TLS_PARTS]; /* A secret file takes the place of the key. */
+    bool is_secret;
+    char peer_uri[TLS_NAME_SIZE]; /* The name that a peer certificate must contain. */
+};
+
+/* Returns false if this kind of connection does not use TLS. */
+bool key_source_init(struct key_source *source, const struct node_config *config, enum tls_kind kind);
+
+/* One version of the files, and the contexts that were built from it. Start with a zeroed struct. */
+struct key_set {
+    struct tls_pem texts[TLS_PARTS];
+    bool key_is_world_readable;
+    struct tls_report report;
+    /* Indexed by the treatment of the other side's certificate. An entry that is not needed is NULL. */
+    struct tls_context *contexts[TLS_VERIFY_REQUIRED + 1];
+};
+
+/* These functions return 0, or ERR_INVALID_CONFIG and a message with the setting, the file and the reason.
+ * The caller must close the set in both cases. */
+int key_set_read(struct key_set *set, struct env *env, const struct key_source *source,
+                 char message[KEY_MESSAGE_SIZE]);
+int key_set_build(struct key_set *set, struct tls *tls, const struct key_source *source, int64_t now_ms,
+                  char message[KEY_MESSAGE_SIZE]);
+
+enum { KEY_DIGEST_SIZE = 32 };
+/* Computes a digest of the files' content, to detect changes. */
+void key_set_digest(const struct key_set *set, uint8_t digest[KEY_DIGEST_SIZE]);
+/* Erases the texts, releases the contexts and zeroes the struct. */
+void key_set_close(struct key_set *set);
+
+#endif

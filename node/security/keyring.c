@@ -1,0 +1,314 @@
+/* Keeps the current key set of each kind of connection, and replaces it when its files change. */
+#include "node/security/keyring.h"
+#include "node/base/memory.h"
+#include "node/security/key_files.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* The files are polled by content. File events and modification times miss the symbolic links that Kubernetes
+ * swaps. */
+enum { CHECK_INTERVAL_MS = 5000, SLOT_METRICS_MAX = 7 };
+
+static const char *const kind_names[TLS_KINDS] = {[TLS_FOR_CLIENTS] = "client", [TLS_FOR_PEERS] = "peer"};
+
+/* One attempt to load the files. A worker thread owns it while it is a job. */
+struct load {
+    struct env_work job;
+    struct slot *slot; /* NULL if the keyring has closed meanwhile. Only the event loop uses this field. */
+    struct env *env;
+    struct tls *tls;
+    struct key_source source;
+    int64_t now_ms;
+    uint8_t digest[KEY_DIGEST_SIZE]; /* Of the files in use; afterwards, of the files that were read. */
+
+    int status;
+    bool has_changed;
+    struct key_set keys;
+    char message[KEY_MESSAGE_SIZE];
+};
+
+/* The keys of one kind of connection. */
+struct slot {
+    struct keyring *keyring; /* NULL if that kind does not use TLS. */
+    struct key_source source;
+    struct key_set keys;
+    uint8_t digest[KEY_DIGEST_SIZE];
+    struct load *load;              /* The job in flight, or NULL. */
+    bool must_check_again;          /* A check was requested after that job had started. */
+    char failure[KEY_MESSAGE_SIZE]; /* Why the last check failed; empty if it succeeded. */
+    uint64_t reloads;
+    uint64_t reload_failures;
+    struct metric metrics[SLOT_METRICS_MAX];
+    unsigned metric_count;
+};
+
+struct keyring {
+    struct env *env;
+    struct logger *logger;
+    const struct node_config *config;
+    struct tls *tls; /* NULL if TLS is not configured. */
+    struct slot slots[TLS_KINDS];
+    struct env_timer timer;
+};
+
+/* ---- loading ---- */
+
+static struct load *load_create(struct slot *slot)
+{
+    struct load *load = memory_zalloc(sizeof(*load));
+    load->slot = slot;
+    load->env = slot->keyring->env;
+    load->tls = slot->keyring->tls;
+    load->source = slot->source;
+    load->now_ms = env_wall_ms(load->env);
+    memcpy(load->digest, slot->digest, KEY_DIGEST_SIZE);
+    return load;
+}
+
+static void load_destroy(struct load *load)
+{
+    key_set_close(&load->keys);
+    free(load);
+}
+
+/* Rejected files differ from those in use, so each check tries them again. A certificate that is not valid
+ * yet is therefore adopted when its time comes. */
+static void load_run(struct env_work *job)
+{
+    struct load *load = container_of(job, struct load, job);
+    uint8_t digest[KEY_DIGEST_SIZE];
+    load->status = key_set_read(&load->keys, load->env, &load->source, load->message);
+    if (load->status != 0)
+        return;
+    key_set_digest(&load->keys, digest);
+    load->has_changed = memcmp(digest, load->digest, KEY_DIGEST_SIZE) != 0;
+    memcpy(load->digest, digest, KEY_DIGEST_SIZE);
+    if (load->has_changed)
+        load->status = key_set_build(&load->keys, load->tls, &load->source, load->now_ms, load->message);
+}
+
+static void warn_about_uncovered_hosts(const struct keyring *k, struct tls_pem certificate)
+{
+    struct listener_list listeners;
+    config_listeners(k->config, &listeners);
+    for (unsigned i = 0; i < listeners.count; i++) {
+        const struct endpoint *e = &listeners.items[i].advertised;
+        if (e->security != LISTENER_PLAINTEXT && !tls_pem_covers_host(certificate, e->address.host))
+            LOG(k->logger, LOG_WARN,
+                "the certificate does not cover an advertised host, so clients will reject it",
+                "setting=tls-cert-file listener=%s protocol=%s host=%s", e->name,
+                listener_protocol_name(e->protocol), e->address.host);
+    }
+}
+
+static void adopt(struct slot *slot, struct load *load)
+{
+    const struct keyring *k = slot->keyring;
+    const struct key_file *key = &slot->source.files[TLS_PART_KEY];
+    char path[CONFIG_PATH_SIZE];
+    key_set_close(&slot->keys);
+    slot->keys = load->keys;
+    load->keys = (struct key_set){0};
+    memcpy(slot->digest, load->digest, KEY_DIGEST_SIZE);
+    if (slot->keys.key_is_world_readable)
+        LOG(k->logger, LOG_WARN, "every user of this host can read a key file; run chmod o-r on it",
+            "setting=%s file=%s", key->setting, logger_quote(path, sizeof(path), key->path));
+    if (slot->source.kind == TLS_FOR_CLIENTS)
+        warn_about_uncovered_hosts(k, slot->keys.texts[TLS_PART_CERTIFICATE]);
+}
+
+/* ---- reloading ---- */
+
+/* Reports each distinct failure once, although every check repeats it. */
+static void report_failure(struct slot *slot, const char *message)
+{
+    char reason[KEY_MESSAGE_SIZE];
+    if (strcmp(slot->failure, message) == 0)
+        return;
+    snprintf(slot->failure, sizeof(slot->failure), "%s", message);
+    slot->reload_failures++;
+    LOG(slot->keyring->logger, LOG_WARN, "can't reload the TLS files; the previous ones stay in use",
+        "kind=%s reason=%s", kind_names[slot->source.kind], logger_quote(reason, sizeof(reason), message));
+}
+
+static void finish_check(struct slot *slot, struct load *load)
+{
+    if (load->status != 0) {
+        report_failure(slot, load->message);
+        return;
+    }
+    slot->failure[0] = '\0';
+    if (!load->has_changed)
+        return;
+    adopt(slot, load);
+    slot->reloads++;
+    LOG(slot->keyring->logger, LOG_INFO, "reloaded the TLS files", "kind=%s", kind_names[slot->source.kind]);
+}
+
+static void start_check(struct slot *slot);
+
+static void on_loaded(struct env_work *job)
+{
+    struct load *load = container_of(job, struct load, job);
+    struct slot *slot = load->slot;
+    if (slot != NULL) {
+        slot->load = NULL;
+        finish_check(slot, load);
+        if (slot->must_check_again)
+            start_check(slot);
+    }
+    load_destroy(load);
+}
+
+static void start_check(struct slot *slot)
+{
+    slot->must_check_again = slot->load != NULL;
+    if (slot->load != NULL)
+        return;
+    slot->load = load_create(slot);
+    env_work(slot->keyring->env, &slot->load->job, load_run, on_loaded);
+}
+
+void keyring_reload(struct keyring *k)
+{
+    for (enum tls_kind kind = 0; kind < TLS_KINDS; kind++)
+        if (k->slots[kind].keyring != NULL)
+            start_check(&k->slots[kind]);
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct keyring *k = container_of(timer, struct keyring, timer);
+    keyring_reload(k);
+    env_timer_start(k->env, timer, CHECK_INTERVAL_MS * NS_PER_MS, on_timer);
+}
+
+/* ---- metrics ---- */
+
+static double read_seconds(void *ms)
+{
+    return (double)*(const int64_t *)ms / 1000;
+}
+
+static double read_is_failing(void *data)
+{
+    const struct slot *slot = data;
+    return slot->failure[0] != '\0';
+}
+
+static void add_expiry_metric(struct slot *slot, struct metrics *m, enum tls_part part, int64_t *expiry_ms)
+{
+    char labels[64];
+    if (*expiry_ms == 0)
+        return;
+    snprintf(labels, sizeof(labels), "setting=\"%s\"", slot->source.files[part].setting);
+    metrics_add_gauge(
+        m, &slot->metrics[slot->metric_count++], "flotilla_tls_certificate_expiry_timestamp_seconds",
+        "Unix time at which the first of the certificates in use from this setting's file expires.", labels,
+        read_seconds, expiry_ms);
+}
+
+static void add_metrics(struct slot *slot, struct metrics *m)
+{
+    const struct tls_counters *counters = tls_counters(slot->keyring->tls, slot->source.kind);
+    char labels[32];
+    snprintf(labels, sizeof(labels), "kind=\"%s\"", kind_names[slot->source.kind]);
+    add_expiry_metric(slot, m, TLS_PART_CERTIFICATE, &slot->keys.report.certificate_expiry_ms);
+    add_expiry_metric(slot, m, TLS_PART_AUTHORITIES, &slot->keys.report.authority_expiry_ms);
+    metrics_add_counter(m, &slot->metrics[slot->metric_count++], "flotilla_tls_reloads_total",
+                        "Times that changed certificate, key, CA or secret files were put into use.", labels,
+                        &slot->reloads);
+    metrics_add_counter(m, &slot->metrics[slot->metric_count++], "flotilla_tls_reload_failures_total",
+                        "Times that changed certificate, key, CA or secret files were rejected.", labels,
+                        &slot->reload_failures);
+    metrics_add_gauge(m, &slot->metrics[slot->metric_count++], "flotilla_tls_reload_failing",
+                      "1 while the TLS files on disk are unusable, so that the node could not restart.",
+                      labels, read_is_failing, slot);
+    metrics_add_counter(m, &slot->metrics[slot->metric_count++], "flotilla_tls_handshakes_total",
+                        "Completed TLS handshakes, excluding HTTPS.", labels, &counters->handshakes);
+    metrics_add_counter(m, &slot->metrics[slot->metric_count++], "flotilla_tls_handshake_failures_total",
+                        "Failed TLS handshakes, excluding HTTPS.", labels, &counters->failed_handshakes);
+}
+
+/* ---- open and close ---- */
+
+static int open_slot(struct keyring *k, enum tls_kind kind, struct metrics *metrics, char *message,
+                     size_t message_size)
+{
+    struct slot *slot = &k->slots[kind];
+    if (!key_source_init(&slot->source, k->config, kind))
+        return 0;
+    if (k->tls == NULL)
+        k->tls = tls_create(k->env);
+    slot->keyring = k;
+    struct load *load = load_create(slot);
+    load_run(&load->job);
+    int rv = load->status;
+    if (rv == 0) {
+        adopt(slot, load);
+        add_metrics(slot, metrics);
+    } else {
+        snprintf(message, message_size, "%s", load->message);
+    }
+    load_destroy(load);
+    return rv;
+}
+
+int keyring_open(struct env *env, struct logger *logger, struct metrics *metrics,
+                 const struct node_config *config, struct keyring **keyring, char *message,
+                 size_t message_size)
+{
+    struct keyring *k = memory_zalloc(sizeof(*k));
+    k->env = env;
+    k->logger = logger;
+    k->config = config;
+    for (enum tls_kind kind = 0; kind < TLS_KINDS; kind++) {
+        int rv = open_slot(k, kind, metrics, message, message_size);
+        if (rv != 0) {
+            keyring_close(k);
+            return rv;
+        }
+    }
+    if (k->tls != NULL)
+        env_timer_start(env, &k->timer, CHECK_INTERVAL_MS * NS_PER_MS, on_timer);
+    *keyring = k;
+    return 0;
+}
+
+void keyring_close(struct keyring *k)
+{
+    if (k == NULL)
+        return;
+    env_timer_stop(k->env, &k->timer);
+    for (enum tls_kind kind = 0; kind < TLS_KINDS; kind++) {
+        struct slot *slot = &k->slots[kind];
+        if (slot->load != NULL)
+            slot->load->slot = NULL;
+        for (unsigned i = 0; i < slot->metric_count; i++)
+            metrics_remove(&slot->metrics[i]);
+        key_set_close(&slot->keys);
+    }
+    if (k->tls != NULL)
+        tls_destroy(k->tls);
+    free(k);
+}
+
+/* ---- contexts ---- */
+
+struct tls_context *keyring_listener_context(const struct keyring *k, enum listener_security security)
+{
+    if (security == LISTENER_PLAINTEXT)
+        return NULL;
+    struct tls_context *const *contexts = k->slots[TLS_FOR_CLIENTS].keys.contexts;
+    if (security == LISTENER_MTLS)
+        return contexts[TLS_VERIFY_REQUIRED];
+    return contexts[TLS_VERIFY_OPTIONAL] != NULL ? contexts[TLS_VERIFY_OPTIONAL] : contexts[TLS_VERIFY_NONE];
+}
+
+struct tls_context *keyring_peer_context(const struct keyring *k)
+{
+    return k->slots[TLS_FOR_PEERS].keys.contexts[TLS_VERIFY_REQUIRED];
+}
