@@ -69,6 +69,16 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(THROTTLE, 29)                                                                                          \
     X(UPGRADE_CLUSTER, 30)                                                                                   \
     X(AUTHENTICATE, 31)                                                                                      \
+    X(ALTER_USER, 32)                                                                                        \
+    X(DELETE_USER, 33)                                                                                       \
+    X(DESCRIBE_USERS, 34)                                                                                    \
+    X(CREATE_ACLS, 35)                                                                                       \
+    X(DELETE_ACLS, 36)                                                                                       \
+    X(DESCRIBE_ACLS, 37)                                                                                     \
+    X(EXPLAIN_ACCESS, 38)                                                                                    \
+    X(ALTER_QUOTA, 39)                                                                                       \
+    X(DESCRIBE_QUOTAS, 40)                                                                                   \
+    X(DESCRIBE_SESSION, 41)                                                                                  \
     X(PEER_HELLO, 64)                                                                                        \
     X(PEER_RAFT, 65)                                                                                         \
     X(PEER_LEADERS, 66)                                                                                      \

@@ -37,6 +37,16 @@ static const struct handler handlers[NATIVE_REQUEST_TYPES] = {
     [FRAME_DESCRIBE_GROUP] = {&flotilla__describe_group_request__descriptor, native_describe_group},
     [FRAME_DELETE_GROUP] = {&flotilla__delete_group_request__descriptor, native_delete_group},
     [FRAME_UPGRADE_CLUSTER] = {&flotilla__upgrade_cluster_request__descriptor, native_upgrade_cluster},
+    [FRAME_ALTER_USER] = {&flotilla__alter_user_request__descriptor, native_alter_user},
+    [FRAME_DELETE_USER] = {&flotilla__delete_user_request__descriptor, native_delete_user},
+    [FRAME_DESCRIBE_USERS] = {&flotilla__describe_users_request__descriptor, native_describe_users},
+    [FRAME_CREATE_ACLS] = {&flotilla__create_acls_request__descriptor, native_create_acls},
+    [FRAME_DELETE_ACLS] = {&flotilla__delete_acls_request__descriptor, native_delete_acls},
+    [FRAME_DESCRIBE_ACLS] = {&flotilla__describe_acls_request__descriptor, native_describe_acls},
+    [FRAME_EXPLAIN_ACCESS] = {&flotilla__explain_access_request__descriptor, native_explain_access},
+    [FRAME_ALTER_QUOTA] = {&flotilla__alter_quota_request__descriptor, native_alter_quota},
+    [FRAME_DESCRIBE_QUOTAS] = {&flotilla__describe_quotas_request__descriptor, native_describe_quotas},
+    [FRAME_DESCRIBE_SESSION] = {&flotilla__describe_session_request__descriptor, native_describe_session},
 };
 
 static const struct handler *find_handler(uint16_t type)

@@ -38,5 +38,15 @@ void native_leave_group(struct request *r, const ProtobufCMessage *message);
 void native_list_groups(struct request *r, const ProtobufCMessage *message);
 void native_describe_group(struct request *r, const ProtobufCMessage *message);
 void native_delete_group(struct request *r, const ProtobufCMessage *message);
+void native_alter_user(struct request *r, const ProtobufCMessage *message);
+void native_delete_user(struct request *r, const ProtobufCMessage *message);
+void native_describe_users(struct request *r, const ProtobufCMessage *message);
+void native_create_acls(struct request *r, const ProtobufCMessage *message);
+void native_delete_acls(struct request *r, const ProtobufCMessage *message);
+void native_describe_acls(struct request *r, const ProtobufCMessage *message);
+void native_explain_access(struct request *r, const ProtobufCMessage *message);
+void native_alter_quota(struct request *r, const ProtobufCMessage *message);
+void native_describe_quotas(struct request *r, const ProtobufCMessage *message);
+void native_describe_session(struct request *r, const ProtobufCMessage *message);
 
 #endif

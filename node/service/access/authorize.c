@@ -379,6 +379,7 @@ int authorize_explain(const struct session *session, const struct access_request
     }
     struct verdict verdict = decide(s, &r);
     explanation->allowed = verdict.allowed || !authorize_is_enforced(s);
+    explanation->denied_by_rule = !explanation->allowed && verdict.rule != NULL;
     if (explanation->allowed != verdict.allowed)
         append(explanation, "access-control is permissive; enforce would deny the request, because ");
     append_cause(explanation, &r, verdict);

@@ -54,7 +54,8 @@ bool authorize_is_super_user(const struct service *s, const char *user);
 
 struct access_explanation {
     bool allowed;
-    char reason[1280]; /* One sentence that names the deciding rule, or the rule that is missing. */
+    bool denied_by_rule; /* True if a deny rule rejects the request, so that no allow rule can help. */
+    char reason[1280];   /* One sentence that names the deciding rule, or the rule that is missing. */
 };
 /* Explains the decision for `request` without performing it. A session may ask about its own user; any other
  * user requires the right to describe the cluster. A user or host that is NULL or empty is the session's own.
