@@ -16,7 +16,7 @@ int flotilla_cluster_drain(struct flotilla_client *client, uint32_t node_id, int
 
     m.node_id = node_id;
     m.drain = drain != 0;
-    m.timeout_ms = timeout_ms < 0 ? INT32_MAX : (uint32_t)(timeout_ms - timeout_ms / 10);
+    m.timeout_ms = client_node_timeout_ms(timeout_ms);
     arena_init(&arena, 1024 * 1024);
     int rc = client_request_run(client, &request, &arena, &flotilla__drain_node_response__descriptor,
                                 &response, NULL, error, error_size);
@@ -61,7 +61,7 @@ int flotilla_cluster_upgrade(struct flotilla_client *client, int dry_run, int ti
     bool maybe_applied = false;
 
     m.dry_run = dry_run != 0;
-    m.timeout_ms = timeout_ms < 0 ? INT32_MAX : (uint32_t)(timeout_ms - timeout_ms / 10);
+    m.timeout_ms = client_node_timeout_ms(timeout_ms);
     arena_init(&arena, 1024 * 1024);
     int rc = client_request_run(client, &request, &arena, &flotilla__upgrade_cluster_response__descriptor,
                                 &response, &maybe_applied, cause, sizeof(cause));

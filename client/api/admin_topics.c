@@ -4,12 +4,6 @@
 /* If a leader does not respond within this time, flotilla_topic_describe reports its offsets as unknown. */
 enum { NODE_TIMEOUT_MS = 1000 };
 
-static uint32_t server_timeout_ms(int timeout_ms)
-{
-    /* The node gets 90% of the timeout, so its response can arrive before the client's deadline. */
-    return timeout_ms < 0 ? INT32_MAX : (uint32_t)(timeout_ms - timeout_ms / 10);
-}
-
 /* Converts `count` name and value pairs to ConfigEntry messages. Returns one block that the caller frees. */
 static Flotilla__ConfigEntry **config_pack(const char *const *config, size_t count)
 {
@@ -42,7 +36,7 @@ int flotilla_topic_create(struct flotilla_client *client, const char *topic, uin
     m.name = (char *)topic;
     m.partitions = partitions;
     m.replicas = replicas;
-    m.timeout_ms = server_timeout_ms(timeout_ms);
+    m.timeout_ms = client_node_timeout_ms(timeout_ms);
     m.config = config_pack(config, config_count);
     m.n_config = config_count;
     rc = client_request_run(client, &request, NULL, NULL, NULL, &maybe_applied, error, error_size);
@@ -66,7 +60,7 @@ int flotilla_topic_alter(struct flotilla_client *client, const char *topic, uint
         return rc;
     m.name = (char *)topic;
     m.partitions = partitions;
-    m.timeout_ms = server_timeout_ms(timeout_ms);
+    m.timeout_ms = client_node_timeout_ms(timeout_ms);
     m.config = config_pack(config, config_count);
     m.n_config = config_count;
     m.reset = (char **)(uintptr_t)reset;
@@ -90,7 +84,7 @@ int flotilla_topic_delete(struct flotilla_client *client, const char *topic, int
     if (rc != 0)
         return rc;
     m.name = (char *)topic;
-    m.timeout_ms = server_timeout_ms(timeout_ms);
+    m.timeout_ms = client_node_timeout_ms(timeout_ms);
     rc = client_request_run(client, &request, NULL, NULL, NULL, &maybe_applied, error, error_size);
     return rc == ERR_UNKNOWN_TOPIC && maybe_applied ? client_error(error, error_size, 0, "%s", "") : rc;
 }

@@ -38,6 +38,11 @@ uint64_t client_timeout_ns(int timeout_ms)
     return (uint64_t)(timeout_ms >= 0 ? timeout_ms : INT32_MAX) * 1000000;
 }
 
+uint32_t client_node_timeout_ms(int timeout_ms)
+{
+    return timeout_ms < 0 ? INT32_MAX : (uint32_t)(timeout_ms - timeout_ms / 10);
+}
+
 uint64_t client_now_ns(void)
 {
     struct timespec now;

@@ -29,6 +29,8 @@ int client_check_topic(const char *topic, char *error, size_t error_size);
 int client_check_process(const struct flotilla_client *client, char *error, size_t error_size);
 /* Converts a timeout to nanoseconds. A negative timeout becomes INT32_MAX ms, about 25 days. */
 uint64_t client_timeout_ns(int timeout_ms);
+/* Returns the timeout to send in a request: 90% of the call's, so the response can precede its deadline. */
+uint32_t client_node_timeout_ms(int timeout_ms);
 uint64_t client_now_ns(void);
 
 /* Lets an application thread wait for one result from the background thread. */

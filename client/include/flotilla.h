@@ -784,6 +784,159 @@ int flotilla_group_remove(struct flotilla_client *client, const char *group, con
 int flotilla_group_delete(struct flotilla_client *client, const char *group, const char *topic,
                           int timeout_ms, char *error, size_t error_size);
 
+/* ---- users, ACLs and quotas ----
+ *
+ * These are administration calls too. They return FLOTILLA_ERR_CLUSTER_DENIED without the necessary right.
+ * The calls for users and ACLs return FLOTILLA_ERR_SECURITY_DISABLED if the node's access-control is off.
+ *
+ * A successful change is durable, and in effect on every live node: the call waits up to two more seconds for
+ * each node to apply it. If a node does not confirm this, the call still returns 0, and `error` names the
+ * node. Otherwise `error` is empty after success. */
+
+/* The SCRAM mechanisms of a user, as a bit mask. */
+enum { FLOTILLA_SCRAM_SHA_256 = 1, FLOTILLA_SCRAM_SHA_512 = 2, FLOTILLA_SCRAM_BOTH = 3 };
+
+struct flotilla_user_info {
+    const char *name;
+    int super_user;
+    uint32_t sha256_iterations; /* 0 if the user cannot log in with this mechanism. */
+    uint32_t sha512_iterations;
+};
+struct flotilla_users {
+    const struct flotilla_user_info *const *users; /* Sorted by name. */
+    size_t count;
+};
+struct flotilla_session_info {
+    const char *user; /* "ANONYMOUS" without a login. */
+    int authenticated;
+    int super_user;
+    const char *host; /* This client's IP address as the node sees it. */
+    const char *listener;
+};
+
+/* Creates a user, or returns FLOTILLA_ERR_EXISTS. The password has 1 to 1024 bytes. The library salts it, so
+ * no node receives it. `iterations` is 4096 to 16384, or 0 for 4096. If a retry after a lost response finds
+ * that the user exists, its password is uncertain, and the call returns FLOTILLA_ERR_OUTCOME_UNKNOWN. */
+int flotilla_user_create(struct flotilla_client *client, const char *name, const char *password,
+                         unsigned mechanisms, uint32_t iterations, int timeout_ms, char *error,
+                         size_t error_size);
+/* Replaces a user's password, or returns FLOTILLA_ERR_NOT_FOUND. A mechanism that is not in `mechanisms` is
+ * removed, because it would still accept the old password. */
+int flotilla_user_set_password(struct flotilla_client *client, const char *name, const char *password,
+                               unsigned mechanisms, uint32_t iterations, int timeout_ms, char *error,
+                               size_t error_size);
+/* Deletes a user, or returns FLOTILLA_ERR_NOT_FOUND. The user's ACLs and quotas remain. */
+int flotilla_user_delete(struct flotilla_client *client, const char *name, int timeout_ms, char *error,
+                         size_t error_size);
+/* Lists the users that have a password. If `name` is not NULL, lists only that user, or returns
+ * FLOTILLA_ERR_NOT_FOUND. */
+int flotilla_user_list(struct flotilla_client *client, const char *name, int timeout_ms,
+                       const struct flotilla_users **users, char *error, size_t error_size);
+/* Reports how a node identifies this client. Requires no right, and also works without access control. */
+int flotilla_session_describe(struct flotilla_client *client, int timeout_ms,
+                              const struct flotilla_session_info **session, char *error, size_t error_size);
+
+/* ACLs follow Kafka's model. The values that end in _ANY or _MATCH are valid only in filters. */
+enum flotilla_acl_resource {
+    FLOTILLA_ACL_RESOURCE_ANY = 1,
+    FLOTILLA_ACL_TOPIC,
+    FLOTILLA_ACL_GROUP,
+    FLOTILLA_ACL_CLUSTER, /* Its name is FLOTILLA_ACL_CLUSTER_NAME. */
+    FLOTILLA_ACL_TRANSACTIONAL_ID
+};
+#define FLOTILLA_ACL_CLUSTER_NAME "kafka-cluster"
+enum flotilla_acl_pattern {
+    FLOTILLA_ACL_PATTERN_ANY = 1,
+    FLOTILLA_ACL_PATTERN_MATCH, /* Selects every rule that applies to the named resource. */
+    FLOTILLA_ACL_LITERAL,
+    FLOTILLA_ACL_PREFIXED
+};
+enum flotilla_acl_operation {
+    FLOTILLA_ACL_OPERATION_ANY = 1,
+    FLOTILLA_ACL_ALL,
+    FLOTILLA_ACL_READ,
+    FLOTILLA_ACL_WRITE,
+    FLOTILLA_ACL_CREATE,
+    FLOTILLA_ACL_DELETE,
+    FLOTILLA_ACL_ALTER,
+    FLOTILLA_ACL_DESCRIBE,
+    FLOTILLA_ACL_CLUSTER_ACTION,
+    FLOTILLA_ACL_DESCRIBE_CONFIGS,
+    FLOTILLA_ACL_ALTER_CONFIGS,
+    FLOTILLA_ACL_IDEMPOTENT_WRITE
+};
+enum flotilla_acl_permission { FLOTILLA_ACL_PERMISSION_ANY = 1, FLOTILLA_ACL_DENY, FLOTILLA_ACL_ALLOW };
+
+/* A rule, or a filter that selects rules. In a filter, a NULL string matches every value. An empty string is
+ * always invalid. */
+struct flotilla_acl {
+    enum flotilla_acl_resource resource;
+    enum flotilla_acl_pattern pattern;
+    const char *name;      /* A name, a prefix, or the literal "*" for all names. */
+    const char *principal; /* "User:NAME", or "User:*" for all users. */
+    const char *host;      /* The client's IP address, or "*". */
+    enum flotilla_acl_operation operation;
+    enum flotilla_acl_permission permission;
+};
+struct flotilla_acls {
+    const struct flotilla_acl *const *rules;
+    size_t count;
+    size_t omitted; /* Number of further rules that flotilla_acl_delete has deleted; otherwise 0. */
+};
+struct flotilla_acl_explanation {
+    int allowed;
+    int denied_by_rule; /* Nonzero if a deny rule matches, in which case no allow rule can help. */
+    const char *reason; /* Names the deciding rule, or the one that is missing. */
+    const char *user;   /* The user and the address that were checked. */
+    const char *host;
+};
+
+/* Creates all rules or none. A rule that exists already is not an error. */
+int flotilla_acl_create(struct flotilla_client *client, const struct flotilla_acl *const *rules, size_t count,
+                        int timeout_ms, char *error, size_t error_size);
+/* Deletes the rules that `filter` selects, which may be none. `deleted` (may be NULL) receives up to 1000 of
+ * them. It lacks the rules that an attempt whose response was lost has deleted. */
+int flotilla_acl_delete(struct flotilla_client *client, const struct flotilla_acl *filter, int timeout_ms,
+                        const struct flotilla_acls **deleted, char *error, size_t error_size);
+/* Lists the rules that `filter` selects, or all rules if it is NULL. */
+int flotilla_acl_list(struct flotilla_client *client, const struct flotilla_acl *filter, int timeout_ms,
+                      const struct flotilla_acls **rules, char *error, size_t error_size);
+/* Reports whether `user`, connecting from the IP address `host`, may perform an operation, and why. NULL
+ * selects this client's user or address. Every user may ask about its own rights. */
+int flotilla_acl_explain(struct flotilla_client *client, const char *user, const char *host,
+                         enum flotilla_acl_operation operation, enum flotilla_acl_resource resource,
+                         const char *name, int timeout_ms,
+                         const struct flotilla_acl_explanation **explanation, char *error, size_t error_size);
+
+enum flotilla_quota_scope {
+    FLOTILLA_QUOTA_UNUSED,  /* The quota does not depend on this part of a client's identity. */
+    FLOTILLA_QUOTA_DEFAULT, /* Applies separately to each user or client id without a more specific quota. */
+    FLOTILLA_QUOTA_NAMED
+};
+enum { FLOTILLA_QUOTA_KEEP = -1 };
+
+/* Limits the clients with a user, a client id, or both. A name is NULL unless its scope is
+ * FLOTILLA_QUOTA_NAMED. */
+struct flotilla_quota {
+    enum flotilla_quota_scope user_scope;
+    const char *user;
+    enum flotilla_quota_scope client_id_scope;
+    const char *client_id;
+    int64_t produce_bytes_per_s; /* The limit on each node, or 0 for none. */
+    int64_t fetch_bytes_per_s;
+};
+struct flotilla_quotas {
+    const struct flotilla_quota *const *quotas;
+    size_t count;
+};
+
+/* Sets a quota's limits. FLOTILLA_QUOTA_KEEP leaves a limit unchanged, and 0 removes it. A quota without
+ * limits is deleted. The change also applies to open connections. */
+int flotilla_quota_set(struct flotilla_client *client, const struct flotilla_quota *quota, int timeout_ms,
+                       char *error, size_t error_size);
+int flotilla_quota_list(struct flotilla_client *client, int timeout_ms, const struct flotilla_quotas **quotas,
+                        char *error, size_t error_size);
+
 #ifdef __cplusplus
 }
 #endif
