@@ -83,9 +83,14 @@ bool cli_parse_duration(const char *text, int64_t *milliseconds);
 
 /* ---- output ---- */
 
+/* Names such as users, groups and client ids are chosen by others. cli_error, cli_line and cli_table_cell
+ * therefore print control characters, including newlines, and malformed UTF-8 as \xHH. */
+
 /* Prints an error line to stderr, with a prefix such as "flotilla topic create:". `command` may be NULL. */
 void cli_error(const struct cli_command *command, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+/* Prints a line; `format` has no newline. */
+void cli_line(FILE *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Prints a hint to stderr, but only if stderr is a terminal. */
 void cli_hint(const char *text);
 

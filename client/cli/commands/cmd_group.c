@@ -9,33 +9,13 @@
 #include <string.h>
 #include <time.h>
 
-/* Returns a JSON string for client-supplied text, such as an id. Clients may send any bytes, but JSON
- * requires UTF-8. If the text is not valid UTF-8, each non-ASCII byte is replaced with '?'. */
-static json_t *client_text_json(const char *text)
-{
-    json_t *string = json_string(text);
-    if (string != NULL) {
-        return string;
-    }
-    char *ascii = strdup(text);
-    if (ascii == NULL) {
-        abort();
-    }
-    for (char *c = ascii; *c != '\0'; c++) {
-        *c = isascii(*c) ? *c : '?';
-    }
-    string = json_string(ascii);
-    free(ascii);
-    return string;
-}
-
 /* ---- list ---- */
 
 static json_t *info_json(const struct flotilla_group_info *g)
 {
-    return json_pack("{s:o, s:s, s:o, s:o, s:I, s:I}", "group", client_text_json(g->group), "state", g->state,
-                     "protocol", client_text_json(g->protocol), "assignor", client_text_json(g->assignor),
-                     "epoch", (json_int_t)g->epoch, "members", (json_int_t)g->members);
+    return json_pack("{s:o, s:s, s:o, s:o, s:I, s:I}", "group", cli_json_text(g->group), "state", g->state,
+                     "protocol", cli_json_text(g->protocol), "assignor", cli_json_text(g->assignor), "epoch",
+                     (json_int_t)g->epoch, "members", (json_int_t)g->members);
 }
 
 static void print_groups_json(const struct flotilla_groups *list)
@@ -105,9 +85,9 @@ static void print_lag_json(const struct flotilla_group_description *d, const str
                                   "partition", (json_int_t)r->partition, "committed",
                                   number_or_null(r->committed), "end", number_or_null(r->end), "lag",
                                   number_or_null(group_lag_records(r)), "lag_ms", number_or_null(r->lag_ms),
-                                  "member", client_text_json(r->owner != NULL ? r->owner->member_id : ""),
+                                  "member", cli_json_text(r->owner != NULL ? r->owner->member_id : ""),
                                   "host", r->owner != NULL ? r->owner->host : "", "commit_time_ms",
-                                  (json_int_t)r->commit_time_ms, "metadata", client_text_json(r->metadata)));
+                                  (json_int_t)r->commit_time_ms, "metadata", cli_json_text(r->metadata)));
     }
     json_object_set_new(root, "partitions", partitions);
     cli_print_json(root);
@@ -297,10 +277,10 @@ static void print_members_json(const struct flotilla_group_description *d)
         }
         json_array_append_new(
             root, json_pack("{s:o, s:o, s:o, s:s, s:s, s:I, s:o, s:s, s:o, s:o, s:I}", "member",
-                            client_text_json(m->member_id), "instance", client_text_json(m->instance_id),
-                            "client", client_text_json(m->client_id), "host", m->host, "rack", m->rack,
-                            "epoch", (json_int_t)m->epoch, "topics", topics, "pattern", m->pattern,
-                            "assigned", partitions_json(m->assigned, m->assigned_count), "target",
+                            cli_json_text(m->member_id), "instance", cli_json_text(m->instance_id), "client",
+                            cli_json_text(m->client_id), "host", m->host, "rack", m->rack, "epoch",
+                            (json_int_t)m->epoch, "topics", topics, "pattern", m->pattern, "assigned",
+                            partitions_json(m->assigned, m->assigned_count), "target",
                             partitions_json(m->target, m->target_count), "heartbeat_age_ms",
                             (json_int_t)m->heartbeat_age_ms));
     }

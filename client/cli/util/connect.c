@@ -2,6 +2,7 @@
 #include "client/cli/util/connect.h"
 
 #include "proto/frame.h"
+#include <ctype.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -180,6 +181,9 @@ int cli_failed(const struct cli_command *command, const struct cli_target *targe
     case FLOTILLA_ERR_TIMED_OUT:
         cli_error(command, "%s", text);
         return CLI_UNREACHABLE;
+    case FLOTILLA_ERR_SECURITY_DISABLED:
+        cli_error(command, "%s. Users and ACLs need the setting access-control: permissive or enforce", text);
+        return CLI_FAILED;
     case FLOTILLA_ERR_UNKNOWN_TOPIC:
         cli_error(command,
                   "%s. List topics with `flotilla topic list`, or create one with `flotilla topic create`",
@@ -300,9 +304,11 @@ int cli_begin(const struct cli_command *command, struct cli_session *s, const st
               size_t count, int argc, char **argv, int min_rest, int max_rest)
 {
     int status = cli_parse(command, options, count, argc, argv, &s->rest, min_rest, &s->rest_count, max_rest);
-    if (status >= 0) {
-        return status;
-    }
+    return status >= 0 ? status : cli_open(command, s);
+}
+
+int cli_open(const struct cli_command *command, struct cli_session *s)
+{
     struct flotilla_options *admin = flotilla_options_create();
     bool is_set = admin != NULL && cli_set(command, admin, "client.id", FRAME_ADMIN_CLIENT_ID);
     s->client = cli_connect(command, &s->target, is_set ? admin : NULL);
@@ -318,6 +324,24 @@ int cli_end(const struct cli_command *command, struct cli_session *s, int status
     s->client = NULL;
     explicit_bzero(s->target.profile.password, sizeof(s->target.profile.password));
     return status != 0 ? cli_failed(command, &s->target, status, s->error) : -1;
+}
+
+json_t *cli_json_text(const char *text)
+{
+    json_t *string = json_string(text);
+    if (string != NULL) {
+        return string;
+    }
+    char *ascii = strdup(text);
+    if (ascii == NULL) {
+        abort();
+    }
+    for (char *c = ascii; *c != '\0'; c++) {
+        *c = isascii(*c) ? *c : '?';
+    }
+    string = json_string(ascii);
+    free(ascii);
+    return string;
 }
 
 void cli_print_json(json_t *root)

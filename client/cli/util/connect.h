@@ -89,6 +89,8 @@ struct cli_session {
 /* Parses the command line and creates the client. Returns -1 to continue, or an exit status. */
 int cli_begin(const struct cli_command *command, struct cli_session *s, const struct cli_option *options,
               size_t count, int argc, char **argv, int min_rest, int max_rest);
+/* The second half of cli_begin, for a command that has work to do between cli_parse and the connection. */
+int cli_open(const struct cli_command *command, struct cli_session *s);
 /* Destroys the client. `status` is the result of the last library call. Returns -1 if it is 0; otherwise
  * prints the error and returns the exit status. */
 int cli_end(const struct cli_command *command, struct cli_session *s, int status);
@@ -96,6 +98,9 @@ int cli_end(const struct cli_command *command, struct cli_session *s, int status
  * count in `partitions`, which may be NULL. Returns CLI_OK, or an exit status after printing an error. */
 int cli_find_topic(const struct cli_command *command, const struct cli_target *target,
                    struct flotilla_client *client, const char *topic, int64_t partition, size_t *partitions);
+/* Returns a JSON string for client-supplied text, such as an id. Clients may send any bytes, but JSON
+ * requires UTF-8. If the text is not valid UTF-8, each non-ASCII byte is replaced with '?'. */
+json_t *cli_json_text(const char *text);
 /* Prints `root` to stdout as one line and frees it. */
 void cli_print_json(json_t *root);
 /* Resolves the target and creates a client. The TLS and login options are added to `options`, which may be

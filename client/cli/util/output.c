@@ -13,15 +13,68 @@ const char *cli_program(const struct cli_command *command)
     return command != NULL && command->program != NULL ? command->program : "flotilla";
 }
 
+/* Returns the length of the UTF-8 character at `text`, or 0 if it is malformed or controls the terminal. */
+static size_t printable_length(const unsigned char *text)
+{
+    static const uint32_t smallest[] = {0, 0, 0xa0, 0x800, 0x10000}; /* 0x80 to 0x9f are control codes. */
+    if (text[0] < 0x80) {
+        return text[0] >= ' ' && text[0] != 0x7f ? 1 : 0;
+    }
+    size_t length = text[0] >= 0xf8 ? 0 : text[0] >= 0xf0 ? 4 : text[0] >= 0xe0 ? 3 : text[0] >= 0xc0 ? 2 : 0;
+    uint32_t code = text[0] & (0x7fu >> length);
+    for (size_t i = 1; i < length; i++) {
+        if ((text[i] & 0xc0) != 0x80) {
+            return 0;
+        }
+        code = code << 6 | (text[i] & 0x3fu);
+    }
+    bool reorders_text = (code >= 0x202a && code <= 0x202e) || (code >= 0x2066 && code <= 0x2069);
+    return code >= smallest[length] && code <= 0x10ffff && !reorders_text ? length : 0;
+}
+
+/* Formats a text and replaces each byte that is not printable with \xHH. The caller frees the result. */
+__attribute__((format(printf, 1, 0))) static char *format_printable(const char *format, va_list arguments)
+{
+    char *text = NULL;
+    int size = vasprintf(&text, format, arguments);
+    char *result = size >= 0 ? malloc(4 * (size_t)size + 1) : NULL, *out = result;
+    if (result == NULL) {
+        abort();
+    }
+    for (const unsigned char *at = (unsigned char *)text; *at != 0;) {
+        size_t length = printable_length(at);
+        if (length == 0) {
+            out += sprintf(out, "\\x%02x", *at++);
+        } else {
+            out = mempcpy(out, at, length);
+            at += length;
+        }
+    }
+    *out = 0;
+    free(text);
+    return result;
+}
+
 void cli_error(const struct cli_command *command, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
-    fprintf(stderr, "%s%s%s%s:%s ", cli_colour(stderr, CLI_RED), cli_program(command),
-            command != NULL ? " " : "", command != NULL ? command->name : "", cli_colour(stderr, CLI_PLAIN));
-    vfprintf(stderr, format, arguments);
-    fputc('\n', stderr);
+    char *text = format_printable(format, arguments);
     va_end(arguments);
+    fprintf(stderr, "%s%s%s%s:%s %s\n", cli_colour(stderr, CLI_RED), cli_program(command),
+            command != NULL ? " " : "", command != NULL ? command->name : "", cli_colour(stderr, CLI_PLAIN),
+            text);
+    free(text);
+}
+
+void cli_line(FILE *out, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    char *text = format_printable(format, arguments);
+    va_end(arguments);
+    fprintf(out, "%s\n", text);
+    free(text);
 }
 
 bool cli_is_terminal(FILE *out)
@@ -93,14 +146,20 @@ struct cli_table *cli_table_create(const char *const *headings, const bool *righ
 
 void cli_table_cell(struct cli_table *t, const char *format, ...)
 {
-    char *text = NULL;
     va_list arguments;
     va_start(arguments, format);
-    if (vasprintf(&text, format, arguments) < 0) {
-        abort();
-    }
+    table_add(t, format_printable(format, arguments));
     va_end(arguments);
-    table_add(t, text);
+}
+
+/* Returns the number of characters in a UTF-8 text. */
+static int text_width(const char *text)
+{
+    int width = 0;
+    for (; *text != 0; text++) {
+        width += (*text & 0xc0) != 0x80;
+    }
+    return width;
 }
 
 /* Prints one row without trailing whitespace. */
@@ -112,7 +171,8 @@ static void print_row(const struct cli_table *t, FILE *out, char *const *cells, 
         count--;
     }
     for (size_t i = 0; i < count; i++) {
-        int pad = i + 1 == count && !t->right[i] ? 0 : width[i];
+        int pad =
+            i + 1 == count && !t->right[i] ? 0 : width[i] + (int)strlen(cells[i]) - text_width(cells[i]);
         if (width[i] > 0) {
             fprintf(out, t->right[i] ? "%s%*s" : "%s%-*s", separator, pad, cells[i]);
             separator = "  ";
@@ -125,7 +185,7 @@ static int column_width(const struct cli_table *t, size_t column)
 {
     int width = t->cells == t->columns ? 1 : 0; /* A table without rows still shows its headings. */
     for (size_t i = column + t->columns; i < t->cells; i += t->columns) {
-        int length = (int)strlen(t->text[i]);
+        int length = text_width(t->text[i]);
         width = length > width ? length : width;
     }
     int heading = (int)strlen(t->text[column]);
