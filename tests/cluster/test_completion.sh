@@ -42,6 +42,11 @@ expect 'create list' flotilla help topic ''
 expect 'topic demo' flotilla help ''
 expect 'payments' flotilla consume pay
 expect 'audit:2026' flotilla group describe au
+expect 'grant deny revoke list explain' flotilla acl ''
+# Lesson: a name that another client chose must not run as a command in the operator's shell.
+flotilla consume payments --group "\$(touch\${IFS}$directory/ran)" --exit-at-end
+expect 'audit:2026' flotilla group describe ''
+[ ! -e "$directory/ran" ] || { echo "FAILED: completion ran a group's name" >&2; exit 1; }
 expect '' flotilla nonsense ''
 expect '' flotilla topic create ord
 [ "$(printf '%s\n' "${COMPREPLY[@]}" | sort | uniq -d)" = '' ]

@@ -4,27 +4,32 @@
 
 #include <string.h>
 
-/* ---- topic and group names ---- */
+/* ---- topic, group and user names ---- */
 
-/* Prints two shell `case` branches, which complete topic names and group names. Each branch consists of these
- * parts, in order:
+/* Prints the shell `case` branches that complete the names of topics, groups and users. Each branch consists
+ * of these parts, in order:
  * - `open`
  * - the commands whose first argument is such a name, separated by `between`
  * - `call`, followed by the flotilla arguments that list the names
- * - `end` */
+ * - `end`
+ *
+ * Others choose these names, and bash's compgen would run a command substitution in one. Only names without
+ * special characters are therefore offered. */
 static void print_lists(const char *open, const char *between, const char *call, const char *end)
 {
-    static const char *const kinds[][2] = {{"TOPIC", "topic"}, {"GROUP", "group"}};
-    for (size_t k = 0; k < 2; k++) {
+    static const char *const kinds[][2] = {{"TOPIC", "topic"}, {"GROUP", "group"}, {"USER", "user"}};
+    for (size_t k = 0; k < CLI_COUNT(kinds); k++) {
         const char *before = open;
         for (size_t i = 0; cli_commands[i] != NULL; i++) {
-            if (strncmp(cli_commands[i]->arguments, kinds[k][0], strlen(kinds[k][0])) == 0) {
+            const char *first = cli_commands[i]->arguments + strspn(cli_commands[i]->arguments, "[");
+            if (strncmp(first, kinds[k][0], strlen(kinds[k][0])) == 0) {
                 printf("%s'%s'", before, cli_commands[i]->name);
                 before = between;
             }
         }
-        printf("%s %s list --timeout 500ms 2>/dev/null | awk 'NR > 1 { print $1 }'%s\n", call, kinds[k][1],
-               end);
+        printf("%s %s list --timeout 500ms </dev/null 2>/dev/null | awk 'NR > 1 && $1 ~ "
+               "/^[A-Za-z0-9._:@=+-]+$/ { print $1 }'%s\n",
+               call, kinds[k][1], end);
     }
 }
 

@@ -9,6 +9,10 @@ extern const struct cli_command cmd_topic_create, cmd_topic_list, cmd_topic_desc
 extern const struct cli_command cmd_produce, cmd_consume;
 extern const struct cli_command cmd_group_list, cmd_group_describe, cmd_group_members, cmd_group_reset,
     cmd_group_remove, cmd_group_delete;
+extern const struct cli_command cmd_user_create, cmd_user_list, cmd_user_describe, cmd_user_password,
+    cmd_user_delete, cmd_user_whoami, cmd_user_verifier;
+extern const struct cli_command cmd_acl_grant, cmd_acl_deny, cmd_acl_revoke, cmd_acl_list, cmd_acl_explain;
+extern const struct cli_command cmd_quota_set, cmd_quota_list, cmd_quota_delete;
 extern const struct cli_command cmd_cluster_status, cmd_cluster_drain, cmd_cluster_upgrade,
     cmd_cluster_log_level, cmd_cluster_throttle;
 extern const struct cli_command cmd_local_start, cmd_local_status, cmd_local_env, cmd_local_kill,

@@ -1,0 +1,255 @@
+/* Checks the options of the `flotilla acl` commands and expands them into rules. */
+#include "client/cli/access/acl_options.h"
+
+#include <ctype.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* A set of operations is a bit mask. */
+#define OP(name) (1u << ACL_##name)
+
+struct expansion {
+    const struct cli_command *command;
+    struct acl_options *options;
+    enum acl_purpose purpose;
+    enum flotilla_acl_permission permission;
+    unsigned operations; /* From --operation. */
+};
+
+/* ---- operations ---- */
+
+/* Compares without case and separators, so that Kafka's "DescribeConfigs" is accepted too. */
+static bool is_spelling_of(const char *text, size_t size, const char *name)
+{
+    for (size_t i = 0; i < size; i++) {
+        name += *name == '-';
+        if (text[i] == '-' || text[i] == '_') {
+            continue;
+        }
+        if (tolower((unsigned char)text[i]) != *name++) {
+            return false;
+        }
+    }
+    return *name == 0;
+}
+
+static bool parse_operations(struct expansion *e, const char *text)
+{
+    do {
+        size_t size = strcspn(text, ",");
+        enum acl_operation op = ACL_ALL;
+        while (op <= ACL_IDEMPOTENT_WRITE && !is_spelling_of(text, size, acl_operation_name(op))) {
+            op++;
+        }
+        if (op > ACL_IDEMPOTENT_WRITE) {
+            cli_error(e->command, "unknown operation \"%.*s\"; `flotilla %s --help` lists the operations",
+                      (int)size, text, e->command->name);
+            return false;
+        }
+        e->operations |= 1u << op;
+        text += size;
+    } while (*text++ == ',');
+    return true;
+}
+
+/* Returns the operations that have a meaning for this type of resource. */
+static unsigned operations_of(enum acl_resource resource)
+{
+    unsigned common = OP(ALL) | OP(DESCRIBE), configs = OP(DESCRIBE_CONFIGS) | OP(ALTER_CONFIGS);
+    switch (resource) {
+    case ACL_TOPIC:
+        return common | configs | OP(READ) | OP(WRITE) | OP(CREATE) | OP(DELETE) | OP(ALTER);
+    case ACL_GROUP:
+        return common | OP(READ) | OP(DELETE);
+    case ACL_CLUSTER:
+        return common | configs | OP(CREATE) | OP(ALTER) | OP(CLUSTER_ACTION) | OP(IDEMPOTENT_WRITE);
+    default:
+        return common | OP(WRITE);
+    }
+}
+
+/* Returns the operations that --producer and --consumer stand for; they are those of kafka-acls. A producer
+ * may create its topic, but works without that right. */
+static unsigned role_operations(const struct expansion *e, enum acl_resource resource)
+{
+    unsigned producer = 0, consumer = 0;
+    if (resource == ACL_TOPIC) {
+        producer = OP(WRITE) | OP(DESCRIBE) | (e->purpose != ACL_TO_EXPLAIN ? OP(CREATE) : 0);
+        consumer = OP(READ) | OP(DESCRIBE);
+    } else if (resource == ACL_GROUP) {
+        consumer = OP(READ);
+    } else if (resource == ACL_TRANSACTIONAL_ID) {
+        producer = OP(WRITE) | OP(DESCRIBE);
+    }
+    return (e->options->producer ? producer : 0) | (e->options->consumer ? consumer : 0);
+}
+
+/* Returns the operations to expand for this type of resource, or 0 after printing an error. */
+static unsigned select_operations(const struct expansion *e, enum acl_resource resource)
+{
+    if (e->options->producer || e->options->consumer) {
+        unsigned operations = role_operations(e, resource);
+        if (operations == 0) {
+            cli_error(e->command, "--%s does not go with --%s", acl_resource_name(resource),
+                      e->options->producer ? "producer" : "consumer");
+        }
+        return operations;
+    }
+    if (e->purpose == ACL_TO_SELECT) {
+        return e->operations != 0 ? e->operations : OP(OPERATION_ANY);
+    }
+    unsigned meaningless = e->operations & ~operations_of(resource);
+    if (meaningless != 0) {
+        cli_error(e->command, "the operation %s does not apply to a %s",
+                  acl_operation_name((enum acl_operation)__builtin_ctz(meaningless)),
+                  acl_resource_name(resource));
+        return 0;
+    }
+    return e->operations;
+}
+
+/* ---- resources ---- */
+
+static bool check_name(const struct expansion *e, enum acl_resource resource, const char *name)
+{
+    bool is_wildcard = strcmp(name, ACL_WILDCARD) == 0;
+    const char *problem = NULL;
+    if (name[0] == 0 || strlen(name) > ACL_NAME_MAX) {
+        problem = "a name has 1 to 255 bytes";
+    } else if (e->purpose == ACL_TO_SELECT) {
+        return true; /* Other tools may have created rules that the following checks would reject. */
+    } else if (is_wildcard && e->purpose == ACL_TO_EXPLAIN) {
+        problem = "name the one that the client uses";
+    } else if (is_wildcard && e->options->prefix) {
+        problem = "'*' already means all names, so omit --prefix";
+    } else if (!is_wildcard && resource == ACL_TOPIC && strchr(name, '*') != NULL) {
+        problem = "'*' works only on its own; for a prefix, omit it and add --prefix";
+    }
+    if (problem != NULL) {
+        cli_error(e->command, "--%s \"%s\": %s", acl_resource_name(resource), name, problem);
+    }
+    return problem == NULL;
+}
+
+/* Adds a copy of `rule` for each host. */
+static void add_rules(const struct expansion *e, struct flotilla_acl rule)
+{
+    struct acl_options *o = e->options;
+    size_t copies = o->hosts.count > 0 ? o->hosts.count : 1;
+    const char *default_host = e->purpose == ACL_TO_CREATE ? ACL_WILDCARD : NULL;
+    o->rules = reallocarray(o->rules, o->count + copies, sizeof(*o->rules));
+    if (o->rules == NULL) {
+        abort();
+    }
+    for (size_t i = 0; i < copies; i++) {
+        rule.host = o->hosts.count > 0 ? o->hosts.items[i] : default_host;
+        o->rules[o->count++] = rule;
+    }
+}
+
+static bool add_resource(const struct expansion *e, enum acl_resource resource, enum acl_pattern pattern,
+                         const char *name)
+{
+    unsigned operations = select_operations(e, resource);
+    for (enum acl_operation op = ACL_OPERATION_ANY; op <= ACL_IDEMPOTENT_WRITE; op++) {
+        if (operations & (1u << op)) {
+            add_rules(
+                e, (struct flotilla_acl){.resource = (enum flotilla_acl_resource)resource,
+                                         .pattern = (enum flotilla_acl_pattern)pattern,
+                                         .name = name,
+                                         .principal = e->options->user != NULL ? e->options->principal : NULL,
+                                         .operation = (enum flotilla_acl_operation)op,
+                                         .permission = e->permission});
+        }
+    }
+    return operations != 0;
+}
+
+static bool add_names(const struct expansion *e, enum acl_resource resource, const struct cli_list *names)
+{
+    for (size_t i = 0; i < names->count; i++) {
+        if (!check_name(e, resource, names->items[i]) ||
+            !add_resource(e, resource, e->options->prefix ? ACL_PREFIXED : ACL_LITERAL, names->items[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* ---- the command line ---- */
+
+bool acl_options_have_resource(const struct acl_options *o)
+{
+    return o->topics.count + o->groups.count + o->transactional_ids.count > 0 || o->cluster;
+}
+
+/* Returns NULL if the options go together, and otherwise the problem. */
+static const char *check_combination(const struct acl_options *o, enum acl_purpose purpose)
+{
+    bool has_role = o->producer || o->consumer;
+    if (has_role && o->operations.count > 0) {
+        return "--operation does not go with --producer or --consumer";
+    }
+    if (has_role && o->topics.count == 0) {
+        return "--producer and --consumer need --topic";
+    }
+    if (o->prefix && o->topics.count + o->groups.count + o->transactional_ids.count == 0) {
+        return "--prefix needs --topic, --group or --transactional-id";
+    }
+    if (purpose != ACL_TO_SELECT && !acl_options_have_resource(o)) {
+        return "name a resource with --topic, --group, --transactional-id or --cluster";
+    }
+    if (purpose != ACL_TO_SELECT && !has_role && o->operations.count == 0) {
+        return "name an operation, such as --operation read";
+    }
+    return NULL;
+}
+
+bool acl_principal(const struct cli_command *command, const char *user, char principal[ACL_PRINCIPAL_SIZE])
+{
+    if (user[0] == 0 || strlen(user) > USER_NAME_MAX) {
+        cli_error(command, "a user name has 1 to %d bytes", USER_NAME_MAX);
+        return false;
+    }
+    snprintf(principal, ACL_PRINCIPAL_SIZE, ACL_USER_PREFIX "%s", user);
+    return true;
+}
+
+bool acl_options_expand(const struct cli_command *command, struct acl_options *o, const struct cli_session *s,
+                        enum acl_purpose purpose, enum flotilla_acl_permission permission)
+{
+    struct expansion e = {command, o, purpose, permission, 0};
+    const char *problem = check_combination(o, purpose);
+    if (problem != NULL) {
+        cli_error(command, "%s", problem);
+        return false;
+    }
+    if (s->rest_count > 0) {
+        size_t prefix = strlen(ACL_USER_PREFIX);
+        o->user = s->rest[0] + (strncmp(s->rest[0], ACL_USER_PREFIX, prefix) == 0 ? prefix : 0);
+        if (!acl_principal(command, o->user, o->principal)) {
+            return false;
+        }
+    }
+    for (size_t i = 0; i < o->operations.count; i++) {
+        if (!parse_operations(&e, o->operations.items[i])) {
+            return false;
+        }
+    }
+    if (!acl_options_have_resource(o)) {
+        return add_resource(&e, ACL_RESOURCE_ANY, ACL_PATTERN_ANY, NULL);
+    }
+    return add_names(&e, ACL_TOPIC, &o->topics) && add_names(&e, ACL_GROUP, &o->groups) &&
+           add_names(&e, ACL_TRANSACTIONAL_ID, &o->transactional_ids) &&
+           (!o->cluster || add_resource(&e, ACL_CLUSTER, ACL_LITERAL, ACL_CLUSTER_NAME));
+}
+
+void acl_options_close(struct acl_options *o)
+{
+    cli_list_free(&o->topics);
+    cli_list_free(&o->groups);
+    cli_list_free(&o->transactional_ids);
+    cli_list_free(&o->operations);
+    cli_list_free(&o->hosts);
+    free(o->rules);
+}

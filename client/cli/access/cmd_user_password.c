@@ -1,0 +1,172 @@
+/* The `flotilla user` commands that set a password: create, password and verifier. */
+#include "client/cli/access/new_password.h"
+#include "client/cli/access/report.h"
+#include "client/cli/commands/commands.h"
+
+#include "proto/security/acl.h"
+#include <openssl/crypto.h>
+#include <openssl/rand.h>
+#include <string.h>
+
+/* ---- create and password ---- */
+
+/* Sends the password to the cluster. Returns -1 on success, or an exit status. */
+static int store_password(const struct cli_command *self, struct cli_session *s, const struct new_password *p,
+                          bool is_new)
+{
+    int status = cli_open(self, s);
+    if (status >= 0) {
+        new_password_discard_file(p);
+        return status;
+    }
+    int rc = (is_new ? flotilla_user_create : flotilla_user_set_password)(
+        s->client, s->rest[0], p->text, p->mechanisms, (uint32_t)p->iterations, (int)s->target.timeout_ms,
+        CLI_ERROR(*s));
+    status = cli_end(self, s, report_change(s, rc));
+
+    /* After a lost connection or a timeout, the generated password may be the only valid one. */
+    enum flotilla_error_class error_class = flotilla_error_class_of(rc);
+    if (error_class == FLOTILLA_CLASS_BAD_ARGUMENT || error_class == FLOTILLA_CLASS_FATAL) {
+        new_password_discard_file(p);
+    } else if (rc != 0 && p->generate) {
+        cli_error(self, "the generated password may have taken effect: %s %s",
+                  p->file != NULL ? "it is in" : "it is", p->file != NULL ? p->file : p->text);
+    }
+    return status;
+}
+
+static void print_stored(const struct cli_session *s, const struct new_password *p, bool is_new)
+{
+    if (s->target.json) {
+        cli_print_json(json_pack("{s:o, s:b, s:s*}", "user", cli_json_text(s->rest[0]),
+                                 is_new ? "created" : "changed", true, "password",
+                                 new_password_needs_printing(p) ? p->text : NULL));
+        return;
+    }
+    cli_line(stdout, is_new ? "created user %s" : "changed the password of %s", s->rest[0]);
+    if (new_password_needs_printing(p)) {
+        printf("password: %s\n", p->text);
+        fflush(stdout);
+        cli_hint("Store the password now; it cannot be shown again.");
+    } else if (p->generate) {
+        cli_line(stdout, "wrote the password to %s", p->file);
+    }
+    if (is_new) {
+        fflush(stdout);
+        cli_hint("Give the user rights with `flotilla acl grant`.");
+    }
+}
+
+static int set_password(const struct cli_command *self, int argc, char **argv)
+{
+    struct cli_session s = CLI_SESSION;
+    struct new_password p = NEW_PASSWORD;
+    struct cli_option options[] = {NEW_PASSWORD_OPTIONS(p), CLI_TARGET_OPTIONS(s.target)};
+    bool is_new = self == &cmd_user_create;
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
+    if (status < 0) {
+        status = new_password_obtain(self, &p);
+    }
+    if (status < 0) {
+        status = store_password(self, &s, &p, is_new);
+    }
+    if (status < 0) {
+        print_stored(&s, &p, is_new);
+    }
+    new_password_close(&p);
+    return status < 0 ? CLI_OK : status;
+}
+
+/* ---- verifier ---- */
+
+/* Returns true if the name can be the first word of a line of initial-users-file. */
+static bool fits_in_file(const char *name)
+{
+    for (const unsigned char *at = (const unsigned char *)name; *at != 0; at++) {
+        if (*at <= ' ' || *at == 0x7f) {
+            return false;
+        }
+    }
+    return name[0] != 0 && name[0] != '#' && strlen(name) <= USER_NAME_MAX;
+}
+
+static bool print_verifier(const char *name, const struct new_password *p, enum scram_mechanism mechanism)
+{
+    struct scram_verifier verifier = {
+        .mechanism = mechanism, .iterations = (uint32_t)p->iterations, .salt_size = SCRAM_SALT_SIZE};
+    uint8_t salted[SCRAM_KEY_MAX];
+    char text[SCRAM_VERIFIER_TEXT_SIZE];
+    if (RAND_bytes(verifier.salt, SCRAM_SALT_SIZE) != 1) {
+        return false;
+    }
+    scram_salt_password(mechanism, p->text, strlen(p->text), verifier.salt, verifier.salt_size,
+                        verifier.iterations, salted);
+    scram_verifier_set_keys(&verifier, salted);
+    OPENSSL_cleanse(salted, sizeof(salted));
+    scram_verifier_format(&verifier, text);
+    printf("%s %s\n", name, text);
+    return true;
+}
+
+static int print_verifiers(const struct cli_command *self, const char *name, const struct new_password *p)
+{
+    if (((p->mechanisms & FLOTILLA_SCRAM_SHA_256) && !print_verifier(name, p, SCRAM_SHA_256)) ||
+        ((p->mechanisms & FLOTILLA_SCRAM_SHA_512) && !print_verifier(name, p, SCRAM_SHA_512))) {
+        cli_error(self, "cannot generate a random salt");
+        return CLI_FAILED;
+    }
+    if (new_password_needs_printing(p)) {
+        fprintf(stderr, "password: %s\n", p->text); /* Standard output usually goes to the file. */
+    }
+    return CLI_OK;
+}
+
+static int verifier(const struct cli_command *self, int argc, char **argv)
+{
+    struct new_password p = NEW_PASSWORD;
+    struct cli_option options[] = {NEW_PASSWORD_OPTIONS(p)};
+    char **rest;
+    int count;
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 1, &count, 1);
+    if (status < 0 && !fits_in_file(rest[0])) {
+        cli_error(self, "a name in initial-users-file has 1 to %d bytes, no spaces, and no # at its start",
+                  USER_NAME_MAX);
+        status = CLI_USAGE;
+    }
+    if (status < 0) {
+        status = new_password_obtain(self, &p);
+    }
+    if (status < 0) {
+        status = print_verifiers(self, rest[0], &p);
+    }
+    new_password_close(&p);
+    return status;
+}
+
+const struct cli_command cmd_user_create = {
+    .name = "user create",
+    .arguments = "NAME",
+    .summary = "Create a user with a password",
+    .examples = "  flotilla user create alice\n"
+                "  flotilla user create checkout --generate --new-password-file checkout.password\n"
+                "  flotilla user create billing --new-password-file /run/secrets/billing --scram sha-512",
+    .run = set_password,
+};
+
+const struct cli_command cmd_user_password = {
+    .name = "user password",
+    .arguments = "USER",
+    .summary = "Replace a user's password",
+    .examples = "  flotilla user password alice\n  flotilla user password checkout --generate",
+    .run = set_password,
+};
+
+const struct cli_command cmd_user_verifier = {
+    .name = "user verifier",
+    .arguments = "NAME",
+    .summary = "Print a user's lines for initial-users-file, without a cluster",
+    .examples =
+        "  flotilla user verifier admin >>initial-users\n"
+        "  flotilla user verifier admin --generate --new-password-file admin.password >>initial-users",
+    .run = verifier,
+};

@@ -1,0 +1,138 @@
+/* Reads, prompts for or generates a user's new password. */
+#include "client/cli/access/new_password.h"
+
+#include "flotilla.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <openssl/crypto.h>
+#include <openssl/evp.h>
+#include <openssl/rand.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { GENERATED_BYTES = 16 };
+
+static unsigned parse_mechanisms(const char *text)
+{
+    if (strncasecmp(text, "scram-", strlen("scram-")) == 0) {
+        text += strlen("scram-");
+    }
+    return strcasecmp(text, "both") == 0      ? FLOTILLA_SCRAM_BOTH
+           : strcasecmp(text, "sha-256") == 0 ? FLOTILLA_SCRAM_SHA_256
+           : strcasecmp(text, "sha-512") == 0 ? FLOTILLA_SCRAM_SHA_512
+                                              : 0;
+}
+
+static bool read_file(const struct cli_command *command, struct new_password *p)
+{
+    FILE *in = fopen(p->file, "re");
+    size_t size = 0;
+    if (in != NULL) {
+        setbuf(in, NULL); /* A buffer would keep a copy of the password. */
+        size = fread(p->text, 1, sizeof(p->text) - 1, in);
+    }
+    int error = in == NULL || ferror(in) ? errno : 0;
+    if (in != NULL) {
+        fclose(in);
+    }
+    if (error != 0) {
+        cli_error(command, "cannot read %s: %s", p->file, strerror(error));
+        return false;
+    }
+    size -= size > 0 && p->text[size - 1] == '\n';
+    size -= size > 0 && p->text[size - 1] == '\r';
+    p->text[size] = 0;
+    if (strcspn(p->text, "\r\n") != size) {
+        cli_error(command, "%s must contain only the password, as one line of text", p->file);
+        return false;
+    }
+    return true;
+}
+
+static bool prompt_twice(const struct cli_command *command, struct new_password *p)
+{
+    char again[sizeof(p->text)];
+    bool ok = EVP_read_pw_string(p->text, sizeof(p->text) - 1, "New password: ", 0) == 0 &&
+              EVP_read_pw_string(again, sizeof(again) - 1, "Repeat the new password: ", 0) == 0;
+    if (!ok) {
+        cli_error(command, "no password was entered");
+    } else if (strcmp(p->text, again) != 0) {
+        cli_error(command, "the passwords differ; nothing was changed");
+        ok = false;
+    }
+    OPENSSL_cleanse(again, sizeof(again));
+    return ok;
+}
+
+static bool write_file(const struct cli_command *command, const struct new_password *p)
+{
+    int fd = open(p->file, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0) {
+        cli_error(command, "cannot create %s: %s", p->file,
+                  errno == EEXIST ? "the file exists, and --generate never overwrites one" : strerror(errno));
+        return false;
+    }
+    bool ok = dprintf(fd, "%s\n", p->text) > 0 && fsync(fd) == 0;
+    if (!ok) {
+        cli_error(command, "cannot write %s: %s", p->file, strerror(errno));
+        unlink(p->file);
+    }
+    close(fd);
+    return ok;
+}
+
+/* Hexadecimal digits need no quoting in any client's configuration. */
+static bool generate(const struct cli_command *command, struct new_password *p)
+{
+    unsigned char bytes[GENERATED_BYTES];
+    if (RAND_bytes(bytes, sizeof(bytes)) != 1) {
+        cli_error(command, "cannot generate random bytes");
+        return false;
+    }
+    for (size_t i = 0; i < sizeof(bytes); i++) {
+        snprintf(p->text + 2 * i, 3, "%02x", bytes[i]);
+    }
+    OPENSSL_cleanse(bytes, sizeof(bytes));
+    return p->file == NULL || write_file(command, p);
+}
+
+int new_password_obtain(const struct cli_command *command, struct new_password *p)
+{
+    p->mechanisms = parse_mechanisms(p->scram);
+    if (p->mechanisms == 0) {
+        cli_error(command, "--scram takes sha-256, sha-512 or both, not \"%s\"", p->scram);
+        return CLI_USAGE;
+    }
+    if (!p->generate && p->file == NULL && !cli_is_terminal(stdin)) {
+        cli_error(command, "there is no terminal to ask for the new password: give --new-password-file or "
+                           "--generate");
+        return CLI_USAGE;
+    }
+    if (!(p->generate       ? generate(command, p)
+          : p->file != NULL ? read_file(command, p)
+                            : prompt_twice(command, p))) {
+        return CLI_FAILED;
+    }
+    if (p->text[0] == 0 || strlen(p->text) > SCRAM_PASSWORD_MAX) {
+        cli_error(command, "a password has 1 to %d bytes", SCRAM_PASSWORD_MAX);
+        return CLI_FAILED;
+    }
+    return -1;
+}
+
+bool new_password_needs_printing(const struct new_password *p)
+{
+    return p->generate && p->file == NULL;
+}
+
+void new_password_discard_file(const struct new_password *p)
+{
+    if (p->generate && p->file != NULL) {
+        unlink(p->file);
+    }
+}
+
+void new_password_close(struct new_password *p)
+{
+    OPENSSL_cleanse(p->text, sizeof(p->text));
+}
