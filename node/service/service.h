@@ -23,6 +23,7 @@ struct consensus;
 struct coordinators;
 struct env;
 struct logger;
+struct logins;
 struct metrics;
 struct node_config;
 struct oauth;
@@ -59,7 +60,8 @@ struct service {
     /* Private to the service layer. */
     struct queue access_observers; /* See access/access.h. */
     struct authorizer *authorizer;
-    uint64_t sessions; /* Number of sessions so far. */
+    uint64_t sessions;     /* Number of sessions so far. */
+    struct logins *logins; /* See access/login.h. */
     struct wait_queues waits;
     struct service_quota quotas[QUOTA_KINDS];
     struct log_limit quota_log;

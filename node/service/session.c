@@ -17,6 +17,12 @@ void session_init(struct session *session, struct service *service, const struct
     snprintf(session->peer, sizeof(session->peer), "%s", peer);
 }
 
+void session_set_user(struct session *session, const char *user)
+{
+    snprintf(session->user, sizeof(session->user), "%s", user);
+    session->is_authenticated = true;
+}
+
 void session_set_local(struct session *session)
 {
     session->is_local = true;

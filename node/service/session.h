@@ -39,6 +39,8 @@ struct session {
  */
 void session_init(struct session *session, struct service *service, const struct endpoint *listener,
                   const char *peer);
+/* Marks the session as authenticated. Only access/login.h and tests call this. */
+void session_set_user(struct session *session, const char *user);
 /* Records that the client runs on this node's machine. */
 void session_set_local(struct session *session);
 /* Reports this node to the client under `host`, the address that the client connected to. */

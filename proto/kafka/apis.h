@@ -25,6 +25,7 @@ enum { KAFKA_NEVER = INT8_MAX }; /* A version number greater than every real ver
     X(SYNC_GROUP, sync_group, "SyncGroup", 14, 0, 5, 4)                                                      \
     X(DESCRIBE_GROUPS, describe_groups, "DescribeGroups", 15, 0, 5, 5)                                       \
     X(LIST_GROUPS, list_groups, "ListGroups", 16, 0, 5, 3)                                                   \
+    X(SASL_HANDSHAKE, sasl_handshake, "SaslHandshake", 17, 0, 1, KAFKA_NEVER)                                \
     X(API_VERSIONS, api_versions, "ApiVersions", 18, 0, 4, 3)                                                \
     X(CREATE_TOPICS, create_topics, "CreateTopics", 19, 2, 7, 5)                                             \
     X(DELETE_TOPICS, delete_topics, "DeleteTopics", 20, 1, 6, 4)                                             \
@@ -34,6 +35,7 @@ enum { KAFKA_NEVER = INT8_MAX }; /* A version number greater than every real ver
     X(DESCRIBE_CONFIGS, describe_configs, "DescribeConfigs", 32, 1, 4, 4)                                    \
     X(ALTER_CONFIGS, alter_configs, "AlterConfigs", 33, 0, 2, 2)                                             \
     X(DESCRIBE_LOG_DIRS, describe_log_dirs, "DescribeLogDirs", 35, 1, 4, 2)                                  \
+    X(SASL_AUTHENTICATE, sasl_authenticate, "SaslAuthenticate", 36, 0, 2, 2)                                 \
     X(CREATE_PARTITIONS, create_partitions, "CreatePartitions", 37, 0, 3, 2)                                 \
     X(DELETE_GROUPS, delete_groups, "DeleteGroups", 42, 0, 2, 2)                                             \
     X(ELECT_LEADERS, elect_leaders, "ElectLeaders", 43, 0, 2, 2)                                             \

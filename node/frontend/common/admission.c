@@ -69,6 +69,8 @@ static void accept_overflow(struct listener *listener, struct env_stream *stream
 void admission_accept(struct listener *listener, struct env_stream *stream)
 {
     struct server *s = listener->server;
+    if (!has_client_slot(s))
+        prelogin_free_slot(s);
     if (s->draining) {
         env_stream_close(stream, NULL, NULL);
     } else if (has_client_slot(s)) {
@@ -86,7 +88,8 @@ void admission_accept(struct listener *listener, struct env_stream *stream)
 bool admission_confirm(struct connection *c, bool is_admin)
 {
     struct server *s = c->server;
-    if (c->admission != ADMISSION_OVERFLOW)
+    c->is_admin = is_admin;
+    if (c->admission != ADMISSION_OVERFLOW || (is_admin && login_is_required(&c->login)))
         return true;
     bool has_admin_slot = is_admin && s->admitted[ADMISSION_ADMIN] < s->admin_max;
     if (!has_client_slot(s) && !has_admin_slot) {

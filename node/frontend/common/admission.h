@@ -3,7 +3,8 @@
  * Beyond max-connections, a new connection is closed, unless its protocol has administrative clients. It is
  * then kept briefly as an overflow connection: if its handshake identifies an administrative client it gets
  * one of a few reserved slots, otherwise an error. When there are too many overflow connections the oldest is
- * closed, so idle ones cannot block a new one. */
+ * closed, so idle ones cannot block a new one. If a login is required, the connection remains an overflow
+ * connection until the login has succeeded, so that a reserved slot cannot be taken without one. */
 #ifndef FRONTEND_COMMON_ADMISSION_H
 #define FRONTEND_COMMON_ADMISSION_H
 
@@ -11,7 +12,8 @@
 
 /* Takes ownership of a newly accepted stream. */
 void admission_accept(struct listener *listener, struct env_stream *stream);
-/* Call this when the handshake arrives. Returns false if the connection was rejected and is being closed. */
+/* Call this when the handshake arrives, and again after a login. Returns false if the connection was rejected
+ * and is being closed. */
 bool admission_confirm(struct connection *c, bool is_admin);
 
 #endif

@@ -50,6 +50,7 @@ struct connection *connection_create(struct listener *listener, struct env_strea
     s->admitted[c->admission]++;
     listener->connection_count++;
     protocol->open(c);
+    connection_login_init(c);
     env_stream_read_start(stream, &stream_callbacks, c);
     return c;
 }
@@ -74,6 +75,8 @@ void connection_close(struct connection *c)
     env_task_cancel(s->env, &c->flush);
     env_task_cancel(s->env, &c->resume);
     queue_remove(&c->input_node);
+    login_close(&c->login);
+    prelogin_remove(c);
     c->protocol->detach(c);
     connection_drop_output(c);
     if (!c->parsing)
@@ -219,7 +222,8 @@ size_t connection_read_limit(const struct connection *c, size_t wanted)
 
 static bool must_wait(const struct connection *c)
 {
-    return c->held || c->input_error != 0 || used_bytes(c) > limit_bytes(c);
+    return c->held || c->input_error != 0 || c->login.state == LOGIN_CHECKING ||
+           used_bytes(c) > limit_bytes(c);
 }
 
 /* Returns true if this loop iteration has run too long to process more input. env_now_ns is the time at which
@@ -237,7 +241,7 @@ static void pause_reading(struct connection *c)
     if (c->paused)
         return;
     c->paused = true;
-    c->server->counters.pauses++;
+    c->server->counters.pauses += c->login.state != LOGIN_CHECKING;
     env_stream_read_stop(c->stream);
 }
 
@@ -285,6 +289,8 @@ static bool parse_frames(struct connection *c)
         int rv = c->protocol->next_frame(c);
         if (rv == 0)
             return true;
+        if (prelogin_applies(&c->prelogin))
+            prelogin_count_frame(c);
         if (rv < 0)
             reject_bad_frame(c, rv);
         else if (env_clock_ns(env) > end_ns)
@@ -318,6 +324,15 @@ static void defer_input(struct connection *c)
         env_timer_start(s->env, &s->input_timer, 0, on_input_timer);
 }
 
+/* Moves the unparsed input to the connection's own buffer. Returns false if that closed the connection. */
+static bool settle_input(struct connection *c)
+{
+    frame_reader_settle(&c->input);
+    if (prelogin_applies(&c->prelogin))
+        prelogin_set_held_bytes(c, frame_reader_held(&c->input) + c->charged_bytes + c->login_token_size);
+    return connection_is_open(c);
+}
+
 static void process_input(struct connection *c)
 {
     const char *foreign = detect_foreign_protocol(c);
@@ -330,7 +345,8 @@ static void process_input(struct connection *c)
         frame_reader_close(&c->input);
         return;
     }
-    frame_reader_settle(&c->input);
+    if (!settle_input(c))
+        return;
     if (server_is_full(c->server) && frame_reader_held(&c->input) > server_fair_share(c->server) &&
         !frame_reader_has_frame(&c->input))
         reject_large_frame(c);
@@ -356,6 +372,8 @@ static void on_alloc(void *data, unsigned char **into, size_t *size)
 {
     struct connection *c = data;
     frame_reader_space(&c->input, into, size);
+    if (prelogin_applies(&c->prelogin) && *size > PRELOGIN_READ_SIZE)
+        *size = PRELOGIN_READ_SIZE;
 }
 
 static void on_read(void *data, ssize_t n)
@@ -367,11 +385,14 @@ static void on_read(void *data, ssize_t n)
     }
     c->server->counters.received_bytes += (uint64_t)n;
     frame_reader_filled(&c->input, (size_t)n);
+    if (!c->has_received && connection_is_open(c))
+        connection_login_start(c);
+    c->has_received = true;
     if (!connection_is_open(c)) {
         frame_reader_close(&c->input);
     } else if (iteration_is_overdue(c, (size_t)n)) {
-        frame_reader_settle(&c->input);
-        defer_input(c);
+        if (settle_input(c))
+            defer_input(c);
     } else {
         process_input(c);
         if (connection_is_open(c))
@@ -431,11 +452,16 @@ void connection_hold(struct connection *c)
         pause_reading(c);
 }
 
+void connection_resume_later(struct connection *c)
+{
+    if (c->paused && connection_is_open(c))
+        env_defer(c->server->env, &c->resume, on_resume);
+}
+
 void connection_release(struct connection *c)
 {
     c->held = false;
-    if (c->paused && connection_is_open(c))
-        env_defer(c->server->env, &c->resume, on_resume);
+    connection_resume_later(c);
 }
 
 void connection_request_done(struct connection *c)

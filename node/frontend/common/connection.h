@@ -13,11 +13,15 @@
  * sent. When a write fails, responses are discarded and reading continues until the input ends, too. In both
  * cases the client is called "leaving": its requests no longer wait for records or for other clients.
  *
+ * A protocol authenticates its clients with `login`: it calls login_begin and connection_login_step for the
+ * messages of a SASL exchange, and login_admit before it decodes any other request.
+ *
  * Internal to the frontends. */
 #ifndef FRONTEND_COMMON_CONNECTION_H
 #define FRONTEND_COMMON_CONNECTION_H
 
 #include "node/frontend/common/server.h"
+#include "node/service/access/login.h"
 
 enum {
     CONNECTION_FINISH_TIMEOUT_MS = 2000,
@@ -38,6 +42,7 @@ enum connection_state {
 };
 
 struct connection;
+struct request;
 
 struct connection_protocol {
     const char *name; /* Protocol name for messages: "native" or "Kafka". */
@@ -60,6 +65,9 @@ struct connection_protocol {
     const char *(*foreign)(const void *first);
     /* Sends the reason for closing the connection to the client, if the protocol has a message for that. */
     void (*send_error)(struct connection *c, int error, const char *message);
+    /* Completes connection_login_step, and must end `r` unless it is NULL. After an error, the connection
+     * closes once its output has been sent. */
+    void (*send_login_result)(struct connection *c, struct request *r, const struct login_result *result);
     /* Called when a write has completed, so the protocol may be able to queue more output. */
     void (*output_ready)(struct connection *c);
     /* Called when the node stops. Ends subscriptions and other operations that would run indefinitely. */
@@ -80,11 +88,20 @@ struct connection {
     struct queue node;
     enum connection_state state;
     enum admission admission;
+    bool is_admin;              /* True if the handshake claims an administrative client. */
     struct queue overflow_node; /* Link in the server's overflow queue; otherwise unlinked. */
     struct frame_reader input;
     struct env_timer timer; /* Timeout for the handshake or for closing the connection. */
 
+    /* Authentication; see connection_login.c. */
+    struct login login;
+    struct prelogin prelogin;
+    struct request *login_request; /* The request of the step in progress, if it has one. */
+    size_t login_token_size;       /* Size of that step's token, of which the login keeps a copy. */
+    size_t max_frame_size;         /* The protocol's limit, which applies in full after the login. */
+
     /* Input state. */
+    bool has_received; /* True after the first bytes, which also prove that a TLS handshake has finished. */
     unsigned request_count; /* Number of requests that await a response. */
     size_t charged_bytes;   /* Memory charged for the pending requests. */
     unsigned small_reads;   /* Number of consecutive small reads that ended in the middle of a frame. */
@@ -129,12 +146,25 @@ void connection_request_done(struct connection *c);
 /* Stops reading until connection_release is called, regardless of the memory limits. */
 void connection_hold(struct connection *c);
 void connection_release(struct connection *c);
+/* Continues reading at the end of this loop iteration, unless there is still a reason to wait. */
+void connection_resume_later(struct connection *c);
 /* Returns true if the unsent output exceeds the connection's limit. No further response should be built
  * then. */
 bool connection_output_full(const struct connection *c);
 /* Returns how many of the `wanted` bytes one request of this connection may read now. While the node is over
  * clients-bytes, the connection's fair share is divided among its requests. */
 size_t connection_read_limit(const struct connection *c, size_t wanted);
+
+/* ---- connection_login.c ---- */
+
+/* Passes a SASL token to the login, which must be in the state LOGIN_EXCHANGING. No further frame is parsed
+ * until the protocol's send_login_result has received `r`, which may be NULL. */
+void connection_login_step(struct connection *c, struct request *r, struct sasl_text token);
+/* Changes the protocol's limit on the size of a frame. Before a required login, a lower limit applies. */
+void connection_set_max_frame_size(struct connection *c, size_t size);
+/* Only connection.c calls these: after the protocol's `open`, and when the first bytes arrive. */
+void connection_login_init(struct connection *c);
+void connection_login_start(struct connection *c);
 
 /* ---- connection_output.c ---- */
 

@@ -42,7 +42,7 @@ static void pool_return(struct request *r)
         return;
     }
     arena_reset(&r->arena);
-    arena_set_limit(&r->arena, ARENA_LIMIT_BYTES); /* A handler may have raised the limit. */
+    arena_set_limit(&r->arena, ARENA_LIMIT_BYTES); /* The request may have had another limit. */
     memset(r, 0, offsetof(struct request, arena));
     queue_push(&s->free_requests, &r->node);
     s->free_request_count++;
@@ -66,6 +66,8 @@ struct request *request_create(struct connection *c, struct queue *queue, struct
         r = memory_zalloc(sizeof(*r));
         arena_init(&r->arena, ARENA_LIMIT_BYTES);
     }
+    if (prelogin_applies(&c->prelogin))
+        arena_set_limit(&r->arena, PRELOGIN_ARENA_BYTES);
     r->server = s;
     r->connection = c;
     r->payload = payload;

@@ -19,6 +19,7 @@ void server_init(struct server *s)
     queue_init(&s->deferred_input);
     queue_init(&s->slow_senders);
     queue_init(&s->free_requests);
+    prelogin_table_init(s);
     server_metrics_add(s);
 }
 
@@ -125,6 +126,7 @@ void server_close(struct server *s)
     env_timer_stop(s->env, &s->input_timer);
     env_timer_stop(s->env, &s->slow_sender_timer);
     server_metrics_remove(s);
+    prelogin_table_close(s);
     for (unsigned i = 0; i < LISTENER_PROTOCOLS; i++)
         if (s->frontends[i].protocol != NULL)
             s->frontends[i].protocol->stop(s, s->frontends[i].state);

@@ -10,6 +10,7 @@
 #include "node/base/log_limit.h"
 #include "node/base/metrics.h"
 #include "node/config/config.h"
+#include "node/frontend/common/prelogin.h"
 #include "node/net/frame_reader.h"
 #include "node/service/service.h"
 
@@ -69,6 +70,7 @@ struct server {
     unsigned connection_count;
     unsigned admitted[ADMISSIONS]; /* Number of open connections of each admission class. */
     struct queue overflow;         /* Connections with ADMISSION_OVERFLOW, oldest first. */
+    struct prelogin_table prelogin;
     /* Connections whose input is deferred to a later loop iteration; see connection.c. */
     struct queue deferred_input;
     struct env_timer input_timer;

@@ -23,6 +23,8 @@ static handler *const handlers[KAFKA_KEYS] = {
     [KAFKA_API_DELETE_GROUPS] = kafka_delete_groups,
     [KAFKA_API_OFFSET_DELETE] = kafka_offset_delete,
     [KAFKA_API_API_VERSIONS] = kafka_api_versions,
+    [KAFKA_API_SASL_HANDSHAKE] = kafka_sasl_handshake,
+    [KAFKA_API_SASL_AUTHENTICATE] = kafka_sasl_authenticate,
     [KAFKA_API_CREATE_TOPICS] = kafka_create_topics,
     [KAFKA_API_DELETE_TOPICS] = kafka_delete_topics,
     [KAFKA_API_DELETE_RECORDS] = kafka_delete_records,
@@ -75,6 +77,13 @@ static void reject_unknown(struct request *r)
                                                                   : "this API is not supported");
 }
 
+/* Returns true for the only APIs that are decoded before a required login. */
+static bool precedes_login(int16_t key)
+{
+    return key == KAFKA_API_API_VERSIONS || key == KAFKA_API_SASL_HANDSHAKE ||
+           key == KAFKA_API_SASL_AUTHENTICATE;
+}
+
 void kafka_dispatch(struct request *r)
 {
     size_t header_size;
@@ -88,6 +97,10 @@ void kafka_dispatch(struct request *r)
         return;
     }
     int16_t key = header.api_key;
+    if (!precedes_login(key) && login_admit(&r->connection->login) != 0) {
+        kafka_reject(r, "the client has not logged in; it needs SASL or a client certificate");
+        return;
+    }
     bool known = kafka_is_supported(key) && header_size > 0;
     if (!known && key != KAFKA_API_API_VERSIONS) {
         reject_unknown(r);

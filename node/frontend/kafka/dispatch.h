@@ -30,6 +30,13 @@ void kafka_delete_groups(struct request *r);
 void kafka_offset_delete(struct request *r);
 void kafka_init_producer_id(struct request *r);
 
+/* ---- authentication ---- */
+
+void kafka_sasl_handshake(struct request *r);
+void kafka_sasl_authenticate(struct request *r);
+/* Implements connection_protocol.send_login_result. */
+void kafka_send_login_result(struct connection *c, struct request *r, const struct login_result *result);
+
 /* ---- administration ---- */
 
 void kafka_create_topics(struct request *r);

@@ -1,7 +1,7 @@
 /* Framing, request ordering and muting of a Kafka connection. */
 #include "node/frontend/kafka/kafka_connection.h"
 #include "node/base/memory.h"
-#include "node/frontend/kafka/kafka_request.h"
+#include "node/frontend/kafka/dispatch.h"
 #include "proto/error.h"
 #include "proto/frame.h"
 #include "proto/util/units.h"
@@ -25,6 +25,23 @@ static ssize_t find_frame_end(const struct frame_reader *reader, const unsigned 
     return LENGTH_SIZE + (ssize_t)length;
 }
 
+/* Unlike a request, a bare token may be shorter than a header. */
+static ssize_t find_token_end(const struct frame_reader *reader, const unsigned char *data, size_t available,
+                              size_t scanned)
+{
+    (void)reader;
+    (void)scanned;
+    if (available < LENGTH_SIZE)
+        return 0;
+    uint32_t length = load_be32(data);
+    return length > SASL_MESSAGE_MAX ? ERR_TOO_LARGE : LENGTH_SIZE + (ssize_t)length;
+}
+
+void kafka_connection_expect_bare_tokens(struct kafka_connection *c, bool are_expected)
+{
+    c->base.input.find_end = are_expected ? find_token_end : find_frame_end;
+}
+
 static void open(struct connection *base)
 {
     struct kafka_connection *c = kafka_connection_of(base);
@@ -46,6 +63,11 @@ static int next_frame(struct connection *base)
     int rv = frame_reader_next(&base->input, &frame, &size);
     if (rv != 1)
         return rv;
+    if (base->input.find_end == find_token_end) {
+        connection_login_step(base, NULL,
+                              (struct sasl_text){(char *)frame + LENGTH_SIZE, size - LENGTH_SIZE});
+        return 1;
+    }
     struct slice bytes = frame_reader_take(&base->input, frame + LENGTH_SIZE, size - LENGTH_SIZE);
     kafka_request_create(c, bytes);
     kafka_connection_advance(c);
@@ -202,6 +224,7 @@ const struct connection_protocol kafka_protocol = {
     .next_frame = next_frame,
     .foreign = frame_sniff_foreign_to_kafka,
     .send_error = send_error,
+    .send_login_result = kafka_send_login_result,
     .output_ready = output_ready,
     .end_streams = end_streams,
     .end_waits = end_waits,

@@ -38,6 +38,8 @@ static inline struct kafka_connection *kafka_connection_of(struct connection *c)
     return container_of(c, struct kafka_connection, base);
 }
 
+/* Selects whether the next frames are bare SASL tokens (see sasl.c) or requests. */
+void kafka_connection_expect_bare_tokens(struct kafka_connection *c, bool are_expected);
 /* Enforces the delay of a quota (KIP-219): for `ms`, nothing is read and no request begins. Responses are
  * still sent, and report the delay as throttle_time_ms. 0 has no effect. */
 void kafka_connection_mute(struct kafka_connection *c, uint32_t ms);

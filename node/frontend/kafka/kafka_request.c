@@ -199,6 +199,16 @@ void kafka_respond(struct request *r, const void *response)
     kafka_respond_with_records(r, response, NULL, 0);
 }
 
+void kafka_respond_and_close(struct request *r, const void *response)
+{
+    struct connection *c = r->connection;
+    kafka_respond(r, response);
+    if (!connection_is_open(c))
+        return;
+    kafka_request_send(r); /* The request runs alone, so all earlier responses have been sent. */
+    connection_finish(c);
+}
+
 void kafka_reject(struct request *r, const char *reason)
 {
     struct connection *c = r->connection;

@@ -23,6 +23,8 @@ const char *kafka_request_text(struct request *r, struct kafka_string text);
 
 /* Encodes `response`, a struct kafka_<api>_response, and ends the request. */
 void kafka_respond(struct request *r, const void *response);
+/* Sends `response` and then closes the connection, without starting another request. Not for Produce. */
+void kafka_respond_and_close(struct request *r, const void *response);
 /* Ends the request with a response that contains records, without copying them. The records fields of
  * `response` hold only sizes. `chunks` holds their bytes in wire order, and this function takes ownership of
  * those references. */

@@ -11,6 +11,7 @@ struct handler {
 
 static const struct handler handlers[NATIVE_REQUEST_TYPES] = {
     [FRAME_HELLO] = {&flotilla__hello_request__descriptor, native_hello},
+    [FRAME_AUTHENTICATE] = {&flotilla__authenticate_request__descriptor, native_authenticate},
     [FRAME_METADATA] = {&flotilla__metadata_request__descriptor, native_metadata},
     [FRAME_PRODUCE] = {&flotilla__produce_request__descriptor, native_produce},
     [FRAME_FETCH] = {&flotilla__fetch_request__descriptor, native_fetch},
@@ -95,6 +96,14 @@ static bool frame_is_allowed(struct native_connection *c, const struct frame *fr
         connection_fail(&c->base, ERR_PROTOCOL,
                         c->base.state == CONNECTION_NEW ? "the first frame must be HELLO"
                                                         : "HELLO may be sent only once");
+        return false;
+    }
+    bool precedes_login = frame->head.type == FRAME_HELLO || frame->head.type == FRAME_AUTHENTICATE;
+    if (!precedes_login && login_admit(&c->base.login) != 0) {
+        LOG_REJECTION(&c->base, "closed a connection before its login", "peer=%s listener=%s reason=\"%s\"",
+                      c->base.session.peer, c->base.session.listener,
+                      "the client sent a request; it needs SASL or a client certificate");
+        connection_fail(&c->base, ERR_LOGIN_REQUIRED, NULL);
         return false;
     }
     return true;

@@ -10,8 +10,12 @@ void dispatch_frame(struct native_connection *c, struct frame *frame);
 /* Returns the protobuf descriptor for the header of this frame type, or NULL if the type is not a request. */
 const ProtobufCMessageDescriptor *dispatch_request_descriptor(uint16_t type);
 
+/* Implements connection_protocol.send_login_result. */
+void native_send_login_result(struct connection *c, struct request *r, const struct login_result *result);
+
 /* The request handlers. `message` is the request's protobuf message, unpacked in the request's arena. */
 void native_hello(struct request *r, const ProtobufCMessage *message);
+void native_authenticate(struct request *r, const ProtobufCMessage *message);
 void native_ping(struct request *r, const ProtobufCMessage *message);
 void native_metadata(struct request *r, const ProtobufCMessage *message);
 void native_produce(struct request *r, const ProtobufCMessage *message);

@@ -35,6 +35,29 @@ static int check_hello(const struct server *s, const Flotilla__HelloRequest *m, 
     return ERR_CLUSTER_MISMATCH;
 }
 
+static void respond(struct request *r, uint32_t version)
+{
+    struct connection *c = r->connection;
+    const struct node_config *config = r->server->config;
+    const char *mechanisms[SASL_MECHANISMS];
+    Flotilla__Status status = status_make(0, NULL);
+    Flotilla__HelloResponse response = FLOTILLA__HELLO_RESPONSE__INIT;
+    response.status = &status;
+    response.version = version;
+    response.node_id = config->node_id;
+    response.cluster_id = (char *)(uintptr_t)config->cluster_id;
+    response.max_frame_size = FRAME_MAX_SIZE;
+    response.mechanisms = (char **)(uintptr_t)mechanisms;
+    response.n_mechanisms = login_mechanisms(&c->login, mechanisms);
+    response.login_required = login_is_required(&c->login);
+    if (c->session.is_authenticated)
+        response.user = c->session.user;
+    /* The version would show an attacker which vulnerabilities apply. */
+    if (!response.login_required)
+        response.software = (char *)(uintptr_t)SOFTWARE;
+    request_respond(r, &response.base);
+}
+
 void native_hello(struct request *r, const ProtobufCMessage *message)
 {
     const Flotilla__HelloRequest *m = (const Flotilla__HelloRequest *)message;
@@ -57,19 +80,11 @@ void native_hello(struct request *r, const ProtobufCMessage *message)
     }
     env_timer_stop(s->env, &c->timer);
     c->state = CONNECTION_OPEN;
-    c->input.max_frame_size = FRAME_MAX_SIZE;
+    connection_set_max_frame_size(c, FRAME_MAX_SIZE);
     c->input.max_header_size = NATIVE_HEADER_MAX_SIZE;
     native_connection_of(c)->keepalive_ms = m->keepalive_ms;
     session_set_client_id(&c->session, m->client_id, strlen(m->client_id));
-    Flotilla__Status status = status_make(0, NULL);
-    Flotilla__HelloResponse response = FLOTILLA__HELLO_RESPONSE__INIT;
-    response.status = &status;
-    response.version = version;
-    response.node_id = s->config->node_id;
-    response.cluster_id = (char *)(uintptr_t)s->config->cluster_id;
-    response.software = (char *)(uintptr_t)SOFTWARE;
-    response.max_frame_size = FRAME_MAX_SIZE;
-    request_respond(r, &response.base);
+    respond(r, version);
 }
 
 void native_ping(struct request *r, const ProtobufCMessage *message)

@@ -113,6 +113,7 @@ const struct connection_protocol native_protocol = {
     .next_frame = next_frame,
     .foreign = frame_sniff_foreign,
     .send_error = send_error,
+    .send_login_result = native_send_login_result,
     .output_ready = output_ready,
     .end_streams = end_streams,
     .end_waits = end_waits,

@@ -1,6 +1,7 @@
 /* Implements the Kafka test client: framing, encoding and common topic requests. */
 #include "tests/unit/support/kafka_client.h"
 #include "proto/kafka/errors.h"
+#include "tests/unit/support/sasl_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -78,7 +79,7 @@ static bool has_frame(void *data)
            (c->input.size >= LENGTH_SIZE && c->input.size - LENGTH_SIZE >= load_be32(c->input.data));
 }
 
-static void take_frame(struct kafka_client *c)
+void kafka_client_wait_frame(struct kafka_client *c)
 {
     wire_wait(&c->wire, has_frame, c);
     assert_false(c->wire.ended);
@@ -95,7 +96,7 @@ void kafka_client_wait(struct kafka_client *c, int32_t correlation, int16_t key,
     int32_t received_correlation;
     size_t head;
 
-    take_frame(c);
+    kafka_client_wait_frame(c);
     assert_int_equal(kafka_response_header_decode(key, version, c->frame.data, c->frame.size,
                                                   &received_correlation, &head),
                      0);
@@ -126,6 +127,46 @@ void assert_kafka_string(struct kafka_string string, const char *expected)
 {
     if (!kafka_string_is(string, expected))
         fail_msg("\"%.*s\" instead of \"%s\"", string.size > 0 ? string.size : 0, string.data, expected);
+}
+
+/* ---- authentication ---- */
+
+int16_t kafka_client_handshake(struct kafka_client *c, int16_t version, const char *mechanism)
+{
+    struct kafka_sasl_handshake_request request = {kafka_string_of(mechanism)};
+    struct kafka_sasl_handshake_response response;
+    kafka_client_call(c, KAFKA_API_SASL_HANDSHAKE, version, &request, &response);
+    return response.error_code;
+}
+
+struct kafka_sasl_authenticate_response kafka_client_authenticate(struct kafka_client *c, const void *token,
+                                                                  size_t size)
+{
+    struct kafka_sasl_authenticate_request request = {{token, (int32_t)size}};
+    struct kafka_sasl_authenticate_response response;
+    kafka_client_call(c, KAFKA_API_SASL_AUTHENTICATE, 2, &request, &response);
+    c->lifetime_ms = response.session_lifetime_ms;
+    return response;
+}
+
+int16_t kafka_client_login(struct kafka_client *c, const char *user, const char *password)
+{
+    struct scram_client scram;
+    int16_t error = kafka_client_handshake(c, 1, "SCRAM-SHA-256");
+    if (error != KAFKA_ERR_NONE)
+        return error;
+    scram_client_start(&scram, SCRAM_SHA_256, user);
+    struct kafka_sasl_authenticate_response m =
+        kafka_client_authenticate(c, scram.first, strlen(scram.first));
+    if (m.error_code != KAFKA_ERR_NONE)
+        return m.error_code;
+    scram_client_receive(&scram, m.auth_bytes.data, (size_t)m.auth_bytes.size);
+    scram_client_prove(&scram, password != NULL ? password : test_password(user));
+    m = kafka_client_authenticate(c, scram.final, strlen(scram.final));
+    if (m.error_code == KAFKA_ERR_NONE)
+        assert_kafka_string((struct kafka_string){(const char *)m.auth_bytes.data, m.auth_bytes.size},
+                            scram.server_final);
+    return m.error_code;
 }
 
 /* ---- topics ---- */

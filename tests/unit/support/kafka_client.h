@@ -16,6 +16,7 @@ struct kafka_client {
     struct arena arena;   /* Memory of the last decoded response. */
     unsigned char *space; /* Buffer for socket reads. */
     int32_t correlation;
+    int64_t lifetime_ms;        /* From the last SaslAuthenticate response. */
     int32_t produce_timeout_ms; /* Timeout of Produce requests; 0 selects 20 s. */
 };
 
@@ -24,6 +25,8 @@ void kafka_client_close(struct kafka_client *c);
 void kafka_client_send_bytes(struct kafka_client *c, const void *data, size_t size);
 /* Sends `request`, a struct kafka_<api>_request, and returns its correlation id. */
 int32_t kafka_client_send(struct kafka_client *c, int16_t key, int16_t version, const void *request);
+/* Waits for the next frame and moves it to `c->frame`. */
+void kafka_client_wait_frame(struct kafka_client *c);
 /* Waits for the next response, which must have this correlation id, and decodes it into `response`. The
  * strings and arrays in `response` are valid until the client decodes another response. */
 void kafka_client_wait(struct kafka_client *c, int32_t correlation, int16_t key, int16_t version,
@@ -33,6 +36,15 @@ void kafka_client_call(struct kafka_client *c, int16_t key, int16_t version, con
                        void *response);
 /* Waits until the server has closed the connection. */
 void kafka_client_wait_end(struct kafka_client *c);
+
+/* Sends SaslHandshake and returns the Kafka error code. */
+int16_t kafka_client_handshake(struct kafka_client *c, int16_t version, const char *mechanism);
+/* Sends SaslAuthenticate version 2. The response is valid until the client decodes another one. */
+struct kafka_sasl_authenticate_response kafka_client_authenticate(struct kafka_client *c, const void *token,
+                                                                  size_t size);
+/* Logs in with SCRAM-SHA-256 and returns the Kafka error code. A NULL `password` stands for
+ * test_password(user). */
+int16_t kafka_client_login(struct kafka_client *c, const char *user, const char *password);
 
 /* Auto-creates the topic, and repeats the Metadata request until it reports no error for the topic. */
 void kafka_client_ensure_topic(struct kafka_client *c, const char *name);

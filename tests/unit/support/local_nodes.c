@@ -2,8 +2,10 @@
 #include "tests/unit/support/local_nodes.h"
 #include "node/app/node_internal.h"
 #include "node/config/cluster_id.h"
+#include "node/service/access/access.h"
 #include "proto/batch.h"
 #include "proto/error.h"
+#include "tests/unit/support/sasl_client.h"
 #include <arpa/inet.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -65,6 +67,33 @@ static void configure(struct local_nodes *cluster, unsigned index, const uint16_
     c->peer_port = ports[index];
 }
 
+static void append_user(struct bytes *text, const char *user)
+{
+    for (enum scram_mechanism mechanism = SCRAM_SHA_256; mechanism <= SCRAM_SHA_512; mechanism++) {
+        struct scram_verifier verifier;
+        char verifier_text[SCRAM_VERIFIER_TEXT_SIZE], line[SASL_NAME_SIZE + SCRAM_VERIFIER_TEXT_SIZE + 1];
+        test_verifier(mechanism, test_password(user), &verifier);
+        scram_verifier_format(&verifier, verifier_text);
+        bytes_append(text, line, (size_t)snprintf(line, sizeof(line), "%s %s\n", user, verifier_text));
+    }
+}
+
+/* Turns on access control for one node, and writes its initial-users-file. */
+static void configure_users(struct local_nodes *cluster, unsigned index, const struct bytes *text)
+{
+    struct security_config *security = &cluster->configs[index].security;
+    struct env *env = local_nodes_env(cluster, index);
+    struct env_file *file;
+    security->access_control = ACCESS_ENFORCE;
+    strcpy(security->super_users, LOCAL_NODES_ADMIN);
+    snprintf(security->initial_users_file, CONFIG_PATH_SIZE, "%s/users-%u", cluster->directory, index + 1);
+    assert_int_equal(env_file_open(env, security->initial_users_file, ENV_WRITE | ENV_CREATE, &file), 0);
+    assert_int_equal(env_file_write(file, &(struct env_iovec){text->data, text->size}, 1, 0), 0);
+    assert_int_equal(env_file_sync(file), 0);
+    env_file_close(env, file);
+    assert_int_equal(env_dir_sync(env, cluster->directory), 0);
+}
+
 void local_nodes_start_node(struct local_nodes *cluster, unsigned index)
 {
     char message[1024] = "";
@@ -96,9 +125,27 @@ double local_nodes_metric(const struct local_nodes *cluster, unsigned index, con
     return value;
 }
 
+static bool checks_credentials(void *data)
+{
+    const struct node *node = data;
+    return access_is_ready(&node->service);
+}
+
+void local_nodes_connect_as(const struct local_nodes *cluster, unsigned index, struct client *c,
+                            const char *user)
+{
+    struct env *env = local_nodes_env(cluster, index);
+    run_until(env, checks_credentials, cluster->nodes[index], READY_MS);
+    client_start(c, env, node_client_port(cluster->nodes[index]));
+    assert_int_equal(client_login(c, user, NULL), 0);
+}
+
 void local_nodes_connect(const struct local_nodes *cluster, unsigned index, struct client *c)
 {
-    client_start(c, local_nodes_env(cluster, index), node_client_port(cluster->nodes[index]));
+    if (cluster->users != NULL && cluster->configs[index].security.access_control != ACCESS_OFF)
+        local_nodes_connect_as(cluster, index, c, LOCAL_NODES_ADMIN);
+    else
+        client_start(c, local_nodes_env(cluster, index), node_client_port(cluster->nodes[index]));
 }
 
 static void wait_for_controller(struct local_nodes *cluster)
@@ -112,37 +159,68 @@ static void wait_for_controller(struct local_nodes *cluster)
 static void start_all(struct local_nodes *cluster, const uint16_t *ports,
                       void (*adjust)(struct node_config *config))
 {
+    struct bytes users;
+    bytes_init(&users);
+    if (cluster->users != NULL)
+        append_user(&users, LOCAL_NODES_ADMIN);
+    for (const char *const *user = cluster->users; user != NULL && *user != NULL; user++)
+        append_user(&users, *user);
     for (unsigned i = 0; i < cluster->count; i++) {
         configure(cluster, i, ports);
+        if (cluster->users != NULL)
+            configure_users(cluster, i, &users);
         if (adjust != NULL)
             adjust(&cluster->configs[i]);
         local_nodes_start_node(cluster, i);
     }
+    bytes_close(&users);
     wait_for_controller(cluster);
 }
 
-void local_nodes_open(struct local_nodes *cluster, unsigned count, void (*adjust)(struct node_config *config))
+static void open_real(struct local_nodes *cluster, unsigned count, const char *const *users,
+                      void (*adjust)(struct node_config *config))
 {
     uint16_t ports[LOCAL_NODES_MAX];
-    *cluster = (struct local_nodes){.count = count, .env = env_uv_create(0)};
+    *cluster = (struct local_nodes){.count = count, .env = env_uv_create(0), .users = users};
     snprintf(cluster->directory, sizeof(cluster->directory), "/tmp/flotilla-nodes-XXXXXX");
     assert_non_null(mkdtemp(cluster->directory));
     find_free_ports(ports, count);
     start_all(cluster, ports, adjust);
 }
 
-void local_nodes_open_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count,
-                                void (*adjust)(struct node_config *config))
+static void open_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count,
+                           const char *const *users, void (*adjust)(struct node_config *config))
 {
     static const uint16_t ports[LOCAL_NODES_MAX] = {9292, 9292, 9292};
     static const char *const names[LOCAL_NODES_MAX] = {"n1", "n2", "n3"};
-    *cluster = (struct local_nodes){.sim = sim_create(seed), .count = count, .directory = "/nodes"};
+    *cluster =
+        (struct local_nodes){.sim = sim_create(seed), .count = count, .directory = "/nodes", .users = users};
     for (unsigned i = 0; i < count; i++) {
         cluster->hosts[i] = sim_host_create(cluster->sim, names[i]);
         assert_int_equal(env_dir_create(local_nodes_env(cluster, i), cluster->directory), 0);
     }
     cluster->env = local_nodes_env(cluster, 0);
     start_all(cluster, ports, adjust);
+}
+
+void local_nodes_open(struct local_nodes *cluster, unsigned count, void (*adjust)(struct node_config *config))
+{
+    open_real(cluster, count, NULL, adjust);
+}
+
+void local_nodes_open_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count,
+                                void (*adjust)(struct node_config *config))
+{
+    open_simulated(cluster, seed, count, NULL, adjust);
+}
+
+void local_nodes_open_with_users(struct local_nodes *cluster, uint64_t seed, unsigned count,
+                                 const char *const *users, void (*adjust)(struct node_config *config))
+{
+    if (seed == 0)
+        open_real(cluster, count, users, adjust);
+    else
+        open_simulated(cluster, seed, count, users, adjust);
 }
 
 void local_nodes_kill_node(struct local_nodes *cluster, unsigned index)

@@ -10,6 +10,8 @@
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/support/native_client.h"
 
+#define LOCAL_NODES_ADMIN "admin" /* The super user of a cluster with users. */
+
 enum { LOCAL_NODES_MAX = 3 };
 
 struct local_nodes {
@@ -22,6 +24,7 @@ struct local_nodes {
     struct node_config configs[LOCAL_NODES_MAX];
     unsigned stopped;
     char directory[64];
+    const char *const *users; /* NULL unless the cluster was opened with users. */
 };
 
 /* Starts `count` nodes on free ports and waits until a controller is elected. `adjust` changes each node's
@@ -30,6 +33,11 @@ void local_nodes_open(struct local_nodes *cluster, unsigned count,
                       void (*adjust)(struct node_config *config));
 void local_nodes_open_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count,
                                 void (*adjust)(struct node_config *config));
+/* Starts nodes that enforce access control, unless `adjust` changes that. The users are LOCAL_NODES_ADMIN and
+ * those in the NULL-terminated array `users`, which must outlive the cluster. Each has the password
+ * test_password(name) for both SCRAM mechanisms. The nodes are simulated unless `seed` is 0. */
+void local_nodes_open_with_users(struct local_nodes *cluster, uint64_t seed, unsigned count,
+                                 const char *const *users, void (*adjust)(struct node_config *config));
 /* Kills a simulated node as SIGKILL would. The node's memory is leaked, so tests/CMakeLists.txt turns off
  * leak detection for tests that call this function. */
 void local_nodes_kill_node(struct local_nodes *cluster, unsigned index);
@@ -40,8 +48,12 @@ void local_nodes_close(struct local_nodes *cluster);
 int local_nodes_set_up_one(void **state);
 /* Tears down a cmocka fixture: closes the struct local_nodes in *state. */
 int local_nodes_tear_down(void **state);
-/* Connects `c` to node `index` + 1 and completes the HELLO handshake. */
+/* Connects `c` to node `index` + 1 and completes the HELLO handshake. In a cluster with users, it logs in as
+ * LOCAL_NODES_ADMIN. */
 void local_nodes_connect(const struct local_nodes *cluster, unsigned index, struct client *c);
+/* Connects `c` and logs in as `user`. Waits until the node can check credentials. */
+void local_nodes_connect_as(const struct local_nodes *cluster, unsigned index, struct client *c,
+                            const char *user);
 void local_nodes_stop_node(struct local_nodes *cluster, unsigned index, bool planned);
 void local_nodes_start_node(struct local_nodes *cluster, unsigned index);
 /* Returns the value of the unlabeled metric `name` on node `index` + 1. */

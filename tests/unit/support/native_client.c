@@ -1,6 +1,7 @@
 /* Implements the native test client: framing and the matching of responses to requests. */
 #include "tests/unit/support/native_client.h"
 #include "proto/batch.h"
+#include "tests/unit/support/sasl_client.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -213,6 +214,41 @@ void client_start(struct client *c, struct env *env, uint16_t port)
 {
     client_open(c, env, port);
     assert_int_equal(client_hello(c), 0);
+}
+
+Flotilla__AuthenticateResponse *client_authenticate(struct client *c, const char *mechanism,
+                                                    const void *token, size_t size)
+{
+    Flotilla__AuthenticateRequest request = FLOTILLA__AUTHENTICATE_REQUEST__INIT;
+    if (mechanism != NULL)
+        request.mechanism = (char *)(uintptr_t)mechanism;
+    request.token = (ProtobufCBinaryData){size, (uint8_t *)(uintptr_t)token};
+    return client_call(c, FRAME_AUTHENTICATE, &request.base, NULL, 0,
+                       &flotilla__authenticate_response__descriptor);
+}
+
+int client_login(struct client *c, const char *user, const char *password)
+{
+    struct scram_client scram;
+    scram_client_start(&scram, SCRAM_SHA_256, user);
+    Flotilla__AuthenticateResponse *m =
+        client_authenticate(c, "SCRAM-SHA-256", scram.first, strlen(scram.first));
+    if (m->status->error == 0) {
+        scram_client_receive(&scram, m->token.data, m->token.len);
+        scram_client_prove(&scram, password != NULL ? password : test_password(user));
+        flotilla__authenticate_response__free_unpacked(m, NULL);
+        m = client_authenticate(c, NULL, scram.final, strlen(scram.final));
+    }
+    int error = m->status->error;
+    if (error == 0) {
+        assert_true(m->done);
+        assert_int_equal(m->token.len, strlen(scram.server_final));
+        assert_memory_equal(m->token.data, scram.server_final, m->token.len);
+    }
+    c->lifetime_ms = m->lifetime_ms;
+    snprintf(c->message, sizeof(c->message), "%s", m->status->message);
+    flotilla__authenticate_response__free_unpacked(m, NULL);
+    return error;
 }
 
 ProtobufCBinaryData topic_id_field(const uint8_t id[16])

@@ -22,7 +22,8 @@ struct client {
     struct frame_reader input;
     struct queue received;
     uint64_t correlation;
-    char message[256]; /* Status message from the last client_call_status or client_wait_rejection. */
+    uint64_t lifetime_ms; /* From the last client_login. */
+    char message[256];    /* Status message from the last call that returns or checks an error code. */
 };
 
 void client_open(struct client *c, struct env *env, uint16_t port);
@@ -56,6 +57,13 @@ Flotilla__MetadataResponse *client_metadata(struct client *c, const char *topic,
 int client_hello(struct client *c);
 /* Connects to `port` and completes the HELLO handshake. */
 void client_start(struct client *c, struct env *env, uint16_t port);
+
+/* Sends one AUTHENTICATE request. `mechanism` is NULL after the first step. The caller frees the response. */
+Flotilla__AuthenticateResponse *client_authenticate(struct client *c, const char *mechanism,
+                                                    const void *token, size_t size);
+/* Logs in with SCRAM-SHA-256, after HELLO, and returns the error code. A NULL `password` stands for
+ * test_password(user). */
+int client_login(struct client *c, const char *user, const char *password);
 
 /* Returns a protobuf field that refers to the topic id without copying it. */
 ProtobufCBinaryData topic_id_field(const uint8_t id[16]);

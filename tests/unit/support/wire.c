@@ -29,6 +29,14 @@ void run_until(struct env *env, bool (*done)(void *data), void *data, uint64_t t
     env_timer_stop(env, &tick);
 }
 
+void run_loop_for(struct env *env, uint64_t ms)
+{
+    struct env_timer timer = {0};
+    env_timer_start(env, &timer, ms * 1000000, on_tick);
+    while (env_timer_running(&timer))
+        env_run_once(env, true);
+}
+
 void wire_wait(struct wire *w, bool (*done)(void *data), void *data)
 {
     run_until(w->env, done, data, WAIT_MS);

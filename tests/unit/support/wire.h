@@ -15,6 +15,8 @@ struct wire {
 
 /* Runs the event loop until `done(data)` returns true. Fails the test after `timeout_ms`. */
 void run_until(struct env *env, bool (*done)(void *data), void *data, uint64_t timeout_ms);
+/* Runs the event loop for `ms`. Meant for a simulated clock, on which it takes no real time. */
+void run_loop_for(struct env *env, uint64_t ms);
 /* Calls run_until with a timeout that is long enough for a busy machine. */
 void wire_wait(struct wire *w, bool (*done)(void *data), void *data);
 

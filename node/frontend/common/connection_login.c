@@ -1,0 +1,95 @@
+/* Connects a client connection to its login (service/access/login.h): passes on what TLS has established,
+ * lifts the limits of prelogin.h after a success, and closes the connection after a failure or at the end of
+ * the session. */
+#include "node/base/memory.h"
+#include "node/env/tls.h"
+#include "node/frontend/common/admission.h"
+#include "node/frontend/common/request.h"
+
+static void apply_frame_limit(struct connection *c)
+{
+    bool is_limited = prelogin_applies(&c->prelogin) && c->max_frame_size > PRELOGIN_FRAME_MAX_SIZE;
+    c->input.max_frame_size = is_limited ? PRELOGIN_FRAME_MAX_SIZE : c->max_frame_size;
+}
+
+void connection_set_max_frame_size(struct connection *c, size_t size)
+{
+    c->max_frame_size = size;
+    apply_frame_limit(c);
+}
+
+static void lift_limits(struct connection *c)
+{
+    prelogin_remove(c);
+    apply_frame_limit(c);
+}
+
+/* ---- steps ---- */
+
+static void cancel_step(struct request *r)
+{
+    request_finish(r);
+}
+
+void connection_login_step(struct connection *c, struct request *r, struct sasl_text token)
+{
+    c->login_request = r;
+    c->login_token_size = token.size;
+    if (r != NULL)
+        r->cancel = cancel_step;
+    login_step(&c->login, token);
+}
+
+static void on_step_done(struct login *login, const struct login_result *result)
+{
+    struct connection *c = container_of(login, struct connection, login);
+    struct request *r = c->login_request;
+    c->login_request = NULL;
+    c->login_token_size = 0;
+    if (result->is_done)
+        lift_limits(c);
+    /* If the connection is closing, the request is canceled with it. */
+    if (!connection_is_open(c) || (result->is_done && !admission_confirm(c, c->is_admin)))
+        return;
+    c->protocol->send_login_result(c, r, result);
+    if (result->status != 0)
+        connection_finish(c);
+    else
+        connection_resume_later(c);
+}
+
+static void on_session_ended(struct login *login, const char *reason)
+{
+    struct connection *c = container_of(login, struct connection, login);
+    /* The error must be retriable, because the client may have new credentials by now. */
+    c->protocol->send_error(c, ERR_CLOSED, reason);
+    connection_finish(c);
+}
+
+/* ---- the start of a connection ---- */
+
+void connection_login_init(struct connection *c)
+{
+    static const struct login_callbacks callbacks = {on_step_done, on_session_ended};
+    login_init(&c->login, &c->session, &callbacks);
+    if (login_is_required(&c->login))
+        prelogin_add(c);
+    connection_set_max_frame_size(c, c->input.max_frame_size);
+}
+
+void connection_login_start(struct connection *c)
+{
+    static const enum tls_name names[] = {[CERTIFICATE_SUBJECT] = TLS_NAME_SUBJECT,
+                                          [CERTIFICATE_SAN_DNS] = TLS_NAME_DNS,
+                                          [CERTIFICATE_SAN_URI] = TLS_NAME_URI,
+                                          [CERTIFICATE_SAN_EMAIL] = TLS_NAME_EMAIL};
+    struct login_channel channel = {.is_encrypted = tls_stream_is_encrypted(c->stream),
+                                    .is_loopback = env_stream_is_loopback(c->stream),
+                                    .certificate_expiry_ms = tls_stream_certificate_expiry_ms(c->stream)};
+    enum tls_name type = names[c->server->config->security.tls_client_user];
+    if (tls_stream_certificate_name(c->stream, type, 0, channel.certificate_name) != 0)
+        channel.certificate_name[0] = '\0';
+    login_set_channel(&c->login, &channel);
+    if (c->session.is_authenticated)
+        lift_limits(c);
+}

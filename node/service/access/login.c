@@ -1,0 +1,326 @@
+/* The states of a login, the delivery of results, and the lifetime of a session; see login.h. */
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/cluster/cluster.h"
+#include "node/service/access/login_internal.h"
+#include "proto/util/units.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+/* Limit on a lifetime. Timers and Kafka's clients convert it to nanoseconds, which would overflow for a
+ * certificate that is valid for centuries. */
+#define LIFETIME_MAX_MS (UINT64_C(365) * 24 * 60 * 60 * 1000)
+
+static struct service *service_of(const struct login *l)
+{
+    return l->session->service;
+}
+
+static enum access_control access_control_of(const struct login *l)
+{
+    return service_of(l)->config->security.access_control;
+}
+
+/* Returns false for the names that have a meaning in ACLs, and for names that could forge a line of text. */
+static bool may_identify_user(const char *name)
+{
+    for (const char *at = name; *at != '\0'; at++)
+        if ((unsigned char)*at < ' ' || *at == '\x7f')
+            return false;
+    return name[0] != '\0' && strcmp(name, ACL_WILDCARD) != 0 && strcmp(name, SESSION_ANONYMOUS) != 0;
+}
+
+static void free_exchange(struct login *l)
+{
+    struct login_exchange *x = l->exchange;
+    if (x == NULL)
+        return;
+    mechanism_close(x);
+    env_timer_stop(x->service->env, &x->timer);
+    if (x->token.size > 0)
+        explicit_bzero(x->token.data, x->token.size);
+    bytes_close(&x->token);
+    bytes_close(&x->response);
+    free(x);
+    l->exchange = NULL;
+}
+
+/* ---- the lifetime of a session ---- */
+
+static void end_session(struct login *l, enum session_end end)
+{
+    const char *reason = login_record_end(l, end);
+    login_close(l);
+    l->callbacks->ended(l, reason);
+}
+
+static void on_expiry(struct env_timer *timer)
+{
+    end_session(container_of(timer, struct login, expiry), SESSION_EXPIRED);
+}
+
+/* Returns true if the user that was created in this metadata version no longer exists. */
+static bool is_deleted(const struct service *s, const char *name, uint64_t created)
+{
+    const struct user_meta *user = metadata_user(cluster_metadata(s->cluster), name);
+    return user == NULL || user->created != created;
+}
+
+/* Returns the earlier of two deadlines, where 0 means none. */
+static uint64_t earlier(uint64_t a_ms, uint64_t b_ms)
+{
+    return a_ms == 0 || (b_ms != 0 && b_ms < a_ms) ? b_ms : a_ms;
+}
+
+/* Authenticates or renews the session. Returns its lifetime, or 0 if it has no limit. */
+static uint64_t start_session(struct login *l, unsigned method, const char *user, uint64_t token_deadline_ms)
+{
+    struct service *s = service_of(l);
+    uint64_t now_ms = env_now_ms(s->env), configured_ms = s->config->security.session_lifetime_ms;
+    uint64_t deadline_ms = earlier(earlier(token_deadline_ms, l->certificate_deadline_ms),
+                                   configured_ms != 0 ? now_ms + configured_ms : 0);
+    l->method = method;
+    session_set_user(l->session, user);
+    login_record(l, method, LOGIN_SUCCESS, user, NULL);
+    if (deadline_ms == 0)
+        return 0;
+    uint64_t lifetime_ms = earlier(deadline_ms > now_ms ? deadline_ms - now_ms : 1, LIFETIME_MAX_MS);
+    env_timer_start(s->env, &l->expiry, lifetime_ms * NS_PER_MS, on_expiry);
+    return lifetime_ms;
+}
+
+/* ---- the result of a step ---- */
+
+static void on_result(struct env_timer *timer)
+{
+    struct login_exchange *x = container_of(timer, struct login_exchange, timer);
+    struct login *l = x->login;
+    /* The metadata may have changed since the check, and the observer does not watch this user yet. */
+    if (x->is_proven && x->user_created != 0 && is_deleted(x->service, x->user, x->user_created)) {
+        exchange_reject(x, "the user was deleted");
+        return;
+    }
+    struct bytes response = x->response; /* It must outlive the exchange. */
+    struct login_result result = {x->status, {(const char *)response.data, response.size}, x->is_proven, 0};
+    bytes_init(&x->response);
+    if (result.status != 0) {
+        login_close(l);
+    } else if (result.is_done) {
+        result.lifetime_ms = start_session(l, x->mechanism, x->user, x->token_deadline_ms);
+        l->user_created = x->user_created;
+        l->is_final = true;
+        l->state = LOGIN_IDLE;
+        free_exchange(l);
+    } else {
+        l->state = LOGIN_EXCHANGING;
+    }
+    l->callbacks->step_done(l, &result);
+    bytes_close(&response);
+}
+
+/* Delivers the result no earlier than `delay_ms` after the step began. */
+static void complete_step(struct login_exchange *x, int status, uint64_t delay_ms)
+{
+    struct env *env = x->service->env;
+    uint64_t due_ns = x->started_ns + delay_ms * NS_PER_MS, now_ns = env_now_ns(env);
+    x->status = status;
+    env_timer_start(env, &x->timer, due_ns > now_ns ? due_ns - now_ns : 0, on_result);
+}
+
+void exchange_challenge(struct login_exchange *x)
+{
+    complete_step(x, 0, 0);
+}
+
+void exchange_accept(struct login_exchange *x)
+{
+    const struct login *l = x->login;
+    x->is_proven = true;
+    if (!may_identify_user(x->user))
+        exchange_reject(x, "the user name is reserved or invalid");
+    else if (l->is_final && strcmp(x->user, l->session->user) != 0)
+        exchange_reject(x, "a re-authentication must not change the user");
+    else
+        complete_step(x, 0, 0);
+}
+
+void exchange_reject(struct login_exchange *x, const char *reason)
+{
+    /* A name that belongs to no user may be a password that was typed into the wrong field. */
+    bool is_user = x->is_proven || metadata_user(cluster_metadata(x->service->cluster), x->user) != NULL;
+    login_record(x->login, x->mechanism, LOGIN_FAILURE, is_user ? x->user : "", reason);
+    x->is_rejected = true;
+    x->is_proven = false;
+    bytes_clear(&x->response);
+    if (x->mechanism != SASL_OAUTHBEARER) {
+        complete_step(x, ERR_AUTHENTICATION_FAILED, LOGIN_FAILURE_DELAY_MS);
+        return;
+    }
+    /* The client receives the error as a challenge, and must acknowledge it (RFC 7628, section 3.2.2). */
+    static const char challenge[] = "{\"status\":\"invalid_token\"}";
+    bytes_append(&x->response, challenge, strlen(challenge));
+    complete_step(x, 0, LOGIN_FAILURE_DELAY_MS);
+}
+
+void exchange_postpone(struct login_exchange *x, const char *reason)
+{
+    login_record(x->login, x->mechanism, LOGIN_NOT_READY, "", reason);
+    bytes_clear(&x->response);
+    complete_step(x, ERR_NOT_READY, 0);
+}
+
+/* ---- steps ---- */
+
+static void on_ready_timeout(struct env_timer *timer)
+{
+    struct login_exchange *x = container_of(timer, struct login_exchange, timer);
+    x->awaits_ready = false;
+    exchange_postpone(x, "the node has not loaded the users since it started");
+}
+
+static void run_step(struct login_exchange *x)
+{
+    struct env *env = x->service->env;
+    x->awaits_ready = false;
+    x->started_ns = env_now_ns(env);
+    env_timer_stop(env, &x->timer);
+    if (x->is_rejected)
+        complete_step(x, ERR_AUTHENTICATION_FAILED, 0);
+    else
+        mechanism_step(x);
+}
+
+void login_step(struct login *l, struct sasl_text token)
+{
+    ASSERT(l->state == LOGIN_EXCHANGING);
+    struct login_exchange *x = l->exchange;
+    l->state = LOGIN_CHECKING;
+    x->steps++;
+    if (x->token.size > 0)
+        explicit_bzero(x->token.data, x->token.size);
+    bytes_clear(&x->token);
+    /* One byte beyond the limit suffices for the mechanism to reject the token. */
+    size_t limit = x->mechanism == SASL_OAUTHBEARER ? SASL_MESSAGE_MAX : SASL_PASSWORD_MESSAGE_MAX;
+    if (token.size > 0)
+        bytes_append(&x->token, token.data, token.size <= limit ? token.size : limit + 1);
+    if (access_is_ready(x->service)) {
+        run_step(x);
+        return;
+    }
+    x->awaits_ready = true;
+    env_timer_start(x->service->env, &x->timer, LOGIN_READY_WAIT_MS * NS_PER_MS, on_ready_timeout);
+}
+
+/* A new password does not end a session, so that passwords can be rotated without downtime (decision 45). */
+static void on_access_changed(struct access_observer *observer)
+{
+    struct login *l = container_of(observer, struct login, observer);
+    if (l->user_created != 0 && is_deleted(service_of(l), l->session->user, l->user_created))
+        end_session(l, SESSION_REVOKED);
+    else if (l->exchange != NULL && l->exchange->awaits_ready && access_is_ready(service_of(l)))
+        run_step(l->exchange);
+}
+
+/* ---- starting an exchange ---- */
+
+static bool is_offered(const struct login *l, enum sasl_mechanism mechanism)
+{
+    if (access_control_of(l) == ACCESS_OFF || mechanism == SASL_MECHANISMS)
+        return false;
+    if (mechanism == SASL_OAUTHBEARER)
+        return service_of(l)->oauth != NULL && (l->is_encrypted || l->is_loopback);
+    return mechanism != SASL_PLAIN || l->is_encrypted;
+}
+
+unsigned login_mechanisms(const struct login *l, const char *names[SASL_MECHANISMS])
+{
+    unsigned count = 0;
+    for (enum sasl_mechanism mechanism = 0; mechanism < SASL_MECHANISMS; mechanism++)
+        if (is_offered(l, mechanism))
+            names[count++] = sasl_mechanism_name(mechanism);
+    return count;
+}
+
+static int reject_begin(struct login *l, enum sasl_mechanism mechanism, int error, const char *reason)
+{
+    login_record(l, mechanism, LOGIN_FAILURE, l->session->is_authenticated ? l->session->user : "", reason);
+    login_close(l);
+    return error;
+}
+
+int login_begin(struct login *l, struct sasl_text name)
+{
+    enum sasl_mechanism mechanism = sasl_mechanism_find(name);
+    if (access_control_of(l) == ACCESS_OFF)
+        return ERR_SECURITY_DISABLED;
+    if (!is_offered(l, mechanism))
+        return reject_begin(l, mechanism, ERR_UNSUPPORTED_MECHANISM,
+                            "the mechanism is unknown, requires TLS or is not configured");
+    if (l->state != LOGIN_IDLE)
+        return reject_begin(l, mechanism, ERR_PROTOCOL, "another exchange has not finished");
+    if (l->is_final && !l->session->is_authenticated)
+        return reject_begin(l, mechanism, ERR_PROTOCOL, "a login must precede all other requests");
+    if (l->is_final && l->method != mechanism)
+        return reject_begin(l, mechanism, ERR_PROTOCOL, "a re-authentication must not change the method");
+
+    struct login_exchange *x = l->exchange = memory_zalloc(sizeof(*x));
+    x->login = l;
+    x->service = service_of(l);
+    x->mechanism = mechanism;
+    queue_init(&x->password_node);
+    l->state = LOGIN_EXCHANGING;
+    if (!l->is_final)
+        access_add_observer(x->service, &l->observer);
+    return 0;
+}
+
+/* ---- sessions ---- */
+
+void login_init(struct login *l, struct session *session, const struct login_callbacks *callbacks)
+{
+    *l = (struct login){.session = session, .callbacks = callbacks, .observer.changed = on_access_changed};
+    queue_init(&l->observer.node);
+}
+
+void login_close(struct login *l)
+{
+    free_exchange(l);
+    env_timer_stop(service_of(l)->env, &l->expiry);
+    access_remove_observer(&l->observer);
+    l->is_final = false; /* Makes login_admit check the state. */
+    l->state = LOGIN_CLOSED;
+}
+
+void login_set_channel(struct login *l, const struct login_channel *channel)
+{
+    struct env *env = service_of(l)->env;
+    l->is_encrypted = channel->is_encrypted;
+    l->is_loopback = channel->is_loopback;
+    if (channel->certificate_expiry_ms == 0 || access_control_of(l) == ACCESS_OFF)
+        return;
+    /* A connection or a resumed TLS session can be older than the certificate's verification. */
+    int64_t remaining_ms = channel->certificate_expiry_ms - env_wall_ms(env);
+    l->certificate_deadline_ms = env_now_ms(env) + (remaining_ms > 0 ? (uint64_t)remaining_ms : 1);
+    if (remaining_ms > 0 && may_identify_user(channel->certificate_name))
+        (void)start_session(l, LOGIN_CERTIFICATE, channel->certificate_name, 0);
+    else
+        l->has_unusable_certificate = true; /* This is no failure yet, because the client may use SASL. */
+}
+
+bool login_is_required(const struct login *l)
+{
+    return access_control_of(l) == ACCESS_ENFORCE && !l->session->is_authenticated;
+}
+
+int login_admit_first(struct login *l)
+{
+    if (l->state != LOGIN_IDLE)
+        return ERR_LOGIN_REQUIRED;
+    if (l->has_unusable_certificate)
+        login_record(l, LOGIN_CERTIFICATE, LOGIN_FAILURE, "",
+                     "the certificate has expired, or the name that tls-client-user selects is missing, "
+                     "reserved or invalid");
+    l->has_unusable_certificate = false;
+    l->is_final = !login_is_required(l);
+    return l->is_final ? 0 : ERR_LOGIN_REQUIRED;
+}

@@ -1,0 +1,85 @@
+/* The state of a SASL exchange, and the functions that login.c and the mechanisms (login_mechanisms.c) share.
+ */
+#ifndef SERVICE_ACCESS_LOGIN_INTERNAL_H
+#define SERVICE_ACCESS_LOGIN_INTERNAL_H
+
+#include "node/security/oauth.h"
+#include "node/security/scram_server.h"
+#include "node/service/access/login.h"
+
+/* The methods of login continue enum sasl_mechanism. */
+enum { LOGIN_UNKNOWN_MECHANISM = SASL_MECHANISMS, LOGIN_CERTIFICATE, LOGIN_METHODS };
+enum login_outcome { LOGIN_SUCCESS, LOGIN_FAILURE, LOGIN_NOT_READY, LOGIN_OUTCOMES };
+enum session_end { SESSION_EXPIRED, SESSION_REVOKED, SESSION_ENDS };
+
+/* The state that all logins of a node share. */
+struct logins {
+    /* PLAIN runs PBKDF2 on a worker thread. Only one such job exists at a time, so that a flood of logins
+     * cannot take the threads and the CPU time that disk syncs and the event loop need. */
+    struct password_job *job;
+    struct queue password_queue; /* Exchanges that wait for the job, oldest first. */
+
+    struct log_limit failure_log;
+    uint64_t outcomes[LOGIN_METHODS][LOGIN_OUTCOMES];
+    uint64_t ends[SESSION_ENDS];
+    struct metric outcome_metrics[LOGIN_METHODS][LOGIN_OUTCOMES];
+    struct metric end_metrics[SESSION_ENDS];
+};
+
+struct login_exchange {
+    struct login *login;
+    struct service *service;
+    enum sasl_mechanism mechanism;
+    unsigned steps; /* Number of tokens received, including the current one. */
+
+    /* The current step. */
+    struct bytes token, response;
+    uint64_t started_ns;
+    bool awaits_ready;
+    bool is_rejected; /* True once a failure has been recorded. The exchange can then only fail. */
+    int status;
+    struct env_timer timer; /* Ends the wait for access_is_ready, or delivers the result. */
+
+    /* The identity that the client claims. It is proven once `is_proven` is true. */
+    char user[SASL_NAME_SIZE];
+    bool is_proven;
+    uint64_t user_created;      /* See struct login. It is 0 if the user has no verifier. */
+    uint64_t token_deadline_ms; /* In env_now_ms; 0 if there is no bearer token. */
+
+    /* Private to the mechanisms. */
+    struct scram_verifier verifier;
+    struct scram_server scram;
+    struct queue password_node;
+    struct oauth_check oauth;
+};
+
+/* ---- login_mechanisms.c ---- */
+
+/* Checks `x->token`, and calls exactly one of the four functions below, now or later. */
+void mechanism_step(struct login_exchange *x);
+/* Cancels the check in progress, if any, and frees the mechanism's state. */
+void mechanism_close(struct login_exchange *x);
+/* Detaches the running password job, which then frees itself. */
+void mechanism_abandon_job(struct logins *logins);
+
+/* ---- login.c ---- */
+
+/* Sends `x->response` to the client and waits for its next token. */
+void exchange_challenge(struct login_exchange *x);
+/* Logs the session in as `x->user`. */
+void exchange_accept(struct login_exchange *x);
+/* Records the failure and reports it to the client after a delay. `reason` is a static string. */
+void exchange_reject(struct login_exchange *x, const char *reason);
+/* Ends the exchange with ERR_NOT_READY. */
+void exchange_postpone(struct login_exchange *x, const char *reason);
+
+/* ---- login_log.c ---- */
+
+/* Records the outcome of a login in the metrics and the audit log, and a failure also in the node's log.
+ * `user` is "" if it is unknown, and `reason` is NULL after a success. */
+void login_record(const struct login *l, unsigned method, enum login_outcome outcome, const char *user,
+                  const char *reason);
+/* Records the end of a session, and returns the reason as a text for the client. */
+const char *login_record_end(const struct login *l, enum session_end end);
+
+#endif

@@ -1,0 +1,80 @@
+/* The node-wide state of logins, and their metrics, audit events and log lines. */
+#include "node/base/memory.h"
+#include "node/service/access/login_internal.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+static const char *method_name(unsigned method)
+{
+    if (method < SASL_MECHANISMS)
+        return sasl_mechanism_name(method);
+    return method == LOGIN_CERTIFICATE ? "certificate" : "unknown";
+}
+
+void logins_open(struct service *s)
+{
+    static const char *const outcomes[LOGIN_OUTCOMES] = {"success", "failure", "not_ready"};
+    static const char *const ends[SESSION_ENDS] = {"reason=\"expired\"", "reason=\"user_deleted\""};
+    struct logins *logins = s->logins = memory_zalloc(sizeof(*logins));
+    queue_init(&logins->password_queue);
+    for (unsigned method = 0; method < LOGIN_METHODS; method++) {
+        for (unsigned outcome = 0; outcome < LOGIN_OUTCOMES; outcome++) {
+            char labels[64];
+            snprintf(labels, sizeof(labels), "method=\"%s\",result=\"%s\"", method_name(method),
+                     outcomes[outcome]);
+            metrics_add_counter(s->metrics, &logins->outcome_metrics[method][outcome],
+                                "flotilla_logins_total",
+                                "Logins and re-authentications of clients, by method and result.", labels,
+                                &logins->outcomes[method][outcome]);
+        }
+    }
+    for (unsigned end = 0; end < SESSION_ENDS; end++)
+        metrics_add_counter(s->metrics, &logins->end_metrics[end], "flotilla_sessions_ended_total",
+                            "Connections closed because their session expired or their user was deleted.",
+                            ends[end], &logins->ends[end]);
+}
+
+void logins_close(struct service *s)
+{
+    struct logins *logins = s->logins;
+    mechanism_abandon_job(logins);
+    for (unsigned method = 0; method < LOGIN_METHODS; method++)
+        for (unsigned outcome = 0; outcome < LOGIN_OUTCOMES; outcome++)
+            metrics_remove(&logins->outcome_metrics[method][outcome]);
+    for (unsigned end = 0; end < SESSION_ENDS; end++)
+        metrics_remove(&logins->end_metrics[end]);
+    free(logins);
+    s->logins = NULL;
+}
+
+void login_record(const struct login *l, unsigned method, enum login_outcome outcome, const char *user,
+                  const char *reason)
+{
+    const struct session *session = l->session;
+    struct service *s = session->service;
+    char quoted[2 * SASL_NAME_SIZE];
+    s->logins->outcomes[method][outcome]++;
+    access_audit(session, (struct audit_event){.kind = AUDIT_LOGIN,
+                                               .user = user,
+                                               .operation = method_name(method),
+                                               .allowed = outcome == LOGIN_SUCCESS,
+                                               .detail = reason});
+    if (outcome == LOGIN_FAILURE)
+        LOG_LIMITED(&s->logins->failure_log, env_now_ms(s->env), session->peer, s->logger, LOG_WARN,
+                    "a login failed", "peer=%s listener=%s method=%s user=%s reason=\"%s\"", session->peer,
+                    session->listener, method_name(method), logger_quote(quoted, sizeof(quoted), user),
+                    reason);
+    else if (outcome == LOGIN_NOT_READY)
+        LOG_LIMITED(&s->logins->failure_log, env_now_ms(s->env), session->peer, s->logger, LOG_INFO,
+                    "a client must repeat its login", "peer=%s listener=%s method=%s reason=\"%s\"",
+                    session->peer, session->listener, method_name(method), reason);
+}
+
+const char *login_record_end(const struct login *l, enum session_end end)
+{
+    const char *reason = end == SESSION_EXPIRED ? "the session has expired" : "the user was deleted";
+    l->session->service->logins->ends[end]++;
+    access_audit(l->session,
+                 (struct audit_event){.kind = AUDIT_LOGIN, .operation = "end-session", .detail = reason});
+    return reason;
+}

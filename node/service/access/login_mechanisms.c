@@ -1,0 +1,212 @@
+/* The steps of SCRAM, PLAIN and OAUTHBEARER. Each ends by calling one of the exchange_* functions. */
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/cluster/cluster.h"
+#include "node/service/access/login_internal.h"
+#include <stdlib.h>
+
+static struct sasl_text token_of(const struct login_exchange *x)
+{
+    return (struct sasl_text){(const char *)x->token.data, x->token.size};
+}
+
+/* ---- passwords ---- */
+
+/* Returns the user's verifier for the exchange's mechanism, or NULL. PLAIN works with either verifier. */
+static const struct scram_verifier *find_verifier(const struct login_exchange *x, uint64_t *created)
+{
+    const struct user_meta *user = metadata_user(cluster_metadata(x->service->cluster), x->user);
+    *created = 0;
+    if (user == NULL)
+        return NULL;
+    const struct scram_verifier *verifier = &user->verifiers[SCRAM_SHA_256 - 1];
+    if (x->mechanism == SASL_SCRAM_SHA_512 || (x->mechanism == SASL_PLAIN && verifier->mechanism == 0))
+        verifier = &user->verifiers[SCRAM_SHA_512 - 1];
+    if (verifier->mechanism == 0)
+        return NULL;
+    *created = user->created;
+    return verifier;
+}
+
+/* Copies the user's verifier into the exchange, or invents one. Both cases do the same work. */
+static void load_verifier(struct login_exchange *x)
+{
+    static const uint8_t no_secret[SALT_SECRET_SIZE]; /* Without any user, there is nothing to hide. */
+    const uint8_t *secret = metadata_salt_secret(cluster_metadata(x->service->cluster));
+    scram_invent_verifier(x->mechanism == SASL_SCRAM_SHA_512 ? SCRAM_SHA_512 : SCRAM_SHA_256, x->user,
+                          secret != NULL ? secret : no_secret, SALT_SECRET_SIZE, &x->verifier);
+    const struct scram_verifier *verifier = find_verifier(x, &x->user_created);
+    if (verifier != NULL)
+        x->verifier = *verifier;
+}
+
+/* Ends an exchange whose check against `x->verifier` has failed for `reason`, or has succeeded if that is
+ * NULL. If the verifier has been replaced meanwhile, neither result is valid: an old password must not
+ * succeed, and the new one must not fail. */
+static void conclude_password_check(struct login_exchange *x, const char *reason)
+{
+    uint64_t created;
+    const struct scram_verifier *current = find_verifier(x, &created);
+    if (current == NULL) {
+        exchange_reject(x, "the user does not exist or has no password for this mechanism");
+    } else if (created != x->user_created ||
+               memcmp(current->stored_key, x->verifier.stored_key, scram_key_size(current->mechanism)) != 0) {
+        exchange_postpone(x, "the password changed during the exchange");
+    } else if (reason != NULL) {
+        exchange_reject(x, reason);
+    } else {
+        exchange_accept(x);
+    }
+}
+
+/* ---- SCRAM ---- */
+
+static void scram_first_step(struct login_exchange *x)
+{
+    struct sasl_scram_first first;
+    uint8_t random[SCRAM_SERVER_NONCE_SIZE];
+    const char *reason = sasl_parse_scram_first(token_of(x), &first);
+    strcpy(x->user, first.user);
+    if (reason != NULL) {
+        exchange_reject(x, reason);
+        return;
+    }
+    load_verifier(x);
+    env_random_bytes(x->service->env, random, sizeof(random));
+    scram_server_start(&x->scram, &first, &x->verifier, random, &x->response);
+    exchange_challenge(x);
+}
+
+static void scram_final_step(struct login_exchange *x)
+{
+    conclude_password_check(x, scram_server_finish(&x->scram, &x->verifier, token_of(x), &x->response));
+}
+
+/* ---- PLAIN ---- */
+
+/* A job owns copies of its input, because it can outlive both the exchange and the service. */
+struct password_job {
+    struct env_work work;
+    struct logins *logins;           /* NULL once the service has closed. */
+    struct login_exchange *exchange; /* NULL once the exchange has closed. */
+    struct scram_verifier verifier;
+    char password[SCRAM_PASSWORD_MAX];
+    size_t password_size;
+    bool matches;
+};
+
+static void start_next_job(struct logins *logins);
+
+static void check_password(struct env_work *work)
+{
+    struct password_job *job = container_of(work, struct password_job, work);
+    job->matches = scram_password_matches(&job->verifier, job->password, job->password_size);
+    explicit_bzero(job->password, sizeof(job->password));
+}
+
+static void on_password_checked(struct env_work *work)
+{
+    struct password_job *job = container_of(work, struct password_job, work);
+    if (job->exchange != NULL)
+        conclude_password_check(job->exchange, job->matches ? NULL : "wrong password");
+    if (job->logins != NULL) {
+        job->logins->job = NULL;
+        start_next_job(job->logins);
+    }
+    free(job);
+}
+
+static void start_next_job(struct logins *logins)
+{
+    if (logins->job != NULL || queue_empty(&logins->password_queue))
+        return;
+    struct login_exchange *x =
+        QUEUE_ENTRY(queue_first(&logins->password_queue), struct login_exchange, password_node);
+    struct sasl_plain plain;
+    const char *reason = sasl_parse_plain(token_of(x), &plain);
+    ASSERT(reason == NULL); /* plain_step has accepted this token. */
+    queue_remove(&x->password_node);
+    load_verifier(x);
+    /* The failure delay starts now. It would otherwise pass in the queue, and expose the job's duration. */
+    x->started_ns = env_now_ns(x->service->env);
+
+    struct password_job *job = logins->job = memory_alloc(sizeof(*job));
+    *job = (struct password_job){
+        .logins = logins, .exchange = x, .verifier = x->verifier, .password_size = plain.password.size};
+    memcpy(job->password, plain.password.data, plain.password.size);
+    env_work(x->service->env, &job->work, check_password, on_password_checked);
+}
+
+static void plain_step(struct login_exchange *x)
+{
+    struct sasl_plain plain;
+    const char *reason = sasl_parse_plain(token_of(x), &plain);
+    strcpy(x->user, plain.user);
+    if (reason != NULL) {
+        exchange_reject(x, reason);
+        return;
+    }
+    queue_push(&x->service->logins->password_queue, &x->password_node);
+    start_next_job(x->service->logins);
+}
+
+void mechanism_abandon_job(struct logins *logins)
+{
+    ASSERT(queue_empty(&logins->password_queue));
+    if (logins->job != NULL)
+        logins->job->logins = NULL;
+}
+
+/* ---- OAUTHBEARER ---- */
+
+static void on_token_checked(struct oauth_check *check, int status)
+{
+    struct login_exchange *x = container_of(check, struct login_exchange, oauth);
+    if (status == ERR_NOT_READY) {
+        exchange_postpone(x, "the node has not received the issuer's keys");
+    } else if (status != 0) {
+        exchange_reject(x, check->reason);
+    } else if (x->user[0] != '\0' && strcmp(x->user, check->user) != 0) {
+        exchange_reject(x, "the authorization id is not the user");
+    } else {
+        strcpy(x->user, check->user);
+        x->token_deadline_ms = env_now_ms(x->service->env) + check->lifetime_ms;
+        exchange_accept(x);
+    }
+}
+
+static void bearer_step(struct login_exchange *x)
+{
+    struct sasl_bearer bearer;
+    const char *reason = sasl_parse_bearer(token_of(x), &bearer);
+    if (reason != NULL) {
+        exchange_reject(x, reason);
+        return;
+    }
+    strcpy(x->user, bearer.authorization_id);
+    oauth_check_token(x->service->oauth, &x->oauth, bearer.token.data, bearer.token.size, on_token_checked);
+}
+
+/* ---- all mechanisms ---- */
+
+void mechanism_step(struct login_exchange *x)
+{
+    if (x->mechanism == SASL_OAUTHBEARER)
+        bearer_step(x);
+    else if (x->mechanism == SASL_PLAIN)
+        plain_step(x);
+    else if (x->steps == 1)
+        scram_first_step(x);
+    else
+        scram_final_step(x);
+}
+
+void mechanism_close(struct login_exchange *x)
+{
+    struct password_job *job = x->service->logins->job;
+    if (job != NULL && job->exchange == x)
+        job->exchange = NULL;
+    queue_remove(&x->password_node);
+    oauth_check_cancel(&x->oauth);
+    scram_server_close(&x->scram);
+}

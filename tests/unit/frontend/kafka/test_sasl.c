@@ -1,0 +1,360 @@
+/* Tests SaslHandshake, SaslAuthenticate and re-authentication on a simulated node. The mechanisms and the
+ * lifetime of sessions, which all protocols share, are tested in tests/unit/service/test_login.c. */
+#include "proto/kafka/errors.h"
+#include "tests/unit/support/kafka_client.h"
+#include "tests/unit/support/local_nodes.h"
+#include "tests/unit/support/sasl_client.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { LIFETIME_MS = 60000 };
+
+struct fixture {
+    struct local_nodes cluster;
+    struct kafka_client client;
+};
+
+static void connect_client(struct fixture *f)
+{
+    kafka_client_open(&f->client, f->cluster.env, node_kafka_port(f->cluster.nodes[0]));
+}
+
+static void reconnect(struct fixture *f)
+{
+    kafka_client_close(&f->client);
+    connect_client(f);
+}
+
+static int set_up(void **state, unsigned nodes, void (*adjust)(struct node_config *config))
+{
+    static const char *const users[] = {"alice", NULL};
+    static struct fixture f;
+    local_nodes_open_with_users(&f.cluster, 1, nodes, users, adjust);
+    connect_client(&f);
+    *state = &f;
+    return 0;
+}
+
+static void limit_lifetime(struct node_config *config)
+{
+    config->security.session_lifetime_ms = LIFETIME_MS;
+}
+
+static void make_permissive(struct node_config *config)
+{
+    config->security.access_control = ACCESS_PERMISSIVE;
+}
+
+static int set_up_enforcing(void **state)
+{
+    return set_up(state, 1, limit_lifetime);
+}
+
+static int set_up_three(void **state)
+{
+    return set_up(state, 3, NULL);
+}
+
+static int set_up_permissive(void **state)
+{
+    return set_up(state, 1, make_permissive);
+}
+
+static int set_up_open(void **state)
+{
+    static struct fixture f;
+    local_nodes_open_simulated(&f.cluster, 1, 1, NULL);
+    connect_client(&f);
+    *state = &f;
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    struct fixture *f = *state;
+    kafka_client_close(&f->client);
+    local_nodes_close(&f->cluster);
+    return 0;
+}
+
+static void assert_is_served(struct kafka_client *c)
+{
+    struct kafka_metadata_response response;
+    kafka_client_call(c, KAFKA_API_METADATA, 9, &kafka_metadata_request_default, &response);
+    assert_int_equal(response.brokers.count, 1);
+}
+
+static void assert_closes_without_response(struct kafka_client *c)
+{
+    uint64_t start_ms = env_now_ms(c->wire.env);
+    kafka_client_wait_end(c);
+    assert_int_equal(c->input.size, 0);
+    assert_in_range(env_now_ms(c->wire.env) - start_ms, 0, 5000); /* The login deadline is not the cause. */
+}
+
+/* ---- the first login ---- */
+
+static void test_login_admits_requests(void **state)
+{
+    struct fixture *f = *state;
+    struct kafka_api_versions_response versions;
+    kafka_client_call(&f->client, KAFKA_API_API_VERSIONS, 0, &kafka_api_versions_request_default, &versions);
+    assert_int_equal(versions.error_code, KAFKA_ERR_NONE);
+    assert_int_equal(kafka_client_login(&f->client, "alice", NULL), KAFKA_ERR_NONE);
+    assert_int_equal(f->client.lifetime_ms, LIFETIME_MS);
+    assert_is_served(&f->client);
+}
+
+static void test_wrong_password_fails_and_closes(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(kafka_client_login(&f->client, "alice", "wrong"), KAFKA_ERR_SASL_AUTHENTICATION_FAILED);
+    assert_closes_without_response(&f->client);
+}
+
+static void test_request_behind_failed_login_is_not_served(void **state)
+{
+    struct fixture *f = *state;
+    const struct kafka_sasl_authenticate_request request = {{(const unsigned char *)"junk", 4}};
+    struct kafka_sasl_authenticate_response response;
+    assert_int_equal(kafka_client_handshake(&f->client, 1, "SCRAM-SHA-256"), KAFKA_ERR_NONE);
+    int32_t correlation = kafka_client_send(&f->client, KAFKA_API_SASL_AUTHENTICATE, 0, &request);
+    kafka_client_send(&f->client, KAFKA_API_METADATA, 9, &kafka_metadata_request_default);
+    kafka_client_wait(&f->client, correlation, KAFKA_API_SASL_AUTHENTICATE, 0, &response);
+    assert_int_equal(response.error_code, KAFKA_ERR_SASL_AUTHENTICATION_FAILED);
+    assert_closes_without_response(&f->client);
+}
+
+static void test_handshake_lists_mechanisms_when_one_is_unavailable(void **state)
+{
+    struct fixture *f = *state;
+    static const char *const unavailable[] = {"PLAIN", "OAUTHBEARER", "GSSAPI", "scram-sha-256", ""};
+    for (size_t i = 0; i < sizeof(unavailable) / sizeof(unavailable[0]); i++) {
+        struct kafka_sasl_handshake_request request = {kafka_string_of(unavailable[i])};
+        struct kafka_sasl_handshake_response response;
+        kafka_client_call(&f->client, KAFKA_API_SASL_HANDSHAKE, 1, &request, &response);
+        assert_int_equal(response.error_code, KAFKA_ERR_UNSUPPORTED_SASL_MECHANISM);
+        assert_int_equal(response.mechanisms.count, 2);
+        assert_kafka_string(response.mechanisms.items[0], "SCRAM-SHA-256");
+        assert_kafka_string(response.mechanisms.items[1], "SCRAM-SHA-512");
+        assert_closes_without_response(&f->client);
+        reconnect(f);
+    }
+}
+
+static void test_requests_out_of_order_fail(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(kafka_client_authenticate(&f->client, "", 0).error_code, KAFKA_ERR_ILLEGAL_SASL_STATE);
+    assert_closes_without_response(&f->client);
+
+    reconnect(f);
+    assert_int_equal(kafka_client_handshake(&f->client, 1, "SCRAM-SHA-256"), KAFKA_ERR_NONE);
+    assert_int_equal(kafka_client_handshake(&f->client, 1, "SCRAM-SHA-256"), KAFKA_ERR_ILLEGAL_SASL_STATE);
+    assert_closes_without_response(&f->client);
+}
+
+static void test_request_during_first_exchange_closes(void **state)
+{
+    struct fixture *f = *state;
+    struct scram_client scram;
+    scram_client_start(&scram, SCRAM_SHA_256, LOCAL_NODES_ADMIN);
+    assert_int_equal(kafka_client_handshake(&f->client, 1, "SCRAM-SHA-256"), KAFKA_ERR_NONE);
+    assert_int_equal(kafka_client_authenticate(&f->client, scram.first, strlen(scram.first)).error_code, 0);
+    kafka_client_send(&f->client, KAFKA_API_METADATA, 9, &kafka_metadata_request_default);
+    assert_closes_without_response(&f->client);
+}
+
+/* ---- bare tokens ---- */
+
+static void send_bare(struct kafka_client *c, const char *token)
+{
+    unsigned char length[4];
+    store_be32(length, (uint32_t)strlen(token));
+    kafka_client_send_bytes(c, length, sizeof(length));
+    kafka_client_send_bytes(c, token, strlen(token));
+}
+
+static void start_bare_exchange(struct kafka_client *c, struct scram_client *scram)
+{
+    assert_int_equal(kafka_client_handshake(c, 0, "SCRAM-SHA-512"), KAFKA_ERR_NONE);
+    scram_client_start(scram, SCRAM_SHA_512, "alice");
+    send_bare(c, scram->first);
+    kafka_client_wait_frame(c);
+    scram_client_receive(scram, c->frame.data, c->frame.size);
+}
+
+static void test_bare_tokens_log_in(void **state)
+{
+    struct fixture *f = *state;
+    struct scram_client scram;
+    start_bare_exchange(&f->client, &scram);
+    scram_client_prove(&scram, test_password("alice"));
+    send_bare(&f->client, scram.final);
+    kafka_client_wait_frame(&f->client);
+    assert_int_equal(f->client.frame.size, strlen(scram.server_final));
+    assert_memory_equal(f->client.frame.data, scram.server_final, f->client.frame.size);
+    assert_is_served(&f->client);
+}
+
+static void test_short_bare_token_closes(void **state)
+{
+    struct fixture *f = *state;
+    struct scram_client scram;
+    start_bare_exchange(&f->client, &scram);
+    send_bare(&f->client, "x");
+    assert_closes_without_response(&f->client);
+}
+
+/* ---- re-authentication ---- */
+
+/* Lesson: a session stayed usable after its credential had expired, because only a request checked that. */
+static void test_idle_session_closes_at_expiry_unless_renewed(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(kafka_client_login(&f->client, "alice", NULL), KAFKA_ERR_NONE);
+    run_loop_for(f->cluster.env, LIFETIME_MS - 5000);
+    assert_int_equal(kafka_client_login(&f->client, "alice", NULL), KAFKA_ERR_NONE);
+    assert_int_equal(f->client.lifetime_ms, LIFETIME_MS);
+    run_loop_for(f->cluster.env, LIFETIME_MS - 1000);
+    assert_is_served(&f->client);
+    assert_closes_without_response(&f->client);
+    assert_int_equal(local_nodes_metric(&f->cluster, 0, "flotilla_sessions_ended_total{reason=\"expired\"}"),
+                     1);
+}
+
+/* Java sends the handshake behind its requests in flight, and other clients continue to send requests. */
+static void test_requests_are_served_during_renewal(void **state)
+{
+    struct fixture *f = *state;
+    struct kafka_client *c = &f->client;
+    const struct kafka_sasl_handshake_request handshake = {kafka_string_of("SCRAM-SHA-256")};
+    struct kafka_sasl_handshake_response handshake_response;
+    struct kafka_produce_response produce_response;
+    struct scram_client scram;
+    struct bytes batch = {0};
+    assert_int_equal(kafka_client_login(c, LOCAL_NODES_ADMIN, NULL), KAFKA_ERR_NONE);
+    kafka_client_ensure_topic(c, "orders");
+
+    make_batch(&batch, "value", 1, 0);
+    int32_t produce_id = kafka_client_send_batch(c, 9, "orders", &batch, -1);
+    int32_t handshake_id = kafka_client_send(c, KAFKA_API_SASL_HANDSHAKE, 1, &handshake);
+    bytes_close(&batch);
+    kafka_client_wait(c, produce_id, KAFKA_API_PRODUCE, 9, &produce_response);
+    kafka_client_wait(c, handshake_id, KAFKA_API_SASL_HANDSHAKE, 1, &handshake_response);
+    assert_int_equal(handshake_response.error_code, KAFKA_ERR_NONE);
+    assert_is_served(c);
+
+    scram_client_start(&scram, SCRAM_SHA_256, LOCAL_NODES_ADMIN);
+    struct kafka_sasl_authenticate_response m =
+        kafka_client_authenticate(c, scram.first, strlen(scram.first));
+    scram_client_receive(&scram, m.auth_bytes.data, (size_t)m.auth_bytes.size);
+    assert_is_served(c);
+    scram_client_prove(&scram, test_password(LOCAL_NODES_ADMIN));
+    assert_int_equal(kafka_client_authenticate(c, scram.final, strlen(scram.final)).error_code,
+                     KAFKA_ERR_NONE);
+    assert_is_served(c);
+}
+
+static void test_renewal_fails_with_another_user_or_mechanism(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(kafka_client_login(&f->client, "alice", NULL), KAFKA_ERR_NONE);
+    assert_int_equal(kafka_client_login(&f->client, LOCAL_NODES_ADMIN, NULL),
+                     KAFKA_ERR_SASL_AUTHENTICATION_FAILED);
+    assert_closes_without_response(&f->client);
+
+    reconnect(f);
+    assert_int_equal(kafka_client_login(&f->client, "alice", NULL), KAFKA_ERR_NONE);
+    assert_int_equal(kafka_client_handshake(&f->client, 1, "SCRAM-SHA-512"), KAFKA_ERR_ILLEGAL_SASL_STATE);
+    assert_closes_without_response(&f->client);
+}
+
+/* ---- a node that is starting ---- */
+
+static void send_first_token(struct fixture *f)
+{
+    struct scram_client scram;
+    scram_client_start(&scram, SCRAM_SHA_256, "alice");
+    const struct kafka_sasl_authenticate_request request = {
+        {(const unsigned char *)scram.first, (int32_t)strlen(scram.first)}};
+    assert_int_equal(kafka_client_handshake(&f->client, 1, "SCRAM-SHA-256"), KAFKA_ERR_NONE);
+    kafka_client_send(&f->client, KAFKA_API_SASL_AUTHENTICATE, 2, &request);
+}
+
+static void test_restarted_node_closes_without_error_until_it_has_the_users(void **state)
+{
+    struct fixture *f = *state;
+    struct client admin;
+    for (unsigned i = 0; i < 3; i++)
+        local_nodes_stop_node(&f->cluster, i, false);
+    local_nodes_start_node(&f->cluster, 0);
+    reconnect(f);
+    send_first_token(f);
+    assert_closes_without_response(&f->client);
+
+    local_nodes_start_node(&f->cluster, 1);
+    local_nodes_connect(&f->cluster, 0, &admin);
+    client_close(&admin);
+    reconnect(f);
+    assert_int_equal(kafka_client_login(&f->client, "alice", NULL), KAFKA_ERR_NONE);
+}
+
+static void test_login_waits_for_node_that_is_about_to_be_ready(void **state)
+{
+    struct fixture *f = *state;
+    local_nodes_stop_node(&f->cluster, 0, false);
+    local_nodes_start_node(&f->cluster, 0);
+    reconnect(f);
+    assert_int_equal(kafka_client_login(&f->client, "alice", NULL), KAFKA_ERR_NONE);
+}
+
+/* ---- other modes ---- */
+
+static void test_permissive_node_serves_anonymous_clients_and_checks_logins(void **state)
+{
+    struct fixture *f = *state;
+    assert_is_served(&f->client);
+    assert_int_equal(kafka_client_login(&f->client, "alice", NULL), KAFKA_ERR_ILLEGAL_SASL_STATE);
+    reconnect(f);
+    assert_int_equal(kafka_client_login(&f->client, "alice", "wrong"), KAFKA_ERR_SASL_AUTHENTICATION_FAILED);
+    assert_closes_without_response(&f->client);
+    reconnect(f);
+    assert_int_equal(kafka_client_login(&f->client, "alice", NULL), KAFKA_ERR_NONE);
+    assert_int_equal(f->client.lifetime_ms, 0);
+    assert_is_served(&f->client);
+}
+
+static void test_open_node_reports_illegal_state_and_continues(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(kafka_client_handshake(&f->client, 1, "SCRAM-SHA-256"), KAFKA_ERR_ILLEGAL_SASL_STATE);
+    assert_int_equal(kafka_client_authenticate(&f->client, "", 0).error_code, KAFKA_ERR_ILLEGAL_SASL_STATE);
+    assert_is_served(&f->client);
+}
+
+#define TEST(name, set_up) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_login_admits_requests, set_up_enforcing),
+        TEST(test_wrong_password_fails_and_closes, set_up_enforcing),
+        TEST(test_request_behind_failed_login_is_not_served, set_up_permissive),
+        TEST(test_handshake_lists_mechanisms_when_one_is_unavailable, set_up_enforcing),
+        TEST(test_requests_out_of_order_fail, set_up_enforcing),
+        TEST(test_request_during_first_exchange_closes, set_up_enforcing),
+        TEST(test_bare_tokens_log_in, set_up_enforcing),
+        TEST(test_short_bare_token_closes, set_up_enforcing),
+        TEST(test_idle_session_closes_at_expiry_unless_renewed, set_up_enforcing),
+        TEST(test_requests_are_served_during_renewal, set_up_enforcing),
+        TEST(test_renewal_fails_with_another_user_or_mechanism, set_up_enforcing),
+        TEST(test_restarted_node_closes_without_error_until_it_has_the_users, set_up_three),
+        TEST(test_login_waits_for_node_that_is_about_to_be_ready, set_up_three),
+        TEST(test_permissive_node_serves_anonymous_clients_and_checks_logins, set_up_permissive),
+        TEST(test_open_node_reports_illegal_state_and_continues, set_up_open),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
