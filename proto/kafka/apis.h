@@ -32,6 +32,9 @@ enum { KAFKA_NEVER = INT8_MAX }; /* A version number greater than every real ver
     X(DELETE_RECORDS, delete_records, "DeleteRecords", 21, 0, 2, 2)                                          \
     X(INIT_PRODUCER_ID, init_producer_id, "InitProducerId", 22, 0, 4, 2)                                     \
     X(OFFSET_FOR_LEADER_EPOCH, offset_for_leader_epoch, "OffsetForLeaderEpoch", 23, 2, 4, 4)                 \
+    X(DESCRIBE_ACLS, describe_acls, "DescribeAcls", 29, 1, 3, 2)                                             \
+    X(CREATE_ACLS, create_acls, "CreateAcls", 30, 1, 3, 2)                                                   \
+    X(DELETE_ACLS, delete_acls, "DeleteAcls", 31, 1, 3, 2)                                                   \
     X(DESCRIBE_CONFIGS, describe_configs, "DescribeConfigs", 32, 1, 4, 4)                                    \
     X(ALTER_CONFIGS, alter_configs, "AlterConfigs", 33, 0, 2, 2)                                             \
     X(DESCRIBE_LOG_DIRS, describe_log_dirs, "DescribeLogDirs", 35, 1, 4, 2)                                  \
@@ -41,6 +44,10 @@ enum { KAFKA_NEVER = INT8_MAX }; /* A version number greater than every real ver
     X(ELECT_LEADERS, elect_leaders, "ElectLeaders", 43, 0, 2, 2)                                             \
     X(INCREMENTAL_ALTER_CONFIGS, incremental_alter_configs, "IncrementalAlterConfigs", 44, 0, 1, 1)          \
     X(OFFSET_DELETE, offset_delete, "OffsetDelete", 47, 0, 0, KAFKA_NEVER)                                   \
+    X(DESCRIBE_CLIENT_QUOTAS, describe_client_quotas, "DescribeClientQuotas", 48, 0, 1, 1)                   \
+    X(ALTER_CLIENT_QUOTAS, alter_client_quotas, "AlterClientQuotas", 49, 0, 1, 1)                            \
+    X(DESCRIBE_USERS, describe_users, "DescribeUserScramCredentials", 50, 0, 0, 0)                           \
+    X(ALTER_USERS, alter_users, "AlterUserScramCredentials", 51, 0, 0, 0)                                    \
     X(DESCRIBE_CLUSTER, describe_cluster, "DescribeCluster", 60, 0, 2, 0)                                    \
     X(DESCRIBE_TOPIC_PARTITIONS, describe_topic_partitions, "DescribeTopicPartitions", 75, 0, 0, 0)
 

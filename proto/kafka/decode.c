@@ -87,9 +87,11 @@ static void decode_value(struct decoder *d, enum kafka_kind kind, bool nullable,
     case KAFKA_KIND_INT32:
         *(int32_t *)out = (int32_t)reader_u32(&d->in);
         break;
-    case KAFKA_KIND_INT64:
-        *(int64_t *)out = (int64_t)reader_u64(&d->in);
+    case KAFKA_KIND_INT64: {
+        uint64_t bits = reader_u64(&d->in);
+        memcpy(out, &bits, sizeof(bits)); /* The member may be a double. */
         break;
+    }
     case KAFKA_KIND_UUID: {
         const unsigned char *id = reader_bytes(&d->in, sizeof(struct kafka_uuid));
         if (id != NULL)

@@ -92,9 +92,12 @@ static void encode_value(struct encoder *e, enum kafka_kind kind, bool nullable,
     case KAFKA_KIND_INT32:
         bytes_put_u32(e->out, *(const uint32_t *)value);
         break;
-    case KAFKA_KIND_INT64:
-        bytes_put_u64(e->out, *(const uint64_t *)value);
+    case KAFKA_KIND_INT64: {
+        uint64_t bits;
+        memcpy(&bits, value, sizeof(bits)); /* The member may be a double. */
+        bytes_put_u64(e->out, bits);
         break;
+    }
     case KAFKA_KIND_UUID:
         bytes_append(e->out, value, sizeof(struct kafka_uuid));
         break;

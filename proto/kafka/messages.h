@@ -28,6 +28,7 @@ struct kafka_type; /* Describes a message's memory and wire layout. Private to t
 #define KAFKA_MEMBER_INT16   int16_t
 #define KAFKA_MEMBER_INT32   int32_t
 #define KAFKA_MEMBER_INT64   int64_t
+#define KAFKA_MEMBER_FLOAT64 double
 #define KAFKA_MEMBER_UUID    struct kafka_uuid
 #define KAFKA_MEMBER_STRING  struct kafka_string
 #define KAFKA_MEMBER_BYTES   struct kafka_bytes

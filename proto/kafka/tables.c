@@ -31,6 +31,7 @@ enum { LAST = INT8_MAX, NEVER = KAFKA_NEVER, NO_TAG = -1 };
 #define KIND_INT16        NULL, KAFKA_KIND_INT16, 0
 #define KIND_INT32        NULL, KAFKA_KIND_INT32, 0
 #define KIND_INT64        NULL, KAFKA_KIND_INT64, 0
+#define KIND_FLOAT64      NULL, KAFKA_KIND_INT64, 0 /* The codec copies the bits of a double like an integer. */
 #define KIND_UUID         NULL, KAFKA_KIND_UUID, 0
 #define KIND_STRING       NULL, KAFKA_KIND_STRING, 0
 #define KIND_BYTES        NULL, KAFKA_KIND_BYTES, 0

@@ -38,6 +38,13 @@ static handler *const handlers[KAFKA_KEYS] = {
     [KAFKA_API_INCREMENTAL_ALTER_CONFIGS] = kafka_incremental_alter_configs,
     [KAFKA_API_DESCRIBE_CLUSTER] = kafka_describe_cluster,
     [KAFKA_API_DESCRIBE_TOPIC_PARTITIONS] = kafka_describe_topic_partitions,
+    [KAFKA_API_DESCRIBE_ACLS] = kafka_describe_acls,
+    [KAFKA_API_CREATE_ACLS] = kafka_create_acls,
+    [KAFKA_API_DELETE_ACLS] = kafka_delete_acls,
+    [KAFKA_API_DESCRIBE_CLIENT_QUOTAS] = kafka_describe_client_quotas,
+    [KAFKA_API_ALTER_CLIENT_QUOTAS] = kafka_alter_client_quotas,
+    [KAFKA_API_DESCRIBE_USERS] = kafka_describe_users,
+    [KAFKA_API_ALTER_USERS] = kafka_alter_users,
 };
 
 static handler *find_handler(int16_t key)

@@ -52,4 +52,14 @@ void kafka_describe_log_dirs(struct request *r);
 void kafka_elect_leaders(struct request *r);
 void kafka_offset_for_leader_epoch(struct request *r);
 
+/* ---- ACLs, quotas and users ---- */
+
+void kafka_describe_acls(struct request *r);
+void kafka_create_acls(struct request *r);
+void kafka_delete_acls(struct request *r);
+void kafka_describe_client_quotas(struct request *r);
+void kafka_alter_client_quotas(struct request *r);
+void kafka_describe_users(struct request *r);
+void kafka_alter_users(struct request *r);
+
 #endif

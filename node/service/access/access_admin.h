@@ -65,6 +65,7 @@ void admin_create_acls(const struct session *session, struct admin_req *req, con
  * its metadata may be outdated. */
 void admin_delete_acls(const struct session *session, struct admin_req *req, const struct acl *filter,
                        void (*deleted)(struct admin_req *req, const struct acl *rule), admin_cb cb);
+/* The rules stay valid until the caller returns to the event loop. */
 int admin_describe_acls(const struct session *session, const struct acl *filter,
                         void (*each)(void *data, const struct acl *rule), void *data);
 
