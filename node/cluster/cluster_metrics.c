@@ -67,6 +67,21 @@ static double read_nodes_alive(void *data)
     return count.alive;
 }
 
+static double read_users(void *data)
+{
+    return (double)metadata_user_count(cluster_metadata(data));
+}
+
+static double read_acls(void *data)
+{
+    return (double)acl_table_count(metadata_acls(cluster_metadata(data)));
+}
+
+static double read_quotas(void *data)
+{
+    return (double)metadata_quota_count(cluster_metadata(data));
+}
+
 static double read_topics(void *data)
 {
     const struct cluster *c = data;
@@ -193,6 +208,9 @@ static const struct gauge_entry gauges[] = {
      read_feature_level_supported},
     {"flotilla_nodes", "Nodes in the metadata", read_nodes},
     {"flotilla_nodes_alive", "Nodes that this node reaches, itself included", read_nodes_alive},
+    {"flotilla_users", "Users with SCRAM credentials in the metadata", read_users},
+    {"flotilla_acls", "ACLs in the metadata", read_acls},
+    {"flotilla_quotas", "Quotas in the metadata", read_quotas},
     {"flotilla_topics", "Topics in the metadata", read_topics},
     {"flotilla_partitions", "Partitions in the metadata", read_partitions},
     {"flotilla_partitions_leaderless", "Partitions without a leader, as far as this node knows",

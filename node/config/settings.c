@@ -181,10 +181,11 @@ static const struct setting table[] = {
      "rejected. A low limit of open files lowers it."},
     {"quota-produce-bytes-per-second", SETTING_SIZE, FIELD(quota_produce_bytes_per_s), 0, 64 * GIB, "0", NULL,
      "Bytes per second that each client id may produce to this node, through any protocol. After a burst of "
-     "one second's worth, its requests are delayed. 0 disables the quota."},
+     "one second's worth, its requests are delayed. 0 sets no limit. A quota from flotilla quota set takes "
+     "precedence."},
     {"quota-fetch-bytes-per-second", SETTING_SIZE, FIELD(quota_fetch_bytes_per_s), 0, 64 * GIB, "0", NULL,
      "Bytes per second that each client id may fetch from this node or receive from subscriptions. 0 "
-     "disables the quota."},
+     "sets no limit. A quota from flotilla quota set takes precedence."},
     {"kafka-produce-bytes-per-second", SETTING_SIZE, FIELD(quota_produce_bytes_per_s), 0, 64 * GIB, "",
      "not set",
      "The former name of quota-produce-bytes-per-second. If both are given, the later one applies."},

@@ -10,12 +10,13 @@ struct quota_client {
     UT_hash_handle hh;
     struct queue node;
     uint64_t paid_until_ns; /* Time at which all charged bytes are covered by the allowed rate. */
+    uint64_t bytes_per_s;   /* The rate at the last charge. */
     unsigned char id[];
 };
 
-void quota_init(struct quota *q, uint64_t bytes_per_s)
+void quota_init(struct quota *q)
 {
-    *q = (struct quota){.bytes_per_s = bytes_per_s};
+    *q = (struct quota){0};
     queue_init(&q->lru);
 }
 
@@ -69,22 +70,29 @@ static struct quota_client *find(struct quota *q, uint64_t now_ns, const void *i
     return c;
 }
 
-uint32_t quota_charge(struct quota *q, uint64_t now_ns, const void *id, size_t id_size, uint64_t bytes)
+uint32_t quota_charge(struct quota *q, uint64_t now_ns, const void *id, size_t id_size, uint64_t bytes_per_s,
+                      uint64_t bytes)
 {
-    if (q->bytes_per_s == 0)
+    if (bytes_per_s == 0)
         return 0;
     size_t size = id_size < QUOTA_ID_MAX ? id_size : QUOTA_ID_MAX;
     struct quota_client *c = find(q, now_ns, size > 0 ? id : "", size);
     if (c->paid_until_ns < burst_start(now_ns))
         c->paid_until_ns = burst_start(now_ns);
-    c->paid_until_ns += bytes * NS_PER_S / q->bytes_per_s;
+    if (bytes_per_s > c->bytes_per_s && c->paid_until_ns > now_ns) {
+        double ratio = (double)c->bytes_per_s / (double)bytes_per_s;
+        c->paid_until_ns = now_ns + (uint64_t)((double)(c->paid_until_ns - now_ns) * ratio);
+    }
+    c->bytes_per_s = bytes_per_s;
+    c->paid_until_ns += bytes * NS_PER_S / bytes_per_s;
     uint64_t wait_ms =
         c->paid_until_ns > now_ns ? (c->paid_until_ns - now_ns + NS_PER_MS - 1) / NS_PER_MS : 0;
     return wait_ms < QUOTA_WAIT_MAX_MS ? (uint32_t)wait_ms : QUOTA_WAIT_MAX_MS;
 }
 
-size_t quota_burst_bytes(const struct quota *q)
+size_t quota_burst_bytes(uint64_t bytes_per_s)
 {
-    uint64_t bytes = q->bytes_per_s * QUOTA_BURST_MS / 1000;
-    return q->bytes_per_s == 0 || bytes > SIZE_MAX ? SIZE_MAX : (size_t)bytes;
+    if (bytes_per_s == 0 || bytes_per_s > SIZE_MAX / QUOTA_BURST_MS)
+        return SIZE_MAX;
+    return (size_t)bytes_per_s * QUOTA_BURST_MS / 1000;
 }

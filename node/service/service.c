@@ -9,7 +9,9 @@
 static void init_quota(struct service *s, enum quota_kind kind, uint64_t bytes_per_s, const char *labels)
 {
     struct service_quota *q = &s->quotas[kind];
-    quota_init(&q->clients, bytes_per_s);
+    q->default_bytes_per_s = bytes_per_s;
+    quota_init(&q->clients);
+    quota_init(&q->users);
     metrics_add_histogram(s->metrics, &q->metric, "flotilla_quota_delay_seconds",
                           "Delays imposed on clients that exceeded their quota.", labels, &q->delays_ns);
 }
@@ -64,5 +66,6 @@ void service_close(struct service *s)
     for (unsigned kind = 0; kind < QUOTA_KINDS; kind++) {
         metrics_remove(&s->quotas[kind].metric);
         quota_close(&s->quotas[kind].clients);
+        quota_close(&s->quotas[kind].users);
     }
 }

@@ -32,7 +32,10 @@ struct throttle;
 
 /* The quota of one kind of traffic, for all protocols. */
 struct service_quota {
-    struct quota clients;
+    uint64_t default_bytes_per_s; /* The node's setting, for clients without a quota in the metadata. */
+    /* Budgets that depend on the client id, and budgets of whole users. A client can invent any number of
+     * client ids, so with one table it could evict its user's budget and lose the debt. */
+    struct quota clients, users;
     struct histogram delays_ns;
     struct metric metric;
 };

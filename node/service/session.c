@@ -1,5 +1,6 @@
 /* The identity of a client session, and the charging of its quotas. */
 #include "node/service/session.h"
+#include "node/service/metadata_view.h"
 #include "node/service/service.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -45,22 +46,56 @@ void session_set_client_id(struct session *session, const char *id, size_t size)
 static void log_delay(const struct session *session, enum quota_kind kind, uint32_t delay_ms)
 {
     struct service *s = session->service;
-    char quoted[SESSION_CLIENT_ID_SIZE + 2];
+    char user[USER_NAME_MAX + 3], quoted[SESSION_CLIENT_ID_SIZE + 2];
     LOG_LIMITED(&s->quota_log, env_now_ms(s->env), session->peer, s->logger, LOG_INFO,
                 "a client is over its quota",
-                "peer=%s listener=%s client_id=%s operation=%s wait_ms=%" PRIu32, session->peer,
-                session->listener, logger_quote(quoted, sizeof(quoted), session->client_id),
+                "peer=%s listener=%s user=%s client_id=%s operation=%s wait_ms=%" PRIu32, session->peer,
+                session->listener, logger_quote(user, sizeof(user), session->user),
+                logger_quote(quoted, sizeof(quoted), session->client_id),
                 kind == QUOTA_PRODUCE ? "produce" : "fetch", delay_ms);
+}
+
+/* The limit that applies to a session, and the parts of its identity that select the budget. */
+struct limit {
+    uint64_t bytes_per_s; /* 0 means no limit. */
+    bool per_user, per_client_id;
+};
+
+/* Looks the limit up on every call, so that a change applies to open connections. */
+static struct limit find_limit(const struct session *session, enum quota_kind kind)
+{
+    const struct service *s = session->service;
+    const struct quota_meta *quota =
+        metadata_quota_for(view_metadata(s), kind, session->user, session->client_id);
+    if (quota == NULL)
+        return (struct limit){s->quotas[kind].default_bytes_per_s, false, true};
+    return (struct limit){quota->bytes_per_s[kind], quota->entity.user_scope != QUOTA_UNUSED,
+                          quota->entity.client_id_scope != QUOTA_UNUSED};
+}
+
+/* Writes the id of the budget and returns its size. A zero byte, which neither name contains, ends the user.
+ */
+static size_t budget_id(const struct session *session, const struct limit *limit, char id[QUOTA_ID_MAX])
+{
+    _Static_assert(sizeof(session->user) + sizeof(session->client_id) - 1 <= QUOTA_ID_MAX, "ids must fit");
+    size_t user_size = limit->per_user ? strlen(session->user) + 1 : 0;
+    size_t client_id_size = limit->per_client_id ? strlen(session->client_id) : 0;
+    memcpy(id, session->user, user_size);
+    memcpy(id + user_size, session->client_id, client_id_size);
+    return user_size + client_id_size;
 }
 
 uint32_t session_charge(const struct session *session, enum quota_kind kind, uint64_t bytes)
 {
     struct service *s = session->service;
     struct service_quota *q = &s->quotas[kind];
-    if (q->clients.bytes_per_s == 0)
+    const struct limit limit = find_limit(session, kind);
+    if (limit.bytes_per_s == 0)
         return 0;
-    uint32_t delay_ms =
-        quota_charge(&q->clients, env_now_ns(s->env), session->client_id, strlen(session->client_id), bytes);
+    char id[QUOTA_ID_MAX];
+    size_t id_size = budget_id(session, &limit, id);
+    uint32_t delay_ms = quota_charge(limit.per_client_id ? &q->clients : &q->users, env_now_ns(s->env), id,
+                                     id_size, limit.bytes_per_s, bytes);
     if (delay_ms == 0 || s->draining)
         return 0;
     histogram_record(&q->delays_ns, delay_ms * NS_PER_MS);
@@ -70,7 +105,7 @@ uint32_t session_charge(const struct session *session, enum quota_kind kind, uin
 
 size_t session_fetch_limit(const struct session *session)
 {
-    return quota_burst_bytes(&session->service->quotas[QUOTA_FETCH].clients);
+    return quota_burst_bytes(find_limit(session, QUOTA_FETCH).bytes_per_s);
 }
 
 void session_peer_host(const struct session *session, char host[SESSION_PEER_SIZE])

@@ -6,11 +6,12 @@
 #define SERVICE_SESSION_H
 
 #include "node/cluster/metadata/metadata_access.h"
+#include "node/security/names.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-#define SESSION_ANONYMOUS "ANONYMOUS"
+#define SESSION_ANONYMOUS ANONYMOUS_USER
 
 enum {
     SESSION_CLIENT_ID_SIZE = 256, /* Includes the terminating zero. */
@@ -48,7 +49,8 @@ void session_set_local_host(struct session *session, const char *host);
 /* Sets the client id to a copy of `size` bytes, truncated to fit. `id` may be NULL if `size` is 0. */
 void session_set_client_id(struct session *session, const char *id, size_t size);
 
-/* Charges bytes to the quota of the session's client id. Returns how long the client must now wait, in
+/* Charges bytes to the most specific quota for the session's user and client id (metadata_quota_for), or
+ * else to the node's default for its client id. Returns how long the client must now wait, in
  * milliseconds: at most QUOTA_WAIT_MAX_MS, and 0 while the node stops. The data calls charge their bytes
  * themselves; a frontend may charge 0 bytes to get the remaining delay. */
 uint32_t session_charge(const struct session *session, enum quota_kind kind, uint64_t bytes);

@@ -20,16 +20,17 @@ enum { RATE = 1000 };
 
 static uint32_t charge(struct quota *q, uint64_t now_ns, const char *id, uint64_t bytes)
 {
-    return quota_charge(q, now_ns, id, strlen(id), bytes);
+    return quota_charge(q, now_ns, id, strlen(id), RATE, bytes);
 }
 
 static void test_disabled_quota_delays_no_client(void **state)
 {
     (void)state;
     struct quota q;
-    quota_init(&q, 0);
-    assert_int_equal(charge(&q, SECOND, "a", UINT32_MAX), 0);
-    assert_int_equal(quota_burst_bytes(&q), SIZE_MAX);
+    quota_init(&q);
+    assert_int_equal(quota_charge(&q, SECOND, "a", 1, 0, UINT32_MAX), 0);
+    assert_int_equal(quota_burst_bytes(0), SIZE_MAX);
+    assert_int_equal(quota_burst_bytes(UINT64_MAX), SIZE_MAX);
     assert_int_equal(q.count, 0);
     quota_close(&q);
 }
@@ -38,8 +39,8 @@ static void test_quota_delays_only_bytes_beyond_one_second_burst(void **state)
 {
     (void)state;
     struct quota q;
-    quota_init(&q, RATE);
-    assert_int_equal(quota_burst_bytes(&q), RATE);
+    quota_init(&q);
+    assert_int_equal(quota_burst_bytes(RATE), RATE);
     assert_int_equal(charge(&q, 100 * SECOND, "a", RATE), 0);
     assert_int_equal(charge(&q, 100 * SECOND, "a", 250), 250);
     assert_int_equal(charge(&q, 100 * SECOND + SECOND / 4, "a", 0), 0);
@@ -54,7 +55,7 @@ static void test_long_term_throughput_matches_quota(void **state)
     (void)state;
     struct quota q;
     uint64_t now_ns = 10 * SECOND, moved = 0;
-    quota_init(&q, RATE);
+    quota_init(&q);
     for (; now_ns < 110 * SECOND; moved += 300)
         now_ns += (uint64_t)charge(&q, now_ns, "a", 300) * 1000000 + 1;
     assert_in_range(moved, 100 * RATE, 101 * RATE + 300);
@@ -65,7 +66,7 @@ static void test_quota_caps_each_delay_and_keeps_remaining_debt(void **state)
 {
     (void)state;
     struct quota q;
-    quota_init(&q, RATE);
+    quota_init(&q);
     assert_int_equal(charge(&q, SECOND, "a", 26 * RATE), QUOTA_WAIT_MAX_MS);
     assert_int_equal(charge(&q, 11 * SECOND, "a", 0), QUOTA_WAIT_MAX_MS);
     assert_int_equal(charge(&q, 21 * SECOND, "a", 0), 5000);
@@ -77,12 +78,12 @@ static void test_quota_is_tracked_per_client_id(void **state)
 {
     (void)state;
     struct quota q;
-    quota_init(&q, RATE);
+    quota_init(&q);
     assert_int_equal(charge(&q, SECOND, "a", 3 * RATE), 2000);
     assert_int_equal(charge(&q, SECOND, "b", RATE), 0);
     assert_int_equal(charge(&q, SECOND, "", RATE), 0);
     /* A null client id shares the quota of the empty id. */
-    assert_int_equal(quota_charge(&q, SECOND, NULL, 0, RATE), 1000);
+    assert_int_equal(quota_charge(&q, SECOND, NULL, 0, RATE, RATE), 1000);
     quota_close(&q);
 }
 
@@ -90,8 +91,8 @@ static void test_quota_limits_tracked_clients_and_id_length(void **state)
 {
     (void)state;
     struct quota q;
-    char id[300];
-    quota_init(&q, RATE);
+    char id[QUOTA_ID_MAX + 45];
+    quota_init(&q);
     for (unsigned i = 0; i < QUOTA_CLIENTS_MAX + 10; i++) {
         snprintf(id, sizeof(id), "%u", i);
         charge(&q, SECOND, id, 2 * RATE);
@@ -101,8 +102,20 @@ static void test_quota_limits_tracked_clients_and_id_length(void **state)
     assert_int_equal(charge(&q, 10 * SECOND, "late", 1), 0);
     assert_int_equal(q.count, 1); /* Clients without debt were evicted. */
     memset(id, 'x', sizeof(id));
-    assert_int_equal(quota_charge(&q, 10 * SECOND, id, sizeof(id), 2 * RATE), 1000);
-    assert_int_equal(quota_charge(&q, 10 * SECOND, id, QUOTA_ID_MAX, 0), 1000);
+    assert_int_equal(quota_charge(&q, 10 * SECOND, id, sizeof(id), RATE, 2 * RATE), 1000);
+    assert_int_equal(quota_charge(&q, 10 * SECOND, id, QUOTA_ID_MAX, RATE, 0), 1000);
+    quota_close(&q);
+}
+
+static void test_remaining_wait_shrinks_with_higher_rate_and_stays_with_lower_rate(void **state)
+{
+    (void)state;
+    struct quota q;
+    quota_init(&q);
+    assert_int_equal(charge(&q, SECOND, "a", 9 * RATE), 8000);
+    assert_int_equal(quota_charge(&q, SECOND, "a", 1, 4 * RATE, 0), 2000);
+    assert_int_equal(quota_charge(&q, SECOND, "a", 1, 1, 0), 2000);
+    assert_int_equal(quota_charge(&q, SECOND, "a", 1, 1, 1), 3000);
     quota_close(&q);
 }
 
@@ -337,6 +350,7 @@ int main(void)
         cmocka_unit_test(test_quota_delays_only_bytes_beyond_one_second_burst),
         cmocka_unit_test(test_long_term_throughput_matches_quota),
         cmocka_unit_test(test_quota_caps_each_delay_and_keeps_remaining_debt),
+        cmocka_unit_test(test_remaining_wait_shrinks_with_higher_rate_and_stays_with_lower_rate),
         cmocka_unit_test(test_quota_is_tracked_per_client_id),
         cmocka_unit_test(test_quota_limits_tracked_clients_and_id_length),
         cmocka_unit_test_setup_teardown(test_produce_over_quota_succeeds_and_delays_next_request, setup,
