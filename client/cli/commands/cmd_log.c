@@ -3,6 +3,7 @@
 #include "client/cli/util/record_json.h"
 
 #include "node/storage/inspect/inspect.h"
+#include "proto/metadata.pb-c.h"
 #include <inttypes.h>
 #include <jansson.h>
 #include <string.h>
@@ -131,9 +132,30 @@ static void print_text(const unsigned char *data, size_t size)
     putchar('"');
 }
 
+/* Returns true for a metadata command with SCRAM verifiers, which would allow guessing passwords offline. The
+ * content decides, because a segment that was copied out of its directory also has the group id 0. */
+static bool holds_verifiers(const struct inspect_batch *batch, const struct record *r)
+{
+    if (batch->segment->raft_group_id != 0 || r->key != NULL)
+        return false;
+    Flotilla__MetadataCommand *command = flotilla__metadata_command__unpack(NULL, r->value_size, r->value);
+    bool holds = command != NULL &&
+                 command->command_case == FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_ACCESS &&
+                 (command->change_access->change_case == FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER ||
+                  command->change_access->change_case == FLOTILLA__CHANGE_ACCESS__CHANGE_SEED_USERS);
+    flotilla__metadata_command__free_unpacked(command, NULL);
+    return holds;
+}
+
 static void print_record(void *data, const struct inspect_batch *batch, const struct record *r)
 {
-    (void)batch;
+    static const unsigned char hidden[] = "(credentials are not shown)";
+    struct record redacted = *r;
+    if (holds_verifiers(batch, r)) {
+        redacted.value = hidden;
+        redacted.value_size = sizeof(hidden) - 1;
+        r = &redacted;
+    }
     if (as_json(data)) {
         const struct flotilla_record record = {.topic = "",
                                                .offset = r->offset,
