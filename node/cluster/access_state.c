@@ -1,7 +1,12 @@
 /* Seeds the initial users, decides when this node may rely on its users, ACLs and quotas, and reports changes
- * of them to the cluster's owner. */
+ * of them to the cluster's owner.
+ *
+ * After its start, a node with access control commits one seed_users change, even if the list is empty. Once
+ * it has applied that change, it has also applied every revocation that was committed before it started.
+ * Catching up with a leader would not prove that, because the leader may have been deposed. */
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/access_records.h"
+#include "node/env/sabotage.h"
 #include "proto/error.h"
 #include <inttypes.h>
 
@@ -14,22 +19,16 @@ static bool stores_users(const struct cluster *c)
 
 /* ---- seeding ---- */
 
-static bool is_seeded(const struct cluster *c)
-{
-    for (size_t i = 0; i < c->options.initial_user_count; i++)
-        if (!metadata_user_was_seeded(c->metadata_log.metadata, c->options.initial_users[i].name))
-            return false;
-    return true;
-}
-
 static void on_seeded(struct cluster_op *op)
 {
     struct cluster *c = container_of(op, struct cluster, access.seeding);
     char reason[sizeof op->message + 2];
     c->access.is_seeding = false;
+    c->access.has_seeded = op->status == 0;
+    cluster_wake(c);
     c->access.not_before_ns = env_now_ns(c->env) + retry_pause_ns;
     if (op->status != 0 && op->status != ERR_SHUTTING_DOWN)
-        LOG(c->logger, LOG_WARN, "cannot create the initial users, will try again", "error=%s reason=%s",
+        LOG(c->logger, LOG_WARN, "cannot load the users and ACLs, will try again", "error=%s reason=%s",
             error_name(op->status), logger_quote(reason, sizeof reason, op->message));
 }
 
@@ -69,7 +68,9 @@ void access_state_check_ready(struct cluster *c)
 {
     /* A node does not wait for users that the cluster cannot store. Otherwise a rolling restart, which must
      * precede the upgrade, would stop at the first node. */
-    if (!c->access.is_ready && is_caught_up(c) && (is_seeded(c) || awaits_upgrade(c))) {
+    if (!c->access.is_ready &&
+        (c->access.has_seeded || env_sabotaged(c->env, SABOTAGE_ACCESS_READY_EARLY) ||
+         (is_caught_up(c) && (c->options.access_control == ACCESS_OFF || awaits_upgrade(c))))) {
         c->access.is_ready = true;
         cluster_wake(c);
     }
@@ -103,11 +104,9 @@ void access_state_step(struct cluster *c)
     struct access_state *access = &c->access;
     access_state_check_ready(c);
     log_needed_upgrade(c);
-    if (!access->has_seeded && stores_users(c) && is_caught_up(c)) {
-        access->has_seeded = is_seeded(c);
-        if (!access->has_seeded && !access->is_seeding && env_now_ns(c->env) >= access->not_before_ns)
-            seed(c);
-    }
+    if (c->options.access_control != ACCESS_OFF && !access->has_seeded && !access->is_seeding &&
+        stores_users(c) && is_caught_up(c) && env_now_ns(c->env) >= access->not_before_ns)
+        seed(c);
     uint64_t version = metadata_access_version(c->metadata_log.metadata);
     if (version == access->reported_version && access->is_ready == access->reported_ready)
         return;

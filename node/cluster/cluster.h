@@ -132,7 +132,8 @@ void cluster_problems(struct cluster *c, struct problem_list *list);
  * It then stays true. Until then, the metadata comes from the last snapshot, may be empty or stale, and must
  * not be shown to clients. */
 bool cluster_metadata_loaded(const struct cluster *c);
-/* Returns true once this process has caught up with the controller, and the initial users are seeded. It then
+/* Returns true once this process has applied every change that was committed before it started, and the
+ * initial users are seeded. With access control off, it is enough to have caught up with a leader. It then
  * stays true, even while the node is cut off from the majority and its users and ACLs become outdated. */
 bool cluster_access_ready(const struct cluster *c);
 /* Returns true if the partition was created after this node loaded its metadata. */

@@ -127,7 +127,7 @@ struct membership {
 
 struct access_state {
     bool is_ready;   /* The value that cluster_access_ready returns. */
-    bool has_seeded; /* The metadata lists all initial users of this node as seeded. */
+    bool has_seeded; /* This node has applied its own seed_users change. */
     bool is_seeding;
     struct cluster_op seeding;
     uint64_t not_before_ns; /* Earliest time for the next attempt to seed. */

@@ -39,6 +39,8 @@
     X(UPGRADE_UNPREPARED, "the feature level is raised before all nodes have prepared for it")               \
     X(LISTENERS_UNPUBLISHED, "a node registers without its list of listeners")                               \
     X(METADATA_COMMAND_SKIPPED, "a follower skips a metadata command")                                       \
+    X(ACCESS_READY_EARLY, "a restarted node uses its users and ACLs before it has caught up")                \
+    X(ACCESS_CHANGE_REPEATED, "a retried change of a user is applied twice")                                 \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
     X(APPEND_FAILS, "an append is reported to libraft as failed")                                            \

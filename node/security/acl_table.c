@@ -52,12 +52,12 @@ const char *acl_check(const struct acl *rule)
         return "the resource type must be topic, group, cluster or transactional-id";
     if (rule->pattern != ACL_LITERAL && rule->pattern != ACL_PREFIXED)
         return "the pattern type must be literal or prefixed";
-    if (!name_is_valid(rule->name))
+    if (!access_name_is_valid(rule->name))
         return "the resource name must be " NAME_RULE;
     if (rule->resource == ACL_CLUSTER && strcmp(rule->name, ACL_CLUSTER_NAME) != 0)
         return "the name of the cluster resource must be " ACL_CLUSTER_NAME;
     if (rule->principal == NULL || strncmp(rule->principal, ACL_USER_PREFIX, PREFIX_SIZE) != 0 ||
-        !name_is_valid(rule->principal + PREFIX_SIZE))
+        !access_name_is_valid(rule->principal + PREFIX_SIZE))
         return "the principal must be " ACL_USER_PREFIX " followed by * or by " NAME_RULE;
     if (rule->host == NULL || normalize_host(rule->host, buffer) == NULL)
         return "the host must be an IPv4 address, an IPv6 address or *; names and ranges are not supported";

@@ -26,7 +26,7 @@ static uint32_t next_character(const unsigned char **text)
     return c < lowest[continuations] || c > 0x10ffff || is_surrogate ? 0 : c;
 }
 
-bool name_is_valid(const char *name)
+bool access_name_is_valid(const char *name)
 {
     if (name == NULL || name[0] == '\0' || strlen(name) > ACL_NAME_MAX)
         return false;
@@ -40,5 +40,5 @@ bool name_is_valid(const char *name)
 
 bool user_name_is_valid(const char *name)
 {
-    return name_is_valid(name) && strcmp(name, ACL_WILDCARD) != 0 && strcmp(name, ANONYMOUS_USER) != 0;
+    return access_name_is_valid(name) && strcmp(name, ACL_WILDCARD) != 0 && strcmp(name, ANONYMOUS_USER) != 0;
 }

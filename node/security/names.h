@@ -13,7 +13,7 @@
 #define USER_NAME_RULE NAME_RULE ", and neither * nor " ANONYMOUS_USER
 
 /* Returns true if `name` satisfies NAME_RULE. */
-bool name_is_valid(const char *name);
+bool access_name_is_valid(const char *name);
 /* Returns true if `name` satisfies USER_NAME_RULE, so that it may have credentials. */
 bool user_name_is_valid(const char *name);
 

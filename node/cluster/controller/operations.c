@@ -3,6 +3,7 @@
  * succeeds. Creating or altering a topic also waits for its partition leaders, and draining waits until the
  * node leads nothing. */
 #include "node/cluster/internal.h"
+#include "node/env/sabotage.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -466,7 +467,9 @@ void cluster_change_access(struct cluster *c, struct cluster_op *op, const Floti
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     Flotilla__ChangeAccessPlan plan = FLOTILLA__CHANGE_ACCESS_PLAN__INIT;
     Flotilla__ChangeAccess identified = *change;
-    env_random_bytes(c->env, &identified.id, sizeof identified.id);
+    if (!env_sabotaged(c->env, SABOTAGE_ACCESS_CHANGE_REPEATED)) {
+        env_random_bytes(c->env, &identified.id, sizeof identified.id);
+    }
     plan.change = &identified;
     plan.only_check = op->only_check;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_ACCESS;

@@ -248,7 +248,7 @@ int metadata_check_access(const struct metadata *m, const Flotilla__ChangeAccess
     if (was_applied(&m->access, change->id))
         return 0;
     if (metadata_needs_salt_secret(m, change) && change->salt_secret.len != SALT_SECRET_SIZE)
-        return reject(&c, ERR_INVALID_ARGUMENT, "the change that creates the first user has no salt secret");
+        return reject(&c, ERR_INVALID_ARGUMENT, "the first change of users has no salt secret");
     switch (change->change_case) {
     case FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER:
         return check_alter_user(&c, change->alter_user);

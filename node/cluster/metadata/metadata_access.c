@@ -105,9 +105,9 @@ const char *quota_check(const struct quota_entity *entity)
     if (entity->user_scope >= QUOTA_SCOPES || entity->client_id_scope >= QUOTA_SCOPES ||
         (entity->user_scope == QUOTA_UNUSED && entity->client_id_scope == QUOTA_UNUSED))
         return "a quota must apply to a user, a client id, or both";
-    if (entity->user_scope == QUOTA_NAMED && !name_is_valid(entity->user))
+    if (entity->user_scope == QUOTA_NAMED && !access_name_is_valid(entity->user))
         return "the user name must be " NAME_RULE;
-    if (entity->client_id_scope == QUOTA_NAMED && !name_is_valid(entity->client_id))
+    if (entity->client_id_scope == QUOTA_NAMED && !access_name_is_valid(entity->client_id))
         return "the client id must be " NAME_RULE;
     return NULL;
 }

@@ -51,7 +51,8 @@ bool metadata_user_was_seeded(const struct metadata *m, const char *name);
 
 enum { SALT_SECRET_SIZE = 32 };
 /* Returns the cluster's random secret from which the salts of unknown users are derived, so that all nodes
- * report the same salt. Returns NULL until the first user has been created. */
+ * report the same salt. Returns NULL until the first user has been created or a node with access
+ * control has started. */
 const uint8_t *metadata_salt_secret(const struct metadata *m);
 /* Returns true if the controller must add a new secret to `change`. */
 bool metadata_needs_salt_secret(const struct metadata *m, const Flotilla__ChangeAccess *change);
