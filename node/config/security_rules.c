@@ -29,9 +29,6 @@ void security_config_complete(struct security_config *s)
 static const char *peer_problem(const struct security_config *s)
 {
     bool has_certificate = is_set(s->peer_cert_file), has_secret = is_set(s->peer_secret_file);
-    if (has_secret && (has_certificate || is_set(s->peer_key_file) || is_set(s->peer_ca_file)))
-        return "peer-secret-file cannot be combined with peer-cert-file, peer-key-file or peer-ca-file; "
-               "use either the shared secret or certificates";
     if (has_certificate && !is_set(s->peer_key_file))
         return "peer-cert-file needs peer-key-file, the certificate's private key";
     if (has_certificate && !is_set(s->peer_ca_file))

@@ -80,7 +80,8 @@ static const struct setting table[] = {
      "rotation."},
     {"peer-secret-file", SETTING_PATH, FIELD(security.peer_secret_file), 0, 0, "", "not set",
      "Secret that all nodes share, instead of peer certificates: one line of 64 hexadecimal digits. During a "
-     "rotation the file has two lines; the node offers the first and accepts both."},
+     "rotation the file has two lines; the node offers the first and accepts both. Set both kinds of "
+     "credentials only to move from one to the other."},
     {"tls-cert-file", SETTING_PATH, FIELD(security.tls_cert_file), 0, 0, "", "not set",
      "PEM certificate chain that the listeners present to clients. It must contain every advertised host. If "
      "it is set, listeners use TLS by default."},

@@ -27,7 +27,8 @@ enum tls_verify {
  * never waits behind those of clients. */
 enum tls_kind { TLS_FOR_CLIENTS, TLS_FOR_PEERS, TLS_KINDS };
 
-/* Either `certificate` and `key`, or `psks` must be set. */
+/* `certificate` and `key`, or `psks`, or both must be set. With both, `verify` must be TLS_VERIFY_REQUIRED,
+ * and a handshake uses certificates unless the two sides share a key. */
 struct tls_options {
     enum tls_kind kind;
     struct tls_pem certificate; /* The leaf certificate, followed by any intermediates. */
@@ -67,11 +68,11 @@ enum tls_role { TLS_ACCEPT, TLS_CONNECT };
  * may be empty.
  *
  * The result follows the contract of env.h. The handshake starts with env_stream_read_start, and writes wait
- * until it has finished. Plaintext is delivered only after a successful handshake, so the first read callback
- * with n > 0 proves that the other side was verified. A TLS failure is reported as a read of ERR_TLS. The
- * owner is responsible for a handshake timeout. If the other side closes, with or without close_notify, all
- * complete records are delivered before ERR_CLOSED, and writing remains possible. Certificates are verified
- * against env_wall_ms; checking their names is the owner's task. */
+ * until it has finished; so does an empty write. Plaintext is delivered only after a successful handshake, so
+ * the first read callback with n > 0 proves that the other side was verified. A TLS failure is reported as a
+ * read of ERR_TLS. The owner is responsible for a handshake timeout. If the other side closes, with or
+ * without close_notify, all complete records are delivered before ERR_CLOSED, and writing remains possible.
+ * Certificates are verified against env_wall_ms; checking their names is the owner's task. */
 struct env_stream *tls_stream_wrap(struct tls_context *context, enum tls_role role, struct env_stream *inner,
                                    const void *received, size_t received_size);
 
@@ -82,6 +83,8 @@ bool tls_stream_is_encrypted(const struct env_stream *stream);
  * port" or "certificate has expired". Returns "" if it has not failed. */
 const char *tls_stream_failure(const struct env_stream *stream);
 
+/* Returns true if the handshake has succeeded with a pre-shared key. */
+bool tls_stream_used_psk(const struct env_stream *stream);
 /* Returns true if the other side has presented a certificate, which is then verified. */
 bool tls_stream_has_certificate(const struct env_stream *stream);
 /* Returns the earliest expiry in the other side's certificate chain, in milliseconds since the epoch; 0 if
@@ -97,7 +100,7 @@ int tls_stream_certificate_name(const struct env_stream *stream, enum tls_name t
 
 /* ---- certificates without a connection [any thread] ---- */
 
-enum tls_part { TLS_PART_CERTIFICATE, TLS_PART_KEY, TLS_PART_AUTHORITIES, TLS_PARTS };
+enum tls_part { TLS_PART_CERTIFICATE, TLS_PART_KEY, TLS_PART_AUTHORITIES, TLS_PART_PSKS, TLS_PARTS };
 
 struct tls_report {
     /* In milliseconds since the epoch: the earliest expiry in the chain, and among the CAs that have not

@@ -2,6 +2,7 @@
 #include "node/security/key_files.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include "node/security/keyring.h"
 #include <ctype.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
@@ -18,13 +19,14 @@ static void set_file(struct key_source *source, enum tls_part part, const char *
     snprintf(source->files[part].path, CONFIG_PATH_SIZE, "%s", path);
 }
 
-static void format_peer_uri(const struct node_config *config, char uri[TLS_NAME_SIZE])
+void keyring_peer_uri(const char *cluster_id, uint32_t node_id, char uri[TLS_NAME_SIZE])
 {
+    ASSERT(sizeof "flotilla:///node/4294967295" + 3 * strlen(cluster_id) <= TLS_NAME_SIZE);
     uri += sprintf(uri, "flotilla://");
-    for (const unsigned char *c = (const unsigned char *)config->cluster_id; *c != '\0'; c++)
+    for (const unsigned char *c = (const unsigned char *)cluster_id; *c != '\0'; c++)
         uri +=
             isalnum(*c) || strchr("-._~", *c) != NULL ? sprintf(uri, "%c", *c) : sprintf(uri, "%%%02X", *c);
-    sprintf(uri, "/node/%u", config->node_id);
+    sprintf(uri, "/node/%u", node_id);
 }
 
 bool key_source_init(struct key_source *source, const struct node_config *config, enum tls_kind kind)
@@ -37,15 +39,11 @@ bool key_source_init(struct key_source *source, const struct node_config *config
         set_file(source, TLS_PART_AUTHORITIES, "tls-client-ca-file", c->tls_client_ca_file);
         return c->tls_cert_file[0] != '\0';
     }
-    source->is_secret = c->peer_secret_file[0] != '\0';
-    if (source->is_secret) {
-        set_file(source, TLS_PART_KEY, "peer-secret-file", c->peer_secret_file);
-    } else {
-        set_file(source, TLS_PART_CERTIFICATE, "peer-cert-file", c->peer_cert_file);
-        set_file(source, TLS_PART_KEY, "peer-key-file", c->peer_key_file);
-        set_file(source, TLS_PART_AUTHORITIES, "peer-ca-file", c->peer_ca_file);
-        format_peer_uri(config, source->peer_uri);
-    }
+    set_file(source, TLS_PART_CERTIFICATE, "peer-cert-file", c->peer_cert_file);
+    set_file(source, TLS_PART_KEY, "peer-key-file", c->peer_key_file);
+    set_file(source, TLS_PART_AUTHORITIES, "peer-ca-file", c->peer_ca_file);
+    set_file(source, TLS_PART_PSKS, "peer-secret-file", c->peer_secret_file);
+    keyring_peer_uri(config->cluster_id, config->node_id, source->peer_uri);
     return c->peer_security != PEER_SECURITY_OFF;
 }
 
@@ -81,8 +79,7 @@ static const char *read_file(struct key_set *set, struct env *env, const char *p
     unsigned permissions = env_file_permissions(file);
     const char *reason = read_text(file, &set->texts[part]);
     env_file_close(env, file);
-    if (part == TLS_PART_KEY)
-        set->key_is_world_readable = (permissions & S_IROTH) != 0;
+    set->is_world_readable[part] = (permissions & S_IROTH) != 0;
     if (reason == NULL && (permissions & S_IWOTH) != 0)
         return "every user of this host can write to the file; run chmod o-w on it";
     return reason;
@@ -154,9 +151,9 @@ static bool has_uri(struct tls_pem certificate, const char *uri)
 static int use_secrets(const struct key_set *set, const struct key_source *source,
                        struct tls_options *options, char message[KEY_MESSAGE_SIZE])
 {
-    if (parse_secrets(set->texts[TLS_PART_KEY], options))
+    if (parse_secrets(set->texts[TLS_PART_PSKS], options))
         return 0;
-    return reject(&source->files[TLS_PART_KEY],
+    return reject(&source->files[TLS_PART_PSKS],
                   "it must contain one or two lines of 64 hexadecimal digits; create one with "
                   "`openssl rand -hex 32`",
                   message);
@@ -196,13 +193,16 @@ int key_set_build(struct key_set *set, struct tls *tls, const struct key_source 
     struct tls_options options = {.kind = source->kind,
                                   .verify = for_peers ? TLS_VERIFY_REQUIRED : TLS_VERIFY_NONE,
                                   .only_tls_1_3 = for_peers};
-    int rv = source->is_secret ? use_secrets(set, source, &options, message)
-                               : use_certificates(set, source, now_ms, &options, message);
+    bool has_secret = set->texts[TLS_PART_PSKS].size > 0;
+    bool has_certificate = !has_secret || set->texts[TLS_PART_CERTIFICATE].size > 0;
+    int rv = has_secret ? use_secrets(set, source, &options, message) : 0;
+    if (rv == 0 && has_certificate)
+        rv = use_certificates(set, source, now_ms, &options, message);
     for (options.verify = 0; rv == 0 && options.verify <= TLS_VERIFY_REQUIRED; options.verify++) {
         char reason[256];
         if (needs_context(set, source->kind, options.verify) &&
             tls_context_create(tls, &options, &set->contexts[options.verify], reason, sizeof(reason)) != 0)
-            rv = reject(&source->files[source->is_secret ? TLS_PART_KEY : TLS_PART_CERTIFICATE], reason,
+            rv = reject(&source->files[has_certificate ? TLS_PART_CERTIFICATE : TLS_PART_PSKS], reason,
                         message);
     }
     OPENSSL_cleanse(options.psks, sizeof(options.psks));

@@ -17,8 +17,7 @@ struct key_file {
 /* The settings for one kind of connection. They are copied, because a job may outlive the configuration. */
 struct key_source {
     enum tls_kind kind;
-    struct key_file files[TLS_PARTS]; /* A secret file takes the place of the key. */
-    bool is_secret;
+    struct key_file files[TLS_PARTS];
     char peer_uri[TLS_NAME_SIZE]; /* The name that a peer certificate must contain. */
 };
 
@@ -28,7 +27,7 @@ bool key_source_init(struct key_source *source, const struct node_config *config
 /* One version of the files, and the contexts that were built from it. Start with a zeroed struct. */
 struct key_set {
     struct tls_pem texts[TLS_PARTS];
-    bool key_is_world_readable;
+    bool is_world_readable[TLS_PARTS];
     struct tls_report report;
     /* Indexed by the treatment of the other side's certificate. An entry that is not needed is NULL. */
     struct tls_context *contexts[TLS_VERIFY_REQUIRED + 1];

@@ -104,18 +104,25 @@ static void warn_about_uncovered_hosts(const struct keyring *k, struct tls_pem c
     }
 }
 
+static void warn_if_world_readable(const struct slot *slot, enum tls_part part)
+{
+    const struct key_file *file = &slot->source.files[part];
+    char path[CONFIG_PATH_SIZE];
+    if (slot->keys.is_world_readable[part])
+        LOG(slot->keyring->logger, LOG_WARN,
+            "every user of this host can read a key file; run chmod o-r on it", "setting=%s file=%s",
+            file->setting, logger_quote(path, sizeof(path), file->path));
+}
+
 static void adopt(struct slot *slot, struct load *load)
 {
     const struct keyring *k = slot->keyring;
-    const struct key_file *key = &slot->source.files[TLS_PART_KEY];
-    char path[CONFIG_PATH_SIZE];
     key_set_close(&slot->keys);
     slot->keys = load->keys;
     load->keys = (struct key_set){0};
     memcpy(slot->digest, load->digest, KEY_DIGEST_SIZE);
-    if (slot->keys.key_is_world_readable)
-        LOG(k->logger, LOG_WARN, "every user of this host can read a key file; run chmod o-r on it",
-            "setting=%s file=%s", key->setting, logger_quote(path, sizeof(path), key->path));
+    warn_if_world_readable(slot, TLS_PART_KEY);
+    warn_if_world_readable(slot, TLS_PART_PSKS);
     if (slot->source.kind == TLS_FOR_CLIENTS)
         warn_about_uncovered_hosts(k, slot->keys.texts[TLS_PART_CERTIFICATE]);
 }

@@ -29,4 +29,7 @@ void keyring_reload(struct keyring *k);
 struct tls_context *keyring_listener_context(const struct keyring *k, enum listener_security security);
 struct tls_context *keyring_peer_context(const struct keyring *k);
 
+/* Writes the URI by which a certificate names a node. `cluster_id` has at most 63 bytes. */
+void keyring_peer_uri(const char *cluster_id, uint32_t node_id, char uri[TLS_NAME_SIZE]);
+
 #endif

@@ -27,6 +27,10 @@ enum {
 
 /* ---- pre-shared keys ---- */
 
+/* OpenSSL treats a key as a session, and needs a session id context for it if certificates are verified too.
+ */
+static const unsigned char psk_id_context[] = "psk";
+
 static const struct tls_context *context_of(const SSL *ssl)
 {
     return SSL_CTX_get_app_data(SSL_get_SSL_CTX(ssl));
@@ -38,6 +42,7 @@ static SSL_SESSION *create_psk_session(SSL *ssl, const struct tls_psk *psk)
     static const unsigned char suite_id[] = {0x13, 0x01}; /* PSK_SUITE */
     SSL_SESSION *session = SSL_SESSION_new();
     if (session != NULL && SSL_SESSION_set1_master_key(session, psk->key, sizeof(psk->key)) == 1 &&
+        SSL_SESSION_set1_id_context(session, psk_id_context, sizeof(psk_id_context)) == 1 &&
         SSL_SESSION_set_cipher(session, SSL_CIPHER_find(ssl, suite_id)) == 1 &&
         SSL_SESSION_set_protocol_version(session, TLS1_3_VERSION) == 1)
         return session;
@@ -57,7 +62,7 @@ static int on_offer_psk(SSL *ssl, const EVP_MD *digest, const unsigned char **id
 }
 
 /* Selects a key by its identity, which is public. OpenSSL then verifies that the other side has the key. If
- * no key matches, the handshake fails because the context has no certificate. */
+ * no key matches, the handshake needs certificates, and fails if the context has none. */
 static int on_find_psk(SSL *ssl, const unsigned char *identity, size_t size, SSL_SESSION **session)
 {
     const struct tls_context *context = context_of(ssl);
@@ -73,7 +78,8 @@ static int on_find_psk(SSL *ssl, const unsigned char *identity, size_t size, SSL
 static bool use_psks(struct tls_context *context, const struct tls_options *options)
 {
     static const unsigned char label[] = "flotilla psk identity";
-    ASSERT(options->psk_count <= TLS_PSKS_MAX && options->certificate.size == 0);
+    ASSERT(options->psk_count <= TLS_PSKS_MAX);
+    ASSERT(!context->has_certificate || options->verify == TLS_VERIFY_REQUIRED);
     context->psk_count = options->psk_count;
     for (unsigned i = 0; i < options->psk_count; i++) {
         struct tls_psk *psk = &context->psks[i];
@@ -83,7 +89,8 @@ static bool use_psks(struct tls_context *context, const struct tls_options *opti
     }
     SSL_CTX_set_psk_use_session_callback(context->ssl, on_offer_psk);
     SSL_CTX_set_psk_find_session_callback(context->ssl, on_find_psk);
-    return SSL_CTX_set_ciphersuites(context->ssl, PSK_SUITE) == 1;
+    return SSL_CTX_set_ciphersuites(context->ssl, PSK_SUITE) == 1 &&
+           SSL_CTX_set_session_id_context(context->ssl, psk_id_context, sizeof(psk_id_context)) == 1;
 }
 
 /* ---- certificates ---- */
@@ -130,12 +137,13 @@ static int configure(struct tls_context *context, const struct tls_options *opti
 {
     struct credentials c = {0};
     struct tls_report report;
-    int rv = options->psk_count > 0 ? 0 : credentials_parse(&c, options, &report);
+    context->has_certificate = options->psk_count == 0 || options->certificate.size > 0;
+    int rv = context->has_certificate ? credentials_parse(&c, options, &report) : 0;
     if (rv != 0) {
         snprintf(message, message_size, "%s", report.reason);
     } else if (!set_policy(context->ssl, options) ||
-               !(options->psk_count > 0 ? use_psks(context, options)
-                                        : use_credentials(context->ssl, &c, options))) {
+               (options->psk_count > 0 && !use_psks(context, options)) ||
+               (context->has_certificate && !use_credentials(context->ssl, &c, options))) {
         snprintf(message, message_size, "OpenSSL rejects it: %s", tls_take_error());
         rv = ERR_INVALID_CONFIG;
     }

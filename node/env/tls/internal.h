@@ -45,6 +45,7 @@ struct tls_context {
     enum tls_kind kind;
     struct tls_psk psks[TLS_PSKS_MAX];
     unsigned psk_count;
+    bool has_certificate;
 };
 
 /* The parsed PEM texts of struct tls_options. */

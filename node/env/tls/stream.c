@@ -137,7 +137,7 @@ static void fail_on_ssl_error(struct tls_stream *s)
         fail(s, "the other side's certificate is invalid: ", X509_verify_cert_error_string(verification));
     else if (code == SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE)
         fail(s, "the client sent no certificate, but this port requires one", "");
-    else if (s->context->psk_count > 0 && !s->established)
+    else if (!s->context->has_certificate && !s->established)
         fail(s, "the other side may not have the same secret: ", reason);
     else if (code > SSL_AD_REASON_OFFSET && code <= SSL_AD_REASON_OFFSET + UINT8_MAX)
         fail(s, "the other side rejected the connection: ", reason);
@@ -414,7 +414,7 @@ static void continue_handshake(struct tls_stream *s)
     if (rv != 1) {
         if (SSL_get_error(s->ssl, rv) != SSL_ERROR_WANT_READ)
             fail_on_ssl_error(s);
-    } else if (s->context->psk_count > 0 && !SSL_session_reused(s->ssl)) {
+    } else if (!s->context->has_certificate && !SSL_session_reused(s->ssl)) {
         /* A server may ignore the offered key and present any certificate instead. */
         fail(s, "the other side presented a certificate instead of using the secret", "");
     } else {
@@ -782,6 +782,13 @@ static STACK_OF(X509) * verified_chain(const struct env_stream *stream)
     if (!tls_stream_is_encrypted(stream) || !s->established || SSL_get_verify_result(s->ssl) != X509_V_OK)
         return NULL;
     return SSL_get0_verified_chain(s->ssl);
+}
+
+/* Sessions are never resumed, so only a pre-shared key counts as a reused session. */
+bool tls_stream_used_psk(const struct env_stream *stream)
+{
+    const struct tls_stream *s = (const struct tls_stream *)stream;
+    return tls_stream_is_encrypted(stream) && s->established && SSL_session_reused(s->ssl);
 }
 
 bool tls_stream_has_certificate(const struct env_stream *stream)
