@@ -43,6 +43,11 @@ finds change ports 'client-port 9192 on 192.0.2.7' -- --listen-host 192.0.2.7 --
     finds ok addresses 'advertises 192.0.2.7:31192' -- --listeners "native://:$port?advertise=192.0.2.7:31192"
     finds consider addresses 'advertises no-such-host.invalid' -- --listeners "native://:$port?advertise=no-such-host.invalid"
 )
+(umask 077 && od -An -tx1 -N32 /dev/urandom | tr -d ' \n' >"$directory/secret" && echo short >"$directory/bad")
+finds ok security 'credentials are valid' -- --peer-secret-file "$directory/secret"
+finds consider security 'still accepts plain text' -- --peer-secret-file "$directory/secret" --peer-security prefer
+finds change security "$directory/bad" -- --peer-secret-file "$directory/bad"
+finds change security "$directory/bad" -- --peer-cert-file "$directory/bad" --peer-key-file "$directory/bad" --peer-ca-file "$directory/bad"
 finds change memory 'the node may use' -- --clients-bytes 60GiB --produce-bytes 64GiB
 (ulimit -n 200 && finds consider files '200 open files' -- --max-connections 50)
 (ulimit -n 200 && finds change files 'max-connections is 5000' -- --max-connections 5000)

@@ -60,6 +60,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     doctor_disk(&report, config);
     doctor_ports(&report, config);
     doctor_addresses(&report, config);
+    doctor_security(&report, config);
     doctor_print(&report, json);
     status = doctor_worst(&report) == DOCTOR_CHANGE ? CLI_FAILED : CLI_OK;
     doctor_close(&report);

@@ -39,5 +39,7 @@ void doctor_disk(struct doctor_report *r, const struct node_config *config);
 /* Network checks (network.c). */
 void doctor_ports(struct doctor_report *r, const struct node_config *config);
 void doctor_addresses(struct doctor_report *r, const struct node_config *config);
+/* Checks of credentials (security.c). */
+void doctor_security(struct doctor_report *r, const struct node_config *config);
 
 #endif

@@ -1,0 +1,45 @@
+/* Checks the certificates, keys and secrets by loading them as the node does. */
+#include "client/cli/doctor/doctor.h"
+#include "node/security/keyring.h"
+
+#include <unistd.h>
+
+static int64_t wall_ms(void *env)
+{
+    return env_wall_ms(env);
+}
+
+static void check_credentials(struct doctor_report *r, const struct node_config *config)
+{
+    char message[1400];
+    struct metrics metrics;
+    struct keyring *keyring;
+    struct env *env = env_uv_create(0);
+    struct logger *logger = logger_create(STDERR_FILENO, config->node_id, LOG_WARN, wall_ms, env);
+    metrics_init(&metrics);
+    if (keyring_open(env, logger, &metrics, config, &keyring, message, sizeof(message)) == 0) {
+        doctor_add(r, DOCTOR_FINE, "security", "the node's TLS credentials are valid");
+        keyring_close(keyring);
+    } else {
+        doctor_advise(
+            doctor_add(r, DOCTOR_CHANGE, "security", "%s", message),
+            "correct the file, or run doctor as the node's user if it is unreadable: the node would "
+            "not start");
+    }
+    metrics_close(&metrics);
+    logger_destroy(logger);
+    env_destroy(env);
+}
+
+void doctor_security(struct doctor_report *r, const struct node_config *config)
+{
+    const struct security_config *s = &config->security;
+    if (s->peer_security != PEER_SECURITY_OFF || s->tls_cert_file[0] != '\0') {
+        check_credentials(r, config);
+    }
+    if (s->peer_security == PEER_SECURITY_ACCEPT || s->peer_security == PEER_SECURITY_PREFER) {
+        doctor_advise(
+            doctor_add(r, DOCTOR_CONSIDER, "security", "the peer port still accepts plain text"),
+            "continue to peer-security require; until then, anyone who reaches the port can pass as a node");
+    }
+}
