@@ -120,6 +120,8 @@ endforeach()
 foreach(name kill catchup disk disk_state disk_snapshot disk_errors replaced)
   set_tests_properties(cluster/${name} PROPERTIES RUN_SERIAL OFF COST 100)
 endforeach()
+target_link_libraries(cluster_peer_rotation PRIVATE test_certificates)
+set_tests_properties(cluster/peer_rotation PROPERTIES LABELS long)
 # Tests preload these libraries into a node. They use no sanitizers, whose runtime would have to be loaded first.
 add_library(disk_fault MODULE cluster/support/disk_fault.c)
 set_target_properties(disk_fault PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}
@@ -205,6 +207,7 @@ fuzz_target(segment fuzz/corpus/segment 2000 storage fuzz/scratch.c)
 fuzz_target(journal fuzz/corpus/journal 20000 storage fuzz/scratch.c)
 fuzz_target(config fuzz/corpus/config 10000 config fuzz/scratch.c)
 fuzz_target(jwt fuzz/corpus/jwt 3000 security unit/security/helper_issuer.c)
+fuzz_target(peer fuzz/corpus/peer 1000 test_support)
 fuzz_target(client fuzz/corpus/client 4000 flotilla_client)
 fuzz_target(requests fuzz/corpus/requests 500 test_support fuzz/request_generator.c)
 

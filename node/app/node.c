@@ -216,6 +216,8 @@ static int start_rpc(struct start *s)
                                         .metrics = &n->metrics,
                                         .cluster_id = c->cluster_id,
                                         .node_id = c->node_id,
+                                        .security = c->security.peer_security,
+                                        .keyring = n->keyring,
                                         .handshakes_max = n->files.peer_handshakes};
     n->rpc = rpc_create(&options);
     n->service.rpc = n->rpc;

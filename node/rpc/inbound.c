@@ -1,5 +1,11 @@
-/* Accepted connections. The first frame must be a HELLO that identifies a configured peer of this cluster.
- * Until then, the number of such connections, their lifetime and their frame size are limited. */
+/* Accepted connections:
+ *
+ *   1. The first two bytes show whether the connection uses TLS, which peer-security may require or exclude.
+ *   2. With TLS, the other side proves its membership. Nothing is parsed before that.
+ *   3. The first frame must be a HELLO that identifies a configured peer of this cluster.
+ *
+ * Until then, the number of such connections, their lifetime and their frame size are limited, and they have
+ * no effect on the state of any peer. */
 #include "node/rpc/internal.h"
 #include "proto/util/units.h"
 #include <stdio.h>
@@ -8,10 +14,12 @@
 
 enum {
     HANDSHAKE_TIMEOUT_MS = 5000,
-    HANDSHAKE_FRAME_SIZE_MAX = 16 * 1024,
     /* A peer that keeps sending pings without reading the responses is disconnected. */
     UNWRITTEN_RESPONSES_MAX = 64,
 };
+
+/* The start of a TLS handshake record. As the start of a frame, it would be a length that no HELLO has. */
+static const unsigned char tls_prefix[2] = {0x16, 0x03};
 
 struct inbound {
     struct queue node; /* Link in rpc.inbounds. */
@@ -21,6 +29,12 @@ struct inbound {
     uint32_t max_feature_level;
     struct env_timer handshake_timer;
     struct env_stream *stream;
+    const struct tls_context *credentials; /* The context that `stream` references, or NULL. */
+    char remote_host[REMOTE_HOST_SIZE];
+    bool is_from_peer_host;
+    bool is_rejected; /* Its HELLO was rejected, and it stays open only to deliver the response. */
+    unsigned char prefix[sizeof tls_prefix];
+    size_t prefix_size;
     struct frame_reader reader;
     unsigned unwritten_responses;
 };
@@ -88,11 +102,18 @@ static void inbound_close(struct inbound *in)
     env_stream_close(in->stream, on_stream_closed, in);
 }
 
-/* Returns the oldest connection of `p` or, if `p` is NULL, the oldest one without a handshake. Returns NULL
- * if there is none. */
-static struct inbound *inbound_find(const struct rpc *rpc, const struct rpc_peer *p)
+/* Closes a connection that has not passed the handshake. `reason` is logged unless it is NULL. */
+static void reject(struct inbound *in, enum rejection rejection, const char *reason)
 {
-    QUEUE_FOREACH (node, &rpc->inbounds) {
+    if (!in->is_rejected)
+        security_report_rejection(in->rpc, in->stream, rejection, reason);
+    inbound_close(in);
+}
+
+/* Returns the peer's connection, or NULL. */
+static struct inbound *inbound_find(const struct rpc_peer *p)
+{
+    QUEUE_FOREACH (node, &p->rpc->inbounds) {
         struct inbound *in = QUEUE_ENTRY(node, struct inbound, node);
         if (in->peer == p)
             return in;
@@ -102,16 +123,30 @@ static struct inbound *inbound_find(const struct rpc *rpc, const struct rpc_peer
 
 void inbound_close_other_session(const struct rpc_peer *p)
 {
-    struct inbound *in = inbound_find(p->rpc, p);
+    struct inbound *in = inbound_find(p);
     if (in != NULL && in->session != p->session)
         inbound_close(in);
 }
 
 void inbound_close_below_level(const struct rpc_peer *p, uint32_t level)
 {
-    struct inbound *in = inbound_find(p->rpc, p);
+    struct inbound *in = inbound_find(p);
     if (in != NULL && in->max_feature_level < level)
         inbound_close(in);
+}
+
+void inbound_close_peer(const struct rpc_peer *p)
+{
+    struct inbound *in = inbound_find(p);
+    if (in != NULL)
+        inbound_close(in);
+}
+
+const struct env_stream *inbound_stream(const struct rpc_peer *p, const struct tls_context **credentials)
+{
+    const struct inbound *in = inbound_find(p);
+    *credentials = in != NULL ? in->credentials : NULL;
+    return in != NULL ? in->stream : NULL;
 }
 
 void inbound_close_all(struct rpc *rpc)
@@ -125,17 +160,17 @@ void inbound_close_all(struct rpc *rpc)
 /* Returns 0, or an error code and an explanation in `message`. */
 static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, char *message, size_t size)
 {
-    if (hello->min_version > FRAME_PROTOCOL_MAX || hello->max_version < FRAME_PROTOCOL_MIN) {
-        snprintf(
-            message, size, "node %u supports peer protocol %u to %u, this node %d to %d: upgrade one of them",
-            hello->node_id, hello->min_version, hello->max_version, FRAME_PROTOCOL_MIN, FRAME_PROTOCOL_MAX);
-        return ERR_UNSUPPORTED_VERSION;
-    }
     if (strcmp(hello->cluster_id, rpc->cluster_id) != 0) {
         snprintf(message, size,
                  "node %u belongs to cluster %.60s, this node to %.60s: check the addresses in --peers",
                  hello->node_id, hello->cluster_id, rpc->cluster_id);
         return ERR_CLUSTER_MISMATCH;
+    }
+    if (hello->min_version > FRAME_PROTOCOL_MAX || hello->max_version < FRAME_PROTOCOL_MIN) {
+        snprintf(
+            message, size, "node %u supports peer protocol %u to %u, this node %d to %d: upgrade one of them",
+            hello->node_id, hello->min_version, hello->max_version, FRAME_PROTOCOL_MIN, FRAME_PROTOCOL_MAX);
+        return ERR_UNSUPPORTED_VERSION;
     }
     if (hello->to_node_id != rpc->options.node_id) {
         snprintf(message, size, "node %u expects node %u at this address, but this is node %u",
@@ -166,9 +201,7 @@ static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, 
  * after abandoning it. */
 static void attach_to_peer(struct inbound *in, struct rpc_peer *p, uint64_t session)
 {
-    struct inbound *previous = inbound_find(in->rpc, p);
-    if (previous != NULL)
-        inbound_close(previous);
+    inbound_close_peer(p);
     end_handshake(in);
     in->peer = p;
     in->session = session;
@@ -176,6 +209,54 @@ static void attach_to_peer(struct inbound *in, struct rpc_peer *p, uint64_t sess
     in->reader.max_header_size = FRAME_MAX_HEADER_SIZE;
 }
 
+/* Checks that the connection's TLS state entitles it to send this HELLO. Otherwise closes it without a
+ * response and returns false. */
+static bool authenticate_hello(struct inbound *in, const Flotilla__PeerHello *hello)
+{
+    struct rpc *rpc = in->rpc;
+    char message[400];
+    if (in->credentials == NULL) {
+        const struct rpc_peer *p = peer_find(rpc, hello->node_id);
+        const struct inbound *previous = p != NULL ? inbound_find(p) : NULL;
+        /* If the peer has really restarted without TLS, inbound_close_other_session clears the way. */
+        if (previous == NULL || previous->credentials == NULL)
+            return true;
+        snprintf(message, sizeof message, "plain text cannot replace the TLS connection of node %u", p->id);
+        reject(in, REJECTION_PLAINTEXT, message);
+    } else if (in->credentials != keyring_peer_context(rpc->options.keyring)) {
+        reject(in, REJECTION_TLS, NULL); /* The credentials changed during the handshake. The peer retries. */
+    } else if (!security_check_identity(rpc, in->stream, hello->node_id, message, sizeof message)) {
+        reject(in, REJECTION_CERTIFICATE, message);
+    } else {
+        return true;
+    }
+    return false;
+}
+
+/* The session lets its holder pass as this node in an open cluster, so no rejection contains it. A sender
+ * that does not know the cluster id gets no fact about this node at all. */
+static void respond_to_hello(struct inbound *in, const struct frame *frame, int status, char *message)
+{
+    const struct rpc *rpc = in->rpc;
+    char other_cluster[] =
+        "it belongs to another cluster: check the addresses in --peers; its log has both ids";
+    Flotilla__PeerHelloResponse response = FLOTILLA__PEER_HELLO_RESPONSE__INIT;
+    response.error = status;
+    response.message = status == ERR_CLUSTER_MISMATCH ? other_cluster : message;
+    if (status != ERR_CLUSTER_MISMATCH) {
+        response.version = FRAME_PROTOCOL_MAX;
+        response.min_feature_level = rpc->feature_levels.min;
+        response.max_feature_level = rpc->feature_levels.max;
+    }
+    if (status == 0) {
+        response.node_id = rpc->options.node_id;
+        response.session = rpc->session;
+        response.wall_ms = env_wall_ms(rpc->options.env);
+    }
+    respond(in, frame, &response.base);
+}
+
+/* Returns 0, ERR_PROTOCOL, or ERR_CLOSED if it has closed the connection. */
 static int on_hello(struct inbound *in, const struct frame *frame)
 {
     struct rpc *rpc = in->rpc;
@@ -183,21 +264,13 @@ static int on_hello(struct inbound *in, const struct frame *frame)
     const Flotilla__PeerHello *hello = rpc_unpack(rpc, &flotilla__peer_hello__descriptor, frame);
     if (hello == NULL)
         return ERR_PROTOCOL;
-    Flotilla__PeerHelloResponse response = FLOTILLA__PEER_HELLO_RESPONSE__INIT;
-    response.error = check_hello(rpc, hello, message, sizeof message);
-    response.message = message;
-    response.version = FRAME_PROTOCOL_MAX;
-    response.node_id = rpc->options.node_id;
-    response.session = rpc->session;
-    response.wall_ms = env_wall_ms(rpc->options.env);
-    response.min_feature_level = rpc->feature_levels.min;
-    response.max_feature_level = rpc->feature_levels.max;
-    respond(in, frame, &response.base);
-    if (response.error != 0) {
-        char quoted[300];
-        LOG_LIMITED(&rpc->log_limit, env_now_ms(rpc->options.env), env_stream_peer(in->stream),
-                    rpc->options.logger, LOG_ERROR, "rejected a peer", "from=%s reason=%s",
-                    env_stream_peer(in->stream), logger_quote(quoted, sizeof quoted, message));
+    if (!authenticate_hello(in, hello))
+        return ERR_CLOSED;
+    int status = check_hello(rpc, hello, message, sizeof message);
+    respond_to_hello(in, frame, status, message);
+    if (status != 0) {
+        security_report_rejection(rpc, in->stream, REJECTION_HELLO, message);
+        in->is_rejected = true;
         return 0; /* The other node closes the connection after it has read the reason. */
     }
     in->max_feature_level = feature_level_decode(hello->max_feature_level);
@@ -219,13 +292,13 @@ static void on_ping(struct inbound *in, const struct frame *frame)
     respond(in, frame, &response.base);
 }
 
-/* Returns 0, or the error for which the connection must be closed. */
+/* Returns 0, ERR_CLOSED if it has closed the connection, or the error for which it must be closed. */
 static int on_frame(struct inbound *in, const struct frame *frame)
 {
     if (in->unwritten_responses == UNWRITTEN_RESPONSES_MAX)
         return ERR_OVERLOADED;
     if (in->peer == NULL)
-        return frame->head.type == FRAME_PEER_HELLO ? on_hello(in, frame) : ERR_PROTOCOL;
+        return frame->head.type == FRAME_PEER_HELLO && !in->is_rejected ? on_hello(in, frame) : ERR_PROTOCOL;
     if (in->peer->blocked)
         return 0;
     if (frame->head.type == FRAME_PEER_PING)
@@ -251,6 +324,10 @@ static int read_frames(struct inbound *in)
 static void on_disconnected(struct inbound *in, int status)
 {
     struct rpc_peer *p = in->peer;
+    if (p == NULL && status == ERR_TLS) {
+        reject(in, REJECTION_TLS, tls_stream_failure(in->stream));
+        return;
+    }
     LOG(in->rpc->options.logger, LOG_DEBUG, "peer closed its link", "peer=%u cause=%s", peer_id(in),
         error_name(status));
     inbound_close(in);
@@ -264,49 +341,146 @@ static void on_alloc(void *data, unsigned char **into, size_t *size)
     frame_reader_space(&in->reader, into, size);
 }
 
+static void on_invalid_frame(struct inbound *in, int status)
+{
+    struct rpc *rpc = in->rpc;
+    if (in->peer == NULL) {
+        reject(in, REJECTION_MALFORMED,
+               "its first frame is not a peer's HELLO: clients must use another port");
+        return;
+    }
+    LOG_LIMITED(&rpc->log_limit, env_now_ms(rpc->options.env), env_stream_peer(in->stream),
+                rpc->options.logger, LOG_WARN, "closing a peer connection that sent no valid frame",
+                "from=%s peer=%u cause=%s", env_stream_peer(in->stream), in->peer->id, error_name(status));
+    inbound_close(in);
+}
+
 static void on_read(void *data, ssize_t n)
+{
+    struct inbound *in = data;
+    char message[400];
+    if (n < 0) {
+        on_disconnected(in, (int)n);
+        return;
+    }
+    /* The CA may sign the certificates of clients too. Their holders must not reach the parser. */
+    if (in->peer == NULL && !security_check_identity(in->rpc, in->stream, 0, message, sizeof message)) {
+        reject(in, REJECTION_CERTIFICATE, message);
+        return;
+    }
+    frame_reader_filled(&in->reader, (size_t)n);
+    int rv = read_frames(in);
+    if (rv == 0)
+        frame_reader_settle(&in->reader);
+    else if (rv != ERR_CLOSED)
+        on_invalid_frame(in, rv);
+}
+
+static const struct env_stream_callbacks stream_callbacks = {.alloc = on_alloc, .read = on_read};
+
+/* ---- TLS or plain text ---- */
+
+static void start_tls(struct inbound *in)
+{
+    if (in->rpc->options.security == PEER_SECURITY_OFF) {
+        reject(in, REJECTION_TLS_OFF,
+               "it uses TLS, but this node has peer-security off: give this node its credentials and set "
+               "accept, prefer or require");
+        return;
+    }
+    struct tls_context *context = keyring_peer_context(in->rpc->options.keyring);
+    in->credentials = context;
+    in->stream = tls_stream_wrap(context, TLS_ACCEPT, in->stream, in->prefix, sizeof in->prefix);
+    env_stream_read_start(in->stream, &stream_callbacks, in);
+}
+
+static void start_plaintext(struct inbound *in)
+{
+    unsigned char *into;
+    size_t size;
+    if (in->rpc->options.security == PEER_SECURITY_REQUIRE) {
+        reject(
+            in, REJECTION_PLAINTEXT,
+            "it uses plain text, but this node has peer-security require: if it is a node of this cluster, "
+            "set prefer or require there");
+        return;
+    }
+    frame_reader_space(&in->reader, &into, &size);
+    ASSERT(size >= sizeof in->prefix);
+    memcpy(into, in->prefix, sizeof in->prefix);
+    frame_reader_filled(&in->reader, sizeof in->prefix);
+    env_stream_read_start(in->stream, &stream_callbacks, in);
+}
+
+static void on_prefix_alloc(void *data, unsigned char **into, size_t *size)
+{
+    struct inbound *in = data;
+    *into = in->prefix + in->prefix_size;
+    *size = sizeof in->prefix - in->prefix_size;
+}
+
+static void on_prefix_read(void *data, ssize_t n)
 {
     struct inbound *in = data;
     if (n < 0) {
         on_disconnected(in, (int)n);
         return;
     }
-    frame_reader_filled(&in->reader, (size_t)n);
-    int rv = read_frames(in);
-    if (rv == 0) {
-        frame_reader_settle(&in->reader);
+    in->prefix_size += (size_t)n;
+    if (in->prefix_size < sizeof in->prefix)
         return;
-    }
-    struct rpc *rpc = in->rpc;
-    LOG_LIMITED(&rpc->log_limit, env_now_ms(rpc->options.env), env_stream_peer(in->stream),
-                rpc->options.logger, LOG_WARN, "closing a peer connection that sent no valid frame",
-                "from=%s peer=%u cause=%s", env_stream_peer(in->stream), peer_id(in), error_name(rv));
-    inbound_close(in);
+    env_stream_read_stop(in->stream);
+    if (memcmp(in->prefix, tls_prefix, sizeof tls_prefix) == 0)
+        start_tls(in);
+    else
+        start_plaintext(in);
 }
 
-static const struct env_stream_callbacks stream_callbacks = {.alloc = on_alloc, .read = on_read};
+static const struct env_stream_callbacks prefix_callbacks = {.alloc = on_prefix_alloc,
+                                                             .read = on_prefix_read};
 
 /* ---- accepting ---- */
 
 static void on_handshake_timeout(struct env_timer *timer)
 {
-    inbound_close(container_of(timer, struct inbound, handshake_timer));
+    reject(container_of(timer, struct inbound, handshake_timer), REJECTION_TIMEOUT, NULL);
+}
+
+/* Returns the pending handshake to close in favour of `newest`, which may be `newest` itself. Connections
+ * from the address of a peer go last, so no other host can evict them. Next, a host displaces its own
+ * connections first. Among equals the oldest goes, because a real peer finishes quickly. */
+static struct inbound *choose_eviction(struct inbound *newest)
+{
+    struct inbound *chosen = NULL;
+    unsigned chosen_rank = 0;
+    QUEUE_FOREACH (node, &newest->rpc->inbounds) {
+        struct inbound *in = QUEUE_ENTRY(node, struct inbound, node);
+        if (in->peer != NULL)
+            continue;
+        bool is_same_host = in != newest && strcmp(in->remote_host, newest->remote_host) == 0;
+        unsigned rank = (in->is_from_peer_host ? 0u : 2u) + is_same_host;
+        if (chosen == NULL || rank > chosen_rank) {
+            chosen = in;
+            chosen_rank = rank;
+        }
+    }
+    return chosen;
 }
 
 void inbound_accept(struct rpc *rpc, struct env_stream *stream)
 {
-    /* A real peer sends its HELLO immediately, so the oldest waiting connection is the least likely to be a
-     * peer. */
-    if (rpc->handshakes >= rpc->options.handshakes_max)
-        inbound_close(inbound_find(rpc, NULL));
     struct inbound *in = memory_zalloc(sizeof *in);
     in->rpc = rpc;
     in->stream = stream;
+    stream_remote_host(stream, in->remote_host);
+    in->is_from_peer_host = security_is_peer_host(rpc, in->remote_host);
     frame_reader_init(&in->reader, NULL, native_frame_end, HANDSHAKE_FRAME_SIZE_MAX);
     queue_push(&rpc->inbounds, &in->node);
     rpc->open_streams++;
     rpc->handshakes++;
     env_timer_start(rpc->options.env, &in->handshake_timer, HANDSHAKE_TIMEOUT_MS * NS_PER_MS,
                     on_handshake_timeout);
-    env_stream_read_start(stream, &stream_callbacks, in);
+    env_stream_read_start(stream, &prefix_callbacks, in);
+    if (rpc->handshakes > rpc->options.handshakes_max)
+        reject(choose_eviction(in), REJECTION_EVICTED, NULL);
 }

@@ -4,6 +4,7 @@
  *   peer.c       the outbound connection: connect, handshake, pings, reconnect
  *   send.c       its send queue
  *   inbound.c    accepted connections and their handshake
+ *   security.c   the identity of a TLS peer, the renewal of connections, reports of rejected handshakes
  *   request.c    requests, responses and flow control
  *   liveness.c   the liveness probe */
 #ifndef RPC_INTERNAL_H
@@ -22,9 +23,30 @@ enum {
     KEEPALIVE_CORRELATION = 1,
     /* Peer frame types are consecutive, starting at FRAME_PEER_HELLO. */
     MESSAGE_TYPES_MAX = 32,
+    /* The limit of a HELLO, and of the responses to HELLO and PING. */
+    HANDSHAKE_FRAME_SIZE_MAX = 16 * 1024,
+    REMOTE_HOST_SIZE = 64,
 };
 
-enum peer_state { PEER_DOWN, PEER_CONNECTING, PEER_HANDSHAKING, PEER_UP };
+/* Why an inbound connection did not pass the handshake. Each row is X(NAME, metric label). */
+#define REJECTION_TABLE(X)                                                                                   \
+    X(PLAINTEXT, "plaintext")     /* It does not use TLS, but must. */                                       \
+    X(TLS_OFF, "tls_off")         /* It uses TLS, but this node has no credentials. */                       \
+    X(TLS, "tls")                 /* The TLS handshake failed. */                                            \
+    X(CERTIFICATE, "certificate") /* The certificate is valid, but does not name the node. */                \
+    X(HELLO, "hello")             /* The HELLO does not describe a peer of this node. */                     \
+    X(MALFORMED, "malformed")                                                                                \
+    X(TIMEOUT, "timeout")                                                                                    \
+    X(EVICTED, "evicted")
+
+enum rejection {
+#define X(name, label) REJECTION_##name,
+    REJECTION_TABLE(X)
+#undef X
+        REJECTIONS
+};
+
+enum peer_state { PEER_DOWN, PEER_CONNECTING, PEER_SECURING, PEER_HANDSHAKING, PEER_UP };
 
 /* The frames that the current loop iteration has sent to one peer. */
 struct send_queue {
@@ -63,6 +85,10 @@ struct rpc_peer {
     /* True after a connection broke. A refused reconnect then means that the process has exited. */
     bool suspect;
     struct env_stream *stream;
+    /* The context that `stream` references, or NULL for plain text. */
+    const struct tls_context *credentials;
+    /* The numeric address to which the link last connected, or "". */
+    char remote_host[REMOTE_HOST_SIZE];
     struct frame_reader reader; /* Reads the responses to HELLO and PING. */
     /* Fires for the reconnect, the handshake deadline or the next ping, depending on the state. */
     struct env_timer timer;
@@ -78,6 +104,14 @@ struct rpc_peer {
     struct send_queue output;
     struct request_window sent;     /* Contains struct rpc_request. */
     struct request_window received; /* Contains struct rpc_call. */
+    struct metric outbound_encrypted, inbound_encrypted;
+};
+
+struct security {
+    struct env_timer renewal;
+    uint64_t rejections[REJECTIONS];
+    struct metric rejection_metrics[REJECTIONS];
+    struct metric outdated_metric;
 };
 
 struct liveness {
@@ -102,6 +136,7 @@ struct rpc {
     unsigned handshakes;   /* Number of accepted connections that have not passed the handshake. */
     unsigned open_streams;
     struct liveness liveness;
+    struct security security;
     uint64_t last_correlation;
 
     struct queue observers;
@@ -164,6 +199,8 @@ static inline bool peer_is_up(const struct rpc_peer *p)
 void peer_fail(struct rpc_peer *p, int status, const char *stage);
 /* Reports that the peer's inbound connection broke. If the link is down, it reconnects immediately. */
 void peer_suspect(struct rpc_peer *p);
+/* Replaces a working link with a new connection. */
+void peer_reconnect(struct rpc_peer *p);
 /* Closes the link without a reconnect. */
 void peer_disconnect(struct rpc_peer *p);
 /* Frees the peer. Its streams must have closed. */
@@ -190,6 +227,29 @@ void inbound_close_other_session(const struct rpc_peer *p);
 /* Closes the peer's connection if its process does not support feature level `level`. */
 void inbound_close_below_level(const struct rpc_peer *p, uint32_t level);
 void inbound_close_all(struct rpc *rpc);
+/* Closes the peer's connection, if it has one. The peer then reconnects. */
+void inbound_close_peer(const struct rpc_peer *p);
+/* Returns the peer's connection and stores the context that admitted it, or returns NULL. */
+const struct env_stream *inbound_stream(const struct rpc_peer *p, const struct tls_context **credentials);
+
+/* ---- security.c ---- */
+
+void security_init(struct rpc *rpc);
+void security_close(struct rpc *rpc);
+void security_add_peer(struct rpc_peer *p);
+void security_remove_peer(struct rpc_peer *p);
+/* Checks who is at the other end of a stream whose TLS handshake, if any, has succeeded. A certificate must
+ * name this cluster and that peer, or any peer if `node_id` is 0. Plain text and the shared secret name no
+ * node, and pass. Returns true, or false and an explanation in `message`. */
+bool security_check_identity(const struct rpc *rpc, const struct env_stream *stream, uint32_t node_id,
+                             char *message, size_t size);
+/* Copies the other side's address without the port. */
+void stream_remote_host(const struct env_stream *stream, char host[REMOTE_HOST_SIZE]);
+/* Returns true if a link has connected to this address. That is a hint, and grants no access. */
+bool security_is_peer_host(const struct rpc *rpc, const char *host);
+/* Counts a rejected inbound connection and logs `reason`, at a limited rate. With NULL it only counts. */
+void security_report_rejection(struct rpc *rpc, const struct env_stream *stream, enum rejection rejection,
+                               const char *reason);
 
 /* ---- request.c ---- */
 

@@ -1,6 +1,9 @@
 /* The outbound connection to one peer:
  *
- *   DOWN -> CONNECTING -> HANDSHAKING -> UP, and from every state back to DOWN on an error or a timeout */
+ *   DOWN -> CONNECTING -> [SECURING ->] HANDSHAKING -> UP
+ *
+ * SECURING is the TLS handshake and the check of the peer's identity, and HANDSHAKING is the exchange of
+ * HELLO. An error or a timeout leads from every state back to DOWN. */
 #include "node/rpc/internal.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
@@ -49,16 +52,18 @@ static struct rpc_peer *peer_create(struct rpc *rpc, uint32_t id)
     struct rpc_peer *p = memory_zalloc(sizeof *p);
     p->rpc = rpc;
     p->id = id;
-    frame_reader_init(&p->reader, NULL, native_frame_end, FRAME_MAX_SIZE);
+    frame_reader_init(&p->reader, NULL, native_frame_end, HANDSHAKE_FRAME_SIZE_MAX);
     queue_init(&p->sent.requests);
     queue_init(&p->received.requests);
     queue_push(&rpc->peers, &p->node);
+    security_add_peer(p);
     return p;
 }
 
 void peer_destroy(struct rpc_peer *p)
 {
     queue_remove(&p->node);
+    security_remove_peer(p);
     request_detach_received(p);
     free(p->host);
     free(p->output.slices);
@@ -117,6 +122,7 @@ void peer_disconnect(struct rpc_peer *p)
     struct env_stream *stream = p->stream;
     p->state = PEER_DOWN;
     p->stream = NULL;
+    p->credentials = NULL;
     env_timer_stop(env_of(p), &p->timer);
     peer_drop_unflushed(p);
     frame_reader_close(&p->reader);
@@ -135,6 +141,22 @@ static void retry_later(struct rpc_peer *p)
     p->backoff_ms = p->backoff_ms * 2 > BACKOFF_MAX_MS ? BACKOFF_MAX_MS : p->backoff_ms * 2;
 }
 
+/* A node sends nothing to a connection whose use of TLS it rejects, so this side can only name the likely
+ * cause. */
+static const char *explain_failure(const struct rpc_peer *p, int status)
+{
+    if (status == ERR_NOT_FOUND)
+        return "name resolution failed";
+    if (status == ERR_TLS)
+        return "TLS failed: if the peer has peer-security off, set accept there first; otherwise compare the "
+               "credentials";
+    if (p->state == PEER_HANDSHAKING && p->credentials == NULL &&
+        (status == ERR_CLOSED || status == ERR_CONNECTION_LOST))
+        return "the peer closed the plain-text connection: if it has peer-security require, set prefer or "
+               "require on this node";
+    return error_text(status);
+}
+
 /* Logs, at a limited rate, why attempts to connect keep failing. `stage` is where this one failed. */
 static void log_unreachable(struct rpc_peer *p, int status, const char *stage)
 {
@@ -148,8 +170,7 @@ static void log_unreachable(struct rpc_peer *p, int status, const char *stage)
     p->unreachable_log_ms = now_ms + UNREACHABLE_LOG_INTERVAL_MS;
     LOG(p->rpc->options.logger, LOG_WARN, "peer is unreachable",
         "peer=%u host=%s port=%u for_s=%" PRIu64 " at=%s reason=\"%s\"", p->id, p->host, p->port,
-        (now_ms - p->down_since_ms) / 1000, stage,
-        status == ERR_NOT_FOUND ? "name resolution failed" : error_text(status));
+        (now_ms - p->down_since_ms) / 1000, stage, explain_failure(p, status));
 }
 
 /* The first reconnect is immediate, because a refused connection shows that the peer's process is dead and
@@ -174,6 +195,14 @@ void peer_fail(struct rpc_peer *p, int status, const char *stage)
     }
 }
 
+void peer_reconnect(struct rpc_peer *p)
+{
+    peer_disconnect(p);
+    p->suspect = true; /* The peer may exit just now. */
+    p->backoff_ms = BACKOFF_MIN_MS;
+    peer_connect(p);
+}
+
 /* ---- handshake and pings ---- */
 
 static void send_hello(struct rpc_peer *p)
@@ -189,9 +218,53 @@ static void send_hello(struct rpc_peer *p)
     hello.software = "flotilla " FLOTILLA_VERSION;
     hello.min_feature_level = rpc->feature_levels.min;
     hello.max_feature_level = rpc->feature_levels.max;
+    p->state = PEER_HANDSHAKING;
     p->last_ping_ms = env_now_ms(env_of(p));
     peer_send(p,
               &(struct rpc_message){.type = FRAME_PEER_HELLO, .correlation = 1, .body.header = &hello.base});
+}
+
+static void log_tls_failure(struct rpc_peer *p, const char *reason)
+{
+    struct rpc *rpc = p->rpc;
+    char quoted[512];
+    LOG_LIMITED(&rpc->log_limit, env_now_ms(env_of(p)), env_stream_peer(p->stream), rpc->options.logger,
+                LOG_ERROR, "cannot secure the link to a peer", "peer=%u host=%s port=%u reason=%s", p->id,
+                p->host, p->port, logger_quote(quoted, sizeof quoted, reason));
+}
+
+struct tls_wait {
+    struct env_write req; /* Its `data` is the stream. */
+    struct rpc_peer *peer;
+};
+
+static void on_tls_established(struct env_write *req, int status)
+{
+    struct tls_wait *wait = container_of(req, struct tls_wait, req);
+    struct rpc_peer *p = wait->peer;
+    bool is_current = req->data == p->stream;
+    char message[400];
+    free(wait);
+    if (!is_current || status != 0)
+        return; /* The read callback handles a failed handshake. */
+    if (security_check_identity(p->rpc, p->stream, p->id, message, sizeof message)) {
+        send_hello(p);
+        return;
+    }
+    log_tls_failure(p, message);
+    p->backoff_ms = BACKOFF_MAX_MS;
+    peer_fail(p, ERR_NODE_MISMATCH, "tls");
+}
+
+/* HELLO contains the session, so it must wait until the peer's identity is checked. An empty write completes
+ * when the TLS handshake has finished. */
+static void await_tls(struct rpc_peer *p)
+{
+    struct tls_wait *wait = memory_alloc(sizeof *wait);
+    p->state = PEER_SECURING;
+    *wait = (struct tls_wait){.req.data = p->stream, .peer = p};
+    if (env_stream_write(p->stream, &wait->req, NULL, 0, on_tls_established) != 0)
+        free(wait); /* The read callback handles a broken stream. */
 }
 
 /* Passes the peer's wall clock to the observers, unless the sample is too old. If this process was frozen
@@ -249,7 +322,8 @@ static void on_hello_response(struct rpc_peer *p, const struct frame *frame)
     p->suspect = false;
     p->last_response_ms = env_now_ms(env_of(p));
     timer_start(p, PING_INTERVAL_MS);
-    LOG(rpc->options.logger, LOG_INFO, "peer link up", "peer=%u host=%s port=%u", p->id, p->host, p->port);
+    LOG(rpc->options.logger, LOG_INFO, "peer link up", "peer=%u host=%s port=%u encrypted=%s", p->id, p->host,
+        p->port, p->credentials != NULL ? "yes" : "no");
     report_clock(p, r->wall_ms);
     inbound_close_other_session(p);
     if (restarted)
@@ -288,7 +362,7 @@ static int read_frames(struct rpc_peer *p)
     while ((rv = native_frame_next(&p->reader, &frame)) == 1) {
         if (frame.head.type == FRAME_PEER_HELLO && p->state == PEER_HANDSHAKING)
             on_hello_response(p, &frame);
-        else if (frame.head.type == FRAME_PEER_PING)
+        else if (frame.head.type == FRAME_PEER_PING && p->state == PEER_UP)
             on_ping_response(p, &frame);
         slice_unref(&frame.payload);
     }
@@ -304,8 +378,15 @@ static void on_alloc(void *data, unsigned char **into, size_t *size)
 static void on_read(void *data, ssize_t n)
 {
     struct rpc_peer *p = data;
+    /* A peer that exits also breaks a handshake, so only a failure that persists is logged. */
+    if (n == ERR_TLS && p->backoff_ms == BACKOFF_MAX_MS)
+        log_tls_failure(p, tls_stream_failure(p->stream));
     if (n < 0) {
         peer_fail(p, (int)n, "read");
+        return;
+    }
+    if (p->state == PEER_SECURING) {
+        peer_fail(p, ERR_PROTOCOL, "tls"); /* A real peer sends nothing before it has received HELLO. */
         return;
     }
     if (p->blocked)
@@ -320,16 +401,31 @@ static void on_read(void *data, ssize_t n)
 
 static const struct env_stream_callbacks stream_callbacks = {.alloc = on_alloc, .read = on_read};
 
+static void start_handshake(struct rpc_peer *p)
+{
+    const struct rpc_options *options = &p->rpc->options;
+    bool uses_tls = options->security >= PEER_SECURITY_PREFER;
+    stream_remote_host(p->stream, p->remote_host);
+    if (uses_tls) {
+        struct tls_context *context = keyring_peer_context(options->keyring);
+        p->credentials = context;
+        p->stream = tls_stream_wrap(context, TLS_CONNECT, p->stream, NULL, 0);
+    }
+    timer_start(p, HANDSHAKE_TIMEOUT_MS);
+    env_stream_read_start(p->stream, &stream_callbacks, p);
+    if (uses_tls)
+        await_tls(p);
+    else
+        send_hello(p);
+}
+
 static void on_connected(void *data, struct env_stream *stream, int status)
 {
     struct rpc_peer *p = data;
     if (stream != p->stream)
         return; /* The stream was closed during the connect. */
     if (status == 0) {
-        p->state = PEER_HANDSHAKING;
-        timer_start(p, HANDSHAKE_TIMEOUT_MS);
-        env_stream_read_start(stream, &stream_callbacks, p);
-        send_hello(p);
+        start_handshake(p);
         return;
     }
     bool is_dead = status == ERR_CONNECTION_REFUSED && p->suspect && !p->blocked;

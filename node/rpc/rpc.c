@@ -55,6 +55,7 @@ struct rpc *rpc_create(const struct rpc_options *options)
     queue_init(&rpc->inbounds);
     queue_init(&rpc->observers);
     liveness_init(rpc);
+    security_init(rpc);
     arena_init(&rpc->arena, ARENA_LIMIT_BYTES);
     add_metrics(rpc);
     return rpc;
@@ -117,6 +118,7 @@ void rpc_close(struct rpc *rpc, void (*closed)(void *data), void *data)
     while (!queue_empty(&rpc->observers))
         queue_remove(queue_first(&rpc->observers));
     liveness_close(rpc);
+    security_close(rpc);
     if (rpc->listener != NULL)
         env_listener_close(rpc->listener);
     rpc->listener = NULL;

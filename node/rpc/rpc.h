@@ -8,10 +8,16 @@
  *   messages   one-way, dropped if the link is down or its queue is full; the sender recovers from loss
  *   requests   matched with a response, with a timeout and with flow control on both nodes
  *
+ * Connections may use TLS 1.3, with certificates of the cluster's CA or with a shared secret (enum
+ * peer_security, docs/decisions/0042-peer-credentials.md).
+ *
  * Invariants:
  * - Frames to one peer arrive in the order in which they were sent, but any of them may be lost.
  * - All frames that one loop iteration sends to a peer leave in one write. Payloads are never copied.
  * - No handler sees a frame of a connection that has not passed the handshake.
+ * - On a TLS connection, no frame is sent or parsed until the other side has proved its membership. With
+ *   certificates it must also be the node that HELLO names. A failure never leads to a retry in plain text.
+ * - A TLS connection is closed soon after this node's credentials change or the peer's certificate expires.
  * - The send queue and the requests in flight, sent and received, are limited per peer (struct rpc_options).
  *
  * All functions and callbacks run on the event loop. */
@@ -23,6 +29,7 @@
 #include "node/base/metrics.h"
 #include "node/env/env.h"
 #include "node/net/native_frame.h"
+#include "node/security/keyring.h"
 #include <protobuf-c/protobuf-c.h>
 
 struct rpc;
@@ -35,7 +42,10 @@ struct rpc_options {
     struct metrics *metrics; /* May be NULL. */
     const char *cluster_id;  /* Copied. */
     uint32_t node_id;
-    /* Maximum number of inbound connections that await their handshake. Beyond it, the oldest is closed.
+    enum peer_security security;
+    /* Must have a peer context unless `security` is off, and must stay open until rpc_close has finished. */
+    const struct keyring *keyring;
+    /* Maximum number of inbound connections that await their handshake. Beyond it, one of them is closed.
      * Default: 64. */
     unsigned handshakes_max;
     /* Limit of the frames that wait for the socket, per peer. Default: 64 MiB. */

@@ -383,4 +383,5 @@ def main():
         print(f"{check.__name__[6:].replace('_', ' ')}: as documented")
 
 
-main()
+if __name__ == "__main__":
+    main()

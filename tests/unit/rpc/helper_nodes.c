@@ -29,9 +29,17 @@ static void on_clock(void *data, uint32_t node_id, int64_t wall_ms)
 
 void node_start(struct nodes *s, struct test_node *n, uint32_t id, const char *cluster_id)
 {
-    const struct rpc_options options = {
-        .env = sim_host_env(n->host), .logger = s->logger, .cluster_id = cluster_id, .node_id = id};
-    *n = (struct test_node){.id = id, .host = n->host, .rpc = rpc_create(&options)};
+    const struct rpc_options options = {.env = sim_host_env(n->host),
+                                        .logger = s->logger,
+                                        .cluster_id = cluster_id,
+                                        .node_id = id,
+                                        .security = n->security,
+                                        .keyring = n->keyring};
+    *n = (struct test_node){.id = id,
+                            .host = n->host,
+                            .security = n->security,
+                            .keyring = n->keyring,
+                            .rpc = rpc_create(&options)};
     n->observer = (struct rpc_observer){.data = n,
                                         .peer_restarted = on_restarted,
                                         .peer_changed = on_changed,

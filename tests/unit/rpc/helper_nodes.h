@@ -15,6 +15,8 @@ enum { NODES = 3, PORT = 9292 };
 struct test_node {
     uint32_t id;
     struct sim_host *host;
+    enum peer_security security; /* This field and the next are inputs of node_start. */
+    struct keyring *keyring;
     struct rpc *rpc; /* NULL after node_close. */
     struct rpc_observer observer;
     /* Counts of the observer's events, indexed by peer id. */
