@@ -30,6 +30,10 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     c->node_id = n->id;
     c->http_off = true;
     c->security.insecure = true;
+    if (options->stores_access) {
+        c->security.access_control = ACCESS_PERMISSIVE;
+        c->security.audit_log = false;
+    }
     c->guards_off = options->guards_off;
     if ((options->old_binaries >> (n->id - 1) & 1) != 0)
         c->max_feature_level = FEATURE_BASE;

@@ -5,6 +5,7 @@
 #include "node/base/memory.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "tests/sim/checkers/access_changes.h"
 #include "tests/sim/checkers/checks.h"
 #include "tests/sim/checkers/metadata_checks.h"
 #include "tests/sim/checkers/votes.h"
@@ -37,6 +38,7 @@ struct run {
     enum scenario_kind scenario;
     struct checks checks;
     struct metadata_checks metadata_checks;
+    struct access_changes access_changes;
     struct votes votes;
     struct upgrader upgrader;
 };
@@ -119,6 +121,13 @@ static unsigned old_binaries(struct run *r)
     return is_upgrade_run ? 1u << o->seed / 3 % 3 | (unsigned)sim_random(r->sim, 1u << CLUSTER_MAX_NODES) : 0;
 }
 
+/* Returns true if the run changes users, ACLs and quotas. Every fifth run does, unless it has old binaries. */
+static bool changes_access(const struct run_options *o, unsigned old_nodes)
+{
+    const uint64_t bugs = UINT64_C(1) << SABOTAGE_ACCESS_READY_EARLY | UINT64_C(1) << SABOTAGE_ACCESS_CHANGE_REPEATED;
+    return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & bugs) != 0 : o->seed % 5 == 2 && old_nodes == 0;
+}
+
 static void set_up(struct run *r, struct run_result *result)
 {
     static const unsigned counts[] = {3, 3, 3, 3, 3, 3, 5, 5, 5, 7};
@@ -145,12 +154,14 @@ static void set_up(struct run *r, struct run_result *result)
                                                 .guards_off = r->options->guards_off,
                                                 .sabotage = r->options->sabotage,
                                                 .small_limits = small_limits(r->options),
-                                                .old_binaries = old_nodes};
+                                                .stores_access = changes_access(r->options, old_nodes),
+.old_binaries = old_nodes};
     result->nodes = options.count;
     history_init(&r->history, r->counters);
     cluster_init(&r->cluster, r->sim, &options, r->counters);
     checks_init(&r->checks, &r->cluster, &r->history);
     metadata_checks_init(&r->metadata_checks, &r->cluster, &r->history);
+    access_changes_init(&r->access_changes, &r->cluster, &r->history);
     upgrader_init(&r->upgrader, &r->cluster, old_nodes != 0);
     votes_init(&r->votes, &r->cluster, &r->history);
     workload_init(&r->workload, r->sim, &r->history, options.count);
@@ -239,6 +250,7 @@ static void run_faults(struct run *r)
                  r->scenario);
     r->nemesis.verbose = r->options->verbose;
     while (now_ms(r) < end_ms && step(r)) {
+        access_changes_step(&r->access_changes);
         crash_unsynced_voter(r);
         nemesis_step(&r->nemesis);
         upgrader_step(&r->upgrader, &r->nemesis);

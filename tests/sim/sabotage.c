@@ -175,6 +175,8 @@ int suite_sabotage(const struct suite_options *o, unsigned tries, const char *on
         {SABOTAGE_OWN_CLOCK_TRUSTED, F(CLOCK), 0, NO_SCENARIO, 0},
         {SABOTAGE_UPGRADE_UNPREPARED, F(KILL_CLIENT), CALM, NO_SCENARIO, LONG_MS},
         {SABOTAGE_LISTENERS_UNPUBLISHED, F(KILL), CALM, NO_SCENARIO, SHORT_MS},
+        {SABOTAGE_ACCESS_READY_EARLY, F(KILL), 0, NO_SCENARIO, 0},
+        {SABOTAGE_ACCESS_CHANGE_REPEATED, F(KILL) | cuts, 0, NO_SCENARIO, 0},
         {SABOTAGE_METADATA_COMMAND_SKIPPED, F(CHURN), CALM, NO_SCENARIO, 0},
     };
     unsigned tested = 0, missed = 0;

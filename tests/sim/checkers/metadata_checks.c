@@ -24,6 +24,18 @@ static struct metadata_digest *digest_at(struct metadata_checks *c, uint64_t ind
     return &c->digests[index];
 }
 
+static void add_user(void *crc, const struct user_meta *user)
+{
+    char text[512 + SCRAM_MECHANISMS * SCRAM_VERIFIER_TEXT_SIZE];
+    snprintf(text, sizeof(text), "%s %" PRIu64 " %" PRIu64, user->name, user->created, user->password_changed);
+    for (unsigned i = 0; i < SCRAM_MECHANISMS; i++)
+        if (user->verifiers[i].mechanism != 0)
+            scram_verifier_format(&user->verifiers[i], text + strlen(text));
+    *(uint32_t *)crc = crc32c(*(uint32_t *)crc, text, strlen(text));
+}
+
+/* The snapshot alone would not reveal a table that snapshots omit, so the checksum also covers the users and
+ * the sizes of the other tables, as lookups report them. */
 static uint32_t crc_of(const struct metadata *m)
 {
     struct bytes snapshot;
@@ -31,6 +43,9 @@ static uint32_t crc_of(const struct metadata *m)
     metadata_snapshot(m, &snapshot);
     uint32_t crc = crc32c(0, snapshot.data, snapshot.size);
     bytes_close(&snapshot);
+    const size_t sizes[] = {acl_table_text_bytes(metadata_acls(m)), metadata_quota_count(m)};
+    crc = crc32c(crc, sizes, sizeof(sizes));
+    metadata_each_user(m, add_user, &crc);
     return crc;
 }
 

@@ -1,0 +1,138 @@
+/* Generates changes of users, ACLs and quotas, and checks their outcomes; see access_changes.h. */
+#include "tests/sim/checkers/access_changes.h"
+#include "node/base/memory.h"
+#include "node/cluster/cluster.h"
+#include "node/cluster/metadata/access_records.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { GAP_MAX_MS = 40, TIMEOUT_MS = 5000, RULE_NAMES = 8, LIVE_USERS = 8 };
+
+/* It is never freed if its node is killed. */
+struct pending {
+    struct cluster_op op;
+    struct access_changes *owner;
+    const struct cluster *cluster;
+};
+
+void access_changes_init(struct access_changes *a, struct sim_cluster *cluster, struct history *history)
+{
+    *a = (struct access_changes){.cluster = cluster, .history = history};
+}
+
+static void on_done(struct cluster_op *op)
+{
+    struct pending *p = container_of(op, struct pending, op);
+    struct access_changes *a = p->owner;
+    if (op->status == ERR_EXISTS)
+        history_fail(a->history, "creating a user with a new name reported that it exists");
+    if (op->status == 0) {
+        uint64_t version = metadata_version(cluster_metadata(p->cluster));
+        a->acknowledged = version > a->acknowledged ? version : a->acknowledged;
+        counters_add(a->history->counters, "access_changes", 1);
+    }
+    free(p);
+}
+
+static void submit(struct access_changes *a, struct cluster *c, const Flotilla__ChangeAccess *change)
+{
+    struct pending *p = memory_zalloc(sizeof(*p));
+    p->owner = a;
+    p->cluster = c;
+    cluster_change_access(c, &p->op, change, TIMEOUT_MS, on_done);
+}
+
+/* Creates the next user, or deletes an older one. */
+static void change_user(struct access_changes *a, struct cluster *c, bool creates)
+{
+    char name[32];
+    snprintf(name, sizeof(name), "user-%u", creates ? ++a->users : a->users - LIVE_USERS);
+    const struct scram_verifier verifier = {.mechanism = 1 + a->users % SCRAM_MECHANISMS,
+                                            .iterations = SCRAM_ITERATIONS_MIN + a->users % 1000,
+                                            .salt = {(uint8_t)a->users},
+                                            .salt_size = SCRAM_SALT_SIZE};
+    Flotilla__VerifierRecord record = verifier_encode(&verifier), *list = &record;
+    Flotilla__AlterUser body = FLOTILLA__ALTER_USER__INIT;
+    body.name = name;
+    body.set = &list;
+    body.n_set = body.must_be_new = creates;
+    body.remove_all = !creates;
+    Flotilla__ChangeAccess change = FLOTILLA__CHANGE_ACCESS__INIT;
+    change.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER;
+    change.alter_user = &body;
+    submit(a, c, &change);
+}
+
+static void change_acl(struct access_changes *a, struct cluster *c, const char *name, bool creates)
+{
+    const struct acl rule = {ACL_TOPIC, ACL_PREFIXED, name, "User:other", "::1", ACL_READ, ACL_ALLOW};
+    Flotilla__AclRecord record = acl_encode(&rule), *list = &record;
+    Flotilla__AclList body = FLOTILLA__ACL_LIST__INIT;
+    body.rules = &list;
+    body.n_rules = 1;
+    Flotilla__ChangeAccess change = FLOTILLA__CHANGE_ACCESS__INIT;
+    change.change_case =
+        creates ? FLOTILLA__CHANGE_ACCESS__CHANGE_CREATE_ACLS : FLOTILLA__CHANGE_ACCESS__CHANGE_DELETE_ACLS;
+    change.create_acls = &body;
+    submit(a, c, &change);
+}
+
+static void change_quota(struct access_changes *a, struct cluster *c, const char *name, bool sets)
+{
+    const struct quota_meta quota = {{QUOTA_NAMED, QUOTA_DEFAULT, name, NULL}, {sets ? 1 + a->users : 0}};
+    Flotilla__QuotaRecord record = quota_encode(&quota);
+    Flotilla__AlterQuota body = FLOTILLA__ALTER_QUOTA__INIT;
+    body.quota = &record;
+    body.changes_produce = true;
+    Flotilla__ChangeAccess change = FLOTILLA__CHANGE_ACCESS__INIT;
+    change.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_QUOTA;
+    change.alter_quota = &body;
+    submit(a, c, &change);
+}
+
+static void start_change(struct access_changes *a, struct cluster *c)
+{
+    struct sim *sim = a->cluster->sim;
+    const char name[] = {'n', (char)('0' + sim_random(sim, RULE_NAMES)), '\0'};
+    bool adds = sim_random(sim, 3) != 0;
+    uint64_t kind = sim_random(sim, 4);
+    if (kind == 0)
+        change_acl(a, c, name, adds);
+    else if (kind == 1)
+        change_quota(a, c, name, adds);
+    else
+        change_user(a, c, adds);
+}
+
+static void check_ready_node(struct access_changes *a, const struct sim_node *n)
+{
+    if (a->nodes[n->id - 1].incarnation != n->incarnation) {
+        a->nodes[n->id - 1].incarnation = n->incarnation;
+        a->nodes[n->id - 1].required = a->acknowledged;
+    }
+    if (!cluster_node_is_up(n) || !cluster_access_ready(n->node->cluster))
+        return;
+    uint64_t version = metadata_version(cluster_metadata(n->node->cluster));
+    if (version < a->nodes[n->id - 1].required)
+        history_fail(a->history,
+                     "node %u trusts the ACLs of metadata version %" PRIu64 ", but version %" PRIu64
+                     " was acknowledged before it started",
+                     n->id, version, a->nodes[n->id - 1].required);
+}
+
+void access_changes_step(struct access_changes *a)
+{
+    struct sim_cluster *cluster = a->cluster;
+    if (cluster->nodes[0].config.security.access_control == ACCESS_OFF)
+        return;
+    for (unsigned i = 0; i < cluster->count; i++)
+        check_ready_node(a, &cluster->nodes[i]);
+    if (sim_now_ns(cluster->sim) < a->next_change_ns)
+        return;
+    a->next_change_ns = sim_now_ns(cluster->sim) + sim_random(cluster->sim, GAP_MAX_MS * NS_PER_MS);
+    struct sim_node *n = &cluster->nodes[sim_random(cluster->sim, cluster->count)];
+    if (cluster_node_is_up(n))
+        start_change(a, n->node->cluster);
+}
