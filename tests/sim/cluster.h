@@ -65,7 +65,7 @@ struct sim_cluster_options {
     uint64_t sabotage; /* A mask of 1 << enum sabotage. */
     /* A mask of the limits in node/env/limits.h that are lowered, so a short run reaches them. */
     unsigned small_limits;
-    bool stores_access; /* If true, access-control is permissive. */
+    bool stores_access;    /* If true, access-control is permissive. */
     unsigned old_binaries; /* Nodes that start limited to feature level 1, as a mask of 1 << (id - 1). */
 };
 

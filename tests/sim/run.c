@@ -121,11 +121,14 @@ static unsigned old_binaries(struct run *r)
     return is_upgrade_run ? 1u << o->seed / 3 % 3 | (unsigned)sim_random(r->sim, 1u << CLUSTER_MAX_NODES) : 0;
 }
 
-/* Returns true if the run changes users, ACLs and quotas. Every fifth run does, unless it has old binaries. */
+/* Returns true if the run changes users, ACLs and quotas. Every fifth run does, unless it has old binaries.
+ */
 static bool changes_access(const struct run_options *o, unsigned old_nodes)
 {
-    const uint64_t bugs = UINT64_C(1) << SABOTAGE_ACCESS_READY_EARLY | UINT64_C(1) << SABOTAGE_ACCESS_CHANGE_REPEATED;
-    return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & bugs) != 0 : o->seed % 5 == 2 && old_nodes == 0;
+    const uint64_t bugs = UINT64_C(1) << SABOTAGE_ACCESS_READY_EARLY | UINT64_C(1)
+                                                                           << SABOTAGE_ACCESS_CHANGE_REPEATED;
+    return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & bugs) != 0
+                                                  : o->seed % 5 == 2 && old_nodes == 0;
 }
 
 static void set_up(struct run *r, struct run_result *result)
@@ -155,7 +158,7 @@ static void set_up(struct run *r, struct run_result *result)
                                                 .sabotage = r->options->sabotage,
                                                 .small_limits = small_limits(r->options),
                                                 .stores_access = changes_access(r->options, old_nodes),
-.old_binaries = old_nodes};
+                                                .old_binaries = old_nodes};
     result->nodes = options.count;
     history_init(&r->history, r->counters);
     cluster_init(&r->cluster, r->sim, &options, r->counters);

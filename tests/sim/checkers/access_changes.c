@@ -57,7 +57,8 @@ static void change_user(struct access_changes *a, struct cluster *c, bool create
     Flotilla__AlterUser body = FLOTILLA__ALTER_USER__INIT;
     body.name = name;
     body.set = &list;
-    body.n_set = body.must_be_new = creates;
+    body.n_set = creates ? 1 : 0;
+    body.must_be_new = creates;
     body.remove_all = !creates;
     Flotilla__ChangeAccess change = FLOTILLA__CHANGE_ACCESS__INIT;
     change.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER;

@@ -27,7 +27,8 @@ static struct metadata_digest *digest_at(struct metadata_checks *c, uint64_t ind
 static void add_user(void *crc, const struct user_meta *user)
 {
     char text[512 + SCRAM_MECHANISMS * SCRAM_VERIFIER_TEXT_SIZE];
-    snprintf(text, sizeof(text), "%s %" PRIu64 " %" PRIu64, user->name, user->created, user->password_changed);
+    snprintf(text, sizeof(text), "%s %" PRIu64 " %" PRIu64, user->name, user->created,
+             user->password_changed);
     for (unsigned i = 0; i < SCRAM_MECHANISMS; i++)
         if (user->verifiers[i].mechanism != 0)
             scram_verifier_format(&user->verifiers[i], text + strlen(text));
