@@ -4,10 +4,10 @@
 
 #include <string.h>
 
-/* ---- topic, group and user names ---- */
+/* ---- topic, group, user and context names ---- */
 
-/* Prints the shell `case` branches that complete the names of topics, groups and users. Each branch consists
- * of these parts, in order:
+/* Prints the shell `case` branches that complete the names of topics, groups, users and contexts. Each branch
+ * consists of these parts, in order:
  * - `open`
  * - the commands whose first argument is such a name, separated by `between`
  * - `call`, followed by the flotilla arguments that list the names
@@ -17,7 +17,10 @@
  * special characters are therefore offered. */
 static void print_lists(const char *open, const char *between, const char *call, const char *end)
 {
-    static const char *const kinds[][2] = {{"TOPIC", "topic"}, {"GROUP", "group"}, {"USER", "user"}};
+    static const char *const kinds[][2] = {{"TOPIC", "topic list --timeout 500ms"},
+                                           {"GROUP", "group list --timeout 500ms"},
+                                           {"USER", "user list --timeout 500ms"},
+                                           {"CONTEXT", "context list"}};
     for (size_t k = 0; k < CLI_COUNT(kinds); k++) {
         const char *before = open;
         for (size_t i = 0; cli_commands[i] != NULL; i++) {
@@ -27,7 +30,7 @@ static void print_lists(const char *open, const char *between, const char *call,
                 before = between;
             }
         }
-        printf("%s %s list --timeout 500ms </dev/null 2>/dev/null | awk 'NR > 1 && $1 ~ "
+        printf("%s %s </dev/null 2>/dev/null | awk 'NR > 1 && $1 ~ "
                "/^[A-Za-z0-9._:@=+-]+$/ { print $1 }'%s\n",
                call, kinds[k][1], end);
     }
@@ -108,9 +111,12 @@ static void print_names(void)
     }
 }
 
+/* The rules match the end of the options, the line of an option, and a line that lists connection options. */
 #define OPTIONS_OF_HELP                                                                                      \
-    "awk '/^  (-., |    )--[a-z]/ { match($0, /--[a-z0-9-]+/); print substr($0, RSTART, RLENGTH) \"%s\" "    \
-    "substr($0, 40) }'"
+    "awk -v s='%s' '/^Examples/ { exit } "                                                                   \
+    "/^  (-., |    )--[a-z]/ { match($0, /--[a-z0-9-]+/); print substr($0, RSTART, RLENGTH) s substr($0, "   \
+    "40) } "                                                                                                 \
+    "/^  --[a-z]/ { for (i = 1; i <= NF; i++) print $i s \"connection option\" }'"
 
 static void print_zsh(void)
 {

@@ -15,6 +15,8 @@ extern const struct cli_command cmd_acl_grant, cmd_acl_deny, cmd_acl_revoke, cmd
 extern const struct cli_command cmd_quota_set, cmd_quota_list, cmd_quota_delete;
 extern const struct cli_command cmd_cluster_status, cmd_cluster_drain, cmd_cluster_upgrade,
     cmd_cluster_log_level, cmd_cluster_throttle;
+extern const struct cli_command cmd_context_create, cmd_context_import, cmd_context_list, cmd_context_show,
+    cmd_context_use, cmd_context_delete;
 extern const struct cli_command cmd_local_start, cmd_local_status, cmd_local_env, cmd_local_kill,
     cmd_local_pause, cmd_local_resume, cmd_local_restart, cmd_local_stop, cmd_local_destroy, cmd_local_logs;
 extern const struct cli_command cmd_bench_produce, cmd_bench_consume, cmd_bench_e2e, cmd_bench_failover,

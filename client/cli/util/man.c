@@ -74,7 +74,7 @@ static void put_option(const struct cli_option *o)
 
 void man_print_command(const struct cli_command *command, const struct cli_option *options, size_t count)
 {
-    bool common = has_option(options, count, "bootstrap");
+    bool common = has_option(options, count, "context");
     fputs(".SS \"flotilla ", stdout);
     put(command->name);
     if (count > 0) {
@@ -85,6 +85,8 @@ void man_print_command(const struct cli_command *command, const struct cli_optio
     fputs(".\n", stdout);
     if (common) {
         fputs("Takes the common options.\n", stdout);
+    } else if (has_option(options, count, "ca-file")) {
+        fputs("Takes the connection options.\n", stdout);
     }
     for (size_t i = 0; i < count; i++) {
         if (options[i].help != NULL && (!common || !is_common(&options[i]))) {

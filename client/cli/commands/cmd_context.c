@@ -1,0 +1,330 @@
+/* The `flotilla context` commands, which manage named connection profiles. None of them connects to a cluster
+ * or opens a file with a secret. */
+#include "client/cli/commands/commands.h"
+#include "client/cli/util/connect.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+enum { ERROR_SIZE = 2 * CLI_PROFILE_TEXT_SIZE };
+
+static int failed(const struct cli_command *self, const char *error)
+{
+    cli_error(self, "%s", error);
+    return CLI_FAILED;
+}
+
+static bool is_current(const char *name)
+{
+    char current[CLI_CONTEXT_NAME_SIZE];
+    cli_context_current(current);
+    return strcmp(current, name) == 0;
+}
+
+static json_t *context_json(const char *name, const struct cli_profile *profile)
+{
+    json_t *root = json_pack("{ss sb}", "name", name, "current", is_current(name));
+    json_object_update_new(root, cli_profile_json(profile));
+    return root;
+}
+
+/* ---- create and import ---- */
+
+struct saving {
+    bool use, force, json;
+};
+
+/* clang-format off */
+#define SAVING_OPTIONS(saving)                                                                               \
+    {"use", 'u', CLI_FLAG, &(saving).use, NULL, "make it the current context", 0, 0},                        \
+    {"force", 'f', CLI_FLAG, &(saving).force, NULL, "replace a context with the same name", 0, 0},           \
+    {"json", 0, CLI_FLAG, &(saving).json, NULL, "print JSON instead of text", 0, 0}
+/* clang-format on */
+
+/* Returns false after printing an error if a file is missing. The message names the field and not the path,
+ * which may be a password that was passed by mistake. */
+static bool files_exist(const struct cli_command *self, const struct cli_profile *profile)
+{
+    for (size_t i = 0; i < CLI_PROFILE_FIELDS; i++) {
+        const char *path = cli_profile_get(profile, &cli_profile_fields[i]);
+        if (cli_profile_fields[i].is_path && path[0] != 0 && access(path, R_OK) != 0) {
+            cli_error(self, "cannot read the %s: %s", cli_profile_fields[i].key, strerror(errno));
+            return false;
+        }
+    }
+    return true;
+}
+
+static int save(const struct cli_command *self, const char *name, const struct cli_profile *profile,
+                struct saving saving)
+{
+    char error[ERROR_SIZE];
+    if (!saving.force && cli_context_exists(name)) {
+        cli_error(self, "context %s already exists; --force replaces it", name);
+        return CLI_FAILED;
+    }
+    if (!files_exist(self, profile)) {
+        return CLI_FAILED;
+    }
+    if (!cli_context_save(profile, name, error, sizeof(error)) ||
+        (saving.use && !cli_context_use(name, error, sizeof(error)))) {
+        return failed(self, error);
+    }
+    if (saving.json) {
+        cli_print_json(context_json(name, profile));
+    } else if (is_current(name)) {
+        printf("saved context %s, which is the current context\n", name);
+    } else {
+        printf("saved context %s; `flotilla context use %s` makes it the current context\n", name, name);
+    }
+    return CLI_OK;
+}
+
+static int run_create(const struct cli_command *self, int argc, char **argv)
+{
+    struct cli_target target = CLI_TARGET_DEFAULT;
+    struct saving saving = {0};
+    struct cli_option options[] = {
+        {"bootstrap", 'b', CLI_TEXT, &target.bootstrap, "HOST:PORT,...",
+         "nodes to connect to first; required", 0, 0},
+        SAVING_OPTIONS(saving),
+        CLI_SECURITY_OPTIONS(target),
+    };
+    char **rest = NULL, directory[PATH_MAX];
+    int count = 0;
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 1, &count, 1);
+    if (status >= 0) {
+        return status;
+    }
+    if (target.bootstrap == NULL) {
+        cli_error(self, "--bootstrap is required: a context's credentials are sent only to its own cluster");
+        return CLI_USAGE;
+    }
+    if (!cli_target_flags(self, &target, &target.profile)) {
+        return CLI_USAGE;
+    }
+    if (getcwd(directory, sizeof(directory)) == NULL || !cli_profile_anchor(&target.profile, directory)) {
+        return failed(self, "the working directory is inaccessible or its path is too long");
+    }
+    return save(self, rest[0], &target.profile, saving);
+}
+
+static int run_import(const struct cli_command *self, int argc, char **argv)
+{
+    struct saving saving = {0};
+    struct cli_option options[] = {SAVING_OPTIONS(saving)};
+    struct cli_profile profile;
+    char **rest = NULL, error[ERROR_SIZE];
+    int count = 0;
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 2, &count, 2);
+    if (status >= 0) {
+        return status;
+    }
+    return cli_profile_load(&profile, rest[1], error, sizeof(error)) ? save(self, rest[0], &profile, saving)
+                                                                     : failed(self, error);
+}
+
+/* ---- list and show ---- */
+
+/* Parses the command line of a command whose only option is --json. `name` is left unchanged if there is no
+ * argument. Returns -1 to continue, or an exit status. */
+static int parse(const struct cli_command *self, int argc, char **argv, int min_names, int max_names,
+                 bool *json, const char **name)
+{
+    struct cli_option options[] = {{"json", 0, CLI_FLAG, json, NULL, "print JSON instead of text", 0, 0}};
+    char **rest = NULL;
+    int count = 0;
+    int status =
+        cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, min_names, &count, max_names);
+    if (status < 0 && count > 0) {
+        *name = rest[0];
+    }
+    return status;
+}
+
+static void add_row(struct cli_table *table, const char *name, const struct cli_profile *p)
+{
+    bool has_tls = p->tls || p->ca_file[0] != 0 || p->cert_file[0] != 0 || p->server_name[0] != 0;
+    const char *login = p->token_file[0] != 0  ? "(token)"
+                        : p->user[0] != 0      ? p->user
+                        : p->cert_file[0] != 0 ? "(certificate)"
+                                               : "-";
+    cli_table_cell(table, "%s", name);
+    cli_table_cell(table, "%s", is_current(name) ? "yes" : "no");
+    cli_table_cell(table, "%s", has_tls ? "yes" : "no");
+    cli_table_cell(table, "%s", login);
+    cli_table_cell(table, "%s", p->bootstrap);
+}
+
+/* A context that cannot be read is reported, and does not hide the others. */
+static int run_list(const struct cli_command *self, int argc, char **argv)
+{
+    static const char *const headings[] = {"CONTEXT", "CURRENT", "TLS", "LOGIN", "BOOTSTRAP"};
+    static const bool right[CLI_COUNT(headings)] = {false};
+    char error[ERROR_SIZE];
+    const char *name = NULL;
+    bool json = false;
+    int status = parse(self, argc, argv, 0, 0, &json, &name);
+    if (status >= 0) {
+        return status;
+    }
+    json_t *names = cli_context_names(), *list = json_array();
+    struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings));
+    status = CLI_OK;
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        struct cli_profile profile;
+        name = json_string_value(json_array_get(names, i));
+        if (cli_context_load(&profile, name, error, sizeof(error))) {
+            add_row(table, name, &profile);
+            json_array_append_new(list, context_json(name, &profile));
+        } else {
+            status = failed(self, error);
+        }
+    }
+    if (json) {
+        cli_print_json(json_pack("{sO}", "contexts", list));
+    } else if (json_array_size(list) > 0) {
+        cli_table_print(table, stdout);
+    } else {
+        cli_hint("no contexts; create one with `flotilla context create` or `flotilla context import`");
+    }
+    cli_table_destroy(table);
+    json_decref(list);
+    json_decref(names);
+    return status;
+}
+
+static int run_show(const struct cli_command *self, int argc, char **argv)
+{
+    char current[CLI_CONTEXT_NAME_SIZE], error[ERROR_SIZE];
+    struct cli_profile profile;
+    const char *name = NULL;
+    bool json = false;
+    int status = parse(self, argc, argv, 0, 1, &json, &name);
+    if (status >= 0) {
+        return status;
+    }
+    if (name == NULL) {
+        cli_context_current(current);
+        name = current;
+    }
+    if (strcmp(name, CLI_CONTEXT_NONE) == 0) {
+        return failed(self, "there is no current context. Select one with `flotilla context use`");
+    }
+    if (!cli_context_load(&profile, name, error, sizeof(error))) {
+        return failed(self, error);
+    }
+    if (json) {
+        cli_print_json(context_json(name, &profile));
+        return CLI_OK;
+    }
+    printf("%-14s %s%s\n", "context", name, is_current(name) ? " (current)" : "");
+    for (size_t i = 0; i < CLI_PROFILE_FIELDS; i++) {
+        const char *value = cli_profile_get(&profile, &cli_profile_fields[i]);
+        if (value[0] != 0) {
+            printf("%-14s %s\n", cli_profile_fields[i].key, value);
+        }
+    }
+    if (profile.tls) {
+        printf("%-14s true\n", "tls");
+    }
+    return CLI_OK;
+}
+
+/* ---- use and delete ---- */
+
+static int run_use(const struct cli_command *self, int argc, char **argv)
+{
+    char error[ERROR_SIZE];
+    const char *name = NULL;
+    bool json = false;
+    int status = parse(self, argc, argv, 1, 1, &json, &name);
+    if (status >= 0) {
+        return status;
+    }
+    if (!cli_context_use(name, error, sizeof(error))) {
+        return failed(self, error);
+    }
+    if (json) {
+        cli_print_json(json_pack("{ss}", "current", name));
+    } else {
+        printf("the current context is %s\n", name);
+    }
+    if (getenv("FLOTILLA_CONTEXT") != NULL || getenv("FLOTILLA_BOOTSTRAP") != NULL) {
+        cli_hint("FLOTILLA_CONTEXT or FLOTILLA_BOOTSTRAP is set in this shell and takes precedence");
+    }
+    return CLI_OK;
+}
+
+static int run_delete(const struct cli_command *self, int argc, char **argv)
+{
+    char error[ERROR_SIZE];
+    const char *name = NULL;
+    bool json = false;
+    int status = parse(self, argc, argv, 1, 1, &json, &name);
+    if (status >= 0) {
+        return status;
+    }
+    if (!cli_context_delete(name, error, sizeof(error))) {
+        return failed(self, error);
+    }
+    if (json) {
+        cli_print_json(json_pack("{ss}", "deleted", name));
+    } else {
+        printf("deleted context %s\n", name);
+    }
+    return CLI_OK;
+}
+
+const struct cli_command cmd_context_create = {
+    .name = "context create",
+    .arguments = "NAME",
+    .summary = "Save a cluster's address and credentials under a name",
+    .examples = "  flotilla context create prod --bootstrap node1:9192 --ca-file ca.pem \\\n"
+                "      --user alice --password-file alice.password --use\n"
+                "  flotilla context create test --bootstrap 127.0.0.1:19192",
+    .run = run_create,
+};
+
+const struct cli_command cmd_context_import = {
+    .name = "context import",
+    .arguments = "NAME FILE",
+    .summary = "Save a context file, such as the one from `flotilla init`",
+    .examples = "  flotilla context import prod cluster/admin/context.json --use",
+    .run = run_import,
+};
+
+const struct cli_command cmd_context_list = {
+    .name = "context list",
+    .arguments = "",
+    .summary = "List the contexts",
+    .examples = "  flotilla context list\n  flotilla context list --json",
+    .run = run_list,
+};
+
+const struct cli_command cmd_context_show = {
+    .name = "context show",
+    .arguments = "[CONTEXT]",
+    .summary = "Show a context, by default the current one",
+    .examples = "  flotilla context show\n  flotilla context show prod --json",
+    .run = run_show,
+};
+
+const struct cli_command cmd_context_use = {
+    .name = "context use",
+    .arguments = "CONTEXT",
+    .summary = "Select the context that commands use by default",
+    .examples = "  flotilla context use prod\n  flotilla context use none",
+    .run = run_use,
+};
+
+const struct cli_command cmd_context_delete = {
+    .name = "context delete",
+    .arguments = "CONTEXT",
+    .summary = "Delete a context, but not the files that it names",
+    .examples = "  flotilla context delete test",
+    .run = run_delete,
+};
