@@ -260,20 +260,39 @@ static struct flotilla_batch *next_batch(struct flotilla_consumer *consumer, uin
     return batch;
 }
 
+struct failed_commit {
+    struct flotilla_consumer *consumer;
+    struct flotilla_batch *batch;
+    int status;
+    char message[2 * CORE_MESSAGE_SIZE];
+    bool is_redelivered;
+};
+
+static void redeliver(struct core *core, void *data)
+{
+    struct failed_commit *f = data;
+
+    (void)core;
+    f->is_redelivered = core_consumer_redeliver(f->consumer->core, f->batch, f->status, f->message);
+}
+
 /* Commits a batch before delivery in at-most-once mode. Returns true if the batch may be delivered. After a
- * failure the batch is kept for the next poll, unless this member no longer owns the partition. */
+ * failure the batch is kept for the next poll, unless this member no longer owns the partition, or the core
+ * will deliver the batch again. */
 static bool commit_before_delivery(struct flotilla_consumer *consumer, struct flotilla_batch *batch,
                                    int wait_ms)
 {
     if (consumer->settings.processing != AT_MOST_ONCE || consumer->settings.group[0] == '\0' ||
         batch->kind != FLOTILLA_BATCH_RECORDS)
         return true;
-    int rc = flotilla_consumer_commit_offset(
+    struct failed_commit f = {.consumer = consumer, .batch = batch};
+    f.status = flotilla_consumer_commit_offset(
         consumer, flotilla_batch_topic(batch), flotilla_batch_partition(batch), batch->next_offset, NULL,
-        wait_ms > MIN_COMMIT_TIMEOUT_MS ? wait_ms : MIN_COMMIT_TIMEOUT_MS, NULL, 0);
-    if (rc == 0)
+        wait_ms > MIN_COMMIT_TIMEOUT_MS ? wait_ms : MIN_COMMIT_TIMEOUT_MS, f.message, sizeof(f.message));
+    if (f.status == 0)
         return true;
-    if (rc == ERR_FENCED_MEMBER || rc == ERR_UNKNOWN_MEMBER ||
+    driver_call(consumer->client->driver, redeliver, &f);
+    if (f.is_redelivered || f.status == ERR_FENCED_MEMBER || f.status == ERR_UNKNOWN_MEMBER ||
         (batch = atomic_exchange(&consumer->uncommitted, batch)) != NULL)
         flotilla_batch_release(batch);
     return false;

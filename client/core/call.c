@@ -213,7 +213,7 @@ static int call_check_access(struct core *core, struct core_call *call)
 {
     const struct core_endpoint *target =
         call->options.target == CORE_NODE
-            ? call_target_endpoint(core, call)
+            ? core_node_endpoint(core, call->options.node_id)
             : core_last_leader(core, call->leader_topic, call->leader_partition);
     const char *message;
 

@@ -193,6 +193,11 @@ struct core_membership {
 void core_consumer_membership(struct core_consumer *consumer, struct core_membership *out);
 /* Returns true if the consumer reads the partition and the partition is not being revoked. */
 bool core_consumer_owns(struct core_consumer *consumer, const char *topic, uint32_t partition);
+/* Handles an access error (see flotilla_client_create) that prevents the delivery of a batch. Queues an error
+ * event and, after a pause, reads the partition again from that batch. Returns false, without an effect, for
+ * any other error. */
+bool core_consumer_redeliver(struct core_consumer *consumer, struct flotilla_batch *batch, int status,
+                             const char *message);
 /* Processes changes in the inbox: released batches, a completed rebalance callback, or a resumed poll. */
 void core_consumer_wake(struct core_consumer *consumer);
 

@@ -33,11 +33,17 @@ static struct core_topic *topic_find(struct core *core, const char *name)
     return topic;
 }
 
+/* A denied topic keeps its id, so a group member can resolve its assignment and report the denial. */
+static bool topic_has_id(const struct core_topic *topic)
+{
+    return topic->known || (topic->partition_count > 0 && core_error_is_denial(topic->missing_error));
+}
+
 struct core_topic *core_topic_by_id(struct core *core, const uint8_t *id)
 {
     struct core_topic *topic = TAILQ_FIRST(&core->metadata.topics);
 
-    while (topic != NULL && (!topic->known || memcmp(topic->id, id, CORE_TOPIC_ID_SIZE) != 0))
+    while (topic != NULL && (!topic_has_id(topic) || memcmp(topic->id, id, CORE_TOPIC_ID_SIZE) != 0))
         topic = TAILQ_NEXT(topic, link);
     return topic;
 }

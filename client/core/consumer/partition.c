@@ -383,6 +383,22 @@ void core_consumer_partition_begin(struct core_consumer_partition *p, enum floti
     core_work_queue(core_of(p), &p->work);
 }
 
+bool core_consumer_redeliver(struct core_consumer *consumer, struct flotilla_batch *batch, int status,
+                             const char *message)
+{
+    if (!core_error_is_access(status) || !inbox_batch_is_current(batch))
+        return false;
+    struct core_topic *topic = core_topic_get(consumer->core, flotilla_batch_topic(batch));
+    struct core_consumer_partition *p =
+        core_consumer_partition_find(consumer, topic, (uint32_t)flotilla_batch_partition(batch));
+    if (p == NULL || p->state == CONSUMER_STOPPED)
+        return false;
+    core_consumer_partition_begin(p, FLOTILLA_START_OFFSET, batch->first_offset);
+    partition_fail(p, status, message);
+    core_run(consumer->core);
+    return true;
+}
+
 static void partition_halt(struct core_consumer_partition *p)
 {
     core_consumer_stream_end(p, true);
