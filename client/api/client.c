@@ -103,6 +103,30 @@ static int add_bootstrap_list(struct driver *driver, const char *list, char *err
     return rc;
 }
 
+/* ---- options ---- */
+
+int flotilla_options_from_environment(struct flotilla_options *options, char *error, size_t error_size)
+{
+    static const char *const variables[][2] = {
+        {"FLOTILLA_CA_FILE", "tls.ca.file"},
+        {"FLOTILLA_SERVER_NAME", "tls.server.name"},
+        {"FLOTILLA_CERT_FILE", "tls.cert.file"},
+        {"FLOTILLA_KEY_FILE", "tls.key.file"},
+        {"FLOTILLA_USER", "sasl.user"},
+        {"FLOTILLA_PASSWORD_FILE", "sasl.password.file"},
+        {"FLOTILLA_TOKEN_FILE", "sasl.token.file"},
+        {"FLOTILLA_MECHANISM", "sasl.mechanism"},
+    };
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < sizeof(variables) / sizeof(variables[0]); i++) {
+        const char *value = secure_getenv(variables[i][0]);
+        if (value != NULL && value[0] != '\0')
+            rc = flotilla_options_set(options, variables[i][1], value, error, error_size);
+    }
+    return rc;
+}
+
 /* ---- client lifecycle ---- */
 
 static int start_driver(struct flotilla_client *client, const struct flotilla_options *options, char *error,

@@ -99,7 +99,8 @@ int main(int argc, char **argv)
     /* The database stores the offsets. */
     flotilla_options_set(options, "commit.interval.ms", "0", NULL, 0);
     const char *topic = argv[2];
-    if (flotilla_client_create(&client, argv[1], NULL, error, sizeof(error)) != 0 ||
+    if (flotilla_options_from_environment(options, error, sizeof(error)) != 0 ||
+        flotilla_client_create(&client, argv[1], options, error, sizeof(error)) != 0 ||
         flotilla_consumer_create(&consumer, client, options, error, sizeof(error)) != 0 ||
         flotilla_consumer_join(consumer, &topic, 1, NULL, on_rebalance, db, error, sizeof(error)) != 0)
         return failed("flotilla", error);

@@ -4,6 +4,7 @@
  *     fan_out 127.0.0.1:9192 orders 3000                     stops when each service has read 3000 records */
 #include <flotilla.h>
 #include <pthread.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -58,7 +59,11 @@ int main(int argc, char **argv)
         fprintf(stderr, "usage: %s host:port,... topic count\n", argv[0]);
         return 2;
     }
-    if (flotilla_client_create(&client, argv[1], NULL, error, sizeof(error)) != 0) {
+    struct flotilla_options *options = flotilla_options_create();
+    bool ok = flotilla_options_from_environment(options, error, sizeof(error)) == 0 &&
+              flotilla_client_create(&client, argv[1], options, error, sizeof(error)) == 0;
+    flotilla_options_destroy(options);
+    if (!ok) {
         fprintf(stderr, "%s\n", error);
         return 1;
     }

@@ -58,7 +58,8 @@ int main(int argc, char **argv)
         return 2;
     flotilla_options_set(options, "group", "press", NULL, 0);
     flotilla_options_set(options, "batch.bytes", "1k", NULL, 0);
-    if (flotilla_client_create(&client, argv[1], options, error, sizeof(error)) != 0 ||
+    if (flotilla_options_from_environment(options, error, sizeof(error)) != 0 ||
+        flotilla_client_create(&client, argv[1], options, error, sizeof(error)) != 0 ||
         flotilla_producer_create(&producer, client, options, NULL, NULL, error, sizeof(error)) != 0 ||
         flotilla_consumer_create(&consumer, client, options, error, sizeof(error)) != 0 ||
         flotilla_consumer_join(consumer, &topic, 1, NULL, NULL, NULL, error, sizeof(error)) != 0) {

@@ -75,7 +75,8 @@ int main(int argc, char **argv)
         return 2;
     }
     flotilla_options_set(options, "compression", "lz4", NULL, 0);
-    if (flotilla_client_create(&client, argv[1], NULL, error, sizeof(error)) != 0 ||
+    if (flotilla_options_from_environment(options, error, sizeof(error)) != 0 ||
+        flotilla_client_create(&client, argv[1], options, error, sizeof(error)) != 0 ||
         flotilla_producer_create(&producer, client, options, on_delivery, &totals, error, sizeof(error)) !=
             0) {
         fprintf(stderr, "%s\n", error);

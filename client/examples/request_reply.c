@@ -104,7 +104,8 @@ int main(int argc, char **argv)
     if (argc < 4)
         return rc;
     flotilla_options_set(options, "group", "adders", NULL, 0);
-    if (flotilla_client_create(&client, argv[1], NULL, error, sizeof(error)) != 0 ||
+    if (flotilla_options_from_environment(options, error, sizeof(error)) != 0 ||
+        flotilla_client_create(&client, argv[1], options, error, sizeof(error)) != 0 ||
         flotilla_producer_create(&producer, client, NULL, NULL, NULL, error, sizeof(error)) != 0 ||
         flotilla_consumer_create(&consumer, client, options, error, sizeof(error)) != 0) {
         fprintf(stderr, "%s\n", error);

@@ -73,7 +73,8 @@ int main(int argc, char **argv)
     signal(SIGTERM, on_signal);
     flotilla_options_set(options, "group", argv[2], NULL, 0);
     flotilla_options_set(options, "session.timeout.ms", "6000", NULL, 0);
-    if (flotilla_client_create(&client, argv[1], options, error, sizeof(error)) != 0 ||
+    if (flotilla_options_from_environment(options, error, sizeof(error)) != 0 ||
+        flotilla_client_create(&client, argv[1], options, error, sizeof(error)) != 0 ||
         flotilla_consumer_create(&consumer, client, options, error, sizeof(error)) != 0 ||
         flotilla_consumer_join(consumer, topics, count, pattern, on_rebalance, NULL, error, sizeof(error)) !=
             0) {

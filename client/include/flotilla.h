@@ -215,6 +215,12 @@ int flotilla_options_set(struct flotilla_options *options, const char *name, con
  * destroy. */
 const char *flotilla_options_get(const struct flotilla_options *options, const char *name);
 
+/* Sets the security options from the variables that the flotilla tool also reads, such as those that
+ * `flotilla local env` prints: FLOTILLA_CA_FILE, FLOTILLA_SERVER_NAME, FLOTILLA_CERT_FILE, FLOTILLA_KEY_FILE,
+ * FLOTILLA_USER, FLOTILLA_PASSWORD_FILE, FLOTILLA_TOKEN_FILE and FLOTILLA_MECHANISM. Variables that are unset
+ * or empty change nothing. The library reads them only in this function, and never in a setuid program. */
+int flotilla_options_from_environment(struct flotilla_options *options, char *error, size_t error_size);
+
 /* The log callback receives key=value messages about leader changes, lost connections and retries. It runs on
  * the background thread, and must not block or call the library. */
 enum flotilla_log_level { FLOTILLA_LOG_DEBUG, FLOTILLA_LOG_INFO, FLOTILLA_LOG_WARNING, FLOTILLA_LOG_ERROR };
@@ -477,7 +483,8 @@ enum flotilla_batch_kind {
     /* With report.end: all records up to the last reported high watermark have been returned. */
     FLOTILLA_BATCH_END,
     /* The partition is no longer read; see flotilla_batch_status. To continue, subscribe again, or seek if
-     * the consumer is a group member. */
+     * the consumer is a group member. After a denial or a rejected connection (see flotilla_client_create),
+     * the consumer instead tries again by itself every second. */
     FLOTILLA_BATCH_ERROR
 };
 enum flotilla_batch_kind flotilla_batch_kind(const struct flotilla_batch *batch);
