@@ -2,17 +2,20 @@
  * group.
  *
  * The input is a script of valid and malformed responses, pushes, raw frames and bytes, disconnects, clock
- * advances and application calls. The client must not crash or leak, every call must complete exactly once,
+ * advances and application calls. If its first byte is LOGIN_SCRIPT or above, that byte selects the mechanism
+ * with which the client logs in. The client must not crash or leak, every call must complete exactly once,
  * and records passed to the application must lie within the received data. */
 #include "client/core/consumer/inbox.h"
 #include "client/core/core.h"
 #include "node/base/assert.h"
 #include "proto/batch.h"
+#include "proto/security/base64.h"
+#include "proto/security/scram.h"
 #include <stdlib.h>
 #include <string.h>
 
 enum { PARTITIONS = 4, PENDING_MAX = 64, OPEN_CALLS_MAX = 8, STEPS_MAX = 400, RECORDS = 5 };
-enum { NODE_ID = 1, PORT = 9192, VIEW = 5 };
+enum { NODE_ID = 1, PORT = 9192, VIEW = 5, LOGIN_SCRIPT = 0xfc };
 #define MS UINT64_C(1000000)
 
 enum step {
@@ -76,6 +79,10 @@ struct scenario {
     int64_t next_offset;
     int open_calls;
     bool woken;
+    struct client_security security;
+    char client_first[64]; /* The client's SCRAM messages, without the header and the proof. */
+    char client_final[128];
+    bool is_trusted; /* The client has received the final SCRAM message on this connection. */
 };
 
 static void on_connect(void *data, uint32_t connection, const char *host, uint16_t port)
@@ -98,6 +105,18 @@ static void on_close(void *data, uint32_t connection)
     s->links[connection] = LINK_ENDING;
 }
 
+static void on_random(void *data, void *out, size_t size)
+{
+    (void)data;
+    memset(out, 0, size);
+}
+
+static int on_read_secret(void *data, const char *path, char *out, size_t size)
+{
+    (void)data, (void)path;
+    return snprintf(out, size, "secret");
+}
+
 static void wake(void *data)
 {
     ((struct scenario *)data)->woken = true;
@@ -105,10 +124,32 @@ static void wake(void *data)
 
 /* ---- requests from the client ---- */
 
+static bool uses_scram(const struct scenario *s)
+{
+    return s->security.mechanism == MECHANISM_SCRAM_SHA_256 ||
+           s->security.mechanism == MECHANISM_SCRAM_SHA_512;
+}
+
+static void note_login(struct scenario *s, const uint8_t *header, size_t size)
+{
+    Flotilla__AuthenticateRequest *m = flotilla__authenticate_request__unpack(NULL, size, header);
+    ASSERT(m != NULL && m->token.len > 0);
+    const char *text = (const char *)m->token.data, *proof = memmem(text, m->token.len, ",p=", 3);
+    s->client_final[0] = 0;
+    if (uses_scram(s) && m->mechanism[0] != 0)
+        snprintf(s->client_first, sizeof(s->client_first), "%.*s", (int)m->token.len - 3, text + 3);
+    else if (uses_scram(s))
+        snprintf(s->client_final, sizeof(s->client_final), "%.*s", (int)(proof - text), text);
+    flotilla__authenticate_request__free_unpacked(m, NULL);
+}
+
 static void note_request(struct scenario *s, const struct frame_head *head, const uint8_t *header)
 {
     size_t size = head->header_length;
-    if (head->type == FRAME_JOIN_GROUP) {
+    ASSERT(!uses_scram(s) || s->is_trusted || head->type == FRAME_HELLO || head->type == FRAME_AUTHENTICATE);
+    if (head->type == FRAME_AUTHENTICATE) {
+        note_login(s, header, size);
+    } else if (head->type == FRAME_JOIN_GROUP) {
         Flotilla__JoinGroupRequest *m = flotilla__join_group_request__unpack(NULL, size, header);
         ASSERT(m != NULL);
         snprintf(s->member_id, sizeof(s->member_id), "%s", m->member_id);
@@ -172,6 +213,7 @@ static void disconnect(struct scenario *s, uint32_t connection, int reason)
     if (connection == s->up) {
         s->up = CORE_MAX_CONNECTIONS;
         s->pending_count = s->sent.size = 0;
+        s->is_trusted = false;
     }
     core_disconnected(s->core, connection, reason);
 }
@@ -282,6 +324,42 @@ static void respond_to_metadata(struct scenario *s, const struct pending *p)
     respond(s, p, &m.base);
 }
 
+/* Writes the next SCRAM message of a correct node. Returns true if it is the last one. */
+static bool scram_reply(const struct scenario *s, char reply[256])
+{
+    /* PBKDF2 is too slow to repeat for every input. */
+    static struct scram_verifier verifiers[SCRAM_MECHANISMS + 1];
+    enum scram_mechanism mechanism =
+        s->security.mechanism == MECHANISM_SCRAM_SHA_512 ? SCRAM_SHA_512 : SCRAM_SHA_256;
+    struct scram_verifier *v = &verifiers[mechanism];
+    uint8_t key[SCRAM_KEY_MAX];
+    char transcript[512];
+    const char *nonce = strstr(s->client_first, ",r=");
+    sprintf(reply, "r=%.64snode,s=c2FsdA==,i=4096", nonce != NULL ? nonce + 3 : "");
+    if (s->client_final[0] == 0)
+        return false;
+    if (v->mechanism != mechanism) {
+        v->mechanism = mechanism;
+        scram_salt_password(mechanism, "secret", 6, (const uint8_t *)"salt", 4, 4096, key);
+        scram_verifier_set_keys(v, key);
+    }
+    int size = sprintf(transcript, "%s,%s,%s", s->client_first, reply, s->client_final);
+    scram_server_signature(v, transcript, (size_t)size, key);
+    base64_encode(key, scram_key_size(mechanism), stpcpy(reply, "v="));
+    return true;
+}
+
+static void respond_to_login(struct scenario *s, const struct pending *p)
+{
+    Flotilla__AuthenticateResponse m = FLOTILLA__AUTHENTICATE_RESPONSE__INIT;
+    char reply[256] = "";
+    m.done = !uses_scram(s) || scram_reply(s, reply);
+    m.token = (ProtobufCBinaryData){strlen(reply), (uint8_t *)reply};
+    m.lifetime_ms = 2000;
+    s->is_trusted |= m.done;
+    respond(s, p, &m.base);
+}
+
 static void send_valid_response(struct scenario *s, const struct pending *p)
 {
     Flotilla__HelloResponse hello = FLOTILLA__HELLO_RESPONSE__INIT;
@@ -290,7 +368,12 @@ static void send_valid_response(struct scenario *s, const struct pending *p)
     Flotilla__PingResponse other = FLOTILLA__PING_RESPONSE__INIT;
     if (p->type == FRAME_METADATA) {
         respond_to_metadata(s, p);
+    } else if (p->type == FRAME_AUTHENTICATE) {
+        respond_to_login(s, p);
     } else if (p->type == FRAME_HELLO) {
+        char *mechanism = (char *)(uintptr_t)client_security_mechanism(&s->security);
+        hello.mechanisms = &mechanism;
+        hello.n_mechanisms = s->security.mechanism != MECHANISM_AUTO;
         hello.version = FRAME_PROTOCOL_MAX;
         hello.node_id = NODE_ID;
         respond(s, p, &hello.base);
@@ -443,9 +526,14 @@ static void make_batch(struct bytes *out)
     batch_builder_close(&builder);
 }
 
-static void scenario_open(struct scenario *s)
+static void scenario_open(struct scenario *s, int mechanism)
 {
-    const struct core_io io = {.data = s, .connect = on_connect, .output = on_output, .close = on_close};
+    const struct core_io io = {.data = s,
+                               .connect = on_connect,
+                               .output = on_output,
+                               .close = on_close,
+                               .random = on_random,
+                               .read_secret = on_read_secret};
     const struct inbox_hooks hooks = {.data = s, .wake = wake};
     memset(s, 0, sizeof(*s));
     s->now = 1000 * MS;
@@ -455,6 +543,8 @@ static void scenario_open(struct scenario *s)
     client_settings_from(&s->settings, NULL);
     snprintf(s->settings.group, sizeof(s->settings.group), "g1");
     s->core = core_create(&s->settings, &io, 1, s->now);
+    s->security = (struct client_security){.tls = true, .mechanism = mechanism, .user = "alice"};
+    core_set_security(s->core, &s->security);
     core_add_bootstrap(s->core, "node", PORT);
     s->inbox = inbox_create(&hooks);
     s->consumer = core_consumer_create(s->core, &s->settings, s->inbox);
@@ -529,7 +619,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct scenario *s = malloc(sizeof(*s));
     struct input in = {data, size};
     ASSERT(s != NULL);
-    scenario_open(s);
+    scenario_open(s, size > 0 && data[0] >= LOGIN_SCRIPT ? MECHANISM_SCRAM_SHA_256 + take(&in) - LOGIN_SCRIPT
+                                                         : MECHANISM_AUTO);
     for (int i = 0; i < STEPS_MAX && in.size > 0; i++) {
         step(s, &in);
         serve_links(s);

@@ -198,7 +198,7 @@ static void on_metadata(struct broker_session *s, const struct frame_head *head,
     Flotilla__PartitionInfo *offsets_list = &offsets;
 
     b->metadata_requests++;
-    unknown.error = ERR_UNKNOWN_TOPIC;
+    unknown.error = broker_denies(b, FRAME_METADATA) ? b->access.denial : ERR_UNKNOWN_TOPIC;
     offsets.leader_id = b->offsets.leader;
     offsets.leader_epoch = b->offsets.epoch;
     for (uint32_t i = 0; i < BROKER_NODES; i++) {
@@ -227,12 +227,13 @@ static void on_metadata(struct broker_session *s, const struct frame_head *head,
             topics[i].partitions = &offsets_list;
             topics[i].n_partitions = 1;
             topics[i].id.data = b->offsets_id;
-        } else if (strcmp(request->topics[i], b->topic) != 0 || !b->topic_exists) {
+        } else if (strcmp(request->topics[i], b->topic) != 0 || !b->topic_exists ||
+                   broker_denies(b, FRAME_METADATA)) {
             topics[i].status = &unknown;
         }
         topic_list[m.n_topics++] = &topics[i];
     }
-    if (request->all_topics && m.n_topics < 8) {
+    if (request->all_topics && m.n_topics < 8 && !broker_denies(b, FRAME_METADATA)) {
         Flotilla__TopicInfo *topic = &topics[m.n_topics];
         flotilla__topic_info__init(topic);
         topic->name = b->topic;
@@ -494,6 +495,8 @@ static void on_frame(struct broker_session *s, const struct frame_head *head, co
     Flotilla__CreateTopicResponse create = FLOTILLA__CREATE_TOPIC_RESPONSE__INIT;
     Flotilla__ClusterStatusResponse cluster = FLOTILLA__CLUSTER_STATUS_RESPONSE__INIT;
 
+    if (broker_access_frame(s, head, data))
+        return;
     if (head->type == s->broker->unknown_type) {
         reject_unsupported(s, head);
         return;
@@ -503,6 +506,7 @@ static void on_frame(struct broker_session *s, const struct frame_head *head, co
         hello.version = 1;
         hello.node_id = s->node;
         hello.cluster_id = "model";
+        broker_access_hello(s, &hello);
         send_response(s, head, &hello.base);
         break;
     case FRAME_METADATA:
@@ -592,6 +596,8 @@ static void push_subscription(struct broker_session *s, struct broker_subscripti
     Flotilla__Status status = FLOTILLA__STATUS__INIT;
     Flotilla__Push m = FLOTILLA__PUSH__INIT;
 
+    if (broker_denies(s->broker, FRAME_SUBSCRIBE))
+        status.error = s->broker->access.denial;
     if (!broker_check_leader(s, p, &status)) {
         m.status = &status;
         m.subscription = sub->id;

@@ -69,7 +69,32 @@ struct broker_member {
  * BROKER_* faults below. */
 typedef int broker_produce_cb(struct broker *broker, uint32_t partition, const struct batch_header *header);
 
+/* Deviations from a correct SCRAM server. */
+enum broker_forgery {
+    FORGE_NOTHING,
+    FORGE_SIGNATURE,    /* Accepts any proof, and sends a wrong signature. */
+    FORGE_NO_SIGNATURE, /* Accepts any proof, and sends no signature. */
+    FORGE_EARLY_SUCCESS /* Reports success in place of the challenge. */
+};
+
+/* The model's access control. It has one user, "alice", and is off while `secret` is NULL. */
+struct broker_access {
+    const char *secret;                /* The password or token that the nodes accept. */
+    bool is_optional;                  /* Anonymous connections are accepted too. */
+    bool is_off[BROKER_NODES + 1];     /* By node id: access control is off on this node. */
+    int login_error[BROKER_NODES + 1]; /* By node id: the error for every login. */
+    enum broker_forgery forgery;
+    bool requires_tls; /* Responds to HELLO with a TLS alert. */
+    uint64_t lifetime_ms;
+    uint64_t denied_types; /* Bit mask of the frame types that fail with `denial`. */
+    int denial;
+    unsigned login_requests; /* Number of AUTHENTICATE frames. */
+    unsigned logins;         /* Number of successful logins. */
+    unsigned denials;
+};
+
 struct broker {
+    struct broker_access access;
     char topic[32];
     uint8_t topic_id[16];
     uint8_t offsets_id[16];
@@ -140,6 +165,9 @@ struct broker_session {
     struct bytes input;
     struct bytes output;
     bool cut; /* The connection must be closed without further output. */
+    bool is_logged_in;
+    char mechanism[16];
+    char transcript[512]; /* The first two SCRAM messages. */
     struct broker_subscription subscriptions[BROKER_SUBSCRIPTIONS];
 };
 
@@ -159,6 +187,11 @@ void broker_member_fence(struct broker *b, struct broker_member *member, int err
 struct broker_member *broker_member_find(struct broker *b, const char *id);
 /* Handles a group membership request. Returns false for any other frame type. */
 bool broker_group_frame(struct broker_session *s, const struct frame_head *head, const uint8_t *data);
+/* Adds the access control fields to a response to HELLO. */
+void broker_access_hello(const struct broker_session *s, Flotilla__HelloResponse *hello);
+/* Handles a login, and a request that is denied or lacks a login. Returns false for any other frame. */
+bool broker_access_frame(struct broker_session *s, const struct frame_head *head, const uint8_t *data);
+bool broker_denies(const struct broker *b, uint16_t type);
 /* Returns true if the session's node leads the partition. Otherwise sets the error in `status`. */
 bool broker_check_leader(struct broker_session *s, const struct broker_partition *p,
                          Flotilla__Status *status);

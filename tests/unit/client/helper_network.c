@@ -47,7 +47,20 @@ static void on_close(void *data, uint32_t number)
     end_connection(n, &n->connections[number], ERR_CLOSED);
 }
 
-static void set_options(struct network *n, const char *const *options)
+static void on_random(void *data, void *out, size_t size)
+{
+    memset(out, ((struct network *)data)->random++, size);
+}
+
+static int on_read_secret(void *data, const char *path, char *out, size_t size)
+{
+    const struct network *n = data;
+
+    (void)path;
+    return n->secret_file != NULL ? snprintf(out, size, "%s", n->secret_file) : ERR_NOT_FOUND;
+}
+
+static void set_options(struct network *n, const char *const *options, struct client_security *security)
 {
     struct flotilla_options *o = flotilla_options_create();
     char error[200];
@@ -56,19 +69,27 @@ static void set_options(struct network *n, const char *const *options)
         if (flotilla_options_set(o, options[0], options[1], error, sizeof(error)) != 0)
             fail_msg("%s", error);
     client_settings_from(&n->settings, o);
+    assert_null(client_security_from(security, o));
     flotilla_options_destroy(o);
 }
 
 void network_init(struct network *n, uint32_t partitions, const char *const *options)
 {
-    struct core_io io = {.data = n, .connect = on_connect, .output = on_output, .close = on_close};
+    struct core_io io = {.data = n,
+                         .connect = on_connect,
+                         .output = on_output,
+                         .close = on_close,
+                         .random = on_random,
+                         .read_secret = on_read_secret};
+    struct client_security security;
 
     memset(n, 0, sizeof(*n));
     n->now = 1000 * MS;
     n->latency_ns = MS / 10;
     broker_init(&n->broker, partitions);
-    set_options(n, options);
+    set_options(n, options, &security);
     n->core = core_create(&n->settings, &io, 1, n->now);
+    core_set_security(n->core, &security);
     for (uint16_t i = 1; i <= BROKER_NODES; i++)
         core_add_bootstrap(n->core, "127.0.0.1", (uint16_t)(BROKER_BASE_PORT + i));
 }

@@ -32,6 +32,9 @@ struct network {
     unsigned connects;
     int last_reason;
     struct client_settings settings;
+    const char
+        *secret_file; /* The content of every password or token file, or NULL if the file is missing. */
+    uint8_t random;
 
     struct accumulator *accumulator;
     struct core_producer *producer;
