@@ -590,7 +590,7 @@ static void test_credential_variables_of_the_tool_are_ignored(void **state)
     load_ok(&l, "",
             "FLOTILLA_CA_FILE=a|FLOTILLA_USER=b|FLOTILLA_PASSWORD_FILE=c|FLOTILLA_CERT_FILE=d|FLOTILLA_KEY_"
             "FILE=e|"
-            "FLOTILLA_TOKEN_FILE=f|FLOTILLA_MECHANISM=g|FLOTILLA_CONTEXT=h");
+            "FLOTILLA_TOKEN_FILE=f|FLOTILLA_MECHANISM=g|FLOTILLA_CONTEXT=h|FLOTILLA_SERVER_NAME=i");
     assert_int_equal(l.config.security.access_control, ACCESS_OFF);
 }
 
