@@ -34,7 +34,7 @@ expect 'topic produce consume cluster local bench log demo' flotilla ''
 expect 'topic' flotilla top
 expect 'create list describe alter delete' flotilla topic ''
 expect 'describe delete' flotilla topic de
-expect '--partitions --replicas --config --bootstrap --json --help' flotilla topic create --
+expect '--partitions --replicas --config --bootstrap --json --help --ca-file --mechanism' flotilla topic create --
 expect '--partitions' flotilla topic create orders --part
 expect '--exit-at-end' flotilla consume orders --ex
 expect '--dir --lines --follow' flotilla local logs 1 --
@@ -81,7 +81,7 @@ for shell in zsh fish; do
     command -v $shell >/dev/null || { echo "$shell is not installed: skipped"; continue; }
     offers $shell 'topic produce consume cluster local bench log demo completion' 'create' 'flotilla '
     offers $shell 'create list describe alter delete' 'topic produce' 'flotilla topic '
-    offers $shell '--partitions --replicas --config --bootstrap --json --help' 'create --exit-at-end' 'flotilla topic create --'
+    offers $shell '--partitions --replicas --config --bootstrap --json --help --ca-file --mechanism' 'create --exit-at-end' 'flotilla topic create --'
     offers $shell '--dir --lines --follow' '--partitions' 'flotilla local logs 1 --'
     offers $shell 'payments' 'audit' 'flotilla consume '
     offers $shell 'audit.*2026' 'payments' 'flotilla group describe '
