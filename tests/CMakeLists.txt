@@ -97,6 +97,7 @@ target_link_libraries(test_support PUBLIC app sim_env test_certificates ${CMOCKA
 foreach(layer net config service frontend app)
   unit_tests(${layer} test_support)
 endforeach()
+target_sources(unit_service_login PRIVATE unit/security/helper_issuer.c)
 unit_tests(client flotilla_client)
 unit_tests(cli cli)
 
@@ -209,6 +210,8 @@ fuzz_target(config fuzz/corpus/config 10000 config fuzz/scratch.c)
 fuzz_target(jwt fuzz/corpus/jwt 3000 security unit/security/helper_issuer.c)
 fuzz_target(peer fuzz/corpus/peer 1000 test_support)
 fuzz_target(client fuzz/corpus/client 4000 flotilla_client)
+fuzz_target(sasl fuzz/corpus/sasl 20000 security)
+fuzz_target(login fuzz/corpus/login 2000 test_support)
 fuzz_target(requests fuzz/corpus/requests 500 test_support fuzz/request_generator.c)
 
 # Micro-benchmarks (tests/bench/bench_NAME.c). Their tests check only that they still run.

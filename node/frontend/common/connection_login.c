@@ -89,7 +89,11 @@ void connection_login_start(struct connection *c)
     enum tls_name type = names[c->server->config->security.tls_client_user];
     if (tls_stream_certificate_name(c->stream, type, 0, channel.certificate_name) != 0)
         channel.certificate_name[0] = '\0';
-    login_set_channel(&c->login, &channel);
-    if (c->session.is_authenticated)
+    int rv = login_set_channel(&c->login, &channel);
+    if (rv != 0) {
+        c->protocol->send_error(c, rv, NULL);
+        connection_finish(c);
+    } else if (c->session.is_authenticated) {
         lift_limits(c);
+    }
 }

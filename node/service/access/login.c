@@ -2,6 +2,7 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/cluster/cluster.h"
+#include "node/service/access/authorize.h"
 #include "node/service/access/login_internal.h"
 #include "proto/util/units.h"
 #include <stdio.h>
@@ -10,6 +11,8 @@
 /* Limit on a lifetime. Timers and Kafka's clients convert it to nanoseconds, which would overflow for a
  * certificate that is valid for centuries. */
 #define LIFETIME_MAX_MS (UINT64_C(365) * 24 * 60 * 60 * 1000)
+
+#define NOT_READY_REASON "the node has not loaded the users and ACLs since it started"
 
 static struct service *service_of(const struct login *l)
 {
@@ -175,7 +178,7 @@ static void on_ready_timeout(struct env_timer *timer)
 {
     struct login_exchange *x = container_of(timer, struct login_exchange, timer);
     x->awaits_ready = false;
-    exchange_postpone(x, "the node has not loaded the users since it started");
+    exchange_postpone(x, NOT_READY_REASON);
 }
 
 static void run_step(struct login_exchange *x)
@@ -291,25 +294,39 @@ void login_close(struct login *l)
     l->state = LOGIN_CLOSED;
 }
 
-void login_set_channel(struct login *l, const struct login_channel *channel)
+static int log_in_with_certificate(struct login *l, const char *user)
+{
+    const struct service *s = service_of(l);
+    /* Until the ACLs are loaded, the authorizer denies every request, and clients do not retry a denial. A
+     * super user needs no ACLs, and can therefore examine a node that cannot reach a majority. */
+    if (authorize_is_enforced(s) && !access_is_ready(s) && !authorize_is_super_user(s, user)) {
+        login_record(l, LOGIN_CERTIFICATE, LOGIN_NOT_READY, user, NOT_READY_REASON);
+        login_close(l);
+        return ERR_NOT_READY;
+    }
+    (void)start_session(l, LOGIN_CERTIFICATE, user, 0);
+    return 0;
+}
+
+int login_set_channel(struct login *l, const struct login_channel *channel)
 {
     struct env *env = service_of(l)->env;
     l->is_encrypted = channel->is_encrypted;
     l->is_loopback = channel->is_loopback;
     if (channel->certificate_expiry_ms == 0 || access_control_of(l) == ACCESS_OFF)
-        return;
-    /* A connection or a resumed TLS session can be older than the certificate's verification. */
+        return 0;
+    /* The certificate may have expired since the handshake. */
     int64_t remaining_ms = channel->certificate_expiry_ms - env_wall_ms(env);
     l->certificate_deadline_ms = env_now_ms(env) + (remaining_ms > 0 ? (uint64_t)remaining_ms : 1);
     if (remaining_ms > 0 && may_identify_user(channel->certificate_name))
-        (void)start_session(l, LOGIN_CERTIFICATE, channel->certificate_name, 0);
-    else
-        l->has_unusable_certificate = true; /* This is no failure yet, because the client may use SASL. */
+        return log_in_with_certificate(l, channel->certificate_name);
+    l->has_unusable_certificate = true; /* This is no failure yet, because the client may use SASL. */
+    return 0;
 }
 
 bool login_is_required(const struct login *l)
 {
-    return access_control_of(l) == ACCESS_ENFORCE && !l->session->is_authenticated;
+    return authorize_is_enforced(service_of(l)) && !l->session->is_authenticated;
 }
 
 int login_admit_first(struct login *l)

@@ -84,8 +84,8 @@ void login_init(struct login *l, struct session *session, const struct login_cal
 /* Cancels any step and releases all resources. No callback follows. May be called repeatedly. */
 void login_close(struct login *l);
 /* Describes the transport, once and before any function below. A usable certificate authenticates the
- * session. */
-void login_set_channel(struct login *l, const struct login_channel *channel);
+ * session. Returns 0, or ERR_NOT_READY, which closes the login; the client should then try again. */
+int login_set_channel(struct login *l, const struct login_channel *channel);
 
 /* Returns true if access control is enforced and the session is not authenticated. */
 bool login_is_required(const struct login *l);
