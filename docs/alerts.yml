@@ -93,6 +93,10 @@ groups:
         expr: increase(flotilla_protocol_errors_total[5m]) > 10
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} receives invalid data on a client port"}
+      - alert: FlotillaLoginsFailing
+        expr: increase(flotilla_logins_total{result="failure"}[5m]) > 10
+        labels: {severity: warning}
+        annotations: {summary: "Logins with {{ $labels.method }} fail on {{ $labels.instance }}"}
       - alert: FlotillaCorruptMessages
         expr: increase(flotilla_raft_messages_corrupt_total[5m]) > 0 or increase(flotilla_rpc_messages_invalid_total[5m]) > 0
         labels: {severity: critical}

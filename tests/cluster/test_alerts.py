@@ -103,9 +103,10 @@ def is_firing(expression, before, now):
             value = 0 if now.samples[node] is None else 1
         elif found := re.fullmatch(r"histogram_quantile\((\S+), rate\((\w+)\[5m\]\)\)", term):
             value = quantile(before, now, node, found[2], float(found[1]))
-        elif found := re.fullmatch(r"increase\((\w+)\[5m\]\)", term):
-            value = None if now.samples[node] is None else sum(
-                v for _, v in now.values(node, found[1])) - sum(v for _, v in before.values(node, found[1]))
+        elif found := re.fullmatch(r'increase\((\w+)(?:\{(\w+)="(\w+)"\})?\[5m\]\)', term):
+            old, new = (sum(v for labels, v in samples.values(node, found[1]) if labels.get(found[2]) == found[3])
+                        for samples in (before, now))
+            value = None if now.samples[node] is None else new - old
         elif found := re.fullmatch(r"sum by \(group, topic\) \((\w+) >= 0\)", term):
             sums = {}
             for labels, v in now.values(node, found[1]):
@@ -193,6 +194,16 @@ def send_garbage_as_peer(node, cluster_id, peer):
         s.recv(4096)
         s.sendall(frame(peer_raft, b"\xff\xff\xff\xff"))
         time.sleep(0.1)  # Let the node read the message before the connection closes.
+
+
+def fail_logins(node, count):
+    hello, authenticate = 1, 31  # proto/frame.h
+    for _ in range(count):
+        with socket.create_connection(("127.0.0.1", ports[node]["client"]), timeout=5) as s:
+            s.sendall(frame(hello, b"\x08\x01\x10\x01") + frame(authenticate, b"\x0a\x06GSSAPI"))
+            s.shutdown(socket.SHUT_WR)
+            while s.recv(4096):
+                pass
 
 
 def load(topic="alerts", count=50):
@@ -299,8 +310,9 @@ try:
     expect(healthy, "FlotillaNoController", "FlotillaPartitionsLeaderless")
     local("restart", "2", environment=preload)
     local("restart", "3", environment={"LD_PRELOAD": f"{build}/clock_fault.so", "CLOCK_FAULT_SECONDS": "3600",
-                                       "FLOTILLA_INSECURE": "true"})
-    expect(healthy, "FlotillaClockSkewed", "FlotillaInsecure")
+                                       "FLOTILLA_INSECURE": "true", "FLOTILLA_ACCESS_CONTROL": "permissive"})
+    fail_logins(3, 11)
+    expect(healthy, "FlotillaClockSkewed", "FlotillaInsecure", "FlotillaLoginsFailing")
     flotilla("topic", "create", "large", "--partitions", "24", "--replicas", "3", "--bootstrap", bootstrap)
     local("kill", "3")
     local("restart", "3", file_limit=128, check=False)
