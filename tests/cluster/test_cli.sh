@@ -285,6 +285,17 @@ fi
 expect 0 '0 corrupt regions' flotilla log verify "$data"
 expect 0 'barrier' flotilla log dump "$data"
 expect 0 '"kind":"summary"' flotilla log dump --json --records "$data"
+# Lesson: a diagnostic tool must not print the credentials in the files that it inspects.
+key=$(printf '%032d' 7 | base64)
+echo "seeded-name SCRAM-SHA-256\$4096:c2FsdA==\$$key:$key" >"$directory/users"
+flotillad --listen-host=127.0.0.1 --client-port=0 --peer-port=0 --http-port=0 --kafka-port=0 --node-id=1 \
+    --data-dir="$directory/seeded" --super-users=seeded-name --initial-users-file="$directory/users" 2>"$directory/seeded.log" &
+eventually 0 'change=seed_users' cat "$directory/seeded.log"
+kill $! && wait $!
+for format in '' --json; do
+    expect 0 'credentials are not shown' flotilla log dump --records $format "$directory/seeded"
+    ! grep -q seeded-name <(flotilla log dump --records $format "$directory/seeded") || fail "log dump prints a user record"
+done
 # The repair commands must exit without a signal; a timeout would give exit status 124.
 cp -a "$data" "$directory/copy"
 repair() { node --node-id=1 --data-dir="$directory/copy" --cluster-id="$id" "$@"; }

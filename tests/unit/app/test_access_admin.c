@@ -7,6 +7,7 @@
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
+#include "tests/unit/support/certificates.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -62,11 +63,7 @@ static void restart(unsigned index)
 
 static void write_users(unsigned index, const char *text)
 {
-    struct env *env = local_nodes_env(&cluster, index);
-    struct env_file *file;
-    assert_int_equal(env_file_open(env, USERS_FILE, ENV_WRITE | ENV_CREATE | ENV_TRUNCATE, &file), 0);
-    assert_int_equal(env_file_write(file, &(struct env_iovec){text, strlen(text)}, 1, 0), 0);
-    env_file_close(env, file);
+    certificate_write_file(local_nodes_env(&cluster, index), USERS_FILE, text);
 }
 
 static void secure(struct node_config *config)
@@ -472,6 +469,17 @@ static bool warns_of_level(void)
     return false;
 }
 
+static void upgrade_to_level_3(void)
+{
+    struct call c;
+    cluster.configs[NODES - 1].max_feature_level = FEATURE_LEVEL_MAX;
+    restart(NODES - 1);
+    AWAIT(cluster_available_feature_level(cluster.nodes[0]->cluster) == FEATURE_LEVEL_MAX);
+    prepare(&c, 0, "admin");
+    admin_upgrade_cluster(&c.session, &c.req, on_done);
+    assert_int_equal(finish(&c), 0);
+}
+
 static void test_cluster_at_level_2_is_ready_and_seeds_after_upgrade(void **state)
 {
     (void)state;
@@ -479,14 +487,32 @@ static void test_cluster_at_level_2_is_ready_and_seeds_after_upgrade(void **stat
     assert_true(warns_of_level());
     assert_int_equal(create_acls(prepare(&c, 0, "admin"), &read_orders, 1), ERR_UNSUPPORTED);
     assert_non_null(strstr(c.req.message, "run flotilla cluster upgrade"));
-    cluster.configs[NODES - 1].max_feature_level = FEATURE_LEVEL_MAX;
-    restart(NODES - 1);
-    AWAIT(cluster_available_feature_level(cluster.nodes[0]->cluster) == FEATURE_LEVEL_MAX);
-    prepare(&c, 0, "admin");
-    admin_upgrade_cluster(&c.session, &c.req, on_done);
-    assert_int_equal(finish(&c), 0);
+    upgrade_to_level_3();
     AWAIT(metadata_user(metadata_of(0), "admin") != NULL);
     assert_false(warns_of_level());
+}
+
+static void test_tls_listener_is_published_as_plaintext_at_level_2(void **state)
+{
+    (void)state;
+    struct node_config *config = &cluster.configs[0];
+    struct certificate certificate;
+    char message[256];
+    certificate_create(&certificate, NULL, &(struct certificate_options){.names = "DNS:n1"});
+    certificate_write_file(cluster.env, strcpy(config->security.tls_cert_file, "/nodes/cert"),
+                           certificate.pem);
+    certificate_write_file(cluster.env, strcpy(config->security.tls_key_file, "/nodes/key"),
+                           certificate.key_pem);
+    assert_int_equal(
+        listener_list_parse(&config->listeners, "native://:7000?security=tls", message, sizeof(message)), 0);
+    restart(0);
+    uint64_t version = metadata_version(metadata_of(1));
+    sim_run_for(cluster.sim, 10 * NS_PER_S);
+    assert_int_equal(metadata_version(metadata_of(1)), version);
+    assert_int_equal(metadata_node(metadata_of(1), 1)->listeners[0].address.port, 7000);
+    assert_int_equal(metadata_node(metadata_of(1), 1)->listeners[0].security, LISTENER_PLAINTEXT);
+    upgrade_to_level_3();
+    AWAIT(metadata_node(metadata_of(1), 1)->listeners[0].security == LISTENER_TLS);
 }
 
 /* ---- quotas ---- */
@@ -563,6 +589,7 @@ int main(void)
         TEST(test_open_cluster_is_seeded_when_one_node_gets_file, set_up_open),
         TEST(test_invalid_file_stops_start_without_revealing_content, set_up_secure),
         TEST(test_cluster_at_level_2_is_ready_and_seeds_after_upgrade, set_up_level_2),
+        TEST(test_tls_listener_is_published_as_plaintext_at_level_2, set_up_level_2),
         TEST(test_quota_change_applies_to_open_session_and_overrides_setting, set_up_open),
         TEST(test_user_keeps_debt_after_changing_and_flooding_client_ids, set_up_open),
         TEST(test_default_quota_gives_each_user_and_client_id_its_own_budget, set_up_open),
