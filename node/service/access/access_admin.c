@@ -121,19 +121,18 @@ static struct change *begin(const struct session *session, struct admin_req *req
     struct change *c = memory_zalloc(sizeof(*c));
     c->req = req;
     c->session = *session;
-    *req = (struct admin_req){.data = req->data,
-                              .timeout_ms = req->timeout_ms,
-                              .validate_only = req->validate_only,
-                              .message = req->op.message,
-                              .cb = cb,
-                              .op = {.data = c, .only_check = req->validate_only}};
+    admin_req_reset(req, cb);
+    req->op.data = c;
     int status = check_call(session, right);
-    if (status != 0) {
-        reject(c, status, "%s",
-               status == ERR_NOT_READY ? "this node has not loaded its users and ACLs yet; try again"
-                                       : error_text(status));
+    if (status == ERR_CLUSTER_DENIED)
+        reject(c, status, "user %.100s lacks the right to %s on this cluster", session->user,
+               acl_operation_name(right));
+    else if (status == ERR_NOT_READY)
+        reject(c, status, "this node has not loaded its users and ACLs yet; try again");
+    else if (status != 0)
+        reject(c, status, "%s", error_text(status));
+    if (status != 0)
         return NULL;
-    }
     c->operation = operation;
     c->resource = resource;
     return c;

@@ -24,7 +24,7 @@ uint64_t admin_timeout_ms(uint64_t requested_ms)
     return requested_ms < TIMEOUT_MAX_MS ? requested_ms : TIMEOUT_MAX_MS;
 }
 
-static void reset(struct admin_req *req, admin_cb cb)
+void admin_req_reset(struct admin_req *req, admin_cb cb)
 {
     *req = (struct admin_req){.data = req->data,
                               .timeout_ms = req->timeout_ms,
@@ -76,7 +76,7 @@ static bool require(const struct session *session, struct admin_req *req, enum a
 static bool begin(const struct session *session, struct admin_req *req, enum acl_operation operation,
                   enum acl_resource resource, const char *name, admin_cb cb)
 {
-    reset(req, cb);
+    admin_req_reset(req, cb);
     return require(session, req, operation, resource, name);
 }
 

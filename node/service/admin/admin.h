@@ -45,6 +45,8 @@ struct admin_req {
     void *scratch; /* Heap memory that is freed on completion. */
 };
 
+/* Clears the results and private fields at the start of a call. Internal to the service layer. */
+void admin_req_reset(struct admin_req *req, admin_cb cb);
 /* Returns the timeout that applies when a client asks for `requested_ms`: 30 s for 0, and at most 10 min. */
 uint64_t admin_timeout_ms(uint64_t requested_ms);
 
