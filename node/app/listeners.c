@@ -20,17 +20,24 @@ int listeners_report_failure(const char *label, const char *host, uint16_t port,
                              size_t message_size)
 {
     char address[ADDRESS_TEXT_SIZE];
-    const char *hint = status == ERR_ADDRESS_IN_USE
-                           ? "another program listens there; stop it or choose another port"
-                       : status == ERR_PERMISSION
-                           ? "ports below 1024 need privileges; choose another"
-                           : "listen-host, or the listener's own host, must be an address of this machine";
+    const char *hint =
+        status == ERR_ADDRESS_IN_USE ? "another program listens there; stop it or choose another port"
+        : status == ERR_PERMISSION   ? "ports below 1024 need privileges; choose another"
+        : status == ERR_TLS          ? "GnuTLS rejects tls-cert-file or tls-key-file, as logged above"
+                            : "listen-host, or the listener's own host, must be an address of this machine";
     snprintf(message, message_size, "can't listen on %s (%s): %s: %s", address_format(host, port, address),
              label, error_text(status), hint);
     return status;
 }
 
-static int listen_http(struct node *n, const struct address *bind, uint16_t *port)
+static void reload_https(void *data)
+{
+    struct node *n = data;
+    for (unsigned i = 0; i < n->http_count; i++)
+        http_reload(n->http[i]);
+}
+
+static int listen_http(struct node *n, const struct listener_config *l, uint16_t *port)
 {
     if (n->config.http_off)
         return 0;
@@ -38,10 +45,14 @@ static int listen_http(struct node *n, const struct address *bind, uint16_t *por
     /* Each HTTP listener counts its own connections on its own thread, so they split the limit evenly. */
     const struct http_options options = {
         .env = n->env,
-        .host = bind->host,
-        .port = bind->port,
+        .host = l->bind.host,
+        .port = l->bind.port,
         .handler = endpoints_handle,
         .data = &n->endpoints,
+        .logger = n->logger,
+        .listener_name = l->advertised.name,
+        .security = l->advertised.security,
+        .keyring = n->keyring,
         .connections_max = n->files.http_connections / listener_list_count(&n->listeners, LISTENER_HTTP)};
     int rv = http_start(&options, &n->http[n->http_count]);
     if (rv == 0)
@@ -52,12 +63,13 @@ static int listen_http(struct node *n, const struct address *bind, uint16_t *por
 int listeners_open(struct node *n, char *message, size_t message_size)
 {
     config_listeners(&n->config, &n->listeners);
+    keyring_on_listener_change(n->keyring, reload_https, n);
     for (unsigned i = 0; i < n->listeners.count; i++) {
         struct listener_config *l = &n->listeners.items[i];
         char label[LISTENER_LABEL_SIZE];
         uint16_t port = l->bind.port;
         int rv = l->advertised.protocol == LISTENER_HTTP
-                     ? listen_http(n, &l->bind, &port)
+                     ? listen_http(n, l, &port)
                      : server_listen(&n->server, protocols[l->advertised.protocol], l, &port);
         if (rv != 0)
             return listeners_report_failure(config_listener_label(&n->config, &l->advertised, label),

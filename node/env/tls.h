@@ -70,9 +70,9 @@ enum tls_role { TLS_ACCEPT, TLS_CONNECT };
  * The result follows the contract of env.h. The handshake starts with env_stream_read_start, and writes wait
  * until it has finished; so does an empty write. Plaintext is delivered only after a successful handshake, so
  * the first read callback with n > 0 proves that the other side was verified. A TLS failure is reported as a
- * read of ERR_TLS. The owner is responsible for a handshake timeout. If the other side closes, with or
- * without close_notify, all complete records are delivered before ERR_CLOSED, and writing remains possible.
- * Certificates are verified against env_wall_ms; checking their names is the owner's task. */
+ * read of ERR_TLS. The handshake fails if it takes more than 10 s or 32 KiB. If the other side closes, with
+ * or without close_notify, all complete records are delivered before ERR_CLOSED, and writing remains
+ * possible. Certificates are verified against env_wall_ms; checking their names is the owner's task. */
 struct env_stream *tls_stream_wrap(struct tls_context *context, enum tls_role role, struct env_stream *inner,
                                    const void *received, size_t received_size);
 

@@ -52,6 +52,8 @@ struct keyring {
     struct tls *tls; /* NULL if TLS is not configured. */
     struct slot slots[TLS_KINDS];
     struct env_timer timer;
+    void (*listener_changed)(void *data);
+    void *listener_data;
 };
 
 /* ---- loading ---- */
@@ -153,6 +155,8 @@ static void finish_check(struct slot *slot, struct load *load)
     adopt(slot, load);
     slot->reloads++;
     LOG(slot->keyring->logger, LOG_INFO, "reloaded the TLS files", "kind=%s", kind_names[slot->source.kind]);
+    if (slot->source.kind == TLS_FOR_CLIENTS && slot->keyring->listener_changed != NULL)
+        slot->keyring->listener_changed(slot->keyring->listener_data);
 }
 
 static void start_check(struct slot *slot);
@@ -305,17 +309,44 @@ void keyring_close(struct keyring *k)
 
 /* ---- contexts ---- */
 
+static enum tls_verify listener_policy(const struct key_set *keys, enum listener_security security)
+{
+    if (security == LISTENER_MTLS)
+        return TLS_VERIFY_REQUIRED;
+    return keys->texts[TLS_PART_AUTHORITIES].size > 0 ? TLS_VERIFY_OPTIONAL : TLS_VERIFY_NONE;
+}
+
 struct tls_context *keyring_listener_context(const struct keyring *k, enum listener_security security)
 {
-    if (security == LISTENER_PLAINTEXT)
-        return NULL;
-    struct tls_context *const *contexts = k->slots[TLS_FOR_CLIENTS].keys.contexts;
-    if (security == LISTENER_MTLS)
-        return contexts[TLS_VERIFY_REQUIRED];
-    return contexts[TLS_VERIFY_OPTIONAL] != NULL ? contexts[TLS_VERIFY_OPTIONAL] : contexts[TLS_VERIFY_NONE];
+    const struct key_set *keys = &k->slots[TLS_FOR_CLIENTS].keys;
+    return security != LISTENER_PLAINTEXT ? keys->contexts[listener_policy(keys, security)] : NULL;
 }
 
 struct tls_context *keyring_peer_context(const struct keyring *k)
 {
     return k->slots[TLS_FOR_PEERS].keys.contexts[TLS_VERIFY_REQUIRED];
+}
+
+struct tls_options keyring_listener_options(const struct keyring *k, enum listener_security security)
+{
+    const struct key_set *keys = &k->slots[TLS_FOR_CLIENTS].keys;
+    return (struct tls_options){.certificate = keys->texts[TLS_PART_CERTIFICATE],
+                                .key = keys->texts[TLS_PART_KEY],
+                                .authorities = keys->texts[TLS_PART_AUTHORITIES],
+                                .verify = listener_policy(keys, security)};
+}
+
+void keyring_on_listener_change(struct keyring *k, void (*changed)(void *data), void *data)
+{
+    k->listener_changed = changed;
+    k->listener_data = data;
+}
+
+enum tls_name keyring_client_name_type(const struct keyring *k)
+{
+    static const enum tls_name types[] = {[CERTIFICATE_SUBJECT] = TLS_NAME_SUBJECT,
+                                          [CERTIFICATE_SAN_DNS] = TLS_NAME_DNS,
+                                          [CERTIFICATE_SAN_URI] = TLS_NAME_URI,
+                                          [CERTIFICATE_SAN_EMAIL] = TLS_NAME_EMAIL};
+    return types[k->config->security.tls_client_user];
 }

@@ -32,4 +32,15 @@ struct tls_context *keyring_peer_context(const struct keyring *k);
 /* Writes the URI by which a certificate names a node. `cluster_id` has at most 63 bytes. */
 void keyring_peer_uri(const char *cluster_id, uint32_t node_id, char uri[TLS_NAME_SIZE]);
 
+/* The functions below serve a listener whose library has its own TLS implementation. */
+
+/* Returns the current PEM texts and the policy of a TLS listener. They are valid until the caller returns to
+ * the event loop. */
+struct tls_options keyring_listener_options(const struct keyring *k, enum listener_security security);
+/* Registers the one callback that runs after those texts have changed. */
+void keyring_on_listener_change(struct keyring *k, void (*changed)(void *data), void *data);
+
+/* Returns the part of a client certificate that tls-client-user selects. */
+enum tls_name keyring_client_name_type(const struct keyring *k);
+
 #endif

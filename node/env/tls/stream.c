@@ -23,6 +23,7 @@ enum {
     CHUNK_SIZE = 256 * 1024,         /* The most plaintext in one write to the inner stream. */
     HANDSHAKE_READ_SIZE = 4096,      /* Limits the input that a waiting handshake holds. */
     HANDSHAKE_MAX_BYTES = 32 * 1024, /* Limit on the bytes received before the handshake ends. */
+    HANDSHAKE_TIMEOUT_MS = 10000,
     /* The time that the handshakes of one kind may use in one loop iteration. A handshake takes up to a few
      * milliseconds, so thousands of reconnecting clients would otherwise delay Raft's heartbeats. */
     HANDSHAKE_BUDGET_MS = 5,
@@ -53,6 +54,7 @@ struct tls_stream {
     unsigned char *saved_input; /* The allocation that contains `input`, unless that is tls->input. */
     struct env_task read_task;
     struct queue handshake_node;
+    struct env_timer handshake_deadline;
     size_t handshake_bytes;
     unsigned char prefix[PREFIX_SIZE]; /* The first bytes received. */
     uint64_t control_second;
@@ -419,6 +421,7 @@ static void continue_handshake(struct tls_stream *s)
         fail(s, "the other side presented a certificate instead of using the secret", "");
     } else {
         s->established = true;
+        env_timer_stop(s->env, &s->handshake_deadline);
         s->context->tls->counters[s->context->kind].handshakes++;
         SSL_set_msg_callback(s->ssl, on_message);
         SSL_set_msg_callback_arg(s->ssl, s);
@@ -516,6 +519,7 @@ static void end_reading(struct tls_stream *s, int status)
 {
     s->reading = false;
     s->read_ended = true;
+    env_timer_stop(s->env, &s->handshake_deadline);
     s->input_size = 0;
     if (!s->established && !has_failed(s))
         s->write_status = status;
@@ -583,6 +587,13 @@ static void process_input(struct tls_stream *s, bool is_first_in_queue)
 static void on_read_task(struct env_task *task)
 {
     process_input(container_of(task, struct tls_stream, read_task), false);
+}
+
+static void on_handshake_deadline(struct env_timer *timer)
+{
+    struct tls_stream *s = container_of(timer, struct tls_stream, handshake_deadline);
+    fail(s, "the handshake did not finish within 10 s", "");
+    process_input(s, false);
 }
 
 /* Input may be waiting in this stream or inside OpenSSL, and no socket event would report it. */
@@ -661,6 +672,7 @@ static void stream_close(struct env_stream *stream, void (*cb)(void *data), void
     s->reading = false;
     s->close_cb = cb;
     s->close_data = data;
+    env_timer_stop(s->env, &s->handshake_deadline);
     env_task_cancel(s->env, &s->read_task);
     env_task_cancel(s->env, &s->write_task);
     queue_remove(&s->handshake_node);
@@ -730,6 +742,7 @@ struct env_stream *tls_stream_wrap(struct tls_context *context, enum tls_role ro
     s->writes_tail = &s->writes;
     queue_init(&s->handshake_node);
     settle_input(s);
+    env_timer_start(s->env, &s->handshake_deadline, HANDSHAKE_TIMEOUT_MS * NS_PER_MS, on_handshake_deadline);
     env_stream_read_stop(inner); /* The caller may have been reading it. */
     context->references++;
     context->tls->stream_count++;

@@ -3,10 +3,12 @@
 #include "node/frontend/common/connection.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include "node/security/keyring.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum {
     /* Once a loop iteration has lasted this long, further input is deferred to the next one, so Raft
@@ -31,6 +33,18 @@ static const struct env_stream_callbacks stream_callbacks = {on_alloc, on_read};
 
 /* ---- open and close ---- */
 
+/* Starts TLS if the listener uses it. The connection exists, and counts against the limits, from before the
+ * handshake. */
+static struct env_stream *secure_stream(const struct listener *listener, struct env_stream *stream)
+{
+    enum listener_security security = listener->config->advertised.security;
+    if (security == LISTENER_PLAINTEXT)
+        return stream;
+    struct tls_context *context = keyring_listener_context(listener->server->keyring, security);
+    ASSERT(context != NULL);
+    return tls_stream_wrap(context, TLS_ACCEPT, stream, NULL, 0);
+}
+
 struct connection *connection_create(struct listener *listener, struct env_stream *stream)
 {
     struct server *s = listener->server;
@@ -39,7 +53,7 @@ struct connection *connection_create(struct listener *listener, struct env_strea
     c->protocol = protocol;
     c->server = s;
     c->listener = listener;
-    c->stream = stream;
+    c->stream = secure_stream(listener, stream);
     session_init(&c->session, s->service, &listener->config->advertised, env_stream_peer(stream));
     if (env_stream_is_loopback(stream))
         session_set_local(&c->session);
@@ -51,7 +65,7 @@ struct connection *connection_create(struct listener *listener, struct env_strea
     listener->connection_count++;
     protocol->open(c);
     connection_login_init(c);
-    env_stream_read_start(stream, &stream_callbacks, c);
+    env_stream_read_start(c->stream, &stream_callbacks, c);
     return c;
 }
 
@@ -180,12 +194,29 @@ void connection_output_failed(struct connection *c)
     }
 }
 
+/* The reason is part of the rate limit's key, so one noisy client on a host does not hide the different fault
+ * of another. */
+static void log_tls_failure(struct connection *c)
+{
+    struct server *s = c->server;
+    const char *reason = tls_stream_failure(c->stream), *peer = env_stream_peer(c->stream);
+    char quoted[200];
+    int64_t suppressed = log_limit_pass(&s->rejection_log, env_now_ms(s->env), reason, peer);
+    if (suppressed >= 0)
+        LOG(s->logger, LOG_WARN, "a TLS connection failed",
+            "peer=%s listener=%s port=%u reason=%s suppressed=%lld", peer, c->session.listener,
+            c->listener->config->bind.port, logger_quote(quoted, sizeof(quoted), reason),
+            (long long)suppressed);
+}
+
 /* Handles the end of the stream. Reading stops while complete frames are unparsed, so the input holds at most
  * a partial frame here. */
 static void end_input(struct connection *c, int reason)
 {
     LOG(c->server->logger, LOG_DEBUG, "client connection ended", "peer=%s reason=%s",
         env_stream_peer(c->stream), error_name(reason));
+    if (reason == ERR_TLS)
+        log_tls_failure(c);
     c->input_ended = true;
     frame_reader_close(&c->input);
     if (connection_is_open(c))
@@ -247,9 +278,15 @@ static void pause_reading(struct connection *c)
 
 static void reject_foreign_protocol(struct connection *c, const char *protocol)
 {
-    LOG_REJECTION(c, "closed a connection that uses another protocol",
-                  "peer=%s listener=%s port=%u protocol=%s", env_stream_peer(c->stream), c->session.listener,
-                  c->listener->config->bind.port, protocol);
+    if (strcmp(protocol, "TLS") == 0 && !tls_stream_is_encrypted(c->stream))
+        LOG_REJECTION(
+            c, "a client sent TLS to a plain text port; disable TLS in the client or use a TLS listener",
+            "peer=%s listener=%s port=%u", env_stream_peer(c->stream), c->session.listener,
+            c->listener->config->bind.port);
+    else
+        LOG_REJECTION(c, "closed a connection that uses another protocol",
+                      "peer=%s listener=%s port=%u protocol=%s", env_stream_peer(c->stream),
+                      c->session.listener, c->listener->config->bind.port, protocol);
     c->server->counters.protocol_errors++;
     connection_close(c);
 }

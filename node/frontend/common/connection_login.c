@@ -2,9 +2,9 @@
  * lifts the limits of prelogin.h after a success, and closes the connection after a failure or at the end of
  * the session. */
 #include "node/base/memory.h"
-#include "node/env/tls.h"
 #include "node/frontend/common/admission.h"
 #include "node/frontend/common/request.h"
+#include "node/security/keyring.h"
 
 static void apply_frame_limit(struct connection *c)
 {
@@ -79,14 +79,10 @@ void connection_login_init(struct connection *c)
 
 void connection_login_start(struct connection *c)
 {
-    static const enum tls_name names[] = {[CERTIFICATE_SUBJECT] = TLS_NAME_SUBJECT,
-                                          [CERTIFICATE_SAN_DNS] = TLS_NAME_DNS,
-                                          [CERTIFICATE_SAN_URI] = TLS_NAME_URI,
-                                          [CERTIFICATE_SAN_EMAIL] = TLS_NAME_EMAIL};
     struct login_channel channel = {.is_encrypted = tls_stream_is_encrypted(c->stream),
                                     .is_loopback = env_stream_is_loopback(c->stream),
                                     .certificate_expiry_ms = tls_stream_certificate_expiry_ms(c->stream)};
-    enum tls_name type = names[c->server->config->security.tls_client_user];
+    enum tls_name type = keyring_client_name_type(c->server->keyring);
     if (tls_stream_certificate_name(c->stream, type, 0, channel.certificate_name) != 0)
         channel.certificate_name[0] = '\0';
     int rv = login_set_channel(&c->login, &channel);

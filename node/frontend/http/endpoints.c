@@ -69,10 +69,10 @@ static const struct {
     bool (*handler)(struct endpoints *e, struct http_response *response);
 } paths[] = {{"/livez", serve_livez}, {"/readyz", serve_readyz}, {"/metrics", serve_metrics}};
 
-bool endpoints_handle(void *data, const char *path, struct http_response *response)
+bool endpoints_handle(void *data, const struct http_request *request, struct http_response *response)
 {
     for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
-        if (strcmp(paths[i].path, path) == 0)
+        if (strcmp(paths[i].path, request->path) == 0)
             return paths[i].handler(data, response);
     }
     response->status = 404;

@@ -13,6 +13,6 @@ struct endpoints {
 };
 
 /* Implements http_options.handler. `data` is the struct endpoints. */
-bool endpoints_handle(void *data, const char *path, struct http_response *response);
+bool endpoints_handle(void *data, const struct http_request *request, struct http_response *response);
 
 #endif

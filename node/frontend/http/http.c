@@ -1,11 +1,15 @@
 /* Passes requests and responses between libmicrohttpd's thread and the event loop, and limits connections and
  * memory. */
 #include "node/frontend/http/http.h"
+#include "node/base/log_limit.h"
 #include "node/base/memory.h"
 #include "node/base/queue.h"
+#include "node/frontend/http/https.h"
 #include <errno.h>
+#include <gnutls/abstract.h>
 #include <microhttpd.h>
 #include <netdb.h>
+#include <netinet/tcp.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,7 +19,8 @@
 
 enum {
     CONNECTION_TIMEOUT_S = 30,
-    PATH_SIZE = 256,
+    NOTICES_MAX = 64,            /* Further notices are dropped until the event loop has logged these. */
+    TLS_HANDSHAKE_RECORD = 0x16, /* The first byte that a TLS client sends. */
     CONNECTION_MEMORY = 16 * 1024,
     /* Limit on the total size of the responses that are being built or sent, possibly to slow readers. */
     RESPONSES_MAX_BYTES = 64 * 1024 * 1024,
@@ -30,11 +35,15 @@ struct http {
     /* Connections, ordered by how long they have been idle or busy, longest first. Only the HTTP thread uses
      * this. */
     struct queue clients;
+    enum tls_name client_name_type;
+    struct log_limit log_limit; /* Only the event loop uses this. */
 
     pthread_mutex_t lock; /* Protects the fields below. */
-    unsigned posted;      /* Number of requests that the event loop has not completed yet. */
+    unsigned posted;      /* Number of requests and notices that the event loop has not completed yet. */
     bool stopping;
-    size_t held_bytes; /* Memory held by all responses. */
+    size_t held_bytes;                     /* Memory held by all responses. */
+    unsigned notices;                      /* Number of notices that the event loop has not logged yet. */
+    struct https_credentials *credentials; /* NULL without TLS. */
 };
 
 /* The state of one HTTP connection. */
@@ -43,6 +52,17 @@ struct http_client {
     int fd;
     bool busy; /* True from the end of a request until its response has been sent. */
     bool evicted;
+    char peer[HTTP_PEER_SIZE];
+    bool began_handshake;     /* The client's first byte was that of a TLS handshake. */
+    struct https_session tls; /* Zeroed without TLS. */
+};
+
+/* A failed connection, which the HTTP thread passes to the event loop for the log. */
+struct http_notice {
+    struct env_post post;
+    struct http *http;
+    char peer[HTTP_PEER_SIZE];
+    char reason[HTTPS_REASON_SIZE];
 };
 
 /* One HTTP request. The event loop owns it between env_post and MHD_resume_connection, and the HTTP thread
@@ -54,8 +74,13 @@ struct http_call {
     bool responded;
     struct http_response response;
     size_t held_bytes;
-    char path[PATH_SIZE];
+    struct http_request request;
 };
+
+static bool uses_tls(const struct http *h)
+{
+    return h->options.security != LISTENER_PLAINTEXT;
+}
 
 /* ---- on the loop ---- */
 
@@ -68,13 +93,19 @@ static bool end_post(struct http *h)
     return last;
 }
 
+static void http_free(struct http *h)
+{
+    https_credentials_unref(h->credentials);
+    pthread_mutex_destroy(&h->lock);
+    free(h);
+}
+
 static void finish_stop(struct http *h)
 {
     void (*stopped)(void *data) = h->stopped;
     void *data = h->stopped_data;
     MHD_stop_daemon(h->daemon);
-    pthread_mutex_destroy(&h->lock);
-    free(h);
+    http_free(h);
     stopped(data);
 }
 
@@ -98,7 +129,7 @@ static void on_post(struct env_post *post)
     struct http_call *call = container_of(post, struct http_call, post);
     struct http *h = call->http;
     call->response.max_body_bytes = set_held_bytes(call, call->response.body.capacity);
-    if (!h->options.handler(h->options.data, call->path, &call->response)) {
+    if (!h->options.handler(h->options.data, &call->request, &call->response)) {
         env_post(h->options.env, post, on_post);
         return;
     }
@@ -107,6 +138,57 @@ static void on_post(struct env_post *post)
     MHD_resume_connection(call->connection);
     if (end_post(h))
         finish_stop(h);
+}
+
+static void log_notice(struct http *h, const struct http_notice *notice)
+{
+    const struct http_options *o = &h->options;
+    char quoted[HTTPS_REASON_SIZE + 16];
+    long long suppressed = log_limit_pass(&h->log_limit, env_now_ms(o->env), notice->reason, notice->peer);
+    if (suppressed < 0)
+        return;
+    if (uses_tls(h))
+        LOG(o->logger, LOG_WARN, "a TLS connection failed",
+            "peer=%s listener=%s port=%u reason=%s suppressed=%lld", notice->peer, o->listener_name, h->port,
+            logger_quote(quoted, sizeof(quoted), notice->reason), suppressed);
+    else
+        LOG(o->logger, LOG_WARN,
+            "a client sent TLS to a plain text port; disable TLS in the client or use a TLS listener",
+            "peer=%s listener=%s port=%u suppressed=%lld", notice->peer, o->listener_name, h->port,
+            suppressed);
+}
+
+static void on_notice(struct env_post *post)
+{
+    struct http_notice *notice = container_of(post, struct http_notice, post);
+    struct http *h = notice->http;
+    log_notice(h, notice);
+    free(notice);
+    pthread_mutex_lock(&h->lock);
+    h->notices--;
+    pthread_mutex_unlock(&h->lock);
+    if (end_post(h))
+        finish_stop(h);
+}
+
+void http_reload(struct http *h)
+{
+    if (!uses_tls(h))
+        return;
+    const struct tls_options options = keyring_listener_options(h->options.keyring, h->options.security);
+    const char *reason;
+    char quoted[HTTPS_REASON_SIZE];
+    struct https_credentials *created = https_credentials_create(&options, &reason);
+    if (created == NULL) {
+        LOG(h->options.logger, LOG_ERROR, "GnuTLS can't use the TLS files for HTTPS", "listener=%s reason=%s",
+            h->options.listener_name, logger_quote(quoted, sizeof(quoted), reason));
+        return;
+    }
+    pthread_mutex_lock(&h->lock);
+    struct https_credentials *previous = h->credentials;
+    h->credentials = created;
+    pthread_mutex_unlock(&h->lock);
+    https_credentials_unref(previous);
 }
 
 void http_stop(struct http *h, void (*stopped)(void *data), void *data)
@@ -146,28 +228,101 @@ static void evict_if_full(struct http *h)
     (void)shutdown(victim->fd, SHUT_RDWR);
 }
 
+static void post_notice(struct http *h, const struct http_client *client, const char *reason)
+{
+    pthread_mutex_lock(&h->lock);
+    bool ok = !h->stopping && h->notices < NOTICES_MAX;
+    h->notices += ok;
+    h->posted += ok;
+    pthread_mutex_unlock(&h->lock);
+    if (!ok)
+        return;
+    struct http_notice *notice = memory_zalloc(sizeof(*notice));
+    notice->http = h;
+    memcpy(notice->peer, client->peer, sizeof(notice->peer));
+    snprintf(notice->reason, sizeof(notice->reason), "%s", reason);
+    env_post(h->options.env, &notice->post, on_notice);
+}
+
+static void format_peer(struct MHD_Connection *connection, char peer[HTTP_PEER_SIZE])
+{
+    const struct sockaddr *address =
+        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
+    bool is_ipv6 = address->sa_family == AF_INET6;
+    char host[INET6_ADDRSTRLEN] = "?", port[8] = "0";
+    (void)getnameinfo(address, is_ipv6 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in), host,
+                      sizeof(host), port, sizeof(port), NI_NUMERICHOST | NI_NUMERICSERV);
+    snprintf(peer, HTTP_PEER_SIZE, is_ipv6 ? "[%s]:%s" : "%s:%s", host, port);
+}
+
+/* Closes the connection if the client and the port disagree about TLS. libmicrohttpd never shows us the bytes
+ * that it cannot parse, so this peeks at the socket first. */
+static void check_first_byte(struct http *h, struct http_client *client)
+{
+    unsigned char first;
+    if (recv(client->fd, &first, 1, MSG_PEEK | MSG_DONTWAIT) != 1)
+        return;
+    client->began_handshake = first == TLS_HANDSHAKE_RECORD;
+    if (client->began_handshake == uses_tls(h))
+        return;
+    post_notice(h, client,
+                uses_tls(h) ? "the client sent plain text to a TLS port; use an https:// URL" : "");
+    (void)shutdown(client->fd, SHUT_RDWR);
+}
+
+static struct http_client *client_create(struct http *h, struct MHD_Connection *connection)
+{
+    struct http_client *client = memory_zalloc(sizeof(*client));
+    client->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+    format_peer(connection, client->peer);
+    if (uses_tls(h)) {
+        pthread_mutex_lock(&h->lock);
+        struct https_credentials *credentials = https_credentials_ref(h->credentials);
+        pthread_mutex_unlock(&h->lock);
+        https_session_init(
+            &client->tls,
+            MHD_get_connection_info(connection, MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session,
+            credentials);
+    }
+    check_first_byte(h, client);
+    queue_push(&h->clients, &client->node);
+    return client;
+}
+
+static void client_destroy(struct http *h, struct http_client *client)
+{
+    if (uses_tls(h)) {
+        const char *failure = https_session_failure(&client->tls);
+        if (failure != NULL && client->began_handshake)
+            post_notice(h, client, failure);
+        https_session_close(&client->tls);
+    }
+    if (!client->evicted)
+        queue_remove(&client->node);
+    free(client);
+}
+
 static void on_connection(void *data, struct MHD_Connection *connection, void **context,
                           enum MHD_ConnectionNotificationCode code)
 {
     struct http *h = data;
-    struct http_client *client = *context;
     if (code == MHD_CONNECTION_NOTIFY_STARTED) {
-        *context = client = memory_zalloc(sizeof(*client));
-        client->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
-        queue_push(&h->clients, &client->node);
+        *context = client_create(h, connection);
         evict_if_full(h);
-    } else if (client != NULL) {
-        if (!client->evicted)
-            queue_remove(&client->node);
-        free(client);
+    } else if (*context != NULL) {
+        client_destroy(h, *context);
         *context = NULL;
     }
 }
 
+static struct http_client *client_of(struct MHD_Connection *connection)
+{
+    return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
+}
+
 static void set_busy(struct http *h, struct MHD_Connection *connection, bool busy)
 {
-    struct http_client *client =
-        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
+    struct http_client *client = client_of(connection);
     if (client == NULL || client->evicted)
         return;
     client->busy = busy;
@@ -216,7 +371,8 @@ static struct http_call *call_create(struct http *h, struct MHD_Connection *conn
     call->response.status = MHD_HTTP_OK;
     call->response.content_type = "text/plain; charset=utf-8";
     bytes_init(&call->response.body);
-    snprintf(call->path, sizeof(call->path), "%s", path);
+    snprintf(call->request.path, sizeof(call->request.path), "%s", path);
+    memcpy(call->request.peer, client_of(connection)->peer, HTTP_PEER_SIZE);
     return call;
 }
 
@@ -231,8 +387,10 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
     (void)version;
     (void)upload;
     if (call == NULL) {
-        *state = call_create(h, connection, path);
-        return MHD_YES;
+        *state = call = call_create(h, connection, path);
+        bool is_accepted = !uses_tls(h) || https_session_describe(&client_of(connection)->tls,
+                                                                  h->client_name_type, &call->request);
+        return is_accepted ? MHD_YES : MHD_NO;
     }
     if (*upload_size > 0) {
         *upload_size = 0; /* No endpoint accepts a body, so it is discarded. */
@@ -266,16 +424,50 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
 
 /* ---- start ---- */
 
+/* libmicrohttpd requires a source of certificates, but each connection replaces it; see https.h. */
+static int on_no_certificate(gnutls_session_t session, const gnutls_datum_t *authorities, int authority_count,
+                             const gnutls_pk_algorithm_t *algorithms, int algorithm_count,
+                             gnutls_pcert_st **chain, unsigned *chain_length, gnutls_privkey_t *key)
+{
+    (void)session;
+    (void)authorities;
+    (void)authority_count;
+    (void)algorithms;
+    (void)algorithm_count;
+    (void)chain;
+    (void)chain_length;
+    (void)key;
+    return -1;
+}
+
+/* Makes the kernel hold a new connection until its first bytes arrive, or for about a second. That lets
+ * check_first_byte see them. */
+static void defer_accept(struct MHD_Daemon *daemon)
+{
+    const int seconds = 1;
+    int fd = MHD_get_daemon_info(daemon, MHD_DAEMON_INFO_LISTEN_FD)->listen_fd;
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_DEFER_ACCEPT, &seconds, sizeof(seconds));
+}
+
 static struct MHD_Daemon *start_daemon(struct http *h, const struct sockaddr *address)
 {
     unsigned flags = MHD_USE_INTERNAL_POLLING_THREAD | MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME;
     if (address->sa_family == AF_INET6)
         flags |= MHD_USE_DUAL_STACK;
-    return MHD_start_daemon(
-        flags, h->options.port, NULL, NULL, on_request, h, MHD_OPTION_SOCK_ADDR, address,
-        MHD_OPTION_CONNECTION_LIMIT, h->options.connections_max, MHD_OPTION_NOTIFY_CONNECTION, on_connection,
-        h, MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)CONNECTION_TIMEOUT_S, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
-        (size_t)CONNECTION_MEMORY, MHD_OPTION_NOTIFY_COMPLETED, on_completed, h, MHD_OPTION_END);
+    char priorities[] = HTTPS_PRIORITIES;
+    struct MHD_OptionItem tls_options[] = {{MHD_OPTION_HTTPS_PRIORITIES, 0, priorities},
+                                           {MHD_OPTION_HTTPS_CERT_CALLBACK, 0, (void *)on_no_certificate},
+                                           {MHD_OPTION_END, 0, NULL}};
+    if (uses_tls(h))
+        flags |= MHD_USE_TLS;
+    else
+        tls_options[0].option = MHD_OPTION_END;
+    return MHD_start_daemon(flags, h->options.port, NULL, NULL, on_request, h, MHD_OPTION_SOCK_ADDR, address,
+                            MHD_OPTION_CONNECTION_LIMIT, h->options.connections_max,
+                            MHD_OPTION_NOTIFY_CONNECTION, on_connection, h, MHD_OPTION_CONNECTION_TIMEOUT,
+                            (unsigned)CONNECTION_TIMEOUT_S, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
+                            (size_t)CONNECTION_MEMORY, MHD_OPTION_NOTIFY_COMPLETED, on_completed, h,
+                            MHD_OPTION_ARRAY, tls_options, MHD_OPTION_END);
 }
 
 static int resolve(const struct http_options *options, struct addrinfo **addresses)
@@ -286,25 +478,35 @@ static int resolve(const struct http_options *options, struct addrinfo **address
     return getaddrinfo(options->host, port, &hints, addresses) == 0 ? 0 : ERR_UNREACHABLE;
 }
 
-int http_start(const struct http_options *options, struct http **http)
+static int bind_and_start(struct http *h)
 {
     struct addrinfo *addresses;
-    int rv = resolve(options, &addresses);
+    int rv = resolve(&h->options, &addresses);
     if (rv != 0)
         return rv;
+    errno = 0;
+    h->daemon = start_daemon(h, addresses->ai_addr);
+    if (h->daemon == NULL)
+        rv = errno != 0 ? error_from_errno(errno) : ERR_UNKNOWN;
+    freeaddrinfo(addresses);
+    return rv;
+}
+
+int http_start(const struct http_options *options, struct http **http)
+{
     struct http *h = memory_zalloc(sizeof(*h));
     h->options = *options;
     queue_init(&h->clients);
     pthread_mutex_init(&h->lock, NULL);
-    errno = 0;
-    h->daemon = start_daemon(h, addresses->ai_addr);
-    int saved = errno;
-    freeaddrinfo(addresses);
-    if (h->daemon == NULL) {
-        pthread_mutex_destroy(&h->lock);
-        free(h);
-        return saved != 0 ? error_from_errno(saved) : ERR_UNKNOWN;
+    if (uses_tls(h))
+        h->client_name_type = keyring_client_name_type(options->keyring);
+    http_reload(h);
+    int rv = uses_tls(h) && h->credentials == NULL ? ERR_TLS : bind_and_start(h);
+    if (rv != 0) {
+        http_free(h);
+        return rv;
     }
+    defer_accept(h->daemon);
     const union MHD_DaemonInfo *info = MHD_get_daemon_info(h->daemon, MHD_DAEMON_INFO_BIND_PORT);
     h->port = info != NULL ? info->port : options->port;
     *http = h;

@@ -8,9 +8,23 @@
 
 #include "node/base/logger.h"
 #include "node/env/env.h"
+#include "node/security/keyring.h"
 #include "proto/bytes.h"
 
 struct http;
+
+enum { HTTP_PATH_SIZE = 256, HTTP_PEER_SIZE = 64 };
+
+struct http_request {
+    char path[HTTP_PATH_SIZE];
+    char peer[HTTP_PEER_SIZE]; /* The client's address, in the form of env_stream_peer. */
+    bool is_encrypted;
+    /* When the client's verified certificate expires, in milliseconds since the epoch; 0 if there is none. */
+    int64_t certificate_expiry_ms;
+    /* The part of that certificate that tls-client-user selects, as tls_stream_certificate_name returns it;
+     * empty if it is missing or unusable. */
+    char certificate_name[TLS_NAME_SIZE];
+};
 
 struct http_response {
     unsigned status;          /* HTTP status code; 200 by default. */
@@ -26,16 +40,22 @@ struct http_options {
     uint16_t port; /* 0 selects any free port. */
     /* Builds the response on the event loop. Returns true if the response is complete. Otherwise it is called
      * again, either immediately or in a later loop iteration. */
-    bool (*handler)(void *data, const char *path, struct http_response *response);
+    bool (*handler)(void *data, const struct http_request *request, struct http_response *response);
     void *data;
     /* Limit on connections, at least 2. When it is reached, an older connection is closed. */
     unsigned connections_max;
+    struct logger *logger;
+    const char *listener_name; /* For log lines. */
+    enum listener_security security;
+    const struct keyring *keyring; /* Required unless `security` is LISTENER_PLAINTEXT. */
 };
 
-/* Binds the port and starts the thread. Returns 0, or an error such as ERR_ADDRESS_IN_USE, ERR_PERMISSION or
- * ERR_UNREACHABLE (the host is not an address of this machine). */
+/* Binds the port and starts the thread. Returns 0, or an error such as ERR_ADDRESS_IN_USE, ERR_PERMISSION,
+ * ERR_UNREACHABLE (the host is not an address of this machine) or ERR_TLS (the log has the reason). */
 int http_start(const struct http_options *options, struct http **http);
 uint16_t http_port(const struct http *h);
+/* Makes new connections use the keyring's current files. Has no effect on a listener without TLS. */
+void http_reload(struct http *h);
 /* Completes the pending requests, stops the thread, frees `h` and calls `stopped`, possibly before it
  * returns. */
 void http_stop(struct http *h, void (*stopped)(void *data), void *data);

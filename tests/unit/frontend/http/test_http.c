@@ -23,8 +23,9 @@ struct fixture {
 
 enum { LARGE = 40 * 1024 * 1024, TOTAL_BODY_BYTES = 64 * 1024 * 1024 };
 
-static bool handle_request(void *data, const char *path, struct http_response *out)
+static bool handle_request(void *data, const struct http_request *request, struct http_response *out)
 {
+    const char *path = request->path;
     struct fixture *f = data;
     f->requests++;
     f->available_bytes = out->max_body_bytes;
@@ -44,7 +45,11 @@ static void start_with_limit(struct fixture *f, unsigned connections_max)
 {
     memset(f, 0, sizeof(*f));
     f->env = env_uv_create(1);
-    const struct http_options options = {f->env, "127.0.0.1", 0, handle_request, f, connections_max};
+    const struct http_options options = {.env = f->env,
+                                         .host = "127.0.0.1",
+                                         .handler = handle_request,
+                                         .data = f,
+                                         .connections_max = connections_max};
     assert_int_equal(http_start(&options, &f->http), 0);
     assert_int_not_equal(http_port(f->http), 0);
 }
@@ -284,7 +289,7 @@ static void test_metrics_endpoint_returns_503_when_memory_limit_is_reached(void 
     for (size_t available_bytes = 0; available_bytes <= SIZE_MAX / 2; available_bytes += SIZE_MAX / 2) {
         struct http_response response = {.status = 200, .max_body_bytes = available_bytes};
         unsigned steps = 1;
-        while (!endpoints_handle(&endpoints, "/metrics", &response))
+        while (!endpoints_handle(&endpoints, &(struct http_request){.path = "/metrics"}, &response))
             steps++;
         assert_int_equal(response.status, available_bytes == 0 ? 503 : 200);
         assert_true(available_bytes == 0 ? steps == 1 : steps > 1);
@@ -301,9 +306,14 @@ static void test_start_fails_on_used_port_or_unknown_host(void **state)
     struct fixture f;
     struct http *second;
     start(&f);
-    const struct http_options options = {f.env, "127.0.0.1", http_port(f.http), handle_request, &f, 128};
+    const struct http_options options = {.env = f.env,
+                                         .host = "127.0.0.1",
+                                         .port = http_port(f.http),
+                                         .handler = handle_request,
+                                         .connections_max = 128};
     assert_int_equal(http_start(&options, &second), ERR_ADDRESS_IN_USE);
-    const struct http_options nowhere = {f.env, "no.such.host.invalid", 0, handle_request, &f, 128};
+    const struct http_options nowhere = {
+        .env = f.env, .host = "no.such.host.invalid", .handler = handle_request, .connections_max = 128};
     assert_int_equal(http_start(&nowhere, &second), ERR_UNREACHABLE);
     stop(&f);
 }
