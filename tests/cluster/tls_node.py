@@ -1,0 +1,99 @@
+"""A single node with TLS listeners, and a CA made with the openssl command, for the script tests."""
+import os
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.request
+
+HOST = "127.0.0.1"
+TIMEOUT_S = 60
+
+
+def free_ports(count):
+    sockets = [socket.create_server((HOST, 0)) for _ in range(count)]
+    ports = [s.getsockname()[1] for s in sockets]
+    for s in sockets:
+        s.close()
+    return ports
+
+
+class TlsNode:
+    """Has a listener for each protocol and security. `ports` is indexed by that pair, as in ("kafka", "mtls").
+    The files are ca.pem, node.pem and node.key. Use it in a `with` statement."""
+
+    def __init__(self, build):
+        self.build = build
+        self.directory = tempfile.mkdtemp(prefix="flotilla-tls-")
+        pairs = [(p, s) for s in ("plaintext", "tls", "mtls") for p in ("native", "kafka", "http")]
+        *ports, self.peer_port = free_ports(len(pairs) + 1)
+        self.ports = dict(zip(pairs, ports))
+        self.issue("ca", issuer=None, days=3650)
+        self.issue("node")
+
+    def path(self, name):
+        return f"{self.directory}/{name}"
+
+    def address(self, protocol, security):
+        return f"{HOST}:{self.ports[protocol, security]}"
+
+    def issue(self, name, issuer="ca", days=90, usage="serverAuth", key=("ec", "-pkeyopt", "ec_paramgen_curve:P-256")):
+        """Writes NAME.pem and NAME.key. Without an issuer, the certificate is a CA."""
+        extensions = ["basicConstraints=critical,CA:TRUE", "keyUsage=critical,keyCertSign"] if issuer is None else [
+            "basicConstraints=CA:FALSE", f"extendedKeyUsage={usage}", f"subjectAltName=DNS:localhost,IP:{HOST}"]
+        signer = [] if issuer is None else ["-CA", f"{issuer}.pem", "-CAkey", f"{issuer}.key"]
+        subprocess.run(["openssl", "req", "-x509", "-config", os.devnull, "-newkey", *key, "-nodes", "-days", str(days),
+                        "-subj", f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.pem", *signer,
+                        *(part for e in extensions for part in ("-addext", e))],
+                       cwd=self.directory, check=True, capture_output=True)
+
+    def check(self, condition, what):
+        if not condition:
+            sys.exit(f"FAILED: {what}; the node's files are in {self.directory}")
+
+    def wait_until(self, condition, what):
+        deadline = time.monotonic() + TIMEOUT_S
+        while not condition():
+            self.check(self.process.poll() is None, f"the node has exited: {self.log()[-500:]}")
+            self.check(time.monotonic() < deadline, f"timed out waiting until {what}")
+            time.sleep(0.05)
+
+    def get(self, path):
+        """Returns the body from the plain HTTP listener, or "" after an error."""
+        try:
+            with urllib.request.urlopen(f"http://{self.address('http', 'plaintext')}{path}", timeout=TIMEOUT_S) as response:
+                return response.read().decode()
+        except OSError:
+            return ""
+
+    def log(self):
+        with open(self.path("log")) as file:
+            return file.read()
+
+    def reload(self):
+        self.process.send_signal(signal.SIGHUP)
+
+    def __enter__(self):
+        listeners = ",".join(f"{security}={protocol}://{self.address(protocol, security)}?security={security}"
+                             for protocol, security in self.ports)
+        with open(self.path("log"), "w") as log:
+            self.process = subprocess.Popen(
+                [f"{self.build}/flotillad", "--data-dir", self.path("data"), "--peer-port", str(self.peer_port),
+                 "--listeners", listeners, "--access-control", "off", "--tls-cert-file", self.path("node.pem"),
+                 "--tls-key-file", self.path("node.key"), "--tls-client-ca-file", self.path("ca.pem")], stderr=log)
+        try:
+            self.wait_until(lambda: self.get("/readyz"), "the node is ready")
+        except SystemExit:
+            self.process.kill()
+            raise
+        return self
+
+    def __exit__(self, error, *_):
+        self.process.terminate()
+        status = self.process.wait(TIMEOUT_S)
+        if error is None:
+            self.check(status == 0, f"the node exited with status {status}")
+            shutil.rmtree(self.directory)
