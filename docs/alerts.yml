@@ -101,6 +101,19 @@ groups:
         expr: increase(flotilla_raft_messages_corrupt_total[5m]) > 0 or increase(flotilla_rpc_messages_invalid_total[5m]) > 0
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }} received corrupt or invalid messages from a peer"}
+      - alert: FlotillaCertificateExpiring
+        expr: (flotilla_tls_certificate_expiry_timestamp_seconds - time()) / 86400 < 14
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.setting }} of {{ $labels.instance }} expires in {{ $value | humanize }} days"}
+      - alert: FlotillaCertificateExpiryImminent
+        expr: (flotilla_tls_certificate_expiry_timestamp_seconds - time()) / 86400 < 2
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.setting }} of {{ $labels.instance }} expires in {{ $value | humanize }} days"}
+      - alert: FlotillaCertificateReloadFailing
+        expr: flotilla_tls_reload_failing > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} can't use its changed TLS files, and would not start with them"}
       - alert: FlotillaInsecure
         expr: flotilla_insecure > 0
         labels: {severity: warning}

@@ -17,6 +17,9 @@ import tempfile
 import time
 import urllib.request
 
+sys.dont_write_bytecode = True
+from tls_node import TlsNode
+
 try:
     import yaml
 except ImportError:
@@ -55,6 +58,10 @@ def scrape(node):
             text = response.read().decode()
     except OSError:
         return None
+    return parse(text)
+
+
+def parse(text):
     found = re.findall(r'^([a-z_]+)(?:\{(.*)\})? (\S+)$', text, re.M)
     return [(name, dict(re.findall(r'(\w+)="((?:[^"\\]|\\.)*)"', labels)), float(value)) for name, labels, value in found]
 
@@ -113,6 +120,8 @@ def is_firing(expression, before, now):
                 key = labels["group"], labels["topic"]
                 sums[key] = sums.get(key, 0) + (v if v >= 0 else 0)
             value = max(sums.values(), default=None)
+        elif found := re.fullmatch(r"\((\w+) - time\(\)\) / (\d+)", term):
+            value = min(((v - time.time()) / int(found[2]) for _, v in now.values(node, found[1])), default=None)
         elif found := re.fullmatch(r"(\w+) / (\w+)", term):
             value = None if now.samples[node] is None else now.value(node, found[1]) / now.value(node, found[2])
         elif found := re.fullmatch(r"sum\((\w+)\)", term):
@@ -251,6 +260,27 @@ def provoke_lag(before):
     expect(before, "FlotillaConsumerLag")
 
 
+def check_certificates():
+    """Checks the certificate alerts on a separate node with TLS. Returns that node's metrics."""
+    alerts = ["FlotillaCertificateExpiring", "FlotillaCertificateExpiryImminent", "FlotillaCertificateReloadFailing"]
+
+    def firing():
+        now = Samples()
+        now.samples[1] = parse(node.get("/metrics"))
+        return [alert for alert in alerts if is_firing(rules[alert], now, now)]
+
+    with TlsNode(build) as node:
+        for days, expected in ((15, []), (13, alerts[:1]), (1, alerts[:2]), (90, [])):
+            node.issue("node", days=days)
+            node.reload()
+            node.wait_until(lambda: firing() == expected, f"exactly {expected} fire with {days} days left")
+        os.unlink(node.path("node.key"))
+        node.reload()
+        node.wait_until(lambda: firing() == alerts[2:], f"{alerts[2]} fires")
+        seen.update(alerts)
+        return node.get("/metrics")
+
+
 def write_metrics_page(text):
     page = ["# Metrics", "", "A node exports these metrics at `/metrics`. [Monitor a cluster](../how-to/monitor.md) explains which ones to watch.",
             "`tests/cluster/test_alerts.py BUILD_DIR --write` generates this page from the node's help texts.", "",
@@ -264,9 +294,9 @@ def write_metrics_page(text):
     return "\n".join(page) + "\n"
 
 
-def check_pages():
+def check_pages(tls_metrics):
     with urllib.request.urlopen(f"http://127.0.0.1:{ports[1]['http']}/metrics") as response:
-        page = write_metrics_page(response.read().decode())
+        page = write_metrics_page(response.read().decode() + tls_metrics)
     path = f"{source}/docs/reference/metrics.md"
     if "--write" in sys.argv:
         open(path, "w").write(page)
@@ -292,7 +322,7 @@ try:
     expect(healthy, "FlotillaRestarted")
     check_resources()
     provoke_lag(healthy)
-    check_pages()
+    check_pages(check_certificates())
     flotilla("group", "delete", "slow", "--bootstrap", bootstrap)
 
     send_invalid_bytes(1, b"GET / HTTP/1.1\r\n\r\n", 15)
