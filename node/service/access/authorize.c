@@ -134,6 +134,13 @@ static const char *rule_host(const char *peer_host, char buffer[SESSION_PEER_SIZ
     return is_mapped ? buffer + sizeof(mapped) - 1 : buffer;
 }
 
+void authorize_host(const struct session *session, char host[SESSION_PEER_SIZE])
+{
+    char peer_host[SESSION_PEER_SIZE], buffer[SESSION_PEER_SIZE];
+    session_peer_host(session, peer_host);
+    snprintf(host, SESSION_PEER_SIZE, "%s", rule_host(peer_host, buffer));
+}
+
 static struct verdict decide_for_session(const struct session *session, enum acl_operation operation,
                                          enum acl_resource resource, const char *name)
 {

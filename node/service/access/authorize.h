@@ -47,6 +47,8 @@ bool authorize_permits_user(const struct service *s, const char *user, const cha
 /* Returns the operations that the session may perform on the resource, as the bits `1 << operation`. */
 uint32_t authorize_operations(const struct session *session, enum acl_resource resource, const char *name);
 
+/* Writes the session's IP address in the form that the host of a rule is compared with. */
+void authorize_host(const struct session *session, char host[SESSION_PEER_SIZE]);
 /* Returns true if denials are applied. */
 bool authorize_is_enforced(const struct service *s);
 /* Returns true if the super-users setting contains the user. */

@@ -126,9 +126,9 @@ void native_explain_access(struct request *r, const ProtobufCMessage *message)
     const Flotilla__ExplainAccessRequest *m = (const Flotilla__ExplainAccessRequest *)message;
     const struct session *session = request_session(r);
     char own_host[SESSION_PEER_SIZE];
-    session_peer_host(session, own_host);
+    authorize_host(session, own_host);
     const struct access_request question = {.user = m->user[0] != '\0' ? m->user : session->user,
-                                            .host = m->host[0] != '\0' ? m->host : own_host,
+                                            .host = m->host,
                                             .operation = m->operation,
                                             .resource = m->resource,
                                             .name = m->name};
@@ -148,6 +148,6 @@ void native_explain_access(struct request *r, const ProtobufCMessage *message)
     response.denied_by_rule = explanation.denied_by_rule;
     response.reason = explanation.reason;
     response.user = (char *)(uintptr_t)question.user;
-    response.host = (char *)(uintptr_t)question.host;
+    response.host = m->host[0] != '\0' ? m->host : own_host;
     request_respond(r, &response.base);
 }

@@ -66,7 +66,7 @@ void native_describe_session(struct request *r, const ProtobufCMessage *message)
     (void)message;
     const struct session *session = request_session(r);
     char host[SESSION_PEER_SIZE];
-    session_peer_host(session, host);
+    authorize_host(session, host);
 
     Flotilla__DescribeSessionResponse response = FLOTILLA__DESCRIBE_SESSION_RESPONSE__INIT;
     Flotilla__Status status = status_make(0, NULL);

@@ -1,0 +1,577 @@
+/* Sends every request type of the native and Kafka protocols, the latter at every version, as these clients:
+ *
+ *   - one that has not logged in;
+ *   - a user without any right, before and after the topic and the group exist;
+ *   - for each right that the request needs, a user with every other right;
+ *   - a user with exactly the rights that the request needs.
+ *
+ * Lesson: brokers have added request types, or variants of one, and forgotten their check (CVE-2023-50976,
+ * CVE-2025-30215, CVE-2026-33217, CVE-2024-51988). A type that a frontend handles therefore fails this test
+ * until it has a row here and in docs/reference/permissions.md. */
+#include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/native/dispatch.h"
+#include "proto/error.h"
+#include "tests/unit/seed.h"
+#include "tests/unit/support/access_node.h"
+#include "tests/unit/support/message_text.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* Most rows set only the first columns. */
+
+enum { RIGHTS_MAX = 2, RULES_MAX = 64, ARENA_BYTES = 1 << 20, NEWEST = 0 };
+
+struct right {
+    enum acl_operation operation;
+    enum acl_resource resource;
+};
+
+/* clang-format off */
+#define TOPIC(operation)   {ACL_##operation, ACL_TOPIC}
+#define GROUP(operation)   {ACL_##operation, ACL_GROUP}
+#define CLUSTER(operation) {ACL_##operation, ACL_CLUSTER}
+#define LOGIN_ONLY         {{0}}
+/* clang-format on */
+
+struct rule_row {
+    int type;
+    const char *fields;              /* See message_text.h. NULL if the type is part of the login. */
+    struct right rights[RIGHTS_MAX]; /* In the order in which they are checked. */
+    struct right alternative;        /* A right that can replace the last one. */
+    /* If set, a missing right need not cause an error, but the response must then lack this variable. */
+    const char *reveals;
+    bool topic_is_new;
+    int result;           /* The error code if the request is allowed. */
+    int16_t since, until; /* The range of Kafka versions; `until` may be NEWEST. */
+};
+
+/* clang-format off */
+#define NATIVE_ACL(p) p "resource=2 " p "pattern=3 " p "name=other " p "principal=User:bob " p "host=* " \
+                      p "operation=3 " p "permission=3"
+
+static const struct rule_row native_rows[] = {
+    {FRAME_HELLO, NULL, LOGIN_ONLY},
+    {FRAME_AUTHENTICATE, NULL, LOGIN_ONLY},
+    {FRAME_PING, "", LOGIN_ONLY},
+    {FRAME_CREDIT, "subscription=1 bytes=1", LOGIN_ONLY},
+    {FRAME_UNSUBSCRIBE, "subscription=1", LOGIN_ONLY, .result = ERR_NOT_FOUND},
+    {FRAME_METADATA, "topics=$TOPIC", {TOPIC(DESCRIBE)}},
+    {FRAME_METADATA, "topics=__consumer_offsets", LOGIN_ONLY},
+    {FRAME_METADATA, "all_topics=1", {TOPIC(DESCRIBE)}, .reveals = "$TOPIC"},
+    {FRAME_METADATA, "topics=$TOPIC create_missing=1", {TOPIC(DESCRIBE), TOPIC(CREATE)}, CLUSTER(CREATE),
+     .topic_is_new = true},
+    {FRAME_DESCRIBE_TOPIC, "name=$TOPIC", {TOPIC(DESCRIBE)}},
+    {FRAME_DESCRIBE_TOPIC, "name=$TOPIC", {TOPIC(DESCRIBE), TOPIC(DESCRIBE_CONFIGS)}, .reveals = "$SETTING"},
+    {FRAME_PRODUCE, "topic_id=$ID acks=-1", {TOPIC(WRITE)}},
+    {FRAME_INIT_PRODUCER, "", {CLUSTER(IDEMPOTENT_WRITE)}, TOPIC(WRITE)},
+    {FRAME_FETCH, "topic_id=$ID max_bytes=1000", {TOPIC(READ)}},
+    {FRAME_SUBSCRIBE, "subscription=1 topic_id=$ID", {TOPIC(READ)}},
+    {FRAME_LIST_OFFSET, "topic_id=$ID timestamp_ms=-1", {TOPIC(DESCRIBE)}},
+    {FRAME_CREATE_TOPIC, "name=$TOPIC", {TOPIC(CREATE)}, CLUSTER(CREATE), .topic_is_new = true},
+    {FRAME_DELETE_TOPIC, "name=$TOPIC", {TOPIC(DELETE)}},
+    {FRAME_ALTER_TOPIC, "name=$TOPIC partitions=2", {TOPIC(ALTER)}},
+    {FRAME_ALTER_TOPIC, "name=$TOPIC reset=$SETTING", {TOPIC(ALTER_CONFIGS)}},
+    {FRAME_ALTER_TOPIC, "name=$TOPIC partitions=2 config.name=$SETTING config.value=60000",
+     {TOPIC(ALTER), TOPIC(ALTER_CONFIGS)}},
+    {FRAME_COMMIT_OFFSETS, "group=$GROUP offsets.topic_id=$ID", {GROUP(READ), TOPIC(READ)}},
+    {FRAME_FETCH_OFFSETS, "group=$GROUP topic_id=$ID", {GROUP(DESCRIBE), TOPIC(DESCRIBE)}},
+    {FRAME_FETCH_OFFSETS, "group=$GROUP", {GROUP(DESCRIBE), TOPIC(DESCRIBE)}, .reveals = "$ID"},
+    {FRAME_JOIN_GROUP, "group=$GROUP member_id=m topics=$TOPIC", {GROUP(READ), TOPIC(DESCRIBE)}},
+    {FRAME_JOIN_GROUP, "group=$GROUP member_id=m pattern=*", {GROUP(READ)}},
+    {FRAME_GROUP_HEARTBEAT, "group=$GROUP member_id=m", {GROUP(READ)}, .result = ERR_UNKNOWN_MEMBER},
+    {FRAME_LEAVE_GROUP, "group=$GROUP member_id=m", {GROUP(READ)}, .result = ERR_UNKNOWN_MEMBER},
+    {FRAME_LIST_GROUPS, "", {GROUP(DESCRIBE)}, CLUSTER(DESCRIBE), .reveals = "$GROUP"},
+    {FRAME_DESCRIBE_GROUP, "group=$GROUP", {GROUP(DESCRIBE)}},
+    {FRAME_DESCRIBE_GROUP, "group=$GROUP", {GROUP(DESCRIBE), TOPIC(DESCRIBE)}, .reveals = "$ID"},
+    {FRAME_DELETE_GROUP, "group=$GROUP", {GROUP(DELETE)}},
+    {FRAME_DELETE_GROUP, "group=$GROUP offsets.topic_id=$ID offsets.partitions=0", {GROUP(DELETE), TOPIC(READ)}},
+    {FRAME_CLUSTER_STATUS, "", {CLUSTER(DESCRIBE)}},
+    {FRAME_THROTTLE, "", {CLUSTER(DESCRIBE)}},
+    {FRAME_THROTTLE, "max=1000000000", {CLUSTER(ALTER)}},
+    {FRAME_DRAIN_NODE, "node_id=1 drain=0", {CLUSTER(ALTER)}},
+    {FRAME_UPGRADE_CLUSTER, "dry_run=1", {CLUSTER(ALTER)}},
+    {FRAME_NODE_CONTROL, "log_level=error", {CLUSTER(ALTER)}},
+    {FRAME_ALTER_USER, "name=$GROUP create=1 changes.mechanism=1 changes.iterations=4096 changes.salt=$KEY "
+     "changes.salted_password=$KEY", {CLUSTER(ALTER)}},
+    {FRAME_DELETE_USER, "name=nobody", {CLUSTER(ALTER)}, .result = ERR_NOT_FOUND},
+    {FRAME_DESCRIBE_USERS, "", {CLUSTER(DESCRIBE)}},
+    {FRAME_CREATE_ACLS, NATIVE_ACL("rules."), {CLUSTER(ALTER)}},
+    {FRAME_DELETE_ACLS, NATIVE_ACL("filter."), {CLUSTER(ALTER)}},
+    {FRAME_DESCRIBE_ACLS, "", {CLUSTER(DESCRIBE)}},
+    {FRAME_EXPLAIN_ACCESS, "operation=3 resource=2 name=$TOPIC", LOGIN_ONLY},
+    {FRAME_EXPLAIN_ACCESS, "user=bob operation=3 resource=2 name=$TOPIC", {CLUSTER(DESCRIBE)}},
+    {FRAME_ALTER_QUOTA, "quota.user_scope=2 quota.user=bob quota.fetch_bytes_per_s=1000000",
+     {CLUSTER(ALTER_CONFIGS)}},
+    {FRAME_DESCRIBE_QUOTAS, "", {CLUSTER(DESCRIBE_CONFIGS)}},
+    {FRAME_DESCRIBE_SESSION, "", LOGIN_ONLY},
+};
+
+#define PRODUCE_FIELDS "acks=-1 timeout_ms=9000 topic_data.name=$TOPIC topic_data.partition_data.records=$BATCH"
+#define JOIN_FIELDS "group_id=$GROUP session_timeout_ms=9000 rebalance_timeout_ms=9000 protocol_type=consumer " \
+                    "protocols.name=range"
+#define KAFKA_FILTER(p) p "resource_type_filter=2 " p "pattern_type_filter=3 " p "resource_name_filter=other " \
+                        p "principal_filter=User:bob " p "host_filter=* " p "operation=3 " p "permission_type=3"
+
+static const struct rule_row kafka_rows[] = {
+    {KAFKA_API_API_VERSIONS, NULL, LOGIN_ONLY},
+    {KAFKA_API_SASL_HANDSHAKE, NULL, LOGIN_ONLY},
+    {KAFKA_API_SASL_AUTHENTICATE, NULL, LOGIN_ONLY},
+    {KAFKA_API_DESCRIBE_CLUSTER, "", LOGIN_ONLY},
+    {KAFKA_API_METADATA, "topics.name=$TOPIC", {TOPIC(DESCRIBE)}},
+    {KAFKA_API_METADATA, "topics.topic_id=$ID", {TOPIC(DESCRIBE)}, .since = 12},
+    {KAFKA_API_METADATA, "topics=null", {TOPIC(DESCRIBE)}, .reveals = "$TOPIC"},
+    {KAFKA_API_METADATA, "topics.name=$TOPIC allow_auto_topic_creation=1", {TOPIC(DESCRIBE), TOPIC(CREATE)},
+     CLUSTER(CREATE), .topic_is_new = true},
+    {KAFKA_API_DESCRIBE_TOPIC_PARTITIONS, "topics.name=$TOPIC", {TOPIC(DESCRIBE)}},
+    {KAFKA_API_DESCRIBE_TOPIC_PARTITIONS, "", {TOPIC(DESCRIBE)}, .reveals = "$TOPIC"},
+    {KAFKA_API_PRODUCE, PRODUCE_FIELDS, {TOPIC(WRITE)}, .until = 2,
+     .result = KAFKA_ERR_UNSUPPORTED_FOR_MESSAGE_FORMAT},
+    {KAFKA_API_PRODUCE, PRODUCE_FIELDS, {TOPIC(WRITE)}, .since = 3},
+    {KAFKA_API_INIT_PRODUCER_ID, "transactional_id=null", {CLUSTER(IDEMPOTENT_WRITE)}, TOPIC(WRITE)},
+    {KAFKA_API_FETCH, "topics.topic=$TOPIC topics.partitions.partition=0", {TOPIC(READ)}, .until = 12},
+    {KAFKA_API_FETCH, "topics.topic_id=$ID topics.partitions.partition=0", {TOPIC(READ)}, .since = 13},
+    {KAFKA_API_LIST_OFFSETS, "topics.name=$TOPIC topics.partitions.timestamp=-1", {TOPIC(DESCRIBE)}},
+    {KAFKA_API_OFFSET_FOR_LEADER_EPOCH, "topics.topic=$TOPIC topics.partitions.partition=0", {TOPIC(DESCRIBE)}},
+    {KAFKA_API_CREATE_TOPICS, "topics.name=$TOPIC topics.num_partitions=1 topics.replication_factor=1",
+     {TOPIC(CREATE)}, CLUSTER(CREATE), .topic_is_new = true},
+    {KAFKA_API_CREATE_TOPICS, "topics.name=$TOPIC topics.num_partitions=0 topics.replication_factor=1",
+     {TOPIC(CREATE)}, CLUSTER(CREATE), .result = KAFKA_ERR_TOPIC_ALREADY_EXISTS},
+    {KAFKA_API_DELETE_TOPICS, "topic_names=$TOPIC topics.name=$TOPIC", {TOPIC(DELETE)}},
+    {KAFKA_API_DELETE_TOPICS, "topics.topic_id=$ID", {TOPIC(DELETE)}, .since = 6},
+    {KAFKA_API_DELETE_RECORDS, "topics.name=$TOPIC topics.partitions.offset=-1", {TOPIC(DELETE)}},
+    {KAFKA_API_CREATE_PARTITIONS, "topics.name=$TOPIC topics.count=2", {TOPIC(ALTER)}},
+    {KAFKA_API_DESCRIBE_CONFIGS, "resources.resource_type=2 resources.resource_name=$TOPIC",
+     {TOPIC(DESCRIBE_CONFIGS)}},
+    {KAFKA_API_DESCRIBE_CONFIGS, "resources.resource_type=4 resources.resource_name=1",
+     {CLUSTER(DESCRIBE_CONFIGS)}},
+    {KAFKA_API_ALTER_CONFIGS, "resources.resource_type=2 resources.resource_name=$TOPIC",
+     {TOPIC(ALTER_CONFIGS)}},
+    {KAFKA_API_INCREMENTAL_ALTER_CONFIGS, "resources.resource_type=2 resources.resource_name=$TOPIC "
+     "resources.configs.name=$SETTING resources.configs.value=60000", {TOPIC(ALTER_CONFIGS)}},
+    {KAFKA_API_FIND_COORDINATOR, "key=$GROUP coordinator_keys=$GROUP", {GROUP(DESCRIBE)}},
+    {KAFKA_API_JOIN_GROUP, JOIN_FIELDS, {GROUP(READ)}, .until = 3},
+    {KAFKA_API_JOIN_GROUP, JOIN_FIELDS, {GROUP(READ)}, .since = 4, .result = KAFKA_ERR_MEMBER_ID_REQUIRED},
+    {KAFKA_API_SYNC_GROUP, "group_id=$GROUP member_id=m", {GROUP(READ)}, .result = KAFKA_ERR_UNKNOWN_MEMBER_ID},
+    {KAFKA_API_HEARTBEAT, "group_id=$GROUP member_id=m", {GROUP(READ)}, .result = KAFKA_ERR_UNKNOWN_MEMBER_ID},
+    {KAFKA_API_LEAVE_GROUP, "group_id=$GROUP member_id=m members.member_id=m", {GROUP(READ)},
+     .result = KAFKA_ERR_UNKNOWN_MEMBER_ID},
+    {KAFKA_API_OFFSET_COMMIT, "group_id=$GROUP topics.name=$TOPIC topics.partitions.committed_offset=0",
+     {GROUP(READ), TOPIC(READ)}},
+    {KAFKA_API_OFFSET_FETCH, "group_id=$GROUP topics.name=$TOPIC topics.partition_indexes=0 "
+     "groups.group_id=$GROUP groups.topics.name=$TOPIC groups.topics.partition_indexes=0",
+     {GROUP(DESCRIBE), TOPIC(DESCRIBE)}},
+    {KAFKA_API_OFFSET_FETCH, "group_id=$GROUP topics=null groups.group_id=$GROUP groups.topics=null",
+     {GROUP(DESCRIBE), TOPIC(DESCRIBE)}, .reveals = "$TOPIC", .since = 2},
+    {KAFKA_API_OFFSET_DELETE, "group_id=$GROUP topics.name=$TOPIC topics.partitions.partition_index=0",
+     {GROUP(DELETE), TOPIC(READ)}},
+    {KAFKA_API_LIST_GROUPS, "", {GROUP(DESCRIBE)}, CLUSTER(DESCRIBE), .reveals = "$GROUP"},
+    {KAFKA_API_DESCRIBE_GROUPS, "groups=$GROUP", {GROUP(DESCRIBE)}},
+    {KAFKA_API_DELETE_GROUPS, "groups_names=$GROUP", {GROUP(DELETE)}},
+    {KAFKA_API_DESCRIBE_LOG_DIRS, "topics=null", {CLUSTER(DESCRIBE)}, .reveals = "$TOPIC"},
+    {KAFKA_API_DESCRIBE_LOG_DIRS, "topics.topic=$TOPIC topics.partitions=0", {CLUSTER(DESCRIBE)}, .since = 3},
+    {KAFKA_API_ELECT_LEADERS, "topic_partitions.topic=$TOPIC topic_partitions.partitions=0", {CLUSTER(ALTER)},
+     .result = KAFKA_ERR_ELECTION_NOT_NEEDED},
+    {KAFKA_API_ELECT_LEADERS, "topic_partitions=null", {CLUSTER(ALTER)}, .reveals = "$TOPIC"},
+    {KAFKA_API_DESCRIBE_ACLS, KAFKA_FILTER(""), {CLUSTER(DESCRIBE)}},
+    {KAFKA_API_CREATE_ACLS, "creations.resource_type=2 creations.resource_pattern_type=3 "
+     "creations.resource_name=other creations.principal=User:bob creations.host=* creations.operation=3 "
+     "creations.permission_type=3", {CLUSTER(ALTER)}},
+    {KAFKA_API_DELETE_ACLS, KAFKA_FILTER("filters."), {CLUSTER(ALTER)}},
+    {KAFKA_API_DESCRIBE_CLIENT_QUOTAS, "", {CLUSTER(DESCRIBE_CONFIGS)}},
+    {KAFKA_API_ALTER_CLIENT_QUOTAS, "entries.entity.entity_type=user entries.entity.entity_name=bob "
+     "entries.ops.key=producer_byte_rate entries.ops.remove=1", {CLUSTER(ALTER_CONFIGS)}},
+    {KAFKA_API_DESCRIBE_USERS, "users=null", {CLUSTER(DESCRIBE)}},
+    {KAFKA_API_DESCRIBE_USERS, "users.name=bob", {CLUSTER(DESCRIBE)}},
+    {KAFKA_API_ALTER_USERS, "upsertions.name=$GROUP upsertions.mechanism=1 upsertions.iterations=4096 "
+     "upsertions.salt=$KEY upsertions.salted_password=$KEY", {CLUSTER(ALTER)}},
+};
+/* clang-format on */
+
+#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+
+static struct access_node node;
+
+/* One row at one version, with a topic and a group of its own. */
+struct trial {
+    const struct rule_row *row;
+    bool is_kafka;
+    int16_t version;
+    char topic[32], group[32];
+    uint8_t id[16];
+    struct bytes batch;
+    struct text_variable variables[7];
+    struct arena arena;
+    struct client native;
+    struct kafka_client kafka;
+    struct bytes response; /* The last response, without its correlation id. */
+    char error_text[256];  /* The message of the last native error. */
+};
+
+static const char *name_of(bool is_kafka, int type)
+{
+    return is_kafka ? kafka_api_find((int16_t)type)->name : frame_type_name((uint16_t)type);
+}
+
+static void expect(const struct trial *t, bool condition, const char *client, const char *problem, int error)
+{
+    if (!condition)
+        fail_msg("%s version %d (%s) from %s: %s (error %d)", name_of(t->is_kafka, t->row->type), t->version,
+                 t->row->fields, client, problem, error);
+}
+
+/* ---- sending ---- */
+
+static void connect_as(struct trial *t, const char *user)
+{
+    if (t->is_kafka)
+        access_node_connect_kafka(&node, &t->kafka, user);
+    else
+        access_node_connect(&node, &t->native, user);
+}
+
+static void disconnect(struct trial *t)
+{
+    if (t->is_kafka)
+        kafka_client_close(&t->kafka);
+    else
+        client_close(&t->native);
+}
+
+static uint64_t send_request(struct trial *t)
+{
+    const struct rule_row *row = t->row;
+    if (t->is_kafka) {
+        void *m =
+            kafka_request_from_text(&t->arena, (int16_t)row->type, t->version, row->fields, t->variables);
+        return (uint64_t)kafka_client_send(&t->kafka, (int16_t)row->type, t->version, m);
+    }
+    const ProtobufCMessage *m = native_message_from_text(
+        &t->arena, dispatch_request_descriptor((uint16_t)row->type), row->fields, t->variables);
+    return client_send(&t->native, (uint16_t)row->type, m, t->batch.data,
+                       row->type == FRAME_PRODUCE ? t->batch.size : 0);
+}
+
+static int wait_kafka(struct trial *t, uint64_t correlation)
+{
+    int16_t key = (int16_t)t->row->type;
+    void *response = arena_alloc(&t->arena, kafka_message_size(KAFKA_RESPONSE, key));
+    kafka_client_wait(&t->kafka, (int32_t)correlation, key, t->version, response);
+    bytes_append(&t->response, t->kafka.frame.data + sizeof(int32_t), t->kafka.frame.size - sizeof(int32_t));
+    return kafka_response_first_error(key, response);
+}
+
+static int wait_native(struct trial *t, uint64_t correlation)
+{
+    if (t->row->type == FRAME_CREDIT) { /* It has no response. */
+        client_ping(&t->native);
+        return 0;
+    }
+    struct received *r = client_wait(&t->native, correlation);
+    bytes_append(&t->response, r->header, r->head.header_length);
+    /* Every response starts with a status, and METADATA has another one for each topic. */
+    bool is_metadata = t->row->type == FRAME_METADATA;
+    void *m = received_unpack(r, is_metadata ? &flotilla__metadata_response__descriptor
+                                             : &flotilla__ping_response__descriptor);
+    const Flotilla__MetadataResponse *metadata = is_metadata ? m : NULL;
+    const Flotilla__Status *status = metadata == NULL         ? ((Flotilla__PingResponse *)m)->status
+                                     : metadata->n_topics > 0 ? metadata->topics[0]->status
+                                                              : metadata->status;
+    int error = status->error;
+    snprintf(t->error_text, sizeof(t->error_text), "%s", status->message);
+    protobuf_c_message_free_unpacked(m, NULL);
+    received_free(r);
+    return error;
+}
+
+static int call(struct trial *t)
+{
+    uint64_t correlation = send_request(t);
+    bytes_clear(&t->response);
+    return t->is_kafka ? wait_kafka(t, correlation) : wait_native(t, correlation);
+}
+
+static bool response_has(const struct trial *t, const char *variable)
+{
+    const struct text_variable *v = text_variable_find(t->variables, variable);
+    return memmem(t->response.data, t->response.size, v->data, v->size) != NULL;
+}
+
+/* ---- rights ---- */
+
+static size_t count_rights(const struct rule_row *row)
+{
+    size_t count = 0;
+    while (count < RIGHTS_MAX && row->rights[count].operation != 0)
+        count++;
+    return count;
+}
+
+static struct acl rule_for(const struct trial *t, struct right right)
+{
+    const char *name = right.resource == ACL_CLUSTER ? ACL_CLUSTER_NAME
+                       : right.resource == ACL_GROUP ? t->group
+                                                     : t->topic;
+    return alice_may(right.operation, right.resource, name);
+}
+
+static bool implies(struct right granted, struct right needed)
+{
+    enum acl_operation op = granted.operation;
+    if (granted.resource != needed.resource)
+        return false;
+    if (needed.operation == ACL_DESCRIBE &&
+        (op == ACL_READ || op == ACL_WRITE || op == ACL_DELETE || op == ACL_ALTER))
+        return true;
+    return op == needed.operation || (needed.operation == ACL_DESCRIBE_CONFIGS && op == ACL_ALTER_CONFIGS);
+}
+
+/* Grants every right that does not include `missing`, and `missing` itself for another name and to bob. */
+static void grant_all_but(const struct trial *t, struct right missing, struct right alternative)
+{
+    struct acl rules[RULES_MAX];
+    size_t count = 0;
+    for (enum acl_resource resource = ACL_TOPIC; resource <= ACL_TRANSACTIONAL_ID; resource++)
+        for (enum acl_operation operation = ACL_READ; operation <= ACL_IDEMPOTENT_WRITE; operation++)
+            if (!implies((struct right){operation, resource}, missing) &&
+                !implies((struct right){operation, resource}, alternative))
+                rules[count++] = rule_for(t, (struct right){operation, resource});
+    rules[count] = rule_for(t, missing);
+    rules[count++].principal = "User:bob";
+    if (missing.resource != ACL_CLUSTER)
+        rules[count++] = alice_may(missing.operation, missing.resource, "other");
+    access_node_add_rules(&node, rules, count);
+}
+
+/* ---- the clients ---- */
+
+static void check_anonymous(struct trial *t)
+{
+    connect_as(t, NULL);
+    send_request(t);
+    if (t->is_kafka) {
+        kafka_client_wait_end(&t->kafka);
+        expect(t, t->kafka.input.size == 0, "an anonymous client", "there is a response", 0);
+    } else {
+        client_wait_rejection(&t->native, ERR_LOGIN_REQUIRED);
+        client_wait_end(&t->native);
+        expect(t, queue_empty(&t->native.received), "an anonymous client", "there is a response", 0);
+    }
+    disconnect(t);
+}
+
+static void check_denied(struct trial *t, struct right missing, const char *client)
+{
+    static const int denials[] = {
+        [ACL_TOPIC] = ERR_TOPIC_DENIED, [ACL_GROUP] = ERR_GROUP_DENIED, [ACL_CLUSTER] = ERR_CLUSTER_DENIED};
+    int denial = t->is_kafka ? kafka_error_from(denials[missing.resource]) : denials[missing.resource];
+    int error = call(t);
+    expect(t, error == denial || (error == 0 && t->row->reveals != NULL), client, "it was not denied", error);
+    if (t->row->reveals != NULL)
+        expect(t, !response_has(t, t->row->reveals), client, "the response is not filtered", error);
+}
+
+static void create_resources(struct trial *t)
+{
+    create_topic(&node.admin, t->topic, 1, 1, t->id);
+    access_node_commit(&node, t->group, t->id);
+}
+
+/* Checks that the denial is the same before and after the topic and the group are created. */
+static void check_existence_is_hidden(struct trial *t)
+{
+    static const char client[] = "a user without rights";
+    struct bytes before;
+    char text_before[sizeof(t->error_text)];
+    check_denied(t, t->row->rights[0], client);
+    bytes_init(&before);
+    bytes_append(&before, t->response.data, t->response.size);
+    strcpy(text_before, t->error_text);
+    create_resources(t);
+    check_denied(t, t->row->rights[0], client);
+    /* A native METADATA response contains the version of the metadata, so only its error is compared. */
+    bool is_same =
+        !t->is_kafka && t->row->type == FRAME_METADATA
+            ? strcmp(text_before, t->error_text) == 0
+            : before.size == t->response.size && memcmp(before.data, t->response.data, before.size) == 0;
+    expect(t, is_same, client, "the response shows whether the resource exists", 0);
+    bytes_close(&before);
+}
+
+static void check_without_rights(struct trial *t)
+{
+    static const char client[] = "a user without rights";
+    if (t->row->topic_is_new) {
+        check_denied(t, t->row->rights[0], client);
+    } else if (strstr(t->row->fields, "$ID") == NULL) {
+        check_existence_is_hidden(t);
+    } else {
+        create_resources(t);
+        check_denied(t, t->row->rights[0], client);
+        expect(t, !response_has(t, "$TOPIC"), client, "the response has the topic's name", 0);
+    }
+}
+
+static void check_allowed(struct trial *t, bool uses_alternative)
+{
+    const struct rule_row *row = t->row;
+    const char *client = uses_alternative ? "a user with the alternative right" : "a user with the rights";
+    size_t count = count_rights(row);
+    for (size_t i = 0; i < count; i++)
+        access_node_add_rule(
+            &node, rule_for(t, uses_alternative && i == count - 1 ? row->alternative : row->rights[i]));
+    int error = call(t);
+    expect(t, error == row->result, client, "it failed", error);
+    if (row->reveals != NULL)
+        expect(t, response_has(t, row->reveals), client, "the response is filtered", error);
+}
+
+static void trial_init(struct trial *t)
+{
+    static const char setting[] = "retention.ms";
+    static const uint8_t key[32] = {1};
+    static unsigned serial;
+    snprintf(t->topic, sizeof(t->topic), "topic-%04u", ++serial);
+    snprintf(t->group, sizeof(t->group), "group-%04u", serial);
+    bytes_init(&t->batch);
+    bytes_init(&t->response);
+    make_batch(&t->batch, "r", 1, 0);
+    arena_init(&t->arena, ARENA_BYTES);
+    const struct text_variable variables[COUNT(t->variables)] = {
+        {"$TOPIC", t->topic, strlen(t->topic)}, {"$GROUP", t->group, strlen(t->group)},
+        {"$ID", t->id, sizeof(t->id)},          {"$BATCH", t->batch.data, t->batch.size},
+        {"$SETTING", setting, strlen(setting)}, {"$KEY", key, sizeof(key)}};
+    memcpy(t->variables, variables, sizeof(variables));
+}
+
+static void trial_close(struct trial *t)
+{
+    Flotilla__DeleteTopicRequest request = FLOTILLA__DELETE_TOPIC_REQUEST__INIT;
+    request.name = t->topic;
+    (void)client_call_status(&node.admin, FRAME_DELETE_TOPIC, &request.base);
+    access_node_delete_rules(&node, NULL);
+    bytes_close(&t->batch);
+    bytes_close(&t->response);
+    arena_close(&t->arena);
+}
+
+static void run_trial(const struct rule_row *row, bool is_kafka, int16_t version, bool uses_alternative)
+{
+    struct trial t = {.row = row, .is_kafka = is_kafka, .version = version};
+    size_t count = count_rights(row);
+    trial_init(&t);
+    check_anonymous(&t);
+    connect_as(&t, "alice");
+    if (count > 0)
+        check_without_rights(&t);
+    for (size_t i = 0; i < count; i++) {
+        grant_all_but(&t, row->rights[i], i == count - 1 ? row->alternative : (struct right){0});
+        check_denied(&t, row->rights[i], "a user with every other right");
+        access_node_delete_rules(&node, NULL);
+    }
+    check_allowed(&t, uses_alternative);
+    disconnect(&t);
+    trial_close(&t);
+}
+
+static void run_row(const struct rule_row *row, bool is_kafka, int16_t version)
+{
+    if (row->fields == NULL)
+        return;
+    run_trial(row, is_kafka, version, false);
+    if (row->alternative.operation != 0)
+        run_trial(row, is_kafka, version, true);
+}
+
+static bool has_version(const struct rule_row *row, int16_t version)
+{
+    return version >= row->since && (row->until == NEWEST || version <= row->until);
+}
+
+/* ---- tests ---- */
+
+static void test_native_request_needs_exactly_its_rights(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < COUNT(native_rows); i++)
+        run_row(&native_rows[i], false, 0);
+}
+
+static void test_kafka_request_needs_exactly_its_rights_at_every_version(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < COUNT(kafka_rows); i++) {
+        const struct kafka_api *api = kafka_api_find((int16_t)kafka_rows[i].type);
+        for (int16_t version = api->oldest_version; version <= api->newest_version; version++)
+            if (has_version(&kafka_rows[i], version))
+                run_row(&kafka_rows[i], true, version);
+    }
+}
+
+static void check_has_rule(const char *page, bool is_kafka, int type, int16_t version)
+{
+    const struct rule_row *rows = is_kafka ? kafka_rows : native_rows;
+    size_t count = is_kafka ? COUNT(kafka_rows) : COUNT(native_rows), i = 0;
+    char quoted[64];
+    while (i < count && !(rows[i].type == type && has_version(&rows[i], version)))
+        i++;
+    if (i == count)
+        fail_msg("%s version %d has no row in " __FILE__, name_of(is_kafka, type), version);
+    snprintf(quoted, sizeof(quoted), "`%s`", name_of(is_kafka, type));
+    if (strcasestr(page, quoted) == NULL)
+        fail_msg("docs/reference/permissions.md does not list %s", quoted);
+}
+
+static void test_every_request_type_has_a_documented_rule(void **state)
+{
+    static char page[64 * 1024];
+    FILE *file = fopen(GOLDEN_DIR "/../../docs/reference/permissions.md", "r");
+    (void)state;
+    assert_non_null(file);
+    assert_true(fread(page, 1, sizeof(page) - 1, file) > 0);
+    fclose(file);
+    for (int type = 0; type <= UINT16_MAX; type++)
+        if (dispatch_request_descriptor((uint16_t)type) != NULL)
+            check_has_rule(page, false, type, 0);
+    for (int16_t key = 0; key < INT16_MAX; key++) {
+        const struct kafka_api *api = kafka_is_supported(key) ? kafka_api_find(key) : NULL;
+        for (int16_t version = 0; api != NULL && version <= api->newest_version; version++)
+            if (version >= api->oldest_version)
+                check_has_rule(page, true, key, version);
+    }
+}
+
+static void adjust(struct node_config *config)
+{
+    config->auto_create_topics = true;
+    config->group_initial_delay_ms = 0;
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    access_node_open(&node, unit_seed(), adjust);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    access_node_close(&node);
+    return 0;
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_every_request_type_has_a_documented_rule),
+        cmocka_unit_test_setup_teardown(test_native_request_needs_exactly_its_rights, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_kafka_request_needs_exactly_its_rights_at_every_version, set_up,
+                                        tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,377 @@
+/* Tests that a change of the ACLs reaches the streams and waiting requests that are already open.
+ *
+ * Lesson: brokers that check a right only when a consumer subscribes keep delivering after it is revoked. */
+#include "node/app/node_internal.h"
+#include "proto/error.h"
+#include "proto/kafka/errors.h"
+#include "proto/util/units.h"
+#include "tests/unit/seed.h"
+#include "tests/unit/support/access_node.h"
+#include "tests/unit/support/message_text.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+enum { SETTLE_MS = 500, SOON_MS = 1000, ARENA_BYTES = 1 << 20 };
+
+static struct access_node node;
+static struct client alice;
+static struct kafka_client kafka; /* Also logged in as alice. */
+static struct arena arena;
+static uint8_t orders[16], secret[16];
+static const struct text_variable variables[] = {{"$ORDERS", orders, sizeof(orders)}, {NULL, NULL, 0}};
+
+static uint64_t send_native(struct client *c, uint16_t type, const ProtobufCMessageDescriptor *descriptor,
+                            const char *text)
+{
+    return client_send(c, type, native_message_from_text(&arena, descriptor, text, variables), NULL, 0);
+}
+
+static int32_t send_kafka(struct kafka_client *c, int16_t key, int16_t version, const char *text)
+{
+    return kafka_client_send(c, key, version, kafka_request_from_text(&arena, key, version, text, variables));
+}
+
+/* Unpacks the frame into the arena, frees it, and stores the size of its payload. */
+static void *take(struct received *r, const ProtobufCMessageDescriptor *descriptor, size_t *payload_size)
+{
+    void *message =
+        protobuf_c_message_unpack(descriptor, arena_allocator(&arena), r->head.header_length, r->header);
+    assert_non_null(message);
+    if (payload_size != NULL)
+        *payload_size = r->payload.size;
+    received_free(r);
+    return message;
+}
+
+static int wait_status(struct client *c, uint64_t correlation)
+{
+    const Flotilla__PingResponse *m =
+        take(client_wait(c, correlation), &flotilla__ping_response__descriptor, NULL);
+    return m->status->error;
+}
+
+static void settle(void)
+{
+    sim_run_for(node.cluster.sim, SETTLE_MS * NS_PER_MS);
+}
+
+static void revoke_rule(struct acl rule)
+{
+    access_node_delete_rules(&node, &rule);
+}
+
+static void append_record(void)
+{
+    assert_int_equal(produce(&node.admin, orders, 0, "r", 1, -1, NULL), 0);
+}
+
+/* Revokes the right and returns the time after which a waiting request must not be pending any more. */
+static uint64_t revoke_with_deadline(struct acl rule)
+{
+    revoke_rule(rule);
+    return sim_now_ns(node.cluster.sim) + SOON_MS * NS_PER_MS;
+}
+
+/* ---- subscriptions ---- */
+
+static void subscribe(void)
+{
+    access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, "orders"));
+    assert_int_equal(
+        wait_status(&alice, send_native(&alice, FRAME_SUBSCRIBE, &flotilla__subscribe_request__descriptor,
+                                        "subscription=1 topic_id=$ORDERS credit_bytes=100000")),
+        0);
+}
+
+static void expect_push(int error)
+{
+    size_t size;
+    const Flotilla__Push *push =
+        take(client_wait_type(&alice, FRAME_PUSH), &flotilla__push__descriptor, &size);
+    assert_int_equal(push->status->error, error);
+    assert_int_equal(size > 0, error == 0);
+}
+
+static void expect_no_further_push(void)
+{
+    append_record();
+    settle();
+    client_ping(&alice);
+    assert_true(queue_empty(&alice.received));
+}
+
+static void test_idle_subscription_ends_when_its_rule_is_deleted(void **state)
+{
+    (void)state;
+    subscribe();
+    revoke_rule(alice_may(ACL_READ, ACL_TOPIC, "orders"));
+    expect_push(ERR_TOPIC_DENIED);
+    expect_no_further_push();
+}
+
+static void test_subscription_ends_when_a_deny_rule_is_added(void **state)
+{
+    (void)state;
+    subscribe();
+    access_node_add_rule(&node,
+                         (struct acl){ACL_TOPIC, ACL_PREFIXED, "ord", "User:*", "*", ACL_ALL, ACL_DENY});
+    expect_push(ERR_TOPIC_DENIED);
+    expect_no_further_push();
+}
+
+static void test_subscription_continues_after_an_unrelated_change(void **state)
+{
+    (void)state;
+    subscribe();
+    access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, "secret"));
+    revoke_rule(alice_may(ACL_READ, ACL_TOPIC, "secret"));
+    append_record();
+    expect_push(0);
+}
+
+/* The observers are notified after the change is applied, and a record may be appended in between. */
+static void test_streams_deliver_no_record_before_they_are_notified(void **state)
+{
+    struct queue *observers = &node.cluster.nodes[0]->service.access_observers, held;
+    size_t size;
+    (void)state;
+    subscribe();
+    uint64_t fetch = send_native(&alice, FRAME_FETCH, &flotilla__fetch_request__descriptor,
+                                 "topic_id=$ORDERS max_bytes=1000 min_bytes=1 max_wait_ms=15000");
+    settle();
+    queue_move(observers, &held);
+    revoke_rule(alice_may(ACL_READ, ACL_TOPIC, "orders"));
+    settle();
+    assert_true(queue_empty(&alice.received));
+    append_record();
+    expect_push(ERR_TOPIC_DENIED);
+    const Flotilla__FetchResponse *m =
+        take(client_wait(&alice, fetch), &flotilla__fetch_response__descriptor, &size);
+    assert_int_equal(m->status->error, ERR_TOPIC_DENIED);
+    assert_int_equal(size, 0);
+    while (!queue_empty(&held)) {
+        struct queue *observer = queue_first(&held);
+        queue_remove(observer);
+        queue_push(observers, observer);
+    }
+}
+
+/* ---- long polling ---- */
+
+static void test_waiting_fetches_end_when_the_right_is_revoked(void **state)
+{
+    struct kafka_fetch_response response;
+    (void)state;
+    access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, "orders"));
+    uint64_t native = send_native(&alice, FRAME_FETCH, &flotilla__fetch_request__descriptor,
+                                  "topic_id=$ORDERS max_bytes=1000 min_bytes=1 max_wait_ms=15000");
+    int32_t correlation =
+        send_kafka(&kafka, KAFKA_API_FETCH, 12,
+                   "max_wait_ms=15000 min_bytes=1 topics.topic=orders topics.partitions.partition=0");
+    settle();
+    assert_int_equal(local_nodes_metric(&node.cluster, 0, "flotilla_fetch_waits_total"), 2);
+
+    uint64_t deadline_ns = revoke_with_deadline(alice_may(ACL_READ, ACL_TOPIC, "orders"));
+    assert_int_equal(wait_status(&alice, native), ERR_TOPIC_DENIED);
+    kafka_client_wait(&kafka, correlation, KAFKA_API_FETCH, 12, &response);
+    assert_true(sim_now_ns(node.cluster.sim) < deadline_ns);
+    const struct kafka_fetch_response_partition *p = response.responses.items[0].partitions.items;
+    assert_int_equal(p->error_code, KAFKA_ERR_TOPIC_AUTHORIZATION_FAILED);
+    assert_int_equal(p->high_watermark, -1);
+}
+
+/* ---- native groups ---- */
+
+static void join(struct client *c, const char *text)
+{
+    assert_int_equal(
+        wait_status(c, send_native(c, FRAME_JOIN_GROUP, &flotilla__join_group_request__descriptor, text)), 0);
+}
+
+static const Flotilla__GroupAssignment *next_assignment(struct client *c)
+{
+    return take(client_wait_type(c, FRAME_GROUP_ASSIGNMENT), &flotilla__group_assignment__descriptor, NULL);
+}
+
+static void expect_only_topic(Flotilla__GroupPartitions *const *assigned, size_t count, const uint8_t *id)
+{
+    assert_int_equal(count, 1);
+    assert_memory_equal(assigned[0]->topic_id.data, id, sizeof(orders));
+}
+
+static void expect_assignment(struct client *c, const uint8_t *id)
+{
+    const Flotilla__GroupAssignment *m = next_assignment(c);
+    assert_int_equal(m->status->error, 0);
+    expect_only_topic(m->assigned, m->n_assigned, id);
+}
+
+static const Flotilla__DescribeGroupResponse *describe(struct client *c)
+{
+    uint64_t correlation =
+        send_native(c, FRAME_DESCRIBE_GROUP, &flotilla__describe_group_request__descriptor, "group=g");
+    return take(client_wait(c, correlation), &flotilla__describe_group_response__descriptor, NULL);
+}
+
+static void allow_consuming(void)
+{
+    access_node_add_rule(&node, alice_may(ACL_READ, ACL_GROUP, "g"));
+    access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, "orders"));
+}
+
+static void test_member_is_removed_when_it_loses_the_group(void **state)
+{
+    (void)state;
+    allow_consuming();
+    join(&alice, "group=g member_id=a topics=orders");
+    expect_assignment(&alice, orders);
+    uint64_t deadline_ns = revoke_with_deadline(alice_may(ACL_READ, ACL_GROUP, "g"));
+    const Flotilla__GroupAssignment *m = next_assignment(&alice);
+    assert_true(sim_now_ns(node.cluster.sim) < deadline_ns);
+    assert_int_equal(m->status->error, ERR_GROUP_DENIED);
+    assert_int_equal(m->n_assigned, 0);
+    assert_int_equal(describe(&node.admin)->n_members, 0);
+}
+
+static void test_pattern_follows_the_topics_that_the_member_may_describe(void **state)
+{
+    (void)state;
+    allow_consuming();
+    join(&alice, "group=g member_id=a pattern=*");
+    expect_assignment(&alice, orders);
+    access_node_add_rule(&node, alice_may(ACL_DESCRIBE, ACL_TOPIC, "secret"));
+    assert_int_equal(next_assignment(&alice)->n_assigned, 2);
+    revoke_rule(alice_may(ACL_READ, ACL_TOPIC, "orders"));
+    expect_assignment(&alice, secret);
+}
+
+static void test_members_with_one_pattern_and_different_rights_get_different_topics(void **state)
+{
+    (void)state;
+    allow_consuming();
+    join(&node.admin, "group=g member_id=first pattern=sec*");
+    join(&alice, "group=g member_id=second pattern=sec*");
+    settle();
+    const Flotilla__DescribeGroupResponse *m = describe(&node.admin);
+    assert_int_equal(m->n_members, 2);
+    for (size_t i = 0; i < m->n_members; i++)
+        assert_int_equal(m->members[i]->n_target, strcmp(m->members[i]->member_id, "first") == 0);
+}
+
+static void test_member_id_of_another_user_grants_none_of_its_topics(void **state)
+{
+    (void)state;
+    allow_consuming();
+    join(&node.admin, "group=g member_id=m topics=secret");
+    expect_assignment(&node.admin, secret);
+    const Flotilla__GroupMember *member = describe(&alice)->members[0];
+    assert_int_equal(member->n_topics + member->n_assigned + member->n_target, 0);
+
+    join(&alice, "group=g member_id=m pattern=*");
+    expect_assignment(&alice, orders);
+}
+
+static void test_new_coordinator_limits_a_member_that_has_not_reconnected(void **state)
+{
+    (void)state;
+    allow_consuming();
+    join(&alice, "group=g member_id=a instance_id=static pattern=* session_timeout_ms=600000");
+    expect_assignment(&alice, orders);
+    client_close(&node.admin);
+    local_nodes_stop_node(&node.cluster, 0, true);
+    local_nodes_start_node(&node.cluster, 0);
+    local_nodes_connect(&node.cluster, 0, &node.admin);
+    settle();
+    const Flotilla__DescribeGroupResponse *m = describe(&node.admin);
+    assert_int_equal(m->n_members, 1);
+    expect_only_topic(m->members[0]->target, m->members[0]->n_target, orders);
+}
+
+/* ---- classic groups ---- */
+
+static void test_waiting_join_ends_when_the_right_is_revoked(void **state)
+{
+    struct kafka_join_group_response response;
+    (void)state;
+    allow_consuming();
+    int32_t correlation = send_kafka(&kafka, KAFKA_API_JOIN_GROUP, 3,
+                                     "group_id=g session_timeout_ms=60000 rebalance_timeout_ms=60000 "
+                                     "protocol_type=consumer protocols.name=range");
+    settle();
+    assert_int_equal(kafka.input.size, 0);
+    uint64_t deadline_ns = revoke_with_deadline(alice_may(ACL_READ, ACL_GROUP, "g"));
+    kafka_client_wait(&kafka, correlation, KAFKA_API_JOIN_GROUP, 3, &response);
+    assert_true(sim_now_ns(node.cluster.sim) < deadline_ns);
+    assert_int_equal(response.error_code, KAFKA_ERR_GROUP_AUTHORIZATION_FAILED);
+    sim_run_for(node.cluster.sim, 20 * NS_PER_S); /* The rebalance completes without the request. */
+}
+
+/* ---- cached metadata ---- */
+
+static void test_known_view_changes_with_the_rules(void **state)
+{
+    (void)state;
+    allow_consuming();
+    settle();
+    Flotilla__MetadataResponse *before = client_metadata(&alice, "orders", 0);
+    Flotilla__MetadataResponse *same = client_metadata(&alice, "orders", before->view);
+    revoke_rule(alice_may(ACL_READ, ACL_TOPIC, "orders"));
+    Flotilla__MetadataResponse *after = client_metadata(&alice, "orders", before->view);
+    assert_true(same->unchanged);
+    assert_false(after->unchanged);
+    assert_int_equal(after->topics[0]->status->error, ERR_TOPIC_DENIED);
+    flotilla__metadata_response__free_unpacked(before, NULL);
+    flotilla__metadata_response__free_unpacked(same, NULL);
+    flotilla__metadata_response__free_unpacked(after, NULL);
+}
+
+static void adjust(struct node_config *config)
+{
+    config->group_initial_delay_ms = 10000;
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    arena_init(&arena, ARENA_BYTES);
+    access_node_open(&node, unit_seed(), adjust);
+    create_topic(&node.admin, "orders", 1, 1, orders);
+    create_topic(&node.admin, "secret", 2, 1, secret);
+    access_node_connect(&node, &alice, "alice");
+    access_node_connect_kafka(&node, &kafka, "alice");
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    client_close(&alice);
+    kafka_client_close(&kafka);
+    access_node_close(&node);
+    arena_close(&arena);
+    return 0;
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_idle_subscription_ends_when_its_rule_is_deleted),
+        TEST(test_subscription_ends_when_a_deny_rule_is_added),
+        TEST(test_subscription_continues_after_an_unrelated_change),
+        TEST(test_streams_deliver_no_record_before_they_are_notified),
+        TEST(test_waiting_fetches_end_when_the_right_is_revoked),
+        TEST(test_member_is_removed_when_it_loses_the_group),
+        TEST(test_pattern_follows_the_topics_that_the_member_may_describe),
+        TEST(test_members_with_one_pattern_and_different_rights_get_different_topics),
+        TEST(test_member_id_of_another_user_grants_none_of_its_topics),
+        TEST(test_new_coordinator_limits_a_member_that_has_not_reconnected),
+        TEST(test_waiting_join_ends_when_the_right_is_revoked),
+        TEST(test_known_view_changes_with_the_rules),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
