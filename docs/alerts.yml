@@ -97,6 +97,14 @@ groups:
         expr: increase(flotilla_logins_total{result="failure"}[5m]) > 10
         labels: {severity: warning}
         annotations: {summary: "Logins with {{ $labels.method }} fail on {{ $labels.instance }}"}
+      - alert: FlotillaAccessDenied
+        expr: increase(flotilla_access_denied_total[5m]) > 10 or increase(flotilla_access_unenforced_denials_total[5m]) > 10
+        labels: {severity: warning}
+        annotations: {summary: "clients of {{ $labels.instance }} attempt operations for which they have no right"}
+      - alert: FlotillaAuditIncomplete
+        expr: increase(flotilla_audit_events_dropped_total[5m]) > 0 or increase(flotilla_audit_write_errors_total[5m]) > 0
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} drops audit events or cannot write its audit log"}
       - alert: FlotillaCorruptMessages
         expr: increase(flotilla_raft_messages_corrupt_total[5m]) > 0 or increase(flotilla_rpc_messages_invalid_total[5m]) > 0
         labels: {severity: critical}

@@ -281,6 +281,27 @@ def check_certificates():
         return node.get("/metrics")
 
 
+def provoke_access_alerts():
+    """Uses a cluster of its own, in which anonymous requests count as denials. Returns its metrics page."""
+    global ports
+    local("start", "--nodes", "1", "--node-option", "--access-control=permissive",
+          "--node-option", f"--audit-log-file={directory}/audit.log")
+    try:
+        node = json.load(open(f"{directory}/c/cluster.json"))["nodes"][0]
+        ports = {n: {"http": node["http_port"]} for n in NODES}
+        before = Samples()
+        os.symlink(f"{directory}/missing/audit.log", f"{directory}/audit.new")
+        os.rename(f"{directory}/audit.new", f"{directory}/audit.log")
+        for _ in range(11):
+            flotilla("topic", "describe", "none", "--bootstrap", f"127.0.0.1:{node['client_port']}", check=False)
+        expect(before, "FlotillaAccessDenied", "FlotillaAuditIncomplete")
+        with urllib.request.urlopen(f"http://127.0.0.1:{node['http_port']}/metrics") as response:
+            return response.read().decode()
+    finally:
+        local("stop", "--now", check=False)
+        shutil.rmtree(f"{directory}/c")
+
+
 def write_metrics_page(text):
     page = ["# Metrics", "", "A node exports these metrics at `/metrics`. [Monitor a cluster](../how-to/monitor.md) explains which ones to watch.",
             "`tests/cluster/test_alerts.py BUILD_DIR --write` generates this page from the node's help texts.", "",
@@ -294,9 +315,9 @@ def write_metrics_page(text):
     return "\n".join(page) + "\n"
 
 
-def check_pages(tls_metrics):
+def check_pages(more_metrics):
     with urllib.request.urlopen(f"http://127.0.0.1:{ports[1]['http']}/metrics") as response:
-        page = write_metrics_page(response.read().decode() + tls_metrics)
+        page = write_metrics_page(response.read().decode() + more_metrics)
     path = f"{source}/docs/reference/metrics.md"
     if "--write" in sys.argv:
         open(path, "w").write(page)
@@ -308,6 +329,7 @@ def check_pages(tls_metrics):
             fail(f"docs/how-to/monitor.md has no runbook for {alert}")
 
 
+access_metrics = provoke_access_alerts()
 trigger = f"{directory}/disk"
 preload = {"LD_PRELOAD": f"{build}/disk_fault.so", "DISK_FAULT_TRIGGER": trigger}
 local("start", "--nodes", "3", "--node-option", "--max-connections=20", environment=preload)
@@ -322,7 +344,7 @@ try:
     expect(healthy, "FlotillaRestarted")
     check_resources()
     provoke_lag(healthy)
-    check_pages(check_certificates())
+    check_pages(check_certificates() + access_metrics)
     flotilla("group", "delete", "slow", "--bootstrap", bootstrap)
 
     send_invalid_bytes(1, b"GET / HTTP/1.1\r\n\r\n", 15)
