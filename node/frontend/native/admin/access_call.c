@@ -6,7 +6,7 @@
 
 static uint64_t applied_version(const struct request *r)
 {
-    return metadata_version(view_metadata(r->server->service));
+    return view_metadata_version(r->server->service);
 }
 
 void page_init(struct page *page, struct request *r, uint32_t skip)
