@@ -94,6 +94,9 @@ void cli_line(FILE *out, const char *format, ...) __attribute__((format(printf, 
 /* Prints a hint to stderr, but only if stderr is a terminal. */
 void cli_hint(const char *text);
 
+/* Prints text to stdout, in quotes if a shell would otherwise interpret any of its characters. */
+void cli_print_shell_word(const char *text);
+
 bool cli_is_terminal(FILE *out);
 /* Returns true if the terminal does not support escape sequences. */
 bool cli_is_dumb_terminal(void);

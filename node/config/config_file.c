@@ -7,6 +7,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 #include <yaml.h>
 
 enum { REASON_SIZE = 320 };
@@ -35,16 +36,35 @@ static int next_event(struct file_reader *r, yaml_event_t *event)
     return fail(r, r->parser.problem_mark.line + 1, problem);
 }
 
+/* Returns true if `relative` names a node's data relative to the working directory, where earlier versions
+ * put it. The node must keep that directory instead of starting empty at `resolved`. */
+static bool is_older_data_dir(const char *relative, const char *resolved)
+{
+    char journal[2 * CONFIG_PATH_SIZE];
+    snprintf(journal, sizeof(journal), "%s/journal", relative);
+    bool holds_data = access(journal, F_OK) == 0;
+    snprintf(journal, sizeof(journal), "%s/journal", resolved);
+    return holds_data && access(journal, F_OK) != 0;
+}
+
+/* Returns `value`, or the path relative to the file in `out`. Symbolic links are not resolved, because
+ * Kubernetes replaces a mounted file by changing a link. */
+static const char *resolve_path(const struct file_reader *r, const char *value, char *out, size_t out_size)
+{
+    const char *slash = strrchr(r->path, '/');
+    if (value[0] == '\0' || value[0] == '/' || slash == NULL)
+        return value;
+    snprintf(out, out_size, "%.*s/%s", (int)(slash - r->path), r->path, value);
+    return strcmp(r->key, "data-dir") == 0 && is_older_data_dir(value, out) ? value : out;
+}
+
 static int assign(struct file_reader *r, const char *value)
 {
-    char origin[300], path[2 * CONFIG_PATH_SIZE];
+    /* A path that `path` truncates is too long for its setting, and is rejected. */
+    char origin[300], path[CONFIG_PATH_SIZE + 1];
     const struct setting *s = settings_find(r->key);
-    const char *slash = strrchr(r->path, '/');
-    /* Symbolic links are not resolved, because Kubernetes replaces a mounted file by changing a link. */
-    if (s != NULL && s->kind == SETTING_PATH && value[0] != '\0' && value[0] != '/' && slash != NULL) {
-        snprintf(path, sizeof(path), "%.*s/%s", (int)(slash - r->path), r->path, value);
-        value = path;
-    }
+    if (s != NULL && s->kind == SETTING_PATH)
+        value = resolve_path(r, value, path, sizeof(path));
     snprintf(origin, sizeof(origin), "%.200s line %lu", r->path, r->key_line);
     return settings_assign(r->state, r->key, value, SOURCE_FILE, origin, r->message, r->message_size);
 }

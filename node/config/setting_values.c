@@ -82,7 +82,8 @@ void setting_range(const struct setting *s, char *out, size_t out_size)
                  s->capacity - 1);
         return;
     case SETTING_PATH:
-        snprintf(out, out_size, "a path of at most %zu characters", s->capacity - 1);
+        snprintf(out, out_size, "a path of %s%zu characters", s->min > 0 ? "1 to " : "at most ",
+                 s->capacity - 1);
         return;
     case SETTING_CHOICE:
         print_choices(s->choices, out, out_size);

@@ -28,7 +28,7 @@ static const struct setting table[] = {
     {"node-id", SETTING_NUMBER, FIELD(node_id), 1, 65535, "1", NULL,
      "Id of this node. It must appear in peers, if that is set, and cannot change for an existing data "
      "directory."},
-    {"data-dir", SETTING_TEXT, FIELD(data_dir), 1, 0, "flotilla-data", NULL,
+    {"data-dir", SETTING_PATH, FIELD(data_dir), 1, 0, "flotilla-data", NULL,
      "Directory for this node's data. The node creates it if necessary, records its node id and cluster id "
      "in it, and locks it."},
     {"peers", SETTING_PEERS, FIELD(peers), 0, CONFIG_PEERS_MAX, "", "a single-node cluster",

@@ -1,6 +1,8 @@
 /* The `flotilla local` commands, which run a cluster on this machine and inject faults into it. */
 #include "client/cli/commands/commands.h"
-#include "client/cli/local/local.h"
+#include "client/cli/init/cluster_files.h"
+#include "client/cli/local/local_internal.h"
+#include "client/cli/util/profile.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -114,8 +116,8 @@ static void print_status_json(const struct local_cluster *c)
                                                "client_port", n->client_port, "kafka_port", n->kafka_port,
                                                "peer_port", n->peer_port, "http_port", n->http_port));
     }
-    json_t *root =
-        json_pack("{s:s, s:s, s:o}", "directory", c->directory, "cluster_id", c->cluster_id, "nodes", nodes);
+    json_t *root = json_pack("{s:s, s:s, s:b, s:o}", "directory", c->directory, "cluster_id", c->cluster_id,
+                             "secure", c->secure, "nodes", nodes);
     json_dumpf(root, stdout, JSON_COMPACT);
     putchar('\n');
     json_decref(root);
@@ -165,13 +167,15 @@ static int start(const struct cli_command *self, int argc, char **argv)
 {
     const char *directory = DEFAULT_DIRECTORY;
     int64_t nodes = 0, port_base = 0, timeout_ms = READY_TIMEOUT_MS;
-    bool json = false;
+    bool json = false, secure = false;
     struct cli_list node_options = {NULL, 0};
     struct cli_option options[] = {
         {"nodes", 'n', CLI_NUMBER, &nodes, "N", "number of nodes (default: 3)", 1, LOCAL_NODES_MAX},
         {"dir", 'd', CLI_TEXT, &directory, "DIR", DIRECTORY_HELP, 0, 0},
         {"port-base", 'p', CLI_NUMBER, &port_base, "PORT",
          "first port; each node reserves ten (default: a free range)", 1024, 65000},
+        {"secure", 0, CLI_FLAG, &secure, NULL, "use TLS and access control, with a new CA and administrator",
+         0, 0},
         {"node-option", 'o', CLI_LIST, &node_options, "--X=Y",
          "pass this option to every flotillad; repeatable", 0, 0},
         {"timeout", 't', CLI_DURATION, &timeout_ms, "TIME", "how long to wait until the cluster is ready", 1,
@@ -186,11 +190,19 @@ static int start(const struct cli_command *self, int argc, char **argv)
         return status;
     }
     bool exists = local_load(&c, directory);
-    if (exists) {
+    bool ok = true;
+    if (!exists) {
+        ok = local_create(&c, directory, nodes != 0 ? (unsigned)nodes : NODES_DEFAULT, port_base,
+                          &node_options) &&
+             (!secure || local_secure(&c));
+    } else if (secure && !c.secure) {
+        ok = local_fail(&c,
+                        "%s already contains a cluster without security. To replace it, run `flotilla local "
+                        "destroy --dir %s` first",
+                        directory, directory);
+    } else {
         warn_about_ignored(self, &c, nodes, port_base, &node_options);
     }
-    bool ok = exists || local_create(&c, directory, nodes != 0 ? (unsigned)nodes : NODES_DEFAULT, port_base,
-                                     &node_options);
     cli_list_free(&node_options);
     for (unsigned id = 1; ok && id <= c.count; id++) {
         ok = local_node_state(&c, id, NULL) != LOCAL_DOWN || local_start_node(&c, id);
@@ -222,6 +234,32 @@ static int status(const struct cli_command *self, int argc, char **argv)
     return CLI_OK;
 }
 
+/* Removes the variables that still select the credentials of another cluster. */
+static void print_unset_commands(void)
+{
+    for (size_t i = 0; i < CLI_PROFILE_FIELDS; i++) {
+        const struct cli_profile_field *field = &cli_profile_fields[i];
+        if (field->option != NULL && getenv(field->variable) != NULL) {
+            printf("unset %s\n", field->variable);
+        }
+    }
+    if (getenv("FLOTILLA_CONTEXT") != NULL) {
+        printf("unset FLOTILLA_CONTEXT\n");
+    }
+}
+
+static void print_credentials(const struct local_cluster *c)
+{
+    char path[4200];
+    local_security_path(c, "admin/ca.crt", path, sizeof(path));
+    printf("export FLOTILLA_CA_FILE=");
+    cli_print_shell_word(path);
+    local_security_path(c, "admin/password", path, sizeof(path));
+    printf("\nexport FLOTILLA_USER=" CLUSTER_ADMIN_USER "\nexport FLOTILLA_PASSWORD_FILE=");
+    cli_print_shell_word(path);
+    putchar('\n');
+}
+
 static int environment(const struct cli_command *self, int argc, char **argv)
 {
     struct local_target t;
@@ -235,7 +273,12 @@ static int environment(const struct cli_command *self, int argc, char **argv)
     for (unsigned i = 0; i < t.cluster.count; i++) {
         printf("%s%s:%u", i > 0 ? "," : "", t.cluster.nodes[i].host, t.cluster.nodes[i].kafka_port);
     }
-    printf("\nexport FLOTILLA_HTTP=http://%s:%u\n", t.cluster.nodes[0].host, t.cluster.nodes[0].http_port);
+    printf("\nexport FLOTILLA_HTTP=%s://%s:%u\n", t.cluster.secure ? "https" : "http",
+           t.cluster.nodes[0].host, t.cluster.nodes[0].http_port);
+    print_unset_commands();
+    if (t.cluster.secure) {
+        print_credentials(&t.cluster);
+    }
     return CLI_OK;
 }
 
@@ -353,7 +396,7 @@ const struct cli_command cmd_local_start = {
     .arguments = "",
     .summary = "Start a cluster on this machine, or restart the stopped nodes of an existing one",
     .examples = "  flotilla local start --nodes 3 --dir /tmp/cluster\n  eval \"$(flotilla local env --dir "
-                "/tmp/cluster)\"",
+                "/tmp/cluster)\"\n  flotilla local start --secure",
     .run = start,
 };
 

@@ -1,6 +1,7 @@
 /* The layout of a local cluster: its directories, its ports and cluster.json. */
 #include "client/cli/local/local_internal.h"
 
+#include "client/cli/init/cluster_files.h"
 #include <arpa/inet.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -113,8 +114,8 @@ static bool save(struct local_cluster *c)
 {
     char path[4200];
     snprintf(path, sizeof(path), "%s/cluster.json", c->directory);
-    json_t *root = json_pack("{s:s, s:s, s:o}", "cluster_id", c->cluster_id, "node_options", c->extra,
-                             "nodes", json_array());
+    json_t *root = json_pack("{s:s, s:b, s:s, s:o}", "cluster_id", c->cluster_id, "secure", c->secure,
+                             "node_options", c->extra, "nodes", json_array());
     for (unsigned i = 0; i < c->count; i++) {
         const struct local_node *n = &c->nodes[i];
         json_array_append_new(json_object_get(root, "nodes"),
@@ -163,6 +164,7 @@ bool local_load(struct local_cluster *c, const char *directory)
     const char *extra = json_string_value(json_object_get(root, "node_options"));
     bool ok = id != NULL && json_array_size(nodes) >= 1 && json_array_size(nodes) <= LOCAL_NODES_MAX;
     snprintf(c->cluster_id, sizeof(c->cluster_id), "%s", id != NULL ? id : "");
+    c->secure = json_is_true(json_object_get(root, "secure"));
     snprintf(c->extra, sizeof(c->extra), "%s", extra != NULL ? extra : "");
     for (size_t i = 0; ok && i < json_array_size(nodes); i++) {
         ok = load_node(json_array_get(nodes, i), &c->nodes[i], (unsigned)i + 1);
@@ -239,4 +241,38 @@ void local_bootstrap(const struct local_cluster *c, char *out, size_t size)
         used += (size_t)snprintf(out + used, size - used, "%s%s:%u", i > 0 ? "," : "", c->nodes[i].host,
                                  c->nodes[i].client_port);
     }
+}
+
+/* ---- security ---- */
+
+void local_security_path(const struct local_cluster *c, const char *file, char *out, size_t size)
+{
+    snprintf(out, size, "%s/security%s%s", c->directory, file[0] != 0 ? "/" : "", file);
+}
+
+bool local_secure(struct local_cluster *c)
+{
+    char directory[4200];
+    struct init_error error;
+    struct cluster_plan plan = {.directory = directory, .cluster_id = c->cluster_id, .count = c->count};
+    local_security_path(c, "", directory, sizeof(directory));
+    for (unsigned i = 0; i < c->count; i++) {
+        const struct local_node *n = &c->nodes[i];
+        plan.nodes[i] = (struct planned_node){.id = n->id,
+                                              .host = n->host,
+                                              .peer_port = n->peer_port,
+                                              .client_port = n->client_port,
+                                              .kafka_port = n->kafka_port,
+                                              .http_port = n->http_port};
+    }
+    c->secure = cluster_files_write(&plan, &error);
+    return c->secure ? save(c) : local_fail(c, "%s", error.text);
+}
+
+bool local_admin_profile(struct local_cluster *c, struct cli_profile *profile)
+{
+    char path[4200];
+    memset(profile, 0, sizeof(*profile));
+    local_security_path(c, "admin/context.json", path, sizeof(path));
+    return !c->secure || cli_profile_load(profile, path, c->error, sizeof(c->error));
 }

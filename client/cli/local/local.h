@@ -7,6 +7,7 @@
  *   DIR/node-N/data        the node's data directory
  *   DIR/node-N/log         the node's stdout and stderr
  *   DIR/node-N/pid         process id and start time, so a recycled pid is never signalled
+ *   DIR/security           for a secure cluster, the files that `flotilla init` writes
  *
  * Node ids are 1 to `count`. Each node runs in its own session and outlives the shell that started it. A
  * function that returns false describes the failure in `error`. */
@@ -14,6 +15,7 @@
 #define CLI_LOCAL_LOCAL_H
 
 #include "client/cli/cli.h"
+#include "client/cli/util/profile.h"
 #include <sys/types.h>
 
 enum { LOCAL_NODES_MAX = 7 };
@@ -33,6 +35,7 @@ struct local_cluster {
     unsigned count;
     struct local_node nodes[LOCAL_NODES_MAX];
     char extra[LOCAL_NODES_MAX * 256]; /* Additional flotillad options, one per line. */
+    bool secure;             /* Whether the cluster uses TLS and access control; see local_secure. */
     bool owned;              /* Whether the nodes are killed when the thread that started them exits. */
     _Atomic bool destroying; /* Set by local_destroy to prevent other threads from restarting nodes. */
     char error[512];         /* Description of the last failure. */
@@ -44,6 +47,13 @@ enum local_state { LOCAL_DOWN, LOCAL_RUNNING, LOCAL_PAUSED };
  * the directory already contains a cluster. */
 bool local_create(struct local_cluster *c, const char *directory, unsigned count, int64_t port_base,
                   const struct cli_list *node_options);
+/* Creates keys, an administrator and the nodes' security settings. Call it before the first start, and after
+ * any change of the nodes' hosts, which the certificates contain. */
+bool local_secure(struct local_cluster *c);
+/* Writes the path of a file of a secure cluster, such as "admin/ca.crt" or "admin/password". */
+void local_security_path(const struct local_cluster *c, const char *file, char *out, size_t size);
+/* Fills the profile with which a client logs in as the administrator. It is empty if the cluster is open. */
+bool local_admin_profile(struct local_cluster *c, struct cli_profile *profile);
 bool local_load(struct local_cluster *c, const char *directory);
 bool local_start_node(struct local_cluster *c, unsigned id);
 /* Starts a node under a program such as valgrind, which must run the node in the same process. `wrapper` is

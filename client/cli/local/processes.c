@@ -185,7 +185,11 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
     argument(a, "--http-port=%u", n->http_port);
     argument(a, "--kafka-port=%u", n->kafka_port);
     peers_argument(c, a);
-    if (strncmp(n->host, "127.", 4) != 0) {
+    if (c->secure) {
+        char security[4200];
+        local_security_path(c, "", security, sizeof(security));
+        argument(a, "--config=%s/node-%u/flotilla.yaml", security, n->id);
+    } else if (strncmp(n->host, "127.", 4) != 0) {
         argument(a, "--insecure=true");
     }
     char extra[sizeof(c->extra)];

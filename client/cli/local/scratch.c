@@ -59,8 +59,10 @@ bool local_wait_ready(struct local_cluster *c, int64_t timeout_ms)
 {
     char bootstrap[256];
     local_bootstrap(c, bootstrap, sizeof(bootstrap));
+    struct cli_profile profile;
     struct flotilla_client *client = NULL;
-    if (flotilla_client_create(&client, bootstrap, NULL, c->error, sizeof(c->error)) != 0) {
+    if (!local_admin_profile(c, &profile) ||
+        cli_client_create(&client, bootstrap, &profile, NULL, c->error, sizeof(c->error)) != 0) {
         return false;
     }
     uint64_t deadline = cli_now_ns() + (uint64_t)timeout_ms * 1000000u;
@@ -142,6 +144,10 @@ bool local_destroy(struct local_cluster *c)
     bool ok = local_stop(c, true, 10000);
     for (unsigned id = 1; ok && id <= c->count; id++) {
         local_node_path(c, id, "", path, sizeof(path));
+        ok = remove_tree(c, path);
+    }
+    if (ok && c->secure) {
+        local_security_path(c, "", path, sizeof(path));
         ok = remove_tree(c, path);
     }
     snprintf(path, sizeof(path), "%s/cluster.json", c->directory);

@@ -77,6 +77,20 @@ void cli_line(FILE *out, const char *format, ...)
     free(text);
 }
 
+void cli_print_shell_word(const char *text)
+{
+    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./";
+    if (text[0] != 0 && text[strspn(text, plain)] == 0) {
+        fputs(text, stdout);
+        return;
+    }
+    putchar('\'');
+    for (; *text != 0; text++) {
+        fputs(*text == '\'' ? "'\\''" : (char[]){*text, 0}, stdout);
+    }
+    putchar('\'');
+}
+
 bool cli_is_terminal(FILE *out)
 {
     return isatty(fileno(out)) == 1;

@@ -26,7 +26,7 @@ def start(directory):
     local("start", directory, "--nodes", "1", "--node-option", "--quota-produce-bytes-per-second=%d" % QUOTA, "--node-option",
           "--quota-fetch-bytes-per-second=%d" % QUOTA)
     lines = local("env", directory).splitlines()
-    return dict(line[len("export "):].split("=", 1) for line in lines)["KAFKA_BOOTSTRAP"]
+    return dict(line[len("export "):].split("=", 1) for line in lines if line.startswith("export "))["KAFKA_BOOTSTRAP"]
 
 
 def produce(bootstrap):

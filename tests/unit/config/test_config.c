@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cmocka.h>
@@ -573,6 +574,25 @@ static void test_security_paths_in_a_file_are_relative_to_that_file(void **state
     assert_string_equal(l.config.security.super_users, "admin;CN=a,O=b");
 }
 
+static void test_relative_data_dir_stays_in_working_directory_only_if_it_holds_data(void **state)
+{
+    char directory[] = "/tmp/flotilla-config-XXXXXX";
+    struct load with_data, without_data;
+    (void)state;
+    int previous = open(".", O_RDONLY | O_DIRECTORY);
+    assert_non_null(mkdtemp(directory));
+    assert_int_equal(chdir(directory), 0);
+    assert_int_equal(mkdir("relative-data", 0700), 0);
+    with_file(&without_data, "data-dir: relative-data\n", "", "");
+    close(creat("relative-data/journal", 0600));
+    with_file(&with_data, "data-dir: relative-data\n", "", "");
+    assert_int_equal(
+        unlink("relative-data/journal") | rmdir("relative-data") | fchdir(previous) | rmdir(directory), 0);
+    close(previous);
+    assert_string_equal(without_data.config.data_dir, "/tmp/relative-data");
+    assert_string_equal(with_data.config.data_dir, "relative-data");
+}
+
 static void test_security_error_names_the_configuration_file(void **state)
 {
     (void)state;
@@ -687,6 +707,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_node_on_loopback_may_be_open),
         cmocka_unit_test(test_peer_port_binds_loopback_on_single_node_without_credentials),
         cmocka_unit_test(test_security_paths_in_a_file_are_relative_to_that_file),
+        cmocka_unit_test(test_relative_data_dir_stays_in_working_directory_only_if_it_holds_data),
         cmocka_unit_test(test_security_error_names_the_configuration_file),
         cmocka_unit_test(test_credential_variables_of_the_tool_are_ignored),
         cmocka_unit_test(test_printed_defaults_are_a_valid_file),

@@ -1,0 +1,283 @@
+#include "client/cli/init/cluster_files.h"
+
+#include "client/cli/init/certificates.h"
+#include "client/cli/util/profile.h"
+#include "node/config/address.h"
+#include "proto/security/scram.h"
+#include <openssl/rand.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum { PASSWORD_DIGITS = 32, PEER_SECRET_DIGITS = 64 };
+
+struct writer {
+    const struct cluster_plan *plan;
+    struct init_error *error;
+    struct key_pair authority;
+    /* The names of each certificate. There is one for each node, or only one with a peer secret. */
+    GENERAL_NAMES *names[PLAN_NODES_MAX];
+    char password[PASSWORD_DIGITS + 1];
+    char initial_users[SCRAM_MECHANISMS * (sizeof(CLUSTER_ADMIN_USER) + SCRAM_VERIFIER_TEXT_SIZE + 1)];
+};
+
+static bool write_text(struct writer *w, const char *directory, const char *name, mode_t mode,
+                       const char *text)
+{
+    char path[INIT_PATH_SIZE];
+    return init_create_file(init_path(path, directory, name), mode, text, strlen(text), w->error);
+}
+
+/* ---- secrets ---- */
+
+static bool random_bytes(struct writer *w, uint8_t *out, size_t size)
+{
+    return RAND_priv_bytes(out, (int)size) == 1 || init_fail(w->error, "cannot get random bytes");
+}
+
+/* Writes `digits` random hexadecimal digits and a terminator. */
+static bool random_hex(struct writer *w, char *out, size_t digits)
+{
+    if (!random_bytes(w, (uint8_t *)out, digits)) {
+        return false;
+    }
+    for (size_t i = 0; i < digits; i++) {
+        out[i] = "0123456789abcdef"[out[i] & 0xf];
+    }
+    out[digits] = 0;
+    return true;
+}
+
+/* The password is random, so more iterations would only slow down logins. */
+static bool add_initial_user(struct writer *w, enum scram_mechanism mechanism)
+{
+    struct scram_verifier verifier = {
+        .mechanism = mechanism, .iterations = SCRAM_ITERATIONS_MIN, .salt_size = SCRAM_SALT_SIZE};
+    uint8_t salted[SCRAM_KEY_MAX];
+    char text[SCRAM_VERIFIER_TEXT_SIZE];
+    if (!random_bytes(w, verifier.salt, verifier.salt_size)) {
+        return false;
+    }
+    scram_salt_password(mechanism, w->password, PASSWORD_DIGITS, verifier.salt, verifier.salt_size,
+                        verifier.iterations, salted);
+    scram_verifier_set_keys(&verifier, salted);
+    explicit_bzero(salted, sizeof(salted));
+    scram_verifier_format(&verifier, text);
+    size_t used = strlen(w->initial_users);
+    snprintf(w->initial_users + used, sizeof(w->initial_users) - used, CLUSTER_ADMIN_USER " %s\n", text);
+    return true;
+}
+
+static bool write_peer_secret(struct writer *w, const char *directory)
+{
+    char line[PEER_SECRET_DIGITS + sizeof("\n")];
+    bool ok = random_hex(w, line, PEER_SECRET_DIGITS) &&
+              write_text(w, directory, "peer.secret", MODE_SECRET, strcat(line, "\n"));
+    explicit_bzero(line, sizeof(line));
+    return ok;
+}
+
+/* ---- the names in the certificates ---- */
+
+static GENERAL_NAMES **names_of(struct writer *w, unsigned index)
+{
+    return &w->names[w->plan->has_peer_secret ? 0 : index];
+}
+
+/* Adds "HOST" to all certificates, or "ID=HOST" to the certificate of one node. */
+static bool add_further_name(struct writer *w, const char *text)
+{
+    const char *equals = strchr(text, '=');
+    bool has_node = false;
+    for (unsigned i = 0; i < w->plan->count; i++) {
+        char prefix[16];
+        int size = snprintf(prefix, sizeof(prefix), "%u=", w->plan->nodes[i].id);
+        if (equals != NULL && strncmp(text, prefix, (size_t)size) != 0) {
+            continue;
+        }
+        has_node = true;
+        if (!names_add_host(names_of(w, i), equals != NULL ? equals + 1 : text, w->error)) {
+            return false;
+        }
+    }
+    return has_node || init_fail(w->error, "\"%.80s\" does not begin with the id of a node in --peers", text);
+}
+
+static bool add_peer_uri(struct writer *w, unsigned index)
+{
+    static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.";
+    const char *cluster_id = w->plan->cluster_id;
+    char uri[128];
+    /* Nodes accept a percent-encoded id, but Go clients reject a certificate that contains one. */
+    if (cluster_id[strspn(cluster_id, allowed)] != 0) {
+        return init_fail(w->error, "a cluster id in a certificate can have only letters, digits, '-', '_' "
+                                   "and '.'; use --peer-secret for this cluster");
+    }
+    snprintf(uri, sizeof(uri), "flotilla://%s/node/%u", cluster_id, w->plan->nodes[index].id);
+    return names_add_uri(names_of(w, index), uri, w->error);
+}
+
+/* Runs before any file is written, so an invalid name leaves nothing behind. */
+static bool collect_names(struct writer *w)
+{
+    /* These let a tool or a health check on a node's own machine verify it. */
+    static const char *const loopback[] = {"localhost", "127.0.0.1", "::1"};
+    const struct cluster_plan *plan = w->plan;
+    bool ok = true;
+    for (unsigned i = 0; ok && i < plan->count; i++) {
+        ok = names_add_host(names_of(w, i), plan->nodes[i].host, w->error) &&
+             (plan->has_peer_secret || add_peer_uri(w, i));
+    }
+    for (size_t i = 0; ok && i < plan->names.count; i++) {
+        ok = add_further_name(w, plan->names.items[i]);
+    }
+    for (size_t i = 0; ok && i < CLI_COUNT(loopback); i++) {
+        ok = add_further_name(w, loopback[i]);
+    }
+    return ok;
+}
+
+/* ---- a node's configuration ---- */
+
+static void print_quoted(FILE *out, const char *name, const char *value)
+{
+    fprintf(out, "%s: '", name);
+    for (; *value != 0; value++) {
+        fputs(*value == '\'' ? "''" : (char[]){*value, 0}, out);
+    }
+    fputs("'\n", out);
+}
+
+/* Omits a default port, because a port setting cannot be combined with `listeners`. */
+static void print_port(FILE *out, const char *name, uint16_t port, uint16_t default_port)
+{
+    if (port != default_port) {
+        fprintf(out, "%s: %u\n", name, port);
+    }
+}
+
+static void print_configuration(FILE *out, const struct cluster_plan *plan, const struct planned_node *node)
+{
+    fputs("# Paths are relative to this file. `flotillad --print-defaults` lists all settings.\n", out);
+    if (plan->has_peer_secret) {
+        fputs("# All nodes share this file. Start each with its own --node-id or FLOTILLA_NODE_ID.\n", out);
+    } else {
+        fprintf(out, "node-id: %u\n", node->id);
+    }
+    print_quoted(out, "cluster-id", plan->cluster_id);
+    fputs("peers:\n", out);
+    for (unsigned i = 0; i < plan->count; i++) {
+        const struct planned_node *peer = &plan->nodes[i];
+        char address[ADDRESS_TEXT_SIZE];
+        fprintf(out, "  - %u@%s\n", peer->id, address_format(peer->host, peer->peer_port, address));
+    }
+    print_quoted(out, "data-dir", plan->data_dir != NULL ? plan->data_dir : "data");
+    if (!plan->has_peer_secret && host_is_loopback(node->host)) {
+        print_quoted(out, "listen-host", node->host);
+    }
+    print_port(out, "client-port", node->client_port, PLAN_CLIENT_PORT);
+    print_port(out, "kafka-port", node->kafka_port, PLAN_KAFKA_PORT);
+    print_port(out, "http-port", node->http_port, PLAN_HTTP_PORT);
+    fputs(plan->has_peer_secret
+              ? "\npeer-secret-file: peer.secret\n"
+              : "\npeer-cert-file: node.crt\npeer-key-file: node.key\npeer-ca-file: ca.crt\n",
+          out);
+    fputs("\ntls-cert-file: node.crt\ntls-key-file: node.key\ntls-client-ca-file: ca.crt\n"
+          "\nsuper-users: " CLUSTER_ADMIN_USER "\ninitial-users-file: initial-users\n",
+          out);
+}
+
+static bool write_configuration(struct writer *w, const char *directory, const struct planned_node *node)
+{
+    char *text = NULL;
+    size_t size;
+    FILE *out = open_memstream(&text, &size);
+    if (out == NULL) {
+        return init_fail(w->error, "out of memory");
+    }
+    print_configuration(out, w->plan, node);
+    bool ok = fclose(out) == 0 ? write_text(w, directory, "flotilla.yaml", MODE_PUBLIC, text)
+                               : init_fail(w->error, "out of memory");
+    free(text);
+    return ok;
+}
+
+/* ---- directories ---- */
+
+const char *cluster_files_node_directory(const struct cluster_plan *plan, const struct planned_node *node,
+                                         char out[INIT_PATH_SIZE])
+{
+    char name[32];
+    snprintf(name, sizeof(name), "node-%u", node->id);
+    return init_path(out, plan->directory, plan->has_peer_secret ? "node" : name);
+}
+
+static bool create_directory_with_ca(struct writer *w, const char *directory)
+{
+    char path[INIT_PATH_SIZE];
+    return init_create_directory(directory, w->error) &&
+           certificate_write(w->authority.certificate, init_path(path, directory, "ca.crt"), w->error);
+}
+
+static bool write_node(struct writer *w, unsigned index)
+{
+    const struct planned_node *node = &w->plan->nodes[index];
+    char directory[INIT_PATH_SIZE], prefix[INIT_PATH_SIZE], name[32];
+    cluster_files_node_directory(w->plan, node, directory);
+    snprintf(name, sizeof(name), "Flotilla node %u", node->id);
+    const struct certificate_request request = {.common_name =
+                                                    w->plan->has_peer_secret ? "Flotilla node" : name,
+                                                .names = w->names[index],
+                                                .is_node = true,
+                                                .lifetime_ms = CERTIFICATE_LIFETIME_MS};
+    struct key_pair pair = {0};
+    bool ok = create_directory_with_ca(w, directory) &&
+              authority_issue(&w->authority, &request, &pair, w->error) &&
+              key_pair_write(&pair, init_path(prefix, directory, "node"), w->error) &&
+              (!w->plan->has_peer_secret || write_peer_secret(w, directory)) &&
+              write_text(w, directory, "initial-users", MODE_SECRET, w->initial_users) &&
+              write_configuration(w, directory, node);
+    key_pair_close(&pair);
+    return ok;
+}
+
+static bool write_admin(struct writer *w)
+{
+    struct cli_profile profile = {
+        .ca_file = "ca.crt", .user = CLUSTER_ADMIN_USER, .password_file = "password"};
+    char directory[INIT_PATH_SIZE], path[INIT_PATH_SIZE], address[ADDRESS_TEXT_SIZE];
+    /* A client needs only some of the nodes, so the list ends when the field is full. */
+    for (unsigned i = 0; i < w->plan->count; i++) {
+        size_t used = strlen(profile.bootstrap);
+        address_format(w->plan->nodes[i].host, w->plan->nodes[i].client_port, address);
+        if (used + 1 + strlen(address) >= sizeof(profile.bootstrap)) {
+            break;
+        }
+        strcat(strcat(profile.bootstrap, i > 0 ? "," : ""), address);
+    }
+    init_path(directory, w->plan->directory, "admin");
+    return create_directory_with_ca(w, directory) &&
+           write_text(w, directory, "password", MODE_SECRET, w->password) &&
+           cli_profile_save(&profile, init_path(path, directory, "context.json"), w->error->text,
+                            sizeof(w->error->text));
+}
+
+bool cluster_files_write(const struct cluster_plan *plan, struct init_error *error)
+{
+    struct writer w = {.plan = plan, .error = error};
+    char path[INIT_PATH_SIZE];
+    bool ok = collect_names(&w) && random_hex(&w, w.password, PASSWORD_DIGITS) &&
+              add_initial_user(&w, SCRAM_SHA_256) && add_initial_user(&w, SCRAM_SHA_512) &&
+              init_create_directory(plan->directory, error) &&
+              authority_create(&w.authority, init_path(path, plan->directory, "ca"), AUTHORITY_LIFETIME_MS,
+                               error) &&
+              write_admin(&w);
+    for (unsigned i = 0; ok && i < (plan->has_peer_secret ? 1 : plan->count); i++) {
+        ok = write_node(&w, i);
+    }
+    for (unsigned i = 0; i < plan->count; i++) {
+        GENERAL_NAMES_free(w.names[i]);
+    }
+    key_pair_close(&w.authority);
+    explicit_bzero(&w, sizeof(w));
+    return ok;
+}

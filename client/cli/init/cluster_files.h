@@ -1,0 +1,44 @@
+/* Writes the keys and the configuration of a secure cluster, for `flotilla init` and `flotilla local start`.
+ *
+ * A struct cluster_plan describes the nodes. The result is one directory:
+ *
+ *   DIR/ca/       ca.crt, ca.key                      stays with the operator
+ *   DIR/admin/    ca.crt, password, context.json      the administrator's credentials
+ *   DIR/node-N/   flotilla.yaml, node.crt, node.key, ca.crt, initial-users
+ *
+ * With a peer secret, one DIR/node/ serves all nodes and also holds peer.secret.
+ *
+ * Invariants: no existing file is changed; a node's directory holds neither the CA's key nor a password; and
+ * the paths in a node's configuration are relative, so its directory can be copied anywhere. */
+#ifndef CLI_INIT_CLUSTER_FILES_H
+#define CLI_INIT_CLUSTER_FILES_H
+
+#include "client/cli/cli.h"
+#include "client/cli/init/files.h"
+
+#define CLUSTER_ADMIN_USER "admin"
+
+enum { PLAN_NODES_MAX = 7, PLAN_CLIENT_PORT = 9192, PLAN_KAFKA_PORT = 9092, PLAN_HTTP_PORT = 9392 };
+
+struct planned_node {
+    unsigned id;
+    const char *host;
+    uint16_t peer_port, client_port, kafka_port, http_port;
+};
+
+struct cluster_plan {
+    const char *directory; /* Must not exist, or be empty. */
+    const char *cluster_id;
+    const char *data_dir; /* As written to the configuration, or NULL for "data" next to it. */
+    struct planned_node nodes[PLAN_NODES_MAX];
+    unsigned count;
+    struct cli_list names; /* Further hosts for the certificates: "HOST" for all nodes, "ID=HOST" for one. */
+    bool has_peer_secret;  /* If true, the shared configuration has the ports of the first node. */
+};
+
+bool cluster_files_write(const struct cluster_plan *plan, struct init_error *error);
+/* Writes the path of a node's directory to `out` and returns `out`. */
+const char *cluster_files_node_directory(const struct cluster_plan *plan, const struct planned_node *node,
+                                         char out[INIT_PATH_SIZE]);
+
+#endif

@@ -1,0 +1,225 @@
+/* The command `flotilla init`, which creates the keys and the configuration of a secure cluster. */
+#include "client/cli/commands/commands.h"
+#include "client/cli/init/cluster_files.h"
+
+#include "node/config/settings.h"
+#include <openssl/rand.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+_Static_assert((int)PLAN_NODES_MAX == (int)CONFIG_PEERS_MAX, "a plan holds every peer");
+
+struct init {
+    const char *peers, *cluster_id;
+    int64_t client_port, kafka_port, http_port;
+    struct node_config config; /* Holds the values that the node's own parser has checked. */
+    struct cluster_plan plan;
+    struct init_error error;
+};
+
+static bool parse_setting(struct init *init, const char *name, const char *text)
+{
+    char reason[320];
+    return text == NULL ||
+           setting_set(settings_find(name), &init->config, text, reason, sizeof(reason)) == 0 ||
+           init_fail(&init->error, "--%s: %s", name, reason);
+}
+
+/* Generates a version 4 UUID (RFC 9562), unless the cluster has an id. */
+static bool complete_cluster_id(struct init *init)
+{
+    char *id = init->config.cluster_id;
+    unsigned char bytes[16];
+    if (id[0] != 0) {
+        return true;
+    }
+    if (RAND_bytes(bytes, sizeof(bytes)) != 1) {
+        return init_fail(&init->error, "cannot get random bytes");
+    }
+    bytes[6] = (bytes[6] & 0x0f) | 0x40;
+    bytes[8] = (bytes[8] & 0x3f) | 0x80;
+    for (size_t i = 0; i < sizeof(bytes); i++) {
+        id += sprintf(id, "%s%02x", i == 4 || i == 6 || i == 8 || i == 10 ? "-" : "", bytes[i]);
+    }
+    return true;
+}
+
+/* ---- nodes that share a machine ---- */
+
+static bool on_same_machine(const struct planned_node *a, const struct planned_node *b)
+{
+    return strcasecmp(a->host, b->host) == 0 || (host_is_loopback(a->host) && host_is_loopback(b->host));
+}
+
+static bool shares_machine(const struct cluster_plan *plan, const struct planned_node *node)
+{
+    for (const struct planned_node *n = plan->nodes; n < plan->nodes + plan->count; n++) {
+        if (n != node && on_same_machine(n, node)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool port_is_planned(const struct cluster_plan *plan, const struct planned_node *node, uint16_t port)
+{
+    for (const struct planned_node *n = plan->nodes; n < plan->nodes + plan->count; n++) {
+        if (on_same_machine(n, node) && (port == n->peer_port || port == n->client_port ||
+                                         port == n->kafka_port || port == n->http_port)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns the lowest port from `first` on that no node uses on the machine of `node`. */
+static uint16_t next_port(const struct cluster_plan *plan, const struct planned_node *node, int64_t first)
+{
+    uint16_t port = (uint16_t)first;
+    while (port_is_planned(plan, node, port)) {
+        port++;
+    }
+    return port;
+}
+
+static bool make_plan(struct init *init)
+{
+    struct cluster_plan *plan = &init->plan;
+    if (init->peers == NULL) {
+        return init_fail(&init->error,
+                         "--peers is required, for example --peers 1@ten:9292,2@eleven:9292,3@twelve:9292");
+    }
+    if (!parse_setting(init, "peers", init->peers) || !parse_setting(init, "cluster-id", init->cluster_id) ||
+        !parse_setting(init, "data-dir", plan->data_dir) || !complete_cluster_id(init)) {
+        return false;
+    }
+    plan->cluster_id = init->config.cluster_id;
+    plan->count = init->config.peer_count;
+    for (unsigned i = 0; i < plan->count; i++) {
+        const struct config_peer *peer = &init->config.peers[i];
+        if (host_is_wildcard(peer->host)) {
+            return init_fail(&init->error,
+                             "--peers: no node can connect to %s; give each host's name or address",
+                             peer->host);
+        }
+        plan->nodes[i] = (struct planned_node){.id = peer->id, .host = peer->host, .peer_port = peer->port};
+    }
+    for (struct planned_node *node = plan->nodes; node < plan->nodes + plan->count; node++) {
+        if (plan->data_dir != NULL && plan->data_dir[0] == '/' && shares_machine(plan, node)) {
+            return init_fail(&init->error,
+                             "several nodes run on %s, and they cannot share --data-dir; omit it",
+                             node->host);
+        }
+        node->client_port = next_port(plan, node, init->client_port);
+        node->kafka_port = next_port(plan, node, init->kafka_port);
+        node->http_port = next_port(plan, node, init->http_port);
+    }
+    return true;
+}
+
+/* ---- the next steps ---- */
+
+static void print_path(const char *before, const char *directory, const char *name)
+{
+    char path[INIT_PATH_SIZE];
+    fputs(before, stdout);
+    cli_print_shell_word(init_path(path, directory, name));
+}
+
+static void print_start_command(const struct cluster_plan *plan, const struct planned_node *node)
+{
+    char directory[INIT_PATH_SIZE], data[32];
+    print_path("  flotillad --config ", cluster_files_node_directory(plan, node, directory), "flotilla.yaml");
+    if (plan->has_peer_secret) {
+        printf(" --node-id %u", node->id);
+    }
+    /* A shared configuration cannot hold the settings that differ between the nodes of one machine. */
+    if (plan->has_peer_secret && shares_machine(plan, node)) {
+        snprintf(data, sizeof(data), "data-%u", node->id);
+        print_path(" --data-dir ", plan->directory, data);
+        printf(" --client-port %u --kafka-port %u --http-port %u", node->client_port, node->kafka_port,
+               node->http_port);
+        if (host_is_loopback(node->host)) {
+            printf(" --listen-host %s", node->host);
+        }
+    }
+    printf("    # on %s\n", node->host);
+}
+
+static void print_next_steps(const struct cluster_plan *plan)
+{
+    printf("Created cluster %s in %s:\n\n%s"
+           "  admin/    the password and the connection profile of the user " CLUSTER_ADMIN_USER "\n"
+           "  ca/       the key that issues certificates; keep it off the nodes\n\n"
+           "Start the nodes:\n\n",
+           plan->cluster_id, plan->directory,
+           plan->has_peer_secret
+               ? "  node/     the keys and configuration of all nodes; copy it to each host\n"
+               : "  node-N/   the key and configuration of node N; copy it to that node's host\n");
+    for (unsigned i = 0; i < plan->count; i++) {
+        print_start_command(plan, &plan->nodes[i]);
+    }
+    printf("\nThen connect:\n\n");
+    char *absolute = realpath(plan->directory, NULL);
+    print_path("  export FLOTILLA_CONTEXT=", absolute != NULL ? absolute : plan->directory,
+               "admin/context.json");
+    free(absolute);
+    printf("\n  flotilla cluster status\n");
+}
+
+static int create_cluster(const struct cli_command *self, struct init *init)
+{
+    int status = !make_plan(init)                                  ? CLI_USAGE
+                 : !cluster_files_write(&init->plan, &init->error) ? CLI_FAILED
+                                                                   : CLI_OK;
+    if (status == CLI_OK) {
+        print_next_steps(&init->plan);
+    } else {
+        cli_error(self, "%s", init->error.text);
+    }
+    return status;
+}
+
+static int run(const struct cli_command *self, int argc, char **argv)
+{
+    struct init init = {.client_port = PLAN_CLIENT_PORT,
+                        .kafka_port = PLAN_KAFKA_PORT,
+                        .http_port = PLAN_HTTP_PORT,
+                        .plan.directory = "flotilla-cluster"};
+    const struct cli_option options[] = {
+        {"peers", 0, CLI_TEXT, &init.peers, "ID@HOST:PORT,...", "all nodes, with their peer ports (required)",
+         0, 0},
+        {"dir", 'd', CLI_TEXT, &init.plan.directory, "DIR", "the directory to create", 0, 0},
+        {"san", 0, CLI_LIST, &init.plan.names, "[ID=]HOST",
+         "another name or address at which clients reach all nodes, or node ID; repeatable", 0, 0},
+        {"peer-secret", 0, CLI_FLAG, &init.plan.has_peer_secret, NULL,
+         "secure the peer port with a shared secret, and write one directory for all nodes", 0, 0},
+        {"cluster-id", 0, CLI_TEXT, &init.cluster_id, "ID",
+         "the id of an existing cluster (default: a random UUID)", 0, 0},
+        {"data-dir", 0, CLI_TEXT, &init.plan.data_dir, "DIR",
+         "the nodes' data directory (default: data, next to the configuration file)", 0, 0},
+        {"client-port", 0, CLI_NUMBER, &init.client_port, "PORT",
+         "the native port; further nodes on the same host get the next ports", 1, 65000},
+        {"kafka-port", 0, CLI_NUMBER, &init.kafka_port, "PORT", "the same for the Kafka port", 1, 65000},
+        {"http-port", 0, CLI_NUMBER, &init.http_port, "PORT", "the same for the HTTP port", 1, 65000},
+    };
+    char **rest = NULL;
+    int count = 0;
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
+    if (status < 0) {
+        status = create_cluster(self, &init);
+    }
+    cli_list_free(&init.plan.names);
+    return status;
+}
+
+const struct cli_command cmd_init = {
+    .name = "init",
+    .arguments = "",
+    .summary = "Create the keys and configuration of a secure cluster",
+    .examples =
+        "  flotilla init --peers 1@ten:9292,2@eleven:9292,3@twelve:9292\n"
+        "  flotilla init --peers 1@10.0.0.1:9292 --san flotilla.example.org --data-dir /var/lib/flotilla",
+    .run = run,
+};
