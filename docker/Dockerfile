@@ -12,11 +12,13 @@ FROM debian:12-slim
 COPY docker/steps.sh /steps.sh
 RUN apt-get update && apt-get install -y --no-install-recommends $(/steps.sh run-packages) hostname && \
     rm -rf /var/lib/apt/lists/* /steps.sh && \
-    useradd --system --uid 10001 --home-dir /var/lib/flotilla --create-home --shell /usr/sbin/nologin flotilla
+    useradd --system --uid 10001 --home-dir /var/lib/flotilla --create-home --shell /usr/sbin/nologin flotilla && \
+    install -d -o 10001 -g 10001 /etc/flotilla
 COPY --from=build /image /
 RUN ldconfig
 USER 10001:10001
 WORKDIR /var/lib/flotilla
+# The node binds all addresses, so it starts only with the files of `flotilla init` in /etc/flotilla or with `insecure`.
 ENV FLOTILLA_DATA_DIR=/var/lib/flotilla/data FLOTILLA_LISTEN_HOST=0.0.0.0
 VOLUME /var/lib/flotilla
 # Kafka protocol, native protocol, peers, HTTP

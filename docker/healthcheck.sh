@@ -1,12 +1,16 @@
 #!/usr/bin/env bash
 # Succeeds if the node's event loop is running (/livez) or, with the argument `ready`, if the node has caught up (/readyz).
-# It connects to FLOTILLA_HTTP_PORT, so with FLOTILLA_LISTENERS keep the HTTP listener on the default port, 9392.
+# It connects to FLOTILLA_HTTP_PORT or 9392, with TLS if the node has a certificate. For any other listener, set FLOTILLA_HTTP to its URL.
 set -euo pipefail
 path=/livez
 [ "${1:-}" = ready ] && path=/readyz
+scheme=http
+if [ -n "${FLOTILLA_TLS_CERT_FILE:-}" ] || grep -qs '^tls-cert-file:' "${FLOTILLA_CONFIG:-/etc/flotilla/flotilla.yaml}"; then
+    scheme=https
+fi
 host=${FLOTILLA_LISTEN_HOST:-127.0.0.1}
 [[ $host != 0.0.0.0 && $host != :: ]] || host=127.0.0.1
-exec 3<>"/dev/tcp/$host/${FLOTILLA_HTTP_PORT:-9392}"
-printf 'GET %s HTTP/1.0\r\n\r\n' $path >&3
-IFS=' ' read -r -t 3 _ status _ <&3
-[ "$status" = 200 ]
+[[ $host != *:* ]] || host=[$host]
+# The certificate is not verified: the request stays on this machine and carries no secret.
+curl --silent --show-error --fail --insecure --noproxy '*' --max-time 3 --output /dev/null \
+    "${FLOTILLA_HTTP:-$scheme://$host:${FLOTILLA_HTTP_PORT:-9392}}$path" || exit 1

@@ -1,5 +1,5 @@
 # Opens the cluster of kubernetes.yaml to clients outside Kubernetes: kubectl apply -f docker/kubernetes-nodeports.yaml
-# Flotilla has no authentication yet, so every client that reaches the hosts can then read and write all topics.
+# The nodes' certificate must contain the IP addresses of the Kubernetes hosts; see docker/README.md.
 # Each pod needs its own Service, because a client must connect to the leader of a partition.
 apiVersion: v1
 kind: Service

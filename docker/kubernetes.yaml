@@ -1,4 +1,5 @@
-# Three nodes as a StatefulSet: kubectl apply -f docker/kubernetes.yaml
+# Three nodes as a StatefulSet. The pods wait for the Secret flotilla-node, which holds their keys and settings; docker/README.md
+# has the two commands that create it. Then run: kubectl apply -f docker/kubernetes.yaml
 # First push the image to a registry, and set `image` and the storage class and size of the volumes.
 # Clients inside Kubernetes connect to flotilla:9192,flotilla-nodes:9192, or to port 9092 for the Kafka protocol.
 # For clients outside, also apply kubernetes-nodeports.yaml.
@@ -58,6 +59,7 @@ spec:
       labels: {app: flotilla}
       annotations:
         prometheus.io/scrape: "true"
+        prometheus.io/scheme: https
         prometheus.io/port: "9392"
     spec:
       terminationGracePeriodSeconds: 60
@@ -88,8 +90,6 @@ spec:
           env:
             - {name: FLOTILLA_NODE_ID, value: ordinal}
             - {name: FLOTILLA_ADVERTISE_HOST, value: fqdn}
-            - name: FLOTILLA_PEERS
-              value: 1@flotilla-0.flotilla-nodes:9292,2@flotilla-1.flotilla-nodes:9292,3@flotilla-2.flotilla-nodes:9292
             - name: HOST_IP
               valueFrom: {fieldRef: {fieldPath: status.hostIP}}
             - name: POD_INDEX # 0, 1 or 2; Kubernetes sets this label since version 1.28
@@ -108,16 +108,16 @@ spec:
             - {name: clients-outside, containerPort: 19192}
             - {name: kafka-outside, containerPort: 19092}
           startupProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: http, scheme: HTTPS}
             periodSeconds: 2
             failureThreshold: 150
           livenessProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: http, scheme: HTTPS}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 3
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /readyz, port: http, scheme: HTTPS}
             periodSeconds: 2
             timeoutSeconds: 2
           resources:
@@ -129,6 +129,10 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/flotilla}
+            - {name: keys, mountPath: /etc/flotilla, readOnly: true}
+      volumes:
+        - name: keys
+          secret: {secretName: flotilla-node, defaultMode: 0440}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

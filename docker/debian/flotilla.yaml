@@ -1,9 +1,7 @@
-# This node's settings; `flotillad --print-defaults` lists all of them. Unchanged, this file starts a single-node cluster,
-# which cannot be extended later. For three hosts, add these lines before the first start, with each host's own node-id:
+# This node's settings; `flotillad --print-defaults` lists all of them. Unchanged, this file starts a single-node cluster
+# that binds only loopback, admits every user of this machine, and cannot be extended later.
 #
-# node-id: 1
-# peers:
-#   - 1@ten:9292
-#   - 2@eleven:9292
-#   - 3@twelve:9292
+# For a secure cluster, run this before the first start, and install each node's files in this directory:
+#
+#   flotilla init --peers 1@ten:9292,2@eleven:9292,3@twelve:9292 --data-dir /var/lib/flotilla
 data-dir: /var/lib/flotilla

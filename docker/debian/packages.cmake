@@ -19,7 +19,8 @@ set(CPACK_DEBIAN_NODE_PACKAGE_NAME flotilla-node)
 set(CPACK_COMPONENT_NODE_DESCRIPTION "replicated log: the node\n A node of a cluster that replicates topics through Raft.")
 set(CPACK_DEBIAN_NODE_PACKAGE_SECTION net)
 set(CPACK_DEBIAN_NODE_PACKAGE_SUGGESTS flotilla-tool)
-set(CPACK_DEBIAN_NODE_PACKAGE_RECOMMENDS curl) # the rolling restart procedure polls /readyz
+# The rolling restart procedure polls /readyz, and an OAuth issuer is verified with the system's CAs.
+set(CPACK_DEBIAN_NODE_PACKAGE_RECOMMENDS "curl, ca-certificates")
 set(debian ${CMAKE_SOURCE_DIR}/docker/debian)
 set(CPACK_DEBIAN_NODE_PACKAGE_CONTROL_EXTRA "${debian}/postinst;${debian}/prerm;${debian}/postrm")
 set(CPACK_DEBIAN_NODE_PACKAGE_CONTROL_STRICT_PERMISSION ON)
@@ -27,6 +28,7 @@ set(CPACK_DEBIAN_NODE_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 set(CPACK_DEBIAN_TOOL_PACKAGE_NAME flotilla-tool)
 set(CPACK_COMPONENT_TOOL_DESCRIPTION "replicated log: the command-line tool\n Topics, producing, consuming, diagnosis.")
 set(CPACK_DEBIAN_TOOL_PACKAGE_SECTION net)
+set(CPACK_DEBIAN_TOOL_PACKAGE_RECOMMENDS ca-certificates)
 
 set(CPACK_DEBIAN_LIBRARY_PACKAGE_NAME libflotilla${PROJECT_VERSION_MAJOR})
 set(CPACK_COMPONENT_LIBRARY_DESCRIPTION "replicated log: client library\n Producers, consumers and administration in C.")
@@ -38,5 +40,5 @@ set(CPACK_COMPONENT_DEVELOPMENT_DESCRIPTION
     "replicated log: client library, headers\n Header, static library, pkg-config and CMake files of libflotilla.")
 set(CPACK_DEBIAN_DEVELOPMENT_PACKAGE_SECTION libdevel)
 set(CPACK_DEBIAN_DEVELOPMENT_PACKAGE_DEPENDS
-    "libflotilla${PROJECT_VERSION_MAJOR} (= ${PROJECT_VERSION}), libuv1-dev, libprotobuf-c-dev, liblz4-dev, libzstd-dev, zlib1g-dev, libsnappy-dev, libisal-dev")
+    "libflotilla${PROJECT_VERSION_MAJOR} (= ${PROJECT_VERSION}), libuv1-dev, libprotobuf-c-dev, liblz4-dev, libzstd-dev, zlib1g-dev, libsnappy-dev, libisal-dev, libssl-dev")
 include(CPack)

@@ -21,6 +21,7 @@ def check_variables(names, where):
     for name in names:
         setting = name.removeprefix("FLOTILLA_").lower().replace("_", "-")
         check(setting in settings, f"{where}: {name} is not a setting")
+        check(setting != "insecure", f"{where}: the node may start without security")
 
 
 def outside_listeners(text):
@@ -32,11 +33,15 @@ def outside_listeners(text):
 
 compose = yaml.safe_load(open(f"{source}/docker/compose.yaml"))
 ids = set()
+init = compose["services"].pop("init")
+operator_volume, keys_volume = init["volumes"]
+check(compose["services"].pop("admin")["volumes"] == [operator_volume], "compose.yaml: admin cannot read the password")
 for name, service in compose["services"].items():
     variables = service["environment"]
     check_variables(variables, f"compose.yaml, {name}")
     ids.add(variables["FLOTILLA_NODE_ID"])
-    check(f'{variables["FLOTILLA_NODE_ID"]}@{name}:9292' in variables["FLOTILLA_PEERS"], f"compose.yaml: {name} is not in its peers")
+    check(f'{variables["FLOTILLA_NODE_ID"]}@{name}:9292' in init["command"][-1], f"compose.yaml: {name} is not in its peers")
+    check(service["volumes"][1:] == [keys_volume + ":ro"], f"compose.yaml: {name} must mount its keys, and not the CA's key")
     for port, address in outside_listeners(variables["FLOTILLA_LISTENERS"]):
         check(f'{address.replace("localhost", "127.0.0.1")}:{port}' in service["ports"],
               f"compose.yaml: {name} advertises {address}, which is not mapped to port {port}")
@@ -51,7 +56,14 @@ pod = stateful["template"]["spec"]
 node = pod["containers"][0]
 variables = {e["name"]: e["value"] for e in node["env"] if "value" in e}
 check_variables(variables, "kubernetes.yaml")
-peers = variables["FLOTILLA_PEERS"].split(",")
+guide = open(f"{source}/docker/README.md").read().split("\n## Kubernetes\n")[1]
+peers = re.search(r"--peers (\S+)", guide)[1].split(",")
+check(f"--san '*.{stateful['serviceName']}." in guide, "README.md: the certificate lacks the pods' advertised names")
+keys = pod["volumes"][0]
+check(f'create secret generic {keys["secret"]["secretName"]} ' in guide and
+      {"name": keys["name"], "mountPath": "/etc/flotilla", "readOnly": True} in node["volumeMounts"], "kubernetes.yaml: the keys")
+check(all(node[probe + "Probe"]["httpGet"]["scheme"] == "HTTPS" for probe in ("startup", "liveness", "readiness")),
+      "kubernetes.yaml: a probe does not use TLS")
 check(peers == [f'{i + 1}@flotilla-{i}.{stateful["serviceName"]}:9292' for i in range(stateful["replicas"])], "kubernetes.yaml: peers")
 check("Service/" + stateful["serviceName"] in documents, "kubernetes.yaml: the headless service")
 check(documents["Service/" + stateful["serviceName"]]["spec"]["publishNotReadyAddresses"], "kubernetes.yaml: unready nodes must find each other")

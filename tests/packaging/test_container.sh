@@ -40,16 +40,32 @@ pin_bridge_address() {
     ip link set "$(podman network inspect --format '{{.NetworkInterface}}' flotilla)" address 02:00:00:00:00:01
 }
 
+# run_service NAME PODMAN_OPTION [ARGUMENT...]: runs a service of the Compose file.
+run_service() {
+    local arguments
+    python3 "$source/tests/packaging/compose_arguments.py" "$source/docker/compose.yaml" "$1" >"$work/arguments"
+    mapfile -d '' arguments <"$work/arguments"
+    quietly podman run --network flotilla "$process_limit" "$2" "${arguments[@]}" "${@:3}"
+}
+
+# The clients on both sides find the administrator's credentials at the same path.
+copy_credentials() {
+    quietly podman cp init:/var/lib/flotilla/flotilla-cluster/admin/. "$work/admin"
+    printf '%s\n' security.protocol=SASL_SSL sasl.mechanism=SCRAM-SHA-256 "ssl.ca.location=$work/admin/ca.crt" sasl.username=admin \
+        "sasl.password=$(cat "$work/admin/password")" >"$work/admin/kcat.conf"
+}
+
 start_containers() {
-    local node arguments
+    local node
+    mkdir "$work/admin"
     quietly podman network create flotilla
-    quietly podman run --detach --network flotilla "$process_limit" "$file_limit" --name client client sleep infinity
+    quietly podman run --detach --network flotilla "$process_limit" "$file_limit" --volume "$work/admin:$work/admin:ro" \
+        --name client client sleep infinity
     pin_bridge_address
-    for node in "${nodes[@]}"; do
-        python3 "$source/tests/packaging/compose_arguments.py" "$source/docker/compose.yaml" "$node" >"$work/arguments"
-        mapfile -t arguments <"$work/arguments"
-        quietly podman run --detach --network flotilla "$process_limit" "${arguments[@]}"
-    done
+    fails_with 'insecure: true' podman run --rm --network flotilla "$process_limit" "$file_limit" flotilla
+    run_service init "$file_limit"
+    copy_credentials
+    for node in "${nodes[@]}"; do run_service "$node" --detach; done
 }
 
 # inside COMMAND... and outside COMMAND... run a client on that side of the network.
@@ -57,8 +73,11 @@ inside() { podman exec --interactive client timeout 60 "$@"; }
 outside() { PATH=$build:$PATH timeout 60 "$@"; }
 
 # tool SIDE ARGUMENT... and kafka_client SIDE ARGUMENT...
-tool() { "$1" flotilla "${@:2}" --bootstrap "${native[$1]}"; }
-kafka_client() { "$1" kcat -E -b "${kafka[$1]}" "${@:2}"; } # -E: continue while a node is down
+tool() {
+    "$1" env FLOTILLA_CA_FILE="$work/admin/ca.crt" FLOTILLA_USER=admin FLOTILLA_PASSWORD_FILE="$work/admin/password" \
+        flotilla "${@:2}" --bootstrap "${native[$1]}"
+}
+kafka_client() { "$1" kcat -F "$work/admin/kcat.conf" -E -b "${kafka[$1]}" "${@:2}"; } # -E: continue while a node is down
 
 is_ready() { podman exec "$1" flotilla-healthcheck ready; }
 
@@ -107,6 +126,8 @@ run_cluster() {
     [ "$(podman exec node-1 stat -c %u /proc/1)" != 0 ] || fail "the node runs as root"
     wait_until "the inside addresses are advertised" advertises_addresses inside
     wait_until "the outside addresses are advertised" advertises_addresses outside
+    run_service admin "$file_limit" topic list
+    ! outside flotilla topic list --bootstrap "${native[outside]}" --timeout 2s 2>/dev/null || fail "an anonymous client was served"
     quietly tool outside topic create orders --partitions 3 --replicas 3
     exchange_records healthy
 

@@ -22,6 +22,7 @@ packages_are_complete() {
     has flotilla-node usr/share/doc/flotilla-node/NOTICE
     depends=$(dpkg-deb -f flotilla-node_*.deb Depends)
     [[ $depends == *libuv* && $depends != *libraft* ]] || fail "flotilla-node must depend on libuv but not on libraft: $depends"
+    [[ $depends == *libssl* && $depends == *libcjose* && $depends == *libcurl* ]] || fail "flotilla-node lacks a dependency: $depends"
 }
 
 unit() { on host systemctl show --value --property "$1" flotilla; }

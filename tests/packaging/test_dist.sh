@@ -55,4 +55,8 @@ quietly inside /tool produce orders --bootstrap "in-dns.test:$port" <<<hello
     fail "the record was not read back"
 quietly inside /tool local destroy --dir /tmp/cluster
 
+# TLS needs no file or module of the host.
+quietly inside /tool local start --secure --dir /tmp/cluster
+quietly inside /tool local destroy --dir /tmp/cluster
+
 quietly inside /tool demo --messages 10000 --rate 5000

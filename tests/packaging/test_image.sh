@@ -46,6 +46,20 @@ kill -TERM $node
 wait $node || fail "the node did not shut down cleanly: $(tail -n 3 "$work/log")"
 node=
 
+# On the image's listen address, the node starts only with the files of `flotilla init`.
+export FLOTILLA_LISTEN_HOST=0.0.0.0 FLOTILLA_HTTP_PORT=$((port + 2))
+start flotilla-2
+wait $node && fail "an open node started on all addresses"
+grep -qF 'insecure: true' "$work/log" || fail "$(cat "$work/log")"
+rm -r "$work/data/node"
+quietly "${unprivileged[@]}" flotilla init --peer-secret --peers 3@127.0.0.2:$((port + 1)) --dir "$work/data/keys"
+export FLOTILLA_CONFIG=$work/data/keys/node/flotilla.yaml
+start flotilla-2
+wait_until "the secure node is ready" flotilla-healthcheck ready
+kill -TERM $node
+wait $node || fail "the secure node did not shut down cleanly: $(tail -n 3 "$work/log")"
+node=
+
 if python3 -c 'import yaml' 2>/dev/null; then
     python3 "$source/tests/packaging/check_manifests.py" "$source" "$programs/sbin/flotillad"
 fi

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# test_three_hosts.sh BUILD_DIR: runs the settings and commands of "Three hosts" in docker/README.md on three hosts, each with its
+# test_three_hosts.sh BUILD_DIR: runs the commands of "Three hosts" in docker/README.md on three hosts, each with its
 # own name, address and systemd, and on a fourth host with only the tool. Then it runs the upgrade procedure of
 # docs/how-to/upgrade.md while a producer writes. Skipped (77) where no host can be booted.
 set -euo pipefail
@@ -9,16 +9,15 @@ self=$(realpath "$0") build=$(realpath "$1") source=$(realpath "$(dirname "$0")/
 nodes=(ten eleven twelve)
 declare -A address=([ten]=10.78.0.10 [eleven]=10.78.0.11 [twelve]=10.78.0.12 [client]=10.78.0.13)
 
-# These functions extract commands and settings from the documents. The test fails if they find none.
+# These functions extract commands from the documents. The test fails if they find none.
 step() {
     awk -v step="**$1." '/^##/ { on = /^## Three hosts$/ } /^\*\*/ { this = index($0, step) == 1 } on && this' \
         "$source/docker/README.md" | grep '^    '
 }
-settings() { awk '/^```/ { on = $0 == "```yaml"; next } on' "$source/docker/README.md"; }
 upgrade() { awk '/^##/ { on = /^## Restart a node$/ } on' "$source/docs/how-to/upgrade.md" | grep '^    '; }
 
 type_on() { on "$1" bash -euo pipefail -c "$(cat)" </dev/null; }
-tool() { on client flotilla "$@" --bootstrap ten:9192,eleven:9192,twelve:9192; }
+tool() { on client env FLOTILLA_CONTEXT=/packages/flotilla-cluster/admin/context.json flotilla "$@"; }
 
 plug_in() {
     local host=$1 other
@@ -33,11 +32,17 @@ plug_in() {
     done
 }
 
+create_keys() {
+    quietly on client dpkg --install flotilla-tool_*.deb
+    step 2 | grep '^ *flotilla init ' | quietly type_on client || fail "step 2 on the client"
+}
+
 set_up_node() {
     local host=$1 id
     step 1 | grep -vE '^ *(\./run deb|scp )' | quietly type_on "$host" || fail "step 1 on $host"
-    id=$(settings | sed -nE "s/^ *- ([0-9]+)@$host:.*/\1/p")
-    settings | sed "s/^node-id: 1/node-id: $id/" >"$host/root/etc/flotilla/flotilla.yaml"
+    id=$(step 2 | sed -nE "s/.*[ ,]([0-9]+)@$host:.*/\1/p")
+    cp -r "client/root/packages/flotilla-cluster/node-$id" "$host/root/packages/node"
+    step 2 | grep -vE '^ *(flotilla init|scp) ' | quietly type_on "$host" || fail "step 2 on $host"
     step 3 | quietly type_on "$host" || fail "step 3 on $host"
 }
 
@@ -46,7 +51,6 @@ all_is_up() {
 }
 
 verify_cluster() {
-    quietly on client dpkg --install flotilla-tool_*.deb
     wait_until "all nodes are up" all_is_up # the last node has only just started
     step 4 | type_on client | tee seen || fail "step 4"
     grep -q hello seen || fail "the record was not read back"
@@ -94,6 +98,7 @@ for host in "${!address[@]}"; do
     host_boot "$host" || skip "systemd does not boot here"
 done
 trap '[ $? -eq 0 ] || for host in "${nodes[@]}"; do on "$host" journalctl --unit flotilla --lines 20; done' EXIT
+create_keys
 for host in "${nodes[@]}"; do set_up_node "$host"; done
 verify_cluster
 upgrade_under_load
