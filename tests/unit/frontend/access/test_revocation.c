@@ -2,6 +2,7 @@
  *
  * Lesson: brokers that check a right only when a consumer subscribes keep delivering after it is revoked. */
 #include "node/app/node_internal.h"
+#include "node/service/metadata_view.h"
 #include "proto/error.h"
 #include "proto/kafka/errors.h"
 #include "proto/util/units.h"
@@ -181,6 +182,43 @@ static void test_waiting_fetches_end_when_the_right_is_revoked(void **state)
     const struct kafka_fetch_response_partition *p = response.responses.items[0].partitions.items;
     assert_int_equal(p->error_code, KAFKA_ERR_TOPIC_AUTHORIZATION_FAILED);
     assert_int_equal(p->high_watermark, -1);
+}
+
+/* ---- delayed requests ---- */
+
+static uint64_t orders_raft_group(void)
+{
+    const struct metadata *metadata = view_metadata(&node.cluster.nodes[0]->service);
+    return metadata_topic(metadata, "orders")->partitions[0].raft_group_id;
+}
+
+static void keep_waiting(struct waiter *blocker)
+{
+    wait_queue_add(&node.cluster.nodes[0]->service.waits, blocker, orders_raft_group());
+}
+
+static void test_delayed_produce_is_checked_again_when_it_resumes(void **state)
+{
+    struct waiter blocker;
+    struct bytes batch;
+    struct kafka_produce_response response;
+    (void)state;
+    access_node_add_rule(&node, alice_may(ACL_WRITE, ACL_TOPIC, "orders"));
+    waiter_init(&node.cluster.nodes[0]->service.waits, &blocker, true, keep_waiting);
+    keep_waiting(&blocker);
+    bytes_init(&batch);
+    make_batch(&batch, "r", 1, 0);
+    int32_t correlation = kafka_client_send_batch(&kafka, 9, "orders", &batch, -1);
+    bytes_close(&batch);
+    settle();
+    assert_int_equal(kafka.input.size, 0);
+
+    revoke_rule(alice_may(ACL_WRITE, ACL_TOPIC, "orders"));
+    wait_queue_remove(&blocker);
+    kafka_client_wait(&kafka, correlation, KAFKA_API_PRODUCE, 9, &response);
+    assert_int_equal(kafka_response_first_error(KAFKA_API_PRODUCE, &response),
+                     KAFKA_ERR_TOPIC_AUTHORIZATION_FAILED);
+    assert_int_equal(read_back(&node.admin, orders, 0, 0, "r"), 0);
 }
 
 /* ---- native groups ---- */
@@ -365,6 +403,7 @@ int main(void)
         TEST(test_subscription_continues_after_an_unrelated_change),
         TEST(test_streams_deliver_no_record_before_they_are_notified),
         TEST(test_waiting_fetches_end_when_the_right_is_revoked),
+        TEST(test_delayed_produce_is_checked_again_when_it_resumes),
         TEST(test_member_is_removed_when_it_loses_the_group),
         TEST(test_pattern_follows_the_topics_that_the_member_may_describe),
         TEST(test_members_with_one_pattern_and_different_rights_get_different_topics),
