@@ -64,6 +64,15 @@ static void revoke_rule(struct acl rule)
     access_node_delete_rules(&node, &rule);
 }
 
+static void restart_node(void)
+{
+    client_close(&node.admin);
+    local_nodes_stop_node(&node.cluster, 0, true);
+    local_nodes_start_node(&node.cluster, 0);
+    local_nodes_connect(&node.cluster, 0, &node.admin);
+    settle();
+}
+
 static void append_record(void)
 {
     assert_int_equal(produce(&node.admin, orders, 0, "r", 1, -1, NULL), 0);
@@ -182,6 +191,28 @@ static void test_waiting_fetches_end_when_the_right_is_revoked(void **state)
     const struct kafka_fetch_response_partition *p = response.responses.items[0].partitions.items;
     assert_int_equal(p->error_code, KAFKA_ERR_TOPIC_AUTHORIZATION_FAILED);
     assert_int_equal(p->high_watermark, -1);
+}
+
+static void test_fetch_drops_a_read_that_completes_after_the_revocation(void **state)
+{
+    size_t size;
+    (void)state;
+    access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, "orders"));
+    append_record();
+    client_close(&alice);
+    restart_node(); /* This empties the tail cache. */
+    access_node_connect(&node, &alice, "alice");
+    sim_disk_read_latency(node.cluster.hosts[0], 3 * NS_PER_S);
+    uint64_t fetch = send_native(&alice, FRAME_FETCH, &flotilla__fetch_request__descriptor,
+                                 "topic_id=$ORDERS max_bytes=1000");
+    settle();
+    revoke_rule(alice_may(ACL_READ, ACL_TOPIC, "orders"));
+    assert_true(queue_empty(&alice.received));
+    const Flotilla__FetchResponse *m =
+        take(client_wait(&alice, fetch), &flotilla__fetch_response__descriptor, &size);
+    assert_int_equal(m->status->error, ERR_TOPIC_DENIED);
+    assert_int_equal(size, 0);
+    sim_disk_read_latency(node.cluster.hosts[0], 0);
 }
 
 /* ---- delayed requests ---- */
@@ -318,11 +349,7 @@ static void test_new_coordinator_limits_a_member_that_has_not_reconnected(void *
     allow_consuming();
     join(&alice, "group=g member_id=a instance_id=static pattern=* session_timeout_ms=600000");
     expect_assignment(&alice, orders);
-    client_close(&node.admin);
-    local_nodes_stop_node(&node.cluster, 0, true);
-    local_nodes_start_node(&node.cluster, 0);
-    local_nodes_connect(&node.cluster, 0, &node.admin);
-    settle();
+    restart_node();
     const Flotilla__DescribeGroupResponse *m = describe(&node.admin);
     assert_int_equal(m->n_members, 1);
     expect_only_topic(m->members[0]->target, m->members[0]->n_target, orders);
@@ -403,6 +430,7 @@ int main(void)
         TEST(test_subscription_continues_after_an_unrelated_change),
         TEST(test_streams_deliver_no_record_before_they_are_notified),
         TEST(test_waiting_fetches_end_when_the_right_is_revoked),
+        TEST(test_fetch_drops_a_read_that_completes_after_the_revocation),
         TEST(test_delayed_produce_is_checked_again_when_it_resumes),
         TEST(test_member_is_removed_when_it_loses_the_group),
         TEST(test_pattern_follows_the_topics_that_the_member_may_describe),
