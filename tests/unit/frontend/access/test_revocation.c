@@ -199,12 +199,11 @@ static void test_fetch_drops_a_read_that_completes_after_the_revocation(void **s
     (void)state;
     access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, "orders"));
     append_record();
-    client_close(&alice);
-    restart_node(); /* This empties the tail cache. */
-    access_node_connect(&node, &alice, "alice");
+    /* This evicts the first record from the tail cache. */
+    assert_int_equal(produce(&node.admin, orders, 0, "r", 10000, -1, NULL), 0);
     sim_disk_read_latency(node.cluster.hosts[0], 3 * NS_PER_S);
     uint64_t fetch = send_native(&alice, FRAME_FETCH, &flotilla__fetch_request__descriptor,
-                                 "topic_id=$ORDERS max_bytes=1000");
+                                 "topic_id=$ORDERS max_bytes=1");
     settle();
     revoke_rule(alice_may(ACL_READ, ACL_TOPIC, "orders"));
     assert_true(queue_empty(&alice.received));
@@ -396,6 +395,7 @@ static void test_known_view_changes_with_the_rules(void **state)
 static void adjust(struct node_config *config)
 {
     config->group_initial_delay_ms = 10000;
+    config->cache_bytes = 64 * 1024;
 }
 
 static int set_up(void **state)
