@@ -37,12 +37,17 @@ static void reload_https(void *data)
         http_reload(n->http[i]);
 }
 
+/* Each HTTP listener counts its own connections on its own thread, so they split the limit evenly. */
+static unsigned http_connections_max(const struct node *n)
+{
+    unsigned count = listener_list_count(&n->listeners, LISTENER_HTTP);
+    return count > 0 ? n->files.http_connections / count : 0;
+}
+
 static int listen_http(struct node *n, const struct listener_config *l, uint16_t *port)
 {
     if (n->config.http_off)
         return 0;
-    n->endpoints.metrics = &n->metrics;
-    /* Each HTTP listener counts its own connections on its own thread, so they split the limit evenly. */
     const struct http_options options = {
         .env = n->env,
         .host = l->bind.host,
@@ -50,10 +55,10 @@ static int listen_http(struct node *n, const struct listener_config *l, uint16_t
         .handler = endpoints_handle,
         .data = &n->endpoints,
         .logger = n->logger,
-        .listener_name = l->advertised.name,
+        .listener = &l->advertised,
         .security = l->advertised.security,
         .keyring = n->keyring,
-        .connections_max = n->files.http_connections / listener_list_count(&n->listeners, LISTENER_HTTP)};
+        .connections_max = http_connections_max(n)};
     int rv = http_start(&options, &n->http[n->http_count]);
     if (rv == 0)
         *port = http_port(n->http[n->http_count++]);
@@ -63,6 +68,9 @@ static int listen_http(struct node *n, const struct listener_config *l, uint16_t
 int listeners_open(struct node *n, char *message, size_t message_size)
 {
     config_listeners(&n->config, &n->listeners);
+    n->endpoints.metrics = &n->metrics;
+    n->endpoints.access_control = n->config.security.access_control;
+    http_logins_init(&n->endpoints.logins, http_connections_max(n) / 2);
     keyring_on_listener_change(n->keyring, reload_https, n);
     for (unsigned i = 0; i < n->listeners.count; i++) {
         struct listener_config *l = &n->listeners.items[i];

@@ -31,6 +31,7 @@ class TlsNode:
         pairs = [(p, s) for s in ("plaintext", "tls", "mtls") for p in ("native", "kafka", "http")]
         *ports, self.peer_port = free_ports(len(pairs) + 1)
         self.ports = dict(zip(pairs, ports))
+        self.access_options = ["--access-control", "off"]  # may be replaced before the node starts
         self.issue("ca", issuer=None, days=3650)
         self.issue("node")
 
@@ -40,13 +41,14 @@ class TlsNode:
     def address(self, protocol, security):
         return f"{HOST}:{self.ports[protocol, security]}"
 
-    def issue(self, name, issuer="ca", days=90, usage="serverAuth", key=("ec", "-pkeyopt", "ec_paramgen_curve:P-256")):
+    def issue(self, name, issuer="ca", days=90, usage="serverAuth", key=("ec", "-pkeyopt", "ec_paramgen_curve:P-256"),
+              subject=None):
         """Writes NAME.pem and NAME.key. Without an issuer, the certificate is a CA."""
         extensions = ["basicConstraints=critical,CA:TRUE", "keyUsage=critical,keyCertSign"] if issuer is None else [
             "basicConstraints=CA:FALSE", f"extendedKeyUsage={usage}", f"subjectAltName=DNS:localhost,IP:{HOST}"]
         signer = [] if issuer is None else ["-CA", f"{issuer}.pem", "-CAkey", f"{issuer}.key"]
         subprocess.run(["openssl", "req", "-x509", "-config", os.devnull, "-newkey", *key, "-nodes", "-days", str(days),
-                        "-subj", f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.pem", *signer,
+                        "-subj", subject or f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.pem", *signer,
                         *(part for e in extensions for part in ("-addext", e))],
                        cwd=self.directory, check=True, capture_output=True)
 
@@ -82,7 +84,7 @@ class TlsNode:
         with open(self.path("log"), "w") as log:
             self.process = subprocess.Popen(
                 [f"{self.build}/flotillad", "--data-dir", self.path("data"), "--peer-port", str(self.peer_port),
-                 "--listeners", listeners, "--access-control", "off", "--tls-cert-file", self.path("node.pem"),
+                 "--listeners", listeners, *self.access_options, "--tls-cert-file", self.path("node.pem"),
                  "--tls-key-file", self.path("node.key"), "--tls-client-ca-file", self.path("ca.pem")], stderr=log)
         try:
             self.wait_until(lambda: self.get("/readyz"), "the node is ready")

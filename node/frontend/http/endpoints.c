@@ -18,7 +18,7 @@ static bool serve_livez(struct endpoints *e, struct http_response *response)
     return true;
 }
 
-/* Serves /readyz. The first line of the body is the result, and each further line describes one problem. */
+/* Serves /readyz. The first line of the body is the result, and each further line describes one problem. The problems name nodes and topics, so they are omitted if clients must log in. */
 static bool serve_readyz(struct endpoints *e, struct http_response *response)
 {
     struct problem_list list = {.count = 0};
@@ -30,10 +30,14 @@ static bool serve_readyz(struct endpoints *e, struct http_response *response)
         view_problems(e->service, &list);
     if (list.count > 0 && list.items[0].severity == SEVERITY_NOT_READY)
         reason = list.items[next++].message;
-    if (reason != NULL) {
+    if (reason != NULL)
         response->status = 503;
-        add_text(response, "not ready: ");
+    if (e->access_control == ACCESS_ENFORCE) {
+        add_text(response, reason != NULL ? "not ready\n" : "ready\n");
+        return true;
     }
+    if (reason != NULL)
+        add_text(response, "not ready: ");
     add_text(response, reason != NULL ? reason : "ready");
     for (; next < list.count; next++) {
         add_text(response, "\n");
@@ -64,18 +68,47 @@ static bool serve_metrics(struct endpoints *e, struct http_response *response)
     return true;
 }
 
-static const struct {
-    const char *path;
-    bool (*handler)(struct endpoints *e, struct http_response *response);
-} paths[] = {{"/livez", serve_livez}, {"/readyz", serve_readyz}, {"/metrics", serve_metrics}};
-
-bool endpoints_handle(void *data, const struct http_request *request, struct http_response *response)
+static bool serve_not_found(struct endpoints *e, struct http_response *response)
 {
-    for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++) {
-        if (strcmp(paths[i].path, request->path) == 0)
-            return paths[i].handler(data, response);
-    }
+    (void)e;
     response->status = 404;
     add_text(response, "not found; this port serves /livez, /readyz and /metrics\n");
     return true;
+}
+
+struct http_route {
+    const char *path; /* NULL matches every path. */
+    bool (*handler)(struct endpoints *e, struct http_response *response);
+    bool is_public;
+};
+
+static const struct http_route routes[] = {{"/livez", serve_livez, true},
+                                      {"/readyz", serve_readyz, true},
+                                      {"/metrics", serve_metrics, false},
+                                      {NULL, serve_not_found, false}};
+
+static enum http_verdict admit(struct endpoints *e, const struct http_request *request,
+                               struct http_response *response)
+{
+    if (e->access_control == ACCESS_OFF)
+        return HTTP_ADMITTED;
+    if (e->service != NULL)
+        return http_login_check(&e->logins, e->service, request, response);
+    response->status = 503;
+    add_text(response, "the node cannot check credentials yet\n");
+    return HTTP_REJECTED;
+}
+
+bool endpoints_handle(void *data, const struct http_request *request, struct http_response *response)
+{
+    const struct http_route *route = routes;
+    while (route->path != NULL && strcmp(route->path, request->path) != 0)
+        route++;
+    if (!route->is_public && !response->is_admitted) {
+        enum http_verdict verdict = admit(data, request, response);
+        if (verdict != HTTP_ADMITTED)
+            return verdict == HTTP_REJECTED;
+        response->is_admitted = true;
+    }
+    return route->handler(data, response);
 }

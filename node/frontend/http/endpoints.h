@@ -1,14 +1,15 @@
-/* The HTTP endpoints /livez, /readyz and /metrics. They run on the node's event loop. */
+/* The HTTP endpoints /livez, /readyz and /metrics. They run on the node's event loop. With access control, every path except the two health checks requires a login. */
 #ifndef FRONTEND_HTTP_ENDPOINTS_H
 #define FRONTEND_HTTP_ENDPOINTS_H
 
 #include "node/base/metrics.h"
-#include "node/frontend/http/http.h"
-#include "node/service/service.h"
+#include "node/frontend/http/http_login.h"
 
 struct endpoints {
-    const struct service *service; /* NULL while the metadata log is not open. */
+    struct service *service; /* NULL while the metadata log is not open. */
     struct metrics *metrics;
+    enum access_control access_control;
+    struct http_logins logins;
     bool stopping;
 };
 

@@ -21,7 +21,8 @@ enum {
     CONNECTION_TIMEOUT_S = 30,
     NOTICES_MAX = 64,            /* Further notices are dropped until the event loop has logged these. */
     TLS_HANDSHAKE_RECORD = 0x16, /* The first byte that a TLS client sends. */
-    CONNECTION_MEMORY = 16 * 1024,
+    CONNECTION_MEMORY = 16 * 1024, /* Also limits the headers of a request. */
+    BODY_MAX_BYTES = 4096, /* No endpoint accepts a body. A small one is discarded. */
     /* Limit on the total size of the responses that are being built or sent, possibly to slow readers. */
     RESPONSES_MAX_BYTES = 64 * 1024 * 1024,
 };
@@ -53,6 +54,7 @@ struct http_client {
     bool busy; /* True from the end of a request until its response has been sent. */
     bool evicted;
     char peer[HTTP_PEER_SIZE];
+    bool is_loopback;
     bool began_handshake;     /* The client's first byte was that of a TLS handshake. */
     struct https_session tls; /* Zeroed without TLS. */
 };
@@ -72,6 +74,8 @@ struct http_call {
     struct http *http;
     struct MHD_Connection *connection;
     bool responded;
+    bool waits; /* Between http_wait and http_resume. */
+    size_t body_bytes;
     struct http_response response;
     size_t held_bytes;
     struct http_request request;
@@ -130,7 +134,8 @@ static void on_post(struct env_post *post)
     struct http *h = call->http;
     call->response.max_body_bytes = set_held_bytes(call, call->response.body.capacity);
     if (!h->options.handler(h->options.data, &call->request, &call->response)) {
-        env_post(h->options.env, post, on_post);
+        if (!call->waits)
+            env_post(h->options.env, post, on_post);
         return;
     }
     (void)set_held_bytes(call, call->response.body.capacity);
@@ -138,6 +143,18 @@ static void on_post(struct env_post *post)
     MHD_resume_connection(call->connection);
     if (end_post(h))
         finish_stop(h);
+}
+
+void http_wait(struct http_response *response)
+{
+    container_of(response, struct http_call, response)->waits = true;
+}
+
+void http_resume(struct http_response *response)
+{
+    struct http_call *call = container_of(response, struct http_call, response);
+    call->waits = false;
+    env_post(call->http->options.env, &call->post, on_post);
 }
 
 static void log_notice(struct http *h, const struct http_notice *notice)
@@ -149,12 +166,12 @@ static void log_notice(struct http *h, const struct http_notice *notice)
         return;
     if (uses_tls(h))
         LOG(o->logger, LOG_WARN, "a TLS connection failed",
-            "peer=%s listener=%s port=%u reason=%s suppressed=%lld", notice->peer, o->listener_name, h->port,
+            "peer=%s listener=%s port=%u reason=%s suppressed=%lld", notice->peer, o->listener->name, h->port,
             logger_quote(quoted, sizeof(quoted), notice->reason), suppressed);
     else
         LOG(o->logger, LOG_WARN,
             "a client sent TLS to a plain text port; disable TLS in the client or use a TLS listener",
-            "peer=%s listener=%s port=%u suppressed=%lld", notice->peer, o->listener_name, h->port,
+            "peer=%s listener=%s port=%u suppressed=%lld", notice->peer, o->listener->name, h->port,
             suppressed);
 }
 
@@ -181,7 +198,7 @@ void http_reload(struct http *h)
     struct https_credentials *created = https_credentials_create(&options, &reason);
     if (created == NULL) {
         LOG(h->options.logger, LOG_ERROR, "GnuTLS can't use the TLS files for HTTPS", "listener=%s reason=%s",
-            h->options.listener_name, logger_quote(quoted, sizeof(quoted), reason));
+            h->options.listener->name, logger_quote(quoted, sizeof(quoted), reason));
         return;
     }
     pthread_mutex_lock(&h->lock);
@@ -244,7 +261,7 @@ static void post_notice(struct http *h, const struct http_client *client, const 
     env_post(h->options.env, &notice->post, on_notice);
 }
 
-static void format_peer(struct MHD_Connection *connection, char peer[HTTP_PEER_SIZE])
+static void describe_peer(struct MHD_Connection *connection, struct http_client *client)
 {
     const struct sockaddr *address =
         MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr;
@@ -252,7 +269,8 @@ static void format_peer(struct MHD_Connection *connection, char peer[HTTP_PEER_S
     char host[INET6_ADDRSTRLEN] = "?", port[8] = "0";
     (void)getnameinfo(address, is_ipv6 ? sizeof(struct sockaddr_in6) : sizeof(struct sockaddr_in), host,
                       sizeof(host), port, sizeof(port), NI_NUMERICHOST | NI_NUMERICSERV);
-    snprintf(peer, HTTP_PEER_SIZE, is_ipv6 ? "[%s]:%s" : "%s:%s", host, port);
+    snprintf(client->peer, HTTP_PEER_SIZE, is_ipv6 ? "[%s]:%s" : "%s:%s", host, port);
+    client->is_loopback = host_is_loopback(host);
 }
 
 /* Closes the connection if the client and the port disagree about TLS. libmicrohttpd never shows us the bytes
@@ -274,7 +292,7 @@ static struct http_client *client_create(struct http *h, struct MHD_Connection *
 {
     struct http_client *client = memory_zalloc(sizeof(*client));
     client->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
-    format_peer(connection, client->peer);
+    describe_peer(connection, client);
     if (uses_tls(h)) {
         pthread_mutex_lock(&h->lock);
         struct https_credentials *credentials = https_credentials_ref(h->credentials);
@@ -339,6 +357,8 @@ static enum MHD_Result queue_response(struct MHD_Connection *connection, struct 
         return MHD_NO;
     bytes_init(&response->body);
     MHD_add_response_header(reply, MHD_HTTP_HEADER_CONTENT_TYPE, response->content_type);
+    if (response->challenge != NULL)
+        MHD_add_response_header(reply, MHD_HTTP_HEADER_WWW_AUTHENTICATE, response->challenge);
     enum MHD_Result rv = MHD_queue_response(connection, response->status, reply);
     MHD_destroy_response(reply);
     return rv;
@@ -373,7 +393,18 @@ static struct http_call *call_create(struct http *h, struct MHD_Connection *conn
     bytes_init(&call->response.body);
     snprintf(call->request.path, sizeof(call->request.path), "%s", path);
     memcpy(call->request.peer, client_of(connection)->peer, HTTP_PEER_SIZE);
+    call->request.listener = h->options.listener;
+    call->request.is_loopback = client_of(connection)->is_loopback;
+    /* libmicrohttpd keeps the headers in place until the request has completed. */
+    call->request.authorization =
+        MHD_lookup_connection_value(connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_AUTHORIZATION);
     return call;
+}
+
+static bool announces_large_body(struct MHD_Connection *connection)
+{
+    const char *length = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_CONTENT_LENGTH);
+    return length != NULL && strtoull(length, NULL, 10) > BODY_MAX_BYTES;
 }
 
 /* Handles a request. libmicrohttpd calls this after the headers, again after the (usually empty) body, and
@@ -390,11 +421,15 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
         *state = call = call_create(h, connection, path);
         bool is_accepted = !uses_tls(h) || https_session_describe(&client_of(connection)->tls,
                                                                   h->client_name_type, &call->request);
+        if (is_accepted && announces_large_body(connection))
+            return queue_text(connection, MHD_HTTP_CONTENT_TOO_LARGE, "no path here accepts a body\n");
         return is_accepted ? MHD_YES : MHD_NO;
     }
     if (*upload_size > 0) {
-        *upload_size = 0; /* No endpoint accepts a body, so it is discarded. */
-        return MHD_YES;
+        call->body_bytes += *upload_size;
+        *upload_size = 0;
+        /* A chunked body announces no size, and no response can be sent in the middle of it. */
+        return call->body_bytes <= BODY_MAX_BYTES ? MHD_YES : MHD_NO;
     }
     if (call->responded)
         return queue_response(connection, &call->response);

@@ -18,6 +18,9 @@ enum { HTTP_PATH_SIZE = 256, HTTP_PEER_SIZE = 64 };
 struct http_request {
     char path[HTTP_PATH_SIZE];
     char peer[HTTP_PEER_SIZE]; /* The client's address, in the form of env_stream_peer. */
+    const struct endpoint *listener;
+    const char *authorization; /* The value of that header, or NULL. */
+    bool is_loopback;
     bool is_encrypted;
     /* When the client's verified certificate expires, in milliseconds since the epoch; 0 if there is none. */
     int64_t certificate_expiry_ms;
@@ -29,9 +32,11 @@ struct http_request {
 struct http_response {
     unsigned status;          /* HTTP status code; 200 by default. */
     const char *content_type; /* Must point to a static string. */
+    const char *challenge; /* The WWW-Authenticate header as a static string, or NULL. */
     struct bytes body;
     size_t max_body_bytes; /* Memory that is available for the body. */
     void *state;           /* Handler state for a response that takes several calls. */
+    bool is_admitted; /* Handler state as well: true once the client may make the request. */
 };
 
 struct http_options {
@@ -39,13 +44,13 @@ struct http_options {
     const char *host;
     uint16_t port; /* 0 selects any free port. */
     /* Builds the response on the event loop. Returns true if the response is complete. Otherwise it is called
-     * again, either immediately or in a later loop iteration. */
+     * again: immediately, in a later loop iteration, or after http_resume. */
     bool (*handler)(void *data, const struct http_request *request, struct http_response *response);
     void *data;
     /* Limit on connections, at least 2. When it is reached, an older connection is closed. */
     unsigned connections_max;
     struct logger *logger;
-    const char *listener_name; /* For log lines. */
+    const struct endpoint *listener; /* Must outlive the `struct http`. */
     enum listener_security security;
     const struct keyring *keyring; /* Required unless `security` is LISTENER_PLAINTEXT. */
 };
@@ -54,6 +59,10 @@ struct http_options {
  * ERR_UNREACHABLE (the host is not an address of this machine) or ERR_TLS (the log has the reason). */
 int http_start(const struct http_options *options, struct http **http);
 uint16_t http_port(const struct http *h);
+/* A handler that returns false after http_wait is not called again until http_resume, which must follow in a
+ * limited time. */
+void http_wait(struct http_response *response);
+void http_resume(struct http_response *response);
 /* Makes new connections use the keyring's current files. Has no effect on a listener without TLS. */
 void http_reload(struct http *h);
 /* Completes the pending requests, stops the thread, frees `h` and calls `stopped`, possibly before it

@@ -167,6 +167,35 @@ static void test_invalid_requests_do_not_reach_the_handler(void **state)
     stop(&f);
 }
 
+/* Lesson: an HTTP API read request bodies of any size. */
+static void test_large_body_or_header_is_rejected(void **state)
+{
+    (void)state;
+    static char text[40000];
+    struct fixture f;
+    struct client c;
+    start(&f);
+    exchange(&c, &f, "GET /metrics HTTP/1.1\r\nContent-Length: 1000000000\r\n" CLOSE);
+    assert_non_null(strstr(c.input, "HTTP/1.1 413"));
+    snprintf(text, sizeof(text), "GET / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n" CLOSE "2000\r\n%08192d\r\n0\r\n\r\n", 0);
+    exchange(&c, &f, text);
+    snprintf(text, sizeof(text), "GET / HTTP/1.1\r\nAuthorization: %032768d\r\n" CLOSE, 0);
+    exchange(&c, &f, text);
+    assert_int_equal(f.requests, 0);
+    stop(&f);
+}
+
+static void test_readyz_gives_no_reason_when_access_control_is_enforced(void **state)
+{
+    (void)state;
+    struct endpoints e = {.access_control = ACCESS_ENFORCE};
+    struct http_response response = {0};
+    assert_true(endpoints_handle(&e, &(struct http_request){.path = "/readyz"}, &response));
+    assert_int_equal(response.status, 503);
+    assert_int_equal(response.body.size, strlen("not ready\n"));
+    bytes_close(&response.body);
+}
+
 static struct sockaddr_in address_of(const struct fixture *f)
 {
     return (struct sockaddr_in){.sin_family = AF_INET,
@@ -342,6 +371,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_get_and_head_return_the_handler_response),
         cmocka_unit_test(test_invalid_requests_do_not_reach_the_handler),
+        cmocka_unit_test(test_large_body_or_header_is_rejected),
+        cmocka_unit_test(test_readyz_gives_no_reason_when_access_control_is_enforced),
         cmocka_unit_test(test_health_check_passes_despite_idle_connections),
         cmocka_unit_test(test_health_check_passes_despite_unread_responses),
         cmocka_unit_test(test_response_built_in_steps_is_complete),

@@ -1,0 +1,187 @@
+/* Turns the credentials of an HTTP request into a login; see http_login.h. */
+#include "node/frontend/http/http_login.h"
+#include "node/base/memory.h"
+#include "node/service/access/authorize.h"
+#include "node/service/access/login.h"
+#include "proto/security/base64.h"
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+
+struct http_login {
+    struct queue node; /* Link in http_logins.waiting. */
+    struct session session;
+    struct login login;
+    struct http_response *response;
+    int status; /* The result of the check. */
+};
+
+void http_logins_init(struct http_logins *logins, unsigned limit)
+{
+    logins->limit = limit;
+    queue_init(&logins->waiting);
+}
+
+/* ---- the Authorization header ---- */
+
+/* Returns the credentials in `header` if it has the scheme, which is not case-sensitive. Otherwise NULL. */
+static const char *credentials_of(const char *header, const char *scheme)
+{
+    size_t size = strlen(scheme);
+    if (strncasecmp(header, scheme, size) != 0 || header[size] != ' ')
+        return NULL;
+    return header + size + strspn(header + size, " ");
+}
+
+/* Translates base64(USER:PASSWORD) (RFC 7617). Malformed input yields a message that PLAIN rejects. */
+static void translate_basic(const char *credentials, struct bytes *message)
+{
+    size_t text_size = strlen(credentials);
+    unsigned char *out = bytes_extend(message, 1 + text_size);
+    ssize_t size = base64_decode(credentials, text_size, out + 1, text_size);
+    unsigned char *colon = size > 0 ? memchr(out + 1, ':', (size_t)size) : NULL;
+    out[0] = '\0';
+    if (colon != NULL)
+        *colon = '\0';
+    message->size = colon != NULL ? 1 + (size_t)size : 0;
+}
+
+static void translate_bearer(const char *token, struct bytes *message)
+{
+    static const char prefix[] = "n,,\1auth=Bearer ";
+    bytes_append(message, prefix, strlen(prefix));
+    bytes_append(message, token, strlen(token));
+    bytes_append(message, "\1\1", 2);
+}
+
+/* Builds the SASL message for the header. Returns the name of its mechanism, or "" for an unknown scheme. */
+static const char *translate(const char *header, struct bytes *message)
+{
+    const char *basic = credentials_of(header, "Basic"), *bearer = credentials_of(header, "Bearer");
+    if (basic != NULL) {
+        translate_basic(basic, message);
+        return sasl_mechanism_name(SASL_PLAIN);
+    }
+    if (bearer != NULL) {
+        translate_bearer(bearer, message);
+        return sasl_mechanism_name(SASL_OAUTHBEARER);
+    }
+    return "";
+}
+
+/* ---- the login ---- */
+
+static void complete(struct http_login *h, int status)
+{
+    if (queue_empty(&h->node))
+        return; /* The session has ended after its check. login_admit reports that. */
+    queue_remove(&h->node);
+    h->status = status;
+    http_resume(h->response);
+}
+
+static void on_step_done(struct login *login, const struct login_result *result)
+{
+    /* The only challenge of these mechanisms is the rejection of a token. */
+    bool is_challenge = result->status == 0 && !result->is_done;
+    complete(container_of(login, struct http_login, login),
+             is_challenge ? ERR_AUTHENTICATION_FAILED : result->status);
+}
+
+static void on_ended(struct login *login, const char *reason)
+{
+    (void)reason;
+    complete(container_of(login, struct http_login, login), ERR_AUTHENTICATION_FAILED);
+}
+
+static bool may_wait(const struct http_logins *logins, const struct session *session)
+{
+    char host[SESSION_PEER_SIZE], other[SESSION_PEER_SIZE];
+    unsigned all = 0, from_host = 0;
+    session_peer_host(session, host);
+    QUEUE_FOREACH (node, &logins->waiting) {
+        session_peer_host(&QUEUE_ENTRY(node, struct http_login, node)->session, other);
+        all++;
+        from_host += strcmp(host, other) == 0;
+    }
+    return all < logins->limit && 2 * from_host < logins->limit;
+}
+
+/* Starts the check of the Authorization header. Returns 0 or an error. */
+static int start_check(struct http_logins *logins, struct http_login *h, const char *header)
+{
+    if (!may_wait(logins, &h->session))
+        return ERR_OVERLOADED;
+    struct bytes message;
+    bytes_init(&message);
+    const char *mechanism = translate(header, &message);
+    int rv = login_begin(&h->login, (struct sasl_text){mechanism, strlen(mechanism)});
+    if (rv == 0) {
+        queue_push(&logins->waiting, &h->node);
+        login_step(&h->login, (struct sasl_text){(const char *)message.data, message.size});
+    }
+    if (message.data != NULL)
+        explicit_bzero(message.data, message.capacity);
+    bytes_close(&message);
+    return rv;
+}
+
+static struct http_login *start_login(struct http_logins *logins, struct service *s,
+                                      const struct http_request *request, struct http_response *response)
+{
+    static const struct login_callbacks callbacks = {on_step_done, on_ended};
+    struct login_channel channel = {.is_encrypted = request->is_encrypted,
+                                    .is_loopback = request->is_loopback,
+                                    .certificate_expiry_ms = request->certificate_expiry_ms};
+    struct http_login *h = memory_zalloc(sizeof(*h));
+    snprintf(channel.certificate_name, sizeof(channel.certificate_name), "%s", request->certificate_name);
+    queue_init(&h->node);
+    h->response = response;
+    session_init(&h->session, s, request->listener, request->peer);
+    login_init(&h->login, &h->session, &callbacks);
+    h->status = login_set_channel(&h->login, &channel);
+    if (h->status == 0 && request->authorization != NULL)
+        h->status = start_check(logins, h, request->authorization);
+    return h;
+}
+
+/* ---- the verdict ---- */
+
+static void reject(const struct service *s, struct http_response *response, int error)
+{
+    const char *text = error_text(error);
+    if (error == ERR_NOT_READY || error == ERR_OVERLOADED) {
+        response->status = 503;
+    } else if (error == ERR_CLUSTER_DENIED) {
+        response->status = 403;
+    } else {
+        response->status = 401;
+        response->challenge = s->oauth != NULL ? "Basic realm=\"flotilla\", Bearer realm=\"flotilla\""
+                                               : "Basic realm=\"flotilla\"";
+    }
+    if (error == ERR_UNSUPPORTED_MECHANISM)
+        text = "the authorization scheme is not available: Basic and Bearer require HTTPS, and Bearer also "
+               "requires oauth-issuer";
+    bytes_append(&response->body, text, strlen(text));
+    bytes_append(&response->body, "\n", 1);
+}
+
+enum http_verdict http_login_check(struct http_logins *logins, struct service *s,
+                                   const struct http_request *request, struct http_response *response)
+{
+    struct http_login *h = response->state != NULL ? response->state : start_login(logins, s, request, response);
+    if (!queue_empty(&h->node)) {
+        response->state = h;
+        http_wait(response);
+        return HTTP_WAITING;
+    }
+    int rv = h->status != 0 ? h->status : login_admit(&h->login);
+    if (rv == 0)
+        rv = authorize(&h->session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    login_close(&h->login);
+    free(h);
+    response->state = NULL;
+    if (rv != 0)
+        reject(s, response, rv);
+    return rv == 0 ? HTTP_ADMITTED : HTTP_REJECTED;
+}
