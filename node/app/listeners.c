@@ -48,17 +48,16 @@ static int listen_http(struct node *n, const struct listener_config *l, uint16_t
 {
     if (n->config.http_off)
         return 0;
-    const struct http_options options = {
-        .env = n->env,
-        .host = l->bind.host,
-        .port = l->bind.port,
-        .handler = endpoints_handle,
-        .data = &n->endpoints,
-        .logger = n->logger,
-        .listener = &l->advertised,
-        .security = l->advertised.security,
-        .keyring = n->keyring,
-        .connections_max = http_connections_max(n)};
+    const struct http_options options = {.env = n->env,
+                                         .host = l->bind.host,
+                                         .port = l->bind.port,
+                                         .handler = endpoints_handle,
+                                         .data = &n->endpoints,
+                                         .logger = n->logger,
+                                         .listener = &l->advertised,
+                                         .security = l->advertised.security,
+                                         .keyring = n->keyring,
+                                         .connections_max = http_connections_max(n)};
     int rv = http_start(&options, &n->http[n->http_count]);
     if (rv == 0)
         *port = http_port(n->http[n->http_count++]);

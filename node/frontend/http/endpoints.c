@@ -18,7 +18,8 @@ static bool serve_livez(struct endpoints *e, struct http_response *response)
     return true;
 }
 
-/* Serves /readyz. The first line of the body is the result, and each further line describes one problem. The problems name nodes and topics, so they are omitted if clients must log in. */
+/* Serves /readyz. The first line of the body is the result, and each further line describes one problem. The
+ * problems name nodes and topics, so they are omitted if clients must log in. */
 static bool serve_readyz(struct endpoints *e, struct http_response *response)
 {
     struct problem_list list = {.count = 0};
@@ -83,9 +84,9 @@ struct http_route {
 };
 
 static const struct http_route routes[] = {{"/livez", serve_livez, true},
-                                      {"/readyz", serve_readyz, true},
-                                      {"/metrics", serve_metrics, false},
-                                      {NULL, serve_not_found, false}};
+                                           {"/readyz", serve_readyz, true},
+                                           {"/metrics", serve_metrics, false},
+                                           {NULL, serve_not_found, false}};
 
 static enum http_verdict admit(struct endpoints *e, const struct http_request *request,
                                struct http_response *response)

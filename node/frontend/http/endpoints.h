@@ -1,4 +1,5 @@
-/* The HTTP endpoints /livez, /readyz and /metrics. They run on the node's event loop. With access control, every path except the two health checks requires a login. */
+/* The HTTP endpoints /livez, /readyz and /metrics. They run on the node's event loop. With access control,
+ * every path except the two health checks requires a login. */
 #ifndef FRONTEND_HTTP_ENDPOINTS_H
 #define FRONTEND_HTTP_ENDPOINTS_H
 

@@ -19,10 +19,10 @@
 
 enum {
     CONNECTION_TIMEOUT_S = 30,
-    NOTICES_MAX = 64,            /* Further notices are dropped until the event loop has logged these. */
-    TLS_HANDSHAKE_RECORD = 0x16, /* The first byte that a TLS client sends. */
+    NOTICES_MAX = 64,              /* Further notices are dropped until the event loop has logged these. */
+    TLS_HANDSHAKE_RECORD = 0x16,   /* The first byte that a TLS client sends. */
     CONNECTION_MEMORY = 16 * 1024, /* Also limits the headers of a request. */
-    BODY_MAX_BYTES = 4096, /* No endpoint accepts a body. A small one is discarded. */
+    BODY_MAX_BYTES = 4096,         /* No endpoint accepts a body. A small one is discarded. */
     /* Limit on the total size of the responses that are being built or sent, possibly to slow readers. */
     RESPONSES_MAX_BYTES = 64 * 1024 * 1024,
 };
@@ -403,7 +403,8 @@ static struct http_call *call_create(struct http *h, struct MHD_Connection *conn
 
 static bool announces_large_body(struct MHD_Connection *connection)
 {
-    const char *length = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_CONTENT_LENGTH);
+    const char *length =
+        MHD_lookup_connection_value(connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_CONTENT_LENGTH);
     return length != NULL && strtoull(length, NULL, 10) > BODY_MAX_BYTES;
 }
 

@@ -32,11 +32,11 @@ struct http_request {
 struct http_response {
     unsigned status;          /* HTTP status code; 200 by default. */
     const char *content_type; /* Must point to a static string. */
-    const char *challenge; /* The WWW-Authenticate header as a static string, or NULL. */
+    const char *challenge;    /* The WWW-Authenticate header as a static string, or NULL. */
     struct bytes body;
     size_t max_body_bytes; /* Memory that is available for the body. */
     void *state;           /* Handler state for a response that takes several calls. */
-    bool is_admitted; /* Handler state as well: true once the client may make the request. */
+    bool is_admitted;      /* Handler state as well: true once the client may make the request. */
 };
 
 struct http_options {

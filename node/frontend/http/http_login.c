@@ -169,7 +169,8 @@ static void reject(const struct service *s, struct http_response *response, int 
 enum http_verdict http_login_check(struct http_logins *logins, struct service *s,
                                    const struct http_request *request, struct http_response *response)
 {
-    struct http_login *h = response->state != NULL ? response->state : start_login(logins, s, request, response);
+    struct http_login *h =
+        response->state != NULL ? response->state : start_login(logins, s, request, response);
     if (!queue_empty(&h->node)) {
         response->state = h;
         http_wait(response);

@@ -1,8 +1,8 @@
-/* Authenticates and authorizes HTTP requests. Each request is a session of its own. Its Authorization header is
- * translated into a PLAIN or OAUTHBEARER message, so it passes the same checks as on any other protocol.
+/* Authenticates and authorizes HTTP requests. Each request is a session of its own. Its Authorization header
+ * is translated into a PLAIN or OAUTHBEARER message, so it passes the same checks as on any other protocol.
  *
- * Invariant: at most `limit` requests wait for a check. A waiting request occupies a connection that cannot be
- * evicted, so without the limit a flood of logins would block the health checks. */
+ * Invariant: at most `limit` requests wait for a check. A waiting request occupies a connection that cannot
+ * be evicted, so without the limit a flood of logins would block the health checks. */
 #ifndef FRONTEND_HTTP_HTTP_LOGIN_H
 #define FRONTEND_HTTP_HTTP_LOGIN_H
 
@@ -11,7 +11,7 @@
 
 /* The requests that wait for a check, on all listeners. */
 struct http_logins {
-    unsigned limit; /* Set by the owner. One address may use half of it. */
+    unsigned limit;       /* Set by the owner. One address may use half of it. */
     struct queue waiting; /* Private. */
 };
 
@@ -23,8 +23,8 @@ enum http_verdict {
     HTTP_WAITING,  /* The response waits; see http_wait. */
 };
 
-/* Checks that the client may describe the cluster. After HTTP_WAITING, the next call of the handler must repeat
- * this call. It uses `response->state` until then. */
+/* Checks that the client may describe the cluster. After HTTP_WAITING, the next call of the handler must
+ * repeat this call. It uses `response->state` until then. */
 enum http_verdict http_login_check(struct http_logins *logins, struct service *s,
                                    const struct http_request *request, struct http_response *response);
 

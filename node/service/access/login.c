@@ -103,6 +103,12 @@ static void on_result(struct env_timer *timer)
         exchange_reject(x, "the user was deleted");
         return;
     }
+    /* A client can learn of a new password slightly before this node has applied it. The failure delay
+     * usually covers that time. */
+    if (x->status == ERR_AUTHENTICATION_FAILED && mechanism_has_outdated_verifier(x)) {
+        exchange_postpone(x, PASSWORD_CHANGED_REASON);
+        return;
+    }
     struct bytes response = x->response; /* It must outlive the exchange. */
     struct login_result result = {x->status, {(const char *)response.data, response.size}, x->is_proven, 0};
     bytes_init(&x->response);

@@ -7,6 +7,8 @@
 #include "node/security/scram_server.h"
 #include "node/service/access/login.h"
 
+#define PASSWORD_CHANGED_REASON "the password changed during the exchange"
+
 /* The methods of login continue enum sasl_mechanism. */
 enum { LOGIN_UNKNOWN_MECHANISM = SASL_MECHANISMS, LOGIN_CERTIFICATE, LOGIN_METHODS };
 enum login_outcome { LOGIN_SUCCESS, LOGIN_FAILURE, LOGIN_NOT_READY, LOGIN_OUTCOMES };
@@ -57,6 +59,8 @@ struct login_exchange {
 
 /* Checks `x->token`, and calls exactly one of the four functions below, now or later. */
 void mechanism_step(struct login_exchange *x);
+/* Returns true if the user has a password that the exchange did not use, because it arrived later. */
+bool mechanism_has_outdated_verifier(const struct login_exchange *x);
 /* Cancels the check in progress, if any, and frees the mechanism's state. */
 void mechanism_close(struct login_exchange *x);
 /* Detaches the running password job, which then frees itself. */

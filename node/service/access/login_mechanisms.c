@@ -40,23 +40,29 @@ static void load_verifier(struct login_exchange *x)
         x->verifier = *verifier;
 }
 
+bool mechanism_has_outdated_verifier(const struct login_exchange *x)
+{
+    uint64_t created;
+    const struct scram_verifier *current = x->verifier.mechanism != 0 ? find_verifier(x, &created) : NULL;
+    return current != NULL &&
+           (created != x->user_created ||
+            memcmp(current->stored_key, x->verifier.stored_key, scram_key_size(current->mechanism)) != 0);
+}
+
 /* Ends an exchange whose check against `x->verifier` has failed for `reason`, or has succeeded if that is
  * NULL. If the verifier has been replaced meanwhile, neither result is valid: an old password must not
  * succeed, and the new one must not fail. */
 static void conclude_password_check(struct login_exchange *x, const char *reason)
 {
     uint64_t created;
-    const struct scram_verifier *current = find_verifier(x, &created);
-    if (current == NULL) {
+    if (find_verifier(x, &created) == NULL)
         exchange_reject(x, "the user does not exist or has no password for this mechanism");
-    } else if (created != x->user_created ||
-               memcmp(current->stored_key, x->verifier.stored_key, scram_key_size(current->mechanism)) != 0) {
-        exchange_postpone(x, "the password changed during the exchange");
-    } else if (reason != NULL) {
+    else if (mechanism_has_outdated_verifier(x))
+        exchange_postpone(x, PASSWORD_CHANGED_REASON);
+    else if (reason != NULL)
         exchange_reject(x, reason);
-    } else {
+    else
         exchange_accept(x);
-    }
 }
 
 /* ---- SCRAM ---- */

@@ -338,6 +338,18 @@ static void test_login_is_retriable_when_password_changes_during_exchange(void *
     assert_user_and_close(&with_new, NULL);
 }
 
+static void test_login_is_retriable_when_user_arrives_during_failure_delay(void **state)
+{
+    struct attempt a;
+    attempt_open(&a, *state, &encrypted);
+    scram_begin(&a, SCRAM_SHA_256, "bob");
+    scram_client_prove(&a.scram, test_password("bob"));
+    start_step(&a, a.scram.final, strlen(a.scram.final));
+    change_user(*state, "bob", SCRAM_SHA_256, test_password("bob"));
+    assert_int_equal(finish_step(&a), ERR_NOT_READY);
+    assert_user_and_close(&a, NULL);
+}
+
 static void test_login_fails_when_user_is_deleted_during_exchange(void **state)
 {
     struct attempt a;
@@ -628,6 +640,7 @@ int main(void)
         TEST(test_unknown_user_gets_a_stable_salt_like_a_real_one, set_up_three),
         TEST(test_failures_take_the_same_time_whatever_the_cause, set_up_one),
         TEST(test_login_is_retriable_when_password_changes_during_exchange, set_up_one),
+        TEST(test_login_is_retriable_when_user_arrives_during_failure_delay, set_up_one),
         TEST(test_login_fails_when_user_is_deleted_during_exchange, set_up_one),
         TEST(test_plain_logs_in_with_either_verifier_only_over_tls, set_up_one),
         TEST(test_plain_checks_one_password_at_a_time_and_survives_closes, set_up_one),

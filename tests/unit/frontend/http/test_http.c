@@ -177,7 +177,8 @@ static void test_large_body_or_header_is_rejected(void **state)
     start(&f);
     exchange(&c, &f, "GET /metrics HTTP/1.1\r\nContent-Length: 1000000000\r\n" CLOSE);
     assert_non_null(strstr(c.input, "HTTP/1.1 413"));
-    snprintf(text, sizeof(text), "GET / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n" CLOSE "2000\r\n%08192d\r\n0\r\n\r\n", 0);
+    snprintf(text, sizeof(text),
+             "GET / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n" CLOSE "2000\r\n%08192d\r\n0\r\n\r\n", 0);
     exchange(&c, &f, text);
     snprintf(text, sizeof(text), "GET / HTTP/1.1\r\nAuthorization: %032768d\r\n" CLOSE, 0);
     exchange(&c, &f, text);
