@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """test_testssl.py BUILD_DIR [PROTOCOL [TESTSSL_OPTION...]]: scans the TLS listeners with testssl.sh.
 
-Fails on any finding of high or critical severity. Skipped (77) without testssl.sh."""
+Fails on any finding of high or critical severity, except that the certificate names no revocation service: that
+depends on the CA and not on the node, and the CA of `flotilla init` has none either. Skipped (77) without testssl.sh."""
 import json
 import os
 import shutil
@@ -26,7 +27,6 @@ def scan(protocol):
         findings = json.load(file)
     # A scan that could not connect has no serious findings either.
     node.check(any(f["id"] == "TLS1_3" and f["severity"] == "OK" for f in findings), f"the scan of {protocol} found TLS 1.3")
-    # A private CA has no revocation service. That finding concerns the test's certificate, and not the node.
     return [f"{protocol}: {f['id']}: {f['finding']}" for f in findings
             if f["severity"] in ("HIGH", "CRITICAL", "FATAL") and f["id"] != "cert_revocation"]
 

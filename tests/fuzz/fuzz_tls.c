@@ -198,6 +198,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             feed(&victim, victim.input.data, victim.input.size, &victim.consumed);
         }
     }
+    /* Without an attack the message must arrive, which proves that the inputs reach every state. */
+    ASSERT(size > HEADER_SIZE || victim.received == sizeof(message));
     side_close(&victim);
     side_close(&honest);
     bytes_close(&victim.input);
