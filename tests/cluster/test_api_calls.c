@@ -147,6 +147,12 @@ static void cluster_round(struct worker *w)
     uint64_t min = 0, max = 0;
     CALL(w, flotilla_node_throttle, w->client, node, &min, &max, NULL, TIMEOUT_MS, ERROR_OF(w));
     CALL(w, flotilla_node_control, w->client, node, "info", NULL, 0, TIMEOUT_MS, ERROR_OF(w));
+    const struct flotilla_session_info *session = NULL;
+    CALL(w, flotilla_session_describe, w->client, TIMEOUT_MS, &session, ERROR_OF(w));
+    flotilla_result_free(session);
+    const struct flotilla_quotas *quotas = NULL;
+    CALL(w, flotilla_quota_list, w->client, TIMEOUT_MS, &quotas, ERROR_OF(w));
+    flotilla_result_free(quotas);
 }
 
 /* ---- producing ---- */

@@ -139,6 +139,8 @@ static void adjust(struct node_config *config)
     config->election_timeout_ms = 5000;
     config->retention_check_ms = 3000;
     config->offsets_retention_ms = 10000;
+    /* Enables the requests for users and ACLs, but no generated rule can lock the clients out. */
+    config->security.access_control = ACCESS_PERMISSIVE;
 }
 
 static void fill_topic(struct client *c, const char *name, uint32_t partitions, uint8_t id[16])
@@ -168,6 +170,22 @@ static bool has_released_all_clients(void *data)
            server->service->fetched_bytes == 0;
 }
 
+/* A generated quota could delay the final read beyond its timeout. */
+static void delete_quotas(struct client *c)
+{
+    Flotilla__DescribeQuotasRequest describe = FLOTILLA__DESCRIBE_QUOTAS_REQUEST__INIT;
+    Flotilla__DescribeQuotasResponse *list = client_call(c, FRAME_DESCRIBE_QUOTAS, &describe.base, NULL, 0,
+                                                         &flotilla__describe_quotas_response__descriptor);
+    ASSERT(list->status->error == 0);
+    for (size_t i = 0; i < list->n_quotas; i++) {
+        Flotilla__AlterQuotaRequest alter = FLOTILLA__ALTER_QUOTA_REQUEST__INIT;
+        alter.quota = list->quotas[i];
+        alter.quota->produce_bytes_per_s = alter.quota->fetch_bytes_per_s = 0;
+        ASSERT(client_call_status(c, FRAME_ALTER_QUOTA, &alter.base) == 0);
+    }
+    flotilla__describe_quotas_response__free_unpacked(list, NULL);
+}
+
 static void check_final_state(struct scenario *s)
 {
     struct client c;
@@ -183,6 +201,7 @@ static void check_final_state(struct scenario *s)
     local_nodes_connect(&s->cluster, 0, &c);
     find_leader(&c, "__consumer_offsets", 0, 0);
     find_leader(&c, UNRELATED_TOPIC, 0, 0);
+    delete_quotas(&c);
     ASSERT(read_back(&c, s->unrelated_topic_id, 0, 0, UNRELATED_TOPIC) == RECORDS);
     client_close(&c);
 }

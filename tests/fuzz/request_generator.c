@@ -3,6 +3,7 @@
 #include "node/base/assert.h"
 #include "proto/batch.h"
 #include "proto/kafka/tables.h"
+#include "proto/security/scram.h"
 #include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -71,6 +72,16 @@ static int64_t generate_number(struct generator *g, const char *name, int64_t by
         return 10000;
     if (matches(name, "@(*partitions|replica@(s|tion_factor)|subscription|node_id|min_bytes|acks)"))
         return 1;
+    if (matches(name, "@(mechanism|create)"))
+        return 1;
+    if (matches(name, "iterations"))
+        return SCRAM_ITERATIONS_MIN;
+    if (matches(name, "*_bytes_per_s"))
+        return 1000000;
+    if (matches(name, "@(resource|*_scope)"))
+        return 2; /* A topic, or the quota of a named client. */
+    if (matches(name, "@(pattern?(_type)|operation|permission?(_type))"))
+        return 3; /* A literal rule that allows reading. */
     return matches(name, "resource_type") ? 2 /* Resource type 2 is a topic. */ : by_default;
 }
 
@@ -113,6 +124,12 @@ static struct kafka_string generate_text(struct generator *g, const char *type, 
         return kafka_string_of(number_text(g));
     if (matches(name, "member_id"))
         return kafka_string_of(g->member_id);
+    if (matches(name, "principal"))
+        return kafka_string_of("User:ANONYMOUS");
+    if (matches(name, "user"))
+        return kafka_string_of("ANONYMOUS");
+    if (matches(name, "host"))
+        return kafka_string_of("*");
     if (matches(name, "protocol_type"))
         return kafka_string_of("consumer");
     return matches(name, "@(*name?(s)|topic?(s)|group?(s|_id))") ? kafka_string_of(FUZZED_TOPIC) : by_default;
@@ -176,7 +193,10 @@ static void fill_native(struct generator *g, const char *type, const ProtobufCFi
         struct kafka_string text = generate_text(g, type, f->name, kafka_string_null());
         *(const char **)value = text.size > 0 ? text.data : "";
     } else if (f->type == PROTOBUF_C_TYPE_BYTES) {
-        struct kafka_bytes bytes = generate_bytes(g);
+        static const unsigned char key[32];
+        struct kafka_bytes bytes = matches(f->name, "salted_password") && !is_unusual(g)
+                                       ? (struct kafka_bytes){key, sizeof(key)}
+                                       : generate_bytes(g);
         *(ProtobufCBinaryData *)value =
             (ProtobufCBinaryData){bytes.size > 0 ? (size_t)bytes.size : 0, (uint8_t *)(uintptr_t)bytes.data};
     } else if (native_size(f->type) == sizeof(int64_t)) {
