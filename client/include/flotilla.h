@@ -898,7 +898,7 @@ struct flotilla_acl_explanation {
     const char *host;
 };
 
-/* Creates all rules or none. A rule that exists already is not an error. */
+/* Creates up to 1000 rules, either all or none. A rule that exists already is not an error. */
 int flotilla_acl_create(struct flotilla_client *client, const struct flotilla_acl *const *rules, size_t count,
                         int timeout_ms, char *error, size_t error_size);
 /* Deletes the rules that `filter` selects, which may be none. `deleted` (may be NULL) receives up to 1000 of

@@ -1,7 +1,9 @@
 /* Tests the native requests for users, ACLs and quotas, above all with input that libflotilla never sends. The
  * node's access control is permissive, so the anonymous client may send them. */
+#include "node/app/node_internal.h"
 #include "node/frontend/native/admin/access_call.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>
