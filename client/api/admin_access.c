@@ -96,6 +96,11 @@ void access_call_await_nodes(struct access_call *call, uint64_t metadata_version
                      "the change is stored, but may not be in effect yet on %s", late);
 }
 
+void access_call_connect_nodes(const struct access_call *call)
+{
+    access_call_await_nodes(&(struct access_call){.client = call->client}, 0);
+}
+
 int access_call_change(struct access_call *call)
 {
     Flotilla__AccessChangeResponse *response;

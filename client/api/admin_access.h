@@ -24,6 +24,8 @@ int access_call_change(struct access_call *call);
 /* Waits until every live node has applied this version of the metadata. Names the nodes that have not in the
  * call's `error`. */
 void access_call_await_nodes(struct access_call *call, uint64_t metadata_version);
+/* Opens a connection to every live node, as far as that is possible. */
+void access_call_connect_nodes(const struct access_call *call);
 
 /* The part of a list that one response holds. */
 struct access_page {

@@ -141,8 +141,11 @@ int flotilla_user_set_password(struct flotilla_client *client, const char *name,
         rc = salt_password(&c, password, mechanisms, iterations, error, error_size);
     if (rc == 0 && mechanisms != FLOTILLA_SCRAM_BOTH)
         rc = remove_other_mechanism(&call, name, &c);
-    if (rc == 0)
+    if (rc == 0) {
+        /* If the password is this client's own, it cannot log in afterwards to see the nodes apply it. */
+        access_call_connect_nodes(&call);
         rc = alter_user(&call, name, false, &c);
+    }
     OPENSSL_cleanse(&c, sizeof(c));
     return rc;
 }
