@@ -1,11 +1,11 @@
 /* Reads, prompts for or generates a user's new password. */
 #include "client/cli/access/new_password.h"
 
+#include "client/cli/util/prompt.h"
 #include "flotilla.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <openssl/crypto.h>
-#include <openssl/evp.h>
 #include <openssl/rand.h>
 #include <string.h>
 #include <unistd.h>
@@ -51,11 +51,12 @@ static bool read_file(const struct cli_command *command, struct new_password *p)
 
 static bool prompt_twice(const struct cli_command *command, struct new_password *p)
 {
-    char again[sizeof(p->text)];
-    bool ok = EVP_read_pw_string(p->text, sizeof(p->text) - 1, "New password: ", 0) == 0 &&
-              EVP_read_pw_string(again, sizeof(again) - 1, "Repeat the new password: ", 0) == 0;
+    char again[CLI_PASSWORD_SIZE];
+    _Static_assert(sizeof(again) <= sizeof(p->text), "the prompt must not overflow the password");
+    bool ok = cli_prompt_password("New password: ", p->text) &&
+              cli_prompt_password("Repeat the new password: ", again);
     if (!ok) {
-        cli_error(command, "no password was entered");
+        cli_error(command, "the password is empty or too long");
     } else if (strcmp(p->text, again) != 0) {
         cli_error(command, "the passwords differ; nothing was changed");
         ok = false;

@@ -1,5 +1,5 @@
-/* Tests the native requests for users, ACLs and quotas, above all with input that libflotilla never sends. The
- * node's access control is permissive, so the anonymous client may send them. */
+/* Tests the native requests for users, ACLs and quotas, above all with input that libflotilla never sends.
+ * The node's access control is permissive, so the anonymous client may send them. */
 #include "node/app/node_internal.h"
 #include "node/frontend/native/admin/access_call.h"
 #include "proto/error.h"
@@ -120,7 +120,8 @@ static void test_acl_requests_change_nothing_with_invalid_enum(void **state)
             delete.filter = describe.filter = &bad;
             assert_int_equal(create_rules(c, (Flotilla__AclInfo *[]){&valid, &bad}, 2), ERR_INVALID_ARGUMENT);
             assert_int_equal(client_call_status(c, FRAME_DELETE_ACLS, &delete.base), ERR_INVALID_ARGUMENT);
-            assert_int_equal(client_call_status(c, FRAME_DESCRIBE_ACLS, &describe.base), ERR_INVALID_ARGUMENT);
+            assert_int_equal(client_call_status(c, FRAME_DESCRIBE_ACLS, &describe.base),
+                             ERR_INVALID_ARGUMENT);
         }
     }
     assert_int_equal(count_rules(c), 1);
