@@ -18,6 +18,7 @@ expect() {
     [ $rc = "$status" ] || fail "$*: exit $rc instead of $status: $out"
     grep -qE -- "$pattern" <<<"$out" || fail "$*: no \"$pattern\" in: $out"
 }
+denied='not authorized|lacks the right'
 lacks() { ! grep -qE -- "$1" <<<"$out" || fail "\"$1\" in: $out"; }
 # wait_for COMMAND...: repeats the command for up to 60 seconds, until it succeeds.
 wait_for() {
@@ -89,8 +90,8 @@ lacks 'typed secret'
 echo 'typed secret' >bob.password
 expect 0 '^bob' as bob user whoami
 expect 0 '^bob +no +5000 iterations +5000 iterations' flotilla user list
-expect 1 'not authorized' as bob user list
-expect 1 'not authorized' as bob user password alice --generate
+expect 1 "$denied" as bob user list
+expect 1 "$denied" as bob user password alice --generate
 
 # A mechanism that does not get the new password must not keep the old one.
 expect 0 '^password: [0-9a-f]{32}$' flotilla user password bob --generate --scram sha-512
@@ -113,16 +114,16 @@ PYTHON
 
 # ---- ACLs ----
 
-expect 1 'not authorized' as alice produce orders <<<first
+expect 1 "$denied" as alice produce orders <<<first
 expect 1 '^  flotilla acl grant alice --topic orders --operation write$' as alice acl explain --producer --topic orders
-expect 1 'not authorized' as alice acl explain bob --producer --topic orders
+expect 1 "$denied" as alice acl explain bob --producer --topic orders
 expect 0 '^alice +allow +write,create,describe +topic +orders +literal +\*$' flotilla acl grant alice --producer --topic orders
 lacks warning
 for node in "${nodes[@]}"; do
     expect 0 '"acknowledged":1,' as alice produce orders --json --bootstrap "$node" <<<"record"
 done
 expect 0 '^allowed for user alice' flotilla acl explain alice --producer --topic orders
-expect 1 'not authorized' as alice consume orders --from beginning --exit-at-end
+expect 1 "$denied" as alice consume orders --from beginning --exit-at-end
 
 # The commands that `explain` prints grant exactly what is missing.
 expect 1 '^denied for user bob' flotilla acl explain bob --consumer --topic orders --group "bob's group"
@@ -131,12 +132,12 @@ expect 0 '"allowed":true,"checks"' flotilla acl explain bob --consumer --topic o
 expect 0 record as bob consume orders --group "bob's group" --from beginning --exit-at-end
 expect 0 'would remove 2 rules' flotilla acl revoke bob --dry-run
 expect 0 '^removed 2 rules' flotilla acl revoke bob
-expect 1 'not authorized' as bob consume orders --from beginning --exit-at-end
+expect 1 "$denied" as bob consume orders --from beginning --exit-at-end
 
 expect 0 'group +orders +prefixed' flotilla acl grant User:bob --consumer --topic orders --group orders --prefix
 expect 0 '' as bob consume orders.secret --exit-at-end
 expect 0 '^bob +deny +read' flotilla acl deny bob --topic orders.secret --operation Read
-expect 1 'not authorized' as bob consume orders.secret --exit-at-end
+expect 1 "$denied" as bob consume orders.secret --exit-at-end
 expect 1 'deny rule overrides' flotilla acl explain bob --consumer --topic orders.secret
 lacks 'acl grant'
 expect 0 'orders +prefixed' flotilla acl list --topic orders.secret
@@ -146,7 +147,7 @@ expect 0 '"removed":1,' flotilla acl revoke bob --topic orders.secret --deny --j
 expect 0 '' as bob consume orders.secret --exit-at-end
 
 expect 0 '10.0.0.7$' flotilla acl grant bob --cluster --operation describe --host 10.0.0.7
-expect 1 'not authorized' as bob user list
+expect 1 "$denied" as bob user list
 expect 0 '^allowed' flotilla acl explain bob --cluster --operation describe --host 10.0.0.7
 expect 0 '127.0.0.1$' flotilla acl grant bob --cluster --operation describe --host 127.0.0.1
 expect 0 'quotas are not shown' as bob user describe alice
@@ -159,12 +160,13 @@ expect 2 '1 to 255 bytes' flotilla acl revoke ''
 expect 2 'add --prefix' flotilla acl grant bob --consumer --topic 'orders*'
 expect 2 'does not apply to a group' flotilla acl grant bob --group g --operation write
 expect 2 'unknown operation "raed"' flotilla acl grant bob --topic t --operation write,raed
-expect 1 'IP address' flotilla acl grant bob --topic t --operation read --host example.com
+expect 1 'IPv4 address' flotilla acl grant bob --topic t --operation read --host example.com
 
 # Lesson: a name that somebody else chose must not be interpreted by the operator's display.
-expect 0 'a\\x1b\[2Jb\\x0a\\xc2\\x9b\\xff' flotilla quota set --client-id $'a\e[2Jb\n\xc2\x9b\xff' --fetch 1MiB
-flotilla quota list --json | python3 -m json.tool >/dev/null
-flotilla quota delete --client-id $'a\e[2Jb\n\xc2\x9b\xff' >/dev/null
+flotilla consume orders --group $'a\e[2Jb\n\xc2\x9b\xff' --from beginning --exit-at-end >/dev/null
+expect 0 '^a\\x1b\[2Jb\\x0a\\xc2\\x9b\\xff ' flotilla group list
+expect 0 '^bob +allow +read +group +a\\xe2\\x80\\xaebüro ' flotilla acl grant bob --group $'a\xe2\x80\xaebüro' --operation read
+expect 0 '^removed 1 rule' flotilla acl revoke --group $'a\xe2\x80\xaebüro'
 
 # The list needs two responses.
 flotilla acl grant '*' --producer $(seq -f '--topic a%g' 300) >/dev/null
@@ -182,13 +184,13 @@ expect 0 '"produce_bytes_per_second":10485760,"fetch_bytes_per_second":null' flo
 expect 0 '10 MiB/s' flotilla user describe bob
 expect 1 'no such quota' flotilla quota delete bob
 expect 2 'name the clients' flotilla quota set --produce 1MiB
-expect 1 'not authorized' as alice quota set alice --produce 1GiB
+expect 1 "$denied" as alice quota set alice --produce 1GiB
 
 quota_delays() {
     local port total=0
     for port in $(flotilla local status --dir c --json | grep -oE '"http_port": ?[0-9]+' | grep -oE '[0-9]+'); do
         total=$((total + $(curl -fsS --cacert "$FLOTILLA_CA_FILE" -K - "https://127.0.0.1:$port/metrics" \
-            <<<"user = \"$FLOTILLA_USER:$(cat "$FLOTILLA_PASSWORD_FILE")\"" | awk '/^flotilla_quota_delay_seconds_count/ { print $2 }')))
+            <<<"user = \"$FLOTILLA_USER:$(cat "$FLOTILLA_PASSWORD_FILE")\"" | awk '/^flotilla_quota_delay_seconds_count/ { n += $2 } END { print n }')))
     done
     echo $total
 }
