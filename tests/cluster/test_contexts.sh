@@ -83,7 +83,7 @@ is_anonymous env FLOTILLA_BOOTSTRAP="$alias" flotilla topic list
 is_anonymous env FLOTILLA_BOOTSTRAP="$alias" FLOTILLA_CONTEXT=prod flotilla topic list
 has_credentials flotilla topic list --bootstrap "$alias" --context prod
 fails_with 'user bob needs a password' flotilla topic list --user bob
-has_credentials flotilla bench produce --context prod --duration 100ms
+fails_with 'there is no context x' flotilla bench produce --context x
 
 # ---- completion and deletion ----
 
