@@ -121,6 +121,11 @@ static bool received_plain_text(const struct tls_stream *s)
 
 static void fail_on_plain_text(struct tls_stream *s)
 {
+    /* OpenSSL closes silently. Without an alert, a client cannot distinguish this from a restart and retries
+     * until its timeout. */
+    static const unsigned char alert[] = {SSL3_RT_ALERT, 3, 3, 0, 2, SSL3_AL_FATAL, SSL_AD_PROTOCOL_VERSION};
+    if (SSL_is_server(s->ssl) && s->context->kind == TLS_FOR_CLIENTS && !has_failed(s) && s->output.size == 0)
+        BIO_write(SSL_get_wbio(s->ssl), alert, sizeof(alert));
     if (SSL_is_server(s->ssl))
         fail(s, "the client sent plain text to a TLS port; enable TLS in the client", "");
     else

@@ -612,6 +612,8 @@ static void test_plain_text_is_named(void **state)
     connect_raw_client(f);
     send_raw(&f->client, "GET / HTTP/1.0\r\n\r\n", 18);
     assert_fails(f, &f->server, "plain text to a TLS port");
+    RUN_UNTIL(f->env, f->client.received >= 7);
+    assert_int_equal(f->client.buffer[0], SSL3_RT_ALERT);
     assert_int_equal(tls_counters(f->tls, TLS_FOR_CLIENTS)->failed_handshakes, 1);
     disconnect(f);
     connect_sockets(f, &f->client, &f->server);
