@@ -278,15 +278,18 @@ static void pause_reading(struct connection *c)
 
 static void reject_foreign_protocol(struct connection *c, const char *protocol)
 {
-    if (strcmp(protocol, "TLS") == 0 && !tls_stream_is_encrypted(c->stream))
+    if (strcmp(protocol, "TLS") == 0 && !tls_stream_is_encrypted(c->stream)) {
         LOG_REJECTION(
             c, "a client sent TLS to a plain text port; disable TLS in the client or use a TLS listener",
             "peer=%s listener=%s port=%u", env_stream_peer(c->stream), c->session.listener,
             c->listener->config->bind.port);
-    else
-        LOG_REJECTION(c, "closed a connection that uses another protocol",
-                      "peer=%s listener=%s port=%u protocol=%s", env_stream_peer(c->stream),
-                      c->session.listener, c->listener->config->bind.port, protocol);
+        /* A response that is not TLS lets the client distinguish this from a restart. */
+        connection_fail(c, ERR_TLS, "this port does not use TLS");
+        return;
+    }
+    LOG_REJECTION(c, "closed a connection that uses another protocol",
+                  "peer=%s listener=%s port=%u protocol=%s", env_stream_peer(c->stream), c->session.listener,
+                  c->listener->config->bind.port, protocol);
     c->server->counters.protocol_errors++;
     connection_close(c);
 }
