@@ -36,6 +36,7 @@ struct produce {
     uint64_t failed;
     uint64_t started_ns;
     uint64_t progress_ns;
+    int first_status;
     char first_error[ERROR_SIZE];
 };
 
@@ -45,6 +46,7 @@ static void on_delivery(void *data, const struct flotilla_delivery *d)
     if (d->status == 0) {
         p->delivered++;
     } else if (p->failed++ == 0) {
+        p->first_status = d->status;
         snprintf(p->first_error, sizeof(p->first_error), "%s",
                  d->message[0] != 0 ? d->message : flotilla_error_text(d->status));
     }
@@ -220,9 +222,10 @@ static int report(struct produce *p, const struct cli_target *target, struct flo
         return CLI_INTERRUPTED;
     }
     if (p->failed > 0 || flushed != 0) {
-        cli_error(p->command, "%" PRIu64 " of %" PRIu64 " records were not acknowledged: %s",
-                  p->sent - p->delivered, p->sent,
-                  p->first_error[0] != 0 ? p->first_error : flotilla_error_text(flushed));
+        snprintf(error, sizeof(error), "%" PRIu64 " of %" PRIu64 " records were not acknowledged: %.440s",
+                 p->sent - p->delivered, p->sent,
+                 p->first_error[0] != 0 ? p->first_error : flotilla_error_text(flushed));
+        cli_error_with_advice(p->command, target, p->first_status, error);
         return CLI_FAILED;
     }
     return CLI_OK;

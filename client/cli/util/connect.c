@@ -165,6 +165,31 @@ struct flotilla_client *cli_connect(const struct cli_command *command, struct cl
     return client;
 }
 
+void cli_error_with_advice(const struct cli_command *command, const struct cli_target *target, int status,
+                           const char *text)
+{
+    switch (status) {
+    case FLOTILLA_ERR_TLS:
+    case FLOTILLA_ERR_LOGIN_REQUIRED:
+    case FLOTILLA_ERR_AUTHENTICATION_FAILED:
+    case FLOTILLA_ERR_UNSUPPORTED_MECHANISM:
+        cli_error(
+            command, "%s. %s", text,
+            target->skipped_context
+                ? "The current context is for other addresses and was not used; --context NAME applies it"
+                : "See `flotilla help connection` for options such as --ca-file and --user");
+        break;
+    case FLOTILLA_ERR_TOPIC_DENIED:
+    case FLOTILLA_ERR_GROUP_DENIED:
+    case FLOTILLA_ERR_CLUSTER_DENIED:
+    case FLOTILLA_ERR_TRANSACTIONAL_ID_DENIED:
+        cli_error(command, "%s. An administrator can find the reason with `flotilla acl explain`", text);
+        break;
+    default:
+        cli_error(command, "%s", text);
+    }
+}
+
 int cli_failed(const struct cli_command *command, const struct cli_target *target, int status,
                const char *error)
 {
@@ -192,24 +217,8 @@ int cli_failed(const struct cli_command *command, const struct cli_target *targe
     case FLOTILLA_ERR_UNKNOWN_GROUP:
         cli_error(command, "%s. List groups with `flotilla group list`", text);
         return CLI_FAILED;
-    case FLOTILLA_ERR_TLS:
-    case FLOTILLA_ERR_LOGIN_REQUIRED:
-    case FLOTILLA_ERR_AUTHENTICATION_FAILED:
-    case FLOTILLA_ERR_UNSUPPORTED_MECHANISM:
-        cli_error(
-            command, "%s. %s", text,
-            target->skipped_context
-                ? "The current context is for other addresses and was not used; --context NAME applies it"
-                : "See `flotilla help connection` for options such as --ca-file and --user");
-        return CLI_FAILED;
-    case FLOTILLA_ERR_TOPIC_DENIED:
-    case FLOTILLA_ERR_GROUP_DENIED:
-    case FLOTILLA_ERR_CLUSTER_DENIED:
-    case FLOTILLA_ERR_TRANSACTIONAL_ID_DENIED:
-        cli_error(command, "%s. An administrator can find the reason with `flotilla acl explain`", text);
-        return CLI_FAILED;
     default:
-        cli_error(command, "%s", text);
+        cli_error_with_advice(command, target, status, text);
         return CLI_FAILED;
     }
 }

@@ -107,6 +107,9 @@ void cli_print_json(json_t *root);
  * NULL. Returns NULL after printing an error. */
 struct flotilla_client *cli_connect(const struct cli_command *command, struct cli_target *target,
                                     struct flotilla_options *options);
+/* Prints `text`, followed by advice if `status` is a rejected connection or a denial. */
+void cli_error_with_advice(const struct cli_command *command, const struct cli_target *target, int status,
+                           const char *text);
 /* Prints a library error with advice, and returns the corresponding exit status. */
 int cli_failed(const struct cli_command *command, const struct cli_target *target, int status,
                const char *error);
