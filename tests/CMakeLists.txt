@@ -145,7 +145,7 @@ endforeach()
 set_tests_properties(cluster/instructions PROPERTIES TIMEOUT 600)
 set_tests_properties(cluster/testssl PROPERTIES TIMEOUT 1800 LABELS long)
 set_tests_properties(cluster/cli cluster/disk_snapshot cluster/instructions cluster/namespaces cluster/overload
-                     cluster/users_and_acls PROPERTIES LABELS long)
+                     cluster/init cluster/secure_running cluster/users_and_acls PROPERTIES LABELS long)
 
 # Labels cluster/NAME as long, and adds cluster/NAME_sample, which runs only one of its test cases.
 function(long_with_sample name case)

@@ -81,7 +81,7 @@ run_printed_commands printed
 [ "$(stat -c %a c/node-1/data)" = 700 ] || fail "other users can enter the data directory"
 node_1=(env "FLOTILLA_BOOTSTRAP=127.0.0.1:$((base + 3))" FLOTILLA_CA_FILE=c/admin/ca.crt)
 "${node_1[@]}" FLOTILLA_USER=admin FLOTILLA_PASSWORD_FILE=c/admin/password FLOTILLA_MECHANISM=SCRAM-SHA-512 flotilla topic list >/dev/null
-fails_with 'log' "${node_1[@]}" flotilla topic delete orders
+fails_with 'requires a login' "${node_1[@]}" flotilla topic delete orders
 
 flotilla cert issue billing --ca c/ca >out
 grep -qx 'subject  CN=billing' out || fail "$(cat out)"
@@ -123,7 +123,7 @@ flotilla local start --secure --dir "secure one" >/dev/null
 eval "$(flotilla local env --dir "secure one")"
 [ "$FLOTILLA_USER" = admin ] && [ -s "$FLOTILLA_PASSWORD_FILE" ] || fail "local env has no credentials"
 flotilla topic create orders --partitions 1 >/dev/null
-fails_with 'log' env -u FLOTILLA_USER -u FLOTILLA_PASSWORD_FILE flotilla topic delete orders
+fails_with 'requires a login' env -u FLOTILLA_USER -u FLOTILLA_PASSWORD_FILE flotilla topic delete orders
 flotilla local restart 2 --now --dir "secure one"
 curl --silent --fail --noproxy '*' --cacert "$FLOTILLA_CA_FILE" "$FLOTILLA_HTTP/livez" >/dev/null || fail "HTTPS"
 
