@@ -77,7 +77,7 @@ static bool suggest_by_last_word(const char *word)
 
 static int unknown_command(int argc, char **argv)
 {
-    const char *names[64];
+    const char *names[128];
     char given[128];
     size_t count = 0;
     if (argv[0][0] == '-') {
@@ -87,7 +87,7 @@ static int unknown_command(int argc, char **argv)
     if (suggest_by_last_word(argv[0])) {
         return CLI_USAGE;
     }
-    for (size_t i = 0; cli_commands[i] != NULL && count < 63; i++) {
+    for (size_t i = 0; cli_commands[i] != NULL && count + 1 < CLI_COUNT(names); i++) {
         names[count++] = cli_commands[i]->name;
     }
     snprintf(given, sizeof(given), "%s%s%s", argv[0], argc > 1 && argv[1][0] != '-' ? " " : "",
