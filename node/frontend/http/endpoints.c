@@ -88,6 +88,11 @@ static const struct http_route routes[] = {{"/livez", serve_livez, true},
                                            {"/metrics", serve_metrics, false},
                                            {NULL, serve_not_found, false}};
 
+const char *endpoints_path(size_t index)
+{
+    return routes[index].path;
+}
+
 static enum http_verdict admit(struct endpoints *e, const struct http_request *request,
                                struct http_response *response)
 {

@@ -14,6 +14,8 @@ struct endpoints {
     bool stopping;
 };
 
+/* Enumerates the paths that are served, from index 0 until the result is NULL. */
+const char *endpoints_path(size_t index);
 /* Implements http_options.handler. `data` is the struct endpoints. */
 bool endpoints_handle(void *data, const struct http_request *request, struct http_response *response);
 

@@ -1,4 +1,4 @@
-/* Sends every request type of the native and Kafka protocols, the latter at every version, as these clients:
+/* Sends every request type of every frontend, Kafka's at every version, as these clients:
  *
  *   - one that has not logged in;
  *   - a user without any right, before and after the topic and the group exist;
@@ -8,9 +8,12 @@
  * Lesson: brokers have added request types, or variants of one, and forgotten their check (CVE-2023-50976,
  * CVE-2025-30215, CVE-2026-33217, CVE-2024-51988). A type that a frontend handles therefore fails this test
  * until it has a row here and in docs/reference/permissions.md. */
+#include "node/app/node_internal.h"
+#include "node/frontend/http/endpoints.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/native/dispatch.h"
 #include "proto/error.h"
+#include "proto/util/units.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/support/access_node.h"
 #include "tests/unit/support/message_text.h"
@@ -189,6 +192,15 @@ static const struct rule_row kafka_rows[] = {
     {KAFKA_API_DESCRIBE_USERS, "users.name=bob", {CLUSTER(DESCRIBE)}},
     {KAFKA_API_ALTER_USERS, "upsertions.name=$GROUP upsertions.mechanism=1 upsertions.iterations=4096 "
      "upsertions.salt=$KEY upsertions.salted_password=$KEY", {CLUSTER(ALTER)}},
+};
+
+static const struct {
+    const char *path;
+    struct right right; /* Zero if the path needs no login. */
+} http_rows[] = {
+    {"/livez", {0}},
+    {"/readyz", {0}},
+    {"/metrics", CLUSTER(DESCRIBE)},
 };
 /* clang-format on */
 
@@ -512,18 +524,77 @@ static void test_kafka_request_needs_exactly_its_rights_at_every_version(void **
     }
 }
 
+/* Returns the HTTP status for a client whose certificate names `user`, or that has none if `user` is NULL. */
+static unsigned http_status(const char *path, const char *user)
+{
+    struct node *n = node.cluster.nodes[0];
+    struct endpoints endpoints = {
+        .service = &n->service, .metrics = &n->metrics, .access_control = ACCESS_ENFORCE};
+    struct http_request request = {
+        .peer = "10.0.0.7:4000", .listener = &n->advertised[0], .is_encrypted = true};
+    struct http_response response = {.status = 200, .max_body_bytes = SIZE_MAX};
+    http_logins_init(&endpoints.logins, 1);
+    bytes_init(&response.body);
+    snprintf(request.path, sizeof(request.path), "%s", path);
+    if (user != NULL) {
+        request.certificate_expiry_ms = env_wall_ms(node.cluster.env) + 60 * 1000;
+        snprintf(request.certificate_name, sizeof(request.certificate_name), "%s", user);
+    }
+    while (!endpoints_handle(&endpoints, &request, &response))
+        ;
+    bytes_close(&response.body);
+    return response.status;
+}
+
+static void test_http_path_needs_exactly_its_right(void **state)
+{
+    const struct trial names = {.topic = "t", .group = "g"};
+    (void)state;
+    sim_run_for(node.cluster.sim, NS_PER_S); /* Lets the node become ready. */
+    for (size_t i = 0; i < COUNT(http_rows); i++) {
+        const char *path = http_rows[i].path;
+        if (http_rows[i].right.operation == 0) {
+            assert_int_equal(http_status(path, NULL), 200);
+            continue;
+        }
+        assert_int_equal(http_status(path, NULL), 401);
+        assert_int_equal(http_status(path, "alice"), 403);
+        grant_all_but(&names, http_rows[i].right, (struct right){0});
+        assert_int_equal(http_status(path, "alice"), 403);
+        access_node_delete_rules(&node, NULL);
+        access_node_add_rule(&node, rule_for(&names, http_rows[i].right));
+        assert_int_equal(http_status(path, "alice"), 200);
+        access_node_delete_rules(&node, NULL);
+    }
+}
+
+static void check_is_documented(const char *page, const char *name)
+{
+    char quoted[64];
+    snprintf(quoted, sizeof(quoted), "`%s`", name);
+    if (strcasestr(page, quoted) == NULL)
+        fail_msg("docs/reference/permissions.md does not list %s", quoted);
+}
+
+static void check_path_has_rule(const char *page, const char *path)
+{
+    size_t i = 0;
+    while (i < COUNT(http_rows) && strcmp(http_rows[i].path, path) != 0)
+        i++;
+    if (i == COUNT(http_rows))
+        fail_msg("%s has no row in " __FILE__, path);
+    check_is_documented(page, path);
+}
+
 static void check_has_rule(const char *page, bool is_kafka, int type, int16_t version)
 {
     const struct rule_row *rows = is_kafka ? kafka_rows : native_rows;
     size_t count = is_kafka ? COUNT(kafka_rows) : COUNT(native_rows), i = 0;
-    char quoted[64];
     while (i < count && !(rows[i].type == type && has_version(&rows[i], version)))
         i++;
     if (i == count)
         fail_msg("%s version %d has no row in " __FILE__, name_of(is_kafka, type), version);
-    snprintf(quoted, sizeof(quoted), "`%s`", name_of(is_kafka, type));
-    if (strcasestr(page, quoted) == NULL)
-        fail_msg("docs/reference/permissions.md does not list %s", quoted);
+    check_is_documented(page, name_of(is_kafka, type));
 }
 
 static void test_every_request_type_has_a_documented_rule(void **state)
@@ -534,6 +605,8 @@ static void test_every_request_type_has_a_documented_rule(void **state)
     assert_non_null(file);
     assert_true(fread(page, 1, sizeof(page) - 1, file) > 0);
     fclose(file);
+    for (size_t i = 0; endpoints_path(i) != NULL; i++)
+        check_path_has_rule(page, endpoints_path(i));
     for (int type = 0; type <= UINT16_MAX; type++)
         if (dispatch_request_descriptor((uint16_t)type) != NULL)
             check_has_rule(page, false, type, 0);
@@ -569,6 +642,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_request_type_has_a_documented_rule),
+        cmocka_unit_test_setup_teardown(test_http_path_needs_exactly_its_right, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_native_request_needs_exactly_its_rights, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_kafka_request_needs_exactly_its_rights_at_every_version, set_up,
                                         tear_down),
