@@ -82,8 +82,9 @@ void connection_login_start(struct connection *c)
     struct login_channel channel = {.is_encrypted = tls_stream_is_encrypted(c->stream),
                                     .is_loopback = env_stream_is_loopback(c->stream),
                                     .certificate_expiry_ms = tls_stream_certificate_expiry_ms(c->stream)};
-    enum tls_name type = keyring_client_name_type(c->server->keyring);
-    if (tls_stream_certificate_name(c->stream, type, 0, channel.certificate_name) != 0)
+    if (channel.is_encrypted &&
+        tls_stream_certificate_name(c->stream, keyring_client_name_type(c->server->keyring), 0,
+                                    channel.certificate_name) != 0)
         channel.certificate_name[0] = '\0';
     int rv = login_set_channel(&c->login, &channel);
     if (rv != 0) {

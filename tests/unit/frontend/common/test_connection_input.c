@@ -54,10 +54,17 @@ static void close_stream(struct env_stream *stream, void (*cb)(void *data), void
     cb(data);
 }
 
+static bool is_loopback(const struct env_stream *stream)
+{
+    (void)stream;
+    return true;
+}
+
 static const struct env_stream_ops stream_ops = {.read_start = read_start,
                                                  .read_stop = do_nothing,
                                                  .read_resume = do_nothing,
                                                  .peer = peer,
+                                                 .is_loopback = is_loopback,
                                                  .close = close_stream};
 
 /* ---- fake protocol ---- */
@@ -151,6 +158,7 @@ static int set_up(void **state)
     config = (struct node_config){.connection_bytes = 1024 * 1024, .clients_bytes = MEMORY_LIMIT_BYTES};
     server.env = env_uv_create(1);
     server.config = &config;
+    service = (struct service){.env = server.env, .config = &config};
     client_count = 0;
     frame_ms = 0;
     read_pool_init(&server.pool);
