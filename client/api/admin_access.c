@@ -24,17 +24,11 @@ int access_call_run(struct access_call *call, void *result, const ProtobufCMessa
         .call = {.type = call->type, .timeout_ns = client_timeout_ns(call->timeout_ms)},
         .message = call->request,
     };
-    char cause[2 * CORE_MESSAGE_SIZE] = "";
 
     if (result == NULL)
         return client_error(call->error, call->error_size, ERR_OUT_OF_MEMORY, "out of memory");
-    int rc = client_request_run(call->client, &request, client_result_arena(result), type, response,
-                                &call->maybe_applied, cause, sizeof(cause));
-    if (rc == ERR_UNSUPPORTED && strstr(cause, "does not know requests") != NULL)
-        return client_error(call->error, call->error_size, rc,
-                            "the node's version predates users, ACLs and quotas: upgrade every node, then "
-                            "raise the cluster's feature level");
-    return client_error(call->error, call->error_size, rc, "%s", cause);
+    return client_request_run(call->client, &request, client_result_arena(result), type, response,
+                              &call->maybe_applied, call->error, call->error_size);
 }
 
 /* ---- changes ---- */

@@ -88,8 +88,9 @@ static int alter_user(struct access_call *call, const char *name, bool create, s
     call->request = &m.base;
     int rc = access_call_change(call);
     call->request = NULL;
-    /* The conflict may come from the attempt that was lost, or from an earlier state. */
-    if ((rc == ERR_EXISTS || rc == ERR_NOT_FOUND) && call->maybe_applied)
+    /* The attempt that was lost may have caused the failure of its retry: the user exists now, or this
+     * client's own password has changed. */
+    if (rc != 0 && call->maybe_applied && error_class_of(rc) != ERROR_OUTCOME_UNKNOWN)
         return client_error(call->error, call->error_size, ERR_OUTCOME_UNKNOWN,
                             "a response was lost, so user \"%s\" may or may not have the new password: set "
                             "the password again",
@@ -167,6 +168,10 @@ int flotilla_user_delete(struct flotilla_client *client, const char *name, int t
     if (rc == ERR_NOT_FOUND && call.maybe_applied)
         return client_error(error, error_size, 0,
                             "the user is deleted, but not every node has confirmed that");
+    if (rc == ERR_AUTHENTICATION_FAILED && call.maybe_applied)
+        return client_error(
+            error, error_size, ERR_OUTCOME_UNKNOWN,
+            "the connection closed and the login now fails: this client may have deleted its own user");
     return name_user(rc, name, error, error_size);
 }
 

@@ -217,6 +217,7 @@ expect 0 '"acknowledged":10001,' cat produced
 
 # ---- deleting users ----
 
+expect 1 'logged in as admin' flotilla user delete admin
 expect 0 '3 ACL rules remain' flotilla user delete alice
 for node in "${nodes[@]}"; do
     expect 1 'authentication failed' as alice user whoami --bootstrap "$node"

@@ -4,6 +4,7 @@
 #include "client/cli/commands/commands.h"
 
 #include <inttypes.h>
+#include <string.h>
 
 static const char *yes_or_no(int value)
 {
@@ -167,6 +168,21 @@ static int describe(const struct cli_command *self, int argc, char **argv)
 
 /* ---- delete ---- */
 
+/* Returns a library error if the command would delete the user that it runs as. The node would close the
+ * connection before it responds, and no administrator might remain. */
+static int check_not_self(struct cli_session *s)
+{
+    const struct flotilla_session_info *session;
+    int rc = flotilla_session_describe(s->client, (int)s->target.timeout_ms, &session, CLI_ERROR(*s));
+    if (rc == 0 && strcmp(session->user, s->rest[0]) == 0) {
+        snprintf(CLI_ERROR(*s),
+                 "you are logged in as %s; log in as another administrator to delete this user", s->rest[0]);
+        rc = FLOTILLA_ERR_INVALID_ARGUMENT;
+    }
+    flotilla_result_free(session);
+    return rc;
+}
+
 /* Deletes the user, and adds the user's rules to `rules`. Returns 0 or a library error.
  *
  * The user is deleted first: that may be rejected, and removing a deny rule could widen its rights. */
@@ -174,7 +190,10 @@ static int delete_with_rules(struct cli_session *s, const char *principal, bool 
                              struct rule_set *rules)
 {
     int timeout_ms = (int)s->target.timeout_ms;
-    int rc = find_rules(s, principal, rules);
+    int rc = check_not_self(s);
+    if (rc == 0) {
+        rc = find_rules(s, principal, rules);
+    }
     if (rc == 0) {
         rc = report_change(s, flotilla_user_delete(s->client, s->rest[0], timeout_ms, CLI_ERROR(*s)));
     }

@@ -25,8 +25,7 @@ static int store_password(const struct cli_command *self, struct cli_session *s,
     status = cli_end(self, s, report_change(s, rc));
 
     /* After a lost connection or a timeout, the generated password may be the only valid one. */
-    enum flotilla_error_class error_class = flotilla_error_class_of(rc);
-    if (error_class == FLOTILLA_CLASS_BAD_ARGUMENT || error_class == FLOTILLA_CLASS_FATAL) {
+    if (rc != 0 && flotilla_error_class_of(rc) != FLOTILLA_CLASS_OUTCOME_UNKNOWN) {
         new_password_discard_file(p);
     } else if (rc != 0 && p->generate) {
         cli_error(self, "the generated password may have taken effect: %s %s",
