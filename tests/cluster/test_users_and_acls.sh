@@ -183,6 +183,7 @@ expect 0 'deleted quota' flotilla quota delete bob --default-client-id --fetch
 expect 0 '"produce_bytes_per_second":10485760,"fetch_bytes_per_second":null' flotilla quota list bob --json
 expect 0 '10 MiB/s' flotilla user describe bob
 expect 1 'no such quota' flotilla quota delete bob
+expect 2 'use --default-user' flotilla quota set '*' --produce 1MiB
 expect 2 'name the clients' flotilla quota set --produce 1MiB
 expect 1 "$denied" as alice quota set alice --produce 1GiB
 

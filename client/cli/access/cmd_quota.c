@@ -121,6 +121,10 @@ static int set(const struct cli_command *self, int argc, char **argv)
         cli_error(self, "nothing to set: give --produce or --fetch");
         return CLI_USAGE;
     }
+    if (s.rest_count > 0 && strcmp(s.rest[0], "*") == 0) {
+        cli_error(self, "quotas have no wildcard; use --default-user to limit every user");
+        return CLI_USAGE;
+    }
     status = select_entity(self, &s, &entity, &quota) ? cli_open(self, &s) : CLI_USAGE;
     return status >= 0 ? status : set_and_print(self, &s, &quota);
 }
