@@ -7,6 +7,7 @@
 #include "node/app/node_internal.h"
 #include "node/base/assert.h"
 #include "node/frontend/native/dispatch.h"
+#include "node/service/access/access.h"
 #include "tests/fuzz/request_generator.h"
 #include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
@@ -170,6 +171,12 @@ static bool has_released_all_clients(void *data)
            server->service->fetched_bytes == 0;
 }
 
+static bool has_loaded_quotas(void *data)
+{
+    const struct server *server = data;
+    return access_is_ready(server->service);
+}
+
 /* A generated quota could delay the final read beyond its timeout. */
 static void delete_quotas(struct client *c)
 {
@@ -201,6 +208,8 @@ static void check_final_state(struct scenario *s)
     local_nodes_connect(&s->cluster, 0, &c);
     find_leader(&c, "__consumer_offsets", 0, 0);
     find_leader(&c, UNRELATED_TOPIC, 0, 0);
+    ASSERT(sim_run_until(s->cluster.sim, RELEASE_TIMEOUT_MS * NS_PER_MS, has_loaded_quotas,
+                         &s->cluster.nodes[0]->server));
     delete_quotas(&c);
     ASSERT(read_back(&c, s->unrelated_topic_id, 0, 0, UNRELATED_TOPIC) == RECORDS);
     client_close(&c);
