@@ -41,6 +41,15 @@
     X(METADATA_COMMAND_SKIPPED, "a follower skips a metadata command")                                       \
     X(ACCESS_READY_EARLY, "a restarted node uses its users and ACLs before it has caught up")                \
     X(ACCESS_CHANGE_REPEATED, "a retried change of a user is applied twice")                                 \
+    X(LOGIN_BEFORE_READY, "a restarted node checks passwords before it has caught up")                       \
+    X(PROOF_IGNORED, "a SCRAM login succeeds without a valid proof")                                         \
+    X(DELETED_USER_SERVED, "the sessions of a deleted user continue")                                        \
+    X(SESSION_NEVER_EXPIRES, "a session continues after its lifetime")                                       \
+    X(WRITE_UNCHECKED, "a user without the right to write may produce")                                      \
+    X(REVOCATION_IGNORED, "an open subscription is not authorized again")                                    \
+    X(ACLS_FORGOTTEN, "restoring a snapshot drops the ACLs")                                                 \
+    X(USERS_SEEDED_AGAIN, "a deleted initial user is created again at a restart")                            \
+    X(QUOTA_IGNORED, "a client over its quota is not delayed")                                               \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
     X(APPEND_FAILS, "an append is reported to libraft as failed")                                            \

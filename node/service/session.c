@@ -1,5 +1,6 @@
 /* The identity of a client session, and the charging of its quotas. */
 #include "node/service/session.h"
+#include "node/env/sabotage.h"
 #include "node/service/metadata_view.h"
 #include "node/service/service.h"
 #include "proto/util/units.h"
@@ -96,7 +97,7 @@ uint32_t session_charge(const struct session *session, enum quota_kind kind, uin
     size_t id_size = budget_id(session, &limit, id);
     uint32_t delay_ms = quota_charge(limit.per_client_id ? &q->clients : &q->users, env_now_ns(s->env), id,
                                      id_size, limit.bytes_per_s, bytes);
-    if (delay_ms == 0 || s->draining)
+    if (delay_ms == 0 || s->draining || env_sabotaged(s->env, SABOTAGE_QUOTA_IGNORED))
         return 0;
     histogram_record(&q->delays_ns, delay_ms * NS_PER_MS);
     log_delay(session, kind, delay_ms);

@@ -4,6 +4,7 @@
 #include "node/cluster/internal.h"
 #include "node/env/env_ops.h"
 #include "proto/error.h"
+#include "tests/sim/security/accounts.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -23,17 +24,28 @@ static void configure_listeners(struct node_config *c)
     ASSERT(listener_list_parse(&c->listeners, text, message, sizeof(message)) == 0);
 }
 
+static void configure_security(struct security_config *c, const struct sim_cluster_options *options)
+{
+    c->insecure = true; /* The simulator has no TLS. */
+    if (options->is_secure) {
+        c->access_control = ACCESS_ENFORCE;
+        c->session_lifetime_ms = options->session_lifetime_ms;
+        c->audit_log_bytes = 64 * 1024;
+        snprintf(c->super_users, sizeof(c->super_users), ACCOUNTS_SUPER_USER);
+        snprintf(c->initial_users_file, sizeof(c->initial_users_file), ACCOUNTS_FILE);
+    } else if (options->stores_access) {
+        c->access_control = ACCESS_PERMISSIVE;
+        c->audit_log = false;
+    }
+}
+
 static void configure(struct sim_node *n, const struct sim_cluster_options *options)
 {
     struct node_config *c = &n->config;
     config_defaults(c);
     c->node_id = n->id;
     c->http_off = true;
-    c->security.insecure = true;
-    if (options->stores_access) {
-        c->security.access_control = ACCESS_PERMISSIVE;
-        c->security.audit_log = false;
-    }
+    configure_security(&c->security, options);
     c->guards_off = options->guards_off;
     if ((options->old_binaries >> (n->id - 1) & 1) != 0)
         c->max_feature_level = FEATURE_BASE;
@@ -92,6 +104,8 @@ static bool start(struct sim_node *n)
     env->sabotage = n->cluster->sabotage;
     env->small_limits = n->cluster->small_limits;
     n->incarnation++;
+    if (n->config.security.access_control == ACCESS_ENFORCE)
+        accounts_write_file(env); /* A wipe or a power loss may have removed it. */
     int rv = node_start(env, &n->config, &n->node, message, sizeof(message));
     if (rv == ERR_UNSUPPORTED_VERSION && n->config.max_feature_level < FEATURE_LEVEL_MAX) {
         counters_add(n->cluster->counters, "rollbacks_rejected", 1);

@@ -65,7 +65,9 @@ struct sim_cluster_options {
     uint64_t sabotage; /* A mask of 1 << enum sabotage. */
     /* A mask of the limits in node/env/limits.h that are lowered, so a short run reaches them. */
     unsigned small_limits;
-    bool stores_access;    /* If true, access-control is permissive. */
+    bool stores_access; /* If true, access-control is permissive. */
+    bool is_secure;     /* If true, access-control is enforced, with the users of security/accounts.h. */
+    uint64_t session_lifetime_ms;
     unsigned old_binaries; /* Nodes that start limited to feature level 1, as a mask of 1 << (id - 1). */
 };
 

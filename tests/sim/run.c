@@ -3,6 +3,7 @@
 #include "tests/sim/run.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include "node/cluster/cluster.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "tests/sim/checkers/access_changes.h"
@@ -13,6 +14,7 @@
 #include "tests/sim/faults/lost_majority.h"
 #include "tests/sim/faults/nemesis.h"
 #include "tests/sim/faults/upgrader.h"
+#include "tests/sim/security/access_workload.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -39,6 +41,8 @@ struct run {
     struct checks checks;
     struct metadata_checks metadata_checks;
     struct access_changes access_changes;
+    bool changes_access;
+    struct access_workload security;
     struct votes votes;
     struct upgrader upgrader;
 };
@@ -53,6 +57,7 @@ static bool step(struct run *r)
 {
     sim_run_for(r->sim, 1 + sim_random(r->sim, STEP_NS));
     cluster_step(&r->cluster);
+    access_workload_step(&r->security);
     workload_step(&r->workload);
     members_step(&r->members);
     checks_step(&r->checks);
@@ -96,6 +101,21 @@ static bool has_kafka_clients(const struct run_options *o)
     if (o->kafka != RUN_KAFKA_OF_SEED)
         return o->kafka == RUN_KAFKA_ON;
     return o->sabotage == 0 && o->guards_off == 0 && o->seed % 2 == 0;
+}
+
+/* Returns true if access control is enforced. By default, it is in every third run without a deliberate
+ * bug, and in every seventh upgrade run. */
+static bool is_secure(const struct run_options *o)
+{
+    if (o->security != RUN_SECURITY_OF_SEED)
+        return o->security == RUN_SECURITY_ON;
+    return o->sabotage == 0 && o->guards_off == 0 && (o->seed % 3 == 1 || o->seed % 21 == 0);
+}
+
+/* Half of the secure runs have sessions that expire during the run. */
+static uint64_t session_lifetime_ms(struct run *r)
+{
+    return is_secure(r->options) && sim_random(r->sim, 2) == 0 ? 1500 + sim_random(r->sim, 3000) : 0;
 }
 
 /* Returns the mask of limits to lower. Out of eight runs, three lower a single limit and one lowers all
@@ -146,6 +166,8 @@ static void set_up(struct run *r, struct run_result *result)
     if (r->scenario == SCENARIO_LOST_ACKS)
         memory = 0; /* The scenario waits for snapshots, which a small entry memory makes frequent. */
     unsigned old_nodes = old_binaries(r);
+    uint64_t lifetime_ms = session_lifetime_ms(r);
+    r->changes_access = changes_access(r->options, old_nodes);
     const struct sim_cluster_options options = {.count = r->options->nodes != 0 ? r->options->nodes : count,
                                                 .heartbeat_ms = timings[timing].heartbeat_ms,
                                                 .election_timeout_ms = timings[timing].election_timeout_ms,
@@ -157,7 +179,9 @@ static void set_up(struct run *r, struct run_result *result)
                                                 .guards_off = r->options->guards_off,
                                                 .sabotage = r->options->sabotage,
                                                 .small_limits = small_limits(r->options),
-                                                .stores_access = changes_access(r->options, old_nodes),
+                                                .stores_access = r->changes_access,
+                                                .is_secure = is_secure(r->options),
+                                                .session_lifetime_ms = lifetime_ms,
                                                 .old_binaries = old_nodes};
     result->nodes = options.count;
     history_init(&r->history, r->counters);
@@ -167,7 +191,7 @@ static void set_up(struct run *r, struct run_result *result)
     access_changes_init(&r->access_changes, &r->cluster, &r->history);
     upgrader_init(&r->upgrader, &r->cluster, old_nodes != 0);
     votes_init(&r->votes, &r->cluster, &r->history);
-    workload_init(&r->workload, r->sim, &r->history, options.count);
+    workload_init(&r->workload, r->sim, &r->history, options.count, options.is_secure);
     if (r->options->clients != 0)
         r->workload.machine_count = r->options->clients;
     r->workload.recompresses = true;
@@ -218,11 +242,47 @@ static void await_all_joined(struct run *r)
                  START_MS / 1000);
 }
 
+static bool all_nodes_have_users(const struct sim_cluster *c)
+{
+    for (unsigned i = 0; i < c->count; i++)
+        if (!cluster_node_is_up(&c->nodes[i]) ||
+            metadata_user_count(cluster_metadata(c->nodes[i].node->cluster)) == 0)
+            return false;
+    return true;
+}
+
+/* A cluster with old binaries cannot store users, so a secure run upgrades it before any client logs in. */
+static void upgrade_for_security(struct run *r)
+{
+    char why[256] = "the initial users do not exist";
+    for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);)
+        if (upgrader_finish(&r->upgrader, why, sizeof(why)) && all_nodes_have_users(&r->cluster))
+            return;
+    history_fail(&r->history, "no progress: %d s after the start of the upgrade, %s", START_MS / 1000, why);
+}
+
+static void await_rights(struct run *r)
+{
+    for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);)
+        if (r->security.phase == PHASE_READY)
+            return;
+    history_fail(&r->history, "no progress: the users have no rights after %d s", START_MS / 1000);
+}
+
 static void start(struct run *r)
 {
     r->workload.delays_topics = true;
     crash_bootstrap(r);
+    if (r->workload.is_secure && r->upgrader.is_upgrade_run) {
+        await_all_joined(r);
+        upgrade_for_security(r);
+    }
+    /* Without an upgrade, the first login races with the bootstrap and the seeding of the users. */
+    if (r->workload.is_secure)
+        access_workload_init(&r->security, &r->cluster, &r->workload);
     await_all_joined(r);
+    if (r->workload.is_secure)
+        await_rights(r);
     r->workload.delays_topics = false;
     if (!step_until(r, START_MS, workload_has_topics))
         history_fail(&r->history, "no progress: the initial topics do not exist after %d s", START_MS / 1000);
@@ -249,11 +309,13 @@ static void run_faults(struct run *r)
     uint64_t end_ms = now_ms(r) + duration_ms;
     workload_start(&r->workload);
     members_start(&r->members);
+    access_workload_start(&r->security);
     nemesis_init(&r->nemesis, &r->cluster, &r->workload, r->options->faults, r->options->profile,
                  r->scenario);
     r->nemesis.verbose = r->options->verbose;
     while (now_ms(r) < end_ms && step(r)) {
-        access_changes_step(&r->access_changes);
+        if (r->changes_access)
+            access_changes_step(&r->access_changes);
         crash_unsynced_voter(r);
         nemesis_step(&r->nemesis);
         upgrader_step(&r->upgrader, &r->nemesis);
@@ -286,6 +348,7 @@ static void heal(struct run *r)
 {
     note(r, "heal");
     nemesis_heal(&r->nemesis);
+    access_workload_end(&r->security);
     restart_failed(r);
     uint64_t end_ms = now_ms(r) + HEAL_MS;
     while (now_ms(r) < end_ms && step(r))
@@ -320,7 +383,8 @@ static void converge(struct run *r)
             lift_ms += CONVERGE_MS / 4; /* A node may have been starting with the low limit. */
         }
         restart_failed(r);
-        if (!upgrader_finish(&r->upgrader, why, sizeof(why)))
+        if (!upgrader_finish(&r->upgrader, why, sizeof(why)) ||
+            !access_workload_is_settled(&r->security, why, sizeof(why)))
             continue;
         if (!workload_is_idle(&r->workload))
             snprintf(why, sizeof(why), "clients are still waiting for responses");

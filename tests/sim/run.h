@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+enum run_security { RUN_SECURITY_OF_SEED, RUN_SECURITY_ON, RUN_SECURITY_OFF };
 enum run_kafka { RUN_KAFKA_OF_SEED, RUN_KAFKA_ON, RUN_KAFKA_OFF };
 
 struct run_options {
@@ -18,7 +19,8 @@ struct run_options {
     unsigned clients;    /* Number of client machines, or 0 for the maximum. */
     /* 0 derives the number of native group members from the seed. N selects N - 1 members. */
     unsigned members;
-    enum run_kafka kafka; /* Selects whether Kafka clients take part. */
+    enum run_kafka kafka;       /* Selects whether Kafka clients take part. */
+    enum run_security security; /* Selects whether access control is enforced. */
     /* 0 derives the nemesis profile from the seed. N selects the profile with index N - 1. */
     unsigned profile;
     unsigned scenario;    /* A value of enum scenario_kind. */

@@ -120,6 +120,14 @@ static enum run_kafka kafka_for(enum sabotage sabotage)
                : RUN_KAFKA_OFF;
 }
 
+/* Returns RUN_SECURITY_ON for the bugs that only show if access control is enforced. */
+static enum run_security security_for(enum sabotage sabotage)
+{
+    return sabotage >= SABOTAGE_LOGIN_BEFORE_READY && sabotage <= SABOTAGE_QUOTA_IGNORED
+               ? RUN_SECURITY_ON
+               : RUN_SECURITY_OF_SEED;
+}
+
 /* Returns the average number of seeds needed to detect the sabotage, or 0 if any of the `tries` missed it. */
 static double average_seeds_until_caught(const struct suite_options *o, const struct sabotage_test *p,
                                          unsigned tries, char *violation)
@@ -133,6 +141,7 @@ static double average_seeds_until_caught(const struct suite_options *o, const st
                                   .duration_ms = p->duration_ms,
                                   .members = 1 + members_for(p->sabotage),
                                   .kafka = kafka_for(p->sabotage),
+                                  .security = security_for(p->sabotage),
                                   .sabotage = UINT64_C(1) << p->sabotage};
         unsigned seeds = seeds_until_caught(o, &run, violation);
         if (seeds == 0)
@@ -177,6 +186,15 @@ int suite_sabotage(const struct suite_options *o, unsigned tries, const char *on
         {SABOTAGE_LISTENERS_UNPUBLISHED, F(KILL), CALM, NO_SCENARIO, SHORT_MS},
         {SABOTAGE_ACCESS_READY_EARLY, F(KILL), 0, NO_SCENARIO, 0},
         {SABOTAGE_ACCESS_CHANGE_REPEATED, F(KILL) | cuts, 0, NO_SCENARIO, 0},
+        {SABOTAGE_LOGIN_BEFORE_READY, F(KILL) | F(WIPE), 0, NO_SCENARIO, 0},
+        {SABOTAGE_PROOF_IGNORED, F(KILL), CALM, NO_SCENARIO, 0},
+        {SABOTAGE_DELETED_USER_SERVED, F(KILL_CLIENT), CALM, NO_SCENARIO, 0},
+        {SABOTAGE_SESSION_NEVER_EXPIRES, F(KILL_CLIENT), CALM, NO_SCENARIO, LONG_MS},
+        {SABOTAGE_WRITE_UNCHECKED, F(KILL), CALM, NO_SCENARIO, 0},
+        {SABOTAGE_REVOCATION_IGNORED, F(KILL_CLIENT), CALM, NO_SCENARIO, 0},
+        {SABOTAGE_ACLS_FORGOTTEN, F(KILL) | F(WIPE), 0, NO_SCENARIO, LONG_MS},
+        {SABOTAGE_USERS_SEEDED_AGAIN, F(KILL), CALM, NO_SCENARIO, 0},
+        {SABOTAGE_QUOTA_IGNORED, F(KILL_CLIENT), CALM, NO_SCENARIO, LONG_MS},
         {SABOTAGE_METADATA_COMMAND_SKIPPED, F(CHURN), CALM, NO_SCENARIO, 0},
     };
     unsigned tested = 0, missed = 0;

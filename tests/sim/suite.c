@@ -3,6 +3,7 @@
 #include "node/base/memory.h"
 #include "node/consensus/consensus.h"
 #include "tests/sim/heap.h"
+#include "tests/sim/security/accounts.h"
 #include <inttypes.h>
 #include <limits.h>
 #include <signal.h>
@@ -178,6 +179,8 @@ void suite_print_replay(const struct run_options *o)
         printf(" --members %u", o->members - 1);
     if (o->kafka != RUN_KAFKA_OF_SEED)
         printf(o->kafka == RUN_KAFKA_ON ? " --kafka" : " --no-kafka");
+    if (o->security != RUN_SECURITY_OF_SEED)
+        printf(o->security == RUN_SECURITY_ON ? " --secure" : " --no-secure");
     if (o->profile != 0)
         printf(" --profile %u", o->profile);
     if (o->scenario != SCENARIO_OF_SEED)
@@ -325,6 +328,7 @@ static bool job_fill(struct suite *s, struct job *job)
 void suite_run(const struct suite_options *o, struct suite_result *result)
 {
     struct suite *s = memory_zalloc(sizeof(*s));
+    accounts_prepare();
     memset(result, 0, sizeof(*result));
     s->options = o;
     s->result = result;

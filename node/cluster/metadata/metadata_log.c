@@ -3,12 +3,14 @@
 #include "node/cluster/metadata/metadata_log.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include "node/cluster/metadata/metadata_tables.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum {
@@ -78,6 +80,9 @@ static void apply_command(struct metadata_log *g, uint64_t index, const struct b
 {
     if (env_sabotaged(g->options.env, SABOTAGE_METADATA_COMMAND_SKIPPED) && !g->is_ready && index % 8 == 0) {
         return;
+    }
+    if (env_sabotaged(g->options.env, SABOTAGE_USERS_SEEDED_AGAIN)) {
+        sorted_set_clear(&apply_target(g)->access.seeded, free);
     }
     int64_t first_producer_id = metadata_next_producer_id(g->metadata);
     int result = metadata_apply(apply_target(g), record->value, record->value_size);
@@ -160,6 +165,10 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
         g->reloaded = metadata_create();
     }
     int rc = metadata_restore(g->reloaded, state, size);
+    if (env_sabotaged(g->options.env, SABOTAGE_ACLS_FORGOTTEN)) {
+        acl_table_destroy(g->reloaded->access.acls);
+        g->reloaded->access.acls = acl_table_create();
+    }
     switch_to_reloaded_if_ready(g);
     g->options.changed(g->options.data);
     return rc;

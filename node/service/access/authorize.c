@@ -2,6 +2,7 @@
 #include "node/service/access/authorize.h"
 #include "node/base/hash.h"
 #include "node/base/memory.h"
+#include "node/env/sabotage.h"
 #include "node/service/access/access.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
@@ -119,7 +120,10 @@ static struct verdict decide(const struct service *s, const struct access_reques
         return (struct verdict){false, CAUSE_NOT_READY, NULL};
     if (needs_super_user(r))
         return (struct verdict){false, CAUSE_INTERNAL_TOPIC, NULL};
-    return ask_table(metadata_acls(view_metadata(s)), r);
+    struct verdict verdict = ask_table(metadata_acls(view_metadata(s)), r);
+    if (!verdict.allowed && r->operation == ACL_WRITE)
+        verdict.allowed = env_sabotaged(s->env, SABOTAGE_WRITE_UNCHECKED);
+    return verdict;
 }
 
 /* Converts the host of a peer address to the form that rules use: without brackets, and as IPv4 if it is an

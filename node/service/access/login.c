@@ -2,6 +2,7 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/cluster/cluster.h"
+#include "node/env/sabotage.h"
 #include "node/service/access/authorize.h"
 #include "node/service/access/login_internal.h"
 #include "proto/util/units.h"
@@ -88,7 +89,8 @@ static uint64_t start_session(struct login *l, unsigned method, const char *user
     if (deadline_ms == 0)
         return 0;
     uint64_t lifetime_ms = earlier(deadline_ms > now_ms ? deadline_ms - now_ms : 1, LIFETIME_MAX_MS);
-    env_timer_start(s->env, &l->expiry, lifetime_ms * NS_PER_MS, on_expiry);
+    if (!env_sabotaged(s->env, SABOTAGE_SESSION_NEVER_EXPIRES))
+        env_timer_start(s->env, &l->expiry, lifetime_ms * NS_PER_MS, on_expiry);
     return lifetime_ms;
 }
 
@@ -212,7 +214,7 @@ void login_step(struct login *l, struct sasl_text token)
     size_t limit = x->mechanism == SASL_OAUTHBEARER ? SASL_MESSAGE_MAX : SASL_PASSWORD_MESSAGE_MAX;
     if (token.size > 0)
         bytes_append(&x->token, token.data, token.size <= limit ? token.size : limit + 1);
-    if (access_is_ready(x->service)) {
+    if (access_is_ready(x->service) || env_sabotaged(x->service->env, SABOTAGE_LOGIN_BEFORE_READY)) {
         run_step(x);
         return;
     }
@@ -224,7 +226,8 @@ void login_step(struct login *l, struct sasl_text token)
 static void on_access_changed(struct access_observer *observer)
 {
     struct login *l = container_of(observer, struct login, observer);
-    if (l->user_created != 0 && is_deleted(service_of(l), l->session->user, l->user_created))
+    if (l->user_created != 0 && is_deleted(service_of(l), l->session->user, l->user_created) &&
+        !env_sabotaged(service_of(l)->env, SABOTAGE_DELETED_USER_SERVED))
         end_session(l, SESSION_REVOKED);
     else if (l->exchange != NULL && l->exchange->awaits_ready && access_is_ready(service_of(l)))
         run_step(l->exchange);

@@ -2,6 +2,7 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/cluster/cluster.h"
+#include "node/env/sabotage.h"
 #include "node/service/access/login_internal.h"
 #include <stdlib.h>
 
@@ -85,7 +86,8 @@ static void scram_first_step(struct login_exchange *x)
 
 static void scram_final_step(struct login_exchange *x)
 {
-    conclude_password_check(x, scram_server_finish(&x->scram, &x->verifier, token_of(x), &x->response));
+    const char *reason = scram_server_finish(&x->scram, &x->verifier, token_of(x), &x->response);
+    conclude_password_check(x, env_sabotaged(x->service->env, SABOTAGE_PROOF_IGNORED) ? NULL : reason);
 }
 
 /* ---- PLAIN ---- */

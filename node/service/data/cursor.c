@@ -2,6 +2,7 @@
 #include "node/service/data/cursor.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include "node/env/sabotage.h"
 #include "node/partition/partition.h"
 #include "node/service/access/access.h"
 #include "node/service/router.h"
@@ -52,6 +53,8 @@ static void on_watch(struct partition_watcher *w, int status)
 
 static int check_access(struct cursor *c)
 {
+    if (env_sabotaged(c->call.service->env, SABOTAGE_REVOCATION_IGNORED))
+        return 0;
     return router_authorize(c->call.session, &c->call.id, &c->call.access);
 }
 

@@ -126,8 +126,6 @@ static void check_ready_node(struct access_changes *a, const struct sim_node *n)
 void access_changes_step(struct access_changes *a)
 {
     struct sim_cluster *cluster = a->cluster;
-    if (cluster->nodes[0].config.security.access_control == ACCESS_OFF)
-        return;
     for (unsigned i = 0; i < cluster->count; i++)
         check_ready_node(a, &cluster->nodes[i]);
     if (sim_now_ns(cluster->sim) < a->next_change_ns)

@@ -24,7 +24,7 @@ struct access_changes {
 };
 
 void access_changes_init(struct access_changes *a, struct sim_cluster *cluster, struct history *history);
-/* Runs the checks and may start a change. Does nothing if the nodes have access control off. */
+/* Runs the checks and may start a change. The nodes must not have access control off. */
 void access_changes_step(struct access_changes *a);
 
 #endif

@@ -1,7 +1,9 @@
 /* Connects the client core to simulated streams and timers. */
 #include "tests/sim/clients/client.h"
+#include "client/core/internal.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include "proto/error.h"
 #include "tests/sim/cluster.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -31,6 +33,8 @@ static void on_closed(void *data)
     c->stream = NULL;
     client_advance(c->client);
     core_disconnected(c->client->core, c->number, reason);
+    for (uint32_t i = 0; i < c->client->core->endpoint_count; i++)
+        client_check_access(c->client, c->client->core->endpoints[i]->rejection);
     client_wake(c->client);
 }
 
@@ -112,6 +116,12 @@ static void io_close(void *data, uint32_t number)
 {
     struct sim_client *client = data;
     fail(client->connections[number], ERR_CLOSED);
+}
+
+static void io_random(void *data, void *out, size_t size)
+{
+    struct sim_client *client = data;
+    env_random_bytes(client->env, out, size);
 }
 
 /* ---- output ---- */
@@ -223,7 +233,8 @@ struct sim_client *client_create(struct sim *sim, struct sim_host *host, unsigne
                                  const char *const *options)
 {
     struct sim_client *c = memory_zalloc(sizeof(*c));
-    const struct core_io io = {.data = c, .connect = io_connect, .output = io_output, .close = io_close};
+    const struct core_io io = {
+        .data = c, .connect = io_connect, .output = io_output, .close = io_close, .random = io_random};
     c->sim = sim;
     c->host = host;
     c->env = sim_host_env(host);
@@ -236,6 +247,22 @@ struct sim_client *client_create(struct sim *sim, struct sim_host *host, unsigne
     }
     client_wake(c);
     return c;
+}
+
+void client_log_in(struct sim_client *c, enum account account, struct history *history)
+{
+    struct credential credential;
+    credential_of_account(&credential, account, env_random(c->env));
+    core_set_security(c->core, &credential.security);
+    c->core->key_cache = *credential.key;
+    c->history = history;
+}
+
+void client_check_access(struct sim_client *c, int status)
+{
+    if (c->history != NULL && core_error_is_access(status))
+        history_fail(c->history, "the client on %s got %s although user %s has the rights that it needs",
+                     sim_host_name(c->host), error_name(status), c->core->security.user);
 }
 
 void client_add_user(struct sim_client *c, void (*run)(void *data), void *data)
@@ -252,6 +279,7 @@ uint64_t client_random(struct sim_client *c, uint64_t limit)
 /* ---- calls ---- */
 
 struct pending_call {
+    struct sim_client *client;
     struct client_call call;
     uint8_t *packed; /* The serialized request, without the topic id if that is added later. */
     size_t size;
@@ -275,6 +303,7 @@ static void on_call_end(void *data, int status, const char *message, const uint8
 {
     struct pending_call *p = data;
     (void)message;
+    client_check_access(p->client, status);
     p->call.cb(p->call.data, status, header, size, maybe_applied);
     free(p->packed);
     free(p);
@@ -283,6 +312,7 @@ static void on_call_end(void *data, int status, const char *message, const uint8
 void client_call(struct sim_client *c, const struct client_call *call)
 {
     struct pending_call *p = memory_zalloc(sizeof(*p));
+    p->client = c;
     p->call = *call;
     p->size = protobuf_c_message_get_packed_size(call->message);
     p->packed = memory_alloc(p->size + 1);

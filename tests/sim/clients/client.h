@@ -9,7 +9,9 @@
 #include "client/core/core.h"
 #include "proto/client.pb-c.h"
 #include "proto/frame.h"
+#include "tests/sim/checkers/history.h"
 #include "tests/sim/env/env_sim.h"
+#include "tests/sim/security/accounts.h"
 
 enum { CLIENT_USERS_MAX = 4 };
 
@@ -21,6 +23,7 @@ struct sim_client {
     struct env *env;
     struct core *core;
     struct client_settings settings;
+    struct history *history; /* Receives access errors. NULL if the client does not log in. */
     struct client_connection *connections[CORE_MAX_CONNECTIONS];
     uint64_t outputs[CORE_MAX_CONNECTIONS / 64]; /* One bit for each connection that has data to send. */
     struct env_timer timer;
@@ -37,6 +40,11 @@ struct sim_client {
  * and values (see flotilla.h). The bootstrap servers are "n1" to "n<nodes>". */
 struct sim_client *client_create(struct sim *sim, struct sim_host *host, unsigned nodes,
                                  const char *const *options);
+/* Makes a new client log in on every connection. A rejected login is then a violation. */
+void client_log_in(struct sim_client *c, enum account account, struct history *history);
+/* Reports a violation if `status` is a rejection or a denial, because every account has the rights it needs.
+ */
+void client_check_access(struct sim_client *c, int status);
 void client_add_user(struct sim_client *c, void (*run)(void *data), void *data);
 /* Updates the client core's clock. Call it before calling into the core, except from the core's callbacks. */
 void client_advance(struct sim_client *c);

@@ -123,6 +123,7 @@ static void take_batch(struct sim_consumer *c, struct flotilla_batch *batch)
         char name[COUNTER_NAME_SIZE];
         snprintf(name, sizeof(name), "consumer_error %s", error_name(flotilla_batch_status(batch)));
         counters_add(c->history->counters, name, 1);
+        client_check_access(c->client, flotilla_batch_status(batch));
         if (flotilla_batch_status(batch) == ERR_UNKNOWN_TOPIC)
             history_fail(c->history, "%s got the error that topic%u does not exist", c->name, c->topic);
         flotilla_batch_release(batch);
@@ -158,6 +159,7 @@ static void on_committed(void *data, int status, const char *message)
     char topic[16];
     (void)message;
     c->committing = false;
+    client_check_access(c->client, status);
     if (status != 0) {
         counters_add(c->history->counters, "commits_failed", 1);
         return;

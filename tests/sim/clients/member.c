@@ -142,6 +142,7 @@ static void check_sequence(struct sim_member *m, const struct flotilla_batch *ba
 static void take_error(struct sim_member *m, struct flotilla_batch *batch)
 {
     char name[COUNTER_NAME_SIZE];
+    client_check_access(m->client, flotilla_batch_status(batch));
     snprintf(name, sizeof(name), "member_error %.30s", error_name(flotilla_batch_status(batch)));
     counters_add(counters_of(m), name, 1);
     m->broken = true;
@@ -241,6 +242,7 @@ static void on_committed(void *data, int status, const char *message)
         each_partition(m, commit_ends);
         return;
     }
+    client_check_access(m->client, status);
     snprintf(name, sizeof(name), "member_commit_failed %.25s", error_name(status));
     counters_add(counters_of(m), name, 1);
 }

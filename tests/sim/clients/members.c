@@ -75,7 +75,7 @@ static bool slot_owns(const struct member_slot *slot, unsigned topic, unsigned p
 
 static void start_kafka_member(struct members *m, struct member_slot *slot)
 {
-    const struct model_options options = workload_kafka_options(m->workload, slot->host);
+    const struct model_options options = workload_kafka_options(m->workload, slot->host, ACCOUNT_MEMBER);
     const struct model_profile *profile = model_profile_at((unsigned)sim_random(m->sim, MODEL_PROFILES));
     slot->kafka = model_member_create(&options, profile, &m->groups[slot->group], slot->is_static);
     count(m, slot->is_static ? "model_members_static" : "model_members");
@@ -87,7 +87,7 @@ static void start_native_member(struct members *m, struct member_slot *slot)
     memcpy(options, member_options, sizeof(options));
     if (slot->is_static) /* The host name serves as the instance id. */
         options[sizeof(options) / sizeof(options[0]) - 2] = sim_host_name(slot->host);
-    slot->client = client_create(m->sim, slot->host, m->nodes, options);
+    slot->client = workload_create_client(m->workload, slot->host, options, ACCOUNT_MEMBER);
     bool by_pattern = slot->group == GROUP_BY_PATTERN;
     slot->member =
         member_create(slot->client, &m->groups[slot->group], sim_host_name(slot->host), by_pattern);
@@ -111,7 +111,8 @@ void members_start(struct members *m)
     if (m->count == 0)
         return;
     m->started = true;
-    m->zombie_client = client_create(m->sim, sim_host_create(m->sim, "zombie"), m->nodes, member_options);
+    m->zombie_client = workload_create_client(m->workload, sim_host_create(m->sim, "zombie"), member_options,
+                                              ACCOUNT_MEMBER);
     for (unsigned i = 0; i < m->count; i++) /* The members start at different times. */
         m->slots[i].until_ns = now_ns(m) + sim_random(m->sim, 1500) * MS;
 }

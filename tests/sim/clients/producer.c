@@ -45,6 +45,7 @@ static void on_delivery(void *data, const struct flotilla_delivery *d)
 {
     struct sim_producer *p = data;
     uint32_t sequence = (uint32_t)((uintptr_t)d->opaque - 1);
+    client_check_access(p->client, d->status);
     history_delivered(p->history, p->number, sequence, d->status, d->offset);
 }
 
@@ -67,6 +68,7 @@ static bool produce_one(struct sim_producer *p)
     int rv = accumulator_append(p->accumulator, &record);
     if (rv == 0)
         return true;
+    client_check_access(p->client, rv);
     history_delivered(p->history, p->number, sequence, rv, -1);
     if (error_class_of(rv) == ERROR_FATAL || error_class_of(rv) == ERROR_FENCED)
         p->broken = true;

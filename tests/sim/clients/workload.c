@@ -20,6 +20,15 @@ static const char *const client_options[] = {"batch.bytes",
                                              "300",
                                              NULL};
 
+struct sim_client *workload_create_client(const struct workload *w, struct sim_host *host,
+                                          const char *const *options, enum account account)
+{
+    struct sim_client *c = client_create(w->sim, host, w->nodes, options != NULL ? options : client_options);
+    if (w->is_secure)
+        client_log_in(c, account, w->history);
+    return c;
+}
+
 /* ---- the admin client ---- */
 
 struct admin_call {
@@ -333,10 +342,15 @@ static struct sim_consumer *add_consumer(struct workload *w, unsigned machine)
     return consumer_create(w->machines[machine].client, w->history, &options);
 }
 
-struct model_options workload_kafka_options(const struct workload *w, struct sim_host *host)
+struct model_options workload_kafka_options(const struct workload *w, struct sim_host *host,
+                                            enum account account)
 {
-    return (struct model_options){
-        .sim = w->sim, .host = host, .history = w->history, .nodes = w->nodes, .verbose = w->verbose};
+    return (struct model_options){.sim = w->sim,
+                                  .host = host,
+                                  .history = w->history,
+                                  .nodes = w->nodes,
+                                  .account = w->is_secure ? account : NO_ACCOUNT,
+                                  .verbose = w->verbose};
 }
 
 /* Adds the machine's Kafka client. There is one producer per profile, and the remaining machine runs a
@@ -344,7 +358,8 @@ struct model_options workload_kafka_options(const struct workload *w, struct sim
 static void add_kafka_client(struct workload *w, unsigned machine)
 {
     struct workload_machine *m = &w->machines[machine];
-    const struct model_options options = workload_kafka_options(w, m->host);
+    const struct model_options options =
+        workload_kafka_options(w, m->host, machine >= MODEL_PROFILES ? ACCOUNT_READER : ACCOUNT_PRODUCER);
     if (machine >= MODEL_PROFILES)
         m->kafka_reader =
             model_reader_create(&options, model_profile_at((unsigned)sim_random(w->sim, MODEL_PROFILES)));
@@ -357,7 +372,7 @@ static void machine_start(struct workload *w, unsigned machine)
     struct workload_machine *m = &w->machines[machine];
     if (sim_host_env(m->host) == NULL)
         sim_host_restart(m->host);
-    m->client = client_create(w->sim, m->host, w->nodes, client_options);
+    m->client = workload_create_client(w, m->host, NULL, ACCOUNT_APPLICATION);
     m->consumer = add_consumer(w, machine);
     if (!w->ended)
         m->producer = add_producer(w, machine);
@@ -498,7 +513,7 @@ bool workload_is_idle(const struct workload *w)
 
 void workload_start_audit(struct workload *w)
 {
-    w->audit_client = client_create(w->sim, sim_host_create(w->sim, "auditor"), w->nodes, client_options);
+    w->audit_client = workload_create_client(w, sim_host_create(w->sim, "auditor"), NULL, ACCOUNT_READER);
     for (unsigned t = 0; t < w->topics; t++) {
         const struct sim_consumer_options options = {.name = "the auditor", .topic = t};
         w->auditors[t] = consumer_create(w->audit_client, w->history, &options);
@@ -530,12 +545,14 @@ void workload_check_complete(struct workload *w)
 
 /* ---- initialization ---- */
 
-void workload_init(struct workload *w, struct sim *sim, struct history *history, unsigned nodes)
+void workload_init(struct workload *w, struct sim *sim, struct history *history, unsigned nodes,
+                   bool is_secure)
 {
     memset(w, 0, sizeof(*w));
     w->sim = sim;
     w->history = history;
     w->nodes = nodes;
+    w->is_secure = is_secure;
     w->topics = HISTORY_TOPICS;
     w->machine_count = WORKLOAD_MACHINES;
     w->value_bytes = sim_random(sim, 8) == 0 ? 4000 : 1 + sim_random(sim, 300);
@@ -551,6 +568,6 @@ void workload_init(struct workload *w, struct sim *sim, struct history *history,
         snprintf(w->groups[i].name, sizeof(w->groups[i].name), "g%u", i + 1);
     }
     w->admin_host = sim_host_create(sim, "admin");
-    w->admin = client_create(sim, w->admin_host, nodes, client_options);
+    w->admin = workload_create_client(w, w->admin_host, NULL, ACCOUNT_OPERATOR);
     env_timer_start(w->admin->env, &w->admin_timer, MS, on_admin_timer);
 }

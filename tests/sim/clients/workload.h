@@ -35,6 +35,7 @@ struct workload {
     bool delays_topics; /* While true, the initial topics are not created. */
     bool recompresses;  /* If true, some topics get a compression.type. */
     bool kafka;         /* If true, the machines also run Kafka clients. */
+    bool is_secure;     /* If true, every client logs in. */
     bool verbose;       /* If true, the Kafka clients trace their actions. */
     size_t value_bytes; /* Maximum padding of a value. A rare record is larger. */
     unsigned machine_count;
@@ -62,7 +63,8 @@ struct workload {
 };
 
 /* Initializes the workload and starts the admin client, which creates the topics. */
-void workload_init(struct workload *w, struct sim *sim, struct history *history, unsigned nodes);
+void workload_init(struct workload *w, struct sim *sim, struct history *history, unsigned nodes,
+                   bool is_secure);
 bool workload_has_topics(const struct workload *w);
 /* Starts all client machines. */
 void workload_start(struct workload *w);
@@ -75,8 +77,13 @@ void workload_end(struct workload *w);
 bool workload_is_idle(const struct workload *w);
 /* Returns true if the Kafka clients have finished their work. Otherwise `why` describes one that has not. */
 bool workload_kafka_is_idle(const struct workload *w, char *why, size_t why_size);
-/* Returns the options of a Kafka client on `host`. */
-struct model_options workload_kafka_options(const struct workload *w, struct sim_host *host);
+/* Creates a native client on `host`, which logs in as `account` if the run is secure. `options` is as for
+ * client_create; NULL selects the workload's short timeouts. */
+struct sim_client *workload_create_client(const struct workload *w, struct sim_host *host,
+                                          const char *const *options, enum account account);
+/* Returns the options of a Kafka client on `host`, which logs in as `account` if the run is secure. */
+struct model_options workload_kafka_options(const struct workload *w, struct sim_host *host,
+                                            enum account account);
 
 /* ---- operations for the nemesis ---- */
 

@@ -295,10 +295,10 @@ void model_client_wake(struct model_client *c)
 static void on_tick(struct env_timer *timer)
 {
     struct model_client *c = container_of(timer, struct model_client, tick);
-    model_connection_check_timeout(&c->bootstrap);
-    model_connection_check_timeout(&c->coordinator);
+    model_connection_tick(&c->bootstrap);
+    model_connection_tick(&c->coordinator);
     for (unsigned i = 0; i < c->options.nodes; i++)
-        model_connection_check_timeout(&c->brokers[i].connection);
+        model_connection_tick(&c->brokers[i].connection);
     env_timer_start(c->env, timer, TICK_MS * NS_PER_MS, on_tick);
     model_client_wake(c);
 }
@@ -314,6 +314,8 @@ void model_client_init(struct model_client *c, const struct model_options *optio
                                .poll_data = data};
     c->request_timeout_ms = 500 + model_random(c, 1500);
     c->backoff_ms = 10 + model_random(c, 90);
+    if (options->account != NO_ACCOUNT)
+        credential_of_account(&c->credential, options->account, env_random(c->env));
     arena_init(&c->arena, ARENA_BYTES);
     bytes_init(&c->output);
     model_connection_init(&c->bootstrap, c);

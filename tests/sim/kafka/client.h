@@ -19,8 +19,9 @@ struct model_options {
     struct sim *sim;
     struct sim_host *host; /* Must have a running process. */
     struct history *history;
-    unsigned nodes; /* The bootstrap servers are "n1" to "n<nodes>". */
-    bool verbose;   /* If true, the client traces its actions to stderr. */
+    unsigned nodes;       /* The bootstrap servers are "n1" to "n<nodes>". */
+    enum account account; /* The client logs in with SCRAM, unless this is NO_ACCOUNT. */
+    bool verbose;         /* If true, the client traces its actions to stderr. */
 };
 
 struct model_topic {
@@ -38,6 +39,7 @@ struct model_client {
     struct model_options options;
     const struct model_profile *profile;
     struct env *env;
+    struct credential credential;
     uint64_t request_timeout_ms;
     uint64_t backoff_ms;
     uint64_t metadata_max_age_ms; /* The code that uses the client may lower this. */

@@ -48,14 +48,6 @@ void model_connection_close(struct model_connection *c)
         complete_oldest(c, NULL);
 }
 
-void model_connection_check_timeout(struct model_connection *c)
-{
-    if (c->in_flight == 0 || model_now_ms(c->client) < oldest_request(c)->deadline_ms)
-        return;
-    model_count(c->client, "model_request_timeouts");
-    model_connection_close(c);
-}
-
 /* ---- responses ---- */
 
 /* Decodes the frame as the response to the oldest request. Returns NULL if it is malformed or belongs to
@@ -143,7 +135,8 @@ void model_connection_send(struct model_connection *c, int16_t api_key, const vo
                                                 .correlation_id = c->next_correlation_id++,
                                                 .client_id = kafka_string_of(client->profile->name)};
     struct bytes *frame = &client->output;
-    ASSERT(c->is_ready || api_key == KAFKA_API_API_VERSIONS);
+    ASSERT(c->is_ready || api_key == KAFKA_API_API_VERSIONS || api_key == KAFKA_API_SASL_HANDSHAKE ||
+           api_key == KAFKA_API_SASL_AUTHENTICATE);
     bytes_clear(frame);
     bytes_put_u32(frame, 0);
     kafka_request_header_encode(&header, frame);
@@ -162,6 +155,90 @@ void model_connection_send(struct model_connection *c, int16_t api_key, const vo
     write_frame(c, frame);
 }
 
+/* ---- logging in ---- */
+
+static void become_ready(struct model_connection *c)
+{
+    c->is_ready = true;
+    c->has_failed = false;
+}
+
+static void on_authenticate(void *data, const void *response);
+
+static void send_token(struct model_connection *c, const struct sasl_message *token)
+{
+    struct kafka_sasl_authenticate_request request = kafka_sasl_authenticate_request_default;
+    request.auth_bytes = (struct kafka_bytes){(const unsigned char *)token->data, (int32_t)token->size};
+    model_connection_send(c, KAFKA_API_SASL_AUTHENTICATE, &request, 0, on_authenticate, c);
+}
+
+static void on_authenticate(void *data, const void *response)
+{
+    struct model_connection *c = data;
+    const struct kafka_sasl_authenticate_response *m = response;
+    const struct credential *credential = &c->client->credential;
+    const char *problem;
+    if (m == NULL)
+        return;
+    if (m->error_code != KAFKA_ERR_NONE) {
+        model_fail_on_error(c->client, KAFKA_API_SASL_AUTHENTICATE, m->error_code);
+        return;
+    }
+    size_t size = (size_t)m->auth_bytes.size;
+    if (c->exchange.step == SASL_SCRAM_CHALLENGE) {
+        struct sasl_key_cache key = *credential->key;
+        struct sasl_message token;
+        problem = sasl_continue(&c->exchange, &credential->security, key.password, &key, m->auth_bytes.data,
+                                size, &token);
+        if (problem == NULL)
+            send_token(c, &token);
+    } else {
+        /* The libraries renew a session at about 90 % of its lifetime. */
+        uint64_t lifetime_ms = (uint64_t)m->session_lifetime_ms;
+        problem = sasl_finish(&c->exchange, &credential->security, m->auth_bytes.data, size);
+        c->renewal_ms = lifetime_ms != 0 ? model_now_ms(c->client) + lifetime_ms * 9 / 10 : 0;
+        become_ready(c);
+    }
+    if (problem != NULL)
+        model_fail(c->client, "cannot log in on %s: %s", c->host, problem);
+}
+
+static void on_handshake(void *data, const void *response)
+{
+    struct model_connection *c = data;
+    const struct kafka_sasl_handshake_response *m = response;
+    const struct client_security *security = &c->client->credential.security;
+    struct sasl_message token;
+    if (m == NULL)
+        return;
+    if (m->error_code != KAFKA_ERR_NONE) {
+        model_fail_on_error(c->client, KAFKA_API_SASL_HANDSHAKE, m->error_code);
+        return;
+    }
+    sasl_begin(&c->exchange, security, security->password, "model", &token);
+    send_token(c, &token);
+}
+
+/* Starts a login. Requests that are in flight continue, but no new ones are sent until it ends. */
+static void log_in(struct model_connection *c)
+{
+    struct kafka_sasl_handshake_request request = kafka_sasl_handshake_request_default;
+    request.mechanism = kafka_string_of(client_security_mechanism(&c->client->credential.security));
+    c->is_ready = false;
+    model_connection_send(c, KAFKA_API_SASL_HANDSHAKE, &request, 0, on_handshake, c);
+}
+
+void model_connection_tick(struct model_connection *c)
+{
+    if (c->in_flight > 0 && model_now_ms(c->client) >= oldest_request(c)->deadline_ms) {
+        model_count(c->client, "model_request_timeouts");
+        model_connection_close(c);
+    } else if (c->is_ready && c->renewal_ms != 0 && model_now_ms(c->client) >= c->renewal_ms) {
+        model_count(c->client, "model_sessions_renewed");
+        log_in(c);
+    }
+}
+
 /* ---- connecting ---- */
 
 static void on_api_versions(void *data, const void *response)
@@ -172,8 +249,10 @@ static void on_api_versions(void *data, const void *response)
         return;
     if (m->error_code != KAFKA_ERR_NONE)
         model_fail_on_error(c->client, KAFKA_API_API_VERSIONS, m->error_code);
-    c->is_ready = true;
-    c->has_failed = false;
+    if (c->client->options.account != NO_ACCOUNT)
+        log_in(c);
+    else
+        become_ready(c);
 }
 
 static void on_connected(void *data, struct env_stream *stream, int status)

@@ -1,11 +1,12 @@
-/* One connection of a model client to a node's Kafka port. It connects on demand, exchanges ApiVersions,
- * pipelines requests, and closes when the oldest request times out. A response that cannot be decoded or
- * arrives out of order fails the run. */
+/* One connection of a model client to a node's Kafka port. It connects on demand, exchanges ApiVersions, logs
+ * in, renews its session, pipelines requests, and closes when the oldest request times out. A response that
+ * cannot be decoded or arrives out of order fails the run. */
 #ifndef SIM_KAFKA_CONNECTION_H
 #define SIM_KAFKA_CONNECTION_H
 
 #include "node/env/env.h"
 #include "proto/kafka/codec.h"
+#include "tests/sim/security/accounts.h"
 
 struct model_client;
 
@@ -15,12 +16,14 @@ typedef void (*model_response_cb)(void *data, const void *response);
 struct model_connection {
     struct model_client *client; /* Read-only. */
     unsigned in_flight;          /* Read-only. Number of requests that await a response. */
-    bool is_ready;               /* Read-only. True once ApiVersions has succeeded on this connection. */
+    bool is_ready;               /* Read-only. False while the client connects or logs in. */
     bool has_failed;             /* Read-only. True from a close until the connection is ready again. */
     struct env_stream *stream;   /* Read-only. NULL while disconnected. */
     char host[16];               /* This and the following fields are private. */
     uint16_t port;
     uint64_t reconnect_ms;
+    uint64_t renewal_ms; /* Time of the next login; 0 if the session does not expire. */
+    struct sasl_exchange exchange;
     int32_t next_correlation_id;
     struct queue requests; /* Requests in flight, oldest first. */
     struct bytes input;
@@ -38,6 +41,7 @@ void model_connection_send(struct model_connection *c, int16_t api_key, const vo
                            model_response_cb cb, void *data);
 /* Fails all requests in flight, oldest first, before it returns. The node may still execute them. */
 void model_connection_close(struct model_connection *c);
-void model_connection_check_timeout(struct model_connection *c);
+/* Closes the connection if a request has timed out, and renews the session when that is due. */
+void model_connection_tick(struct model_connection *c);
 
 #endif

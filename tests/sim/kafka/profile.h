@@ -21,8 +21,8 @@ struct model_profile {
     enum model_family family;
     enum model_omitted_broker omitted_broker;
     /* API versions, indexed by API key. They determine whether the client gets leader epochs (KIP-320), topic
-     * ids and leader hints (KIP-951). */
-    int16_t versions[KAFKA_API_OFFSET_FOR_LEADER_EPOCH + 1];
+     * ids, leader hints (KIP-951) and session lifetimes (KIP-368). */
+    int16_t versions[KAFKA_API_SASL_AUTHENTICATE + 1];
 };
 
 enum { MODEL_PROFILES = 3 };

@@ -59,7 +59,7 @@ void fixture_start(struct cluster_fixture *g, uint64_t seed, uint64_t sabotage, 
     history_init(&g->history, &g->counters);
     cluster_init(&g->cluster, g->sim, &options, &g->counters);
     votes_init(&g->votes, &g->cluster, &g->history);
-    workload_init(&g->workload, g->sim, &g->history, FIXTURE_NODES);
+    workload_init(&g->workload, g->sim, &g->history, FIXTURE_NODES, false);
     assert_true(fixture_run_until(g, 20000, has_topics));
 }
 
