@@ -54,6 +54,7 @@ struct tls_stream {
     unsigned char *saved_input; /* The allocation that contains `input`, unless that is tls->input. */
     struct env_task read_task;
     struct queue handshake_node;
+    bool was_expedited; /* True once the stream has jumped that queue. */
     struct env_timer handshake_deadline;
     size_t handshake_bytes;
     unsigned char prefix[PREFIX_SIZE]; /* The first bytes received. */
@@ -460,7 +461,14 @@ static void schedule_handshake(struct tls_stream *s, bool is_first_in_queue)
         continue_handshake(s);
         return;
     }
-    queue_push(&q->waiting, &s->handshake_node);
+    /* The client's second flight goes first. Behind the first flights of a large burst, every handshake could
+     * miss its deadline. This happens once, so a slow sender cannot stay at the front. */
+    if (!s->was_expedited && BIO_number_written(SSL_get_wbio(s->ssl)) > 0) {
+        s->was_expedited = true;
+        queue_push_front(&q->waiting, &s->handshake_node);
+    } else {
+        queue_push(&q->waiting, &s->handshake_node);
+    }
     if (!env_timer_running(&q->timer))
         env_timer_start(s->env, &q->timer, 0, on_handshake_timer);
 }

@@ -65,8 +65,12 @@ struct connection *connection_create(struct listener *listener, struct env_strea
     listener->connection_count++;
     protocol->open(c);
     connection_login_init(c);
-    env_stream_read_start(c->stream, &stream_callbacks, c);
     return c;
+}
+
+void connection_start_reading(struct connection *c)
+{
+    env_stream_read_start(c->stream, &stream_callbacks, c);
 }
 
 static void on_stream_closed(void *data)

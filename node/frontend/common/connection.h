@@ -127,8 +127,10 @@ struct connection {
     struct queue writes; /* Writes in flight (struct connection_write). */
 };
 
-/* Creates a connection and starts reading. Takes ownership of the stream. */
+/* Creates a connection. Takes ownership of the stream. */
 struct connection *connection_create(struct listener *listener, struct env_stream *stream);
+/* Called once for each connection, unless it closes first. prelogin.h may delay the call. */
+void connection_start_reading(struct connection *c);
 /* Closes the connection immediately and detaches its pending requests. The memory is freed once the stream
  * has closed. */
 void connection_close(struct connection *c);

@@ -74,6 +74,8 @@ void connection_login_init(struct connection *c)
     login_init(&c->login, &c->session, &callbacks);
     if (login_is_required(&c->login))
         prelogin_add(c);
+    else
+        connection_start_reading(c);
     connection_set_max_frame_size(c, c->input.max_frame_size);
 }
 

@@ -15,7 +15,11 @@ enum {
 
 struct prelogin_host {
     char address[SESSION_PEER_SIZE];
+    struct env *env;
     struct prelogin_set set;
+    struct queue waiting; /* The connections that have not started, oldest first. */
+    unsigned waiting_count;
+    struct env_timer start_timer;
     UT_hash_handle hh;
 };
 
@@ -30,6 +34,41 @@ static void close_early(struct connection *c, enum prelogin_end end, const char 
                       c->session.peer, c->session.listener, reason);
     }
     connection_close(c);
+}
+
+/* ---- the window of an address ---- */
+
+static void stop_waiting(struct prelogin *p)
+{
+    p->host->waiting_count -= !queue_empty(&p->waiting_node);
+    queue_remove(&p->waiting_node);
+}
+
+static void start_newest(struct prelogin_host *host)
+{
+    struct connection *c = QUEUE_ENTRY(queue_last(&host->waiting), struct connection, prelogin.waiting_node);
+    stop_waiting(&c->prelogin);
+    connection_start_reading(c);
+}
+
+static void on_start_timer(struct env_timer *timer);
+
+static void fill_window(struct prelogin_host *host)
+{
+    while (host->waiting_count > 0 && host->set.count - host->waiting_count < PRELOGIN_WINDOW)
+        start_newest(host);
+    if (host->waiting_count == 0)
+        env_timer_stop(host->env, &host->start_timer);
+    else if (!env_timer_running(&host->start_timer))
+        env_timer_start(host->env, &host->start_timer, PRELOGIN_START_INTERVAL_MS * NS_PER_MS,
+                        on_start_timer);
+}
+
+static void on_start_timer(struct env_timer *timer)
+{
+    struct prelogin_host *host = container_of(timer, struct prelogin_host, start_timer);
+    start_newest(host);
+    fill_window(host);
 }
 
 /* ---- the number of connections ---- */
@@ -75,7 +114,9 @@ static struct prelogin_host *find_or_add_host(struct prelogin_table *table, cons
         return host;
     host = memory_zalloc(sizeof(*host));
     strcpy(host->address, address);
+    host->env = session->service->env;
     queue_init(&host->set.evictable);
+    queue_init(&host->waiting);
     HASH_ADD_STR(table->hosts, address, host);
     return host;
 }
@@ -111,6 +152,9 @@ void prelogin_add(struct connection *c)
     set_add(&s->prelogin.all, &p->node, p->is_protected);
     set_add(&host->set, &p->host_node, p->is_protected);
     env_timer_start(s->env, &p->deadline, PRELOGIN_TIMEOUT_MS * NS_PER_MS, on_deadline);
+    queue_push(&host->waiting, &p->waiting_node);
+    host->waiting_count++;
+    fill_window(host);
     /* A set over its limit has at least two evictable connections, so the oldest is not `c`. */
     if (host->set.count > host_limit(s->config))
         close_early(QUEUE_ENTRY(queue_first(&host->set.evictable), struct connection, prelogin.host_node),
@@ -129,6 +173,8 @@ void prelogin_remove(struct connection *c)
     table->held_bytes -= p->held_bytes;
     set_remove(&table->all, &p->node, p->is_protected);
     set_remove(&p->host->set, &p->host_node, p->is_protected);
+    stop_waiting(p);
+    fill_window(p->host);
     if (p->host->set.count == 0) {
         HASH_DEL(table->hosts, p->host);
         free(p->host);

@@ -10,6 +10,11 @@
  *   evictable   All others. The oldest is closed to admit a new connection, so a new client is never
  * rejected.
  *
+ * If all logins of a burst advanced in step, a slow client host could need more than the deadline for every
+ * one of them, and again after each retry. The node therefore reads from at most PRELOGIN_WINDOW connections
+ * of an address, plus one more per PRELOGIN_START_INTERVAL_MS in case those are idle. The others wait, and
+ * the newest starts first, because it has the most time left.
+ *
  * Invariants: a connection that has logged in is never closed for these limits. An address that is at its own
  * limit displaces only its own connections. Internal to the frontends. */
 #ifndef FRONTEND_COMMON_PRELOGIN_H
@@ -25,7 +30,9 @@ enum {
     PRELOGIN_FRAMES_MAX = 16,
     PRELOGIN_READ_SIZE = 4096,         /* Limits the input that can accumulate behind a pending step. */
     PRELOGIN_ARENA_BYTES = 128 * 1024, /* Limit on a decoded message. */
-    PRELOGIN_CONNECTIONS_MAX = 4096,   /* Lower if max-connections or clients-bytes is small. */
+    PRELOGIN_WINDOW = 128,
+    PRELOGIN_START_INTERVAL_MS = 10,
+    PRELOGIN_CONNECTIONS_MAX = 4096, /* Lower if max-connections or clients-bytes is small. */
 };
 
 /* Why a connection was closed before its login. */
@@ -53,6 +60,7 @@ struct prelogin_table {
 struct prelogin {
     struct prelogin_host *host; /* NULL unless the limits apply to the connection. */
     struct queue node, host_node;
+    struct queue waiting_node; /* Linked while the node does not read from the connection yet. */
     bool is_protected;
     unsigned frames;
     size_t held_bytes;
@@ -67,7 +75,8 @@ static inline bool prelogin_applies(const struct prelogin *p)
 void prelogin_table_init(struct server *s);
 void prelogin_table_close(struct server *s);
 
-/* Applies the limits to a new connection, which may close an older one. */
+/* Applies the limits to a new connection, which may close an older one. Calls connection_start_reading, now
+ * or later. */
 void prelogin_add(struct connection *c);
 /* Lifts the limits after a login, or when the connection closes. Has no effect if they do not apply. */
 void prelogin_remove(struct connection *c);

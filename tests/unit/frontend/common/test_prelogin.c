@@ -15,6 +15,7 @@ enum {
     MAX_CONNECTIONS = 80,
     TOTAL_LIMIT = MAX_CONNECTIONS / 2,
     HOST_LIMIT = TOTAL_LIMIT / 2,
+    BURST = 2000,
     CLIENTS_BYTES = 8 * 1024 * 1024,
     SETTLE_MS = 200, /* Simulated time in which the node has handled everything that was sent. */
 };
@@ -30,6 +31,14 @@ static int set_up(void **state)
     static const char *const users[] = {NULL};
     static struct local_nodes cluster;
     local_nodes_open_with_users(*state = &cluster, 1, 1, users, adjust);
+    return 0;
+}
+
+static int set_up_default_limits(void **state)
+{
+    static const char *const users[] = {NULL};
+    static struct local_nodes cluster;
+    local_nodes_open_with_users(*state = &cluster, 1, 1, users, NULL);
     return 0;
 }
 
@@ -148,7 +157,7 @@ static void test_deadline_is_not_extended_by_activity_and_ends_with_login(void *
 struct crowd {
     struct env *env;
     unsigned count;
-    struct wire wires[3 * TOTAL_LIMIT];
+    struct wire wires[BURST];
 };
 
 static void on_alloc(void *data, unsigned char **into, size_t *size)
@@ -244,6 +253,23 @@ static void test_early_client_finishes_login_during_burst_from_its_address(void 
     crowd_close(&burst);
 }
 
+/* A client host that had to advance all logins in step could finish none of them before the deadline. */
+static void test_burst_from_one_address_is_served_gradually_and_newest_first(void **state)
+{
+    static const unsigned char api_versions[] = {0, 0, 0, 10, 0, KAFKA_API_API_VERSIONS, 0, 0, 0,
+                                                 0, 0, 1, 0,  0};
+    struct local_nodes *cluster = *state;
+    static struct crowd burst;
+    crowd_open(&burst, cluster, NULL, BURST);
+    for (unsigned i = 0; i < BURST; i++)
+        wire_send(&burst.wires[i], slice_copy(api_versions, sizeof(api_versions)));
+    run_loop_for(cluster->env, SETTLE_MS);
+    assert_in_range(local_nodes_metric(cluster, 0, "flotilla_kafka_requests_total{api=\"ApiVersions\"}"),
+                    PRELOGIN_WINDOW, PRELOGIN_WINDOW + 2 * SETTLE_MS / PRELOGIN_START_INTERVAL_MS);
+    assert_new_client_logs_in(cluster);
+    assert_int_equal(crowd_close(&burst), BURST);
+}
+
 static void test_idle_connections_cannot_take_the_last_slots(void **state)
 {
     enum { LOGGED_IN = MAX_CONNECTIONS - 10 };
@@ -290,6 +316,8 @@ int main(void)
         TEST(test_flood_from_one_address_displaces_only_its_own_connections),
         TEST(test_flood_from_many_addresses_spares_old_and_new_clients),
         TEST(test_early_client_finishes_login_during_burst_from_its_address),
+        cmocka_unit_test_setup_teardown(test_burst_from_one_address_is_served_gradually_and_newest_first,
+                                        set_up_default_limits, local_nodes_tear_down),
         TEST(test_idle_connections_cannot_take_the_last_slots),
         TEST(test_partial_frames_hold_limited_memory),
     };
