@@ -102,8 +102,8 @@ static int check_alter_user(const struct check *c, const Flotilla__AlterUser *ch
     const struct user_meta user = altered_user(c->m, change);
     if (!user_has_verifier(&user) && is_last_administrator(c->m, change))
         return reject(c, ERR_INVALID_ARGUMENT,
-                      "this is the last super user that can log in; first create another user that the "
-                      "super-users setting lists");
+                      "this is the last super user with a password; first create another user that the "
+                      "super-users setting lists, or remove this one from that setting");
     return 0;
 }
 

@@ -146,8 +146,9 @@ static void submit(struct change *c, const Flotilla__ChangeAccess *command)
 
 /* ---- users ---- */
 
-/* Submits a change of the user in `c->name`. If passwords are the only way to log in, the command lists the
- * super users, so that the metadata keeps one of them even if several nodes delete users concurrently. */
+/* Submits a change of the user in `c->name`. The command lists the super users, so that the metadata keeps
+ * one of them even if several nodes delete users concurrently. A super user with a certificate or a token
+ * does not count, because the node cannot know whether one was ever issued. */
 static void submit_user(struct change *c, Flotilla__AlterUser *body)
 {
     const struct security_config *security = &c->session.service->config->security;
@@ -155,9 +156,8 @@ static void submit_user(struct change *c, Flotilla__AlterUser *body)
     memcpy(names, security->super_users, sizeof(names));
     body->name = c->name;
     body->administrators = list;
-    if (security->tls_client_ca_file[0] == '\0' && security->oauth_issuer[0] == '\0')
-        for (char *name = strtok_r(names, ";", &rest); name != NULL; name = strtok_r(NULL, ";", &rest))
-            list[body->n_administrators++] = name;
+    for (char *name = strtok_r(names, ";", &rest); name != NULL; name = strtok_r(NULL, ";", &rest))
+        list[body->n_administrators++] = name;
     Flotilla__ChangeAccess command = FLOTILLA__CHANGE_ACCESS__INIT;
     command.change_case = FLOTILLA__CHANGE_ACCESS__CHANGE_ALTER_USER;
     command.alter_user = body;

@@ -33,8 +33,7 @@ enum user_condition { USER_ANY, USER_MUST_BE_NEW, USER_MUST_EXIST };
  * deletes the user. Fails with ERR_INVALID_CREDENTIAL (name, iterations or sizes), ERR_UNSUPPORTED_MECHANISM,
  * ERR_EXISTS (a repeated mechanism, or USER_MUST_BE_NEW), or ERR_NOT_FOUND (a missing user or credential).
  *
- * Deleting the last super user fails with ERR_INVALID_ARGUMENT, unless clients can also log in with a
- * certificate or a token. */
+ * Deleting the last super user that has a password fails with ERR_INVALID_ARGUMENT. */
 void admin_alter_user(const struct session *session, struct admin_req *req, const char *name,
                       enum user_condition condition, const struct credential_change *changes, size_t count,
                       admin_cb cb);

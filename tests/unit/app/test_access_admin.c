@@ -3,6 +3,7 @@
 #include "node/app/node_internal.h"
 #include "node/service/access/access.h"
 #include "node/service/access/access_admin.h"
+#include "node/service/access/authorize.h"
 #include "node/storage/segment/segment.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
@@ -11,6 +12,7 @@
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -265,6 +267,22 @@ static void test_one_super_user_remains_when_two_nodes_delete_both(void **state)
     assert_int_equal(metadata_user_count(metadata_of(2)), 1);
 }
 
+/* `flotilla init` configures a client CA, but makes no certificate a super user. */
+static void test_last_super_user_remains_when_certificates_or_tokens_are_accepted(void **state)
+{
+    (void)state;
+    struct security_config *security = &cluster.nodes[0]->config.security;
+    struct call c;
+    strcpy(security->tls_client_ca_file, "ca.crt");
+    assert_int_equal(delete_user(0, "admin"), ERR_INVALID_ARGUMENT);
+    strcpy(security->oauth_issuer, "https://issuer.example");
+    assert_int_equal(alter_user(prepare(&c, 0, "admin"), "admin", USER_ANY,
+                                (struct credential_change){SCRAM_SHA_256, .remove = true}),
+                     ERR_INVALID_ARGUMENT);
+    strcpy(security->super_users, "CN=operator");
+    assert_int_equal(delete_user(0, "admin"), 0);
+}
+
 static void test_acl_changes_beyond_request_limit_are_rejected(void **state)
 {
     (void)state;
@@ -395,6 +413,37 @@ static void test_wiped_node_is_not_ready_until_it_has_applied_revocation(void **
     restart_after_revocation(true);
 }
 
+static bool alice_may_read(unsigned index)
+{
+    const struct session alice = session_of(index, "alice");
+    return authorize_permits(&alice, ACL_READ, ACL_TOPIC, "orders");
+}
+
+static void test_restarted_node_denies_revoked_right_when_it_reaches_only_deposed_controller(void **state)
+{
+    (void)state;
+    struct call c;
+    assert_int_equal(create_acls(prepare(&c, 0, "admin"), &read_orders, 1), 0);
+    AWAIT(is_settled());
+    unsigned deposed = cluster_controller(cluster.nodes[0]->cluster) - 1, restarted = (deposed + 1) % NODES,
+             third = (deposed + 2) % NODES;
+    sim_host_isolate(cluster.hosts[deposed]);
+    AWAIT(cluster_controller(cluster.nodes[third]->cluster) != deposed + 1 &&
+          cluster_metadata_current(cluster.nodes[third]->cluster));
+    assert_int_equal(delete_acls(prepare(&c, third, "admin"), &read_orders), 0);
+
+    sim_host_isolate(cluster.hosts[third]);
+    local_nodes_stop_node(&cluster, restarted, false);
+    cluster.configs[restarted].security.access_control = ACCESS_ENFORCE;
+    local_nodes_start_node(&cluster, restarted);
+    sim_link_heal(cluster.hosts[deposed], cluster.hosts[restarted]);
+    sim_link_heal(cluster.hosts[restarted], cluster.hosts[deposed]);
+    assert_int_equal(acl_table_count(metadata_acls(metadata_of(deposed))), 1);
+    AWAIT(alice_may_read(restarted) || access_is_ready(&cluster.nodes[restarted]->service));
+    assert_false(alice_may_read(restarted));
+    sim_heal_all(cluster.sim);
+}
+
 /* ---- initial users ---- */
 
 static void test_new_cluster_is_not_ready_before_initial_users_exist(void **state)
@@ -492,6 +541,33 @@ static void test_cluster_at_level_2_is_ready_and_seeds_after_upgrade(void **stat
     assert_false(warns_of_level());
 }
 
+static unsigned count_recent_log_lines(unsigned index, const char *text)
+{
+    char line[2048];
+    unsigned count = 0;
+    FILE *file = tmpfile();
+    assert_non_null(file);
+    logger_dump_recent(cluster.nodes[index]->logger, fileno(file));
+    rewind(file);
+    while (fgets(line, sizeof(line), file) != NULL)
+        count += strstr(line, text) != NULL;
+    fclose(file);
+    return count;
+}
+
+static void test_enforcing_node_logs_one_error_at_level_2(void **state)
+{
+    (void)state;
+    static const char error[] =
+        "level=error node=1 feature_level=2 needed=3 msg=\"access control is enforced";
+    assert_int_equal(count_recent_log_lines(0, error), 0);
+    cluster.configs[0].security.access_control = ACCESS_ENFORCE;
+    restart(0);
+    sim_run_for(cluster.sim, 5 * NS_PER_S);
+    assert_int_equal(count_recent_log_lines(0, error), 1);
+    assert_false(alice_may_read(0));
+}
+
 static void test_tls_listener_is_published_as_plaintext_at_level_2(void **state)
 {
     (void)state;
@@ -579,16 +655,19 @@ int main(void)
         TEST(test_user_creation_succeeds_when_controller_fails_before_responding, set_up_secure),
         TEST(test_invalid_credentials_are_rejected, set_up_secure),
         TEST(test_one_super_user_remains_when_two_nodes_delete_both, set_up_secure),
+        TEST(test_last_super_user_remains_when_certificates_or_tokens_are_accepted, set_up_secure),
         TEST(test_acl_changes_beyond_request_limit_are_rejected, set_up_secure),
         TEST(test_calls_need_their_right_on_the_cluster, set_up_secure),
         TEST(test_changes_are_audited_without_secrets_after_session_has_ended, set_up_secure),
         TEST(test_restarted_node_is_not_ready_until_it_has_applied_revocation, set_up_secure),
         TEST(test_wiped_node_is_not_ready_until_it_has_applied_revocation, set_up_secure),
+        TEST(test_restarted_node_denies_revoked_right_when_it_reaches_only_deposed_controller, set_up_secure),
         TEST(test_new_cluster_is_not_ready_before_initial_users_exist, set_up_secure),
         TEST(test_restart_seeds_new_name_but_not_deleted_user, set_up_secure),
         TEST(test_open_cluster_is_seeded_when_one_node_gets_file, set_up_open),
         TEST(test_invalid_file_stops_start_without_revealing_content, set_up_secure),
         TEST(test_cluster_at_level_2_is_ready_and_seeds_after_upgrade, set_up_level_2),
+        TEST(test_enforcing_node_logs_one_error_at_level_2, set_up_level_2),
         TEST(test_tls_listener_is_published_as_plaintext_at_level_2, set_up_level_2),
         TEST(test_quota_change_applies_to_open_session_and_overrides_setting, set_up_open),
         TEST(test_user_keeps_debt_after_changing_and_flooding_client_ids, set_up_open),
