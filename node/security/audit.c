@@ -257,13 +257,14 @@ static bool failure_is_within_rate(struct audit *a)
     return true;
 }
 
-void audit_record(struct audit *a, const struct audit_event *event)
+bool audit_record(struct audit *a, const struct audit_event *event)
 {
     if (a == NULL)
-        return;
+        return false;
     bool is_change = event->kind == AUDIT_CHANGE && event->allowed;
-    if (a->filling.lines.size < (is_change ? BUFFER_BYTES : ROUTINE_BYTES) &&
-        (event->allowed || failure_is_within_rate(a))) {
+    bool is_kept = a->filling.lines.size < (is_change ? BUFFER_BYTES : ROUTINE_BYTES) &&
+                   (event->allowed || failure_is_within_rate(a));
+    if (is_kept) {
         encode_event(a, event);
         a->filling.has_change |= is_change;
     } else {
@@ -271,6 +272,7 @@ void audit_record(struct audit *a, const struct audit_event *event)
         a->unreported_drops++;
     }
     schedule_flush(a);
+    return is_kept;
 }
 
 int audit_open(struct env *env, struct logger *logger, struct metrics *metrics,

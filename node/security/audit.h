@@ -39,8 +39,8 @@ struct audit;
  * error and a message. */
 int audit_open(struct env *env, struct logger *logger, struct metrics *metrics,
                const struct node_config *config, struct audit **audit, char *message, size_t message_size);
-/* Records an event. Has no effect if `audit` is NULL. */
-void audit_record(struct audit *audit, const struct audit_event *event);
+/* Records an event. Returns false if the event was dropped, or if `audit` is NULL. */
+bool audit_record(struct audit *audit, const struct audit_event *event);
 /* Writes the remaining events, frees `audit` and calls `closed`, possibly before it returns. Accepts NULL. */
 void audit_close(struct audit *audit, void (*closed)(void *data), void *data);
 

@@ -1,15 +1,15 @@
 /* Notifies the observers of users, ACLs and quotas, and adds a session's identity to audit events. */
 #include "node/service/access/access.h"
+#include "node/base/memory.h"
 #include "node/cluster/cluster.h"
+#include "proto/error.h"
+#include <stdio.h>
+#include <stdlib.h>
 
 bool access_is_ready(const struct service *s)
 {
     return cluster_access_ready(s->cluster);
 }
-#include "node/base/memory.h"
-#include "proto/error.h"
-#include <stdio.h>
-#include <stdlib.h>
 
 void access_add_observer(struct service *s, struct access_observer *observer)
 {
@@ -34,7 +34,7 @@ void access_changed(struct service *s)
     }
 }
 
-void access_audit(const struct session *session, struct audit_event event)
+bool access_audit(const struct session *session, struct audit_event event)
 {
     if (event.user == NULL)
         event.user = session->user;
@@ -42,7 +42,7 @@ void access_audit(const struct session *session, struct audit_event event)
     event.frontend = session->frontend;
     event.listener = session->listener;
     event.client_id = session->client_id;
-    audit_record(session->service->audit, &event);
+    return audit_record(session->service->audit, &event);
 }
 
 struct audited_change {

@@ -26,8 +26,8 @@ void access_remove_observer(struct access_observer *observer);
 void access_changed(struct service *s);
 
 /* Writes `event` to the audit log, with the session's address, frontend, listener and client id. If
- * `event.user` is NULL, it is the session's user. */
-void access_audit(const struct session *session, struct audit_event event);
+ * `event.user` is NULL, it is the session's user. Returns false if the event was not recorded. */
+bool access_audit(const struct session *session, struct audit_event event);
 
 enum { AUDITED_DETAIL_SIZE = 512 };
 

@@ -191,9 +191,10 @@ uint32_t authorize_operations(const struct session *session, enum acl_resource r
 
 /* ---- recording ---- */
 
-/* Returns true unless this allowed request of the session is known to be in the audit log already. */
-static bool is_first_use(struct authorizer *a, const struct session *session, enum acl_operation operation,
-                         enum acl_resource resource, const char *name)
+/* Returns NULL if this allowed request of the session is known to be in the audit log. Otherwise adds it to
+ * the cache and returns its entry. */
+static uint64_t *note_first_use(struct authorizer *a, const struct session *session,
+                                enum acl_operation operation, enum acl_resource resource, const char *name)
 {
     enum { RESOURCE_SHIFT = 4, SESSION_SHIFT = 8 };
     uint32_t action = (uint32_t)session->id << SESSION_SHIFT | resource << RESOURCE_SHIFT | operation;
@@ -205,7 +206,7 @@ static bool is_first_use(struct authorizer *a, const struct session *session, en
     bool is_first = set[way] != key;
     memmove(set + 1, set, way * sizeof(*set)); /* The least recently used entry is the last one. */
     set[0] = key;
-    return is_first;
+    return is_first ? set : NULL;
 }
 
 static const char *denial_detail(enum cause cause)
@@ -240,22 +241,26 @@ static int decide_and_record(const struct session *session, enum acl_operation o
     struct authorizer *a = session->service->authorizer;
     struct verdict verdict = decide_for_session(session, operation, resource, name);
     bool is_enforced = authorize_is_enforced(session->service);
+    uint64_t *first_use = NULL;
     char detail[96] = "";
     if (verdict.allowed) {
         a->allowed++;
-        if (a->audited == NULL || !is_first_use(a, session, operation, resource, name))
+        if (a->audited == NULL || (first_use = note_first_use(a, session, operation, resource, name)) == NULL)
             return 0;
     } else {
         *(is_enforced ? &a->denied : &a->unenforced) += 1;
         snprintf(detail, sizeof(detail), "%s%s", denial_detail(verdict.cause),
                  is_enforced ? "" : "; not enforced, because access-control is permissive");
     }
-    access_audit(session, (struct audit_event){.kind = AUDIT_ACCESS,
-                                               .operation = acl_operation_name(operation),
-                                               .resource = acl_resource_name(resource),
-                                               .name = name,
-                                               .allowed = verdict.allowed,
-                                               .detail = detail});
+    const struct audit_event event = {.kind = AUDIT_ACCESS,
+                                      .operation = acl_operation_name(operation),
+                                      .resource = acl_resource_name(resource),
+                                      .name = name,
+                                      .allowed = verdict.allowed,
+                                      .detail = detail};
+    /* The next use must be recorded instead. Otherwise one flood would hide all further uses of a session. */
+    if (!access_audit(session, event) && first_use != NULL)
+        *first_use = 0;
     return verdict.allowed || !is_enforced ? 0 : denial_of(resource);
 }
 

@@ -20,7 +20,7 @@
 
 #define PEER "10.0.0.7:4000"
 
-enum { ARENA_BYTES = 1 << 20, AUDIT_BYTES = 1 << 20 };
+enum { ARENA_BYTES = 1 << 20, AUDIT_BYTES = 4 << 20 };
 
 static struct access_node node;
 static struct session alice;
@@ -178,6 +178,24 @@ static void test_audit_has_every_denial_and_the_first_allowed_use(void **state)
     assert_int_equal(count_audited("\"allowed\"", "\"name\":\"many-"), TOPICS + 2);
     assert_int_equal(count_audited("\"denied\"", "\"alice\""), ROUNDS);
     assert_int_equal(metric("flotilla_access_denied_total"), ROUNDS);
+}
+
+static void test_audit_has_a_later_use_if_the_first_one_was_dropped(void **state)
+{
+    char name[32];
+    (void)state;
+    access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, ACL_WILDCARD));
+    for (unsigned i = 0; i < 20000; i++) { /* This fills the buffer of the audit log. */
+        snprintf(name, sizeof(name), "noise-%u", i);
+        assert_int_equal(authorize(&alice, ACL_READ, ACL_TOPIC, name), 0);
+    }
+    uint64_t dropped = metric("flotilla_audit_events_dropped_total");
+    assert_int_equal(authorize(&alice, ACL_READ, ACL_TOPIC, "orders"), 0);
+    assert_int_equal(metric("flotilla_audit_events_dropped_total"), dropped + 1);
+    sim_run_for(node.cluster.sim, NS_PER_S);
+    for (unsigned i = 0; i < 2; i++)
+        assert_int_equal(authorize(&alice, ACL_READ, ACL_TOPIC, "orders"), 0);
+    assert_int_equal(count_audited("\"allowed\",\"user\":\"alice\"", "\"name\":\"orders\""), 1);
 }
 
 static int call_as_admin(uint16_t type, const ProtobufCMessageDescriptor *descriptor, const char *text)
@@ -411,6 +429,7 @@ int main(void)
         TEST(test_host_of_a_rule_matches_every_form_of_the_address),
         TEST(test_permissive_mode_records_a_denial_without_applying_it),
         TEST(test_audit_has_every_denial_and_the_first_allowed_use),
+        TEST(test_audit_has_a_later_use_if_the_first_one_was_dropped),
         TEST(test_audit_has_the_outcome_of_changes),
         TEST(test_explanation_names_the_cause),
         TEST(test_explanation_rejects_invalid_requests),
