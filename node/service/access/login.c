@@ -25,15 +25,6 @@ static enum access_control access_control_of(const struct login *l)
     return service_of(l)->config->security.access_control;
 }
 
-/* Returns false for the names that have a meaning in ACLs, and for names that could forge a line of text. */
-static bool may_identify_user(const char *name)
-{
-    for (const char *at = name; *at != '\0'; at++)
-        if ((unsigned char)*at < ' ' || *at == '\x7f')
-            return false;
-    return name[0] != '\0' && strcmp(name, ACL_WILDCARD) != 0 && strcmp(name, SESSION_ANONYMOUS) != 0;
-}
-
 static void free_exchange(struct login *l)
 {
     struct login_exchange *x = l->exchange;
@@ -147,7 +138,7 @@ void exchange_accept(struct login_exchange *x)
 {
     const struct login *l = x->login;
     x->is_proven = true;
-    if (!may_identify_user(x->user))
+    if (!user_name_is_valid(x->user))
         exchange_reject(x, "the user name is reserved or invalid");
     else if (l->is_final && strcmp(x->user, l->session->user) != 0)
         exchange_reject(x, "a re-authentication must not change the user");
@@ -327,7 +318,7 @@ int login_set_channel(struct login *l, const struct login_channel *channel)
     /* The certificate may have expired since the handshake. */
     int64_t remaining_ms = channel->certificate_expiry_ms - env_wall_ms(env);
     l->certificate_deadline_ms = env_now_ms(env) + (remaining_ms > 0 ? (uint64_t)remaining_ms : 1);
-    if (remaining_ms > 0 && may_identify_user(channel->certificate_name))
+    if (remaining_ms > 0 && user_name_is_valid(channel->certificate_name))
         return log_in_with_certificate(l, channel->certificate_name);
     l->has_unusable_certificate = true; /* This is no failure yet, because the client may use SASL. */
     return 0;

@@ -457,15 +457,17 @@ static void test_certificate_logs_in_until_it_expires(void **state)
 /* Lesson: a crafted name in a valid certificate matched the rules of another identity. */
 static void test_certificate_with_reserved_name_or_expiry_is_no_login(void **state)
 {
-    static const char *const names[] = {"", "*", SESSION_ANONYMOUS, "admin\n", "expired"};
-    for (unsigned i = 0; i < 5; i++) {
-        const struct login_channel channel = with_certificate(*state, names[i], i < 4 ? 5000 : -1);
+    /* No rule can name the fifth and sixth user, so they could not be excluded from the rules for User:*. */
+    static const char *const names[] = {"",          "*",     SESSION_ANONYMOUS, "admin\n",
+                                        "a\xc2\x85", "a\xff", "expired"};
+    for (unsigned i = 0; i < 7; i++) {
+        const struct login_channel channel = with_certificate(*state, names[i], i < 6 ? 5000 : -1);
         struct attempt a;
         attempt_open(&a, *state, &channel);
         assert_user_and_close(&a, NULL);
     }
     assert_int_equal(
-        local_nodes_metric(*state, 0, "flotilla_logins_total{method=\"certificate\",result=\"failure\"}"), 5);
+        local_nodes_metric(*state, 0, "flotilla_logins_total{method=\"certificate\",result=\"failure\"}"), 7);
 }
 
 static void test_sasl_replaces_certificate_only_as_first_step(void **state)
