@@ -28,26 +28,30 @@ struct acl_table {
 
 /* ---- validation ---- */
 
-/* Returns the form of `host` that the table stores, which may point into `buffer`. Returns NULL if `host` is
- * neither an IP address nor the wildcard. */
-static const char *normalize_host(const char *host, char buffer[INET6_ADDRSTRLEN])
+_Static_assert(ACL_ADDRESS_SIZE >= INET6_ADDRSTRLEN, "every address must fit");
+
+const char *acl_normalize_address(const char *host, char buffer[ACL_ADDRESS_SIZE])
 {
     struct in_addr v4;
     struct in6_addr v6;
-    if (strcmp(host, ACL_WILDCARD) == 0)
-        return host;
     if (inet_pton(AF_INET, host, &v4) == 1)
-        return inet_ntop(AF_INET, &v4, buffer, INET6_ADDRSTRLEN);
+        return inet_ntop(AF_INET, &v4, buffer, ACL_ADDRESS_SIZE);
     if (inet_pton(AF_INET6, host, &v6) != 1)
         return NULL;
     if (IN6_IS_ADDR_V4MAPPED(&v6))
-        return inet_ntop(AF_INET, &v6.s6_addr[12], buffer, INET6_ADDRSTRLEN);
-    return inet_ntop(AF_INET6, &v6, buffer, INET6_ADDRSTRLEN);
+        return inet_ntop(AF_INET, &v6.s6_addr[12], buffer, ACL_ADDRESS_SIZE);
+    return inet_ntop(AF_INET6, &v6, buffer, ACL_ADDRESS_SIZE);
+}
+
+/* Returns the form of a rule's host that the table stores, or NULL if it is invalid. */
+static const char *normalize_host(const char *host, char buffer[ACL_ADDRESS_SIZE])
+{
+    return strcmp(host, ACL_WILDCARD) == 0 ? host : acl_normalize_address(host, buffer);
 }
 
 const char *acl_check(const struct acl *rule)
 {
-    char buffer[INET6_ADDRSTRLEN];
+    char buffer[ACL_ADDRESS_SIZE];
     if (rule->resource == ACL_RESOURCE_ANY || acl_resource_name(rule->resource) == NULL)
         return "the resource type must be topic, group, cluster or transactional-id";
     if (rule->pattern != ACL_LITERAL && rule->pattern != ACL_PREFIXED)
@@ -157,7 +161,7 @@ void acl_table_destroy(struct acl_table *t)
     free(t);
 }
 
-static struct acl normalize(const struct acl *rule, char host[INET6_ADDRSTRLEN])
+static struct acl normalize(const struct acl *rule, char host[ACL_ADDRESS_SIZE])
 {
     struct acl normalized = *rule;
     normalized.host = normalize_host(rule->host, host);
@@ -167,7 +171,7 @@ static struct acl normalize(const struct acl *rule, char host[INET6_ADDRSTRLEN])
 
 bool acl_table_contains(const struct acl_table *t, const struct acl *rule)
 {
-    char host[INET6_ADDRSTRLEN];
+    char host[ACL_ADDRESS_SIZE];
     const struct acl key = normalize(rule, host);
     const struct principal *p = find_principal(t, rule->principal + PREFIX_SIZE);
     return p != NULL && sorted_set_find(&p->rules, &key, compare_rule) != NULL;
@@ -188,7 +192,7 @@ bool acl_table_add(struct acl_table *t, const struct acl *rule)
 {
     if (acl_table_contains(t, rule))
         return false;
-    char host[INET6_ADDRSTRLEN];
+    char host[ACL_ADDRESS_SIZE];
     const struct acl key = normalize(rule, host);
     struct principal *p = find_principal(t, rule->principal + PREFIX_SIZE);
     if (p == NULL) {
@@ -204,7 +208,7 @@ bool acl_table_add(struct acl_table *t, const struct acl *rule)
 
 bool acl_table_remove(struct acl_table *t, const struct acl *rule)
 {
-    char host[INET6_ADDRSTRLEN];
+    char host[ACL_ADDRESS_SIZE];
     const struct acl key = normalize(rule, host);
     struct principal *p = find_principal(t, rule->principal + PREFIX_SIZE);
     struct entry *e = p != NULL ? sorted_set_remove(&p->rules, &key, compare_rule) : NULL;
@@ -388,7 +392,7 @@ static bool selects(const struct acl *filter, const struct acl *rule)
 void acl_table_each(const struct acl_table *t, const struct acl *filter,
                     void (*each)(void *data, const struct acl *rule), void *data)
 {
-    char host[INET6_ADDRSTRLEN];
+    char host[ACL_ADDRESS_SIZE];
     struct acl f = {.resource = ACL_RESOURCE_ANY,
                     .pattern = ACL_PATTERN_ANY,
                     .operation = ACL_OPERATION_ANY,

@@ -33,6 +33,11 @@ size_t acl_table_count(const struct acl_table *t);
 size_t acl_text_bytes(const struct acl *rule);
 size_t acl_table_text_bytes(const struct acl_table *t);
 
+enum { ACL_ADDRESS_SIZE = 46 };
+/* Writes an IP address in the form of access_request.host, and returns `buffer`. Returns NULL if `host` is
+ * not an IP address. */
+const char *acl_normalize_address(const char *host, char buffer[ACL_ADDRESS_SIZE]);
+
 /* Describes an attempted operation. */
 struct access_request {
     const char *user; /* The principal's name, without ACL_USER_PREFIX. */

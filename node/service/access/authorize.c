@@ -6,7 +6,6 @@
 #include "node/service/access/access.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
-#include <arpa/inet.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -339,20 +338,6 @@ static void append_cause(struct access_explanation *e, const struct access_reque
     }
 }
 
-/* Rewrites an IP address in the form of rule_host. Returns NULL if `host` is not an address. */
-static const char *canonical_host(const char *host, char buffer[SESSION_PEER_SIZE])
-{
-    enum { MAPPED_IPV4_AT = 12 };
-    struct in6_addr address;
-    if (inet_pton(AF_INET, host, &address) == 1)
-        return host;
-    if (inet_pton(AF_INET6, host, &address) != 1)
-        return NULL;
-    if (IN6_IS_ADDR_V4MAPPED(&address))
-        return inet_ntop(AF_INET, &address.s6_addr[MAPPED_IPV4_AT], buffer, SESSION_PEER_SIZE);
-    return inet_ntop(AF_INET6, &address, buffer, SESSION_PEER_SIZE);
-}
-
 static bool is_empty(const char *text)
 {
     return text == NULL || text[0] == '\0';
@@ -383,7 +368,7 @@ int authorize_explain(const struct session *session, const struct access_request
     session_peer_host(session, peer_host);
     if (is_own)
         r.user = session->is_authenticated ? session->user : "";
-    r.host = is_empty(r.host) ? rule_host(peer_host, buffer) : canonical_host(r.host, buffer);
+    r.host = is_empty(r.host) ? rule_host(peer_host, buffer) : acl_normalize_address(r.host, buffer);
     if (r.resource == ACL_CLUSTER)
         r.name = ACL_CLUSTER_NAME;
     if (!request_is_valid(&r))
