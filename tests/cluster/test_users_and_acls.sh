@@ -123,6 +123,8 @@ for node in "${nodes[@]}"; do
     expect 0 '"acknowledged":1,' as alice produce orders --json --bootstrap "$node" <<<"record"
 done
 expect 0 '^allowed for user alice' flotilla acl explain alice --producer --topic orders
+expect 0 'needs the right describe-configs' as alice topic describe orders
+lacks SETTING
 expect 1 "$denied" as alice consume orders --from beginning --exit-at-end
 
 # The commands that `explain` prints grant exactly what is missing.

@@ -252,6 +252,10 @@ static void print_description(const struct flotilla_topic_info *topic)
     cli_table_print(table, stdout);
     cli_table_destroy(table);
     putchar('\n');
+    if (topic->config_count == 0) { /* Every topic has settings, so the node has withheld them. */
+        puts("Showing the settings needs the right describe-configs on this topic.");
+        return;
+    }
     static const char *const config_headings[] = {"SETTING", "VALUE", ""};
     table = cli_table_create(config_headings, NULL, 3);
     for (size_t i = 0; i < topic->config_count; i++) {
