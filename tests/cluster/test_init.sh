@@ -87,7 +87,7 @@ flotilla cert issue billing --ca c/ca >out
 grep -qx 'subject  CN=billing' out || fail "$(cat out)"
 verify c/ca/ca.crt -purpose sslclient billing.crt || fail "$(cat out)"
 ! verify c/ca/ca.crt -purpose sslserver billing.crt || fail "a client's certificate is valid for a server"
-fails_with 'File exists' flotilla cert issue billing --ca c/ca
+fails_with 'never overwrites' flotilla cert issue billing --ca c/ca
 billing=("${node_1[@]}" FLOTILLA_CERT_FILE=billing.crt FLOTILLA_KEY_FILE=billing.key)
 "${billing[@]}" flotilla topic list >out || fail "the client certificate is not a login"
 ! grep -q orders out || fail "a user without ACLs sees a topic"

@@ -1,10 +1,10 @@
 /* Reads, prompts for or generates a user's new password. */
 #include "client/cli/access/new_password.h"
 
+#include "client/cli/init/files.h"
 #include "client/cli/util/prompt.h"
 #include "flotilla.h"
 #include <errno.h>
-#include <fcntl.h>
 #include <openssl/crypto.h>
 #include <openssl/rand.h>
 #include <string.h>
@@ -67,18 +67,14 @@ static bool prompt_twice(const struct cli_command *command, struct new_password 
 
 static bool write_file(const struct cli_command *command, const struct new_password *p)
 {
-    int fd = open(p->file, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0) {
-        cli_error(command, "cannot create %s: %s", p->file,
-                  errno == EEXIST ? "the file exists, and --generate never overwrites one" : strerror(errno));
-        return false;
-    }
-    bool ok = dprintf(fd, "%s\n", p->text) > 0 && fsync(fd) == 0;
+    struct init_error error;
+    char line[2 * GENERATED_BYTES + sizeof("\n")];
+    int size = snprintf(line, sizeof(line), "%.*s\n", 2 * GENERATED_BYTES, p->text);
+    bool ok = init_create_file(p->file, MODE_SECRET, line, (size_t)size, &error);
     if (!ok) {
-        cli_error(command, "cannot write %s: %s", p->file, strerror(errno));
-        unlink(p->file);
+        cli_error(command, "%s", error.text);
     }
-    close(fd);
+    OPENSSL_cleanse(line, sizeof(line));
     return ok;
 }
 

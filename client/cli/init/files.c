@@ -61,7 +61,9 @@ bool init_create_file(const char *path, mode_t mode, const void *data, size_t si
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
     if (fd < 0) {
-        return init_fail(error, "cannot create %s: %s", path, strerror(errno));
+        return init_fail(error, "cannot create %s: %s", path,
+                         errno == EEXIST ? "the file exists, and this command never overwrites one"
+                                         : strerror(errno));
     }
     bool ok = (write_all(fd, data, size) && fsync(fd) == 0) ||
               init_fail(error, "cannot write %s: %s", path, strerror(errno));

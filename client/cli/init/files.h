@@ -1,4 +1,4 @@
-/* Creates the files of `flotilla init` and `flotilla cert`. A file has its final mode from the start, so a
+/* Creates files with keys, certificates and passwords. A file has its final mode from the start, so a
  * secret is never readable by other users, and it is synced, because a lost key cannot be recreated. */
 #ifndef CLI_INIT_FILES_H
 #define CLI_INIT_FILES_H
