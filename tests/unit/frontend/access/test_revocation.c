@@ -11,6 +11,7 @@
 #include "tests/unit/support/message_text.h"
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -373,6 +374,49 @@ static void test_waiting_join_ends_when_the_right_is_revoked(void **state)
     sim_run_for(node.cluster.sim, 20 * NS_PER_S); /* The rebalance completes without the request. */
 }
 
+static void test_waiting_sync_ends_when_the_right_is_revoked(void **state)
+{
+    static const char request[] = "group_id=g session_timeout_ms=60000 rebalance_timeout_ms=60000 "
+                                  "protocol_type=consumer protocols.name=range";
+    struct kafka_client leader;
+    struct kafka_join_group_response joined;
+    struct kafka_sync_group_response synced;
+    char text[256];
+    (void)state;
+    allow_consuming();
+    access_node_connect_kafka(&node, &leader, LOCAL_NODES_ADMIN);
+    send_kafka(&leader, KAFKA_API_JOIN_GROUP, 3, request);
+    settle();
+    int32_t correlation = send_kafka(&kafka, KAFKA_API_JOIN_GROUP, 3, request);
+    sim_run_for(node.cluster.sim, 25 * NS_PER_S);
+    kafka_client_wait(&kafka, correlation, KAFKA_API_JOIN_GROUP, 3, &joined);
+    assert_int_equal(joined.error_code, KAFKA_ERR_NONE);
+    snprintf(text, sizeof(text), "group_id=g generation_id=%d member_id=%.*s", joined.generation_id,
+             joined.member_id.size, joined.member_id.data);
+    correlation = send_kafka(&kafka, KAFKA_API_SYNC_GROUP, 3, text);
+    settle();
+    assert_int_equal(kafka.input.size, 0);
+
+    uint64_t deadline_ns = revoke_with_deadline(alice_may(ACL_READ, ACL_GROUP, "g"));
+    kafka_client_wait(&kafka, correlation, KAFKA_API_SYNC_GROUP, 3, &synced);
+    assert_true(sim_now_ns(node.cluster.sim) < deadline_ns);
+    assert_int_equal(synced.error_code, KAFKA_ERR_GROUP_AUTHORIZATION_FAILED);
+    kafka_client_close(&leader);
+}
+
+/* ---- several nodes ---- */
+
+static void test_subscription_ends_when_the_right_is_revoked_through_another_node(void **state)
+{
+    (void)state;
+    access_node_add_rule(&node, alice_may(ACL_READ, ACL_TOPIC, "orders"));
+    settle();
+    subscribe();
+    uint64_t deadline_ns = revoke_with_deadline(alice_may(ACL_READ, ACL_TOPIC, "orders"));
+    expect_push(ERR_TOPIC_DENIED);
+    assert_true(sim_now_ns(node.cluster.sim) < deadline_ns);
+}
+
 /* ---- cached metadata ---- */
 
 static void test_known_view_changes_with_the_rules(void **state)
@@ -410,6 +454,24 @@ static int set_up(void **state)
     return 0;
 }
 
+/* The rules are changed through node 1. Alice uses another node, which leads partition 0 of `orders`. */
+static int set_up_three_nodes(void **state)
+{
+    static const char *const users[] = {"alice", NULL};
+    (void)state;
+    arena_init(&arena, ARENA_BYTES);
+    local_nodes_open_with_users(&node.cluster, unit_seed(), 3, users, adjust);
+    local_nodes_connect(&node.cluster, 0, &node.admin);
+    assert_int_equal(
+        wait_status(&node.admin, send_native(&node.admin, FRAME_DRAIN_NODE,
+                                             &flotilla__drain_node_request__descriptor, "node_id=1 drain=1")),
+        0);
+    create_topic(&node.admin, "orders", 1, 3, orders);
+    local_nodes_connect_as(&node.cluster, find_leader(&node.admin, "orders", 0, 1) - 1, &alice, "alice");
+    access_node_connect_kafka(&node, &kafka, "alice");
+    return 0;
+}
+
 static int tear_down(void **state)
 {
     (void)state;
@@ -438,6 +500,9 @@ int main(void)
         TEST(test_member_id_of_another_user_grants_none_of_its_topics),
         TEST(test_new_coordinator_limits_a_member_that_has_not_reconnected),
         TEST(test_waiting_join_ends_when_the_right_is_revoked),
+        TEST(test_waiting_sync_ends_when_the_right_is_revoked),
+        cmocka_unit_test_setup_teardown(test_subscription_ends_when_the_right_is_revoked_through_another_node,
+                                        set_up_three_nodes, tear_down),
         TEST(test_known_view_changes_with_the_rules),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
