@@ -103,8 +103,8 @@ unit_tests(cli cli)
 
 # tests/cluster runs real processes. The test_*.c files are cmocka programs that use harness.c; the scripts use
 # the command-line tool.
-add_library(cluster_harness OBJECT cluster/support/harness.c cluster/support/raw.c cluster/support/corruption.c cluster/support/disk_faults.c cluster/support/scrape.c cluster/support/crowd.c)
-target_link_libraries(cluster_harness PUBLIC cli ${CMOCKA_LIBRARY})
+add_library(cluster_harness OBJECT cluster/support/harness.c cluster/support/raw.c cluster/support/corruption.c cluster/support/disk_faults.c cluster/support/scrape.c cluster/support/crowd.c cluster/support/users.c)
+target_link_libraries(cluster_harness PUBLIC cli PkgConfig::CURL ${CMOCKA_LIBRARY})
 file(GLOB programs CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.c)
 foreach(program ${programs})
   get_filename_component(name ${program} NAME_WE)
@@ -174,9 +174,9 @@ if(RDKAFKA_FOUND)
   add_executable(torture torture/main.c torture/clients.c torture/disks.c torture/hosts.c torture/kafka_client.c
                          torture/monitor.c torture/network.c torture/operator.c)
   target_link_libraries(torture PRIVATE cluster_harness torture_checkers)
-  add_dependencies(torture disk_fault torture_librdkafka)
+  add_dependencies(torture flotillad flotilla disk_fault torture_librdkafka)
   set_target_properties(torture torture_librdkafka PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-  add_test(NAME cluster/torture COMMAND torture 1)
+  add_test(NAME cluster/torture COMMAND torture --open 1)
   set_tests_properties(cluster/torture PROPERTIES TIMEOUT 300 RUN_SERIAL ON LABELS long)
   add_executable(rolling_upgrade torture/rolling_upgrade.c torture/clients.c torture/kafka_client.c torture/monitor.c)
   target_link_libraries(rolling_upgrade PRIVATE cluster_harness torture_checkers)

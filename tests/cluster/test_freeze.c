@@ -118,7 +118,7 @@ struct probe {
 static void probe_node(struct probe *p, unsigned node)
 {
     int status = 0;
-    char *body = scrape(&p->scenario->cluster.nodes[node - 1], "/readyz", &status);
+    char *body = scrape(&p->scenario->cluster.nodes[node - 1], NULL, "/readyz", &status);
     if (p->restarting == node || (status != 200 && !p->ready[node - 1])) {
         p->ready[node - 1] = false;
     } else {

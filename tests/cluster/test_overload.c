@@ -181,7 +181,7 @@ static void test_connections_without_hello_are_closed(void **state)
 
 static double connections(const struct fixture *s)
 {
-    double count = scrape_metric(&s->cluster.nodes[s->leader - 1], "flotilla_connections");
+    double count = scrape_metric(&s->cluster.nodes[s->leader - 1], NULL, "flotilla_connections");
     assert_true(count >= 0);
     return count;
 }

@@ -35,7 +35,7 @@ void clients_start(struct torture *t, const struct scenario_options *options)
             .kafka = &client->verifier,
         };
     }
-    monitor_start(monitor, t->scenario->bootstrap);
+    monitor_start(monitor, t->scenario->bootstrap, &t->scenario->admin);
     monitor_wait_progress(monitor);
     monitor_expect_service(monitor, cli_now_ns());
 }

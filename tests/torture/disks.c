@@ -82,7 +82,7 @@ static bool corrupt_node_file(struct torture *t)
 static bool probe_succeeds(struct torture *t, const char *probe)
 {
     int status = 0;
-    free(scrape(&t->scenario->cluster.nodes[t->corrupted_node - 1], probe, &status));
+    free(scrape(&t->scenario->cluster.nodes[t->corrupted_node - 1], &t->scenario->admin, probe, &status));
     return status == 200;
 }
 

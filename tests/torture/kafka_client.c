@@ -2,6 +2,7 @@
 #include "tests/torture/kafka_client.h"
 
 #include "client/cli/demo/source.h"
+#include "tests/cluster/support/users.h"
 #include "tests/torture/torture.h"
 #include <fcntl.h>
 #include <inttypes.h>
@@ -80,9 +81,9 @@ static void format_bootstrap(const struct local_cluster *cluster, char *out, siz
 
 /* The driver inherits this process's network namespace, which is the clients' host. If this process dies, the
  * driver reaches the end of its input and exits. */
-static void spawn_driver(struct kafka_client *client, const struct local_cluster *cluster)
+static void spawn_driver(struct kafka_client *client, const struct local_cluster *cluster, const struct cli_profile *user)
 {
-    const char *arguments[KAFKA_COMMAND_MAX + 3] = {NULL};
+    const char *arguments[KAFKA_COMMAND_MAX + 6] = {NULL};
     char bootstrap[256];
     size_t count = 0;
     format_bootstrap(cluster, bootstrap, sizeof(bootstrap));
@@ -92,6 +93,11 @@ static void spawn_driver(struct kafka_client *client, const struct local_cluster
     arguments[count++] = bootstrap;
     arguments[count++] = client->name;
     arguments[count++] = client->name;
+    if (cluster->secure) {
+        arguments[count++] = user->ca_file;
+        arguments[count++] = user->user;
+        arguments[count++] = user->password_file;
+    }
 
     int ends[2];
     posix_spawn_file_actions_t actions;
@@ -118,10 +124,15 @@ void kafka_client_start(struct kafka_client *client, struct scenario *scenario,
                               options->config_count, CREATE_TIMEOUT_MS, error, sizeof(error)) != 0) {
         fail_msg("cannot create %s: %s", client->name, error);
     }
+    struct cli_profile user = {.tls = false};
+    if (scenario->cluster.secure &&
+        !user_create(&scenario->cluster, scenario->client, client->name, client->name, &client->name, 1, &user)) {
+        fail_msg("%s", scenario->cluster.error);
+    }
     kafka_verifier_init(&client->verifier, demo_orders, options->count);
     snprintf(client->log_path, sizeof(client->log_path), "%s/%s.log", scenario->cluster.directory,
              client->name);
-    spawn_driver(client, &scenario->cluster);
+    spawn_driver(client, &scenario->cluster, &user);
     client->is_feeding = true;
     assert_int_equal(pthread_create(&client->listener, NULL, listener_main, client), 0);
     assert_int_equal(pthread_create(&client->feeder, NULL, feeder_main, client), 0);

@@ -1,7 +1,9 @@
 /* Verifies the events that a driver reports. A driver (drivers/) is a program that runs one idempotent
  * producer and one consumer group member with a Kafka client library, and checks nothing itself:
  *
- *     DRIVER BOOTSTRAP TOPIC GROUP
+ *     DRIVER BOOTSTRAP TOPIC GROUP [CA_FILE USER PASSWORD_FILE]
+ *
+ * With the optional arguments, it uses TLS and SCRAM.
  *
  * It produces a record for each line "NUMBER KEY VALUE" on standard input, with the number in the record
  * header "n", and exits at the end of input. It writes one line per event to standard output:
@@ -9,7 +11,8 @@
  *     ack PARTITION OFFSET NUMBER                a record was acknowledged (OFFSET < 0: unknown)
  *     record PARTITION OFFSET NUMBER KEY VALUE   a record was received (NUMBER -1: no header)
  *     commit PARTITION OFFSET                    a commit succeeded
- *     error TEXT                                 a delivery failed, or a fatal error occurred
+ *     error TEXT                                 a delivery or a login failed, access was denied, or a fatal
+ *                                                error occurred
  *
  * After a rebalance, a consumer legitimately receives the records after its last commit again. Such a
  * redelivery repeats an offset; a duplicate is the same record at a second offset. */

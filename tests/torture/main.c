@@ -2,7 +2,10 @@
  * libflotilla and real Kafka clients. It then checks that every acknowledged record was consumed, that
  * committed offsets never decreased, that no client paused for too long, and that all files are intact.
  *
- *     torture [--java CLASSPATH] MINUTES [SEED]
+ *     torture [--java CLASSPATH] [--open] MINUTES [SEED]
+ *
+ * Unless --open is given, peers and clients use TLS, and each client logs in as an ordinary user whose
+ * sessions expire every few seconds.
  *
  * librdkafka always takes part; with_java.sh prepares the class path for the Java client.
  *
@@ -22,6 +25,7 @@
  * responsive node come first. Stops and kills come last, so the nodes restart while links and disks are still
  * faulty. */
 static const struct fault *const faults[] = {&fault_rolling_restart,
+&fault_renewal,
                                              &fault_corrupt_log,
                                              &fault_corrupt_state,
                                              &fault_invalid_connections,
@@ -39,6 +43,7 @@ enum { FAULTS = COUNT_OF(faults), CONCURRENT_MAX = 3, RATE = 2000, BETWEEN_MS = 
 
 static unsigned minutes = 1;
 static const char *java_class_path; /* NULL if the Java client does not take part. */
+static bool is_open;
 static bool own_mounts, own_hosts;
 
 void log_event(struct torture *t, const char *format, ...)
@@ -127,12 +132,31 @@ static void play_round(struct torture *t, struct deck *deck)
 
 /* ---- final checks ---- */
 
+/* A client library may retry after a rejection without reporting it, so the nodes' records are checked too. */
+static void check_audit_log(struct scenario *s, unsigned node)
+{
+    char path[CORRUPTION_PATH_MAX], line[8192];
+    scenario_data_path(s, node, "audit.log", path);
+    FILE *file = fopen(path, "re");
+    assert_non_null(file);
+    while (fgets(line, sizeof(line), file) != NULL) {
+        bool is_failed_login = strstr(line, "\"event\":\"login\",\"verdict\":\"failed\"") != NULL;
+        if (strstr(line, "\"verdict\":\"denied\"") != NULL || (is_failed_login && strstr(line, "expired") == NULL)) {
+            fail_msg("a node rejected a legitimate client; %s has: %s", path, line);
+        }
+    }
+    fclose(file);
+}
+
 static void check_disks(struct torture *t)
 {
     struct scenario *s = t->scenario;
     local_stop(&s->cluster, false, 30000);
     for (unsigned node = 1; node <= NODES; node++) {
         scenario_verify_files(s, node);
+        if (s->cluster.secure) {
+            check_audit_log(s, node);
+        }
     }
     print_message("flotilla log verify: the files of all nodes are intact\n");
     if (own_mounts) {
@@ -171,7 +195,8 @@ static void choose_kafka_clients(struct torture *t)
 
 static void begin(struct torture *t)
 {
-    static const char *const options[] = {"--entry-memory-bytes=1MiB", "--allow-fault-injection=true"};
+    const char *const options[] = {"--entry-memory-bytes=1MiB", "--allow-fault-injection=true",
+                                   is_open ? "--access-control=off" : "--session-lifetime=10s"};
     char segment_bytes[24]; /* Scaled so that short and long runs create equally many segments. */
     snprintf(segment_bytes, sizeof(segment_bytes), "%u", minutes * 65536);
     const char *const config[] = {"segment.bytes", segment_bytes};
@@ -183,7 +208,8 @@ static void begin(struct torture *t)
                                  .config_count = 1,
                                  .node_options = options,
                                  .node_option_count = COUNT_OF(options),
-                                 .prepare = prepare};
+                                 .secure = !is_open,
+.prepare = prepare};
     own_mounts = unshare(CLONE_NEWNS) == 0 && mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0;
     t->has_hosts = own_hosts = own_mounts && hosts_create();
     t->scenario = scenario_start_with(&o);
@@ -191,8 +217,8 @@ static void begin(struct torture *t)
     t->has_small_disk = own_mounts;
     t->corrupted_node = 1 + random_below(t, NODES);
     print_message(
-        "%u minutes; logs and files: %s; a network namespace for each node: %s; a disk that fills up: %s\n",
-        minutes, t->scenario->cluster.directory, own_hosts ? "yes" : "not permitted here",
+        "%u minutes on %s cluster; logs and files: %s; a network namespace for each node: %s; a disk that fills up: %s\n",
+        minutes, is_open ? "an open" : "a secure", t->scenario->cluster.directory, own_hosts ? "yes" : "not permitted here",
         own_mounts ? "yes" : "not permitted here");
     choose_kafka_clients(t);
     clients_start(t, &o);
@@ -230,6 +256,11 @@ int main(int argc, char **argv)
         argc -= 2;
         argv += 2;
     }
+    if (argc > 1 && strcmp(argv[1], "--open") == 0) {
+        is_open = true;
+        argc--;
+        argv++;
+    }
     if (argc > 1) {
         minutes = (unsigned)strtoul(argv[1], NULL, 10);
     }
@@ -237,7 +268,7 @@ int main(int argc, char **argv)
         setenv("SCENARIO_SEED", argv[2], 1);
     }
     if (minutes == 0 || minutes > 10000) {
-        fprintf(stderr, "usage: torture [--java CLASSPATH] MINUTES [SEED]\n");
+        fprintf(stderr, "usage: torture [--java CLASSPATH] [--open] MINUTES [SEED]\n");
         return 2;
     }
     const struct CMUnitTest tests[] = {cmocka_unit_test(test_cluster_loses_no_record_under_random_faults)};

@@ -36,7 +36,7 @@ struct monitor {
 };
 
 /* Starts the thread. Pauses do not count until monitor_expect_service. */
-void monitor_start(struct monitor *monitor, const char *bootstrap);
+void monitor_start(struct monitor *monitor, const char *bootstrap, const struct cli_profile *profile);
 void monitor_stop(struct monitor *monitor);
 
 /* monitor_expect_outage suspends the measurement of pauses. monitor_expect_service resumes it at `since_ns`

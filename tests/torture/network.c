@@ -80,7 +80,7 @@ static bool ask_node_to_drop(struct torture *t, unsigned others)
         }
     }
     snprintf(bootstrap, sizeof(bootstrap), "%s:%u", node->host, node->client_port);
-    bool ok = flotilla_client_create(&client, bootstrap, NULL, NULL, 0) == 0 &&
+    bool ok = cli_client_create(&client, bootstrap, &t->scenario->admin, NULL, NULL, 0) == 0 &&
               flotilla_node_control(client, node->id, NULL, peers, count, CONTROL_TIMEOUT_MS, NULL, 0) == 0;
     flotilla_client_destroy(client);
     return ok;

@@ -1,8 +1,9 @@
-/* The torture test's operator actions: stopping, freezing and killing nodes, and creating and deleting
- * topics. */
+/* The torture test's operator actions: stopping, freezing and killing nodes, renewing their certificates, and
+ * creating and deleting topics. */
 #include "tests/torture/torture.h"
 
 #include <signal.h>
+#include <stdlib.h>
 
 enum { DOWN_WITHIN_MS = 60000, FLEETING_MAX = 8, TOPIC_TIMEOUT_MS = 2000 };
 
@@ -95,6 +96,39 @@ static bool restart_each_node(struct torture *t)
     return true;
 }
 
+/* ---- certificates ---- */
+
+static void renew_certificate(struct torture *t, unsigned node)
+{
+    struct scenario *s = t->scenario;
+    char program[4200], security[4200], command[13000];
+    long log_size = scenario_log_size(s, node);
+    local_program("flotilla", program, sizeof(program));
+    local_security_path(&s->cluster, "", security, sizeof(security));
+    snprintf(command, sizeof(command), "'%s' cert renew --ca '%s/ca' '%s/node-%u/node.crt' >/dev/null", program,
+             security, security, node);
+    assert_int_equal(system(command), 0);
+    assert_true(local_signal(&s->cluster, node, SIGHUP));
+    scenario_wait_log(s, node, log_size, "reloaded the TLS files");
+    log_event(t, "node %u has a new certificate", node);
+}
+
+/* The nodes then replace their peer connections, while the round's other faults begin. */
+static bool renew_some(struct torture *t)
+{
+    if (!t->scenario->cluster.secure) {
+        return false;
+    }
+    scenario_wait_settled(t->scenario);
+    unsigned nodes = some_nodes(t);
+    for (unsigned node = 1; node <= NODES; node++) {
+        if ((nodes & node_bit(node)) != 0) {
+            renew_certificate(t, node);
+        }
+    }
+    return true;
+}
+
 /* ---- topics ---- */
 
 /* Creates or deletes a temporary topic. The request may time out while too few nodes are up; the test only
@@ -118,5 +152,6 @@ const struct fault fault_kill_all = {"kill -9 of all nodes", kill_all, start_all
 const struct fault fault_stop = {"planned stop", stop_some, start_stopped, OUTAGE};
 const struct fault fault_freeze = {"freeze", freeze_some, thaw, OUTAGE};
 const struct fault fault_rolling_restart = {"rolling restart", restart_each_node, NULL, SERVICE_CONTINUES};
+const struct fault fault_renewal = {"certificate renewal", renew_some, NULL, SERVICE_CONTINUES};
 const struct fault fault_topics = {"topic creation or deletion", make_or_delete_topic, NULL,
                                    SERVICE_CONTINUES};

@@ -90,7 +90,7 @@ void clients_verify(struct torture *t);
 
 /* ---- operator.c ---- */
 extern const struct fault fault_rolling_restart, fault_stop, fault_freeze, fault_kill, fault_kill_all,
-    fault_topics;
+    fault_topics, fault_renewal;
 
 /* ---- network.c ---- */
 extern const struct fault fault_cut, fault_slow_links, fault_invalid_connections;

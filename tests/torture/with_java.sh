@@ -2,14 +2,14 @@
 # Runs the torture test with the Java client included. Maven fetches the client first, because the test's
 # network namespace has no external route. Exits with 77 if the client cannot be installed.
 #
-#     with_java.sh BUILD_DIRECTORY MINUTES [SEED]
+#     with_java.sh BUILD_DIRECTORY [--open] MINUTES [SEED]
 set -euo pipefail
 build=$(realpath "$1")
 drivers=$(dirname "$(realpath "${BASH_SOURCE[0]}")")/drivers
 classes=$build/torture-java
 
 skip() {
-    echo "cannot install the Java client: $1. To run without it: $build/torture MINUTES [SEED]" >&2
+    echo "cannot install the Java client: $1. To run without it: $build/torture [--open] MINUTES [SEED]" >&2
     exit 77
 }
 

@@ -3,6 +3,7 @@
 
 #include "client/cli/demo/source.h"
 #include "tests/cluster/support/scrape.h"
+#include "tests/cluster/support/users.h"
 #include <inttypes.h>
 #include <setjmp.h>
 #include <signal.h>
@@ -95,6 +96,9 @@ static void start_nodes(struct scenario *s, const struct scenario_options *o)
     if (o->prepare != NULL) {
         o->prepare(s);
     }
+    if (o->secure && !(local_secure(&s->cluster) && local_admin_profile(&s->cluster, &s->admin))) {
+        fail_msg("%s", s->cluster.error);
+    }
     for (unsigned node = 1; node <= NODES; node++) {
         scenario_start_node(s, node);
     }
@@ -107,7 +111,7 @@ static void create_topic(struct scenario *s, const struct scenario_options *o)
 {
     char error[512] = "";
     local_bootstrap(&s->cluster, s->bootstrap, sizeof(s->bootstrap));
-    assert_int_equal(flotilla_client_create(&s->client, s->bootstrap, NULL, error, sizeof(error)), 0);
+    assert_int_equal(cli_client_create(&s->client, s->bootstrap, &s->admin, NULL, error, sizeof(error)), 0);
     if (flotilla_topic_create(s->client, o->topic, o->partitions, NODES, o->config, o->config_count,
                               TIMEOUT_MS, error, sizeof(error)) != 0) {
         fail_msg("cannot create %s: %s", o->topic, error);
@@ -122,7 +126,11 @@ struct scenario *scenario_start_with(const struct scenario_options *o)
     s->topic = o->topic;
     start_nodes(s, o);
     create_topic(s, o);
+    if (o->secure && !user_create(&s->cluster, s->client, "workload", o->topic, readers, READERS, &s->user)) {
+        fail_msg("%s", s->cluster.error);
+    }
     s->workload = (struct workload){.bootstrap = s->bootstrap,
+                                    .profile = &s->user,
                                     .topic = o->topic,
                                     .count = o->count,
                                     .rate = o->rate,
@@ -375,10 +383,16 @@ void scenario_start_node(struct scenario *s, unsigned node)
     }
 }
 
-static bool node_is_ready(void *node)
+struct probed_node {
+    const struct local_node *node;
+    const struct cli_profile *profile;
+};
+
+static bool node_is_ready(void *data)
 {
+    const struct probed_node *n = data;
     int status = 0;
-    free(scrape(node, "/readyz", &status));
+    free(scrape(n->node, n->profile, "/readyz", &status));
     return status == 200;
 }
 
@@ -387,7 +401,8 @@ void scenario_restart_node(struct scenario *s, unsigned node)
     scenario_start_node(s, node);
     /* A leader updates its in-sync set on its next tick. After a very quick restart the set can still list
      * this node although its log is gone, so the node itself must report that it has caught up. */
-    wait_until(node_is_ready, &s->cluster.nodes[node - 1], TIMEOUT_MS, "the restarted node to be ready");
+    struct probed_node probed = {&s->cluster.nodes[node - 1], &s->admin};
+    wait_until(node_is_ready, &probed, TIMEOUT_MS, "the restarted node to be ready");
     scenario_wait_settled(s);
 }
 
@@ -403,7 +418,7 @@ double scenario_metric(struct scenario *s, unsigned node, const char *series)
     double sum = 0;
     for (unsigned i = 0; i < NODES; i++) {
         if (node == 0 || node == i + 1) {
-            double value = scrape_metric(&s->cluster.nodes[i], series);
+            double value = scrape_metric(&s->cluster.nodes[i], &s->admin, series);
             sum += value > 0 ? value : 0;
         }
     }

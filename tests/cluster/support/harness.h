@@ -14,6 +14,8 @@
 struct scenario {
     struct local_cluster cluster;
     struct workload workload;
+    /* The logins of the test's own requests and of the workload. Both are empty if the cluster is open. */
+    struct cli_profile admin, user;
     struct flotilla_client *client; /* Client for the test's own requests. */
     char bootstrap[256];
     const char *topic;
@@ -35,6 +37,8 @@ struct scenario_options {
     size_t config_count;             /* Number of name-value pairs in `config`. */
     const char *const *node_options; /* Options of the form "--name=value", passed to every node. */
     size_t node_option_count;
+    /* Whether the cluster uses TLS and enforces ACLs. The workload then logs in as an ordinary user. */
+    bool secure;
     /* Called after the directories are created and before any node starts. */
     void (*prepare)(struct scenario *s);
 };

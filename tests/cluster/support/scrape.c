@@ -1,72 +1,55 @@
 /* Fetches a node's HTTP endpoints and parses its metrics. */
 #include "tests/cluster/support/scrape.h"
 
-#include "tests/cluster/support/raw.h"
-#include <poll.h>
-#include <stdbool.h>
-#include <stdio.h>
+#include "tests/cluster/support/users.h"
+#include <curl/curl.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
-enum { RESPONSE_MAX_BYTES = 64 * 1024 * 1024, TIMEOUT_MS = 10000 };
+enum { TIMEOUT_MS = 10000 };
 
-/* Reads until the node closes the connection, as it does after an HTTP/1.0 response. Returns NULL on an
- * error. */
-static char *read_all(int fd)
+static bool set_login(CURL *curl, const struct cli_profile *profile)
 {
-    size_t size = 0, capacity = 64 * 1024;
-    char *text = malloc(capacity);
-    while (text != NULL && capacity <= RESPONSE_MAX_BYTES) {
-        struct pollfd waiting = {fd, POLLIN, 0};
-        ssize_t n = poll(&waiting, 1, TIMEOUT_MS) == 1 ? recv(fd, text + size, capacity - size - 1, 0) : -1;
-        if (n == 0) {
-            text[size] = 0;
-            return text;
-        }
-        if (n < 0) {
-            break;
-        }
-        size += (size_t)n;
-        if (capacity - size < 2) {
-            capacity *= 2;
-            char *more = realloc(text, capacity);
-            if (more == NULL) {
-                break;
-            }
-            text = more;
-        }
-    }
-    free(text);
-    return NULL;
+    char password[USER_PASSWORD_SIZE];
+    return user_read_password(profile, password) &&
+           curl_easy_setopt(curl, CURLOPT_CAINFO, profile->ca_file) == CURLE_OK &&
+           curl_easy_setopt(curl, CURLOPT_USERNAME, profile->user) == CURLE_OK &&
+           curl_easy_setopt(curl, CURLOPT_PASSWORD, password) == CURLE_OK;
 }
 
-char *scrape(const struct local_node *node, const char *path, int *status)
+char *scrape(const struct local_node *node, const struct cli_profile *profile, const char *path, int *status)
 {
-    char request[300];
-    int fd = raw_connect_to(node->host, node->http_port), code = 0;
-    if (fd < 0) {
-        return NULL;
+    bool is_secure = profile != NULL && profile->ca_file[0] != 0;
+    char url[300], *text = NULL;
+    size_t size;
+    long code = 0;
+    CURL *curl = curl_easy_init();
+    FILE *body = open_memstream(&text, &size);
+    if (curl == NULL || body == NULL) {
+        abort();
     }
-    int size = snprintf(request, sizeof(request), "GET %s HTTP/1.0\r\n\r\n", path);
-    char *text = raw_send(fd, request, (size_t)size) ? read_all(fd) : NULL;
-    close(fd);
-    char *body = text != NULL ? strstr(text, "\r\n\r\n") : NULL;
-    if (body == NULL || sscanf(text, "HTTP/%*s %d", &code) != 1) {
+    snprintf(url, sizeof(url), "%s://%s:%u%s", is_secure ? "https" : "http", node->host, node->http_port, path);
+    curl_easy_setopt(curl, CURLOPT_URL, url);
+    curl_easy_setopt(curl, CURLOPT_PROXY, "");
+    curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
+    curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)TIMEOUT_MS);
+    curl_easy_setopt(curl, CURLOPT_WRITEDATA, body);
+    bool ok = (!is_secure || set_login(curl, profile)) && curl_easy_perform(curl) == CURLE_OK;
+    curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &code);
+    curl_easy_cleanup(curl);
+    if (fclose(body) != 0 || !ok) {
         free(text);
         return NULL;
     }
     if (status != NULL) {
-        *status = code;
+        *status = (int)code;
     }
-    memmove(text, body + 4, strlen(body + 4) + 1);
     return text;
 }
 
-double scrape_metric(const struct local_node *node, const char *series)
+double scrape_metric(const struct local_node *node, const struct cli_profile *profile, const char *series)
 {
-    char *text = scrape(node, "/metrics", NULL), *rest = NULL;
+    char *text = scrape(node, profile, "/metrics", NULL), *rest = NULL;
     double sum = 0;
     bool found = false;
     size_t length = strlen(series);

@@ -3,6 +3,8 @@ import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.nio.ByteBuffer;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.Collection;
 import java.util.HashMap;
@@ -52,9 +54,19 @@ public class Driver {
         }
     }
 
-    static void consume(String bootstrap, String topic, String group) {
-        Map<String, Object> settings = Map.of(
-            "bootstrap.servers", bootstrap, "group.id", group, "enable.auto.commit", false, "auto.offset.reset", "earliest");
+    static Map<String, Object> connectionSettings(String[] arguments) throws IOException {
+        if (arguments.length == 3)
+            return Map.of("bootstrap.servers", arguments[0]);
+        String login = "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"%s\" password=\"%s\";";
+        return Map.of(
+            "bootstrap.servers", arguments[0], "security.protocol", "SASL_SSL", "ssl.truststore.type", "PEM",
+            "ssl.truststore.location", arguments[3], "sasl.mechanism", "SCRAM-SHA-512",
+            "sasl.jaas.config", String.format(login, arguments[4], Files.readString(Path.of(arguments[5])).strip()));
+    }
+
+    static void consume(Map<String, Object> connection, String topic, String group) {
+        Map<String, Object> settings = new HashMap<>(connection);
+        settings.putAll(Map.of("group.id", group, "enable.auto.commit", false, "auto.offset.reset", "earliest"));
         Consumer<String, String> consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
         Map<TopicPartition, OffsetAndMetadata> positions = new HashMap<>();
         consumer.subscribe(List.of(topic), new ConsumerRebalanceListener() {
@@ -71,8 +83,9 @@ public class Driver {
         }
     }
 
-    static void produce(String bootstrap, String topic) throws IOException {
-        Map<String, Object> settings = Map.of("bootstrap.servers", bootstrap, "enable.idempotence", true);
+    static void produce(Map<String, Object> connection, String topic) throws IOException {
+        Map<String, Object> settings = new HashMap<>(connection);
+        settings.put("enable.idempotence", true);
         Producer<String, String> producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
         for (String line; (line = input.readLine()) != null;) {
@@ -96,8 +109,9 @@ public class Driver {
             reportError(thread.getName(), error);
             System.exit(1);
         });
-        new Thread(() -> consume(arguments[0], arguments[1], arguments[2]), "consumer").start();
-        produce(arguments[0], arguments[1]);
+        Map<String, Object> connection = connectionSettings(arguments);
+        new Thread(() -> consume(connection, arguments[1], arguments[2]), "consumer").start();
+        produce(connection, arguments[1]);
         System.exit(0);
     }
 }

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <librdkafka/rdkafka.h>
 #include <pthread.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +13,12 @@
 
 enum { POLL_MS = 100, COMMIT_INTERVAL_MS = 100, LINE_SIZE = 1024 };
 
+struct target {
+    const char *bootstrap;
+    const char *ca_file, *user; /* NULL for an open cluster. */
+    char password[LINE_SIZE];
+};
+
 static _Noreturn void die(const char *what, const char *why)
 {
     printf("error %s: %s\n", what, why);
@@ -19,10 +26,20 @@ static _Noreturn void die(const char *what, const char *why)
     _exit(1);
 }
 
+/* librdkafka also reports an authentication error if the connection breaks during a login. The reason then
+ * contains one of the library's own errors, whose texts begin with "Local:". */
+static bool is_fatal(int error, const char *reason)
+{
+    return error == RD_KAFKA_RESP_ERR__FATAL || error == RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED ||
+           error == RD_KAFKA_RESP_ERR_GROUP_AUTHORIZATION_FAILED ||
+           error == RD_KAFKA_RESP_ERR_CLUSTER_AUTHORIZATION_FAILED ||
+           (error == RD_KAFKA_RESP_ERR__AUTHENTICATION && strstr(reason, "Local:") == NULL);
+}
+
 static void error_cb(rd_kafka_t *client, int error, const char *reason, void *data)
 {
     (void)data;
-    if (error == RD_KAFKA_RESP_ERR__FATAL) {
+    if (is_fatal(error, reason)) {
         die(rd_kafka_name(client), reason);
     }
     fprintf(stderr, "%s: %s\n", rd_kafka_name(client), reason);
@@ -49,10 +66,17 @@ static void configure(rd_kafka_conf_t *conf, const char *name, const char *value
 }
 
 /* Takes ownership of `conf`. */
-static rd_kafka_t *create_client(rd_kafka_type_t type, rd_kafka_conf_t *conf, const char *bootstrap)
+static rd_kafka_t *create_client(rd_kafka_type_t type, rd_kafka_conf_t *conf, const struct target *target)
 {
     char error[256];
-    configure(conf, "bootstrap.servers", bootstrap);
+    configure(conf, "bootstrap.servers", target->bootstrap);
+    if (target->user != NULL) {
+        configure(conf, "security.protocol", "SASL_SSL");
+        configure(conf, "ssl.ca.location", target->ca_file);
+        configure(conf, "sasl.mechanism", "SCRAM-SHA-256");
+        configure(conf, "sasl.username", target->user);
+        configure(conf, "sasl.password", target->password);
+    }
     /* Use the Java client's default. With librdkafka's default of 10 s, the backoff would dominate the
      * measured pauses. */
     configure(conf, "reconnect.backoff.max.ms", "1000");
@@ -83,7 +107,7 @@ static int64_t record_number(const rd_kafka_message_t *message)
 
 static void report_record(const rd_kafka_message_t *message)
 {
-    if (message->err == RD_KAFKA_RESP_ERR__FATAL) {
+    if (message->err != RD_KAFKA_RESP_ERR_NO_ERROR && is_fatal(message->err, rd_kafka_message_errstr(message))) {
         die("consumer", rd_kafka_message_errstr(message));
     }
     if (message->err != RD_KAFKA_RESP_ERR_NO_ERROR) {
@@ -103,6 +127,9 @@ static void commit_cb(rd_kafka_t *consumer, rd_kafka_resp_err_t error,
     (void)data;
     if (error == RD_KAFKA_RESP_ERR__NO_OFFSET) {
         return;
+    }
+    if (is_fatal(error, rd_kafka_err2str(error))) {
+        die("commit", rd_kafka_err2str(error));
     }
     if (error != RD_KAFKA_RESP_ERR_NO_ERROR) {
         fprintf(stderr, "commit: %s\n", rd_kafka_err2str(error));
@@ -141,14 +168,14 @@ static void *consumer_main(void *consumer)
     return NULL;
 }
 
-static rd_kafka_t *create_consumer(const char *bootstrap, const char *topic, const char *group)
+static rd_kafka_t *create_consumer(const struct target *target, const char *topic, const char *group)
 {
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
     configure(conf, "group.id", group);
     configure(conf, "enable.auto.commit", "false");
     configure(conf, "auto.offset.reset", "earliest");
     configure(conf, "check.crcs", "true");
-    rd_kafka_t *consumer = create_client(RD_KAFKA_CONSUMER, conf, bootstrap);
+    rd_kafka_t *consumer = create_client(RD_KAFKA_CONSUMER, conf, target);
     rd_kafka_poll_set_consumer(consumer);
 
     rd_kafka_topic_partition_list_t *topics = rd_kafka_topic_partition_list_new(1);
@@ -163,13 +190,13 @@ static rd_kafka_t *create_consumer(const char *bootstrap, const char *topic, con
 
 /* ---- producer ---- */
 
-static rd_kafka_t *create_producer(const char *bootstrap)
+static rd_kafka_t *create_producer(const struct target *target)
 {
     rd_kafka_conf_t *conf = rd_kafka_conf_new();
     configure(conf, "enable.idempotence", "true");
     configure(conf, "queue.buffering.max.messages", "1000000");
     rd_kafka_conf_set_dr_msg_cb(conf, delivery_cb);
-    return create_client(RD_KAFKA_PRODUCER, conf, bootstrap);
+    return create_client(RD_KAFKA_PRODUCER, conf, target);
 }
 
 static void *delivery_main(void *producer)
@@ -199,14 +226,30 @@ static void produce(rd_kafka_t *producer, const char *topic, char *line)
     }
 }
 
+static void read_password(struct target *target, const char *path)
+{
+    FILE *file = fopen(path, "re");
+    if (file == NULL || fgets(target->password, sizeof(target->password), file) == NULL) {
+        die("cannot read", path);
+    }
+    fclose(file);
+    target->password[strcspn(target->password, "\n")] = 0;
+}
+
 int main(int argc, char **argv)
 {
-    if (argc != 4) {
-        fprintf(stderr, "usage: torture_librdkafka BOOTSTRAP TOPIC GROUP\n");
+    if (argc != 4 && argc != 7) {
+        fprintf(stderr, "usage: torture_librdkafka BOOTSTRAP TOPIC GROUP [CA_FILE USER PASSWORD_FILE]\n");
         return 2;
     }
-    rd_kafka_t *producer = create_producer(argv[1]);
-    rd_kafka_t *consumer = create_consumer(argv[1], argv[2], argv[3]);
+    struct target target = {.bootstrap = argv[1]};
+    if (argc == 7) {
+        target.ca_file = argv[4];
+        target.user = argv[5];
+        read_password(&target, argv[6]);
+    }
+    rd_kafka_t *producer = create_producer(&target);
+    rd_kafka_t *consumer = create_consumer(&target, argv[2], argv[3]);
     pthread_t delivery_thread, consumer_thread;
     if (pthread_create(&delivery_thread, NULL, delivery_main, producer) != 0 ||
         pthread_create(&consumer_thread, NULL, consumer_main, consumer) != 0) {

@@ -1,0 +1,65 @@
+/* Creates users and their ACLs through libflotilla. */
+#include "tests/cluster/support/users.h"
+
+#include "proto/security/base64.h"
+#include <string.h>
+#include <sys/random.h>
+
+enum { TIMEOUT_MS = 60000, RANDOM_BYTES = 18 };
+
+static bool allow(struct local_cluster *cluster, struct flotilla_client *admin, const char *user,
+                  enum flotilla_acl_operation operation, enum flotilla_acl_resource resource, const char *name)
+{
+    char principal[128];
+    snprintf(principal, sizeof(principal), "User:%s", user);
+    const struct flotilla_acl rule = {
+        .resource = resource,
+        .pattern = resource == FLOTILLA_ACL_TOPIC ? FLOTILLA_ACL_PREFIXED : FLOTILLA_ACL_LITERAL,
+        .name = name,
+        .principal = principal,
+        .host = "*",
+        .operation = operation,
+        .permission = FLOTILLA_ACL_ALLOW};
+    const struct flotilla_acl *const rules[] = {&rule};
+    return flotilla_acl_create(admin, rules, 1, TIMEOUT_MS, cluster->error, sizeof(cluster->error)) == 0;
+}
+
+bool user_create(struct local_cluster *cluster, struct flotilla_client *admin, const char *name,
+                 const char *topic_prefix, const char *const *groups, size_t group_count,
+                 struct cli_profile *profile)
+{
+    unsigned char bytes[RANDOM_BYTES];
+    char password[BASE64_TEXT_SIZE(RANDOM_BYTES)], file[128];
+    if (getentropy(bytes, sizeof(bytes)) != 0) {
+        snprintf(cluster->error, sizeof(cluster->error), "cannot get random bytes");
+        return false;
+    }
+    base64_encode(bytes, sizeof(bytes), password);
+    bool ok = local_admin_profile(cluster, profile);
+    snprintf(profile->user, sizeof(profile->user), "%s", name);
+    snprintf(file, sizeof(file), "%s.password", name);
+    local_security_path(cluster, file, profile->password_file, sizeof(profile->password_file));
+    ok = ok && cli_write_private_file(profile->password_file, password, cluster->error, sizeof(cluster->error)) &&
+         flotilla_user_create(admin, name, password, FLOTILLA_SCRAM_BOTH, 0, TIMEOUT_MS, cluster->error,
+                              sizeof(cluster->error)) == 0 &&
+         allow(cluster, admin, name, FLOTILLA_ACL_READ, FLOTILLA_ACL_TOPIC, topic_prefix) &&
+         allow(cluster, admin, name, FLOTILLA_ACL_WRITE, FLOTILLA_ACL_TOPIC, topic_prefix);
+    for (size_t i = 0; ok && i < group_count; i++) {
+        ok = allow(cluster, admin, name, FLOTILLA_ACL_READ, FLOTILLA_ACL_GROUP, groups[i]);
+    }
+    return ok;
+}
+
+bool user_read_password(const struct cli_profile *profile, char password[USER_PASSWORD_SIZE])
+{
+    FILE *file = fopen(profile->password_file, "re");
+    if (file == NULL) {
+        return false;
+    }
+    bool ok = fgets(password, USER_PASSWORD_SIZE, file) != NULL;
+    fclose(file);
+    if (ok) {
+        password[strcspn(password, "\n")] = 0;
+    }
+    return ok;
+}
