@@ -233,11 +233,12 @@ add_test(NAME bench/groups COMMAND bench_groups 0.2 10)
 
 # The cluster benchmark (./run bench) finds flotillad in its own directory.
 file(GLOB BENCH_CLUSTER_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/bench/cluster/*.c)
-add_executable(bench_cluster ${BENCH_CLUSTER_SOURCES})
-target_link_libraries(bench_cluster PRIVATE cli)
+add_executable(bench_cluster ${BENCH_CLUSTER_SOURCES} cluster/support/scrape.c cluster/support/users.c)
+target_link_libraries(bench_cluster PRIVATE cli PkgConfig::CURL)
 set_target_properties(bench_cluster PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
 add_test(NAME bench/background COMMAND bench_cluster background --fill 16MiB)
-set_tests_properties(bench/background PROPERTIES TIMEOUT 300 RUN_SERIAL ON LABELS long)
+add_test(NAME bench/security COMMAND bench_cluster security --fill 8MiB --rounds 1 --kills 1 --clients 50)
+set_tests_properties(bench/background bench/security PROPERTIES TIMEOUT 300 RUN_SERIAL ON LABELS long)
 
 # The Kafka benchmark (./run bench kafka) is built only if librdkafka is installed.
 if(RDKAFKA_FOUND)

@@ -81,7 +81,8 @@ static void format_bootstrap(const struct local_cluster *cluster, char *out, siz
 
 /* The driver inherits this process's network namespace, which is the clients' host. If this process dies, the
  * driver reaches the end of its input and exits. */
-static void spawn_driver(struct kafka_client *client, const struct local_cluster *cluster, const struct cli_profile *user)
+static void spawn_driver(struct kafka_client *client, const struct local_cluster *cluster,
+                         const struct cli_profile *user)
 {
     const char *arguments[KAFKA_COMMAND_MAX + 6] = {NULL};
     char bootstrap[256];
@@ -125,8 +126,8 @@ void kafka_client_start(struct kafka_client *client, struct scenario *scenario,
         fail_msg("cannot create %s: %s", client->name, error);
     }
     struct cli_profile user = {.tls = false};
-    if (scenario->cluster.secure &&
-        !user_create(&scenario->cluster, scenario->client, client->name, client->name, &client->name, 1, &user)) {
+    if (scenario->cluster.secure && !user_create(&scenario->cluster, scenario->client, client->name,
+                                                 client->name, &client->name, 1, &user)) {
         fail_msg("%s", scenario->cluster.error);
     }
     kafka_verifier_init(&client->verifier, demo_orders, options->count);

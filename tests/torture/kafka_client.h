@@ -11,8 +11,7 @@ enum { KAFKA_PARTITIONS = 24, KAFKA_RATE = 1000 /* Records per second. */, KAFKA
 struct kafka_client {
     /* Set before kafka_client_start. */
     const char *name; /* Name of the client, its topic, its consumer group and its user. */
-    const char
-        *command[KAFKA_COMMAND_MAX]; /* NULL-terminated driver command, without its arguments. */
+    const char *command[KAFKA_COMMAND_MAX]; /* NULL-terminated driver command, without its arguments. */
     /* Read-only. */
     struct kafka_verifier verifier;
     _Atomic uint64_t sent;

@@ -25,7 +25,7 @@
  * responsive node come first. Stops and kills come last, so the nodes restart while links and disks are still
  * faulty. */
 static const struct fault *const faults[] = {&fault_rolling_restart,
-&fault_renewal,
+                                             &fault_renewal,
                                              &fault_corrupt_log,
                                              &fault_corrupt_state,
                                              &fault_invalid_connections,
@@ -132,7 +132,8 @@ static void play_round(struct torture *t, struct deck *deck)
 
 /* ---- final checks ---- */
 
-/* A client library may retry after a rejection without reporting it, so the nodes' records are checked too. */
+/* A client library may retry after a rejection without reporting it, so the nodes' records are checked too.
+ */
 static void check_audit_log(struct scenario *s, unsigned node)
 {
     char path[CORRUPTION_PATH_MAX], line[8192];
@@ -141,7 +142,8 @@ static void check_audit_log(struct scenario *s, unsigned node)
     assert_non_null(file);
     while (fgets(line, sizeof(line), file) != NULL) {
         bool is_failed_login = strstr(line, "\"event\":\"login\",\"verdict\":\"failed\"") != NULL;
-        if (strstr(line, "\"verdict\":\"denied\"") != NULL || (is_failed_login && strstr(line, "expired") == NULL)) {
+        if (strstr(line, "\"verdict\":\"denied\"") != NULL ||
+            (is_failed_login && strstr(line, "expired") == NULL)) {
             fail_msg("a node rejected a legitimate client; %s has: %s", path, line);
         }
     }
@@ -209,17 +211,17 @@ static void begin(struct torture *t)
                                  .node_options = options,
                                  .node_option_count = COUNT_OF(options),
                                  .secure = !is_open,
-.prepare = prepare};
+                                 .prepare = prepare};
     own_mounts = unshare(CLONE_NEWNS) == 0 && mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) == 0;
     t->has_hosts = own_hosts = own_mounts && hosts_create();
     t->scenario = scenario_start_with(&o);
     t->began_ns = cli_now_ns();
     t->has_small_disk = own_mounts;
     t->corrupted_node = 1 + random_below(t, NODES);
-    print_message(
-        "%u minutes on %s cluster; logs and files: %s; a network namespace for each node: %s; a disk that fills up: %s\n",
-        minutes, is_open ? "an open" : "a secure", t->scenario->cluster.directory, own_hosts ? "yes" : "not permitted here",
-        own_mounts ? "yes" : "not permitted here");
+    print_message("%u minutes on %s cluster; logs and files: %s; a network namespace for each node: %s; a "
+                  "disk that fills up: %s\n",
+                  minutes, is_open ? "an open" : "a secure", t->scenario->cluster.directory,
+                  own_hosts ? "yes" : "not permitted here", own_mounts ? "yes" : "not permitted here");
     choose_kafka_clients(t);
     clients_start(t, &o);
 }

@@ -105,8 +105,8 @@ static void renew_certificate(struct torture *t, unsigned node)
     long log_size = scenario_log_size(s, node);
     local_program("flotilla", program, sizeof(program));
     local_security_path(&s->cluster, "", security, sizeof(security));
-    snprintf(command, sizeof(command), "'%s' cert renew --ca '%s/ca' '%s/node-%u/node.crt' >/dev/null", program,
-             security, security, node);
+    snprintf(command, sizeof(command), "'%s' cert renew --ca '%s/ca' '%s/node-%u/node.crt' >/dev/null",
+             program, security, security, node);
     assert_int_equal(system(command), 0);
     assert_true(local_signal(&s->cluster, node, SIGHUP));
     scenario_wait_log(s, node, log_size, "reloaded the TLS files");

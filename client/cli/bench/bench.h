@@ -102,6 +102,8 @@ struct bench_cluster {
 };
 bool bench_cluster_open(struct bench_cluster *b, const struct cli_command *command,
                         const struct cli_target *target);
+/* Opens a scratch cluster regardless of the environment. If it is secure, the client is its administrator. */
+bool bench_cluster_open_scratch(struct bench_cluster *b, const struct cli_command *command, bool secure);
 /* Destroys a scratch cluster, or deletes the benchmark's topics and groups from an existing cluster. */
 void bench_cluster_close(struct bench_cluster *b);
 /* Returns true for a scratch cluster. Otherwise prints an error and returns false. */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 enum { NODES = 3, DISK_SAMPLES = 1000, PATH_SAMPLES = 3000, RESTART_TIMEOUT_MS = 600000 };
+enum cluster_kind { EXISTING, SCRATCH_OPEN, SCRATCH_SECURE };
 
 /* ---- baselines ---- */
 
@@ -98,14 +99,32 @@ static void on_interrupt(void *data)
     destroy_cluster(b);
 }
 
-bool bench_cluster_open(struct bench_cluster *b, const struct cli_command *command,
-                        const struct cli_target *target)
+static bool start_scratch(struct bench_cluster *b, bool secure)
+{
+    fprintf(stderr, "starting a temporary%s cluster of %d nodes\n", secure ? " secure" : "", NODES);
+    uint64_t began = cli_now_ns();
+    /* The profile is replaced, because the user's credentials are not meant for this cluster. */
+    if (!(secure ? local_scratch_secure : local_scratch)(&b->local, NODES) ||
+        !local_admin_profile(&b->local, &b->target.profile)) {
+        cli_error(b->command, "%s", b->local.error);
+        return false;
+    }
+    b->start_ms = (double)(cli_now_ns() - began) / 1e6;
+    b->idle_mib = bench_resident_mib(b);
+    local_bootstrap(&b->local, b->bootstrap, sizeof(b->bootstrap));
+    b->target.bootstrap = b->bootstrap;
+    snprintf(b->target.profile.bootstrap, sizeof(b->target.profile.bootstrap), "%s", b->bootstrap);
+    return true;
+}
+
+static bool open_cluster(struct bench_cluster *b, const struct cli_command *command,
+                        const struct cli_target *target, enum cluster_kind kind)
 {
     memset(b, 0, sizeof(*b));
     pthread_mutex_init(&b->lock, NULL);
     b->command = command;
     b->target = *target;
-    b->scratch = !cli_target_is_explicit(target);
+    b->scratch = kind != EXISTING;
     if (!b->scratch && !cli_resolve(command, &b->target)) {
         return false;
     }
@@ -116,22 +135,23 @@ bool bench_cluster_open(struct bench_cluster *b, const struct cli_command *comma
         cli_error(command, "cannot start threads");
         return false;
     }
-    if (b->scratch) {
-        fprintf(stderr, "starting a temporary cluster of %d nodes\n", NODES);
-        uint64_t began = cli_now_ns();
-        if (!local_scratch(&b->local, NODES)) {
-            cli_error(command, "%s", b->local.error);
-            return false;
-        }
-        b->start_ms = (double)(cli_now_ns() - began) / 1e6;
-        b->idle_mib = bench_resident_mib(b);
-        local_bootstrap(&b->local, b->bootstrap, sizeof(b->bootstrap));
-        b->target.bootstrap = b->bootstrap;
-        /* The user's credentials are not meant for this cluster. */
-        snprintf(b->target.profile.bootstrap, sizeof(b->target.profile.bootstrap), "%s", b->bootstrap);
+    if (b->scratch && !start_scratch(b, kind == SCRATCH_SECURE)) {
+        return false;
     }
     b->client = cli_connect(command, &b->target, NULL);
     return b->client != NULL;
+}
+
+bool bench_cluster_open(struct bench_cluster *b, const struct cli_command *command,
+                        const struct cli_target *target)
+{
+    return open_cluster(b, command, target, cli_target_is_explicit(target) ? EXISTING : SCRATCH_OPEN);
+}
+
+bool bench_cluster_open_scratch(struct bench_cluster *b, const struct cli_command *command, bool secure)
+{
+    const struct cli_target target = CLI_TARGET_DEFAULT;
+    return open_cluster(b, command, &target, secure ? SCRATCH_SECURE : SCRATCH_OPEN);
 }
 
 void bench_cluster_close(struct bench_cluster *b)

@@ -85,8 +85,9 @@ void local_node_path(const struct local_cluster *c, unsigned id, const char *fil
 const char *local_scratch_parent(void);
 /* These functions start a cluster in a new temporary directory and wait until it is ready. With
  * local_scratch, the nodes are killed when the calling thread exits, even after a kill -9. With
- * local_scratch_kept, they keep running. */
+ * local_scratch_kept, they keep running. local_scratch_secure is local_scratch with local_secure. */
 bool local_scratch(struct local_cluster *c, unsigned count);
+bool local_scratch_secure(struct local_cluster *c, unsigned count);
 bool local_scratch_kept(struct local_cluster *c, unsigned count);
 
 #endif

@@ -94,7 +94,7 @@ const char *local_scratch_parent(void)
     return base != NULL && base[0] != 0 ? base : "/tmp";
 }
 
-static bool start_scratch(struct local_cluster *c, unsigned count, bool owned)
+static bool start_scratch(struct local_cluster *c, unsigned count, bool owned, bool secure)
 {
     char directory[1024];
     snprintf(directory, sizeof(directory), "%s/flotilla-XXXXXX", local_scratch_parent());
@@ -102,7 +102,7 @@ static bool start_scratch(struct local_cluster *c, unsigned count, bool owned)
         memset(c, 0, sizeof(*c));
         return local_fail(c, "cannot create %s: %s", directory, strerror(errno));
     }
-    bool ok = local_create(c, directory, count, 0, NULL);
+    bool ok = local_create(c, directory, count, 0, NULL) && (!secure || local_secure(c));
     c->owned = owned;
     for (unsigned id = 1; ok && id <= count; id++) {
         ok = local_start_node(c, id);
@@ -112,12 +112,17 @@ static bool start_scratch(struct local_cluster *c, unsigned count, bool owned)
 
 bool local_scratch(struct local_cluster *c, unsigned count)
 {
-    return start_scratch(c, count, true);
+    return start_scratch(c, count, true, false);
+}
+
+bool local_scratch_secure(struct local_cluster *c, unsigned count)
+{
+    return start_scratch(c, count, true, true);
 }
 
 bool local_scratch_kept(struct local_cluster *c, unsigned count)
 {
-    return start_scratch(c, count, false);
+    return start_scratch(c, count, false, false);
 }
 
 /* ---- removal ---- */

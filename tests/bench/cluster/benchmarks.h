@@ -21,4 +21,14 @@ bool bench_scale(struct bench_cluster *b, struct bench_report *r, uint32_t parti
  * Without valgrind, it succeeds and reports no figure. */
 bool bench_instructions(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load);
 
+enum { SECURITY_ROUNDS_MAX = 25 };
+struct security_benchmark {
+    struct bench_load load; /* Each round produces and consumes `load.bytes` on each kind of cluster. */
+    unsigned rounds, kills, clients;
+};
+/* Measures a storm of logins and the failover time on a secure cluster, and compares the throughput of secure
+ * and open clusters. It starts its own clusters. */
+bool bench_security(const struct cli_command *command, const struct security_benchmark *plan,
+                    struct bench_report *r);
+
 #endif

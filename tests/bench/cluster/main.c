@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { SALE_SECONDS = 10, LIGHT_RATE = 100, SCALE_PARTITIONS = 1000 };
+enum { SALE_SECONDS = 10, LIGHT_RATE = 100, SCALE_PARTITIONS = 1000, SECURITY_ROUNDS = 5, STORM_CLIENTS = 2000 };
 #define BACKGROUND_BYTES ((int64_t)1 << 30)
 #define START_BYTES      ((int64_t)10 << 30)
 
@@ -155,10 +155,35 @@ static int run_instructions(const struct cli_command *self, int argc, char **arg
     return bench_run(self, bench_default_options(), "psdaK", step_instructions, argc, argv);
 }
 
+static int run_security(const struct cli_command *self, int argc, char **argv)
+{
+    struct bench_options o = bench_default_options();
+    int64_t bytes = MEASURE_READ_BYTES, rounds = SECURITY_ROUNDS, clients = STORM_CLIENTS;
+    const struct cli_option options[] = {
+        {"fill", 'F', CLI_SIZE, &bytes, "SIZE", "amount of data to produce and consume in a round", 1 << 20, INT64_MAX},
+        {"rounds", 0, CLI_NUMBER, &rounds, "N", "number of throughput comparisons", 1, SECURITY_ROUNDS_MAX},
+        {"kills", 'k', CLI_NUMBER, &o.kills, "N", "number of leaders to kill", 1, 10000},
+        {"clients", 0, CLI_NUMBER, &clients, "N", "number of clients that log in at once", 1, 10000},
+        {"json", 0, CLI_FLAG, &o.target.json, NULL, "print JSON instead of text", 0, 0}};
+    char **rest = NULL;
+    int count = 0;
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
+    if (status >= 0) {
+        return status;
+    }
+    struct security_benchmark plan = {.load = bench_load_of(&o), .rounds = (unsigned)rounds,
+                                      .kills = (unsigned)o.kills, .clients = (unsigned)clients};
+    struct bench_report report = {.count = 0};
+    plan.load.bytes = (uint64_t)bytes;
+    bool ok = bench_security(self, &plan, &report);
+    bench_print(&report, o.target.json);
+    return ok ? CLI_OK : CLI_FAILED;
+}
+
 static const struct cli_command cmd_all = {
     .name = "bench all",
     .arguments = "",
-    .summary = "Run every benchmark (the default)",
+    .summary = "Run every benchmark except security (the default)",
     .examples = "  ./run bench all\n  ./run bench all --json --kills 10",
     .run = run_all,
 };
@@ -203,10 +228,18 @@ static const struct cli_command cmd_instructions = {
     .run = run_instructions,
 };
 
+static const struct cli_command cmd_security = {
+    .name = "bench security",
+    .arguments = "",
+    .summary = "Measure throughput, failover and a storm of logins with TLS, SCRAM and ACLs",
+    .examples = "  ./run bench security\n  ./run bench security --fill 256MiB --rounds 3 --json",
+    .run = run_security,
+};
+
 static const struct cli_command *const commands[] = {&cmd_all,        &cmd_bench_produce,  &cmd_bench_consume,
                                                      &cmd_bench_e2e,  &cmd_bench_failover, &cmd_bench_groups,
                                                      &cmd_background, &cmd_sale,           &cmd_start,
-                                                     &cmd_scale,      &cmd_instructions};
+                                                     &cmd_scale,      &cmd_instructions, &cmd_security};
 
 static const char *short_name(const struct cli_command *command)
 {

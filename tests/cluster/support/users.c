@@ -8,18 +8,19 @@
 enum { TIMEOUT_MS = 60000, RANDOM_BYTES = 18 };
 
 static bool allow(struct local_cluster *cluster, struct flotilla_client *admin, const char *user,
-                  enum flotilla_acl_operation operation, enum flotilla_acl_resource resource, const char *name)
+                  enum flotilla_acl_operation operation, enum flotilla_acl_resource resource,
+                  const char *name)
 {
     char principal[128];
     snprintf(principal, sizeof(principal), "User:%s", user);
-    const struct flotilla_acl rule = {
-        .resource = resource,
-        .pattern = resource == FLOTILLA_ACL_TOPIC ? FLOTILLA_ACL_PREFIXED : FLOTILLA_ACL_LITERAL,
-        .name = name,
-        .principal = principal,
-        .host = "*",
-        .operation = operation,
-        .permission = FLOTILLA_ACL_ALLOW};
+    const struct flotilla_acl rule = {.resource = resource,
+                                      .pattern = resource == FLOTILLA_ACL_TOPIC ? FLOTILLA_ACL_PREFIXED
+                                                                                : FLOTILLA_ACL_LITERAL,
+                                      .name = name,
+                                      .principal = principal,
+                                      .host = "*",
+                                      .operation = operation,
+                                      .permission = FLOTILLA_ACL_ALLOW};
     const struct flotilla_acl *const rules[] = {&rule};
     return flotilla_acl_create(admin, rules, 1, TIMEOUT_MS, cluster->error, sizeof(cluster->error)) == 0;
 }
@@ -39,7 +40,8 @@ bool user_create(struct local_cluster *cluster, struct flotilla_client *admin, c
     snprintf(profile->user, sizeof(profile->user), "%s", name);
     snprintf(file, sizeof(file), "%s.password", name);
     local_security_path(cluster, file, profile->password_file, sizeof(profile->password_file));
-    ok = ok && cli_write_private_file(profile->password_file, password, cluster->error, sizeof(cluster->error)) &&
+    ok = ok &&
+         cli_write_private_file(profile->password_file, password, cluster->error, sizeof(cluster->error)) &&
          flotilla_user_create(admin, name, password, FLOTILLA_SCRAM_BOTH, 0, TIMEOUT_MS, cluster->error,
                               sizeof(cluster->error)) == 0 &&
          allow(cluster, admin, name, FLOTILLA_ACL_READ, FLOTILLA_ACL_TOPIC, topic_prefix) &&

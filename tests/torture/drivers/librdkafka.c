@@ -107,7 +107,8 @@ static int64_t record_number(const rd_kafka_message_t *message)
 
 static void report_record(const rd_kafka_message_t *message)
 {
-    if (message->err != RD_KAFKA_RESP_ERR_NO_ERROR && is_fatal(message->err, rd_kafka_message_errstr(message))) {
+    if (message->err != RD_KAFKA_RESP_ERR_NO_ERROR &&
+        is_fatal(message->err, rd_kafka_message_errstr(message))) {
         die("consumer", rd_kafka_message_errstr(message));
     }
     if (message->err != RD_KAFKA_RESP_ERR_NO_ERROR) {
