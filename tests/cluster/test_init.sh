@@ -126,6 +126,13 @@ flotilla topic create orders --partitions 1 >/dev/null
 fails_with 'requires a login' env -u FLOTILLA_USER -u FLOTILLA_PASSWORD_FILE flotilla topic delete orders
 flotilla local restart 2 --now --dir "secure one"
 curl --silent --fail --noproxy '*' --cacert "$FLOTILLA_CA_FILE" "$FLOTILLA_HTTP/livez" >/dev/null || fail "HTTPS"
+flotilla bench e2e --rate 100 --duration 100ms --partitions 1 >out 2>&1 || fail "bench on a secure cluster: $(cat out)"
+
+# Temporary clusters are open, so their clients must ignore the variables and contexts.
+FLOTILLA_CONTEXT="$PWD/secure one/security/admin/context.json" flotilla demo --messages 2000 >out 2>&1 ||
+    fail "demo with credentials in the environment: $(cat out)"
+env -u FLOTILLA_BOOTSTRAP FLOTILLA_CONTEXT="$PWD/secure one/security/admin/context.json" \
+    flotilla bench failover --kills 1 >out 2>&1 || fail "bench with credentials in the environment: $(cat out)"
 
 flotilla local start --nodes 1 --dir open >/dev/null
 flotilla local destroy --dir "secure one"

@@ -118,7 +118,7 @@ static bool start_scratch(struct bench_cluster *b, bool secure)
 }
 
 static bool open_cluster(struct bench_cluster *b, const struct cli_command *command,
-                        const struct cli_target *target, enum cluster_kind kind)
+                         const struct cli_target *target, enum cluster_kind kind)
 {
     memset(b, 0, sizeof(*b));
     pthread_mutex_init(&b->lock, NULL);

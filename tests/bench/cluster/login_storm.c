@@ -87,7 +87,8 @@ static bool send_proof(struct storm *s, struct client *c, const char *server_fir
         !(s->is_salted || salt_password(s, salt, iterations))) {
         return false;
     }
-    snprintf(message, sizeof(message), "%s,%s,c=biws,r=%s", c->client_first + strlen("n,,"), server_first, nonce);
+    snprintf(message, sizeof(message), "%s,%s,c=biws,r=%s", c->client_first + strlen("n,,"), server_first,
+             nonce);
     scram_client_proof(SCRAM_SHA_256, s->salted_password, message, strlen(message), proof);
     base64_encode(proof, scram_key_size(SCRAM_SHA_256), proof_text);
     snprintf(final, sizeof(final), "c=biws,r=%s,p=%s", nonce, proof_text);

@@ -10,7 +10,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { SALE_SECONDS = 10, LIGHT_RATE = 100, SCALE_PARTITIONS = 1000, SECURITY_ROUNDS = 5, STORM_CLIENTS = 2000 };
+enum {
+    SALE_SECONDS = 10,
+    LIGHT_RATE = 100,
+    SCALE_PARTITIONS = 1000,
+    SECURITY_ROUNDS = 5,
+    STORM_CLIENTS = 2000
+};
 #define BACKGROUND_BYTES ((int64_t)1 << 30)
 #define START_BYTES      ((int64_t)10 << 30)
 
@@ -160,7 +166,8 @@ static int run_security(const struct cli_command *self, int argc, char **argv)
     struct bench_options o = bench_default_options();
     int64_t bytes = MEASURE_READ_BYTES, rounds = SECURITY_ROUNDS, clients = STORM_CLIENTS;
     const struct cli_option options[] = {
-        {"fill", 'F', CLI_SIZE, &bytes, "SIZE", "amount of data to produce and consume in a round", 1 << 20, INT64_MAX},
+        {"fill", 'F', CLI_SIZE, &bytes, "SIZE", "amount of data to produce and consume in a round", 1 << 20,
+         INT64_MAX},
         {"rounds", 0, CLI_NUMBER, &rounds, "N", "number of throughput comparisons", 1, SECURITY_ROUNDS_MAX},
         {"kills", 'k', CLI_NUMBER, &o.kills, "N", "number of leaders to kill", 1, 10000},
         {"clients", 0, CLI_NUMBER, &clients, "N", "number of clients that log in at once", 1, 10000},
@@ -171,8 +178,10 @@ static int run_security(const struct cli_command *self, int argc, char **argv)
     if (status >= 0) {
         return status;
     }
-    struct security_benchmark plan = {.load = bench_load_of(&o), .rounds = (unsigned)rounds,
-                                      .kills = (unsigned)o.kills, .clients = (unsigned)clients};
+    struct security_benchmark plan = {.load = bench_load_of(&o),
+                                      .rounds = (unsigned)rounds,
+                                      .kills = (unsigned)o.kills,
+                                      .clients = (unsigned)clients};
     struct bench_report report = {.count = 0};
     plan.load.bytes = (uint64_t)bytes;
     bool ok = bench_security(self, &plan, &report);
@@ -239,7 +248,7 @@ static const struct cli_command cmd_security = {
 static const struct cli_command *const commands[] = {&cmd_all,        &cmd_bench_produce,  &cmd_bench_consume,
                                                      &cmd_bench_e2e,  &cmd_bench_failover, &cmd_bench_groups,
                                                      &cmd_background, &cmd_sale,           &cmd_start,
-                                                     &cmd_scale,      &cmd_instructions, &cmd_security};
+                                                     &cmd_scale,      &cmd_instructions,   &cmd_security};
 
 static const char *short_name(const struct cli_command *command)
 {

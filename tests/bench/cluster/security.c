@@ -1,4 +1,5 @@
-/* Measures the cost of security: throughput compared with an open cluster, failover, and a storm of logins. */
+/* Measures the cost of security: throughput compared with an open cluster, failover, and a storm of logins.
+ */
 #include "tests/bench/cluster/benchmarks.h"
 
 #include "client/cli/bench/measure.h"
@@ -58,7 +59,8 @@ static bool produce_and_consume(struct bench_cluster *b, struct comparison *c, e
     bool ok = bench_produce(b, topic, &load, &produced);
     bench_load_close(&produced);
     if (!ok || !bench_consume(b, topic, 0, &consumed)) {
-        cli_error(b->command, "cannot %s: %s", ok ? "consume" : "produce", ok ? consumed.error : produced.error);
+        cli_error(b->command, "cannot %s: %s", ok ? "consume" : "produce",
+                  ok ? consumed.error : produced.error);
         return false;
     }
     record(c, PRODUCE, mode, round, &produced);
@@ -81,7 +83,8 @@ static double median(double *values, unsigned count)
 static void report_comparison(struct comparison *c, struct bench_report *r)
 {
     static const char *const directions[DIRECTIONS] = {"produce", "consume"};
-    static const char *const names[QUANTITIES] = {"throughput", "CPU time of all nodes", "CPU time of the client"};
+    static const char *const names[QUANTITIES] = {"throughput", "CPU time of all nodes",
+                                                  "CPU time of the client"};
     for (int d = 0; d < DIRECTIONS; d++) {
         for (int q = 0; q < QUANTITIES; q++) {
             const char *unit = q == THROUGHPUT ? "MB/s" : "s/GB";
@@ -107,7 +110,8 @@ static bool compare_throughput(const struct cli_command *command, const struct s
         for (unsigned i = 0; ok && i < MODES; i++) {
             enum mode mode = (enum mode)((round + i) % MODES);
             struct bench_cluster b;
-            ok = bench_cluster_open_scratch(&b, command, mode == SECURE) && produce_and_consume(&b, &c, mode, round);
+            ok = bench_cluster_open_scratch(&b, command, mode == SECURE) &&
+                 produce_and_consume(&b, &c, mode, round);
             bench_cluster_close(&b);
         }
     }
@@ -163,7 +167,8 @@ static bool run_storm(struct bench_cluster *b, unsigned clients, struct bench_re
         return false;
     }
     if (!login_storm(&b->local.nodes[0], &user, clients, &storm)) {
-        cli_error(b->command, "cannot open %u connections; raise the limit on open files (ulimit -Hn)", clients);
+        cli_error(b->command, "cannot open %u connections; raise the limit on open files (ulimit -Hn)",
+                  clients);
         return false;
     }
     cli_sleep_ms(LEAD_IN_MS); /* Closing the connections could cause an election too. */
@@ -172,14 +177,16 @@ static bool run_storm(struct bench_cluster *b, unsigned clients, struct bench_re
     }
     bench_add(r, storm.seconds, "s", "%u logins at once: time until the last one", clients);
     bench_target_at_most(bench_add(r, storm.failed, "clients", "%u logins at once: failures", clients), 0);
-    bench_target_at_most(bench_add(r, after - before, "elections", "%u logins at once: elections", clients), 0);
+    bench_target_at_most(bench_add(r, after - before, "elections", "%u logins at once: elections", clients),
+                         0);
     if (storm.failed == clients) {
         cli_error(b->command, "no client could log in");
     }
     return storm.failed < clients;
 }
 
-static bool measure_storm(struct bench_cluster *b, const struct security_benchmark *plan, struct bench_report *r)
+static bool measure_storm(struct bench_cluster *b, const struct security_benchmark *plan,
+                          struct bench_report *r)
 {
     _Atomic bool done = false;
     struct producer p = {.cluster = b, .load = plan->load};
@@ -198,7 +205,8 @@ static bool measure_storm(struct bench_cluster *b, const struct security_benchma
         cli_error(b->command, "the producer failed during the logins: %s", p.result.error);
     } else if (ok) {
         bench_add(r, samples_ms(&p.result.acknowledged, 1), "ms",
-                  "%u logins at once: longest latency of a producer of %d records/s", plan->clients, STORM_RATE);
+                  "%u logins at once: longest latency of a producer of %d records/s", plan->clients,
+                  STORM_RATE);
     }
     bench_load_close(&p.result);
     return ok && p.ok;
