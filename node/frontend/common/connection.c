@@ -149,6 +149,7 @@ void connection_drain(struct connection *c)
 
 static void restart_stall_timer(struct connection *c)
 {
+    ASSERT(c->state != CONNECTION_CLOSED); /* The timer would outlive the connection. */
     env_timer_start(c->server->env, &c->timer, CONNECTION_STALL_TIMEOUT_MS * NS_PER_MS, on_finish_timeout);
 }
 
@@ -333,11 +334,13 @@ static bool parse_frames(struct connection *c)
         int rv = c->protocol->next_frame(c);
         if (rv == 0)
             return true;
+        if (rv < 0) {
+            reject_bad_frame(c, rv);
+            return true;
+        }
         if (prelogin_applies(&c->prelogin))
             prelogin_count_frame(c);
-        if (rv < 0)
-            reject_bad_frame(c, rv);
-        else if (env_clock_ns(env) > end_ns)
+        if (env_clock_ns(env) > end_ns)
             return false;
     }
     return true;

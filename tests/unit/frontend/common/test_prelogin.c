@@ -1,5 +1,6 @@
 /* Tests the limits on connections that have not logged in, on a simulated node. */
 #include "node/app/node_internal.h"
+#include "node/frontend/common/connection.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
@@ -133,6 +134,22 @@ static void test_pipelined_requests_close_before_output_piles_up(void **state)
         kafka_client_send(&c, KAFKA_API_API_VERSIONS, 0, &kafka_api_versions_request_default);
     assert_closed_soon(&c);
     assert_int_equal(local_nodes_metric(*state, 0, "flotilla_prelogin_closed_total{reason=\"excess\"}"), 1);
+}
+
+/* The frame limit once closed this connection, and the handling of the bad frame then started a timer in its
+ * freed memory. */
+static void test_bad_frame_at_the_frame_limit_closes_only_once(void **state)
+{
+    static const unsigned char bad_length[4] = {0};
+    struct local_nodes *cluster = *state;
+    struct kafka_client c;
+    open_kafka(cluster, &c);
+    for (unsigned i = 0; i < PRELOGIN_FRAMES_MAX; i++)
+        kafka_client_send(&c, KAFKA_API_API_VERSIONS, 0, &kafka_api_versions_request_default);
+    kafka_client_send_bytes(&c, bad_length, sizeof(bad_length));
+    assert_closed_soon(&c);
+    run_loop_for(cluster->env, CONNECTION_STALL_TIMEOUT_MS);
+    assert_int_equal(local_nodes_metric(cluster, 0, "flotilla_prelogin_closed_total{reason=\"excess\"}"), 0);
 }
 
 static void test_deadline_is_not_extended_by_activity_and_ends_with_login(void **state)
@@ -312,6 +329,7 @@ int main(void)
         TEST(test_no_other_kafka_api_is_decoded_before_login),
         TEST(test_message_that_expands_is_rejected_before_login),
         TEST(test_pipelined_requests_close_before_output_piles_up),
+        TEST(test_bad_frame_at_the_frame_limit_closes_only_once),
         TEST(test_deadline_is_not_extended_by_activity_and_ends_with_login),
         TEST(test_flood_from_one_address_displaces_only_its_own_connections),
         TEST(test_flood_from_many_addresses_spares_old_and_new_clients),
