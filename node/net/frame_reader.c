@@ -93,6 +93,12 @@ void frame_reader_close(struct frame_reader *r)
     r->next_size = r->scanned = 0;
 }
 
+void frame_reader_set_framing(struct frame_reader *r, frame_end_fn find_end)
+{
+    r->find_end = find_end;
+    r->next_size = r->scanned = 0;
+}
+
 /* Moves the window to the start of a new buffer. */
 static void move_window(struct frame_reader *r, size_t capacity)
 {

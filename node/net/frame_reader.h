@@ -47,8 +47,8 @@ typedef ssize_t (*frame_end_fn)(const struct frame_reader *reader, const unsigne
                                 size_t available, size_t scanned);
 
 struct frame_reader {
-    /* The owner may change the following three fields between frames, for example after a handshake. */
-    frame_end_fn find_end;
+    frame_end_fn find_end; /* Read-only; see frame_reader_set_framing. */
+    /* The owner may change the following two fields between frames, for example after a handshake. */
     size_t max_frame_size;  /* Includes any length prefix or delimiter. */
     size_t max_header_size; /* Enforced by `find_end`, if its frames have a header. */
 
@@ -67,6 +67,8 @@ void frame_reader_init(struct frame_reader *r, struct read_pool *pool, frame_end
                        size_t max_frame_size);
 /* Discards the unparsed bytes and releases the reader's memory. The reader may be used again. */
 void frame_reader_close(struct frame_reader *r);
+/* Replaces the function that finds a frame's end. It also applies to the bytes that have arrived already. */
+void frame_reader_set_framing(struct frame_reader *r, frame_end_fn find_end);
 
 /* Returns the space, at least one byte, for the next read. */
 void frame_reader_space(struct frame_reader *r, unsigned char **into, size_t *size);

@@ -39,7 +39,7 @@ static ssize_t find_token_end(const struct frame_reader *reader, const unsigned 
 
 void kafka_connection_expect_bare_tokens(struct kafka_connection *c, bool are_expected)
 {
-    c->base.input.find_end = are_expected ? find_token_end : find_frame_end;
+    frame_reader_set_framing(&c->base.input, are_expected ? find_token_end : find_frame_end);
 }
 
 static void open(struct connection *base)

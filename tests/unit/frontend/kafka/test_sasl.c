@@ -208,6 +208,24 @@ static void test_short_bare_token_closes(void **state)
     assert_closes_without_response(&f->client);
 }
 
+/* The bytes behind the last token were once measured as a token, which may be shorter than a request header.
+ */
+static void test_empty_frame_behind_last_bare_token_closes(void **state)
+{
+    enum { LENGTH_SIZE = 4 };
+    struct fixture *f = *state;
+    struct scram_client scram;
+    unsigned char frames[SASL_CLIENT_TEXT_SIZE + 2 * LENGTH_SIZE] = {0};
+    start_bare_exchange(&f->client, &scram);
+    scram_client_prove(&scram, test_password("alice"));
+    size_t size = strlen(scram.final);
+    store_be32(frames, (uint32_t)size);
+    memcpy(frames + LENGTH_SIZE, scram.final, size);
+    kafka_client_send_bytes(&f->client, frames, size + 2 * LENGTH_SIZE);
+    kafka_client_wait_frame(&f->client);
+    assert_closes_without_response(&f->client);
+}
+
 /* ---- re-authentication ---- */
 
 /* Lesson: a session stayed usable after its credential had expired, because only a request checked that. */
@@ -348,6 +366,7 @@ int main(void)
         TEST(test_request_during_first_exchange_closes, set_up_enforcing),
         TEST(test_bare_tokens_log_in, set_up_enforcing),
         TEST(test_short_bare_token_closes, set_up_enforcing),
+        TEST(test_empty_frame_behind_last_bare_token_closes, set_up_enforcing),
         TEST(test_idle_session_closes_at_expiry_unless_renewed, set_up_enforcing),
         TEST(test_requests_are_served_during_renewal, set_up_enforcing),
         TEST(test_renewal_fails_with_another_user_or_mechanism, set_up_enforcing),
