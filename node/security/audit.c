@@ -37,15 +37,17 @@ struct audit {
     uint64_t rotate_bytes;
 
     struct batch filling;
-    struct batch
-        writing; /* Belongs to the worker while `job_running`, and is kept for a retry if it fails. */
+    /* Belongs to the worker while `job_running`, and is kept for a retry if it fails. */
+    struct batch writing;
     struct env_work job;
     bool job_running;
     int job_status;
     bool failing;
     struct env_timer timer;
 
-    uint64_t failures_paid_ns; /* The time at which the recorded failures would be within their rate. */
+    /* The time at which the recorded failures would be within their rate. Failed logins have their own limit,
+     * so a client without credentials cannot hide what a user was denied. */
+    uint64_t logins_paid_ns, denials_paid_ns;
     uint64_t unreported_drops;
     uint64_t written, dropped, write_errors;
     struct metric metrics[3];
@@ -248,12 +250,13 @@ static void on_written(struct env_work *job)
 
 /* ---- interface ---- */
 
-static bool failure_is_within_rate(struct audit *a)
+static bool failure_is_within_rate(struct audit *a, enum audit_kind kind)
 {
     const uint64_t cost_ns = NS_PER_S / FAILURES_PER_S, now_ns = env_now_ns(a->env);
-    if (a->failures_paid_ns >= now_ns + FAILURES_BURST * cost_ns)
+    uint64_t *paid_ns = kind == AUDIT_LOGIN ? &a->logins_paid_ns : &a->denials_paid_ns;
+    if (*paid_ns >= now_ns + FAILURES_BURST * cost_ns)
         return false;
-    a->failures_paid_ns = (a->failures_paid_ns > now_ns ? a->failures_paid_ns : now_ns) + cost_ns;
+    *paid_ns = (*paid_ns > now_ns ? *paid_ns : now_ns) + cost_ns;
     return true;
 }
 
@@ -263,7 +266,7 @@ bool audit_record(struct audit *a, const struct audit_event *event)
         return false;
     bool is_change = event->kind == AUDIT_CHANGE && event->allowed;
     bool is_kept = a->filling.lines.size < (is_change ? BUFFER_BYTES : ROUTINE_BYTES) &&
-                   (event->allowed || failure_is_within_rate(a));
+                   (event->allowed || failure_is_within_rate(a, event->kind));
     if (is_kept) {
         encode_event(a, event);
         a->filling.has_change |= is_change;

@@ -123,6 +123,17 @@ static void test_change_is_recorded_and_drops_are_counted_during_a_flood(void **
     assert_int_equal(denials, 2000);
 }
 
+static void test_denial_is_recorded_during_a_flood_of_failed_logins(void **state)
+{
+    struct fixture *f = *state;
+    for (unsigned i = 0; i < 3000; i++)
+        audit_record(f->audit, &(struct audit_event){.kind = AUDIT_LOGIN});
+    audit_record(f->audit, &denial);
+    size_t count = read_lines(f, "/audit");
+    assert_string_equal(field(f, count - 2, "verdict"), "denied");
+    assert_string_equal(field(f, count - 1, "event"), "dropped");
+}
+
 static void test_events_are_written_once_after_a_disk_error(void **state)
 {
     struct fixture *f = *state;
@@ -179,6 +190,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_hostile_names_cannot_forge_a_line),
         TEST(test_change_is_recorded_and_drops_are_counted_during_a_flood),
+        TEST(test_denial_is_recorded_during_a_flood_of_failed_logins),
         TEST(test_events_are_written_once_after_a_disk_error),
         TEST(test_event_survives_close_and_a_partial_last_line),
         TEST(test_rotation_keeps_four_files),
