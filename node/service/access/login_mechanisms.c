@@ -124,12 +124,32 @@ static void on_password_checked(struct env_work *work)
     free(job);
 }
 
+static struct login_exchange *queued_exchange(struct queue *node)
+{
+    return QUEUE_ENTRY(node, struct login_exchange, password_node);
+}
+
+/* The queue is served in rounds, and an address has at most one exchange in each round. A flood of logins
+ * therefore delays a client at another address by two checks per flooding address, however long the queue is.
+ */
+static void enqueue_password(struct queue *queue, struct login_exchange *x)
+{
+    session_peer_host(x->login->session, x->host);
+    struct queue *node = queue_last(queue);
+    while (node != queue_first(queue) && strcmp(queued_exchange(node)->host, x->host) != 0)
+        node = node->prev;
+    /* `node` is the last exchange of this address, or else the first of the current round. */
+    x->password_round = queue_empty(queue) ? 0 : queued_exchange(node)->password_round + 1;
+    while (node != queue && queued_exchange(node)->password_round <= x->password_round)
+        node = node->next;
+    queue_push(node, &x->password_node); /* Inserts it before `node`. */
+}
+
 static void start_next_job(struct logins *logins)
 {
     if (logins->job != NULL || queue_empty(&logins->password_queue))
         return;
-    struct login_exchange *x =
-        QUEUE_ENTRY(queue_first(&logins->password_queue), struct login_exchange, password_node);
+    struct login_exchange *x = queued_exchange(queue_first(&logins->password_queue));
     struct sasl_plain plain;
     const char *reason = sasl_parse_plain(token_of(x), &plain);
     ASSERT(reason == NULL); /* plain_step has accepted this token. */
@@ -154,7 +174,7 @@ static void plain_step(struct login_exchange *x)
         exchange_reject(x, reason);
         return;
     }
-    queue_push(&x->service->logins->password_queue, &x->password_node);
+    enqueue_password(&x->service->logins->password_queue, x);
     start_next_job(x->service->logins);
 }
 

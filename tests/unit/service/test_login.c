@@ -401,6 +401,29 @@ static void test_plain_checks_one_password_at_a_time_and_survives_closes(void **
     login_close(&a[0].login);
 }
 
+static void test_plain_login_overtakes_a_flood_from_other_addresses(void **state)
+{
+    enum { FLOOD = 40 };
+    static struct attempt flood[FLOOD];
+    struct attempt a;
+    for (unsigned i = 0; i < FLOOD; i++) {
+        attempt_open(&flood[i], *state, &encrypted);
+        snprintf(flood[i].session.peer, SESSION_PEER_SIZE, "10.6.6.%u:%u", i % 2, i);
+        plain_start(&flood[i], "alice", test_password("alice"));
+    }
+    attempt_open(&a, *state, &encrypted);
+    assert_int_equal(plain_log_in(&a, "alice", test_password("alice")), 0);
+    unsigned finished = 0;
+    for (unsigned i = 0; i < FLOOD; i++)
+        finished += flood[i].status != PENDING;
+    assert_in_range(finished, 1, FLOOD / 4);
+    for (unsigned i = 0; i < FLOOD; i++) {
+        assert_int_equal(finish_step(&flood[i]), 0);
+        login_close(&flood[i].login);
+    }
+    assert_user_and_close(&a, "alice");
+}
+
 /* ---- the end of a session ---- */
 
 static void test_session_survives_new_password_but_not_deletion(void **state)
@@ -646,6 +669,7 @@ int main(void)
         TEST(test_login_fails_when_user_is_deleted_during_exchange, set_up_one),
         TEST(test_plain_logs_in_with_either_verifier_only_over_tls, set_up_one),
         TEST(test_plain_checks_one_password_at_a_time_and_survives_closes, set_up_one),
+        TEST(test_plain_login_overtakes_a_flood_from_other_addresses, set_up_one),
         TEST(test_session_survives_new_password_but_not_deletion, set_up_one),
         TEST(test_session_ends_when_user_is_deleted_and_created_again, set_up_one),
         TEST(test_certificate_logs_in_until_it_expires, set_up_one),
