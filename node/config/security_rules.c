@@ -1,5 +1,6 @@
 #include "node/config/security_rules.h"
 #include "proto/error.h"
+#include "proto/security/acl.h"
 #include <netdb.h>
 #include <stdio.h>
 #include <string.h>
@@ -93,6 +94,22 @@ static const char *oauth_problem(const struct security_config *s)
     return NULL;
 }
 
+/* Rejects entries that look valid but would match no user, such as those copied from Kafka's super.users. */
+static const char *super_users_problem(const char *list)
+{
+    for (const char *entry = list; *entry != '\0'; entry += *entry == ';') {
+        size_t size = strcspn(entry, ";");
+        if (size > 0 && (entry[0] == ' ' || entry[size - 1] == ' '))
+            return "a name in super-users begins or ends with a space; separate the names by semicolons only";
+        if (strncmp(entry, ACL_USER_PREFIX, strlen(ACL_USER_PREFIX)) == 0)
+            return "super-users takes user names without the prefix " ACL_USER_PREFIX;
+        if (size == 1 && entry[0] == '*')
+            return "super-users has no wildcard; list each user";
+        entry += size;
+    }
+    return NULL;
+}
+
 #define NEEDS_ACCESS_CONTROL                                                                                 \
     " has no effect while access-control is off; set access-control to permissive or enforce"
 
@@ -104,7 +121,7 @@ static const char *access_problem(const struct security_config *s)
         return "access-control is enforce, but super-users is empty, so no user could create users or ACLs; "
                "name an administrator in super-users";
     if (s->access_control != ACCESS_OFF)
-        return NULL;
+        return super_users_problem(s->super_users);
     if (is_set(s->super_users))
         return "super-users" NEEDS_ACCESS_CONTROL;
     if (is_set(s->initial_users_file))
