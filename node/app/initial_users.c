@@ -60,9 +60,8 @@ static const char *parse_line(struct initial_users *users, char *start, char *en
         return "a user name must be " USER_NAME_RULE;
     struct scram_verifier verifier;
     if (!scram_verifier_parse(text, &verifier))
-        return "expected a verifier such as SCRAM-SHA-256$ITERATIONS:SALT$STORED-KEY:SERVER-KEY, with 4096 "
-               "to "
-               "16384 iterations; the file must not contain passwords";
+        return "expected a verifier such as SCRAM-SHA-256$ITERATIONS:SALT$STORED-KEY:SERVER-KEY, with "
+               "4096 to 16384 iterations; the file must not contain passwords";
     struct user_meta *user = find_or_add(users, name);
     if (user == NULL)
         return "the file has more than 100 users; create the others with flotilla user create";

@@ -8,7 +8,7 @@
  *   protected   At most half of each limit. They keep their place until their deadline, so some logins always
  *               finish, however many clients arrive.
  *   evictable   All others. The oldest is closed to admit a new connection, so a new client is never
- * rejected.
+ *               rejected.
  *
  * If all logins of a burst advanced in step, a slow client host could need more than the deadline for every
  * one of them, and again after each retry. The node therefore reads from at most PRELOGIN_WINDOW connections

@@ -1,5 +1,4 @@
-/* The state of a SASL exchange, and the functions that login.c and the mechanisms (login_mechanisms.c) share.
- */
+/* The state of a SASL exchange, and the functions that the login*.c files share. */
 #ifndef SERVICE_ACCESS_LOGIN_INTERNAL_H
 #define SERVICE_ACCESS_LOGIN_INTERNAL_H
 
