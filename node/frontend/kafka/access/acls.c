@@ -98,7 +98,7 @@ void kafka_describe_acls(struct request *r)
     struct kafka_describe_acls_response response = kafka_describe_acls_response_default;
     struct acl filter;
     int rv = read_filter(r, r->message, &filter) ? describe(r, &filter, &response) : ERR_INVALID_ARGUMENT;
-    response.error_code = kafka_error_from(rv);
+    response.error_code = admin_error_from(rv);
     response.error_message = kafka_string_of(rv != 0 ? error_text(rv) : NULL);
     kafka_respond(r, &response);
 }

@@ -121,7 +121,7 @@ void kafka_describe_client_quotas(struct request *r)
     int rv = problem == NULL ? describe(&d) : ERR_INVALID_ARGUMENT;
     if (rv != 0)
         d.response.entries.count = KAFKA_NULL;
-    d.response.error_code = kafka_error_from(rv);
+    d.response.error_code = admin_error_from(rv);
     d.response.error_message = kafka_string_of(problem == NULL && rv != 0 ? error_text(rv) : problem);
     kafka_respond(r, &d.response);
 }

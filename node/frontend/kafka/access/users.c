@@ -99,7 +99,7 @@ void kafka_describe_users(struct request *r)
         rv = 0;
     if (rv != 0)
         d.response.results.count = 0;
-    d.response.error_code = kafka_error_from(rv);
+    d.response.error_code = admin_error_from(rv);
     d.response.error_message = kafka_string_of(rv != 0 ? error_text(rv) : NULL);
     kafka_respond(r, &d.response);
 }

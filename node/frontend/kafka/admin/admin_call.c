@@ -115,10 +115,16 @@ void admin_call_run(struct admin_call *call, void (*begin)(struct admin_item *it
     start_items(call);
 }
 
-/* Returns the Kafka error for `status`. NOT_CONTROLLER makes the client look up the controller and retry. */
-static int16_t error_of(int status)
+int16_t admin_error_from(int status)
 {
-    return status == ERR_LEADER_NOT_AVAILABLE ? KAFKA_ERR_NOT_CONTROLLER : kafka_error_from(status);
+    switch (status) {
+    case ERR_LEADER_NOT_AVAILABLE:
+        return KAFKA_ERR_NOT_CONTROLLER; /* The client looks up the controller and retries. */
+    case ERR_TOO_LARGE:
+        return KAFKA_ERR_POLICY_VIOLATION; /* Clients would report MESSAGE_TOO_LARGE as a large record. */
+    default:
+        return kafka_error_from(status);
+    }
 }
 
 void admin_item_done(struct admin_req *req, int status)
@@ -126,7 +132,8 @@ void admin_item_done(struct admin_req *req, int status)
     struct admin_item *item = req->data;
     struct admin_call *call = item->call;
     if (status != 0)
-        admin_reject(item, error_of(status), req->message[0] != '\0' ? req->message : error_text(status));
+        admin_reject(item, admin_error_from(status),
+                     req->message[0] != '\0' ? req->message : error_text(status));
     call->pending--;
     start_items(call);
 }

@@ -56,6 +56,8 @@ void admin_reject_duplicates(struct admin_call *call);
 void admin_call_run(struct admin_call *call, void (*begin)(struct admin_item *item, size_t index),
                     void (*respond)(struct admin_call *call));
 void admin_item_done(struct admin_req *req, int status);
+/* Returns the Kafka error code with which an administrative response reports `status`. */
+int16_t admin_error_from(int status);
 
 /* Returns the time left of the request's `timeout_ms`, which all of its items share. The result is at least
  * 1. */

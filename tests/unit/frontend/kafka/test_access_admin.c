@@ -1,5 +1,6 @@
 /* Tests the Kafka requests that manage ACLs, SCRAM users and quotas. The node is permissive, so the client
  * needs no login. */
+#include "node/service/access/access_admin.h"
 #include "proto/kafka/errors.h"
 #include "proto/security/acl.h"
 #include "tests/unit/run_until.h"
@@ -97,6 +98,19 @@ static void test_filter_deletes_nothing_with_a_zero_byte_or_an_unknown_value(voi
     assert_int_equal(deleted.filter_results.items[0].error_code, KAFKA_ERR_INVALID_REQUEST);
     assert_int_equal(deleted.filter_results.items[1].matching_acls.count, 0);
     assert_int_equal(describe_acls(c, any_acl()).resources.count, 2);
+}
+
+static void test_change_is_a_policy_violation_above_a_limit(void **state)
+{
+    enum { RULES = ACLS_PER_CHANGE_MAX + 1 };
+    struct kafka_create_acls_request_creation *rules = calloc(RULES, sizeof(*rules));
+    struct kafka_create_acls_response response;
+    for (int32_t i = 0; i < RULES; i++)
+        rules[i] = (struct kafka_create_acls_request_creation){ACL_TOPIC, S("t"),   ACL_LITERAL, S("User:a"),
+                                                               S("*"),    ACL_READ, ACL_ALLOW};
+    CALL(client_of(state), CREATE_ACLS, &((struct kafka_create_acls_request){{rules, RULES}}), &response);
+    free(rules);
+    assert_int_equal(response.results.items[0].error_code, KAFKA_ERR_POLICY_VIOLATION);
 }
 
 static void test_acl_request_fails_with_access_control_off(void **state)
@@ -213,6 +227,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_acls_are_described_by_resource_and_deleted_by_filter),
         TEST(test_filter_deletes_nothing_with_a_zero_byte_or_an_unknown_value),
+        TEST(test_change_is_a_policy_violation_above_a_limit),
         cmocka_unit_test_setup_teardown(test_acl_request_fails_with_access_control_off, kafka_node_set_up,
                                         kafka_node_tear_down),
         TEST(test_each_user_gets_one_result),
