@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Runs Kafka's Java command-line tools against the cluster. Prints "pass FEATURE" or "fail FEATURE REASON".
+# With arguments, it instead runs one of the commands that secure.py defines.
 set -uo pipefail
 b=(--bootstrap-server "$KAFKA_BOOTSTRAP")
 t=${COMPAT_PREFIX:-compat}
@@ -69,6 +70,49 @@ kill_() {
     wait $!
     has '^8000 records sent' "$(cat "$work/kill")" && same "$(total "$t-kill")" 8000
 }
+
+# ---- commands ----
+
+acls() { tool org.apache.kafka.tools.AclCommand "${b[@]}" "$@"; }
+alter() { has Completed "$(tool kafka.admin.ConfigCommand "${b[@]}" --alter "$@")"; }
+describe() { tool kafka.admin.ConfigCommand "${b[@]}" --describe "$@"; }
+roles() { # --add|--remove NAME
+    acls "$1" --force --allow-principal "User:$2" --producer --consumer --topic "$2" --group "$2" --resource-pattern-type prefixed
+}
+# The default quotas are too high to slow the other clients down.
+add() {
+    has 'Adding ACLs' "$(roles --add "$1")" &&
+        alter --user "$1" --add-config "SCRAM-SHA-256=[iterations=4096,password=$COMPAT_NEW_PASSWORD]" &&
+        alter --user "$1" --add-config producer_byte_rate=20000 &&
+        alter --client "$1" --add-config consumer_byte_rate=30000 &&
+        alter --user-defaults --client-defaults --add-config consumer_byte_rate=900000000
+}
+remove() {
+    local rules user
+    rules=$(acls --list --topic "$1-1" --resource-pattern-type match) && user=$(describe --entity-type users) &&
+        has "name=$1, patternType=PREFIXED" "$rules" && has "principal=User:$1, host=., operation=READ" "$rules" && echo "acl User:$1" &&
+        has "'$1' are SCRAM-SHA-256=iterations=4096" "$user" && echo "user 4096" &&
+        has "'$1' are producer_byte_rate=20000" "$user" && echo "quota 20000" &&
+        has "client-id '$1' are consumer_byte_rate=30000" "$(describe --entity-type clients)" &&
+        has "default user-principal, the default client-id are consumer_byte_rate=9" "$(describe --user-defaults --client-defaults)" &&
+        same "$(roles --remove "$1" | grep -c Exception)" 0 &&
+        alter --user "$1" --delete-config SCRAM-SHA-256 &&
+        alter --user "$1" --delete-config producer_byte_rate
+}
+
+if [ $# -gt 0 ]; then
+    b+=(--command-config "$COMPAT_SECURITY/java.properties")
+    java=(java -Xmx256m -cp "$COMPAT_JARS/*")
+    case $1 in
+    produce) seq -f 'v-%g' 0 9 | "${java[@]}" org.apache.kafka.tools.ConsoleProducer "${b[@]}" --topic "$2" --sync ;;
+    consume)
+        "${java[@]}" org.apache.kafka.tools.consumer.ConsoleConsumer "${b[@]}" --topic "$2" --group "$3" --from-beginning \
+            --max-messages 10 | sed -u 's/^/received /'
+        ;;
+    *) "$@" ;;
+    esac
+    exit
+fi
 
 run() { # FEATURE COMMAND...
     local reason feature=$1

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The compatibility checks for kcat, which uses Debian's librdkafka. Prints "pass FEATURE" or "fail FEATURE
-# REASON".
+# REASON". With arguments, it instead runs one of the commands that secure.py defines.
 set -uo pipefail
 b=(-b "$KAFKA_BOOTSTRAP")
 prefix=${COMPAT_PREFIX:-compat}
@@ -57,6 +57,27 @@ out_of_range() {
         seq 1 100 | produce "$topic" -p 0 && "$COMPAT_DELETE_RECORDS" "$topic" 150 && same "$(take 50)" "$(seq 150 199)" &&
         seq 1 10 | produce "$topic" -p 0 && same "$(take 10)" "$(seq 200 209)"
 }
+
+if [ $# -gt 0 ]; then
+    b+=(-F "$COMPAT_SECURITY/librdkafka.properties")
+    case $1 in
+    produce) seq -f 'v-%g' 0 9 | produce "$2" ;;
+    stream)
+        # kcat reads its input in blocks of 1 KiB, so the values are long.
+        for ((n = 0; ; n++)); do
+            read -rt 0.01 || [ $? -gt 128 ] || break
+            printf '%0100d\n' $n
+            printf 'acked %0100d\n' $n >&2 # The exit status of kcat confirms this.
+        done | produce "$2" -E -X enable.idempotence=true
+        ;;
+    consume)
+        kcat "${b[@]}" -G "$3" -X auto.offset.reset=earliest -E -u -f 'received %s\n' "$2" &
+        read -r
+        kill $! && wait $!
+        ;;
+    esac
+    exit
+fi
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -1,6 +1,8 @@
 """Checks an unmodified Zipkin server, whose Kafka collector is down while spans arrive.
 
-    zipkin.py ZIPKIN_JAR
+    zipkin.py ZIPKIN_JAR [serve]
+
+With `serve`, it only runs the server and shows its log. Otherwise it checks these features:
 
     down:    the server finds all spans that were produced before its first start
     restart: after a restart with empty storage, it finds exactly the spans produced while it was down"""
@@ -13,6 +15,7 @@ import time
 import urllib.request
 
 BOOTSTRAP = os.environ["KAFKA_BOOTSTRAP"]
+SECURITY = os.environ.get("COMPAT_SECURITY")
 SPANS = 300
 WAIT_S = 180  # The server can start slowly on a busy machine.
 
@@ -23,12 +26,19 @@ def free_port():
         return s.getsockname()[1]
 
 
+def security_options():
+    if not SECURITY:
+        return []
+    with open(os.path.join(SECURITY, "java.properties")) as file:
+        return ["--zipkin.collector.kafka.overrides." + line.rstrip("\n") for line in file]
+
+
 class Zipkin:
-    def __init__(self, jar):
+    def __init__(self, jar, log=subprocess.DEVNULL):
         self.port = free_port()
         environment = dict(os.environ, KAFKA_BOOTSTRAP_SERVERS=BOOTSTRAP, QUERY_PORT=str(self.port), KAFKA_STREAMS="3")
-        self.process = subprocess.Popen(["java", "-Xmx256m", "-jar", jar, "--logging.level.root=ERROR"], env=environment,
-                                        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.process = subprocess.Popen(["java", "-Xmx256m", "-jar", jar, "--logging.level.root=ERROR", *security_options()],
+                                        env=environment, stdout=log, stderr=log)
 
     def traces(self):
         """Returns the IDs of all traces, or an empty list if the server does not respond."""
@@ -56,7 +66,9 @@ def send_spans(first):
     ids = ["a%031x" % (first + i) for i in range(SPANS)]
     lines = [json.dumps([{"traceId": id, "id": "%016x" % 1, "name": "get /", "kind": "SERVER", "timestamp": now_us, "duration": 1000,
                           "localEndpoint": {"serviceName": "shop"}}]) for id in ids]
-    subprocess.run(["kcat", "-b", BOOTSTRAP, "-P", "-t", "zipkin", "-X", "acks=all"], input="\n".join(lines), text=True, check=True)
+    security = ["-F", os.path.join(SECURITY, "librdkafka.properties")] if SECURITY else []
+    subprocess.run(["kcat", "-b", BOOTSTRAP, *security, "-P", "-t", "zipkin", "-X", "acks=all"],
+                   input="\n".join(lines), text=True, check=True)
     return ids
 
 
@@ -73,9 +85,12 @@ def round_of(feature, jar, first):
     return good
 
 
-def main(jar):
-    good = round_of("down", jar, 1) and round_of("restart", jar, 1 + SPANS)
+def main(jar, command=None):
+    if command == "serve":
+        sys.exit(Zipkin(jar, log=None).process.wait())
+    # One start of the server is enough to test its login.
+    good = round_of("down", jar, 1) and (SECURITY or round_of("restart", jar, 1 + SPANS))
     sys.exit(0 if good else 1)
 
 
-main(sys.argv[1])
+main(*sys.argv[1:])

@@ -4,17 +4,29 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
 type franz struct{}
 
 func franzClient(more ...kgo.Opt) (*kgo.Client, error) {
+	if security.tls != nil {
+		auth := scram.Auth{User: security.user, Pass: security.password}
+		mechanisms := map[string]sasl.Mechanism{"SCRAM-SHA-256": auth.AsSha256Mechanism(), "SCRAM-SHA-512": auth.AsSha512Mechanism(),
+			"PLAIN": plain.Auth{User: security.user, Pass: security.password}.AsMechanism()}
+		more = append(more, kgo.DialTLSConfig(security.tls), kgo.SASL(mechanisms[security.mechanism]),
+			kgo.WithLogger(kgo.BasicLogger(os.Stderr, kgo.LogLevelWarn, nil)))
+	}
 	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(bootstrap...)}, more...)...)
 }
 
@@ -131,6 +143,7 @@ func (franz) member(topic, group string) (member, error) {
 			if fetches.IsClientClosed() {
 				return
 			}
+			fetches.EachError(func(_ string, _ int32, err error) { logError(err) })
 			m.lock.Lock()
 			fetches.EachRecord(func(r *kgo.Record) { m.got = append(m.got, fromFranz(r)) })
 			m.lock.Unlock()
@@ -176,4 +189,33 @@ func (franz) produceForever(topic string, stopped func() bool, acked func(string
 		time.Sleep(2 * time.Millisecond)
 	}
 	return cl.Flush(within(30 * time.Second))
+}
+
+func franzRule(name string) *kadm.ACLBuilder {
+	return kadm.NewACLs().Topics(name).ResourcePatternType(kadm.ACLPatternPrefixed).Allow("User:" + name).AllowHosts("*").
+		Operations(kadm.OpWrite)
+}
+
+func franzQuota(name string, remove bool) []kadm.AlterClientQuotaEntry {
+	return []kadm.AlterClientQuotaEntry{{Entity: kadm.ClientQuotaEntity{{Type: "user", Name: &name}},
+		Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: quotaBytesPerSecond, Remove: remove}}}}
+}
+
+func (franz) add(name, password string) error {
+	admin, ctx := kadm.NewClient(must(franzClient())), within(30*time.Second)
+	user := kadm.UpsertSCRAM{User: name, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: password}
+	return errors.Join(must(admin.CreateACLs(ctx, franzRule(name)))[0].Err,
+		must(admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{user})).Error(),
+		must(admin.AlterClientQuotas(ctx, franzQuota(name, false)))[0].Err)
+}
+
+func (franz) remove(name string) error {
+	admin, ctx := kadm.NewClient(must(franzClient())), within(30*time.Second)
+	filter := []kadm.DescribeClientQuotaComponent{{Type: "user", MatchName: &name}}
+	fmt.Println("acl", must(admin.DescribeACLs(ctx, franzRule(name)))[0].Described[0].Principal)
+	fmt.Println("user", must(admin.DescribeUserSCRAMs(ctx, name))[name].CredInfos[0].Iterations)
+	fmt.Println("quota", must(admin.DescribeClientQuotas(ctx, true, filter))[0].Values[0].Value)
+	return errors.Join(must(admin.DeleteACLs(ctx, franzRule(name)))[0].Err,
+		must(admin.AlterUserSCRAMs(ctx, []kadm.DeleteSCRAM{{User: name, Mechanism: kadm.ScramSha256}}, nil)).Error(),
+		must(admin.AlterClientQuotas(ctx, franzQuota(name, true)))[0].Err)
 }

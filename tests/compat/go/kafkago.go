@@ -10,9 +10,26 @@ import (
 	"time"
 
 	"github.com/segmentio/kafka-go"
+	"github.com/segmentio/kafka-go/sasl"
+	"github.com/segmentio/kafka-go/sasl/plain"
+	"github.com/segmentio/kafka-go/sasl/scram"
 )
 
 type kafkaGo struct{}
+
+func kafkaGoMechanism() sasl.Mechanism {
+	switch security.mechanism {
+	case "SCRAM-SHA-256":
+		return must(scram.Mechanism(scram.SHA256, security.user, security.password))
+	case "SCRAM-SHA-512":
+		return must(scram.Mechanism(scram.SHA512, security.user, security.password))
+	case "PLAIN":
+		return plain.Mechanism{Username: security.user, Password: security.password}
+	}
+	return nil
+}
+
+var kafkaGoDialer = &kafka.Dialer{Timeout: 10 * time.Second, DualStack: true, TLS: security.tls, SASLMechanism: kafkaGoMechanism()}
 
 func kafkaGoClient() *kafka.Client {
 	return &kafka.Client{Addr: kafka.TCP(bootstrap...), Timeout: 20 * time.Second}
@@ -37,7 +54,7 @@ func (kafkaGo) create(topic string, partitions int32) error {
 func kafkaGoWriter(topic string) *kafka.Writer {
 	return &kafka.Writer{Addr: kafka.TCP(bootstrap...), Topic: topic, RequiredAcks: kafka.RequireAll, MaxAttempts: 60,
 		BatchTimeout: 5 * time.Millisecond, WriteBackoffMax: 200 * time.Millisecond,
-		Transport: &kafka.Transport{MetadataTTL: 300 * time.Millisecond}}
+		Transport: &kafka.Transport{MetadataTTL: 300 * time.Millisecond, TLS: security.tls, SASL: kafkaGoMechanism()}}
 }
 
 func (kafkaGo) produce(topic string, messages []message, o options) error {
@@ -122,7 +139,7 @@ type kafkaGoMember struct {
 
 func (kafkaGo) member(topic, group string) (member, error) {
 	g, err := kafka.NewConsumerGroup(kafka.ConsumerGroupConfig{ID: group, Brokers: bootstrap, Topics: []string{topic},
-		HeartbeatInterval: 500 * time.Millisecond, StartOffset: kafka.FirstOffset})
+		HeartbeatInterval: 500 * time.Millisecond, StartOffset: kafka.FirstOffset, Dialer: kafkaGoDialer})
 	if err != nil {
 		return nil, err
 	}
@@ -150,12 +167,13 @@ func (m *kafkaGoMember) begin(gen *kafka.Generation, topic string) {
 	for _, a := range gen.Assignments[topic] {
 		gen.Start(func(ctx context.Context) {
 			r := kafka.NewReader(kafka.ReaderConfig{Brokers: bootstrap, Topic: topic, Partition: a.ID, MaxBytes: 1 << 20,
-				MaxWait: 500 * time.Millisecond})
+				MaxWait: 500 * time.Millisecond, Dialer: kafkaGoDialer})
 			defer r.Close()
 			r.SetOffset(a.Offset)
 			for {
 				record, err := r.ReadMessage(ctx)
 				if err != nil {
+					logError(err)
 					return
 				}
 				m.lock.Lock()

@@ -1,6 +1,6 @@
 // The compatibility checks for the Go clients. python/common.py defines each feature.
 //
-//	compat franz | sarama | kafkago
+//	compat franz | sarama | kafkago [COMMAND ARGUMENT...]
 package main
 
 import (
@@ -372,6 +372,13 @@ func kill(c client) error {
 func main() {
 	clients := map[string]client{"franz": franz{}, "sarama": saramaClient{}, "kafkago": kafkaGo{}}
 	c := clients[os.Args[1]]
+	if len(os.Args) > 2 {
+		if err := runCommand(c, os.Args[2], os.Args[3:]); err != nil {
+			fmt.Println(err)
+			os.Exit(1)
+		}
+		return
+	}
 	wanted := strings.Fields(os.Getenv("COMPAT_FEATURES"))
 	failed := false
 	run := func(name string, f func() error) {

@@ -4,14 +4,25 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/IBM/sarama"
+	"github.com/xdg-go/scram"
 )
 
 type saramaClient struct{}
+
+// saramaScram performs the SCRAM exchange, which sarama leaves to the application.
+type saramaScram struct{ *scram.ClientConversation }
+
+func (s *saramaScram) Begin(user, password, authorizationID string) error {
+	hash := map[string]scram.HashGeneratorFcn{"SCRAM-SHA-256": scram.SHA256, "SCRAM-SHA-512": scram.SHA512}[security.mechanism]
+	s.ClientConversation = must(hash.NewClient(user, password, authorizationID)).NewConversation()
+	return nil
+}
 
 func saramaConfig() *sarama.Config {
 	c := sarama.NewConfig()
@@ -23,6 +34,13 @@ func saramaConfig() *sarama.Config {
 	c.Consumer.Offsets.Initial = sarama.OffsetOldest
 	c.Consumer.Offsets.AutoCommit.Enable = false
 	c.Consumer.Group.Heartbeat.Interval = 500 * time.Millisecond
+	if security.tls != nil {
+		c.Net.TLS.Enable, c.Net.TLS.Config = true, security.tls
+		c.Net.SASL.Enable, c.Net.SASL.Mechanism = true, sarama.SASLMechanism(security.mechanism)
+		c.Net.SASL.User, c.Net.SASL.Password = security.user, security.password
+		c.Net.SASL.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient { return &saramaScram{} }
+		c.Consumer.Return.Errors = true
+	}
 	return c
 }
 
@@ -64,7 +82,11 @@ func (saramaClient) produce(topic string, messages []message, o options) error {
 	for i, m := range messages {
 		list[i] = toSarama(topic, m)
 	}
-	return producer.SendMessages(list)
+	var failures sarama.ProducerErrors
+	if err = producer.SendMessages(list); errors.As(err, &failures) {
+		return failures[0]
+	}
+	return err
 }
 
 func fromSarama(r *sarama.ConsumerMessage) message {
@@ -154,6 +176,11 @@ func (saramaClient) member(topic, group string) (member, error) {
 	ctx, stop := context.WithCancel(context.Background())
 	m := &saramaMember{name: group, group: g, stop: stop, done: make(chan struct{})}
 	go func() {
+		for err := range g.Errors() {
+			logError(err)
+		}
+	}()
+	go func() {
 		defer close(m.done)
 		for ctx.Err() == nil {
 			if g.Consume(ctx, []string{topic}, m) != nil {
@@ -227,4 +254,32 @@ func (saramaClient) produceForever(topic string, stopped func() bool, acked func
 		}
 	}
 	return nil
+}
+
+func saramaQuota(admin sarama.ClusterAdmin, name string, remove bool) error {
+	entity := []sarama.QuotaEntityComponent{{EntityType: sarama.QuotaEntityUser, MatchType: sarama.QuotaMatchExact, Name: name}}
+	return admin.AlterClientQuotas(entity, sarama.ClientQuotasOp{Key: "producer_byte_rate", Value: quotaBytesPerSecond, Remove: remove}, false)
+}
+
+func (saramaClient) add(name, password string) error {
+	admin := must(sarama.NewClusterAdmin(bootstrap, saramaConfig()))
+	must(admin.UpsertUserScramCredentials([]sarama.AlterUserScramCredentialsUpsert{{Name: name, Mechanism: sarama.SCRAM_MECHANISM_SHA_256,
+		Iterations: 4096, Salt: []byte("the salt of " + name), Password: []byte(password)}}))
+	rules := sarama.ResourceAcls{
+		Resource: sarama.Resource{ResourceType: sarama.AclResourceTopic, ResourceName: name, ResourcePatternType: sarama.AclPatternPrefixed},
+		Acls:     []*sarama.Acl{{Principal: "User:" + name, Host: "*", Operation: sarama.AclOperationWrite, PermissionType: sarama.AclPermissionAllow}}}
+	return errors.Join(admin.CreateACLs([]*sarama.ResourceAcls{&rules}), saramaQuota(admin, name, false))
+}
+
+func (saramaClient) remove(name string) error {
+	admin := must(sarama.NewClusterAdmin(bootstrap, saramaConfig()))
+	rules := sarama.AclFilter{ResourceType: sarama.AclResourceTopic, ResourceName: &name, ResourcePatternTypeFilter: sarama.AclPatternPrefixed,
+		Operation: sarama.AclOperationAny, PermissionType: sarama.AclPermissionAny}
+	quotas := []sarama.QuotaFilterComponent{{EntityType: sarama.QuotaEntityUser, MatchType: sarama.QuotaMatchExact, Match: name}}
+	fmt.Println("acl", must(admin.ListAcls(rules))[0].Acls[0].Principal)
+	fmt.Println("user", must(admin.DescribeUserScramCredentials([]string{name}))[0].CredentialInfos[0].Iterations)
+	fmt.Println("quota", must(admin.DescribeClientQuotas(quotas, true))[0].Values["producer_byte_rate"])
+	must(admin.DeleteACL(rules, false))
+	must(admin.DeleteUserScramCredentials([]sarama.AlterUserScramCredentialsDelete{{Name: name, Mechanism: sarama.SCRAM_MECHANISM_SHA_256}}))
+	return saramaQuota(admin, name, true)
 }

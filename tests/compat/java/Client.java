@@ -1,19 +1,27 @@
 // The compatibility checks for Kafka's Java client. python/common.py defines each feature.
 //
-//     java -cp CLIENT_JARS Client.java
+//     java -cp CLIENT_JARS:CLASSES Client [COMMAND ARGUMENT...]
+//
+// With arguments, it instead runs one of the commands that ../secure.py defines.
+import java.io.*;
 import java.time.Duration;
 import java.util.*;
 import java.util.concurrent.*;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.BooleanSupplier;
+import java.util.stream.IntStream;
 import org.apache.kafka.clients.admin.*;
 import org.apache.kafka.clients.consumer.*;
 import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.acl.*;
 import org.apache.kafka.common.header.internals.RecordHeader;
+import org.apache.kafka.common.quota.*;
+import org.apache.kafka.common.resource.*;
 
 public class Client {
     static final String PREFIX = System.getenv("COMPAT_PREFIX");
+    static final Properties SECURITY = new Properties();
     static int topics;
 
     interface Feature {
@@ -22,6 +30,7 @@ public class Client {
 
     static Map<String, Object> settings(Object... more) {
         Map<String, Object> map = new HashMap<>(Map.of("bootstrap.servers", System.getenv("KAFKA_BOOTSTRAP")));
+        SECURITY.forEach((key, value) -> map.put((String) key, value));
         String bytes = "org.apache.kafka.common.serialization.String";
         for (String side : List.of("key.", "value.")) {
             map.put(side + "serializer", bytes + "Serializer");
@@ -249,24 +258,26 @@ public class Client {
         check(take(name, 10).get(0).offset() == 150, "the member did not resume at the committed offset");
     }
 
+    static void produceForever(String topic, AtomicBoolean stop, java.util.function.Consumer<String> acked) {
+        try (Producer<String, String> producer = new KafkaProducer<>(settings())) {
+            for (int n = 0; !stop.get(); n++) {
+                String value = "" + n;
+                producer.send(new ProducerRecord<>(topic, value), (m, e) -> {
+                    if (e == null)
+                        acked.accept(value);
+                });
+                Thread.sleep(2);
+            }
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+        }
+    }
+
     static void killLeader() throws Exception {
         String name = topic(1);
         AtomicBoolean stop = new AtomicBoolean();
         Set<String> acked = ConcurrentHashMap.newKeySet();
-        Thread thread = new Thread(() -> {
-            try (Producer<String, String> producer = new KafkaProducer<>(settings())) {
-                for (int n = 0; !stop.get(); n++) {
-                    String value = "" + n;
-                    producer.send(new ProducerRecord<>(name, value), (m, e) -> {
-                        if (e == null)
-                            acked.add(value);
-                    });
-                    Thread.sleep(2);
-                }
-            } catch (InterruptedException e) {
-                Thread.currentThread().interrupt();
-            }
-        });
+        Thread thread = new Thread(() -> produceForever(name, stop, acked::add));
         thread.start();
         Thread.sleep(2000);
         execute("COMPAT_KILL", name);
@@ -278,6 +289,63 @@ public class Client {
         Set<String> seen = new HashSet<>();
         read(name, 1, acked.size(), 0).forEach(r -> seen.add(r.value()));
         check(seen.containsAll(acked), "acknowledged records are lost");
+    }
+
+    // ---- commands ----
+
+    static void consume(String topic, String group, AtomicBoolean stop) throws Exception {
+        try (Member m = new Member(topic, group, "CooperativeStickyAssignor")) {
+            for (int next = 0; !stop.get() && m.failure == null; Thread.sleep(50))
+                while (next < m.got.size())
+                    System.out.println("received " + m.got.get(next++).value());
+            m.commit();
+        }
+    }
+
+    static AclBinding rule(String name) {
+        return new AclBinding(new ResourcePattern(ResourceType.TOPIC, name, PatternType.PREFIXED),
+            new AccessControlEntry("User:" + name, "*", AclOperation.WRITE, AclPermissionType.ALLOW));
+    }
+
+    static void setQuota(Admin admin, String name, Double rate) throws Exception {
+        admin.alterClientQuotas(List.of(new ClientQuotaAlteration(new ClientQuotaEntity(Map.of("user", name)),
+            List.of(new ClientQuotaAlteration.Op("producer_byte_rate", rate))))).all().get();
+    }
+
+    static void add(String name) throws Exception {
+        try (Admin admin = Admin.create(settings())) {
+            admin.createAcls(List.of(rule(name))).all().get();
+            admin.alterUserScramCredentials(List.of(new UserScramCredentialUpsertion(name,
+                new ScramCredentialInfo(ScramMechanism.SCRAM_SHA_256, 4096), System.getenv("COMPAT_NEW_PASSWORD")))).all().get();
+            setQuota(admin, name, 20000.0);
+        }
+    }
+
+    static void remove(String name) throws Exception {
+        try (Admin admin = Admin.create(settings())) {
+            admin.describeAcls(rule(name).toFilter()).values().get().forEach(acl -> System.out.println("acl " + acl.entry().principal()));
+            admin.describeUserScramCredentials(List.of(name)).description(name).get().credentialInfos()
+                .forEach(credential -> System.out.println("user " + credential.iterations()));
+            admin.describeClientQuotas(ClientQuotaFilter.containsOnly(List.of(ClientQuotaFilterComponent.ofEntity("user", name))))
+                .entities().get().values().forEach(rates -> System.out.println("quota " + rates.get("producer_byte_rate").longValue()));
+            admin.deleteAcls(List.of(rule(name).toFilter())).all().get();
+            admin.alterUserScramCredentials(List.of(new UserScramCredentialDeletion(name, ScramMechanism.SCRAM_SHA_256))).all().get();
+            setQuota(admin, name, null);
+        }
+    }
+
+    static void runCommand(String[] arguments) throws Exception {
+        SECURITY.load(new FileReader(System.getenv("COMPAT_SECURITY") + "/java.properties"));
+        AtomicBoolean stop = new AtomicBoolean();
+        CompletableFuture.runAsync(() -> stop.set(!new Scanner(System.in).hasNext()));
+        String name = arguments[1];
+        switch (arguments[0]) {
+        case "produce" -> produce(IntStream.range(0, 10).mapToObj(i -> new ProducerRecord<String, String>(name, "v-" + i)).toList());
+        case "stream" -> produceForever(name, stop, value -> System.out.println("acked " + value));
+        case "consume" -> consume(name, arguments[2], stop);
+        case "add" -> add(name);
+        default -> remove(name);
+        }
     }
 
     static boolean failed;
@@ -295,7 +363,11 @@ public class Client {
         }
     }
 
-    public static void main(String[] arguments) {
+    public static void main(String[] arguments) throws Exception {
+        if (arguments.length > 0) {
+            runCommand(arguments);
+            System.exit(0);
+        }
         run("create", () -> topic(3));
         run("produce", () -> roundTrip(1000, "enable.idempotence", false));
         run("keys", Client::keys);

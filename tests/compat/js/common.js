@@ -8,14 +8,28 @@
  *    member(topic, group) -> {records: [], assigned(), commit(), close()}   commit resolves when acknowledged
  *    produceForever(topic, stopped, acked)
  *    codecs: the supported compression codecs
+ *    add(name), remove(name) (optional): the commands of the same names
  *
- * Keys and values are strings. */
+ * Keys and values are strings. With arguments, the program instead runs one of the commands that ../secure.py
+ * defines. */
+const { readFileSync } = require('node:fs');
 const { execFile } = require('node:child_process');
-const { promisify } = require('node:util');
+const { inspect, promisify } = require('node:util');
 const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 const prefix = process.env.COMPAT_PREFIX ?? 'compat';
 const bootstrap = (process.env.KAFKA_BOOTSTRAP ?? '127.0.0.1:9092').split(',');
 let topics = 0;
+
+function readSecurity(directory) {
+  const lines = readFileSync(`${directory}/librdkafka.properties`, 'utf8').trim().split('\n');
+  const properties = Object.fromEntries(lines.map((line) => line.match(/(.*?)=(.*)/).slice(1)));
+  return {
+    properties,
+    tls: { ca: readFileSync(properties['ssl.ca.location']) },
+    sasl: { mechanism: properties['sasl.mechanism'], username: properties['sasl.username'], password: properties['sasl.password'] },
+  };
+}
+const security = process.env.COMPAT_SECURITY ? readSecurity(process.env.COMPAT_SECURITY) : {};
 
 const killNode = (...what) => promisify(execFile)(process.env.COMPAT_KILL, what);
 
@@ -175,7 +189,33 @@ function features(client) {
   };
 }
 
+async function runCommand(client, command, name, group) {
+  let stopped = false;
+  process.stdin.on('end', () => { stopped = true; }).resume();
+  if (command === 'produce') {
+    await client.produce(name, values(10, 'v'), {});
+  } else if (command === 'stream') {
+    await client.produceForever(name, () => stopped, { push: (value) => console.log(`acked ${value}`) });
+  } else if (command === 'consume') {
+    const member = await client.member(name, group);
+    for (let next = 0; !stopped; await sleep(50))
+      for (; next < member.records.length; next++) console.log(`received ${member.records[next].value}`);
+    await member.commit();
+    await member.close();
+  } else {
+    await client[command](name);
+  }
+}
+
 async function main(client) {
+  if (process.argv.length > 2) {
+    await runCommand(client, ...process.argv.slice(2)).catch((e) => {
+      console.error(inspect(e, { depth: 10 }));
+      process.exitCode = 1;
+    });
+    process.stdout.write('', () => process.exit());
+    return;
+  }
   const wanted = (process.env.COMPAT_FEATURES ?? '').split(' ').filter(Boolean);
   let failed = false;
   for (const [name, run] of Object.entries(features(client))) {
@@ -192,4 +232,4 @@ async function main(client) {
   process.exit(failed ? 1 : 0);
 }
 
-module.exports = { main, bootstrap, sleep };
+module.exports = { main, bootstrap, security, sleep };

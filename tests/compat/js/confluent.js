@@ -1,9 +1,10 @@
 // The adapter for @confluentinc/kafka-javascript; common.js defines the interface.
 const { createRequire } = require('node:module');
 const { KafkaJS } = createRequire(`${process.env.COMPAT_MODULES}/`)('@confluentinc/kafka-javascript');
-const { main, bootstrap, sleep } = require('./common.js');
+const { main, bootstrap, security, sleep } = require('./common.js');
 
-const kafka = new KafkaJS.Kafka({ kafkaJS: { brokers: bootstrap, logLevel: KafkaJS.logLevel.NOTHING } });
+// This client reports a consumer's errors only in its log.
+const kafka = new KafkaJS.Kafka({ ...security.properties, kafkaJS: { brokers: bootstrap, logLevel: KafkaJS.logLevel.ERROR } });
 const text = (b) => (b === null || b === undefined ? null : b.toString());
 const record = (partition, m) => ({
   partition,

@@ -1,9 +1,11 @@
 // The adapter for kafkajs; common.js defines the interface.
 const { createRequire } = require('node:module');
-const { Kafka, CompressionTypes, logLevel } = createRequire(`${process.env.COMPAT_MODULES}/`)('kafkajs');
-const { main, bootstrap, sleep } = require('./common.js');
+const { Kafka, CompressionTypes, logLevel, AclResourceTypes, AclOperationTypes, AclPermissionTypes, ResourcePatternTypes } =
+  createRequire(`${process.env.COMPAT_MODULES}/`)('kafkajs');
+const { main, bootstrap, security, sleep } = require('./common.js');
 
-const kafka = new Kafka({ brokers: bootstrap, logLevel: logLevel.NOTHING });
+const kafka = new Kafka({ brokers: bootstrap, ssl: security.tls, sasl: security.sasl, logLevel: logLevel.NOTHING,
+  reauthenticationThreshold: 1000 }); // The default of ten seconds exceeds the sessions of the test.
 const text = (b) => (b === null || b === undefined ? null : b.toString());
 const record = (partition, m) => ({
   partition,
@@ -33,6 +35,11 @@ async function withProducer(options, f) {
     await producer.disconnect();
   }
 }
+
+const rule = (name) => ({
+  resourceType: AclResourceTypes.TOPIC, resourceName: name, resourcePatternType: ResourcePatternTypes.PREFIXED,
+  principal: `User:${name}`, host: '*', operation: AclOperationTypes.WRITE, permissionType: AclPermissionTypes.ALLOW,
+});
 
 let readers = 0;
 
@@ -78,6 +85,7 @@ main({
     consumer.on(consumer.events.COMMIT_OFFSETS, (e) => {
       committed = String(e.payload.topics[0].partitions[0].offset);
     });
+    consumer.on(consumer.events.CRASH, (e) => console.error(e.payload.error));
     consumer.on(consumer.events.GROUP_JOIN, (e) => {
       assigned = (e.payload.memberAssignment[topic] ?? []).length;
     });
@@ -107,5 +115,11 @@ main({
           await sleep(50);
         }
       }
+    }),
+  add: (name) => withAdmin((a) => a.createAcls({ acl: [rule(name)] })),
+  remove: (name) =>
+    withAdmin(async (a) => {
+      for (const resource of (await a.describeAcls(rule(name))).resources) console.log(`acl ${resource.acls[0].principal}`);
+      await a.deleteAcls({ filters: [rule(name)] });
     }),
 });

@@ -5,9 +5,9 @@ import zlib from 'node:zlib';
 const modules = createRequire(`${process.env.COMPAT_MODULES}/`);
 const { Admin, Producer, Consumer, MessagesStreamModes, ListOffsetTimestamps, stringSerializers, stringDeserializers, ProduceAcks } =
   await import(pathToFileURL(modules.resolve('@platformatic/kafka')).href);
-const { main, bootstrap, sleep } = createRequire(import.meta.url)('./common.js');
+const { main, bootstrap, security, sleep } = createRequire(import.meta.url)('./common.js');
 
-const base = { clientId: 'compat', bootstrapBrokers: bootstrap };
+const base = { clientId: 'compat', bootstrapBrokers: bootstrap, ...(security.tls && { tls: security.tls, sasl: security.sasl }) };
 const record = (m) => ({
   partition: m.partition,
   offset: Number(m.offset),

@@ -6,8 +6,9 @@ import time
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from aiokafka.admin import AIOKafkaAdminClient, NewTopic
 
-from common import BOOTSTRAP, Record, main
+from common import Record, main, python_settings
 
+CONNECTION = python_settings()
 LOOP = asyncio.new_event_loop()
 threading.Thread(target=LOOP.run_forever, daemon=True).start()
 
@@ -23,7 +24,7 @@ def record(m):
 class Member:
     def __init__(self, topic, group):
         async def start():
-            consumer = AIOKafkaConsumer(topic, bootstrap_servers=BOOTSTRAP, group_id=group, enable_auto_commit=False,
+            consumer = AIOKafkaConsumer(topic, **CONNECTION, group_id=group, enable_auto_commit=False,
                                         auto_offset_reset="earliest")
             await consumer.start()
             return consumer
@@ -46,7 +47,7 @@ class Member:
 class Aiokafka:
     def create(self, topic, partitions):
         async def run():
-            admin = AIOKafkaAdminClient(bootstrap_servers=BOOTSTRAP)
+            admin = AIOKafkaAdminClient(**CONNECTION)
             await admin.start()
             await admin.create_topics([NewTopic(topic, num_partitions=partitions, replication_factor=3)])
             await admin.close()
@@ -54,7 +55,7 @@ class Aiokafka:
 
     def produce(self, topic, records, compression=None, idempotent=False):
         async def run():
-            producer = AIOKafkaProducer(bootstrap_servers=BOOTSTRAP, acks="all", compression_type=compression,
+            producer = AIOKafkaProducer(**CONNECTION, acks="all", compression_type=compression,
                                         enable_idempotence=idempotent)
             await producer.start()
             sent = [await producer.send(topic, value, key=key, headers=headers, timestamp_ms=timestamp)
@@ -66,7 +67,7 @@ class Aiokafka:
 
     def read(self, topic, partition, where, count, timeout_s):
         async def run():
-            consumer = AIOKafkaConsumer(bootstrap_servers=BOOTSTRAP)
+            consumer = AIOKafkaConsumer(**CONNECTION)
             await consumer.start()
             tp = TopicPartition(topic, partition)
             consumer.assign([tp])
@@ -95,7 +96,7 @@ class Aiokafka:
 
     def produce_forever(self, topic, stop):
         async def run():
-            producer = AIOKafkaProducer(bootstrap_servers=BOOTSTRAP, acks="all", enable_idempotence=True)
+            producer = AIOKafkaProducer(**CONNECTION, acks="all", enable_idempotence=True)
             await producer.start()
             sent, n = [], 0
             while not stop.is_set():

@@ -8,10 +8,14 @@
     member(topic, group) -> object with poll() -> [Record], assigned() -> count, commit(), close()
     produce_forever(topic, stop) -> the acknowledged values
     assignors (optional): {name: "eager" or "cooperative"}; member() then accepts assignor=name
+    add(name, password), remove(name) (optional): the commands of the same names
 
-Prints "pass FEATURE" or "fail FEATURE REASON" for each feature."""
+Prints "pass FEATURE" or "fail FEATURE REASON" for each feature. With arguments, it instead runs one of the
+commands that ../secure.py defines."""
 import collections
+import logging
 import os
+import ssl
 import subprocess
 import sys
 import threading
@@ -22,6 +26,26 @@ Record = collections.namedtuple("Record", "partition offset key value headers ti
 BOOTSTRAP = os.environ["KAFKA_BOOTSTRAP"]
 PREFIX = os.environ.get("COMPAT_PREFIX", "compat")
 PARTITIONS = 3
+
+
+def read_security():
+    if "COMPAT_SECURITY" not in os.environ:
+        return {}
+    with open(os.path.join(os.environ["COMPAT_SECURITY"], "librdkafka.properties")) as file:
+        return dict(line.rstrip("\n").split("=", 1) for line in file)
+
+
+SECURITY = read_security()
+
+
+def python_settings():
+    """Returns the connection settings under the names that kafka-python and aiokafka share."""
+    settings = {"bootstrap_servers": BOOTSTRAP}
+    if SECURITY:
+        settings.update(security_protocol="SASL_SSL", ssl_context=ssl.create_default_context(cafile=SECURITY["ssl.ca.location"]),
+                        sasl_mechanism=SECURITY["sasl.mechanism"], sasl_plain_username=SECURITY["sasl.username"],
+                        sasl_plain_password=SECURITY["sasl.password"])
+    return settings
 
 
 class Failure(Exception):
@@ -267,7 +291,38 @@ def features(suite):
     yield "kill", suite.kill
 
 
+def run_command(client, command, name, group=None):
+    logging.basicConfig(level=logging.WARNING)  # Some clients only log an error, and retry.
+    stop = threading.Event()
+    threading.Thread(target=lambda: (sys.stdin.read(), stop.set()), daemon=True).start()
+    if command == "produce":
+        client.produce(name, values(10, b"v"))
+    elif command == "stream":
+        for value in client.produce_forever(name, stop):
+            print("acked", value.decode())
+    elif command == "consume":
+        member = client.member(name, group)
+        while not stop.is_set():
+            for r in member.poll():
+                print("received", r.value.decode(), flush=True)
+        member.commit()
+        member.close()
+    elif command == "add":
+        client.add(name, os.environ["COMPAT_NEW_PASSWORD"])
+    else:
+        client.remove(name)
+
+
 def main(client):
+    if len(sys.argv) > 1:
+        status = 0
+        try:
+            run_command(client, *sys.argv[1:])
+        except Exception:
+            traceback.print_exc()
+            status = 1
+        sys.stdout.flush()
+        os._exit(status)
     wanted = set(os.environ.get("COMPAT_FEATURES", "").split()) or None
     failed = False
     for name, run in features(Suite(client)):

@@ -2,9 +2,21 @@
 import time
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
+from confluent_kafka.admin import (AclBinding, AclBindingFilter, AclOperation, AclPermissionType, AdminClient, NewTopic,
+                                   ResourcePatternType, ResourceType, ScramCredentialInfo, ScramMechanism,
+                                   UserScramCredentialDeletion, UserScramCredentialUpsertion)
 
-from common import BOOTSTRAP, Record, main
+from common import BOOTSTRAP, SECURITY, Record, main
+
+CONNECTION = {"bootstrap.servers": BOOTSTRAP, **SECURITY}
+
+
+def results(futures):
+    return [f.result() for f in futures.values()]
+
+
+def rule(name):
+    return (ResourceType.TOPIC, name, ResourcePatternType.PREFIXED, "User:" + name, "*", AclOperation.WRITE, AclPermissionType.ALLOW)
 
 
 def record(m):
@@ -13,7 +25,7 @@ def record(m):
 
 class Member:
     def __init__(self, topic, group, assignor):
-        self.consumer = Consumer({"bootstrap.servers": BOOTSTRAP, "group.id": group, "auto.offset.reset": "earliest",
+        self.consumer = Consumer({**CONNECTION, "group.id": group, "auto.offset.reset": "earliest",
                                   "enable.auto.commit": False, "partition.assignment.strategy": assignor})
         self.consumer.subscribe([topic])
 
@@ -39,9 +51,8 @@ class Confluent:
     assignors = {"range": "eager", "cooperative-sticky": "cooperative"}
 
     def create(self, topic, partitions):
-        admin = AdminClient({"bootstrap.servers": BOOTSTRAP})  # The client must outlive its futures.
-        for f in admin.create_topics([NewTopic(topic, num_partitions=partitions, replication_factor=3)]).values():
-            f.result()
+        admin = AdminClient(CONNECTION)  # The client must outlive its futures.
+        results(admin.create_topics([NewTopic(topic, num_partitions=partitions, replication_factor=3)]))
 
     def produce(self, topic, records, compression=None, idempotent=False):
         positions, errors = [], []
@@ -52,7 +63,7 @@ class Confluent:
             else:
                 positions.append((m.partition(), m.offset()))
 
-        settings = {"bootstrap.servers": BOOTSTRAP, "acks": "all", "enable.idempotence": idempotent}
+        settings = {**CONNECTION, "acks": "all", "enable.idempotence": idempotent}
         if compression:
             settings["compression.type"] = compression
         producer = Producer(settings)
@@ -65,7 +76,7 @@ class Confluent:
         return positions
 
     def read(self, topic, partition, where, count, timeout_s):
-        consumer = Consumer({"bootstrap.servers": BOOTSTRAP, "group.id": "reader", "enable.auto.commit": False,
+        consumer = Consumer({**CONNECTION, "group.id": "reader", "enable.auto.commit": False,
                              "enable.partition.eof": True, "auto.offset.reset": "earliest"})
         tp = TopicPartition(topic, partition)
         if where == "start":
@@ -97,7 +108,7 @@ class Confluent:
 
     def produce_forever(self, topic, stop):
         acked = []
-        producer = Producer({"bootstrap.servers": BOOTSTRAP, "acks": "all", "enable.idempotence": True})
+        producer = Producer({**CONNECTION, "acks": "all", "enable.idempotence": True})
         n = 0
         while not stop.is_set():
             value = b"%d" % n
@@ -106,6 +117,21 @@ class Confluent:
             n += 1
         producer.flush(30)
         return acked
+
+    def add(self, name, password):
+        admin = AdminClient(CONNECTION)
+        results(admin.create_acls([AclBinding(*rule(name))]))
+        credential = ScramCredentialInfo(ScramMechanism.SCRAM_SHA_256, 4096)
+        results(admin.alter_user_scram_credentials([UserScramCredentialUpsertion(name, credential, password.encode())]))
+
+    def remove(self, name):
+        admin = AdminClient(CONNECTION)
+        for acl in admin.describe_acls(AclBindingFilter(*rule(name))).result():
+            print("acl", acl.principal)
+        for user in results(admin.describe_user_scram_credentials([name])):
+            print("user", user.scram_credential_infos[0].iterations)
+        results(admin.delete_acls([AclBindingFilter(*rule(name))]))
+        results(admin.alter_user_scram_credentials([UserScramCredentialDeletion(name, ScramMechanism.SCRAM_SHA_256)]))
 
 
 main(Confluent())

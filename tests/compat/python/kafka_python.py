@@ -1,12 +1,16 @@
 """The adapter for kafka-python, both the latest version and 2.0.2; common.py defines the interface."""
 import time
 
+import kafka.admin
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
-from kafka.admin import KafkaAdminClient, NewTopic
+from kafka.admin import (ACL, ACLFilter, ACLOperation, ACLPermissionType, ACLResourcePatternType, KafkaAdminClient, NewTopic,
+                         ResourcePattern, ResourceType)
 
-from common import BOOTSTRAP, Record, main
+from common import Record, main, python_settings
 
+CONNECTION = python_settings()
 HAS_IDEMPOTENCE = "enable_idempotence" in KafkaProducer.DEFAULT_CONFIG
+HAS_USERS = hasattr(KafkaAdminClient, "alter_user_scram_credentials")
 
 
 def create_producer(idempotent, **settings):
@@ -16,16 +20,21 @@ def create_producer(idempotent, **settings):
         raise NotImplementedError("this version has no idempotent producer")
     else:
         settings.update(retries=100, max_in_flight_requests_per_connection=1)  # by default it never retries
-    return KafkaProducer(bootstrap_servers=BOOTSTRAP, acks="all", **settings)
+    return KafkaProducer(**CONNECTION, acks="all", **settings)
 
 
 def record(m):
     return Record(m.partition, m.offset, m.key, m.value, list(m.headers), m.timestamp)
 
 
+def rule(name):
+    return ("User:" + name, "*", ACLOperation.WRITE, ACLPermissionType.ALLOW,
+            ResourcePattern(ResourceType.TOPIC, name, ACLResourcePatternType.PREFIXED))
+
+
 class Member:
     def __init__(self, topic, group):
-        self.consumer = KafkaConsumer(topic, bootstrap_servers=BOOTSTRAP, group_id=group, enable_auto_commit=False,
+        self.consumer = KafkaConsumer(topic, **CONNECTION, group_id=group, enable_auto_commit=False,
                                       auto_offset_reset="earliest")
 
     def poll(self):
@@ -43,7 +52,7 @@ class Member:
 
 class KafkaPython:
     def create(self, topic, partitions):
-        admin = KafkaAdminClient(bootstrap_servers=BOOTSTRAP)
+        admin = KafkaAdminClient(**CONNECTION)
         admin.create_topics([NewTopic(topic, num_partitions=partitions, replication_factor=3)])
         admin.close()
 
@@ -57,7 +66,7 @@ class KafkaPython:
         return positions
 
     def read(self, topic, partition, where, count, timeout_s):
-        consumer = KafkaConsumer(bootstrap_servers=BOOTSTRAP)
+        consumer = KafkaConsumer(**CONNECTION)
         tp = TopicPartition(topic, partition)
         consumer.assign([tp])
         if where == "start":
@@ -90,6 +99,22 @@ class KafkaPython:
             n += 1
         producer.flush(30)
         return [value for value, future in sent if future.is_done and future.succeeded()]
+
+    def add(self, name, password):
+        admin = KafkaAdminClient(**CONNECTION)
+        admin.create_acls([ACL(*rule(name))])
+        if HAS_USERS:
+            admin.alter_user_scram_credentials(
+                [kafka.admin.UserScramCredentialUpsertion(name, kafka.admin.ScramMechanism.SCRAM_SHA_256, password, 4096)])
+
+    def remove(self, name):
+        admin = KafkaAdminClient(**CONNECTION)
+        for acl in admin.describe_acls(ACLFilter(*rule(name)))[0]:
+            print("acl", acl.principal)
+        admin.delete_acls([ACLFilter(*rule(name))])
+        if HAS_USERS:
+            print("user", admin.describe_user_scram_credentials([name])[name]["credential_infos"][0]["iterations"])
+            admin.alter_user_scram_credentials([kafka.admin.UserScramCredentialDeletion(name, kafka.admin.ScramMechanism.SCRAM_SHA_256)])
 
 
 main(KafkaPython())

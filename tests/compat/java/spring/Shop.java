@@ -6,6 +6,7 @@
 //     dead-letter   a payment that always fails reaches Spring's dead-letter topic, with the reason in its headers
 package shop;
 
+import java.io.FileReader;
 import java.time.Duration;
 import java.util.*;
 import java.util.concurrent.*;
@@ -126,10 +127,16 @@ public class Shop {
     public static void main(String[] arguments) throws Exception {
         String json = "org.springframework.kafka.support.serializer.Json";
         SpringApplication application = new SpringApplication(Shop.class);
-        application.setDefaultProperties(Map.of("spring.kafka.bootstrap-servers", System.getenv("KAFKA_BOOTSTRAP"),
+        Map<String, Object> settings = new HashMap<>(Map.of("spring.kafka.bootstrap-servers", System.getenv("KAFKA_BOOTSTRAP"),
             "spring.kafka.producer.value-serializer", json + "Serializer", "spring.kafka.consumer.value-deserializer", json + "Deserializer",
             "spring.kafka.consumer.auto-offset-reset", "earliest", "spring.kafka.consumer.properties.spring.json.trusted.packages", "shop",
             "logging.level.root", "ERROR", "spring.main.banner-mode", "off"));
+        if (System.getenv("COMPAT_SECURITY") != null) {
+            Properties security = new Properties();
+            security.load(new FileReader(System.getenv("COMPAT_SECURITY") + "/java.properties"));
+            security.forEach((key, value) -> settings.put("spring.kafka.properties." + key, value));
+        }
+        application.setDefaultProperties(settings);
         ConfigurableApplicationContext context = application.run(arguments);
         Shop shop = context.getBean(Shop.class);
         @SuppressWarnings("unchecked")
