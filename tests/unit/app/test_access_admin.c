@@ -431,6 +431,7 @@ static void test_restarted_node_denies_revoked_right_when_it_reaches_only_depose
     AWAIT(cluster_controller(cluster.nodes[third]->cluster) != deposed + 1 &&
           cluster_metadata_current(cluster.nodes[third]->cluster));
     assert_int_equal(delete_acls(prepare(&c, third, "admin"), &read_orders), 0);
+    uint64_t revoked_version = metadata_version(metadata_of(third));
 
     sim_host_isolate(cluster.hosts[third]);
     local_nodes_stop_node(&cluster, restarted, false);
@@ -440,6 +441,7 @@ static void test_restarted_node_denies_revoked_right_when_it_reaches_only_depose
     sim_link_heal(cluster.hosts[restarted], cluster.hosts[deposed]);
     assert_int_equal(acl_table_count(metadata_acls(metadata_of(deposed))), 1);
     AWAIT(alice_may_read(restarted) || access_is_ready(&cluster.nodes[restarted]->service));
+    assert_true(metadata_version(metadata_of(restarted)) >= revoked_version);
     assert_false(alice_may_read(restarted));
     sim_heal_all(cluster.sim);
 }
@@ -582,10 +584,13 @@ static void test_tls_listener_is_published_as_plaintext_at_level_2(void **state)
     assert_int_equal(
         listener_list_parse(&config->listeners, "native://:7000?security=tls", message, sizeof(message)), 0);
     restart(0);
+    /* The nodes may be ready before they have all registered their listeners. */
+    for (uint32_t id = 1; id <= NODES; id++)
+        AWAIT(metadata_node(metadata_of(1), id)->listener_count > 0);
+    AWAIT(metadata_node(metadata_of(1), 1)->listeners[0].address.port == 7000);
     uint64_t version = metadata_version(metadata_of(1));
     sim_run_for(cluster.sim, 10 * NS_PER_S);
     assert_int_equal(metadata_version(metadata_of(1)), version);
-    assert_int_equal(metadata_node(metadata_of(1), 1)->listeners[0].address.port, 7000);
     assert_int_equal(metadata_node(metadata_of(1), 1)->listeners[0].security, LISTENER_PLAINTEXT);
     upgrade_to_level_3();
     AWAIT(metadata_node(metadata_of(1), 1)->listeners[0].security == LISTENER_TLS);
