@@ -122,6 +122,10 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} can't use its changed TLS files, and would not start with them"}
+      - alert: FlotillaRevocationListStale
+        expr: (flotilla_tls_crl_next_update_timestamp_seconds - time()) / 3600 < 0
+        labels: {severity: warning}
+        annotations: {summary: "A revocation list of {{ $labels.instance }} is past its next update"}
       - alert: FlotillaInsecure
         expr: flotilla_insecure > 0
         labels: {severity: warning}

@@ -83,6 +83,19 @@ static int no_passphrase(char *buffer, int size, int is_writing, void *data)
     return -1;
 }
 
+/* Applies the revocation lists that the CA file contains. A CA needs none, and an outdated one stays in
+ * force. */
+static int on_verify(int is_valid, X509_STORE_CTX *verification)
+{
+    int error = X509_STORE_CTX_get_error(verification);
+
+    if (is_valid || (error != X509_V_ERR_UNABLE_TO_GET_CRL && error != X509_V_ERR_CRL_HAS_EXPIRED &&
+                     error != X509_V_ERR_CRL_NOT_YET_VALID))
+        return is_valid;
+    X509_STORE_CTX_set_error(verification, X509_V_OK);
+    return 1;
+}
+
 static bool context_load_files(SSL_CTX *context, const struct watched_file *files, char *error,
                                size_t error_size)
 {
@@ -118,7 +131,9 @@ static bool context_replace(struct client_tls *tls, char *error, size_t error_si
     if (SSL_CTX_get_min_proto_version(context) < TLS1_2_VERSION)
         SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
     SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
-    SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
+    SSL_CTX_set_verify(context, SSL_VERIFY_PEER, on_verify);
+    X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context),
+                                X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
     SSL_CTX_set_default_passwd_cb(context, no_passphrase);
     bool is_loaded = context_load_files(context, tls->files, error, error_size);
     ERR_clear_error();
@@ -243,6 +258,10 @@ static void describe_bad_certificate(struct client_tls_session *s, long result)
         snprintf(s->failure, sizeof(s->failure), "the node's %s: renew it, or check this host's clock",
                  reason);
         break;
+    case X509_V_ERR_CERT_REVOKED:
+        snprintf(s->failure, sizeof(s->failure),
+                 "the node's certificate is revoked: the node needs a new key");
+        break;
     default:
         snprintf(s->failure, sizeof(s->failure),
                  "the node's certificate is not trusted (%s): provide the cluster's CA certificate", reason);
@@ -263,6 +282,9 @@ static void describe_protocol_error(struct client_tls_session *s)
         break;
     case SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED:
         text = "the client certificate has expired: renew it";
+        break;
+    case SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED:
+        text = "the client certificate is revoked: get a new key and certificate";
         break;
     case SSL_R_TLSV1_ALERT_UNKNOWN_CA:
     case SSL_R_TLSV1_ALERT_DECRYPT_ERROR:

@@ -137,7 +137,7 @@ const char *flotilla_version(void);
  *     tls                   false     flag          Encrypts every connection, and verifies that the node's
  *                                                   certificate names the host or IP address that the client
  *                                                   connects to. Each tls.* option implies it.
- *     tls.ca.file           (system)  path          The trusted CA certificates, in PEM format.
+ *     tls.ca.file           (system)  path          The trusted CA certificates and any CRLs, in PEM format.
  *     tls.cert.file         (none)    path          The client's certificate chain, in PEM format.
  *     tls.key.file          (none)    path          The certificate's private key, without a passphrase. New
  *                                                   connections read all three files again if one has changed.

@@ -30,11 +30,12 @@ int listeners_report_failure(const char *label, const char *host, uint16_t port,
     return status;
 }
 
-static void reload_https(void *data)
+static void on_keys_changed(void *data)
 {
     struct node *n = data;
     for (unsigned i = 0; i < n->http_count; i++)
         http_reload(n->http[i]);
+    server_recheck_certificates(&n->server);
 }
 
 /* Each HTTP listener counts its own connections on its own thread, so they split the limit evenly. */
@@ -68,9 +69,10 @@ int listeners_open(struct node *n, char *message, size_t message_size)
 {
     config_listeners(&n->config, &n->listeners);
     n->endpoints.metrics = &n->metrics;
+    n->endpoints.keyring = n->keyring;
     n->endpoints.access_control = n->config.security.access_control;
     http_logins_init(&n->endpoints.logins, http_connections_max(n) / 2);
-    keyring_on_listener_change(n->keyring, reload_https, n);
+    keyring_on_listener_change(n->keyring, on_keys_changed, n);
     for (unsigned i = 0; i < n->listeners.count; i++) {
         struct listener_config *l = &n->listeners.items[i];
         char label[LISTENER_LABEL_SIZE];

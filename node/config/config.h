@@ -67,6 +67,7 @@ struct security_config {
     char tls_cert_file[CONFIG_PATH_SIZE], tls_key_file[CONFIG_PATH_SIZE];
     char tls_client_ca_file[CONFIG_PATH_SIZE];
     enum certificate_user tls_client_user;
+    char crl_file[CONFIG_PATH_SIZE]; /* Applies to clients and to peers. */
 
     enum access_control access_control;
     char super_users[2048]; /* User names, separated by semicolons. */

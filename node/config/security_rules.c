@@ -73,6 +73,8 @@ static const char *tls_problem(const struct security_config *s, const struct lis
         return "a listener with security mtls needs tls-client-ca-file, with which clients are verified";
     if (s->tls_client_user != CERTIFICATE_SUBJECT && !has_client_ca)
         return "tls-client-user has no effect without tls-client-ca-file";
+    if (is_set(s->crl_file) && !has_client_ca && !is_set(s->peer_ca_file))
+        return "crl-file has no effect without tls-client-ca-file or peer-ca-file";
     if (has_client_ca && !has_mtls && s->access_control == ACCESS_OFF)
         return "tls-client-ca-file has no effect, because access-control is off and no listener has security "
                "mtls";

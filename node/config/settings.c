@@ -90,6 +90,9 @@ static const struct setting table[] = {
     {"tls-client-ca-file", SETTING_PATH, FIELD(security.tls_client_ca_file), 0, 0, "",
      "client certificates are not requested",
      "PEM certificates of the authorities whose client certificates count as a login."},
+    {"crl-file", SETTING_PATH, FIELD(security.crl_file), 0, 0, "", "no certificate is revoked",
+     "PEM revocation lists, each signed by a CA of tls-client-ca-file or peer-ca-file. A listed certificate "
+     "is rejected as a client and as a peer."},
     {"tls-client-user", SETTING_CHOICE, CHOICE(security.tls_client_user, certificate_user_names), 0, 0,
      "subject", NULL,
      "Part of a client certificate that is the user name: the whole subject in the form of RFC 2253, or a "

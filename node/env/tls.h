@@ -8,6 +8,7 @@
 #define ENV_TLS_H
 
 #include "node/env/env.h"
+#include "proto/bytes.h"
 
 enum { TLS_PSK_SIZE = 32, TLS_PSKS_MAX = 2, TLS_NAME_SIZE = 256 };
 
@@ -34,6 +35,10 @@ struct tls_options {
     struct tls_pem certificate; /* The leaf certificate, followed by any intermediates. */
     struct tls_pem key;
     struct tls_pem authorities; /* The CAs that may sign the other side's certificate. */
+    /* Optional revocation lists (CRLs). A chain is invalid if they list any of its certificates. A CA needs
+     * no list, and a list stays in force after its nextUpdate, so neither can lock out valid certificates. */
+    struct tls_pem crls;
+    struct tls_pem crl_signers; /* CAs that may sign a list, besides `authorities`. */
     enum tls_verify verify;
     /* TLS 1.3 pre-shared keys, always combined with ECDHE. The connecting side offers the first key, and the
      * accepting side accepts each. */
@@ -60,7 +65,15 @@ struct tls_context;
  * here, and dates are not checked. [any thread] */
 int tls_context_create(struct tls *tls, const struct tls_options *options, struct tls_context **context,
                        char *message, size_t message_size);
-void tls_context_unref(struct tls_context *context); /* Accepts NULL. */
+struct tls_context *tls_context_ref(struct tls_context *context); /* [any thread] */
+void tls_context_unref(struct tls_context *context);              /* Accepts NULL. [any thread] */
+
+/* Verifies a client's chain, leaf first, against the CAs and CRLs of the context, but ignores dates. Returns
+ * NULL if it is valid, and otherwise a static reason. [any thread] */
+const char *tls_context_check_client(const struct tls_context *context, struct tls_pem chain);
+/* Appends the DER form of the newest CRL whose issuer has this hash, which `openssl crl -hash` prints.
+ * Returns false if there is none. Accepts a NULL context. */
+bool tls_context_export_crl(const struct tls_context *context, uint32_t issuer_hash, struct bytes *der);
 
 enum tls_role { TLS_ACCEPT, TLS_CONNECT };
 
@@ -90,6 +103,10 @@ bool tls_stream_has_certificate(const struct env_stream *stream);
 /* Returns the earliest expiry in the other side's certificate chain, in milliseconds since the epoch; 0 if
  * there is none. */
 int64_t tls_stream_certificate_expiry_ms(const struct env_stream *stream);
+/* Returns why a newer context no longer trusts the other side's certificate, as a static text: it is revoked,
+ * or its CA was removed. Returns NULL otherwise, and if there is no certificate. No signature is verified
+ * again, so this is fast enough to check all connections in one loop iteration. */
+const char *tls_stream_recheck(const struct env_stream *stream, const struct tls_context *newer);
 
 enum tls_name { TLS_NAME_SUBJECT, TLS_NAME_DNS, TLS_NAME_URI, TLS_NAME_EMAIL };
 /* Copies a name from the other side's certificate: the subject in the form of RFC 2253, or the subject
@@ -100,19 +117,33 @@ int tls_stream_certificate_name(const struct env_stream *stream, enum tls_name t
 
 /* ---- certificates without a connection [any thread] ---- */
 
-enum tls_part { TLS_PART_CERTIFICATE, TLS_PART_KEY, TLS_PART_AUTHORITIES, TLS_PART_PSKS, TLS_PARTS };
+enum tls_part {
+    TLS_PART_CERTIFICATE,
+    TLS_PART_KEY,
+    TLS_PART_AUTHORITIES,
+    TLS_PART_PSKS,
+    TLS_PART_CRLS,
+    TLS_PART_CRL_SIGNERS,
+    TLS_PARTS
+};
 
 struct tls_report {
     /* In milliseconds since the epoch: the earliest expiry in the chain, and among the CAs that have not
      * expired yet. The latter is 0 without CAs. */
     int64_t certificate_expiry_ms, authority_expiry_ms;
-    enum tls_part faulty_part; /* After an error: the text that is at fault, and why. */
+    /* The earliest nextUpdate of the CRLs, in the same unit. It is 0 without CRLs, and the end of the year
+     * 9999 if none has that field. */
+    int64_t crl_next_update_ms;
+    unsigned authorities_without_crl; /* 0 if there are no CRLs at all. */
+    bool is_revoked;                  /* The CRLs list the certificate of the options themselves. */
+    enum tls_part faulty_part;        /* After an error: the text that is at fault, and why. */
     char reason[192];
 };
 
 /* Checks that the certificate and key of `options` are usable at `now_ms`: well-formed, matching, strong
  * enough, within their dates and allowed for a server. For TLS_FOR_PEERS the certificate must also be allowed
- * for a client, and be signed by one of the authorities. Returns 0 or ERR_INVALID_CONFIG. */
+ * for a client, and be signed by one of the authorities. Each CRL must be signed by a CA of the options.
+ * Returns 0 or ERR_INVALID_CONFIG. */
 int tls_check_certificates(const struct tls_options *options, int64_t now_ms, struct tls_report *report);
 /* Like tls_stream_certificate_name, for the first certificate of `pem`. */
 int tls_pem_name(struct tls_pem pem, enum tls_name type, unsigned index, char name[TLS_NAME_SIZE]);

@@ -29,6 +29,16 @@ void keyring_peer_uri(const char *cluster_id, uint32_t node_id, char uri[TLS_NAM
     sprintf(uri, "/node/%u", node_id);
 }
 
+/* One file holds the CRLs for clients and for peers, so the CAs of the other kind may sign them too. */
+static void set_crl_files(struct key_source *source, const char *crl_path, const char *other_ca_setting,
+                          const char *other_ca_path)
+{
+    if (crl_path[0] == '\0' || source->files[TLS_PART_AUTHORITIES].path[0] == '\0')
+        return;
+    set_file(source, TLS_PART_CRLS, "crl-file", crl_path);
+    set_file(source, TLS_PART_CRL_SIGNERS, other_ca_setting, other_ca_path);
+}
+
 bool key_source_init(struct key_source *source, const struct node_config *config, enum tls_kind kind)
 {
     const struct security_config *c = &config->security;
@@ -37,12 +47,14 @@ bool key_source_init(struct key_source *source, const struct node_config *config
         set_file(source, TLS_PART_CERTIFICATE, "tls-cert-file", c->tls_cert_file);
         set_file(source, TLS_PART_KEY, "tls-key-file", c->tls_key_file);
         set_file(source, TLS_PART_AUTHORITIES, "tls-client-ca-file", c->tls_client_ca_file);
+        set_crl_files(source, c->crl_file, "peer-ca-file", c->peer_ca_file);
         return c->tls_cert_file[0] != '\0';
     }
     set_file(source, TLS_PART_CERTIFICATE, "peer-cert-file", c->peer_cert_file);
     set_file(source, TLS_PART_KEY, "peer-key-file", c->peer_key_file);
     set_file(source, TLS_PART_AUTHORITIES, "peer-ca-file", c->peer_ca_file);
     set_file(source, TLS_PART_PSKS, "peer-secret-file", c->peer_secret_file);
+    set_crl_files(source, c->crl_file, "tls-client-ca-file", c->tls_client_ca_file);
     keyring_peer_uri(config->cluster_id, config->node_id, source->peer_uri);
     return c->peer_security != PEER_SECURITY_OFF;
 }
@@ -101,9 +113,11 @@ void key_set_digest(const struct key_set *set, uint8_t digest[KEY_DIGEST_SIZE])
 {
     EVP_MD_CTX *hash = EVP_MD_CTX_new();
     bool ok = hash != NULL && EVP_DigestInit_ex(hash, EVP_sha256(), NULL) == 1;
+    /* A change of the other kind's CAs is no reason to replace the contexts of this kind. */
     for (enum tls_part part = 0; ok && part < TLS_PARTS; part++)
-        ok = EVP_DigestUpdate(hash, &set->texts[part].size, sizeof(size_t)) == 1 &&
-             EVP_DigestUpdate(hash, set->texts[part].text, set->texts[part].size) == 1;
+        if (part != TLS_PART_CRL_SIGNERS)
+            ok = EVP_DigestUpdate(hash, &set->texts[part].size, sizeof(size_t)) == 1 &&
+                 EVP_DigestUpdate(hash, set->texts[part].text, set->texts[part].size) == 1;
     ok = ok && EVP_DigestFinal_ex(hash, digest, NULL) == 1;
     ASSERT(ok);
     EVP_MD_CTX_free(hash);
@@ -165,6 +179,8 @@ static int use_certificates(struct key_set *set, const struct key_source *source
     options->certificate = set->texts[TLS_PART_CERTIFICATE];
     options->key = set->texts[TLS_PART_KEY];
     options->authorities = set->texts[TLS_PART_AUTHORITIES];
+    options->crls = set->texts[TLS_PART_CRLS];
+    options->crl_signers = set->texts[TLS_PART_CRL_SIGNERS];
     if (tls_check_certificates(options, now_ms, &set->report) != 0)
         return reject(&source->files[set->report.faulty_part], set->report.reason, message);
     if (source->kind == TLS_FOR_CLIENTS || has_uri(options->certificate, source->peer_uri))

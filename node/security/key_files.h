@@ -1,6 +1,6 @@
-/* Reads and checks the certificate, key, CA and secret files of one kind of connection, and builds the TLS
- * contexts from them. This header is private to the keyring. The functions use only their arguments, so they
- * may run on a worker thread. */
+/* Reads and checks the certificate, key, CA, CRL and secret files of one kind of connection, and builds the
+ * TLS contexts from them. This header is private to the keyring. The functions use only their arguments, so
+ * they may run on a worker thread. */
 #ifndef SECURITY_KEY_FILES_H
 #define SECURITY_KEY_FILES_H
 

@@ -10,7 +10,7 @@
 
 /* The files are polled by content. File events and modification times miss the symbolic links that Kubernetes
  * swaps. */
-enum { CHECK_INTERVAL_MS = 5000, SLOT_METRICS_MAX = 7 };
+enum { CHECK_INTERVAL_MS = 5000, SLOT_METRICS_MAX = 8 };
 
 static const char *const kind_names[TLS_KINDS] = {[TLS_FOR_CLIENTS] = "client", [TLS_FOR_PEERS] = "peer"};
 
@@ -39,6 +39,7 @@ struct slot {
     struct load *load;              /* The job in flight, or NULL. */
     bool must_check_again;          /* A check was requested after that job had started. */
     char failure[KEY_MESSAGE_SIZE]; /* Why the last check failed; empty if it succeeded. */
+    bool has_reported_stale_crl;
     uint64_t reloads;
     uint64_t reload_failures;
     struct metric metrics[SLOT_METRICS_MAX];
@@ -116,6 +117,30 @@ static void warn_if_world_readable(const struct slot *slot, enum tls_part part)
             file->setting, logger_quote(path, sizeof(path), file->path));
 }
 
+static void warn_about_crls(const struct slot *slot)
+{
+    const struct tls_report *report = &slot->keys.report;
+    if (report->authorities_without_crl > 0)
+        LOG(slot->keyring->logger, LOG_WARN,
+            "a CA has no CRL in crl-file, so its certificates cannot be revoked", "setting=%s count=%u",
+            slot->source.files[TLS_PART_AUTHORITIES].setting, report->authorities_without_crl);
+    if (report->is_revoked)
+        LOG(slot->keyring->logger, LOG_ERROR,
+            "this node's own certificate is revoked; replace it and its key", "setting=%s",
+            slot->source.files[TLS_PART_CERTIFICATE].setting);
+}
+
+static void warn_once_if_crl_is_stale(struct slot *slot, int64_t now_ms)
+{
+    int64_t next_update_ms = slot->keys.report.crl_next_update_ms;
+    if (next_update_ms == 0 || next_update_ms > now_ms || slot->has_reported_stale_crl)
+        return;
+    slot->has_reported_stale_crl = true;
+    LOG(slot->keyring->logger, LOG_WARN,
+        "a CRL is past its next update and stays in use; install a newer one", "kind=%s",
+        kind_names[slot->source.kind]);
+}
+
 static void adopt(struct slot *slot, struct load *load)
 {
     const struct keyring *k = slot->keyring;
@@ -123,6 +148,9 @@ static void adopt(struct slot *slot, struct load *load)
     slot->keys = load->keys;
     load->keys = (struct key_set){0};
     memcpy(slot->digest, load->digest, KEY_DIGEST_SIZE);
+    slot->has_reported_stale_crl = false;
+    warn_once_if_crl_is_stale(slot, load->now_ms);
+    warn_about_crls(slot);
     warn_if_world_readable(slot, TLS_PART_KEY);
     warn_if_world_readable(slot, TLS_PART_PSKS);
     if (slot->source.kind == TLS_FOR_CLIENTS)
@@ -168,6 +196,7 @@ static void on_loaded(struct env_work *job)
     if (slot != NULL) {
         slot->load = NULL;
         finish_check(slot, load);
+        warn_once_if_crl_is_stale(slot, load->now_ms);
         if (slot->must_check_again)
             start_check(slot);
     }
@@ -229,11 +258,16 @@ static void add_metrics(struct slot *slot, struct metrics *m)
     snprintf(labels, sizeof(labels), "kind=\"%s\"", kind_names[slot->source.kind]);
     add_expiry_metric(slot, m, TLS_PART_CERTIFICATE, &slot->keys.report.certificate_expiry_ms);
     add_expiry_metric(slot, m, TLS_PART_AUTHORITIES, &slot->keys.report.authority_expiry_ms);
+    if (slot->keys.texts[TLS_PART_CRLS].size > 0)
+        metrics_add_gauge(
+            m, &slot->metrics[slot->metric_count++], "flotilla_tls_crl_next_update_timestamp_seconds",
+            "Unix time at which the first of the revocation lists in use is due to be replaced.", labels,
+            read_seconds, &slot->keys.report.crl_next_update_ms);
     metrics_add_counter(m, &slot->metrics[slot->metric_count++], "flotilla_tls_reloads_total",
-                        "Times that changed certificate, key, CA or secret files were put into use.", labels,
-                        &slot->reloads);
+                        "Times that changed certificate, key, CA, CRL or secret files were put into use.",
+                        labels, &slot->reloads);
     metrics_add_counter(m, &slot->metrics[slot->metric_count++], "flotilla_tls_reload_failures_total",
-                        "Times that changed certificate, key, CA or secret files were rejected.", labels,
+                        "Times that changed certificate, key, CA, CRL or secret files were rejected.", labels,
                         &slot->reload_failures);
     metrics_add_gauge(m, &slot->metrics[slot->metric_count++], "flotilla_tls_reload_failing",
                       "1 while the TLS files on disk are unusable, so that the node could not restart.",
@@ -325,6 +359,12 @@ struct tls_context *keyring_listener_context(const struct keyring *k, enum liste
 struct tls_context *keyring_peer_context(const struct keyring *k)
 {
     return k->slots[TLS_FOR_PEERS].keys.contexts[TLS_VERIFY_REQUIRED];
+}
+
+bool keyring_export_crl(const struct keyring *k, uint32_t issuer_hash, struct bytes *der)
+{
+    return tls_context_export_crl(keyring_listener_context(k, LISTENER_MTLS), issuer_hash, der) ||
+           tls_context_export_crl(keyring_peer_context(k), issuer_hash, der);
 }
 
 struct tls_options keyring_listener_options(const struct keyring *k, enum listener_security security)

@@ -1,9 +1,10 @@
 /* The keyring holds the node's TLS contexts: one for each kind of listener, and one for peers. It reads the
- * configured certificate, key, CA and secret files, and reloads them when their content changes.
+ * configured certificate, key, CA, CRL and secret files, and reloads them when their content changes.
  *
  * Invariant: a context is replaced only by one whose files were read completely and passed the same checks as
  * at start-up. Otherwise the previous context stays in use, and the failure is logged and counted. Open
- * connections keep their context. All functions run on the event loop. */
+ * connections keep their context, so their owners must check them again after a change. All functions run on
+ * the event loop. */
 #ifndef SECURITY_KEYRING_H
 #define SECURITY_KEYRING_H
 
@@ -29,6 +30,11 @@ void keyring_reload(struct keyring *k);
 struct tls_context *keyring_listener_context(const struct keyring *k, enum listener_security security);
 struct tls_context *keyring_peer_context(const struct keyring *k);
 
+/* Registers the one callback that runs after the listeners' contexts have changed. */
+void keyring_on_listener_change(struct keyring *k, void (*changed)(void *data), void *data);
+/* Like tls_context_export_crl, for the CRLs in use. */
+bool keyring_export_crl(const struct keyring *k, uint32_t issuer_hash, struct bytes *der);
+
 /* Writes the URI by which a certificate names a node. `cluster_id` has at most 63 bytes. */
 void keyring_peer_uri(const char *cluster_id, uint32_t node_id, char uri[TLS_NAME_SIZE]);
 
@@ -37,8 +43,6 @@ void keyring_peer_uri(const char *cluster_id, uint32_t node_id, char uri[TLS_NAM
 /* Returns the current PEM texts and the policy of a TLS listener. They are valid until the caller returns to
  * the event loop. */
 struct tls_options keyring_listener_options(const struct keyring *k, enum listener_security security);
-/* Registers the one callback that runs after those texts have changed. */
-void keyring_on_listener_change(struct keyring *k, void (*changed)(void *data), void *data);
 
 /* Returns the part of a client certificate that tls-client-user selects. */
 enum tls_name keyring_client_name_type(const struct keyring *k);

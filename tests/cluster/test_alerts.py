@@ -262,21 +262,29 @@ def provoke_lag(before):
 
 def check_certificates():
     """Checks the certificate alerts on a separate node with TLS. Returns that node's metrics."""
-    alerts = ["FlotillaCertificateExpiring", "FlotillaCertificateExpiryImminent", "FlotillaCertificateReloadFailing"]
+    alerts = ["FlotillaCertificateExpiring", "FlotillaCertificateExpiryImminent", "FlotillaCertificateReloadFailing",
+              "FlotillaRevocationListStale"]
 
     def firing():
         now = Samples()
         now.samples[1] = parse(node.get("/metrics"))
         return [alert for alert in alerts if is_firing(rules[alert], now, now)]
 
-    with TlsNode(build) as node:
+    node = TlsNode(build)
+    node.write_crl(hours=1)
+    node.access_options += ["--crl-file", node.path("crl.pem")]
+    with node:
+        for hours, expected in ((-1, alerts[3:]), (1, [])):
+            node.write_crl(hours)
+            node.reload()
+            node.wait_until(lambda: firing() == expected, f"exactly {expected} fire with a CRL due in {hours} h")
         for days, expected in ((15, []), (13, alerts[:1]), (1, alerts[:2]), (90, [])):
             node.issue("node", days=days)
             node.reload()
             node.wait_until(lambda: firing() == expected, f"exactly {expected} fire with {days} days left")
         os.unlink(node.path("node.key"))
         node.reload()
-        node.wait_until(lambda: firing() == alerts[2:], f"{alerts[2]} fires")
+        node.wait_until(lambda: firing() == alerts[2:3], f"{alerts[2]} fires")
         seen.update(alerts)
         return node.get("/metrics")
 

@@ -54,7 +54,7 @@ run_printed_commands() {
 
 (umask 000 && flotilla init "${cluster[@]}" --dir c --san '*.example.org' --san 2=192.0.2.2 >printed)
 [ -z "$(find c -type d ! -perm 700)" ] || fail "other users can enter a directory"
-[ -z "$(find c -type f ! -name '*.crt' ! -name flotilla.yaml ! -perm 600)" ] || fail "other users can read a secret"
+[ -z "$(find c -type f ! -name '*.crt' ! -name ca.crl ! -name crl-url ! -name flotilla.yaml ! -perm 600)" ] || fail "other users can read a secret"
 # Lesson: a broker wrote credentials to its output, its log and files that were meant to be shared.
 ! grep -rqF -f c/admin/password printed c/node-* || fail "the password is outside the administrator's directory"
 ! grep -rqF "$(sed -n 2p c/ca/ca.key)" c/admin c/node-* || fail "the CA's key is outside its directory"
@@ -63,9 +63,9 @@ verify c/ca/ca.crt -purpose sslserver -verify_hostname a.example.org c/node-1/no
 verify c/ca/ca.crt -purpose sslclient -verify_ip 192.0.2.2 c/node-2/node.crt || fail "$(cat out)"
 ! verify c/ca/ca.crt -verify_ip 192.0.2.2 c/node-1/node.crt || fail "node 1 has a name of node 2"
 
-before=$(cat c/*/* | cksum)
+before=$(find c -type f -exec cksum {} + | sort)
 fails_with 'never overwritten' flotilla init "${cluster[@]}" --dir c
-[ "$(cat c/*/* | cksum)" = "$before" ] || fail "a second init changed the files"
+[ "$(find c -type f -exec cksum {} + | sort)" = "$before" ] || fail "a second init changed the files"
 fails_with '--peers is required' flotilla init --dir bad
 fails_with 'is not a peer' flotilla init --dir bad --peers ten
 fails_with 'no node can connect' flotilla init --dir bad --peers 1@0.0.0.0:1
@@ -73,6 +73,7 @@ fails_with 'not a host name' flotilla init --dir bad --peers 1@a:1 --san 'a,URI:
 fails_with 'the id of a node' flotilla init --dir bad --peers 1@a:1 --san 11=b
 fails_with 'use --peer-secret' flotilla init --dir bad --peers 1@a:1 --cluster-id 'a/node/2'
 fails_with 'cannot share --data-dir' flotilla init --dir bad --peers 1@a:1,2@a:2 --data-dir /data
+fails_with 'not a URL for a CRL' flotilla init --dir bad --peers 1@a:1 --crl-url 'http://a/,URI:http://b/'
 [ ! -e bad ] || fail "a rejected init left files"
 
 # ---- certificates for peers ----

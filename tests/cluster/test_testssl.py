@@ -1,16 +1,16 @@
 #!/usr/bin/env python3
-"""test_testssl.py BUILD_DIR [PROTOCOL [TESTSSL_OPTION...]]: scans the TLS listeners with testssl.sh.
+"""test_testssl.py BUILD_DIR [PROTOCOL [TESTSSL_OPTION...]]: scans a node of `flotilla local start --secure` with testssl.sh.
 
-Fails on any finding of high or critical severity, except that the certificate names no revocation service: that
-depends on the CA and not on the node, and the CA of `flotilla init` has none either. Skipped (77) without testssl.sh."""
+Prints the findings of medium severity and above, and fails on any above medium. Skipped (77) without testssl.sh."""
 import json
 import os
 import shutil
 import subprocess
 import sys
+import tempfile
 
-sys.dont_write_bytecode = True
-from tls_node import TlsNode
+PORTS = {"native": "client_port", "kafka": "kafka_port", "http": "http_port"}
+SERIOUS = ("HIGH", "CRITICAL", "FATAL")
 
 testssl = shutil.which("testssl") or shutil.which("testssl.sh")
 if not testssl:
@@ -18,19 +18,35 @@ if not testssl:
     sys.exit(77)
 
 
-def scan(protocol):
+def local(*arguments):
+    return subprocess.run([f"{os.path.realpath(sys.argv[1])}/flotilla", "local", *arguments, "--dir", f"{directory}/c"],
+                          check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+def scan(protocol, node, ca_file):
     """Returns the serious findings."""
-    report = node.path(f"{protocol}.json")
-    subprocess.run([testssl, "--quiet", "--color", "0", "--warnings", "off", "--nodns", "none", "--add-ca", node.path("ca.pem"),
-                    "--jsonfile", report, *sys.argv[3:], node.address(protocol, "tls")], stdin=subprocess.DEVNULL)
+    report = f"{directory}/{protocol}.json"
+    subprocess.run([testssl, "--quiet", "--color", "0", "--warnings", "off", "--nodns", "none", "--add-ca", ca_file,
+                    "--jsonfile", report, *sys.argv[3:], f"127.0.0.1:{node[PORTS[protocol]]}"],
+                   stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
     with open(report) as file:
         findings = json.load(file)
+    for f in findings:
+        if f["severity"] in ("MEDIUM", *SERIOUS):
+            print(f"{protocol}: {f['severity']}: {f['id']}: {f['finding']}", flush=True)
     # A scan that could not connect has no serious findings either.
-    node.check(any(f["id"] == "TLS1_3" and f["severity"] == "OK" for f in findings), f"the scan of {protocol} found TLS 1.3")
-    return [f"{protocol}: {f['id']}: {f['finding']}" for f in findings
-            if f["severity"] in ("HIGH", "CRITICAL", "FATAL") and f["id"] != "cert_revocation"]
+    if not any(f["id"] == "TLS1_3" and f["severity"] == "OK" for f in findings):
+        sys.exit(f"FAILED: the scan of {protocol} did not find TLS 1.3")
+    return [f for f in findings if f["severity"] in SERIOUS]
 
 
-with TlsNode(os.path.realpath(sys.argv[1])) as node:
-    serious = [finding for protocol in sys.argv[2:3] or ("native", "kafka", "http") for finding in scan(protocol)]
-    node.check(not serious, "\n".join(serious))
+with tempfile.TemporaryDirectory(prefix="flotilla-testssl-") as directory:
+    try:
+        local("start", "--secure", "--nodes", "1")
+        ca = subprocess.check_output(["sh", "-c", local("env") + 'printf %s "$FLOTILLA_CA_FILE"'], text=True)
+        with open(f"{directory}/c/cluster.json") as description:
+            first = json.load(description)["nodes"][0]
+        serious = [finding for protocol in sys.argv[2:3] or PORTS for finding in scan(protocol, first, ca)]
+    finally:
+        local("destroy")
+sys.exit(f"FAILED: {len(serious)} findings above medium severity" if serious else 0)

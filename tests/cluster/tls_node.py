@@ -44,13 +44,21 @@ class TlsNode:
     def issue(self, name, issuer="ca", days=90, usage="serverAuth", key=("ec", "-pkeyopt", "ec_paramgen_curve:P-256"),
               subject=None):
         """Writes NAME.pem and NAME.key. Without an issuer, the certificate is a CA."""
-        extensions = ["basicConstraints=critical,CA:TRUE", "keyUsage=critical,keyCertSign"] if issuer is None else [
+        extensions = ["basicConstraints=critical,CA:TRUE", "keyUsage=critical,keyCertSign,cRLSign"] if issuer is None else [
             "basicConstraints=CA:FALSE", f"extendedKeyUsage={usage}", f"subjectAltName=DNS:localhost,IP:{HOST}"]
         signer = [] if issuer is None else ["-CA", f"{issuer}.pem", "-CAkey", f"{issuer}.key"]
         subprocess.run(["openssl", "req", "-x509", "-config", os.devnull, "-newkey", *key, "-nodes", "-days", str(days),
                         "-subj", subject or f"/CN={name}", "-keyout", f"{name}.key", "-out", f"{name}.pem", *signer,
                         *(part for e in extensions for part in ("-addext", e))],
                        cwd=self.directory, check=True, capture_output=True)
+
+    def write_crl(self, hours):
+        """Writes crl.pem, an empty CRL of the CA whose next update is in `hours`, which may be negative."""
+        with open(self.path("crl.cnf"), "w") as file:
+            file.write(f"[ca]\ndefault_ca=own\n[own]\ndatabase={os.devnull}\ndefault_md=sha256\n")
+        due = time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + 3600 * hours))
+        subprocess.run(["openssl", "ca", "-config", "crl.cnf", "-gencrl", "-cert", "ca.pem", "-keyfile", "ca.key",
+                        "-crl_nextupdate", due, "-out", "crl.pem"], cwd=self.directory, check=True, capture_output=True)
 
     def check(self, condition, what):
         if not condition:

@@ -46,6 +46,7 @@ const struct cli_command *const cli_commands[] = {
     &cmd_init,
     &cmd_cert_issue,
     &cmd_cert_renew,
+    &cmd_cert_revoke,
     &cmd_cert_ca,
     &cmd_cert_show,
     &cmd_local_start,

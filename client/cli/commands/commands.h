@@ -22,7 +22,8 @@ extern const struct cli_command cmd_local_start, cmd_local_status, cmd_local_env
 extern const struct cli_command cmd_bench_produce, cmd_bench_consume, cmd_bench_e2e, cmd_bench_failover,
     cmd_bench_groups;
 extern const struct cli_command cmd_log_dump, cmd_log_verify;
-extern const struct cli_command cmd_init, cmd_cert_issue, cmd_cert_renew, cmd_cert_ca, cmd_cert_show;
+extern const struct cli_command cmd_init, cmd_cert_issue, cmd_cert_renew, cmd_cert_revoke, cmd_cert_ca,
+    cmd_cert_show;
 extern const struct cli_command cmd_demo;
 extern const struct cli_command cmd_doctor;
 extern const struct cli_command cmd_completion;

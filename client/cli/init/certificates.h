@@ -1,9 +1,15 @@
 /* A small certificate authority on top of OpenSSL, with P-256 keys.
  *
- * A struct key_pair is a certificate and its private key. An authority is a self-signed key pair, stored in a
- * directory as ca.crt and ca.key. Every certificate follows RFC 5280 strictly: it has a random serial number,
- * key identifiers, and critical basic constraints and key usage. A certificate never outlasts its authority.
- */
+ * A struct key_pair is a certificate and its private key. An authority is a self-signed key pair with a
+ * directory:
+ *
+ *   ca.crt, ca.key
+ *   ca.crl              its revocation list (crl.h)
+ *   crl-url             where that list is published, if it is
+ *   issued/SERIAL.crt   a copy of every certificate that it has signed, so that each can be revoked
+ *
+ * Every certificate follows RFC 5280 strictly: it has a random serial number, key identifiers, and critical
+ * basic constraints and key usage. A certificate never outlasts its authority. */
 #ifndef CLI_INIT_CERTIFICATES_H
 #define CLI_INIT_CERTIFICATES_H
 
@@ -21,27 +27,50 @@ struct key_pair {
     EVP_PKEY *key;
 };
 
+enum {
+    /* Certificates and CRLs are valid from a day before their creation, for hosts whose clocks are behind. */
+    CERTIFICATE_BACKDATE_S = 86400,
+    CRL_URL_SIZE = 512,
+};
+
+/* Start with a zeroed struct, and close `pair` even after a failure. */
+struct authority {
+    struct key_pair pair;
+    char directory[INIT_PATH_SIZE];
+    char crl_url[CRL_URL_SIZE]; /* The default distribution point, or "". */
+};
+
 struct certificate_request {
     const char *common_name; /* At most 64 characters. */
     GENERAL_NAMES *names;    /* The subject alternative names, or NULL. */
     bool is_node; /* A node's certificate is valid for servers and clients, others only for clients. */
     int64_t lifetime_ms;
+    /* The CRL distribution point, or NULL for the default. If it ends with a slash, HASH.crl is appended,
+     * where HASH identifies the authority. */
+    const char *crl_url;
 };
 
-/* Creates an authority and writes it to a new directory. */
-bool authority_create(struct key_pair *authority, const char *directory, int64_t lifetime_ms,
-                      struct init_error *error);
-bool authority_load(struct key_pair *authority, const char *directory, struct init_error *error);
+/* Returns true if `url` is NULL, or usable as a distribution point. */
+bool crl_url_check(const char *url, struct init_error *error);
+
+/* Creates an authority with an empty CRL and writes it to a new directory. `crl_url` may be NULL. */
+bool authority_create(struct authority *authority, const char *directory, int64_t lifetime_ms,
+                      const char *crl_url, struct init_error *error);
+bool authority_load(struct authority *authority, const char *directory, struct init_error *error);
 /* Creates a key and its certificate. */
-bool authority_issue(const struct key_pair *authority, const struct certificate_request *request,
+bool authority_issue(const struct authority *authority, const struct certificate_request *request,
                      struct key_pair *issued, struct init_error *error);
-/* Returns a new certificate with the subject, public key and purpose of `old`, or NULL. `names` may be NULL.
- */
-X509 *authority_renew(const struct key_pair *authority, X509 *old, GENERAL_NAMES *names, int64_t lifetime_ms,
-                      struct init_error *error);
+/* Creates a certificate with the subject and purpose of `old`, which replace those of the request. By default
+ * it also keeps the distribution point. `renewed->key` is set only if `has_new_key`; otherwise the key stays,
+ * and must not be revoked. */
+bool authority_renew(const struct authority *authority, X509 *old, const struct certificate_request *request,
+                     bool has_new_key, struct key_pair *renewed, struct init_error *error);
 
 /* Creates PREFIX.key and PREFIX.crt. */
 bool key_pair_write(const struct key_pair *pair, const char *prefix, struct init_error *error);
+/* Replaces the certificate in `path`. If the pair has a key, `path` is PREFIX.crt, and PREFIX.key is replaced
+ * too. */
+bool key_pair_replace(const struct key_pair *pair, const char *path, struct init_error *error);
 void key_pair_close(struct key_pair *pair);
 
 bool certificate_write(const X509 *certificate, const char *path, struct init_error *error);

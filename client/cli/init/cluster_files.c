@@ -1,8 +1,9 @@
 #include "client/cli/init/cluster_files.h"
 
-#include "client/cli/init/certificates.h"
+#include "client/cli/init/crl.h"
 #include "client/cli/util/profile.h"
 #include "node/config/address.h"
+#include "node/security/keyring.h"
 #include "proto/security/scram.h"
 #include <openssl/rand.h>
 #include <stdlib.h>
@@ -13,7 +14,7 @@ enum { PASSWORD_DIGITS = 32, PEER_SECRET_DIGITS = 64 };
 struct writer {
     const struct cluster_plan *plan;
     struct init_error *error;
-    struct key_pair authority;
+    struct authority authority;
     /* The names of each certificate. There is one for each node, or only one with a peer secret. */
     GENERAL_NAMES *names[PLAN_NODES_MAX];
     char password[PASSWORD_DIGITS + 1];
@@ -106,13 +107,13 @@ static bool add_peer_uri(struct writer *w, unsigned index)
 {
     static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.";
     const char *cluster_id = w->plan->cluster_id;
-    char uri[128];
+    char uri[TLS_NAME_SIZE];
     /* Nodes accept a percent-encoded id, but Go clients reject a certificate that contains one. */
     if (cluster_id[strspn(cluster_id, allowed)] != 0) {
         return init_fail(w->error, "a cluster id in a certificate can have only letters, digits, '-', '_' "
                                    "and '.'; use --peer-secret for this cluster");
     }
-    snprintf(uri, sizeof(uri), "flotilla://%s/node/%u", cluster_id, w->plan->nodes[index].id);
+    keyring_peer_uri(cluster_id, w->plan->nodes[index].id, uri);
     return names_add_uri(names_of(w, index), uri, w->error);
 }
 
@@ -182,6 +183,7 @@ static void print_configuration(FILE *out, const struct cluster_plan *plan, cons
               : "\npeer-cert-file: node.crt\npeer-key-file: node.key\npeer-ca-file: ca.crt\n",
           out);
     fputs("\ntls-cert-file: node.crt\ntls-key-file: node.key\ntls-client-ca-file: ca.crt\n"
+          "\ncrl-file: ca.crl\n"
           "\nsuper-users: " CLUSTER_ADMIN_USER "\ninitial-users-file: initial-users\n",
           out);
 }
@@ -215,24 +217,35 @@ static bool create_directory_with_ca(struct writer *w, const char *directory)
 {
     char path[INIT_PATH_SIZE];
     return init_create_directory(directory, w->error) &&
-           certificate_write(w->authority.certificate, init_path(path, directory, "ca.crt"), w->error);
+           certificate_write(w->authority.pair.certificate, init_path(path, directory, "ca.crt"), w->error);
+}
+
+/* A node's certificate names the node itself, so a client that checks it depends on no other node. */
+static const char *crl_url_of(const struct cluster_plan *plan, const struct planned_node *node,
+                              char out[CRL_URL_SIZE])
+{
+    char address[ADDRESS_TEXT_SIZE];
+    snprintf(out, CRL_URL_SIZE, "https://%s/crl/", address_format(node->host, node->http_port, address));
+    return plan->crl_url != NULL ? plan->crl_url : out;
 }
 
 static bool write_node(struct writer *w, unsigned index)
 {
     const struct planned_node *node = &w->plan->nodes[index];
-    char directory[INIT_PATH_SIZE], prefix[INIT_PATH_SIZE], name[32];
+    char directory[INIT_PATH_SIZE], path[INIT_PATH_SIZE], name[32], url[CRL_URL_SIZE];
     cluster_files_node_directory(w->plan, node, directory);
     snprintf(name, sizeof(name), "Flotilla node %u", node->id);
     const struct certificate_request request = {.common_name =
                                                     w->plan->has_peer_secret ? "Flotilla node" : name,
                                                 .names = w->names[index],
                                                 .is_node = true,
-                                                .lifetime_ms = CERTIFICATE_LIFETIME_MS};
+                                                .lifetime_ms = CERTIFICATE_LIFETIME_MS,
+                                                .crl_url = crl_url_of(w->plan, node, url)};
     struct key_pair pair = {0};
     bool ok = create_directory_with_ca(w, directory) &&
               authority_issue(&w->authority, &request, &pair, w->error) &&
-              key_pair_write(&pair, init_path(prefix, directory, "node"), w->error) &&
+              key_pair_write(&pair, init_path(path, directory, "node"), w->error) &&
+              crl_copy(&w->authority, init_path(path, directory, "ca.crl"), w->error) &&
               (!w->plan->has_peer_secret || write_peer_secret(w, directory)) &&
               write_text(w, directory, "initial-users", MODE_SECRET, w->initial_users) &&
               write_configuration(w, directory, node);
@@ -264,12 +277,12 @@ static bool write_admin(struct writer *w)
 bool cluster_files_write(const struct cluster_plan *plan, struct init_error *error)
 {
     struct writer w = {.plan = plan, .error = error};
-    char path[INIT_PATH_SIZE];
-    bool ok = collect_names(&w) && random_hex(&w, w.password, PASSWORD_DIGITS) &&
-              add_initial_user(&w, SCRAM_SHA_256) && add_initial_user(&w, SCRAM_SHA_512) &&
-              init_create_directory(plan->directory, error) &&
+    char path[INIT_PATH_SIZE], url[CRL_URL_SIZE];
+    bool ok = crl_url_check(plan->crl_url, error) && collect_names(&w) &&
+              random_hex(&w, w.password, PASSWORD_DIGITS) && add_initial_user(&w, SCRAM_SHA_256) &&
+              add_initial_user(&w, SCRAM_SHA_512) && init_create_directory(plan->directory, error) &&
               authority_create(&w.authority, init_path(path, plan->directory, "ca"), AUTHORITY_LIFETIME_MS,
-                               error) &&
+                               crl_url_of(plan, &plan->nodes[0], url), error) &&
               write_admin(&w);
     for (unsigned i = 0; ok && i < (plan->has_peer_secret ? 1 : plan->count); i++) {
         ok = write_node(&w, i);
@@ -277,7 +290,7 @@ bool cluster_files_write(const struct cluster_plan *plan, struct init_error *err
     for (unsigned i = 0; i < plan->count; i++) {
         GENERAL_NAMES_free(w.names[i]);
     }
-    key_pair_close(&w.authority);
+    key_pair_close(&w.authority.pair);
     explicit_bzero(&w, sizeof(w));
     return ok;
 }

@@ -2,9 +2,9 @@
  *
  * A struct cluster_plan describes the nodes. The result is one directory:
  *
- *   DIR/ca/       ca.crt, ca.key                      stays with the operator
+ *   DIR/ca/       ca.crt, ca.key, ca.crl, ...         stays with the operator
  *   DIR/admin/    ca.crt, password, context.json      the administrator's credentials
- *   DIR/node-N/   flotilla.yaml, node.crt, node.key, ca.crt, initial-users
+ *   DIR/node-N/   flotilla.yaml, node.crt, node.key, ca.crt, ca.crl, initial-users
  *
  * With a peer secret, one DIR/node/ serves all nodes and also holds peer.secret.
  *
@@ -30,6 +30,7 @@ struct cluster_plan {
     const char *directory; /* Must not exist, or be empty. */
     const char *cluster_id;
     const char *data_dir; /* As written to the configuration, or NULL for "data" next to it. */
+    const char *crl_url;  /* As in struct certificate_request, or NULL for the nodes' HTTP listeners. */
     struct planned_node nodes[PLAN_NODES_MAX];
     unsigned count;
     struct cli_list names; /* Further hosts for the certificates: "HOST" for all nodes, "ID=HOST" for one. */

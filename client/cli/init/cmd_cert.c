@@ -1,11 +1,11 @@
-/* The `flotilla cert` commands, which issue certificates with the CA that `flotilla init` created. */
+/* The `flotilla cert` commands, which issue and revoke certificates with the CA that `flotilla init` created.
+ */
 #include "client/cli/commands/commands.h"
-#include "client/cli/init/certificates.h"
+#include "client/cli/init/crl.h"
 
 #include <errno.h>
 #include <openssl/pem.h>
 #include <string.h>
-#include <unistd.h>
 
 #define DEFAULT_AUTHORITY "flotilla-cluster/ca"
 #define AUTHORITY_OPTION(directory)                                                                          \
@@ -16,6 +16,10 @@
     {                                                                                                        \
         "valid", 0, CLI_DURATION, &(ms), "TIME", "how long the certificate is valid", 1000,                  \
             10 * AUTHORITY_LIFETIME_MS                                                                       \
+    }
+#define CRL_URL_OPTION(url)                                                                                  \
+    {                                                                                                        \
+        "crl-url", 0, CLI_TEXT, &(url), "URL", "where the CA's revocation list is published", 0, 0           \
     }
 
 /* Parses a command line with exactly one positional argument. Returns -1 to continue, or an exit status. */
@@ -50,6 +54,8 @@ static void print_certificate(const X509 *certificate)
         GENERAL_NAME_print(out, sk_GENERAL_NAME_value(names, i));
     }
     GENERAL_NAMES_free(names);
+    BIO_puts(out, "\nserial   ");
+    i2a_ASN1_INTEGER(out, X509_get0_serialNumber(certificate));
     BIO_puts(out, "\nexpires  ");
     ASN1_TIME_print_ex(out, X509_get0_notAfter(certificate), ASN1_DTFLGS_ISO8601);
     BIO_puts(out, "\n");
@@ -64,12 +70,14 @@ static int issue(const struct cli_command *self, int argc, char **argv)
         AUTHORITY_OPTION(directory),
         {"out", 'o', CLI_TEXT, &prefix, "PREFIX", "write PREFIX.crt and PREFIX.key (default: NAME)", 0, 0},
         LIFETIME_OPTION(request.lifetime_ms),
+        CRL_URL_OPTION(request.crl_url),
     };
     int status = parse(self, options, CLI_COUNT(options), argc, argv, &request.common_name);
     if (status >= 0) {
         return status;
     }
-    struct key_pair authority = {0}, issued = {0};
+    struct authority authority = {0};
+    struct key_pair issued = {0};
     struct init_error error;
     bool ok = authority_load(&authority, directory, &error) &&
               authority_issue(&authority, &request, &issued, &error) &&
@@ -79,45 +87,36 @@ static int issue(const struct cli_command *self, int argc, char **argv)
         cli_hint("The subject is the user name for ACLs.");
     }
     key_pair_close(&issued);
-    key_pair_close(&authority);
+    key_pair_close(&authority.pair);
     return finish(self, ok, &error);
 }
 
-/* Replaces the file atomically, because a running node may read it at any time. */
-static bool replace_certificate(const X509 *certificate, const char *path, struct init_error *error)
-{
-    char temporary[INIT_PATH_SIZE];
-    snprintf(temporary, sizeof(temporary), "%.4200s.new", path);
-    if (!certificate_write(certificate, temporary, error)) {
-        return false;
-    }
-    if (rename(temporary, path) != 0) {
-        init_fail(error, "cannot replace %s: %s", path, strerror(errno));
-        unlink(temporary);
-        return false;
-    }
-    return true;
-}
+struct renewal {
+    struct certificate_request request;
+    struct cli_list hosts;
+    bool has_new_key;
+};
 
-static bool renew_file(const struct key_pair *authority, const char *path, const struct cli_list *hosts,
-                       int64_t lifetime_ms, struct init_error *error)
+static bool renew_file(const struct authority *authority, const char *path, struct renewal *r,
+                       struct init_error *error)
 {
     X509 *old = certificate_read(path, error);
     if (old == NULL) {
         return false;
     }
-    GENERAL_NAMES *names = X509_get_ext_d2i(old, NID_subject_alt_name, NULL, NULL);
+    r->request.names = X509_get_ext_d2i(old, NID_subject_alt_name, NULL, NULL);
     bool ok = true;
-    for (size_t i = 0; ok && i < hosts->count; i++) {
-        ok = names_add_host(&names, hosts->items[i], error);
+    for (size_t i = 0; ok && i < r->hosts.count; i++) {
+        ok = names_add_host(&r->request.names, r->hosts.items[i], error);
     }
-    X509 *renewed = ok ? authority_renew(authority, old, names, lifetime_ms, error) : NULL;
-    ok = renewed != NULL && replace_certificate(renewed, path, error);
+    struct key_pair renewed = {0};
+    ok = ok && authority_renew(authority, old, &r->request, r->has_new_key, &renewed, error) &&
+         key_pair_replace(&renewed, path, error);
     if (ok) {
-        print_certificate(renewed);
+        print_certificate(renewed.certificate);
     }
-    X509_free(renewed);
-    GENERAL_NAMES_free(names);
+    key_pair_close(&renewed);
+    GENERAL_NAMES_free(r->request.names);
     X509_free(old);
     return ok;
 }
@@ -125,42 +124,76 @@ static bool renew_file(const struct key_pair *authority, const char *path, const
 static int renew(const struct cli_command *self, int argc, char **argv)
 {
     const char *directory = DEFAULT_AUTHORITY, *path;
-    int64_t lifetime_ms = CERTIFICATE_LIFETIME_MS;
-    struct cli_list hosts = {NULL, 0};
+    struct renewal r = {.request.lifetime_ms = CERTIFICATE_LIFETIME_MS};
     const struct cli_option options[] = {
         AUTHORITY_OPTION(directory),
-        {"san", 0, CLI_LIST, &hosts, "HOST", "a name or address to add; repeatable", 0, 0},
-        LIFETIME_OPTION(lifetime_ms),
+        {"san", 0, CLI_LIST, &r.hosts, "HOST", "a name or address to add; repeatable", 0, 0},
+        {"new-key", 0, CLI_FLAG, &r.has_new_key, NULL, "also replace the key: the .key file next to FILE", 0,
+         0},
+        LIFETIME_OPTION(r.request.lifetime_ms),
+        CRL_URL_OPTION(r.request.crl_url),
     };
     int status = parse(self, options, CLI_COUNT(options), argc, argv, &path);
     if (status < 0) {
-        struct key_pair authority = {0};
+        struct authority authority = {0};
         struct init_error error;
-        bool ok = authority_load(&authority, directory, &error) &&
-                  renew_file(&authority, path, &hosts, lifetime_ms, &error);
-        key_pair_close(&authority);
+        bool ok = authority_load(&authority, directory, &error) && renew_file(&authority, path, &r, &error);
+        key_pair_close(&authority.pair);
         status = finish(self, ok, &error);
     }
-    cli_list_free(&hosts);
+    cli_list_free(&r.hosts);
     return status;
+}
+
+static int revoke_certificate(const struct cli_command *self, int argc, char **argv)
+{
+    const char *directory = DEFAULT_AUTHORITY, *path;
+    const struct cli_option options[] = {AUTHORITY_OPTION(directory)};
+    int status = parse(self, options, CLI_COUNT(options), argc, argv, &path);
+    if (status >= 0) {
+        return status;
+    }
+    struct authority authority = {0};
+    struct init_error error;
+    unsigned added;
+    X509 *certificate = certificate_read(path, &error);
+    bool ok = certificate != NULL && authority_load(&authority, directory, &error) &&
+              crl_revoke(&authority, certificate, &added, &error);
+    if (ok) {
+        print_certificate(certificate);
+        if (added == 0) {
+            printf("\nThe certificate was already revoked.\n");
+        } else {
+            printf("\nRevoked %u certificate%s with this key.\n", added, added == 1 ? "" : "s");
+        }
+        printf("To put that into effect, copy %s/ca.crl to the crl-file of every node,\n"
+               "which is ca.crl next to flotilla.yaml. The nodes load it within 5 s.\n",
+               directory);
+    }
+    X509_free(certificate);
+    key_pair_close(&authority.pair);
+    return finish(self, ok, &error);
 }
 
 static int create_authority(const struct cli_command *self, int argc, char **argv)
 {
-    const char *directory;
+    const char *directory, *crl_url = NULL;
     int64_t lifetime_ms = AUTHORITY_LIFETIME_MS;
-    const struct cli_option options[] = {LIFETIME_OPTION(lifetime_ms)};
+    const struct cli_option options[] = {LIFETIME_OPTION(lifetime_ms), CRL_URL_OPTION(crl_url)};
     int status = parse(self, options, CLI_COUNT(options), argc, argv, &directory);
     if (status >= 0) {
         return status;
     }
-    struct key_pair authority = {0};
+    struct authority authority = {0};
     struct init_error error;
-    bool ok = authority_create(&authority, directory, lifetime_ms, &error);
+    bool ok = authority_create(&authority, directory, lifetime_ms, crl_url, &error);
     if (ok) {
-        print_certificate(authority.certificate);
+        print_certificate(authority.pair.certificate);
+        if (crl_url == NULL) {
+            cli_hint("Without --crl-url, only renewed certificates of this CA name a revocation list.");
+        }
     }
-    key_pair_close(&authority);
+    key_pair_close(&authority.pair);
     return finish(self, ok, &error);
 }
 
@@ -204,6 +237,14 @@ const struct cli_command cmd_cert_renew = {
     .examples = "  flotilla cert renew flotilla-cluster/node-1/node.crt\n"
                 "  flotilla cert renew flotilla-cluster/node-1/node.crt --ca new-ca --san ten.example.org",
     .run = renew,
+};
+
+const struct cli_command cmd_cert_revoke = {
+    .name = "cert revoke",
+    .arguments = "FILE",
+    .summary = "Add a certificate, and all others with its key, to the CA's revocation list",
+    .examples = "  flotilla cert revoke billing.crt",
+    .run = revoke_certificate,
 };
 
 const struct cli_command cmd_cert_ca = {

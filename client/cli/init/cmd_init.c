@@ -199,6 +199,8 @@ static int run(const struct cli_command *self, int argc, char **argv)
          "the id of an existing cluster (default: a random UUID)", 0, 0},
         {"data-dir", 0, CLI_TEXT, &init.plan.data_dir, "DIR",
          "the nodes' data directory (default: data, next to the configuration file)", 0, 0},
+        {"crl-url", 0, CLI_TEXT, &init.plan.crl_url, "URL",
+         "where the revocation list is published (default: on the nodes' HTTP port)", 0, 0},
         {"client-port", 0, CLI_NUMBER, &init.client_port, "PORT",
          "the native port; further nodes on the same host get the next ports", 1, 65000},
         {"kafka-port", 0, CLI_NUMBER, &init.kafka_port, "PORT", "the same for the Kafka port", 1, 65000},

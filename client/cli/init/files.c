@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <openssl/err.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -16,6 +17,13 @@ bool init_fail(struct init_error *error, const char *format, ...)
     vsnprintf(error->text, sizeof(error->text), format, arguments);
     va_end(arguments);
     return false;
+}
+
+bool init_fail_openssl(struct init_error *error, const char *action)
+{
+    const char *reason = ERR_reason_error_string(ERR_get_error());
+    ERR_clear_error();
+    return init_fail(error, "cannot %s: %s", action, reason != NULL ? reason : "unknown error in OpenSSL");
 }
 
 const char *init_path(char out[INIT_PATH_SIZE], const char *directory, const char *name)
@@ -72,4 +80,19 @@ bool init_create_file(const char *path, mode_t mode, const void *data, size_t si
         unlink(path);
     }
     return ok;
+}
+
+bool init_replace_file(const char *path, mode_t mode, const void *data, size_t size, struct init_error *error)
+{
+    char temporary[INIT_PATH_SIZE];
+    snprintf(temporary, sizeof(temporary), "%.4200s.new", path);
+    if (!init_create_file(temporary, mode, data, size, error)) {
+        return false;
+    }
+    if (rename(temporary, path) != 0) {
+        init_fail(error, "cannot replace %s: %s", path, strerror(errno));
+        unlink(temporary);
+        return false;
+    }
+    return true;
 }

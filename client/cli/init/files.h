@@ -16,6 +16,8 @@ struct init_error {
 
 /* Formats a message into `error`. Always returns false. */
 bool init_fail(struct init_error *error, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Describes OpenSSL's last error as the reason why `action` failed. Always returns false. */
+bool init_fail_openssl(struct init_error *error, const char *action);
 
 /* Writes DIRECTORY/NAME to `out` and returns `out`. */
 const char *init_path(char out[INIT_PATH_SIZE], const char *directory, const char *name);
@@ -23,5 +25,8 @@ const char *init_path(char out[INIT_PATH_SIZE], const char *directory, const cha
 bool init_create_directory(const char *path, struct init_error *error);
 /* Creates a file. Fails if the path exists, even as a symbolic link. */
 bool init_create_file(const char *path, mode_t mode, const void *data, size_t size, struct init_error *error);
+/* Creates or replaces a file atomically, because a running node may read it at any time. */
+bool init_replace_file(const char *path, mode_t mode, const void *data, size_t size,
+                       struct init_error *error);
 
 #endif

@@ -1,4 +1,5 @@
-/* Parses and checks certificates and keys. Nothing here uses shared state, so any thread may call it. */
+/* Parses and checks certificates, keys and CRLs. Nothing here uses shared state, so any thread may call it.
+ */
 #include "node/base/assert.h"
 #include "node/env/tls/internal.h"
 #include <limits.h>
@@ -10,6 +11,7 @@
 #include <time.h>
 
 enum { KEY_SECURITY_BITS_MIN = 112, DATE_SIZE = 32 };
+#define END_OF_YEAR_9999_MS INT64_C(253402300799000)
 
 const char *tls_take_error(void)
 {
@@ -52,8 +54,7 @@ static BIO *open_pem(struct tls_pem pem)
     return bio;
 }
 
-/* Returns all certificates of the text, or NULL if it has none or one of them is malformed. */
-static STACK_OF(X509) * parse_certificates(struct tls_pem pem)
+STACK_OF(X509) * certificates_parse(struct tls_pem pem)
 {
     BIO *bio = open_pem(pem);
     STACK_OF(X509) *certificates = sk_X509_new_null();
@@ -87,24 +88,69 @@ static int parse_key(struct credentials *c, struct tls_pem pem, struct tls_repor
     return 0;
 }
 
+static bool is_signed_by_any(X509_CRL *crl, const STACK_OF(X509) * authorities)
+{
+    for (int i = 0; i < sk_X509_num(authorities); i++) {
+        const X509 *authority = sk_X509_value(authorities, i);
+        if (X509_NAME_cmp(X509_CRL_get_issuer(crl), X509_get_subject_name(authority)) == 0 &&
+            X509_CRL_verify(crl, X509_get0_pubkey(authority)) == 1)
+            return true;
+    }
+    return false;
+}
+
+static int check_crl_signatures(const struct credentials *c, struct tls_pem further_signers,
+                                struct tls_report *report)
+{
+    STACK_OF(X509) *signers = certificates_parse(further_signers);
+    int rv = 0;
+    for (int i = 0; rv == 0 && i < sk_X509_CRL_num(c->crls); i++) {
+        X509_CRL *crl = sk_X509_CRL_value(c->crls, i);
+        char issuer[64];
+        if (!is_signed_by_any(crl, c->authorities) && !is_signed_by_any(crl, signers))
+            rv = reject(report, TLS_PART_CRLS,
+                        "the CRL of %s is not signed by a configured CA; remove the CRL or add its CA",
+                        X509_NAME_oneline(X509_CRL_get_issuer(crl), issuer, sizeof(issuer)));
+    }
+    sk_X509_pop_free(signers, X509_free);
+    ERR_clear_error();
+    return rv;
+}
+
+static int parse_crls(struct credentials *c, const struct tls_options *options, struct tls_report *report)
+{
+    BIO *bio = open_pem(options->crls);
+    c->crls = sk_X509_CRL_new_null();
+    for (X509_CRL *next; (next = PEM_read_bio_X509_CRL(bio, NULL, on_passphrase, NULL)) != NULL;)
+        sk_X509_CRL_push(c->crls, next);
+    bool reached_end = ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
+    BIO_free(bio);
+    if (!reached_end || sk_X509_CRL_num(c->crls) <= 0)
+        return reject(report, TLS_PART_CRLS,
+                      "it is not a list of valid CRLs in PEM format; `openssl crl -inform DER` converts one");
+    return check_crl_signatures(c, options->crl_signers, report);
+}
+
 int credentials_parse(struct credentials *c, const struct tls_options *options, struct tls_report *report)
 {
     static const char malformed[] = "it is not a list of valid certificates in PEM format";
-    *c = (struct credentials){.chain = parse_certificates(options->certificate)};
+    *c = (struct credentials){.chain = certificates_parse(options->certificate)};
     if (c->chain == NULL)
         return reject(report, TLS_PART_CERTIFICATE, malformed);
     if (options->verify != TLS_VERIFY_NONE || options->authorities.size > 0) {
-        c->authorities = parse_certificates(options->authorities);
+        c->authorities = certificates_parse(options->authorities);
         if (c->authorities == NULL)
             return reject(report, TLS_PART_AUTHORITIES, malformed);
     }
-    return parse_key(c, options->key, report);
+    int rv = options->crls.size > 0 ? parse_crls(c, options, report) : 0;
+    return rv == 0 ? parse_key(c, options->key, report) : rv;
 }
 
 void credentials_close(struct credentials *c)
 {
     sk_X509_pop_free(c->chain, X509_free);
     sk_X509_pop_free(c->authorities, X509_free);
+    sk_X509_CRL_pop_free(c->crls, X509_CRL_free);
     EVP_PKEY_free(c->key);
 }
 
@@ -178,6 +224,41 @@ static int check_authority_dates(const struct credentials *c, int64_t now_ms, st
     return 0;
 }
 
+/* ---- revocation ---- */
+
+/* OpenSSL's own check is not used, because it rejects every certificate of a CA whose CRL is missing or out
+ * of date, and cannot revoke an intermediate that is itself trusted. */
+bool certificates_are_revoked(const STACK_OF(X509) * chain, const STACK_OF(X509_CRL) * crls)
+{
+    for (int i = 0; i < sk_X509_CRL_num(crls); i++)
+        for (int j = 0; j < sk_X509_num(chain); j++)
+            if (X509_CRL_get0_by_cert(sk_X509_CRL_value(crls, i), NULL, sk_X509_value(chain, j)) == 1)
+                return true;
+    return false;
+}
+
+static bool has_crl(const struct credentials *c, const X509 *authority)
+{
+    for (int i = 0; i < sk_X509_CRL_num(c->crls); i++)
+        if (X509_NAME_cmp(X509_CRL_get_issuer(sk_X509_CRL_value(c->crls, i)),
+                          X509_get_subject_name(authority)) == 0)
+            return true;
+    return false;
+}
+
+static void describe_crls(const struct credentials *c, struct tls_report *report)
+{
+    report->crl_next_update_ms = END_OF_YEAR_9999_MS;
+    for (int i = 0; i < sk_X509_CRL_num(c->crls); i++) {
+        const ASN1_TIME *next_update = X509_CRL_get0_nextUpdate(sk_X509_CRL_value(c->crls, i));
+        if (next_update != NULL && time_ms(next_update) < report->crl_next_update_ms)
+            report->crl_next_update_ms = time_ms(next_update);
+    }
+    for (int i = 0; i < sk_X509_num(c->authorities); i++)
+        report->authorities_without_crl += !has_crl(c, sk_X509_value(c->authorities, i));
+    report->is_revoked = certificates_are_revoked(c->chain, c->crls);
+}
+
 /* ---- checks ---- */
 
 /* Verifies the chain as the other side of a connection would. Returns an X509_V_ code. */
@@ -226,6 +307,8 @@ int tls_check_certificates(const struct tls_options *options, int64_t now_ms, st
         rv = check_authority_dates(&c, now_ms, report);
     if (rv == 0)
         rv = check_usage(&c, options->kind, now_ms, report);
+    if (rv == 0 && c.crls != NULL)
+        describe_crls(&c, report);
     credentials_close(&c);
     return rv;
 }
@@ -275,7 +358,7 @@ int certificate_name(const X509 *certificate, enum tls_name type, unsigned index
 
 int tls_pem_name(struct tls_pem pem, enum tls_name type, unsigned index, char name[TLS_NAME_SIZE])
 {
-    STACK_OF(X509) *chain = parse_certificates(pem);
+    STACK_OF(X509) *chain = certificates_parse(pem);
     int rv = chain != NULL ? certificate_name(sk_X509_value(chain, 0), type, index, name) : ERR_NOT_FOUND;
     sk_X509_pop_free(chain, X509_free);
     return rv;
@@ -283,7 +366,7 @@ int tls_pem_name(struct tls_pem pem, enum tls_name type, unsigned index, char na
 
 bool tls_pem_covers_host(struct tls_pem pem, const char *host)
 {
-    STACK_OF(X509) *chain = parse_certificates(pem);
+    STACK_OF(X509) *chain = certificates_parse(pem);
     X509 *leaf = sk_X509_value(chain, 0);
     bool covers =
         leaf != NULL && (X509_check_ip_asc(leaf, host, 0) == 1 ||

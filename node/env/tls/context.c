@@ -4,6 +4,7 @@
 #include "node/env/tls/internal.h"
 #include <openssl/err.h>
 #include <openssl/hmac.h>
+#include <openssl/x509v3.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -95,6 +96,76 @@ static bool use_psks(struct tls_context *context, const struct tls_options *opti
 
 /* ---- certificates ---- */
 
+/* Returns 1 if the chain is valid. Otherwise `verification` holds the error. */
+static int verify_chain(X509_STORE_CTX *verification, void *crls)
+{
+    if (X509_verify_cert(verification) != 1)
+        return 0;
+    if (!certificates_are_revoked(X509_STORE_CTX_get0_chain(verification), crls))
+        return 1;
+    X509_STORE_CTX_set_error(verification, X509_V_ERR_CERT_REVOKED);
+    return 0;
+}
+
+const char *tls_context_check_client(const struct tls_context *context, struct tls_pem pem)
+{
+    STACK_OF(X509) *chain = certificates_parse(pem);
+    if (chain == NULL)
+        return "it is malformed";
+    X509_STORE_CTX *verification = X509_STORE_CTX_new();
+    int initialized = X509_STORE_CTX_init(verification, SSL_CTX_get_cert_store(context->ssl),
+                                          sk_X509_value(chain, 0), chain);
+    ASSERT(initialized == 1);
+    X509_STORE_CTX_set_purpose(verification, X509_PURPOSE_SSL_CLIENT);
+    X509_STORE_CTX_set_flags(verification, X509_V_FLAG_NO_CHECK_TIME);
+    const char *reason = verify_chain(verification, context->crls) == 1
+                             ? NULL
+                             : X509_verify_cert_error_string(X509_STORE_CTX_get_error(verification));
+    X509_STORE_CTX_free(verification);
+    sk_X509_pop_free(chain, X509_free);
+    ERR_clear_error();
+    return reason;
+}
+
+/* Compares names and keys, so a CA whose certificate was renewed is still the same CA. */
+static bool is_authority(const struct tls_context *context, const X509 *certificate)
+{
+    for (int i = 0; i < sk_X509_num(context->authorities); i++) {
+        const X509 *authority = sk_X509_value(context->authorities, i);
+        if (X509_subject_name_cmp(authority, certificate) == 0 &&
+            ASN1_STRING_cmp(X509_get0_pubkey_bitstr(authority), X509_get0_pubkey_bitstr(certificate)) == 0)
+            return true;
+    }
+    return false;
+}
+
+const char *context_recheck_chain(const struct tls_context *context, const STACK_OF(X509) * chain)
+{
+    if (certificates_are_revoked(chain, context->crls))
+        return "the certificate was revoked";
+    for (int i = 0; i < sk_X509_num(chain); i++)
+        if (is_authority(context, sk_X509_value(chain, i)))
+            return NULL;
+    return "the certificate's CA is no longer trusted";
+}
+
+bool tls_context_export_crl(const struct tls_context *context, uint32_t issuer_hash, struct bytes *der)
+{
+    const X509_CRL *newest = NULL;
+    for (int i = 0; context != NULL && i < sk_X509_CRL_num(context->crls); i++) {
+        const X509_CRL *crl = sk_X509_CRL_value(context->crls, i);
+        if (X509_NAME_hash_ex(X509_CRL_get_issuer(crl), NULL, NULL, NULL) == issuer_hash &&
+            (newest == NULL ||
+             ASN1_TIME_compare(X509_CRL_get0_lastUpdate(crl), X509_CRL_get0_lastUpdate(newest)) >= 0))
+            newest = crl;
+    }
+    int size = newest != NULL ? i2d_X509_CRL(newest, NULL) : 0;
+    if (size <= 0)
+        return false;
+    unsigned char *out = bytes_extend(der, (size_t)size);
+    return i2d_X509_CRL(newest, &out) == size;
+}
+
 static bool use_credentials(SSL_CTX *ssl, const struct credentials *c, const struct tls_options *options)
 {
     static const int modes[] = {[TLS_VERIFY_NONE] = SSL_VERIFY_NONE,
@@ -106,6 +177,7 @@ static bool use_credentials(SSL_CTX *ssl, const struct credentials *c, const str
         ok = SSL_CTX_add1_chain_cert(ssl, sk_X509_value(c->chain, i)) == 1;
     SSL_CTX_set_cert_store(ssl, credentials_trust_store(c));
     SSL_CTX_set_verify(ssl, modes[options->verify], NULL);
+    SSL_CTX_set_cert_verify_callback(ssl, verify_chain, c->crls);
     /* The names let a client choose among several certificates. A peer has only one. */
     if (options->kind == TLS_FOR_CLIENTS && sk_X509_num(c->authorities) <= AUTHORITY_NAMES_MAX)
         for (int i = 0; ok && i < sk_X509_num(c->authorities); i++)
@@ -147,6 +219,10 @@ static int configure(struct tls_context *context, const struct tls_options *opti
         snprintf(message, message_size, "OpenSSL rejects it: %s", tls_take_error());
         rv = ERR_INVALID_CONFIG;
     }
+    context->authorities = c.authorities;
+    context->crls = c.crls;
+    c.authorities = NULL;
+    c.crls = NULL;
     credentials_close(&c);
     return rv;
 }
@@ -171,11 +247,19 @@ int tls_context_create(struct tls *tls, const struct tls_options *options, struc
     return rv;
 }
 
+struct tls_context *tls_context_ref(struct tls_context *context)
+{
+    context->references++;
+    return context;
+}
+
 void tls_context_unref(struct tls_context *context)
 {
     if (context == NULL || --context->references > 0)
         return;
     SSL_CTX_free(context->ssl);
+    sk_X509_pop_free(context->authorities, X509_free);
+    sk_X509_CRL_pop_free(context->crls, X509_CRL_free);
     OPENSSL_cleanse(context->psks, sizeof(context->psks));
     free(context);
 }

@@ -4,6 +4,7 @@
 
 #include "node/env/tls.h"
 #include <openssl/ssl.h>
+#include <stdatomic.h>
 
 enum {
     TLS_RECORD_SIZE = 16 * 1024, /* The most plaintext that one record can hold. */
@@ -40,8 +41,10 @@ struct tls_psk {
 
 struct tls_context {
     struct tls *tls;
-    unsigned references;
+    atomic_uint references;
     SSL_CTX *ssl;
+    STACK_OF(X509) * authorities; /* NULL if there are none. */
+    STACK_OF(X509_CRL) * crls;    /* NULL if there are none. */
     enum tls_kind kind;
     struct tls_psk psks[TLS_PSKS_MAX];
     unsigned psk_count;
@@ -53,15 +56,23 @@ struct credentials {
     STACK_OF(X509) * chain; /* The leaf is first. */
     EVP_PKEY *key;
     STACK_OF(X509) * authorities; /* NULL if there are none. */
+    STACK_OF(X509_CRL) * crls;    /* NULL if there are none. */
 };
 
-/* Parses the texts and checks that the key is strong and matches the certificate. Returns 0, or
- * ERR_INVALID_CONFIG and the fault in `report`. The caller must close `c` in both cases. */
+/* Parses the texts, and checks the signatures of the CRLs and that the key is strong and matches the
+ * certificate. Returns 0, or ERR_INVALID_CONFIG and the fault in `report`. The caller must close `c` in both
+ * cases. */
 int credentials_parse(struct credentials *c, const struct tls_options *options, struct tls_report *report);
 void credentials_close(struct credentials *c);
 /* Returns a new store that trusts each of the authorities, whether it is a root or an intermediate. */
 X509_STORE *credentials_trust_store(const struct credentials *c);
 
+/* Returns all certificates of the text, or NULL if it has none or one of them is malformed. */
+STACK_OF(X509) * certificates_parse(struct tls_pem pem);
+/* Returns true if one of the CRLs, which may be NULL, lists a certificate of the chain. */
+bool certificates_are_revoked(const STACK_OF(X509) * chain, const STACK_OF(X509_CRL) * crls);
+/* Implements tls_stream_recheck for a chain that was verified earlier. */
+const char *context_recheck_chain(const struct tls_context *context, const STACK_OF(X509) * chain);
 /* Returns the earliest expiry of the certificates, in milliseconds since the epoch. */
 int64_t certificates_expiry_ms(const STACK_OF(X509) * certificates);
 /* Implements tls_stream_certificate_name. */

@@ -747,7 +747,7 @@ struct env_stream *tls_stream_wrap(struct tls_context *context, enum tls_role ro
     struct tls_stream *s = memory_zalloc(sizeof(*s));
     s->base.ops = &stream_ops;
     s->env = context->tls->env;
-    s->context = context;
+    s->context = tls_context_ref(context);
     s->inner = inner;
     s->ssl = create_ssl(s, role);
     s->input = received;
@@ -757,7 +757,6 @@ struct env_stream *tls_stream_wrap(struct tls_context *context, enum tls_role ro
     settle_input(s);
     env_timer_start(s->env, &s->handshake_deadline, HANDSHAKE_TIMEOUT_MS * NS_PER_MS, on_handshake_deadline);
     env_stream_read_stop(inner); /* The caller may have been reading it. */
-    context->references++;
     context->tls->stream_count++;
     return &s->base;
 }
@@ -826,6 +825,12 @@ int64_t tls_stream_certificate_expiry_ms(const struct env_stream *stream)
 {
     const STACK_OF(X509) *chain = verified_chain(stream);
     return chain != NULL ? certificates_expiry_ms(chain) : 0;
+}
+
+const char *tls_stream_recheck(const struct env_stream *stream, const struct tls_context *newer)
+{
+    const STACK_OF(X509) *chain = verified_chain(stream);
+    return chain != NULL ? context_recheck_chain(newer, chain) : NULL;
 }
 
 int tls_stream_certificate_name(const struct env_stream *stream, enum tls_name type, unsigned index,

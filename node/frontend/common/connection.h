@@ -164,6 +164,8 @@ size_t connection_read_limit(const struct connection *c, size_t wanted);
 void connection_login_step(struct connection *c, struct request *r, struct sasl_text token);
 /* Changes the protocol's limit on the size of a frame. Before a required login, a lower limit applies. */
 void connection_set_max_frame_size(struct connection *c, size_t size);
+/* Ends the connection if the keyring's current CAs and CRLs reject the client's certificate. */
+void connection_recheck_certificate(struct connection *c);
 /* Only connection.c calls these: after the protocol's `open`, and when the first bytes arrive. */
 void connection_login_init(struct connection *c);
 void connection_login_start(struct connection *c);

@@ -66,6 +66,21 @@ static void on_session_ended(struct login *login, const char *reason)
     connection_finish(c);
 }
 
+void connection_recheck_certificate(struct connection *c)
+{
+    if (!connection_is_open(c) || !tls_stream_has_certificate(c->stream))
+        return;
+    enum listener_security security = c->listener->config->advertised.security;
+    const char *reason =
+        tls_stream_recheck(c->stream, keyring_listener_context(c->server->keyring, security));
+    if (reason == NULL)
+        return;
+    LOG_REJECTION(c, "closed a connection whose certificate is no longer valid",
+                  "peer=%s listener=%s reason=\"%s\"", env_stream_peer(c->stream), c->session.listener,
+                  reason);
+    login_revoke_certificate(&c->login, reason);
+}
+
 /* ---- the start of a connection ---- */
 
 void connection_login_init(struct connection *c)
@@ -81,6 +96,9 @@ void connection_login_init(struct connection *c)
 
 void connection_login_start(struct connection *c)
 {
+    connection_recheck_certificate(c); /* The CAs or CRLs may have changed during the handshake. */
+    if (!connection_is_open(c))
+        return;
     struct login_channel channel = {.is_encrypted = tls_stream_is_encrypted(c->stream),
                                     .is_loopback = env_stream_is_loopback(c->stream),
                                     .certificate_expiry_ms = tls_stream_certificate_expiry_ms(c->stream)};

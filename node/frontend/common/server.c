@@ -113,6 +113,14 @@ void server_drain(struct server *s, uint64_t timeout_ms, void (*drained)(void *d
     env_timer_start(s->env, &s->drain_timer, wait_ms * NS_PER_MS, on_drain_timeout);
 }
 
+void server_recheck_certificates(struct server *s)
+{
+    for (struct queue *node = queue_first(&s->connections), *next; node != &s->connections; node = next) {
+        next = node->next; /* The check may close and unlink the connection. */
+        connection_recheck_certificate(QUEUE_ENTRY(node, struct connection, node));
+    }
+}
+
 void server_connection_closed(struct server *s)
 {
     s->connection_count--;

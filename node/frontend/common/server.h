@@ -99,6 +99,8 @@ void server_init(struct server *s);
 int server_listen(struct server *s, const struct connection_protocol *protocol,
                   const struct listener_config *config, uint16_t *port);
 void server_stop_listening(struct server *s);
+/* Ends the connections whose certificate was revoked or whose CA was removed. */
+void server_recheck_certificates(struct server *s);
 /* Stops accepting requests. Calls `drained` once every connection has sent its responses and closed.
  * Connections that are still open after `timeout_ms` are closed forcibly; 0 closes them without waiting. */
 void server_drain(struct server *s, uint64_t timeout_ms, void (*drained)(void *data), void *data);

@@ -1,4 +1,4 @@
-/* The handlers of /livez, /readyz and /metrics. */
+/* The handlers of /livez, /readyz, /metrics and /crl/. */
 #include "node/frontend/http/endpoints.h"
 #include "node/base/memory.h"
 #include "node/service/metadata_view.h"
@@ -11,19 +11,23 @@ static void add_text(struct http_response *response, const char *text)
 }
 
 /* Serves /livez. It always succeeds, because being called proves that the event loop runs. */
-static bool serve_livez(struct endpoints *e, struct http_response *response)
+static bool serve_livez(struct endpoints *e, const struct http_request *request,
+                        struct http_response *response)
 {
     (void)e;
+    (void)request;
     add_text(response, "ok\n");
     return true;
 }
 
 /* Serves /readyz. The first line of the body is the result, and each further line describes one problem. The
  * problems name nodes and topics, so they are omitted if clients must log in. */
-static bool serve_readyz(struct endpoints *e, struct http_response *response)
+static bool serve_readyz(struct endpoints *e, const struct http_request *request,
+                         struct http_response *response)
 {
     struct problem_list list = {.count = 0};
     unsigned next = 0;
+    (void)request;
     const char *reason = e->stopping ? "the node is stopping" : NULL;
     if (e->service == NULL)
         reason = "the cluster's metadata is not open yet";
@@ -48,9 +52,18 @@ static bool serve_readyz(struct endpoints *e, struct http_response *response)
     return true;
 }
 
-static bool serve_metrics(struct endpoints *e, struct http_response *response)
+static void reject_for_memory(struct http_response *response)
+{
+    response->status = 503;
+    bytes_close(&response->body);
+    add_text(response, "unread responses to other clients have used up the memory limit; retry later\n");
+}
+
+static bool serve_metrics(struct endpoints *e, const struct http_request *request,
+                          struct http_response *response)
 {
     struct metrics_printer *printer = response->state;
+    (void)request;
     if (printer == NULL) {
         printer = response->state = memory_alloc(sizeof(*printer));
         metrics_print_start(e->metrics, printer);
@@ -61,31 +74,49 @@ static bool serve_metrics(struct endpoints *e, struct http_response *response)
         return false;
     metrics_print_stop(printer);
     free(printer);
-    if (more) {
-        response->status = 503;
-        bytes_close(&response->body);
-        add_text(response, "unread responses to other clients have used up the memory limit; retry later\n");
+    if (more)
+        reject_for_memory(response);
+    return true;
+}
+
+/* Serves /crl/HASH.crl, the distribution point in the certificates of `flotilla init`. Each CA has its own
+ * path, because a response can hold only one CRL (RFC 5280, section 4.2.1.13). */
+static bool serve_crl(struct endpoints *e, const struct http_request *request, struct http_response *response)
+{
+    const char *name = request->path + strlen("/crl/");
+    bool is_valid = strspn(name, "0123456789abcdef") == 8 && strcmp(name + 8, ".crl") == 0;
+    if (!is_valid || !keyring_export_crl(e->keyring, (uint32_t)strtoul(name, NULL, 16), &response->body)) {
+        response->status = 404;
+        add_text(response, "crl-file has no such list; the path is /crl/HASH.crl, with the hash that "
+                           "`openssl crl -hash` prints\n");
+    } else if (response->body.size > response->max_body_bytes) {
+        reject_for_memory(response);
+    } else {
+        response->content_type = "application/pkix-crl";
     }
     return true;
 }
 
-static bool serve_not_found(struct endpoints *e, struct http_response *response)
+static bool serve_not_found(struct endpoints *e, const struct http_request *request,
+                            struct http_response *response)
 {
     (void)e;
+    (void)request;
     response->status = 404;
-    add_text(response, "not found; this port serves /livez, /readyz and /metrics\n");
+    add_text(response, "not found; this port serves /livez, /readyz, /metrics and /crl/\n");
     return true;
 }
 
 struct http_route {
-    const char *path; /* NULL matches every path. */
-    bool (*handler)(struct endpoints *e, struct http_response *response);
+    const char *path; /* A path that ends with a slash is a prefix. NULL matches every path. */
+    bool (*handler)(struct endpoints *e, const struct http_request *request, struct http_response *response);
     bool is_public;
 };
 
 static const struct http_route routes[] = {{"/livez", serve_livez, true},
                                            {"/readyz", serve_readyz, true},
                                            {"/metrics", serve_metrics, false},
+                                           {"/crl/", serve_crl, true},
                                            {NULL, serve_not_found, false}};
 
 const char *endpoints_path(size_t index)
@@ -105,10 +136,18 @@ static enum http_verdict admit(struct endpoints *e, const struct http_request *r
     return HTTP_REJECTED;
 }
 
+static bool route_matches(const struct http_route *route, const char *path)
+{
+    if (route->path == NULL)
+        return true;
+    size_t size = strlen(route->path);
+    return strncmp(route->path, path, size) == 0 && (path[size] == '\0' || route->path[size - 1] == '/');
+}
+
 bool endpoints_handle(void *data, const struct http_request *request, struct http_response *response)
 {
     const struct http_route *route = routes;
-    while (route->path != NULL && strcmp(route->path, request->path) != 0)
+    while (!route_matches(route, request->path))
         route++;
     if (!route->is_public && !response->is_admitted) {
         enum http_verdict verdict = admit(data, request, response);
@@ -116,5 +155,5 @@ bool endpoints_handle(void *data, const struct http_request *request, struct htt
             return verdict == HTTP_REJECTED;
         response->is_admitted = true;
     }
-    return route->handler(data, response);
+    return route->handler(data, request, response);
 }

@@ -1,5 +1,5 @@
-/* The HTTP endpoints /livez, /readyz and /metrics. They run on the node's event loop. With access control,
- * every path except the two health checks requires a login. */
+/* The HTTP endpoints /livez, /readyz, /metrics and /crl/. They run on the node's event loop. With access
+ * control, every path except the two health checks and the signed revocation lists requires a login. */
 #ifndef FRONTEND_HTTP_ENDPOINTS_H
 #define FRONTEND_HTTP_ENDPOINTS_H
 
@@ -9,6 +9,7 @@
 struct endpoints {
     struct service *service; /* NULL while the metadata log is not open. */
     struct metrics *metrics;
+    const struct keyring *keyring;
     enum access_control access_control;
     struct http_logins logins;
     bool stopping;

@@ -195,7 +195,8 @@ void http_reload(struct http *h)
     const struct tls_options options = keyring_listener_options(h->options.keyring, h->options.security);
     const char *reason;
     char quoted[HTTPS_REASON_SIZE];
-    struct https_credentials *created = https_credentials_create(&options, &reason);
+    struct https_credentials *created = https_credentials_create(
+        &options, keyring_listener_context(h->options.keyring, h->options.security), &reason);
     if (created == NULL) {
         LOG(h->options.logger, LOG_ERROR, "GnuTLS can't use the TLS files for HTTPS", "listener=%s reason=%s",
             h->options.listener->name, logger_quote(quoted, sizeof(quoted), reason));
@@ -288,19 +289,24 @@ static void check_first_byte(struct http *h, struct http_client *client)
     (void)shutdown(client->fd, SHUT_RDWR);
 }
 
+static struct https_credentials *ref_credentials(struct http *h)
+{
+    pthread_mutex_lock(&h->lock);
+    struct https_credentials *credentials = https_credentials_ref(h->credentials);
+    pthread_mutex_unlock(&h->lock);
+    return credentials;
+}
+
 static struct http_client *client_create(struct http *h, struct MHD_Connection *connection)
 {
     struct http_client *client = memory_zalloc(sizeof(*client));
     client->fd = MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
     describe_peer(connection, client);
     if (uses_tls(h)) {
-        pthread_mutex_lock(&h->lock);
-        struct https_credentials *credentials = https_credentials_ref(h->credentials);
-        pthread_mutex_unlock(&h->lock);
         https_session_init(
             &client->tls,
             MHD_get_connection_info(connection, MHD_CONNECTION_INFO_GNUTLS_SESSION)->tls_session,
-            credentials);
+            ref_credentials(h));
     }
     check_first_byte(h, client);
     queue_push(&h->clients, &client->node);
@@ -401,6 +407,19 @@ static struct http_call *call_create(struct http *h, struct MHD_Connection *conn
     return call;
 }
 
+/* Fills the TLS fields of a request. Returns false if the connection must be closed, for example because its
+ * certificate was revoked after the handshake. */
+static bool accept_https_request(struct http *h, const struct http_client *client,
+                                 struct http_request *request)
+{
+    struct https_credentials *current = ref_credentials(h);
+    const char *reason = https_session_recheck(&client->tls, current);
+    https_credentials_unref(current);
+    if (reason != NULL)
+        post_notice(h, client, reason);
+    return reason == NULL && https_session_describe(&client->tls, h->client_name_type, request);
+}
+
 static bool announces_large_body(struct MHD_Connection *connection)
 {
     const char *length =
@@ -420,8 +439,7 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
     (void)upload;
     if (call == NULL) {
         *state = call = call_create(h, connection, path);
-        bool is_accepted = !uses_tls(h) || https_session_describe(&client_of(connection)->tls,
-                                                                  h->client_name_type, &call->request);
+        bool is_accepted = !uses_tls(h) || accept_https_request(h, client_of(connection), &call->request);
         if (is_accepted && announces_large_body(connection))
             return queue_text(connection, MHD_HTTP_CONTENT_TOO_LARGE, "no path here accepts a body\n");
         return is_accepted ? MHD_YES : MHD_NO;

@@ -63,7 +63,8 @@ uint16_t http_port(const struct http *h);
  * limited time. */
 void http_wait(struct http_response *response);
 void http_resume(struct http_response *response);
-/* Makes new connections use the keyring's current files. Has no effect on a listener without TLS. */
+/* Makes new connections use the keyring's current files. An open connection is closed at its next request if
+ * they reject its certificate. Has no effect on a listener without TLS. */
 void http_reload(struct http *h);
 /* Completes the pending requests, stops the thread, frees `h` and calls `stopped`, possibly before it
  * returns. */

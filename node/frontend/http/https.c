@@ -11,6 +11,7 @@ enum { HANDSHAKE_MAX_BYTES = 32 * 1024 };
 struct https_credentials {
     atomic_uint references;
     gnutls_certificate_credentials_t gnutls;
+    struct tls_context *context;
     enum tls_verify verify;
 };
 
@@ -21,12 +22,14 @@ static gnutls_datum_t datum_of(struct tls_pem pem)
     return (gnutls_datum_t){(unsigned char *)(uintptr_t)pem.text, (unsigned)pem.size};
 }
 
-struct https_credentials *https_credentials_create(const struct tls_options *options, const char **reason)
+struct https_credentials *https_credentials_create(const struct tls_options *options,
+                                                   struct tls_context *context, const char **reason)
 {
     const gnutls_datum_t certificate = datum_of(options->certificate), key = datum_of(options->key),
                          authorities = datum_of(options->authorities);
     struct https_credentials *c = memory_zalloc(sizeof(*c));
     atomic_init(&c->references, 1);
+    c->context = tls_context_ref(context);
     c->verify = options->verify;
     int rv = gnutls_certificate_allocate_credentials(&c->gnutls);
     if (rv >= 0)
@@ -52,6 +55,7 @@ void https_credentials_unref(struct https_credentials *c)
         return;
     if (c->gnutls != NULL)
         gnutls_certificate_free_credentials(c->gnutls);
+    tls_context_unref(c->context);
     free(c);
 }
 
@@ -79,6 +83,32 @@ static const char *explain_status(unsigned status)
     return "it is not signed by a CA of tls-client-ca-file";
 }
 
+/* Returns why the credentials' context rejects the client's chain. Returns NULL if it is valid or empty. */
+static const char *check_chain(gnutls_session_t gnutls, const struct https_credentials *credentials)
+{
+    unsigned count = 0;
+    const gnutls_datum_t *chain = gnutls_certificate_get_peers(gnutls, &count);
+    if (chain == NULL || count == 0)
+        return NULL;
+    struct bytes text;
+    gnutls_datum_t pem;
+    bytes_init(&text);
+    for (unsigned i = 0; i < count && gnutls_pem_base64_encode2("CERTIFICATE", &chain[i], &pem) == 0; i++) {
+        bytes_append(&text, pem.data, pem.size);
+        gnutls_free(pem.data);
+    }
+    const char *reason =
+        tls_context_check_client(credentials->context, (struct tls_pem){(const char *)text.data, text.size});
+    bytes_close(&text);
+    return reason;
+}
+
+const char *https_session_recheck(const struct https_session *s, const struct https_credentials *current)
+{
+    return current != s->credentials && current->verify != TLS_VERIFY_NONE ? check_chain(s->gnutls, current)
+                                                                           : NULL;
+}
+
 static int on_verify(gnutls_session_t gnutls)
 {
     struct https_session *s = gnutls_session_get_ptr(gnutls);
@@ -93,6 +123,9 @@ static int on_verify(gnutls_session_t gnutls)
         return reject(s, GNUTLS_A_BAD_CERTIFICATE,
                       "the other side's certificate is invalid: ", explain_status(status));
     }
+    const char *reason = check_chain(gnutls, s->credentials);
+    if (reason != NULL)
+        return reject(s, GNUTLS_A_BAD_CERTIFICATE, "the other side's certificate is invalid: ", reason);
     s->is_accepted = true;
     return 0;
 }

@@ -22,8 +22,10 @@ enum { HTTPS_REASON_SIZE = 192 };
 /* Immutable and reference-counted, so any thread may use it. */
 struct https_credentials;
 
-/* Returns credentials with one reference, or NULL and a static `reason`. */
-struct https_credentials *https_credentials_create(const struct tls_options *options, const char **reason);
+/* Returns credentials with one reference, or NULL and a static `reason`. They keep a reference to `context`,
+ * which decides about revocation, so that all listeners agree. */
+struct https_credentials *https_credentials_create(const struct tls_options *options,
+                                                   struct tls_context *context, const char **reason);
 struct https_credentials *https_credentials_ref(struct https_credentials *c);
 void https_credentials_unref(struct https_credentials *c); /* Accepts NULL. */
 
@@ -42,6 +44,8 @@ void https_session_init(struct https_session *s, gnutls_session_t gnutls,
 void https_session_close(struct https_session *s);
 /* Returns why the handshake of a closed connection did not finish, or NULL if it did. */
 const char *https_session_failure(const struct https_session *s);
+/* Returns why `current` rejects the certificate that the session's own credentials have accepted, or NULL. */
+const char *https_session_recheck(const struct https_session *s, const struct https_credentials *current);
 /* Fills the TLS fields of a request. Returns false if the connection must not be served. */
 bool https_session_describe(const struct https_session *s, enum tls_name name, struct http_request *request);
 

@@ -42,16 +42,21 @@ static void free_exchange(struct login *l)
 
 /* ---- the lifetime of a session ---- */
 
-static void end_session(struct login *l, enum session_end end)
+static void end_session(struct login *l, enum session_end end, const char *reason)
 {
-    const char *reason = login_record_end(l, end);
+    login_record_end(l, end, reason);
     login_close(l);
     l->callbacks->ended(l, reason);
 }
 
 static void on_expiry(struct env_timer *timer)
 {
-    end_session(container_of(timer, struct login, expiry), SESSION_EXPIRED);
+    end_session(container_of(timer, struct login, expiry), SESSION_EXPIRED, "the session has expired");
+}
+
+void login_revoke_certificate(struct login *l, const char *reason)
+{
+    end_session(l, SESSION_CERTIFICATE_REVOKED, reason);
 }
 
 /* Returns true if the user that was created in this metadata version no longer exists. */
@@ -219,7 +224,7 @@ static void on_access_changed(struct access_observer *observer)
     struct login *l = container_of(observer, struct login, observer);
     if (l->user_created != 0 && is_deleted(service_of(l), l->session->user, l->user_created) &&
         !env_sabotaged(service_of(l)->env, SABOTAGE_DELETED_USER_SERVED))
-        end_session(l, SESSION_REVOKED);
+        end_session(l, SESSION_REVOKED, "the user was deleted");
     else if (l->exchange != NULL && l->exchange->awaits_ready && access_is_ready(service_of(l)))
         run_step(l->exchange);
 }

@@ -53,7 +53,7 @@ struct login;
 struct login_callbacks {
     /* Completes login_step. */
     void (*step_done)(struct login *login, const struct login_result *result);
-    /* Reports that the session has expired or its user was deleted. The frontend must stop serving it, and
+    /* Reports that the session has expired or was revoked. The frontend must stop serving it, and
      * may show `reason` to the client. A step in progress is canceled. */
     void (*ended)(struct login *login, const char *reason);
 };
@@ -86,6 +86,8 @@ void login_close(struct login *l);
 /* Describes the transport, once and before any function below. A usable certificate authenticates the
  * session. Returns 0, or ERR_NOT_READY, which closes the login; the client should then try again. */
 int login_set_channel(struct login *l, const struct login_channel *channel);
+/* Ends the session because its certificate is no longer trusted. Records `reason` and calls `ended`. */
+void login_revoke_certificate(struct login *l, const char *reason);
 
 /* Returns true if access control is enforced and the session is not authenticated. */
 bool login_is_required(const struct login *l);

@@ -11,7 +11,7 @@
 /* The methods of login continue enum sasl_mechanism. */
 enum { LOGIN_UNKNOWN_MECHANISM = SASL_MECHANISMS, LOGIN_CERTIFICATE, LOGIN_METHODS };
 enum login_outcome { LOGIN_SUCCESS, LOGIN_FAILURE, LOGIN_NOT_READY, LOGIN_OUTCOMES };
-enum session_end { SESSION_EXPIRED, SESSION_REVOKED, SESSION_ENDS };
+enum session_end { SESSION_EXPIRED, SESSION_REVOKED, SESSION_CERTIFICATE_REVOKED, SESSION_ENDS };
 
 /* The state that all logins of a node share. */
 struct logins {
@@ -84,7 +84,7 @@ void exchange_postpone(struct login_exchange *x, const char *reason);
  * `user` is "" if it is unknown, and `reason` is NULL after a success. */
 void login_record(const struct login *l, unsigned method, enum login_outcome outcome, const char *user,
                   const char *reason);
-/* Records the end of a session, and returns the reason as a text for the client. */
-const char *login_record_end(const struct login *l, enum session_end end);
+/* Records the end of a session in the metrics and the audit log. */
+void login_record_end(const struct login *l, enum session_end end, const char *reason);
 
 #endif

@@ -14,7 +14,8 @@ static const char *method_name(unsigned method)
 void logins_open(struct service *s)
 {
     static const char *const outcomes[LOGIN_OUTCOMES] = {"success", "failure", "not_ready"};
-    static const char *const ends[SESSION_ENDS] = {"reason=\"expired\"", "reason=\"user_deleted\""};
+    static const char *const ends[SESSION_ENDS] = {"reason=\"expired\"", "reason=\"user_deleted\"",
+                                                   "reason=\"certificate_revoked\""};
     struct logins *logins = s->logins = memory_zalloc(sizeof(*logins));
     queue_init(&logins->password_queue);
     for (unsigned method = 0; method < LOGIN_METHODS; method++) {
@@ -30,7 +31,8 @@ void logins_open(struct service *s)
     }
     for (unsigned end = 0; end < SESSION_ENDS; end++)
         metrics_add_counter(s->metrics, &logins->end_metrics[end], "flotilla_sessions_ended_total",
-                            "Connections closed because their session expired or their user was deleted.",
+                            "Connections closed because their session expired, their user was deleted or "
+                            "their certificate was revoked.",
                             ends[end], &logins->ends[end]);
 }
 
@@ -70,11 +72,9 @@ void login_record(const struct login *l, unsigned method, enum login_outcome out
                     session->peer, session->listener, method_name(method), reason);
 }
 
-const char *login_record_end(const struct login *l, enum session_end end)
+void login_record_end(const struct login *l, enum session_end end, const char *reason)
 {
-    const char *reason = end == SESSION_EXPIRED ? "the session has expired" : "the user was deleted";
     l->session->service->logins->ends[end]++;
     access_audit(l->session,
                  (struct audit_event){.kind = AUDIT_LOGIN, .operation = "end-session", .detail = reason});
-    return reason;
 }

@@ -482,6 +482,7 @@ static void test_partial_or_ineffective_security_settings_are_rejected(void **st
         {TLS_FILES ADMIN "--listeners=native://:1?security=mtls", "mtls needs tls-client-ca-file"},
         {TLS_FILES ADMIN "--tls-client-user=san-dns", "tls-client-user has no effect"},
         {TLS_FILES "--access-control=off|--tls-client-ca-file=ca", "tls-client-ca-file has no effect"},
+        {TLS_FILES ADMIN "--crl-file=crl", "crl-file has no effect"},
         {ADMIN "--oauth-issuer=i|--oauth-jwks-url=u", "needs oauth-audience"},
         {ADMIN "--oauth-issuer=i|--oauth-audience=a", "needs oauth-jwks-url"},
         {ADMIN "--oauth-audience=a", "without oauth-issuer"},

@@ -487,6 +487,119 @@ static void test_close_during_reload_discards_result(void **state)
     assert_int_equal(count_in_log(f, "reloaded"), 0);
 }
 
+/* ---- revocation ---- */
+
+static void use_crl(struct fixture *f, const struct certificate *issuer, const struct certificate *revoked,
+                    int64_t lifetime_ms)
+{
+    char pem[4096] = "";
+    certificate_append_crl(pem, sizeof(pem), issuer, revoked, env_wall_ms(f->env) + lifetime_ms);
+    certificate_write_file(f->env, "/crl", pem);
+    strcpy(f->config.security.crl_file, "/crl");
+}
+
+/* Also checks that HTTPS, which has no TLS stream, would decide the same. */
+static bool accepts_client(struct fixture *f, const struct certificate *client)
+{
+    struct tls_context *context = keyring_listener_context(f->keyring, LISTENER_MTLS);
+    const struct tls_options options = certificate_tls_options(client, &f->ca);
+    bool is_valid = tls_context_check_client(context, options.certificate) == NULL;
+    assert_int_equal(connects_for(f, context, &options, 1), is_valid);
+    return is_valid;
+}
+
+static void test_unusable_crl_stops_start(void **state)
+{
+    struct fixture *f = *state;
+    struct certificate impostor;
+    use_for_listeners(f);
+    certificate_create_authority(&impostor, "ca");
+    use_crl(f, &impostor, NULL, DAY_MS);
+    assert_rejected(f, "crl-file: can't use /crl", "/CN=ca is not signed by a configured CA");
+    certificate_write_file(f->env, "/crl", f->ca.pem);
+    assert_rejected(f, "crl-file: can't use /crl", "not a list of valid CRLs");
+}
+
+static void test_revoked_certificate_is_rejected_as_client_and_peer(void **state)
+{
+    struct fixture *f = *state;
+    struct certificate other;
+    certificate_create(&other, &f->ca, &(struct certificate_options){0});
+    const struct tls_options options = certificate_tls_options(&other, &f->ca);
+    use_for_listeners(f);
+    use_for_peers(f);
+    use_crl(f, &f->ca, NULL, DAY_MS);
+    open_keyring(f);
+    assert_true(accepts_client(f, &other));
+    assert_true(connects_for(f, keyring_peer_context(f->keyring), &options, 1));
+    use_crl(f, &f->ca, &other, DAY_MS);
+    sim_run_for(f->sim, CHECK_INTERVAL_S * NS_PER_S);
+    assert_false(accepts_client(f, &other));
+    assert_false(connects_for(f, keyring_peer_context(f->keyring), &options, 1));
+    assert_contains(f->message, "certificate revoked");
+    assert_true(accepts_client(f, &f->own));
+    assert_int_equal(count_in_log(f, "own certificate is revoked"), 0);
+    use_crl(f, &f->ca, &f->own, DAY_MS);
+    sim_run_for(f->sim, CHECK_INTERVAL_S * NS_PER_S);
+    assert_int_equal(count_in_log(f, "own certificate is revoked"), 2);
+}
+
+static void test_revoked_intermediate_is_rejected_whether_presented_or_trusted(void **state)
+{
+    struct fixture *f = *state;
+    struct certificate intermediate, client, with_chain;
+    char authorities[2 * sizeof(f->ca.pem)];
+    certificate_create(&intermediate, &f->ca,
+                       &(struct certificate_options){.subject = "/CN=middle", .is_authority = true});
+    certificate_create(&client, &intermediate, &(struct certificate_options){0});
+    with_chain = client;
+    strcat(with_chain.pem, intermediate.pem);
+    use_for_listeners(f);
+    for (int is_trusted = 0; is_trusted <= 1; is_trusted++) {
+        snprintf(authorities, sizeof(authorities), "%s%s", f->ca.pem, is_trusted ? intermediate.pem : "");
+        certificate_write_file(f->env, "/ca", authorities);
+        for (int is_revoked = 0; is_revoked <= 1; is_revoked++) {
+            use_crl(f, &f->ca, is_revoked ? &intermediate : NULL, DAY_MS);
+            open_keyring(f);
+            assert_int_equal(accepts_client(f, is_trusted ? &client : &with_chain), !is_revoked);
+            close_keyring(f);
+        }
+    }
+}
+
+static void test_stale_crl_warns_once_and_stays_in_force(void **state)
+{
+    struct fixture *f = *state;
+    struct certificate revoked;
+    certificate_create(&revoked, &f->ca, &(struct certificate_options){0});
+    use_for_listeners(f);
+    int64_t next_update_s = env_wall_ms(f->env) / 1000 + 3;
+    use_crl(f, &f->ca, &revoked, 3000);
+    open_keyring(f);
+    assert_int_equal(metric(f, "crl_next_update_timestamp_seconds{kind=\"client\"}"), next_update_s);
+    assert_int_equal(count_in_log(f, "past its next update"), 0);
+    sim_run_for(f->sim, 3 * CHECK_INTERVAL_S * NS_PER_S);
+    assert_int_equal(count_in_log(f, "past its next update"), 1);
+    assert_true(accepts_client(f, &f->own));
+    assert_false(accepts_client(f, &revoked));
+}
+
+static void test_authority_without_crl_warns_and_stays_trusted(void **state)
+{
+    struct fixture *f = *state;
+    struct certificate client_ca, client;
+    certificate_create_authority(&client_ca, "clients");
+    certificate_create(&client, &client_ca, &(struct certificate_options){0});
+    use_for_listeners(f);
+    use_for_peers(f);
+    strcpy(f->config.security.tls_client_ca_file, "/client-ca");
+    certificate_write_file(f->env, "/client-ca", client_ca.pem);
+    use_crl(f, &f->ca, NULL, DAY_MS); /* Only the peers' CA has a list. */
+    open_keyring(f);
+    assert_int_equal(count_in_log(f, "a CA has no CRL"), 1);
+    assert_true(accepts_client(f, &client));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -506,6 +619,11 @@ int main(void)
         TEST(test_certificate_is_replaced_only_with_its_key),
         TEST(test_future_certificate_is_adopted_when_valid),
         TEST(test_close_during_reload_discards_result),
+        TEST(test_unusable_crl_stops_start),
+        TEST(test_revoked_certificate_is_rejected_as_client_and_peer),
+        TEST(test_revoked_intermediate_is_rejected_whether_presented_or_trusted),
+        TEST(test_stale_crl_warns_once_and_stays_in_force),
+        TEST(test_authority_without_crl_warns_and_stays_trusted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -119,6 +119,46 @@ void certificate_create_authority(struct certificate *c, const char *name)
     certificate_create(c, NULL, &(struct certificate_options){.subject = subject, .is_authority = true});
 }
 
+static X509 *parse(const struct certificate *c)
+{
+    BIO *text = BIO_new_mem_buf(c->pem, -1);
+    X509 *x = PEM_read_bio_X509(text, NULL, NULL, NULL);
+    require(x != NULL, "read a certificate");
+    BIO_free(text);
+    return x;
+}
+
+void certificate_append_crl(char *pem, size_t capacity, const struct certificate *issuer,
+                            const struct certificate *revoked, int64_t next_update_ms)
+{
+    BIO *key_text = BIO_new_mem_buf(issuer->key_pem, -1), *out = BIO_new(BIO_s_mem());
+    EVP_PKEY *key = PEM_read_bio_PrivateKey(key_text, NULL, NULL, NULL);
+    ASN1_TIME *start = ASN1_TIME_set(NULL, DEFAULT_NOT_BEFORE_MS / 1000),
+              *end = ASN1_TIME_set(NULL, next_update_ms / 1000);
+    X509 *issuer_x = parse(issuer);
+    X509_CRL *crl = X509_CRL_new();
+    X509_CRL_set_issuer_name(crl, X509_get_subject_name(issuer_x));
+    X509_CRL_set1_lastUpdate(crl, start);
+    X509_CRL_set1_nextUpdate(crl, end);
+    if (revoked != NULL) {
+        X509 *x = parse(revoked);
+        X509_REVOKED *entry = X509_REVOKED_new();
+        X509_REVOKED_set_serialNumber(entry, X509_get_serialNumber(x));
+        X509_REVOKED_set_revocationDate(entry, start);
+        X509_CRL_add0_revoked(crl, entry);
+        X509_free(x);
+    }
+    require(X509_CRL_sign(crl, key, EVP_sha256()) > 0 && PEM_write_bio_X509_CRL(out, crl) == 1, "sign a CRL");
+    take_text(out, pem + strlen(pem), (int)(capacity - strlen(pem)));
+    X509_CRL_free(crl);
+    X509_free(issuer_x);
+    ASN1_TIME_free(start);
+    ASN1_TIME_free(end);
+    EVP_PKEY_free(key);
+    BIO_free(out);
+    BIO_free(key_text);
+}
+
 struct tls_options certificate_tls_options(const struct certificate *own, const struct certificate *authority)
 {
     struct tls_options options = {.certificate = {own->pem, strlen(own->pem)},

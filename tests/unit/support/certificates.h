@@ -28,6 +28,9 @@ void certificate_create(struct certificate *c, const struct certificate *issuer,
                         const struct certificate_options *options);
 /* Creates a self-signed CA with the subject CN=`name`. */
 void certificate_create_authority(struct certificate *c, const char *name);
+/* Appends a CRL of `issuer` to the zero-terminated `pem`. It lists `revoked`, unless that is NULL. */
+void certificate_append_crl(char *pem, size_t capacity, const struct certificate *issuer,
+                            const struct certificate *revoked, int64_t next_update_ms);
 
 /* Returns options with the certificate and key of `own`. Unless `authority` is NULL, they require that it has
  * signed the other side's certificate. The options refer to both arguments. */

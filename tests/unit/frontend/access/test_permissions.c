@@ -197,10 +197,12 @@ static const struct rule_row kafka_rows[] = {
 static const struct {
     const char *path;
     struct right right; /* Zero if the path needs no login. */
+    unsigned status;    /* For a client that is admitted. */
 } http_rows[] = {
-    {"/livez", {0}},
-    {"/readyz", {0}},
-    {"/metrics", CLUSTER(DESCRIBE)},
+    {"/livez", {0}, 200},
+    {"/readyz", {0}, 200},
+    {"/metrics", CLUSTER(DESCRIBE), 200},
+    {"/crl/", {0}, 404}, /* This node has no CRL. tests/cluster/test_revocation.py fetches one. */
 };
 /* clang-format on */
 
@@ -528,8 +530,10 @@ static void test_kafka_request_needs_exactly_its_rights_at_every_version(void **
 static unsigned http_status(const char *path, const char *user)
 {
     struct node *n = node.cluster.nodes[0];
-    struct endpoints endpoints = {
-        .service = &n->service, .metrics = &n->metrics, .access_control = ACCESS_ENFORCE};
+    struct endpoints endpoints = {.service = &n->service,
+                                  .metrics = &n->metrics,
+                                  .keyring = n->keyring,
+                                  .access_control = ACCESS_ENFORCE};
     struct http_request request = {
         .peer = "10.0.0.7:4000", .listener = &n->advertised[0], .is_encrypted = true};
     struct http_response response = {.status = 200, .max_body_bytes = SIZE_MAX};
@@ -554,7 +558,7 @@ static void test_http_path_needs_exactly_its_right(void **state)
     for (size_t i = 0; i < COUNT(http_rows); i++) {
         const char *path = http_rows[i].path;
         if (http_rows[i].right.operation == 0) {
-            assert_int_equal(http_status(path, NULL), 200);
+            assert_int_equal(http_status(path, NULL), http_rows[i].status);
             continue;
         }
         assert_int_equal(http_status(path, NULL), 401);
@@ -563,7 +567,7 @@ static void test_http_path_needs_exactly_its_right(void **state)
         assert_int_equal(http_status(path, "alice"), 403);
         access_node_delete_rules(&node, NULL);
         access_node_add_rule(&node, rule_for(&names, http_rows[i].right));
-        assert_int_equal(http_status(path, "alice"), 200);
+        assert_int_equal(http_status(path, "alice"), http_rows[i].status);
         access_node_delete_rules(&node, NULL);
     }
 }
