@@ -5,7 +5,6 @@
 #include "proto/security/scram.h"
 #include "tests/cluster/support/users.h"
 #include <arpa/inet.h>
-#include <errno.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <poll.h>
@@ -34,6 +33,9 @@ struct client {
 };
 
 struct storm {
+    SSL_CTX *context;
+    struct sockaddr_in address;
+    unsigned attempts;
     const char *user;
     char password[USER_PASSWORD_SIZE];
     bool is_salted;
@@ -148,10 +150,10 @@ static short advance(struct storm *s, struct client *c)
 
 /* Creates the socket and the ClientHello in advance, so that the
  * node receives all handshakes within a very short time. */
-static void prepare(struct storm *s, struct client *c, SSL_CTX *context, unsigned number)
+static void prepare(struct storm *s, struct client *c)
 {
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    c->ssl = SSL_new(context);
+    *c = (struct client){.ssl = SSL_new(s->context), .stage = CONNECTION};
     BIO *not_connected = BIO_new(BIO_s_mem());
     BIO *hello = BIO_new(BIO_s_mem());
     if (fd < 0 || c->ssl == NULL || not_connected == NULL || hello == NULL) {
@@ -160,7 +162,8 @@ static void prepare(struct storm *s, struct client *c, SSL_CTX *context, unsigne
     SSL_set_bio(c->ssl, not_connected, hello);
     SSL_connect(c->ssl);
     SSL_set0_rbio(c->ssl, BIO_new_socket(fd, BIO_CLOSE));
-    snprintf(c->client_first, sizeof(c->client_first), "n,,n=%.64s,r=storm-client-%08u", s->user, number);
+    snprintf(c->client_first, sizeof(c->client_first), "n,,n=%.64s,r=storm-client-%08u", s->user,
+             s->attempts++);
 }
 
 /* Sends the prepared ClientHello on a socket that has become writable. */
@@ -174,25 +177,44 @@ static void send_hello(struct client *c)
     SSL_set0_wbio(c->ssl, socket);
 }
 
-static void run(struct storm *s, struct client *clients, struct pollfd *sockets, unsigned count)
+/* Returns what to poll. If connect fails at once, poll reports a hangup and sending the ClientHello fails. */
+static struct pollfd start_connecting(struct storm *s, struct client *c)
+{
+    int fd = SSL_get_rfd(c->ssl);
+    (void)connect(fd, (const struct sockaddr *)&s->address, sizeof(s->address));
+    return (struct pollfd){.fd = fd, .events = POLLOUT};
+}
+
+/* Returns the number of clients that have not logged in by the deadline. */
+static unsigned run(struct storm *s, struct client *clients, struct pollfd *sockets, unsigned count)
 {
     uint64_t deadline_ns = cli_now_ns() + TIMEOUT_MS * 1000000ull;
-    for (unsigned waiting = count; waiting > 0 && cli_now_ns() < deadline_ns;) {
+    unsigned waiting = count;
+    for (unsigned i = 0; i < count; i++) {
+        sockets[i] = start_connecting(s, &clients[i]);
+    }
+    while (waiting > 0 && cli_now_ns() < deadline_ns) {
         poll(sockets, count, 100);
         for (unsigned i = 0; i < count; i++) {
+            struct client *c = &clients[i];
             if (sockets[i].revents == 0) {
                 continue;
             }
-            if (clients[i].stage == CONNECTION) {
-                send_hello(&clients[i]);
+            if (c->stage == CONNECTION) {
+                send_hello(c);
             }
-            sockets[i].events = advance(s, &clients[i]);
-            if (sockets[i].events == 0) {
+            sockets[i].events = advance(s, c);
+            if (c->stage == LOGGED_IN) {
                 sockets[i].fd = -1;
                 waiting--;
+            } else if (c->stage == FAILED) {
+                SSL_free(c->ssl);
+                prepare(s, c);
+                sockets[i] = start_connecting(s, c);
             }
         }
     }
+    return waiting;
 }
 
 static bool raise_file_limit(unsigned needed)
@@ -208,39 +230,32 @@ static bool raise_file_limit(unsigned needed)
 bool login_storm(const struct local_node *node, const struct cli_profile *profile, unsigned count,
                  struct login_storm_result *result)
 {
-    struct storm s = {.user = profile->user};
-    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(node->kafka_port)};
+    struct storm s = {.user = profile->user,
+                      .address = {.sin_family = AF_INET, .sin_port = htons(node->kafka_port)}};
     if (!user_read_password(profile, s.password) || !raise_file_limit(count + SPARE_FILES)) {
         return false;
     }
-    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
+    s.context = SSL_CTX_new(TLS_client_method());
     struct client *clients = calloc(count, sizeof(*clients));
     struct pollfd *sockets = calloc(count, sizeof(*sockets));
-    if (context == NULL || clients == NULL || sockets == NULL ||
-        inet_pton(AF_INET, node->host, &address.sin_addr) != 1) {
+    if (s.context == NULL || clients == NULL || sockets == NULL ||
+        inet_pton(AF_INET, node->host, &s.address.sin_addr) != 1) {
         abort();
     }
     for (unsigned i = 0; i < count; i++) {
-        prepare(&s, &clients[i], context, i);
-        sockets[i] = (struct pollfd){.fd = SSL_get_rfd(clients[i].ssl), .events = POLLOUT};
+        prepare(&s, &clients[i]);
     }
 
     uint64_t began_ns = cli_now_ns();
-    for (unsigned i = 0; i < count; i++) {
-        if (connect(sockets[i].fd, (const struct sockaddr *)&address, sizeof(address)) != 0 &&
-            errno != EINPROGRESS) {
-            clients[i].stage = FAILED;
-        }
-    }
-    run(&s, clients, sockets, count);
-    *result = (struct login_storm_result){.seconds = (double)(cli_now_ns() - began_ns) / 1e9};
+    result->missing = run(&s, clients, sockets, count);
+    result->seconds = (double)(cli_now_ns() - began_ns) / 1e9;
+    result->failed_attempts = s.attempts - count;
 
     for (unsigned i = 0; i < count; i++) {
-        result->failed += clients[i].stage != LOGGED_IN;
         SSL_free(clients[i].ssl);
     }
     free(sockets);
     free(clients);
-    SSL_CTX_free(context);
+    SSL_CTX_free(s.context);
     return true;
 }

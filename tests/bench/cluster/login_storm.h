@@ -10,8 +10,9 @@
 #include "client/cli/local/local.h"
 
 struct login_storm_result {
-    unsigned failed; /* Clients that did not log in within a minute. A client makes only one attempt. */
-    double seconds;  /* Time until the last client had logged in or failed. */
+    unsigned failed_attempts; /* After a failure, the client connects again at once. */
+    unsigned missing;         /* Clients that had not logged in after a minute. */
+    double seconds;           /* Time until the last client had logged in. */
 };
 
 /* Logs in `count` clients as the user of `profile`, and closes their connections once all have finished.

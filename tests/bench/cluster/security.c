@@ -176,13 +176,14 @@ static bool run_storm(struct bench_cluster *b, unsigned clients, struct bench_re
         return false;
     }
     bench_add(r, storm.seconds, "s", "%u logins at once: time until the last one", clients);
-    bench_target_at_most(bench_add(r, storm.failed, "clients", "%u logins at once: failures", clients), 0);
+    bench_target_at_most(
+        bench_add(r, storm.failed_attempts, "attempts", "%u logins at once: failures", clients), 0);
     bench_target_at_most(bench_add(r, after - before, "elections", "%u logins at once: elections", clients),
                          0);
-    if (storm.failed == clients) {
-        cli_error(b->command, "no client could log in");
+    if (storm.missing > 0) {
+        cli_error(b->command, "%u clients could not log in", storm.missing);
     }
-    return storm.failed < clients;
+    return storm.missing == 0;
 }
 
 static bool measure_storm(struct bench_cluster *b, const struct security_benchmark *plan,
