@@ -2,6 +2,7 @@
  * one more request on the ready connection, so other requests and subscriptions continue during it. */
 #include "client/core/connection.h"
 #include "proto/security/base64.h"
+#include "proto/security/secret.h"
 #include <arpa/inet.h>
 
 enum {
@@ -39,8 +40,8 @@ static bool secret_load(struct core *core, struct secret *secret)
         return false;
     }
     if (size < 0) {
-        snprintf(secret->problem, sizeof(secret->problem), "cannot read the %s file %.300s: %s", kind, path,
-                 error_text(size));
+        snprintf(secret->problem, sizeof(secret->problem), "cannot read the %s file %.300s: %s", kind,
+                 secret_safe_path(path), error_text(size));
         return false;
     }
     size -= size > 0 && text[size - 1] == '\n';
@@ -49,8 +50,8 @@ static bool secret_load(struct core *core, struct secret *secret)
     if (size > 0 && size <= limit && strcspn(text, is_token ? "\001\r\n " : "\r\n") == (size_t)size)
         return true;
     snprintf(secret->problem, sizeof(secret->problem),
-             "the %s%s%.300s must be one line of 1 to %d characters", kind, path[0] != '\0' ? " in " : "",
-             path, limit);
+             "the %s%s%.300s must be one line of 1 to %d characters%s", kind, path[0] != '\0' ? " in " : "",
+             path, limit, is_token ? ", without spaces and without the word Bearer" : "");
     return false;
 }
 

@@ -1,6 +1,7 @@
 /* Implements the client's TLS contexts and sessions. */
 #include "client/driver/tls.h"
 #include "proto/error.h"
+#include "proto/security/secret.h"
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
@@ -106,12 +107,13 @@ static bool context_load_files(SSL_CTX *context, const struct watched_file *file
     else if (ca[0] != '\0' && SSL_CTX_load_verify_file(context, ca) != 1)
         snprintf(error, error_size, "cannot load CA certificates from %s: %s", ca, openssl_reason());
     else if (cert[0] != '\0' && SSL_CTX_use_certificate_chain_file(context, cert) != 1)
-        snprintf(error, error_size, "cannot load the client certificate from %s: %s", cert, openssl_reason());
+        snprintf(error, error_size, "cannot load the client certificate from %s: %s", secret_safe_path(cert),
+                 openssl_reason());
     else if (cert[0] != '\0' && (SSL_CTX_use_PrivateKey_file(context, key, SSL_FILETYPE_PEM) != 1 ||
                                  SSL_CTX_check_private_key(context) != 1))
         snprintf(error, error_size,
-                 "cannot load the key from %s: %s; it must match the certificate and have no passphrase", key,
-                 openssl_reason());
+                 "cannot load the key from %s: %s; it must match the certificate and have no passphrase",
+                 secret_safe_path(key), openssl_reason());
     else
         return true;
     return false;
@@ -278,7 +280,8 @@ static void describe_protocol_error(struct client_tls_session *s)
         text = "this port does not use TLS: check the port, or turn TLS off";
         break;
     case SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED:
-        text = "the node requires a client certificate: provide a certificate and its key";
+        text = "the node requires a client certificate: provide a certificate and its key, and check that "
+               "this is not the peer port";
         break;
     case SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED:
         text = "the client certificate has expired: renew it";
@@ -291,7 +294,8 @@ static void describe_protocol_error(struct client_tls_session *s)
     case SSL_R_SSLV3_ALERT_BAD_CERTIFICATE:
     case SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE:
     case SSL_R_SSLV3_ALERT_CERTIFICATE_UNKNOWN:
-        text = "the node rejected the client certificate: use one that its tls-client-ca-file has signed";
+        text = "the node rejected the client certificate: use one that its tls-client-ca-file has signed, "
+               "and check that this is not the peer port";
         break;
     }
     snprintf(s->failure, sizeof(s->failure), "%s (%s)", text, openssl_reason());

@@ -1,6 +1,7 @@
 /* Implements the driver's background thread, event loop and task queue. */
 #include "client/driver/uv.h"
 #include "client/driver/connection.h"
+#include "proto/security/secret.h"
 #include "proto/util/thread.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -244,8 +245,8 @@ static bool driver_load_security(struct driver *driver, const struct client_secu
 
     explicit_bzero(password, sizeof(password));
     if (rc < 0) {
-        snprintf(error, error_size, "cannot read the password file %s: %s", security->password_file,
-                 error_text(rc));
+        snprintf(error, error_size, "cannot read the password file %s: %s",
+                 secret_safe_path(security->password_file), error_text(rc));
         return false;
     }
     if (!security->tls)

@@ -4,6 +4,7 @@
 #include "client/cli/init/files.h"
 #include "client/cli/util/prompt.h"
 #include "flotilla.h"
+#include "proto/security/secret.h"
 #include <errno.h>
 #include <openssl/crypto.h>
 #include <openssl/rand.h>
@@ -36,7 +37,7 @@ static bool read_file(const struct cli_command *command, struct new_password *p)
         fclose(in);
     }
     if (error != 0) {
-        cli_error(command, "cannot read %s: %s", p->file, strerror(error));
+        cli_error(command, "cannot read %s: %s", secret_safe_path(p->file), strerror(error));
         return false;
     }
     size -= size > 0 && p->text[size - 1] == '\n';

@@ -3,6 +3,7 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/connect.h"
 
+#include "proto/security/secret.h"
 #include <errno.h>
 #include <limits.h>
 #include <stdlib.h>
@@ -44,14 +45,16 @@ struct saving {
     {"json", 0, CLI_FLAG, &(saving).json, NULL, "print JSON instead of text", 0, 0}
 /* clang-format on */
 
-/* Returns false after printing an error if a file is missing. The message names the field and not the path,
+/* Returns false after printing an error if a file is missing. The message omits the path of a password file,
  * which may be a password that was passed by mistake. */
 static bool files_exist(const struct cli_command *self, const struct cli_profile *profile)
 {
     for (size_t i = 0; i < CLI_PROFILE_FIELDS; i++) {
         const char *path = cli_profile_get(profile, &cli_profile_fields[i]);
         if (cli_profile_fields[i].is_path && path[0] != 0 && access(path, R_OK) != 0) {
-            cli_error(self, "cannot read the %s: %s", cli_profile_fields[i].key, strerror(errno));
+            bool is_password = path == profile->password_file;
+            cli_error(self, "cannot read the %s%s%s: %s", cli_profile_fields[i].key, is_password ? "" : " ",
+                      is_password ? "" : secret_safe_path(path), strerror(errno));
             return false;
         }
     }

@@ -121,6 +121,9 @@ static void test_call_fails_immediately_with_wrong_or_missing_credentials(void *
     n = secure_network(with_token);
     n->secret_file = NULL;
     check_rejected(n, ERR_AUTHENTICATION_FAILED, "cannot read the token file");
+    n = secure_network(with_token);
+    n->secret_file = "Bearer token\n";
+    check_rejected(n, ERR_AUTHENTICATION_FAILED, "without the word Bearer");
     n = secure_network(with_password);
     n->secret_file = "wrong-secret\nsecond line\n";
     check_rejected(n, ERR_AUTHENTICATION_FAILED, "must be one line");
