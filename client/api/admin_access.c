@@ -20,8 +20,11 @@ static int remaining_ms(uint64_t deadline_ns)
 int access_call_run(struct access_call *call, void *result, const ProtobufCMessageDescriptor *type,
                     void *response)
 {
+    /* Each node has its own super-users setting, so the caller must be able to choose the node. */
     const struct client_request request = {
-        .call = {.type = call->type, .timeout_ns = client_timeout_ns(call->timeout_ms)},
+        .call = {.type = call->type,
+                 .prefers_bootstrap = true,
+                 .timeout_ns = client_timeout_ns(call->timeout_ms)},
         .message = call->request,
     };
 
@@ -93,6 +96,15 @@ void access_call_await_nodes(struct access_call *call, uint64_t metadata_version
 void access_call_connect_nodes(const struct access_call *call)
 {
     access_call_await_nodes(&(struct access_call){.client = call->client}, 0);
+}
+
+int access_call_conclude(const struct access_call *call, int rc)
+{
+    if (rc == 0 || !call->maybe_applied || error_class_of(rc) == ERROR_OUTCOME_UNKNOWN)
+        return rc;
+    return client_error(call->error, call->error_size, ERR_OUTCOME_UNKNOWN,
+                        "a response was lost, so the change may have taken effect; its retry failed: %s",
+                        error_text(rc));
 }
 
 int access_call_change(struct access_call *call)

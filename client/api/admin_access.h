@@ -15,12 +15,15 @@ struct access_call {
     bool maybe_applied; /* Result: a failed attempt may have taken effect. */
 };
 
-/* Runs the call on any node, and unpacks the response into the arena of `result` (see client_result_create),
- * which is NULL if memory is exhausted. Returns 0 or an error. */
+/* Runs the call, on a bootstrap node if one is connected, and unpacks the response into the arena of `result`
+ * (see client_result_create), which is NULL if memory is exhausted. Returns 0 or an error. */
 int access_call_run(struct access_call *call, void *result, const ProtobufCMessageDescriptor *type,
                     void *response);
 /* Runs a call that has an AccessChangeResponse, followed by access_call_await_nodes. */
 int access_call_change(struct access_call *call);
+/* Returns the final result of a change. A failure becomes ERR_OUTCOME_UNKNOWN if an earlier attempt may have
+ * taken effect, for example by removing the right that the retry needed. */
+int access_call_conclude(const struct access_call *call, int rc);
 /* Waits until every live node has applied this version of the metadata. Names the nodes that have not in the
  * call's `error`. */
 void access_call_await_nodes(struct access_call *call, uint64_t metadata_version);

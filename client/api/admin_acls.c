@@ -72,7 +72,7 @@ int flotilla_acl_create(struct flotilla_client *client, const struct flotilla_ac
         rc = pack_rule(&packed[i], rules[i], error, error_size);
     }
     if (rc == 0)
-        rc = access_call_change(&call);
+        rc = access_call_conclude(&call, access_call_change(&call));
     free(m.rules);
     free(packed);
     return rc;
@@ -95,6 +95,7 @@ int flotilla_acl_delete(struct flotilla_client *client, const struct flotilla_ac
     m.timeout_ms = client_node_timeout_ms(timeout_ms);
     struct flotilla_acls *result = client_result_create(sizeof(*result));
     rc = access_call_run(&call, result, &flotilla__delete_acls_response__descriptor, &r);
+    rc = access_call_conclude(&call, rc);
     if (rc == 0 && r->page == NULL)
         rc = client_error(error, error_size, ERR_PROTOCOL, "the response has no page");
     if (rc == 0)

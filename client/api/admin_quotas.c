@@ -22,7 +22,7 @@ int flotilla_quota_set(struct flotilla_client *client, const struct flotilla_quo
     packed.fetch_bytes_per_s = quota->fetch_bytes_per_s;
     m.quota = &packed;
     m.timeout_ms = client_node_timeout_ms(timeout_ms);
-    return access_call_change(&call);
+    return access_call_conclude(&call, access_call_change(&call));
 }
 
 static struct access_page page_of_quotas(const void *response)

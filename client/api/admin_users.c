@@ -172,7 +172,7 @@ int flotilla_user_delete(struct flotilla_client *client, const char *name, int t
         return client_error(
             error, error_size, ERR_OUTCOME_UNKNOWN,
             "the connection closed and the login now fails: this client may have deleted its own user");
-    return name_user(rc, name, error, error_size);
+    return name_user(access_call_conclude(&call, rc), name, error, error_size);
 }
 
 static struct access_page page_of_users(const void *response)

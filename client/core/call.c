@@ -277,7 +277,7 @@ void core_call_start(struct core *core, const struct core_call_options *options)
     call->timer.cb = call_on_timer;
     call->started_ns = core->now;
     call->deadline_ns = core->now + options->timeout_ns;
-    call->rotation = core->rotation++;
+    call->rotation = options->prefers_bootstrap ? 0 : core->rotation++;
     TAILQ_INSERT_TAIL(&core->calls, call, link);
     if (options->topic != NULL)
         call->topic = core_topic_get(core, options->topic);

@@ -119,6 +119,8 @@ enum core_target { CORE_ANY, CORE_NODE, CORE_LEADER, CORE_COORDINATOR };
 struct core_call_options {
     enum core_target target;
     uint32_t node_id; /* The target node for CORE_NODE. */
+    /* With CORE_ANY: the first attempt uses the first connected node, in the order of the bootstrap list. */
+    bool prefers_bootstrap;
     /* The topic for CORE_LEADER. With other targets, an optional topic whose id `pack` needs. */
     const char *topic;
     uint32_t partition;
