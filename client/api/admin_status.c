@@ -20,10 +20,18 @@ struct report {
     const Flotilla__ClusterStatusResponse *response;
 };
 
+/* The reason why a node sent no report. */
+struct failure {
+    uint32_t node_id;
+    char text[MESSAGE_SIZE];
+};
+
 struct survey {
     struct flotilla_cluster_info *info; /* The result, whose arena owns all memory of the survey. */
     struct report *reports;             /* One report for each node that responded. */
     size_t report_count;
+    struct failure *failures;
+    size_t failure_count;
     struct flotilla_problem **problems;
     size_t problem_capacity;
 };
@@ -118,6 +126,7 @@ static void query_other_nodes(struct flotilla_client *client, struct survey *s,
                               const Flotilla__ClusterStatusResponse *first, uint64_t deadline_ns)
 {
     s->reports = client_result_alloc(s->info, (first->n_nodes + 1) * sizeof(*s->reports));
+    s->failures = client_result_alloc(s->info, (first->n_nodes + 1) * sizeof(*s->failures));
     s->reports[s->report_count++] = (struct report){first->answered_by, first};
     for (size_t i = 0; i < first->n_nodes; i++) {
         const Flotilla__NodeInfo *node = first->nodes[i]->node;
@@ -128,8 +137,11 @@ static void query_other_nodes(struct flotilla_client *client, struct survey *s,
         uint64_t limit = client_timeout_ns(node->alive ? NODE_TIMEOUT_MS : SUSPECT_TIMEOUT_MS);
         if (deadline_ns - now < limit)
             limit = deadline_ns - now;
-        if (status_request(client, CORE_NODE, node->id, limit, s->info, &m, NULL, 0) == 0)
+        struct failure failure = {.node_id = node->id};
+        if (status_request(client, CORE_NODE, node->id, limit, s->info, &m, failure.text, MESSAGE_SIZE) == 0)
             s->reports[s->report_count++] = (struct report){node->id, m};
+        else
+            s->failures[s->failure_count++] = failure;
     }
 }
 
@@ -237,10 +249,26 @@ __attribute__((format(printf, 5, 6))) static void problem_derive(struct survey *
         s, (struct flotilla_problem){.node_id = node_id, .code = code, .message = copy, .advice = advice});
 }
 
+/* Returns the error of the query to this node if it concerns a certificate, otherwise NULL. The error code
+ * does not show that, because a query times out while the client still retries the handshake. */
+static const char *certificate_failure(const struct survey *s, uint32_t node_id)
+{
+    for (size_t i = 0; i < s->failure_count; i++)
+        if (s->failures[i].node_id == node_id && strstr(s->failures[i].text, "certificate") != NULL)
+            return s->failures[i].text;
+    return NULL;
+}
+
 static void check_unresponsive_node(struct survey *s, const struct flotilla_node_info *node)
 {
     bool is_ipv6 = strchr(node->host, ':') != NULL;
-    if (node->alive && node->port == 0 && node->listener_count > 0)
+    const char *failure = certificate_failure(s, node->id);
+    if (node->alive && failure != NULL)
+        problem_derive(s, node->id, "no_response",
+                       "Compare the issuer, names and expiry of the certificates with the CAs that the node "
+                       "and this client trust; `flotilla cert show FILE` prints them.",
+                       "up, but TLS fails, so its state is unknown: %s", failure);
+    else if (node->alive && node->port == 0 && node->listener_count > 0)
         problem_derive(s, node->id, "no_response",
                        "Pass the address of a listener that all nodes have with --bootstrap.",
                        "up, but has no listener with the name of the one in use, so its state is unknown");
@@ -254,6 +282,11 @@ static void check_unresponsive_node(struct survey *s, const struct flotilla_node
             "If this persists, open the port to clients, or correct the node's advertise-host or listeners.",
             "up, but does not respond at %s%s%s:%u, so its state is unknown", is_ipv6 ? "[" : "", node->host,
             is_ipv6 ? "]" : "", node->port);
+    else if (failure != NULL)
+        problem_derive(s, node->id, "node_down",
+                       "The node is running. Check the issuer and expiry of its certificate with `flotilla "
+                       "cert show FILE`, and read its log.",
+                       "unreachable for its peers, and TLS fails: %s", failure);
     else
         problem_derive(s, node->id, "node_down",
                        "Start the node, or repair the network to it. If it has exited, the end of its log "
