@@ -32,6 +32,7 @@ const char cli_connection_help[] =
     "An option that is not given comes from its variable, such as FLOTILLA_CA_FILE\n"
     "for --ca-file, and then from the current context. FLOTILLA_CONTEXT selects\n"
     "another current context, or none. With --context, the variables are ignored.\n"
+    "A user, token or certificate replaces all credentials from the later sources.\n"
     "\n"
     "If --bootstrap or FLOTILLA_BOOTSTRAP differs from the addresses of the current\n"
     "context, that context is not used, so its credentials reach no other cluster.\n";
@@ -133,6 +134,10 @@ bool cli_resolve(const struct cli_command *command, struct cli_target *target)
     if (profile->bootstrap[0] == 0) {
         strcpy(profile->bootstrap, "127.0.0.1:9192");
     }
+    if ((profile->cert_file[0] == 0) != (profile->key_file[0] == 0)) {
+        cli_error(command, "a client certificate needs both --cert-file and --key-file");
+        return false;
+    }
     return add_password(command, profile);
 }
 
@@ -165,6 +170,13 @@ struct flotilla_client *cli_connect(const struct cli_command *command, struct cl
     return client;
 }
 
+/* Returns true if the error is about a login or a CA that the skipped context might have provided. */
+static bool lacks_context(const struct cli_target *target, int status)
+{
+    return target->skipped_context && (status == FLOTILLA_ERR_LOGIN_REQUIRED ||
+                                       (status == FLOTILLA_ERR_TLS && target->profile.ca_file[0] == 0));
+}
+
 void cli_error_with_advice(const struct cli_command *command, const struct cli_target *target, int status,
                            const char *text)
 {
@@ -175,7 +187,7 @@ void cli_error_with_advice(const struct cli_command *command, const struct cli_t
     case FLOTILLA_ERR_UNSUPPORTED_MECHANISM:
         cli_error(
             command, "%s. %s", text,
-            target->skipped_context
+            lacks_context(target, status)
                 ? "The current context is for other addresses and was not used; --context NAME applies it"
                 : "See `flotilla help connection` for options such as --ca-file and --user");
         break;

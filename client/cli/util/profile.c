@@ -14,8 +14,8 @@ const struct cli_profile_field cli_profile_fields[CLI_PROFILE_FIELDS] = {
     {"bootstrap", NULL, "FLOTILLA_BOOTSTRAP", AT(bootstrap), false, false},
     {"ca_file", "tls.ca.file", "FLOTILLA_CA_FILE", AT(ca_file), true, false},
     {"server_name", "tls.server.name", "FLOTILLA_SERVER_NAME", AT(server_name), false, false},
-    {"cert_file", "tls.cert.file", "FLOTILLA_CERT_FILE", AT(cert_file), true, false},
-    {"key_file", "tls.key.file", "FLOTILLA_KEY_FILE", AT(key_file), true, false},
+    {"cert_file", "tls.cert.file", "FLOTILLA_CERT_FILE", AT(cert_file), true, true},
+    {"key_file", "tls.key.file", "FLOTILLA_KEY_FILE", AT(key_file), true, true},
     {"user", "sasl.user", "FLOTILLA_USER", AT(user), false, true},
     {"password_file", "sasl.password.file", "FLOTILLA_PASSWORD_FILE", AT(password_file), true, true},
     {"token_file", "sasl.token.file", "FLOTILLA_TOKEN_FILE", AT(token_file), true, true},
@@ -34,14 +34,15 @@ bool cli_profile_set(struct cli_profile *profile, const struct cli_profile_field
 
 static bool has_identity(const struct cli_profile *p)
 {
-    return p->user[0] != 0 || p->token_file[0] != 0;
+    return p->user[0] != 0 || p->token_file[0] != 0 || p->cert_file[0] != 0;
 }
 
 void cli_profile_fill(struct cli_profile *profile, const struct cli_profile *defaults)
 {
-    bool is_other_identity =
-        has_identity(profile) && has_identity(defaults) && strcmp(profile->user, defaults->user) != 0;
-    profile->tls |= defaults->tls;
+    bool is_same_user = profile->user[0] != 0 && strcmp(profile->user, defaults->user) == 0;
+    bool is_other_identity = has_identity(profile) && has_identity(defaults) && !is_same_user;
+    /* A certificate implies TLS, which must stay on even if the certificate is left out. */
+    profile->tls |= defaults->tls || defaults->cert_file[0] != 0;
     for (size_t i = 0; i < CLI_PROFILE_FIELDS; i++) {
         const struct cli_profile_field *f = &cli_profile_fields[i];
         if (cli_profile_get(profile, f)[0] == 0 && !(f->is_login && is_other_identity)) {

@@ -35,7 +35,7 @@ struct cli_profile_field {
     const char *variable; /* The environment variable. */
     size_t at;            /* The offset in struct cli_profile. */
     bool is_path;
-    bool is_login; /* The field belongs to the SASL credentials. */
+    bool is_login; /* The field belongs to the credentials: a password, a token or a certificate. */
 };
 enum { CLI_PROFILE_FIELDS = 9 };
 extern const struct cli_profile_field cli_profile_fields[CLI_PROFILE_FIELDS];
