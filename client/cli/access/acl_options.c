@@ -124,6 +124,8 @@ static bool check_name(const struct expansion *e, enum acl_resource resource, co
         problem = "'*' already means all names, so omit --prefix";
     } else if (!is_wildcard && resource == ACL_TOPIC && strchr(name, '*') != NULL) {
         problem = "'*' works only on its own; for a prefix, omit it and add --prefix";
+    } else if (resource == ACL_TOPIC && strchr(name, ',') != NULL) {
+        problem = "a topic name has no commas; repeat --topic for each topic";
     }
     if (problem != NULL) {
         cli_error(e->command, "--%s \"%s\": %s", acl_resource_name(resource), name, problem);

@@ -22,6 +22,9 @@ static int store_password(const struct cli_command *self, struct cli_session *s,
     int rc = (is_new ? flotilla_user_create : flotilla_user_set_password)(
         s->client, s->rest[0], p->text, p->mechanisms, (uint32_t)p->iterations, (int)s->target.timeout_ms,
         CLI_ERROR(*s));
+    if (rc == FLOTILLA_ERR_NOT_FOUND) {
+        snprintf(CLI_ERROR(*s), "there is no user \"%s\"; create it with `flotilla user create`", s->rest[0]);
+    }
     status = cli_end(self, s, report_change(s, rc));
 
     /* After a lost connection or a timeout, the generated password may be the only valid one. */
@@ -86,7 +89,8 @@ static bool fits_in_file(const char *name)
             return false;
         }
     }
-    return name[0] != 0 && name[0] != '#' && strlen(name) <= USER_NAME_MAX;
+    return name[0] != 0 && name[0] != '#' && strlen(name) <= USER_NAME_MAX &&
+           strncmp(name, ACL_USER_PREFIX, strlen(ACL_USER_PREFIX)) != 0;
 }
 
 static bool print_verifier(const char *name, const struct new_password *p, enum scram_mechanism mechanism)
@@ -128,7 +132,9 @@ static int verifier(const struct cli_command *self, int argc, char **argv)
     int count;
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 1, &count, 1);
     if (status < 0 && !fits_in_file(rest[0])) {
-        cli_error(self, "a name in initial-users-file has 1 to %d bytes, no spaces, and no # at its start",
+        cli_error(self,
+                  "a name in initial-users-file has 1 to %d bytes and no spaces, and does not begin with "
+                  "User: or #",
                   USER_NAME_MAX);
         status = CLI_USAGE;
     }

@@ -125,8 +125,8 @@ static struct change *begin(const struct session *session, struct admin_req *req
     req->op.data = c;
     int status = check_call(session, right);
     if (status == ERR_CLUSTER_DENIED)
-        reject(c, status, "user %.100s lacks the right to %s on this cluster", session->user,
-               acl_operation_name(right));
+        reject(c, status, "user %.100s lacks the right to %s on this cluster, according to node %u",
+               session->user, acl_operation_name(right), session->service->config->node_id);
     else if (status == ERR_NOT_READY)
         reject(c, status, "this node has not loaded its users and ACLs yet; try again");
     else if (status != 0)
@@ -213,6 +213,15 @@ static struct scram_verifier verifier_of(const struct credential_change *credent
     return verifier;
 }
 
+/* Notes in the audit event that the user's other credential, and therefore its old password, stays valid. */
+static void note_kept_credential(struct change *c, enum scram_mechanism changed)
+{
+    enum scram_mechanism other = changed == SCRAM_SHA_256 ? SCRAM_SHA_512 : SCRAM_SHA_256;
+    const struct user_meta *user = metadata_user(view_metadata(c->session.service), c->name);
+    if (user != NULL && user->verifiers[other - 1].mechanism != 0)
+        append(c->detail, ", keep %s", scram_mechanism_name(other));
+}
+
 void admin_alter_user(const struct session *session, struct admin_req *req, const char *name,
                       enum user_condition condition, const struct credential_change *changes, size_t count,
                       admin_cb cb)
@@ -243,6 +252,8 @@ void admin_alter_user(const struct session *session, struct admin_req *req, cons
             set[body.n_set++] = &records[i];
         }
     }
+    if (count == 1 && !changes[0].remove && condition != USER_MUST_BE_NEW)
+        note_kept_credential(c, changes[0].mechanism);
     submit_user(c, &body);
 }
 
@@ -294,9 +305,27 @@ int admin_describe_users(const struct session *session, const char *name,
 
 /* ---- ACLs ---- */
 
-int admin_check_acl(const struct acl *rule, char *message, size_t message_size)
+/* Like acl_check, but also rejects a rule that can match nothing: its author would rely on a restriction that
+ * does not exist. Such a rule is still valid in the metadata, and in a filter that deletes it. */
+static const char *check_new_rule(const struct acl *rule)
 {
     const char *fault = acl_check(rule);
+    if (fault != NULL)
+        return fault;
+    bool is_prefix = rule->pattern == ACL_PREFIXED;
+    if (strcmp(rule->name, ACL_WILDCARD) == 0)
+        return is_prefix ? "* means all names only with the literal pattern type, not as a prefix" : NULL;
+    if (rule->resource != ACL_TOPIC || topic_name_check(rule->name) == 0)
+        return NULL;
+    if (is_prefix && (strcmp(rule->name, ".") == 0 || strcmp(rule->name, "..") == 0))
+        return NULL;
+    return "no topic can have this name, which may contain up to 249 letters, digits and ._-; use one rule "
+           "for each topic, or a prefixed pattern without *";
+}
+
+int admin_check_acl(const struct acl *rule, char *message, size_t message_size)
+{
+    const char *fault = check_new_rule(rule);
     if (fault == NULL)
         return 0;
     snprintf(message, message_size, "%s", fault);
@@ -347,7 +376,7 @@ void admin_create_acls(const struct session *session, struct admin_req *req, con
         return;
     }
     for (size_t i = 0; i < count; i++) {
-        const char *fault = acl_check(&rules[i]);
+        const char *fault = check_new_rule(&rules[i]);
         if (fault != NULL) {
             reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
             return;
@@ -422,13 +451,31 @@ static void append_scope(char text[TEXT_SIZE], const char *label, enum quota_sco
         append(text, "%s%s=%s", text[0] != '\0' ? " " : "", label, scope == QUOTA_NAMED ? name : "<default>");
 }
 
+/* Like quota_check, but also rejects a limit for a name that would not select the intended clients. */
+static const char *check_quota_change(const struct quota_entity *entity, const struct quota_change *change)
+{
+    const char *fault = quota_check(entity);
+    bool sets_limit = false;
+    for (unsigned kind = 0; kind < QUOTA_KINDS; kind++)
+        sets_limit |= change->changes[kind] && change->bytes_per_s[kind] != 0;
+    if (fault != NULL || !sets_limit)
+        return fault;
+    const char *user = entity->user_scope == QUOTA_NAMED ? entity->user : "";
+    const char *client_id = entity->client_id_scope == QUOTA_NAMED ? entity->client_id : "";
+    if (strcmp(user, ACL_WILDCARD) == 0 || strcmp(client_id, ACL_WILDCARD) == 0)
+        return "quotas have no wildcard; set the quota of the default user or the default client id";
+    if (strncmp(user, ACL_USER_PREFIX, strlen(ACL_USER_PREFIX)) == 0)
+        return "a quota names its user without the prefix " ACL_USER_PREFIX;
+    return NULL;
+}
+
 void admin_alter_quota(const struct session *session, struct admin_req *req,
                        const struct quota_entity *entity, const struct quota_change *change, admin_cb cb)
 {
     struct change *c = begin(session, req, ACL_ALTER_CONFIGS, "alter-quota", "quota", cb);
     if (c == NULL)
         return;
-    const char *fault = quota_check(entity);
+    const char *fault = check_quota_change(entity, change);
     if (fault != NULL) {
         reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
         return;

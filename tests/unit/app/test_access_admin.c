@@ -338,6 +338,11 @@ static void test_changes_are_audited_without_secrets_after_session_has_ended(voi
     struct call c;
     assert_int_equal(create_user(0, "alice"), 0);
     assert_int_equal(delete_user(0, "carol"), ERR_NOT_FOUND);
+    struct credential_change other = password(4096);
+    other.mechanism = SCRAM_SHA_512;
+    other.salted_password = (const uint8_t[SCRAM_KEY_MAX]){1};
+    other.salted_password_size = scram_key_size(SCRAM_SHA_512);
+    assert_int_equal(alter_user(prepare(&c, 0, "admin"), "alice", USER_ANY, other), 0);
     prepare(&c, 0, "root");
     admin_create_acls(&c.session, &c.req, &read_orders, 1, on_done);
     memset(&c.session, 0, sizeof(c.session));
@@ -352,6 +357,7 @@ static void test_changes_are_audited_without_secrets_after_session_has_ended(voi
     static const char *const in_order[] = {
         "create-user", "alice",      "\"set SCRAM-SHA-256\"",
         "delete-user", "carol",      "there is no such user",
+        "alter-user",  "alice",      "\"set SCRAM-SHA-512, keep SCRAM-SHA-256\"",
         "\"root\"",    "create-acl", "\"allow read pattern=literal host=* principal=User:alice\""};
     assert_null(strstr(log, "secret"));
     for (size_t i = 0; i < sizeof(in_order) / sizeof(in_order[0]); i++)

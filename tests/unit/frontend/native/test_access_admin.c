@@ -152,7 +152,7 @@ static void test_long_list_of_acls_is_split_into_pages(void **state)
     struct client *c = client_of(state);
     Flotilla__DescribeAclsRequest describe = FLOTILLA__DESCRIBE_ACLS_REQUEST__INIT;
     bool seen[RULES] = {false};
-    assert_int_equal(create_numbered_rules(c, RULES, ACL_NAME_MAX), 0);
+    assert_int_equal(create_numbered_rules(c, RULES, TOPIC_NAME_MAX), 0);
     while (describe.skip < RULES) {
         Flotilla__DescribeAclsResponse *list = CALL(c, DESCRIBE_ACLS, describe_acls, describe);
         assert_int_equal(list->page->total, RULES);
