@@ -1,12 +1,14 @@
 /* Parses initial-users-file; see initial_users.h. */
 #include "node/app/initial_users.h"
 #include "node/base/memory.h"
+#include "node/config/security_rules.h"
 #include "node/security/names.h"
 #include "node/storage/segment/segment.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 enum { FILE_BYTES_MAX = 1 << 20 };
 
@@ -83,6 +85,16 @@ static const char *parse(struct initial_users *users, char *text, size_t size, u
     return fault;
 }
 
+static bool is_world_writable(struct env *env, const char *path)
+{
+    struct env_file *file;
+    if (env_file_open(env, path, ENV_READ, &file) != 0)
+        return false;
+    unsigned permissions = env_file_permissions(file);
+    env_file_close(env, file);
+    return (permissions & S_IWOTH) != 0;
+}
+
 int initial_users_read(struct initial_users *users, struct env *env, const char *path, char *message,
                        size_t message_size)
 {
@@ -95,6 +107,8 @@ int initial_users_read(struct initial_users *users, struct env *env, const char 
     bytes_close(&content);
     if (status != 0)
         snprintf(message, message_size, "cannot read initial-users-file %s: %s", path, error_text(status));
+    else if (is_world_writable(env, path))
+        snprintf(message, message_size, "initial-users-file %s: " WORLD_WRITABLE_REASON, path);
     else if (fault != NULL)
         snprintf(message, message_size, "initial-users-file %s, line %u: %s", path, number, fault);
     else if (users->count == 0)

@@ -5,6 +5,8 @@
 #include "node/config/cluster_id.h"
 #include "node/service/access/access.h"
 #include "node/service/groups/coordinators.h"
+#include "node/service/metadata_view.h"
+#include "node/service/session.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -70,10 +72,43 @@ static void on_peer_changed(void *data, uint32_t node_id, bool up)
     service_peer_changed(&n->service);
 }
 
+/* Returns true if the user has a password, or if a certificate or a token could have this name. */
+static bool may_log_in(const struct node *n, const char *name)
+{
+    const struct security_config *s = &n->config.security;
+    const struct metadata *m = view_metadata(&n->service);
+    /* A cluster that cannot store users yet will create the initial users after its upgrade. */
+    for (size_t i = 0; metadata_user_count(m) == 0 && i < n->initial_users.count; i++)
+        if (strcmp(n->initial_users.items[i].name, name) == 0)
+            return true;
+    bool fits_certificate = s->tls_client_user != CERTIFICATE_SUBJECT || strchr(name, '=') != NULL;
+    bool fits_token = strncmp(name, s->oauth_user_prefix, strlen(s->oauth_user_prefix)) == 0;
+    return metadata_user(m, name) != NULL || strcmp(name, SESSION_ANONYMOUS) == 0 ||
+           (s->tls_client_ca_file[0] != '\0' && fits_certificate) ||
+           (s->oauth_issuer[0] != '\0' && fits_token);
+}
+
+static void check_super_users(struct node *n)
+{
+    const struct security_config *s = &n->config.security;
+    char names[sizeof(s->super_users)], quoted[320], *rest;
+    if (s->super_users[0] == '\0' || !access_is_ready(&n->service))
+        return;
+    strcpy(names, s->super_users);
+    const char *name = strtok_r(names, ";", &rest);
+    while (name != NULL && !may_log_in(n, name))
+        name = strtok_r(NULL, ";", &rest);
+    if (name == NULL && !n->lacks_super_user)
+        LOG(n->logger, LOG_WARN, "no super user can log in: check super-users", "super_users=%s",
+            logger_quote(quoted, sizeof(quoted), s->super_users));
+    n->lacks_super_user = name == NULL;
+}
+
 static void on_access_changed(void *data)
 {
     struct node *n = data;
     access_changed(&n->service);
+    check_super_users(n);
 }
 
 static void on_cluster_started(void *data, int status, const char *message)

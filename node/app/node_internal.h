@@ -55,6 +55,7 @@ struct node {
     bool stopping;
     bool clean;
     bool failed;
+    bool lacks_super_user; /* The node has warned that no super user can log in. */
     void (*fatal)(void *data, const char *message);
     void *fatal_data;
     void (*stopped)(void *data);

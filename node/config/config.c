@@ -421,6 +421,12 @@ static void complete_peer_port(struct settings_state *state)
         state->config->peer_port = self != NULL ? self->port : 9292;
 }
 
+static bool uses_security(const struct security_config *s)
+{
+    return s->access_control != ACCESS_OFF || s->peer_security != PEER_SECURITY_OFF ||
+           s->tls_cert_file[0] != '\0';
+}
+
 int config_load(struct node_config *config, int argc, char **argv, char **environment, char *message,
                 size_t message_size)
 {
@@ -445,7 +451,12 @@ int config_load(struct node_config *config, int argc, char **argv, char **enviro
     config->security.peer_security_is_set = settings_source(&state, "peer-security") != SOURCE_DEFAULT;
     config->security.access_control_is_set = settings_source(&state, "access-control") != SOURCE_DEFAULT;
     char reason[768];
-    if ((rv = config_complete(config, reason, sizeof(reason))) != 0)
+    rv = config_complete(config, reason, sizeof(reason));
+    if (rv == 0 && path != NULL && uses_security(&config->security) && security_is_world_writable(path)) {
+        strcpy(reason, WORLD_WRITABLE_REASON);
+        rv = ERR_INVALID_CONFIG;
+    }
+    if (rv != 0)
         snprintf(message, message_size, "%.200s%s%s", path != NULL ? path : "", path != NULL ? ": " : "",
                  reason);
     return rv;

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/stat.h>
 
 static bool is_set(const char *text)
 {
@@ -20,6 +21,13 @@ void security_config_complete(struct security_config *s)
         (is_set(s->tls_cert_file) || is_set(s->super_users) || is_set(s->initial_users_file) ||
          is_set(s->oauth_issuer)))
         s->access_control = ACCESS_ENFORCE;
+}
+
+bool security_is_world_writable(const char *path)
+{
+    /* stat follows symbolic links, such as those in Kubernetes volumes, whose own mode is always 0777. */
+    struct stat status;
+    return stat(path, &status) == 0 && S_ISREG(status.st_mode) && (status.st_mode & S_IWOTH) != 0;
 }
 
 /* ---- combinations of settings ---- */
@@ -107,6 +115,9 @@ static const char *super_users_problem(const char *list)
             return "super-users takes user names without the prefix " ACL_USER_PREFIX;
         if (size == 1 && entry[0] == '*')
             return "super-users has no wildcard; list each user";
+        /* The subject of a certificate has commas too, but an equals sign precedes them. */
+        if (entry[strcspn(entry, ",=;")] == ',')
+            return "super-users separates names with semicolons, not commas, as in admin;bob";
         entry += size;
     }
     return NULL;

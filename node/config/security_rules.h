@@ -18,4 +18,8 @@ int security_config_check(const struct node_config *config, char *message, size_
  * such port in `exposure`. */
 bool security_find_exposure(const struct node_config *config, char exposure[SECURITY_EXPOSURE_SIZE]);
 
+/* The node rejects a file that decides whom it trusts, if anyone could have changed that file. */
+#define WORLD_WRITABLE_REASON "every user of this host can write to the file; run chmod o-w on it"
+bool security_is_world_writable(const char *path);
+
 #endif

@@ -102,7 +102,7 @@ static const struct setting table[] = {
      "Whether clients must log in and ACLs apply. With permissive, a login is optional, and denials are "
      "written to the audit log but not applied."},
     {"super-users", SETTING_TEXT, FIELD(security.super_users), 0, 0, "", "none",
-     "Users to whom ACLs do not apply, separated by semicolons."},
+     "Users to whom ACLs do not apply, separated by semicolons. Use the same list on every node."},
     {"initial-users-file", SETTING_PATH, FIELD(security.initial_users_file), 0, 0, "", "not set",
      "Users to create: lines of a name and a SCRAM verifier, as flotilla init writes them. Each name is "
      "created at most once per cluster, and an existing user is never changed."},

@@ -2,6 +2,7 @@
 #include "node/security/download.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include "node/config/security_rules.h"
 #include "proto/util/thread.h"
 #include <arpa/inet.h>
 #include <curl/curl.h>
@@ -92,13 +93,32 @@ static void configure(CURL *curl, struct download *d)
     }
 }
 
+static bool is_world_writable_file(const char *url)
+{
+    CURLU *parsed = curl_url();
+    char *path = NULL;
+    bool is_writable = strncasecmp(url, "file:", strlen("file:")) == 0 &&
+                       curl_url_set(parsed, CURLUPART_URL, url, 0) == CURLUE_OK &&
+                       curl_url_get(parsed, CURLUPART_PATH, &path, CURLU_URLDECODE) == CURLUE_OK &&
+                       security_is_world_writable(path);
+    curl_free(path);
+    curl_url_cleanup(parsed);
+    return is_writable;
+}
+
 void download_run(struct download *d)
 {
-    CURL *curl = curl_easy_init();
     CURLcode result = CURLE_FAILED_INIT;
     long status = 0;
     bytes_init(&d->body);
     d->error[0] = '\0';
+    bool is_ca_writable = security_is_world_writable(d->ca_file);
+    if (is_ca_writable || is_world_writable_file(d->url)) {
+        snprintf(d->error, sizeof(d->error), "%s" WORLD_WRITABLE_REASON,
+                 is_ca_writable ? "the CA file: " : "");
+        return;
+    }
+    CURL *curl = curl_easy_init();
     if (curl != NULL) {
         configure(curl, d);
         result = curl_easy_perform(curl);

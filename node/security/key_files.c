@@ -2,7 +2,9 @@
 #include "node/security/key_files.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include "node/config/security_rules.h"
 #include "node/security/keyring.h"
+#include "proto/security/secret.h"
 #include <ctype.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
@@ -61,7 +63,8 @@ bool key_source_init(struct key_source *source, const struct node_config *config
 
 static int reject(const struct key_file *file, const char *reason, char message[KEY_MESSAGE_SIZE])
 {
-    snprintf(message, KEY_MESSAGE_SIZE, "%s: can't use %s: %s", file->setting, file->path, reason);
+    snprintf(message, KEY_MESSAGE_SIZE, "%s: can't use %s: %s", file->setting, secret_safe_path(file->path),
+             reason);
     return ERR_INVALID_CONFIG;
 }
 
@@ -93,7 +96,7 @@ static const char *read_file(struct key_set *set, struct env *env, const char *p
     env_file_close(env, file);
     set->is_world_readable[part] = (permissions & S_IROTH) != 0;
     if (reason == NULL && (permissions & S_IWOTH) != 0)
-        return "every user of this host can write to the file; run chmod o-w on it";
+        return WORLD_WRITABLE_REASON;
     return reason;
 }
 

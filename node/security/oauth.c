@@ -5,6 +5,7 @@
 #include "node/security/oauth.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include "node/config/security_rules.h"
 #include "node/security/download.h"
 #include "node/security/jwt.h"
 #include "proto/util/units.h"
@@ -235,6 +236,10 @@ static int check_key_source(struct oauth *o, char *message, size_t message_size)
     if (d->ca_file[0] != '\0' && !has_certificates(d->ca_file)) {
         snprintf(message, message_size, "oauth-ca-file %s: the file is unreadable or has no PEM certificate",
                  d->ca_file);
+        return ERR_INVALID_CONFIG;
+    }
+    if (security_is_world_writable(d->ca_file)) {
+        snprintf(message, message_size, "oauth-ca-file %s: " WORLD_WRITABLE_REASON, d->ca_file);
         return ERR_INVALID_CONFIG;
     }
     if (!is_file)
