@@ -72,7 +72,8 @@ prints '"super_user":true' flotilla user whoami --json -b 127.0.0.1:$((base + 11
 
 # ---- credentials ----
 
-flotilla cert issue billing >/dev/null
+prints 'subject  CN=Böq' flotilla cert issue Böq
+prints 'billing.crt billing.key' flotilla cert issue billing
 # Lesson: a stored administrator's login took precedence over the credential on the command line.
 prints '"user":"CN=billing"' flotilla user whoami --json --cert-file billing.crt --key-file billing.key
 prints '"user":"CN=billing"' env FLOTILLA_CERT_FILE=billing.crt FLOTILLA_KEY_FILE=billing.key flotilla user whoami --json
@@ -120,4 +121,7 @@ flotilla cert ca other-ca >/dev/null
 flotilla cert renew flotilla-cluster/node-3/node.crt --ca other-ca >/dev/null
 names_certificate() { [[ $(flotilla cluster status 2>&1) == *'TLS fails'*certificate* ]]; }
 wait_for names_certificate
+fails_with 'was not issued by the CA' flotilla cert renew flotilla-cluster/node-3/node.crt
+prints 'subject  CN=billing' flotilla cert renew billing.crt
+prints 'do not copy flotilla.yaml' flotilla init --dir again --peers 1@a:1 --cluster-id running
 echo ok

@@ -43,11 +43,13 @@ static int finish(const struct cli_command *self, bool ok, const struct init_err
 
 static void print_certificate(const X509 *certificate)
 {
+    /* Nodes use this format for user names. It escapes control characters, but not other UTF-8. */
+    const unsigned long format = XN_FLAG_RFC2253 & ~(unsigned long)ASN1_STRFLGS_ESC_MSB;
     BIO *out = BIO_new_fp(stdout, BIO_NOCLOSE);
     BIO_puts(out, "subject  ");
-    X509_NAME_print_ex(out, X509_get_subject_name(certificate), 0, XN_FLAG_RFC2253);
+    X509_NAME_print_ex(out, X509_get_subject_name(certificate), 0, format);
     BIO_puts(out, "\nissuer   ");
-    X509_NAME_print_ex(out, X509_get_issuer_name(certificate), 0, XN_FLAG_RFC2253);
+    X509_NAME_print_ex(out, X509_get_issuer_name(certificate), 0, format);
     GENERAL_NAMES *names = X509_get_ext_d2i(certificate, NID_subject_alt_name, NULL, NULL);
     for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
         BIO_puts(out, "\nname     ");
@@ -76,14 +78,17 @@ static int issue(const struct cli_command *self, int argc, char **argv)
     if (status >= 0) {
         return status;
     }
+    prefix = prefix != NULL ? prefix : request.common_name;
     struct authority authority = {0};
     struct key_pair issued = {0};
     struct init_error error;
     bool ok = authority_load(&authority, directory, &error) &&
               authority_issue(&authority, &request, &issued, &error) &&
-              key_pair_write(&issued, prefix != NULL ? prefix : request.common_name, &error);
+              key_pair_write(&issued, prefix, &error);
     if (ok) {
         print_certificate(issued.certificate);
+        cli_line(stdout, "files    %s.crt %s.key", prefix, prefix);
+        fflush(stdout);
         cli_hint("The subject is the user name for ACLs.");
     }
     key_pair_close(&issued);
@@ -96,6 +101,22 @@ struct renewal {
     struct cli_list hosts;
     bool has_new_key;
 };
+
+/* Returns true if the authority has issued the certificate in `path`. A renewal by another CA would cut off
+ * everyone who does not trust that CA, so it needs an explicit --ca. */
+static bool check_same_issuer(const struct authority *authority, const char *path, struct init_error *error)
+{
+    X509 *old = certificate_read(path, error);
+    if (old == NULL) {
+        return false;
+    }
+    bool is_same = X509_verify(old, X509_get0_pubkey(authority->pair.certificate)) == 1;
+    X509_free(old);
+    return is_same || init_fail(error,
+                                "%.200s was not issued by the CA in " DEFAULT_AUTHORITY
+                                ", which may be retired; name the CA that should sign it with --ca",
+                                path);
+}
 
 static bool renew_file(const struct authority *authority, const char *path, struct renewal *r,
                        struct init_error *error)
@@ -123,7 +144,8 @@ static bool renew_file(const struct authority *authority, const char *path, stru
 
 static int renew(const struct cli_command *self, int argc, char **argv)
 {
-    const char *directory = DEFAULT_AUTHORITY, *path;
+    const char *const default_directory = DEFAULT_AUTHORITY;
+    const char *directory = default_directory, *path;
     struct renewal r = {.request.lifetime_ms = CERTIFICATE_LIFETIME_MS};
     const struct cli_option options[] = {
         AUTHORITY_OPTION(directory),
@@ -137,7 +159,9 @@ static int renew(const struct cli_command *self, int argc, char **argv)
     if (status < 0) {
         struct authority authority = {0};
         struct init_error error;
-        bool ok = authority_load(&authority, directory, &error) && renew_file(&authority, path, &r, &error);
+        bool ok = authority_load(&authority, directory, &error) &&
+                  (directory != default_directory || check_same_issuer(&authority, path, &error)) &&
+                  renew_file(&authority, path, &r, &error);
         key_pair_close(&authority.pair);
         status = finish(self, ok, &error);
     }

@@ -147,16 +147,21 @@ static void print_start_command(const struct cluster_plan *plan, const struct pl
     printf("    # on %s\n", node->host);
 }
 
-static void print_next_steps(const struct cluster_plan *plan)
+static void print_next_steps(const struct cluster_plan *plan, bool may_be_running)
 {
     printf("Created cluster %s in %s:\n\n%s"
            "  admin/    the password and the connection profile of the user " CLUSTER_ADMIN_USER "\n"
-           "  ca/       the key that issues certificates; keep it off the nodes\n\n"
-           "Start the nodes:\n\n",
+           "  ca/       the key that issues certificates; keep it off the nodes\n\n",
            plan->cluster_id, plan->directory,
            plan->has_peer_secret
                ? "  node/     the keys and configuration of all nodes; copy it to each host\n"
                : "  node-N/   the key and configuration of node N; copy it to that node's host\n");
+    fputs(may_be_running
+              ? "If this cluster is already running, do not copy flotilla.yaml or start the nodes\n"
+                "with it. Follow \"Secure a running cluster\" in docs/how-to/secure-a-cluster.md.\n\n"
+                "If it is new, start the nodes:\n\n"
+              : "Start the nodes:\n\n",
+          stdout);
     for (unsigned i = 0; i < plan->count; i++) {
         print_start_command(plan, &plan->nodes[i]);
     }
@@ -174,7 +179,7 @@ static int create_cluster(const struct cli_command *self, struct init *init)
                  : !cluster_files_write(&init->plan, &init->error) ? CLI_FAILED
                                                                    : CLI_OK;
     if (status == CLI_OK) {
-        print_next_steps(&init->plan);
+        print_next_steps(&init->plan, init->cluster_id != NULL);
     } else {
         cli_error(self, "%s", init->error.text);
     }
