@@ -5,6 +5,7 @@
 #include "node/base/memory.h"
 #include "node/base/queue.h"
 #include "node/frontend/http/https.h"
+#include "proto/util/units.h"
 #include <errno.h>
 #include <gnutls/abstract.h>
 #include <microhttpd.h>
@@ -19,6 +20,8 @@
 
 enum {
     CONNECTION_TIMEOUT_S = 30,
+    REQUEST_TIMEOUT_MS = 10 * 1000,
+    DEADLINE_CHECK_MS = 500,
     NOTICES_MAX = 64,              /* Further notices are dropped until the event loop has logged these. */
     TLS_HANDSHAKE_RECORD = 0x16,   /* The first byte that a TLS client sends. */
     CONNECTION_MEMORY = 16 * 1024, /* Also limits the headers of a request. */
@@ -33,14 +36,14 @@ struct http {
     uint16_t port;
     void (*stopped)(void *data);
     void *stopped_data;
-    /* Connections, ordered by how long they have been idle or busy, longest first. Only the HTTP thread uses
-     * this. */
-    struct queue clients;
+    struct env_timer deadline_timer;
     enum tls_name client_name_type;
     struct log_limit log_limit; /* Only the event loop uses this. */
 
     pthread_mutex_t lock; /* Protects the fields below. */
-    unsigned posted;      /* Number of requests and notices that the event loop has not completed yet. */
+    /* Connections, ordered by how long they have been idle or busy, longest first. */
+    struct queue clients;
+    unsigned posted; /* Number of requests and notices that the event loop has not completed yet. */
     bool stopping;
     size_t held_bytes;                     /* Memory held by all responses. */
     unsigned notices;                      /* Number of notices that the event loop has not logged yet. */
@@ -49,10 +52,11 @@ struct http {
 
 /* The state of one HTTP connection. */
 struct http_client {
-    struct queue node; /* Link in `clients`, until the connection is evicted. */
+    /* Link in `clients`, until the connection is evicted. The lock protects it, `busy` and `deadline_ns`. */
+    struct queue node;
     int fd;
-    bool busy; /* True from the end of a request until its response has been sent. */
-    bool evicted;
+    bool busy;            /* True from the end of a request until its response has been sent. */
+    uint64_t deadline_ns; /* Unless it is busy, the connection must send a complete request by this time. */
     char peer[HTTP_PEER_SIZE];
     bool is_loopback;
     bool began_handshake;     /* The client's first byte was that of a TLS handshake. */
@@ -86,7 +90,31 @@ static bool uses_tls(const struct http *h)
     return h->options.security != LISTENER_PLAINTEXT;
 }
 
+/* Requires the lock, which keeps the descriptor open: libmicrohttpd closes it only after client_destroy. */
+static void evict(struct http_client *client)
+{
+    queue_remove(&client->node);
+    /* libmicrohttpd detects the hangup and closes the descriptor. */
+    (void)shutdown(client->fd, SHUT_RDWR);
+}
+
 /* ---- on the loop ---- */
+
+/* libmicrohttpd's own timeout restarts with every byte, so it does not limit a client that sends slowly. */
+static void check_deadlines(struct env_timer *timer)
+{
+    struct http *h = container_of(timer, struct http, deadline_timer);
+    uint64_t now_ns = env_clock_ns(h->options.env);
+    pthread_mutex_lock(&h->lock);
+    for (struct queue *node = h->clients.next, *next; node != &h->clients; node = next) {
+        struct http_client *client = QUEUE_ENTRY(node, struct http_client, node);
+        next = node->next;
+        if (!client->busy && now_ns > client->deadline_ns)
+            evict(client);
+    }
+    pthread_mutex_unlock(&h->lock);
+    env_timer_start(h->options.env, timer, DEADLINE_CHECK_MS * NS_PER_MS, check_deadlines);
+}
 
 static bool end_post(struct http *h)
 {
@@ -211,6 +239,7 @@ void http_reload(struct http *h)
 
 void http_stop(struct http *h, void (*stopped)(void *data), void *data)
 {
+    env_timer_stop(h->options.env, &h->deadline_timer);
     h->stopped = stopped;
     h->stopped_data = data;
     pthread_mutex_lock(&h->lock);
@@ -225,7 +254,7 @@ void http_stop(struct http *h, void (*stopped)(void *data), void *data)
 
 /* Keeps one connection slot free, so that idle or slow clients cannot block a health check. Evicts the oldest
  * busy connection if at least half are busy, and the oldest idle one otherwise. That way, neither kind can
- * take all slots. */
+ * take all slots. Requires the lock. */
 static void evict_if_full(struct http *h)
 {
     struct http_client *oldest_idle = NULL, *oldest_busy = NULL;
@@ -238,12 +267,14 @@ static void evict_if_full(struct http *h)
             oldest_idle = client;
     }
     struct http_client *victim = idle > busy ? oldest_idle : oldest_busy;
-    if (victim == NULL || idle + busy < h->options.connections_max)
-        return;
-    victim->evicted = true;
-    queue_remove(&victim->node);
-    /* libmicrohttpd detects the hangup and closes the descriptor. */
-    (void)shutdown(victim->fd, SHUT_RDWR);
+    if (victim != NULL && idle + busy >= h->options.connections_max)
+        evict(victim);
+}
+
+/* Returns the time by which a client that may first be idle for `idle_s` must have sent a request. */
+static uint64_t request_deadline_ns(const struct http *h, unsigned idle_s)
+{
+    return env_clock_ns(h->options.env) + idle_s * NS_PER_S + h->options.request_timeout_ms * NS_PER_MS;
 }
 
 static void post_notice(struct http *h, const struct http_client *client, const char *reason)
@@ -309,7 +340,11 @@ static struct http_client *client_create(struct http *h, struct MHD_Connection *
             ref_credentials(h));
     }
     check_first_byte(h, client);
+    client->deadline_ns = request_deadline_ns(h, 0);
+    pthread_mutex_lock(&h->lock);
     queue_push(&h->clients, &client->node);
+    evict_if_full(h);
+    pthread_mutex_unlock(&h->lock);
     return client;
 }
 
@@ -321,8 +356,9 @@ static void client_destroy(struct http *h, struct http_client *client)
             post_notice(h, client, failure);
         https_session_close(&client->tls);
     }
-    if (!client->evicted)
-        queue_remove(&client->node);
+    pthread_mutex_lock(&h->lock);
+    queue_remove(&client->node);
+    pthread_mutex_unlock(&h->lock);
     free(client);
 }
 
@@ -332,7 +368,6 @@ static void on_connection(void *data, struct MHD_Connection *connection, void **
     struct http *h = data;
     if (code == MHD_CONNECTION_NOTIFY_STARTED) {
         *context = client_create(h, connection);
-        evict_if_full(h);
     } else if (*context != NULL) {
         client_destroy(h, *context);
         *context = NULL;
@@ -347,11 +382,16 @@ static struct http_client *client_of(struct MHD_Connection *connection)
 static void set_busy(struct http *h, struct MHD_Connection *connection, bool busy)
 {
     struct http_client *client = client_of(connection);
-    if (client == NULL || client->evicted)
+    if (client == NULL)
         return;
-    client->busy = busy;
-    queue_remove(&client->node);
-    queue_push(&h->clients, &client->node);
+    pthread_mutex_lock(&h->lock);
+    if (!queue_empty(&client->node)) { /* An evicted client is no longer linked. */
+        client->busy = busy;
+        client->deadline_ns = request_deadline_ns(h, CONNECTION_TIMEOUT_S);
+        queue_remove(&client->node);
+        queue_push(&h->clients, &client->node);
+    }
+    pthread_mutex_unlock(&h->lock);
 }
 
 /* Queues the response for sending. On success libmicrohttpd takes ownership of the body. */
@@ -550,6 +590,8 @@ int http_start(const struct http_options *options, struct http **http)
 {
     struct http *h = memory_zalloc(sizeof(*h));
     h->options = *options;
+    if (options->request_timeout_ms == 0)
+        h->options.request_timeout_ms = REQUEST_TIMEOUT_MS;
     queue_init(&h->clients);
     pthread_mutex_init(&h->lock, NULL);
     if (uses_tls(h))
@@ -561,6 +603,7 @@ int http_start(const struct http_options *options, struct http **http)
         return rv;
     }
     defer_accept(h->daemon);
+    check_deadlines(&h->deadline_timer);
     const union MHD_DaemonInfo *info = MHD_get_daemon_info(h->daemon, MHD_DAEMON_INFO_BIND_PORT);
     h->port = info != NULL ? info->port : options->port;
     *http = h;

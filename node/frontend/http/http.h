@@ -49,6 +49,8 @@ struct http_options {
     void *data;
     /* Limit on connections, at least 2. When it is reached, an older connection is closed. */
     unsigned connections_max;
+    /* Time in which a new connection must complete its handshake and send a request. 0 selects 10 s. */
+    unsigned request_timeout_ms;
     struct logger *logger;
     const struct endpoint *listener; /* Must outlive the `struct http`. */
     enum listener_security security;

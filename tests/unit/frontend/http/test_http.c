@@ -41,7 +41,7 @@ static bool handle_request(void *data, const struct http_request *request, struc
     return true;
 }
 
-static void start_with_limit(struct fixture *f, unsigned connections_max)
+static void start_with_limits(struct fixture *f, unsigned connections_max, unsigned request_timeout_ms)
 {
     memset(f, 0, sizeof(*f));
     f->env = env_uv_create(1);
@@ -49,14 +49,15 @@ static void start_with_limit(struct fixture *f, unsigned connections_max)
                                          .host = "127.0.0.1",
                                          .handler = handle_request,
                                          .data = f,
-                                         .connections_max = connections_max};
+                                         .connections_max = connections_max,
+                                         .request_timeout_ms = request_timeout_ms};
     assert_int_equal(http_start(&options, &f->http), 0);
     assert_int_not_equal(http_port(f->http), 0);
 }
 
 static void start(struct fixture *f)
 {
-    start_with_limit(f, 128);
+    start_with_limits(f, 128, 0);
 }
 
 static void on_stopped(void *data)
@@ -249,7 +250,7 @@ static void test_health_check_passes_despite_unread_responses(void **state)
     struct client c;
     int sockets[2];
     (void)state;
-    start_with_limit(&f, 2);
+    start_with_limits(&f, 2, 0);
     struct sockaddr_in to = address_of(&f);
     for (unsigned i = 0; i < 2; i++) {
         sockets[i] = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
@@ -367,6 +368,38 @@ static void test_stop_closes_open_connections(void **state)
     env_destroy(f.env);
 }
 
+static void on_pause(struct env_timer *timer)
+{
+    (void)timer;
+}
+
+/* Each byte restarts libmicrohttpd's inactivity timeout, so only the deadline can end this connection. */
+static void test_connection_is_closed_if_its_request_never_ends(void **state)
+{
+    enum { BYTES_MAX = 200 };
+    struct fixture f;
+    struct client c;
+    struct env_write writes[BYTES_MAX];
+    struct env_timer pause = {0};
+    (void)state;
+    start_with_limits(&f, 128, 100);
+    client_open(&c, &f, "GET / HTTP/1.1\r\nX: ");
+    while (c.write.cb == NULL)
+        env_run_once(f.env, true);
+    for (size_t sent = 0; !c.ended; sent++) {
+        struct slice byte = slice_copy("x", 1);
+        assert_true(sent < BYTES_MAX);
+        if (env_stream_write(c.stream, &writes[sent], &byte, 1, on_written) != 0)
+            slice_unref(&byte);
+        env_timer_start(f.env, &pause, UINT64_C(100000000), on_pause);
+        while (env_timer_running(&pause))
+            env_run_once(f.env, true);
+    }
+    assert_int_equal(c.size, 0);
+    env_stream_close(c.stream, NULL, NULL);
+    stop(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -380,6 +413,7 @@ int main(void)
         cmocka_unit_test(test_unread_response_counts_against_memory_limit),
         cmocka_unit_test(test_metrics_endpoint_returns_503_when_memory_limit_is_reached),
         cmocka_unit_test(test_start_fails_on_used_port_or_unknown_host),
+        cmocka_unit_test(test_connection_is_closed_if_its_request_never_ends),
         cmocka_unit_test(test_stop_closes_open_connections),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
