@@ -1,5 +1,6 @@
 /* Implements the per-host rate limit for log lines. */
 #include "node/base/log_limit.h"
+#include "node/base/peer_host.h"
 #include <string.h>
 
 /* Returns the FNV-1a hash of the text, starting from `seed`. */
@@ -12,9 +13,8 @@ static uint64_t hash(uint64_t seed, const char *text, size_t size)
 
 static uint64_t key_of(const char *message, const char *peer)
 {
-    const char *port = strrchr(peer, ':');
     uint64_t key = hash(14695981039346656037u, message, strlen(message));
-    key = hash(key, peer, port != NULL ? (size_t)(port - peer) : strlen(peer));
+    key = hash(key, peer, peer_host_length(peer));
     return key != 0 ? key : 1;
 }
 

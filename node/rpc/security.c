@@ -4,6 +4,7 @@
  * TLS checks credentials only during the handshake. A removed CA or secret would therefore keep working for
  * as long as its connections last. To prevent that, a timer replaces every connection that is outdated: one
  * that was admitted by credentials other than the current ones, or whose peer's certificate has expired. */
+#include "node/base/peer_host.h"
 #include "node/rpc/internal.h"
 #include "proto/util/units.h"
 #include <stdio.h>
@@ -65,9 +66,7 @@ bool security_check_identity(const struct rpc *rpc, const struct env_stream *str
 void stream_remote_host(const struct env_stream *stream, char host[REMOTE_HOST_SIZE])
 {
     snprintf(host, REMOTE_HOST_SIZE, "%s", env_stream_peer(stream));
-    char *port = strrchr(host, ':');
-    if (port != NULL)
-        *port = '\0';
+    host[peer_host_length(host)] = '\0';
 }
 
 bool security_is_peer_host(const struct rpc *rpc, const char *host)

@@ -1,5 +1,6 @@
 /* The identity of a client session, and the charging of its quotas. */
 #include "node/service/session.h"
+#include "node/base/peer_host.h"
 #include "node/env/sabotage.h"
 #include "node/service/metadata_view.h"
 #include "node/service/service.h"
@@ -112,7 +113,5 @@ size_t session_fetch_limit(const struct session *session)
 void session_peer_host(const struct session *session, char host[SESSION_PEER_SIZE])
 {
     memcpy(host, session->peer, SESSION_PEER_SIZE);
-    char *port = strrchr(host, ':');
-    if (port != NULL)
-        *port = '\0';
+    host[peer_host_length(host)] = '\0';
 }
