@@ -2,9 +2,9 @@
 #include "node/security/download.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include "node/config/address.h"
 #include "node/config/security_rules.h"
 #include "proto/util/thread.h"
-#include <arpa/inet.h>
 #include <curl/curl.h>
 #include <stdio.h>
 
@@ -22,11 +22,10 @@ void download_library_close(void)
 }
 
 /* libcurl resolves "localhost" itself, always to a loopback address. */
-static bool is_loopback(const char *host)
+static bool names_loopback(const char *url_host)
 {
-    struct in_addr address;
-    return strcmp(host, "localhost") == 0 || strcmp(host, "[::1]") == 0 ||
-           (inet_pton(AF_INET, host, &address) == 1 && ntohl(address.s_addr) >> 24 == 127);
+    char host[ADDRESS_HOST_SIZE], message[1];
+    return host_parse(url_host, host, message, sizeof(message)) == 0 && host_is_loopback(host);
 }
 
 const char *download_check_url(const char *url, bool *is_file)
@@ -45,7 +44,7 @@ const char *download_check_url(const char *url, bool *is_file)
             problem = NULL;
         else if (strcmp(scheme, "http") == 0 && host != NULL)
             problem =
-                is_loopback(host) ? NULL : "http:// is allowed only for a loopback address; use https://";
+                names_loopback(host) ? NULL : "http:// is allowed only for a loopback address; use https://";
     }
     curl_free(scheme);
     curl_free(host);

@@ -187,6 +187,8 @@ static void test_start_fails_with_an_unsafe_or_unreadable_key_source(void **stat
     static const char *const cases[][2] = {
         {"http://issuer.test/keys", "use https://"},
         {"http://127.0.0.1.issuer.test/keys", "use https://"},
+        {"http://localhost.issuer.test/keys", "use https://"},
+        {"http://[::2]/keys", "use https://"},
         {"ftp://127.0.0.1/keys", "must begin with"},
         {"keys.json", "must begin with"},
         {"https://user:hunter2@issuer.test/keys", "must not contain"},
