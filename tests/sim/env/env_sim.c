@@ -101,7 +101,7 @@ static uint64_t local_ns(const struct sim_process *p)
 {
     uint64_t passed_ns = p->host->sim->now_ns - p->clock.since_ns;
     if (p->clock.rate != RATE_ONE)
-        passed_ns = passed_ns * p->clock.rate / RATE_ONE;
+        passed_ns = (uint64_t)((__uint128_t)passed_ns * p->clock.rate / RATE_ONE);
     return p->clock.local_ns + passed_ns;
 }
 
@@ -111,10 +111,10 @@ static uint64_t virtual_ns(const struct sim_process *p, uint64_t deadline_ns)
     if (deadline_ns <= p->clock.local_ns)
         return p->clock.since_ns;
     uint64_t left = deadline_ns - p->clock.local_ns;
-    if (left > UINT64_MAX / RATE_ONE / 2)
+    if (left > UINT64_MAX / 4)
         return UINT64_MAX; /* The deadline is beyond the end of any run. */
     if (p->clock.rate != RATE_ONE)
-        left = (left * RATE_ONE + p->clock.rate - 1) / p->clock.rate;
+        left = (uint64_t)(((__uint128_t)left * RATE_ONE + p->clock.rate - 1) / p->clock.rate);
     return p->clock.since_ns + left;
 }
 

@@ -75,6 +75,22 @@ static void test_timers_on_different_hosts_fire_in_order(void **state)
     }
 }
 
+/* Timers once stopped firing after 2.5 hours, which a fuzz target that keeps its node reaches in seconds. */
+static void test_timers_fire_after_days_with_and_without_drift(void **state)
+{
+    const uint64_t day = 86400 * SECOND;
+    struct sim *sim = *state;
+    struct sim_host *host = sim_host_create(sim, "a");
+    for (int32_t ppm = 0; ppm <= 1000; ppm += 1000) {
+        struct probe probe = {.env = sim_host_env(host), .sim = sim};
+        uint64_t started_ns = sim_now_ns(sim), expected_ns = day / (uint64_t)(1000000 + ppm) * 1000000;
+        sim_host_drift(host, ppm);
+        env_timer_start(probe.env, &probe.timer, day, on_timer);
+        assert_true(sim_run_until(sim, 2 * day, has_fired, &probe));
+        assert_in_range(probe.fired_ns - started_ns, expected_ns, expected_ns + 2 * MS);
+    }
+}
+
 static void test_clocks_with_different_offsets_advance_together(void **state)
 {
     struct sim *sim = *state;
@@ -206,6 +222,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         WITH_SIM(test_timers_on_different_hosts_fire_in_order),
+        WITH_SIM(test_timers_fire_after_days_with_and_without_drift),
         WITH_SIM(test_clocks_with_different_offsets_advance_together),
         WITH_SIM(test_clock_advances_despite_repeating_zero_delay_timer),
         WITH_SIM(test_callbacks_of_killed_process_do_not_run),
