@@ -3,6 +3,7 @@
 #include "proto/security/base64.h"
 #include <inttypes.h>
 #include <setjmp.h>
+#include <sodium.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
@@ -25,10 +26,38 @@ const char *test_password(const char *user)
     return password;
 }
 
+void test_salt_password(const struct scram_verifier *v, const char *password, uint8_t salted[SCRAM_KEY_MAX])
+{
+    enum { ENTRIES = 32 };
+    /* The key is a hash, because libFuzzer learns the operands of comparisons, and so would learn passwords.
+     */
+    static struct {
+        uint8_t key[crypto_generichash_BYTES], salted[SCRAM_KEY_MAX];
+    } cache[ENTRIES];
+    static unsigned next;
+    uint8_t key[crypto_generichash_BYTES];
+    uint32_t numbers[] = {v->mechanism, v->iterations, (uint32_t)v->salt_size};
+    crypto_generichash_state hash;
+    crypto_generichash_init(&hash, NULL, 0, sizeof(key));
+    crypto_generichash_update(&hash, (const uint8_t *)numbers, sizeof(numbers));
+    crypto_generichash_update(&hash, v->salt, v->salt_size);
+    crypto_generichash_update(&hash, (const uint8_t *)password, strlen(password));
+    crypto_generichash_final(&hash, key, sizeof(key));
+    unsigned i = 0;
+    while (i < ENTRIES && memcmp(cache[i].key, key, sizeof(key)) != 0)
+        i++;
+    if (i == ENTRIES) {
+        i = next++ % ENTRIES;
+        memcpy(cache[i].key, key, sizeof(key));
+        scram_salt_password(v->mechanism, password, strlen(password), v->salt, v->salt_size, v->iterations,
+                            cache[i].salted);
+    }
+    memcpy(salted, cache[i].salted, SCRAM_KEY_MAX);
+}
+
 static void set_keys(struct scram_verifier *v, const char *password, uint8_t salted[SCRAM_KEY_MAX])
 {
-    scram_salt_password(v->mechanism, password, strlen(password), v->salt, v->salt_size, v->iterations,
-                        salted);
+    test_salt_password(v, password, salted);
     scram_verifier_set_keys(v, salted);
 }
 

@@ -8,6 +8,9 @@ enum { SASL_CLIENT_TEXT_SIZE = 2048 };
 
 /* Returns the password of a test user. It is random for each process, and valid until the next call. */
 const char *test_password(const char *user);
+/* Computes SaltedPassword with the verifier's mechanism, salt and iterations. It caches recent results. */
+void test_salt_password(const struct scram_verifier *verifier, const char *password,
+                        uint8_t salted[SCRAM_KEY_MAX]);
 /* Computes a verifier for the password, with a random salt. */
 void test_verifier(enum scram_mechanism mechanism, const char *password, struct scram_verifier *verifier);
 
