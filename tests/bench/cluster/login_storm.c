@@ -16,6 +16,9 @@
 #define MECHANISM "SCRAM-SHA-256"
 
 enum { TIMEOUT_MS = 60000, SPARE_FILES = 256, MESSAGE_SIZE = 512 };
+/* Preparing a retry costs CPU time. Without a limit, one pass over all clients could outlast the node's login
+ * deadline, and every retry would fail before this single thread returned to it. */
+enum { RETRIES_PER_PASS = 16 };
 enum { SASL_HANDSHAKE = 17, SASL_AUTHENTICATE = 36 };
 /* Offsets in a response, whose size and correlation id come first. The SASL message follows an error
  * message, which is empty after success, and its own length. */
@@ -194,9 +197,15 @@ static unsigned run(struct storm *s, struct client *clients, struct pollfd *sock
         sockets[i] = start_connecting(s, &clients[i]);
     }
     while (waiting > 0 && cli_now_ns() < deadline_ns) {
-        poll(sockets, count, 100);
+        unsigned retries = 0;
+        poll(sockets, count, 10);
         for (unsigned i = 0; i < count; i++) {
             struct client *c = &clients[i];
+            if (c->stage == FAILED && retries++ < RETRIES_PER_PASS) {
+                SSL_free(c->ssl);
+                prepare(s, c);
+                sockets[i] = start_connecting(s, c);
+            }
             if (sockets[i].revents == 0) {
                 continue;
             }
@@ -204,13 +213,9 @@ static unsigned run(struct storm *s, struct client *clients, struct pollfd *sock
                 send_hello(c);
             }
             sockets[i].events = advance(s, c);
-            if (c->stage == LOGGED_IN) {
+            if (c->stage >= LOGGED_IN) {
                 sockets[i].fd = -1;
-                waiting--;
-            } else if (c->stage == FAILED) {
-                SSL_free(c->ssl);
-                prepare(s, c);
-                sockets[i] = start_connecting(s, c);
+                waiting -= c->stage == LOGGED_IN;
             }
         }
     }
