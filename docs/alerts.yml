@@ -105,6 +105,11 @@ groups:
         expr: increase(flotilla_audit_events_dropped_total[5m]) > 0 or increase(flotilla_audit_write_errors_total[5m]) > 0
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} drops audit events or cannot write its audit log"}
+      - alert: FlotillaIssuerUnreachable
+        expr: flotilla_oauth_keys < 1 or increase(flotilla_oauth_key_fetch_failures_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} cannot fetch usable keys from the OAuth issuer"}
       - alert: FlotillaCorruptMessages
         expr: increase(flotilla_raft_messages_corrupt_total[5m]) > 0 or increase(flotilla_rpc_messages_invalid_total[5m]) > 0
         labels: {severity: critical}

@@ -293,7 +293,8 @@ def provoke_access_alerts():
     """Uses a cluster of its own, in which anonymous requests count as denials. Returns its metrics page."""
     global ports
     local("start", "--nodes", "1", "--node-option", "--access-control=permissive",
-          "--node-option", f"--audit-log-file={directory}/audit.log")
+          "--node-option", f"--audit-log-file={directory}/audit.log", "--node-option", "--oauth-issuer=unreachable",
+          "--node-option", "--oauth-audience=flotilla", "--node-option", "--oauth-jwks-url=http://127.0.0.1:1/keys")
     try:
         node = json.load(open(f"{directory}/c/cluster.json"))["nodes"][0]
         ports = {n: {"http": node["http_port"]} for n in NODES}
@@ -302,7 +303,7 @@ def provoke_access_alerts():
         os.rename(f"{directory}/audit.new", f"{directory}/audit.log")
         for _ in range(11):
             flotilla("topic", "describe", "none", "--bootstrap", f"127.0.0.1:{node['client_port']}", check=False)
-        expect(before, "FlotillaAccessDenied", "FlotillaAuditIncomplete")
+        expect(before, "FlotillaAccessDenied", "FlotillaAuditIncomplete", "FlotillaIssuerUnreachable")
         with urllib.request.urlopen(f"http://127.0.0.1:{node['http_port']}/metrics") as response:
             return response.read().decode()
     finally:
