@@ -61,7 +61,7 @@ anonymous cluster upgrade >/dev/null
 anonymous topic create orders --partitions 1 --replicas 3 >/dev/null
 
 flotilla init --peers "$peers" --cluster-id "$(sed -n 's/^cluster=//p' 1/data/identity)" >/dev/null
-for node in 1 2 3; do cp flotilla-cluster/node-$node/{*.crt,*.key,initial-users} $node/; done
+for node in 1 2 3; do cp flotilla-cluster/node-$node/{*.crt,*.crl,*.key,initial-users} $node/; done
 for mode in accept prefer require; do
     { echo "$open_settings" && settings_block 1 | sed "s/accept/$mode/"; } >settings
     restart_all $mode anonymous

@@ -36,4 +36,7 @@ if [ -z "${OLD_BINARIES:-}" ] && [ ! -x "$old/flotillad" ]; then
         exit 1
     fi
 fi
+# The old nodes would take the tool's newer variables for unknown settings.
+unset FLOTILLA_{CONTEXT,CA_FILE,SERVER_NAME,CERT_FILE,KEY_FILE,USER,PASSWORD_FILE,TOKEN_FILE,MECHANISM}
+export XDG_CONFIG_HOME=/nonexistent
 exec "$build/rolling_upgrade" "$old"
