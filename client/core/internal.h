@@ -85,6 +85,7 @@ struct core_endpoint {
     uint64_t failing_since_ns;
     uint64_t retry_ns;
     char reason[CORE_MESSAGE_SIZE]; /* Description of the last failure. */
+    int error;                      /* Error code of the last failure. */
     /* The error with which TLS or the login failed in the last attempt, or 0. See access.c. */
     int rejection;
     uint64_t rejected_since_ns;                /* Start of the current series of rejections. */

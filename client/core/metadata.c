@@ -504,8 +504,12 @@ const char *core_describe_unreachable(const struct core *core, char *out, size_t
     snprintf(out, size, "no node responded");
     for (uint32_t i = 0; i < core->endpoint_count; i++) {
         const struct core_endpoint *e = core->endpoints[i];
-        if (e->state != ENDPOINT_READY && e->reason[0] != '\0')
-            snprintf(out, size, "%s:%u: %s", e->host, e->port, e->reason);
+        if (e->state == ENDPOINT_READY || e->reason[0] == '\0')
+            continue;
+        snprintf(out, size, "%s:%u: %s", e->host, e->port, e->reason);
+        /* A node that runs but accepts no login yet explains more than the nodes that are down. */
+        if (e->error == ERR_NOT_READY)
+            break;
     }
     return out;
 }

@@ -220,6 +220,19 @@ static void test_login_is_retried_while_nodes_are_not_ready(void **state)
     network_close(n);
 }
 
+static void test_timeout_names_the_running_node_if_the_others_are_down(void **state)
+{
+    struct network *n = secure_network(with_token);
+
+    (void)state;
+    n->broker.access.login_error[1] = ERR_NOT_READY;
+    for (uint32_t node = 2; node <= BROKER_NODES; node++)
+        network_kill(n, node);
+    struct result r = ping(n, 0);
+    assert_non_null(strstr(r.message, "cannot check credentials yet"));
+    network_close(n);
+}
+
 static void test_misconfigured_node_fails_only_calls_that_need_it(void **state)
 {
     struct network *n = secure_network(with_token);
@@ -404,6 +417,7 @@ int main(void)
         cmocka_unit_test(test_call_fails_immediately_after_tls_alert),
         cmocka_unit_test(test_rejected_client_reconnects_rarely_and_recovers),
         cmocka_unit_test(test_login_is_retried_while_nodes_are_not_ready),
+        cmocka_unit_test(test_timeout_names_the_running_node_if_the_others_are_down),
         cmocka_unit_test(test_misconfigured_node_fails_only_calls_that_need_it),
         cmocka_unit_test(test_call_waits_for_restarting_nodes_despite_misconfigured_node),
         cmocka_unit_test(test_wrong_password_is_reported_while_other_nodes_are_down),
