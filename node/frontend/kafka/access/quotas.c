@@ -158,6 +158,9 @@ static const char *read_change(const struct kafka_alter_client_quotas_request_en
     for (int32_t i = 0; i < m->ops.count; i++) {
         const struct kafka_alter_client_quotas_request_op *op = &m->ops.items[i];
         int kind = find_name(op->key, rate_names, QUOTA_KINDS);
+        /* Tools that reconcile quotas remove every kind that they do not set. */
+        if (kind < 0 && op->remove)
+            continue;
         if (kind < 0)
             return "Flotilla supports only the quotas producer_byte_rate and consumer_byte_rate";
         if (change->changes[kind])

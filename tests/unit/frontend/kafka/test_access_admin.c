@@ -221,6 +221,15 @@ static void test_quota_is_rejected_if_it_would_have_no_effect(void **state)
     assert_int_equal(set_quota(c, parts + 2, 1, "producer_byte_rate", 1e6, false), KAFKA_ERR_INVALID_REQUEST);
 }
 
+static void test_removing_an_unsupported_quota_changes_nothing(void **state)
+{
+    struct kafka_client *c = client_of(state);
+    struct kafka_quota_entity_part user = {S("user"), S("a")};
+    assert_int_equal(set_quota(c, &user, 1, "producer_byte_rate", 1e6, false), 0);
+    assert_int_equal(set_quota(c, &user, 1, "request_percentage", 0, false), 0);
+    assert_int_equal(find_quotas(c, 0, "a", true).entries.count, 1);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, kafka_node_tear_down)
@@ -233,6 +242,7 @@ int main(void)
         TEST(test_each_user_gets_one_result),
         TEST(test_quotas_are_selected_by_name_default_and_strictness),
         TEST(test_quota_is_rejected_if_it_would_have_no_effect),
+        TEST(test_removing_an_unsupported_quota_changes_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
