@@ -4,26 +4,36 @@ import re
 import socket
 import subprocess
 import time
+from typing import NamedTuple
 
 HOST = "127.0.0.1"
 START_TIMEOUT_S = 180
+SCRAM_LOGIN_MODULE = "org.apache.kafka.common.security.scram.ScramLoginModule required;"
 
 KAFKA_SETTINGS = {
     "process.roles": "broker,controller",
     "node.id": 1,
     "controller.listener.names": "CONTROLLER",
+    "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
     "offsets.topic.num.partitions": 1,
     "offsets.topic.replication.factor": 1,
     "transaction.state.log.num.partitions": 1,
     "transaction.state.log.replication.factor": 1,
     "transaction.state.log.min.isr": 1,
     "group.initial.rebalance.delay.ms": 0,
+    "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+    "super.users": "User:ANONYMOUS",
+    "sasl.enabled.mechanisms": "SCRAM-SHA-256,SCRAM-SHA-512",
+    "listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config": SCRAM_LOGIN_MODULE,
+    "listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config": SCRAM_LOGIN_MODULE,
+    "connections.max.reauth.ms": 3600 * 1000,  # Without a limit, Kafka rejects re-authentication.
     # Retention must not delete records with old timestamps while a scenario reads them.
     "log.initial.task.delay.ms": 24 * 3600 * 1000,
     # The remaining settings only save time and memory.
     "group.coordinator.append.linger.ms": 0,
     "controller.quorum.append.linger.ms": 0,
     "log.cleaner.dedupe.buffer.size": 2 << 20,
+    "connection.failed.authentication.delay.ms": 0,
 }
 JVM_OPTIONS = ["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]
 FLOTILLA_SETTINGS = {
@@ -32,7 +42,16 @@ FLOTILLA_SETTINGS = {
     "offsets-partitions": 1,
     "group-initial-delay": "0ms",
     "retention-check": "24h",
+    "access-control": "permissive",
+    "super-users": "ANONYMOUS",
+    "session-lifetime": "1h",
 }
+
+
+class Ports(NamedTuple):
+    """Kafka needs a separate listener for logins. Flotilla serves both kinds of client on one port."""
+    anonymous: int
+    sasl: int
 
 
 class StartFailed(Exception):
@@ -56,12 +75,13 @@ def _wait_until_listening(process, port, log):
 
 
 @contextlib.contextmanager
-def _running(command, port, log):
+def _running(command, ports, log):
     with log.open("a") as output:
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
     try:
-        _wait_until_listening(process, port, log)
-        yield HOST, port
+        for port in ports:
+            _wait_until_listening(process, port, log)
+        yield ports
     finally:
         process.kill()  # The data is disposable.
         process.wait()
@@ -72,10 +92,10 @@ def kafka_version(jars):
 
 
 def kafka(jars, directory):
-    """Returns a context manager that runs Kafka and yields its (host, port)."""
-    port, controller_port = _free_ports(2)
+    """Returns a context manager that runs Kafka and yields its Ports."""
+    port, sasl_port, controller_port = _free_ports(3)
     settings = KAFKA_SETTINGS | {
-        "listeners": f"PLAINTEXT://{HOST}:{port},CONTROLLER://{HOST}:{controller_port}",
+        "listeners": f"PLAINTEXT://{HOST}:{port},SASL_PLAINTEXT://{HOST}:{sasl_port},CONTROLLER://{HOST}:{controller_port}",
         "controller.quorum.voters": f"1@{HOST}:{controller_port}",
         "log.dirs": directory / "kafka",
     }
@@ -86,12 +106,12 @@ def kafka(jars, directory):
                                 "--cluster-id", "differential-test-0000"], capture_output=True, text=True)
     if formatted.returncode != 0:
         raise StartFailed(f"cannot format Kafka's data directory:\n{formatted.stdout}{formatted.stderr}")
-    return _running([*java, "kafka.Kafka", properties], port, directory / "kafka.log")
+    return _running([*java, "kafka.Kafka", properties], Ports(port, sasl_port), directory / "kafka.log")
 
 
 def flotilla(program, directory):
-    """Returns a context manager that runs flotillad and yields the (host, port) of its Kafka listener."""
+    """Returns a context manager that runs flotillad and yields its Ports."""
     ports = dict(zip(("kafka-port", "client-port", "peer-port", "http-port"), _free_ports(4)))
     settings = FLOTILLA_SETTINGS | ports | {"listen-host": HOST, "data-dir": directory / "flotilla"}
     command = [program, *(f"--{name}={value}" for name, value in settings.items())]
-    return _running(command, ports["kafka-port"], directory / "flotilla.log")
+    return _running(command, Ports(ports["kafka-port"], ports["kafka-port"]), directory / "flotilla.log")

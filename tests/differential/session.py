@@ -8,6 +8,7 @@ import time
 import uuid
 
 import records
+from brokers import HOST
 from wire import NO_TOPIC_ID, Connection
 
 WAIT_TIMEOUT_S = 60
@@ -16,7 +17,8 @@ CLIENT_ID = "differential"
 CLOSED = "closes the connection"
 
 # Kafka's controller responds to these APIs before the broker has applied the change.
-METADATA_WRITES = {"CreateTopics", "DeleteTopics", "CreatePartitions", "AlterConfigs", "IncrementalAlterConfigs"}
+METADATA_WRITES = {"CreateTopics", "DeleteTopics", "CreatePartitions", "AlterConfigs", "IncrementalAlterConfigs",
+                   "CreateAcls", "DeleteAcls", "AlterClientQuotas", "AlterUserScramCredentials"}
 
 # Clients cannot act on these fields, or their values depend on timing.
 IGNORED_FIELDS = {"error_message", "record_errors", "throttle_time_ms", "documentation"}
@@ -26,7 +28,8 @@ BROKER_CHOSEN_NUMBERS = {"leader_epoch", "producer_id", "port", "log_append_time
 BROKER_CHOSEN_TEXTS = {"cluster_id", "log_dir"}
 # The protocol does not define the order of array elements, so arrays are sorted by these fields.
 SORT_FIELDS = ("resource_type", "resource_name", "group_id", "key", "name", "topic", "topic_id", "member_id", "index",
-               "partition", "partition_id", "partition_index", "offset", "error_code")
+               "partition", "partition_id", "partition_index", "offset", "pattern_type", "principal", "host",
+               "operation", "permission_type", "user", "mechanism", "entity_type", "error_code")
 MEMBER_ID_SUFFIX = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 
@@ -41,11 +44,11 @@ def wait_until(condition, description):
 
 
 class Broker:
-    """The address and the supported API versions of a running broker."""
+    """The ports and the supported API versions of a running broker."""
 
-    def __init__(self, name, address, schemas):
-        self.name, self.address, self.schemas = name, address, schemas
-        connection = Connection(address, schemas)
+    def __init__(self, name, ports, schemas):
+        self.name, self.ports, self.schemas = name, ports, schemas
+        connection = Connection((HOST, ports.anonymous), schemas)
         connection.send("ApiVersions", 0, {}, CLIENT_ID)
         names = {s.api_key: name.removesuffix("Request") for name, s in schemas.items() if name.endswith("Request")}
         self.versions = {names[api["api_key"]]: range(api["min_version"], api["max_version"] + 1)
@@ -76,8 +79,9 @@ class Session:
 
     # ---- requests ----
 
-    def connect(self):
-        self._connections.append(Connection(self.broker.address, self.broker.schemas))
+    def connect(self, *, sasl=False):
+        port = self.broker.ports.sasl if sasl else self.broker.ports.anonymous
+        self._connections.append(Connection((HOST, port), self.broker.schemas))
         return self._connections[-1]
 
     def version_of(self, api):

@@ -182,6 +182,17 @@ class Connection:
         self.input.close()
         self.socket.close()
 
+    def send_frame(self, frame):
+        self.socket.sendall(struct.pack(">i", len(frame)) + frame)
+
+    def receive_frame(self):
+        """Returns None if the broker closed the connection."""
+        try:
+            size = self.input.read(4)
+        except ConnectionResetError:
+            return None
+        return self.input.read(struct.unpack(">i", size)[0]) if size else None
+
     def send(self, api, version, message, client_id):
         schema = self.schemas[api + "Request"]
         self.correlation_id += 1
@@ -189,19 +200,14 @@ class Connection:
         header = struct.pack(">hhih", schema.api_key, version, self.correlation_id,
                              -1 if client_id is None else len(name)) + name
         tagged_fields = b"\0" if version in schema.flexible_versions else b""
-        frame = header + tagged_fields + schema.encode(version, message)
-        self.socket.sendall(struct.pack(">i", len(frame)) + frame)
+        self.send_frame(header + tagged_fields + schema.encode(version, message))
 
     def receive(self, api, version):
         """Returns the response to the last request, or None if the broker closed the connection."""
-        try:
-            size = self.input.read(4)
-        except ConnectionResetError:
-            return None
-        if not size:
+        if (data := self.receive_frame()) is None:
             return None
         schema = self.schemas[api + "Response"]
-        frame = io.BytesIO(self.input.read(struct.unpack(">i", size)[0]))
+        frame = io.BytesIO(data)
         header_version = int(version in schema.flexible_versions and api != "ApiVersions")
         if self.schemas["ResponseHeader"].decode(header_version, frame)["correlation_id"] != self.correlation_id:
             raise ValueError(f"the {api} response has the wrong correlation id")

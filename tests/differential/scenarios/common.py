@@ -41,6 +41,11 @@ class Topic(NamedTuple):
     id: uuid.UUID = UNKNOWN_TOPIC_ID
 
 
+def by_position(field):
+    """Returns a view that keeps the order of a list whose entries correspond to those of the request."""
+    return lambda response: response | {field: dict(enumerate(response[field]))}
+
+
 def config_list(configs):
     return [{"name": name, "value": value} for name, value in configs.items()]
 
