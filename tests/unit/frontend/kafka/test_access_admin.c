@@ -6,7 +6,6 @@
 #include "tests/unit/run_until.h"
 #include "tests/unit/support/kafka_node.h"
 #include <math.h>
-#include <stdlib.h>
 
 #define S(text)  kafka_string_of(text)
 #define COUNT(a) ((int32_t)(sizeof(a) / sizeof((a)[0])))
@@ -20,7 +19,8 @@ static void make_permissive(struct node_config *config)
 
 static int set_up(void **state)
 {
-    struct kafka_node *n = *state = calloc(1, sizeof(*n));
+    static struct kafka_node node;
+    struct kafka_node *n = *state = &node;
     local_nodes_open(&n->cluster, 1, make_permissive);
     kafka_client_open(&n->client, n->cluster.env, node_kafka_port(n->cluster.nodes[0]));
     kafka_client_ensure_topic(&n->client, "ready");
