@@ -1,4 +1,4 @@
-/* What the calls for users, ACLs and quotas share: lists that span several responses, and the wait until
+/* Helpers of the calls for users, ACLs and quotas: lists that span several responses, and the wait until
  * every node has applied a change. Private to client/api. */
 #ifndef CLIENT_API_ADMIN_ACCESS_H
 #define CLIENT_API_ADMIN_ACCESS_H

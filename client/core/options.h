@@ -67,7 +67,7 @@ enum {
     MECHANISM_OAUTHBEARER
 };
 
-/* Whoever holds a copy wipes it with client_security_wipe. */
+/* The owner of a copy must wipe it with client_security_wipe. */
 struct client_security {
     int64_t tls;
     char ca_file[OPTION_PATH_SIZE];

@@ -23,7 +23,7 @@ enum {
 enum scram_mechanism { SCRAM_SHA_256 = 1, SCRAM_SHA_512 = 2 };
 enum { SCRAM_MECHANISMS = 2 };
 
-/* What a node stores in place of a password. The keys have scram_key_size(mechanism) bytes. */
+/* A node stores this verifier in place of a password. The keys have scram_key_size(mechanism) bytes. */
 struct scram_verifier {
     enum scram_mechanism mechanism;
     uint32_t iterations;

@@ -27,7 +27,7 @@ enum {
     LOGIN_READY_WAIT_MS = 2000,
 };
 
-/* What the transport has established about the client. */
+/* The properties of the client's transport, including its verified certificate. */
 struct login_channel {
     bool is_encrypted;
     bool is_loopback;

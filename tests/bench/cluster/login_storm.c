@@ -24,7 +24,7 @@ enum { SASL_HANDSHAKE = 17, SASL_AUTHENTICATE = 36 };
  * message, which is empty after success, and its own length. */
 enum { ERROR_AT = 8, SASL_MESSAGE_AT = 16 };
 
-/* What a client is waiting for. */
+/* The event that a client waits for. */
 enum stage { CONNECTION, TLS_HANDSHAKE, MECHANISMS, SERVER_FIRST, SERVER_FINAL, LOGGED_IN, FAILED };
 
 struct client {

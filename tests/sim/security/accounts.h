@@ -34,7 +34,7 @@ enum account {
         ACCOUNTS
 };
 
-/* What a client needs to log in. */
+/* The credentials with which a client logs in. */
 struct credential {
     struct client_security security;
     const struct sasl_key_cache *key;

@@ -210,7 +210,7 @@ bool administrator_set_up(struct administrator *a)
 static void change_at_random(struct administrator *a, struct target *t)
 {
     enum attribute attribute = (enum attribute)client_random(a->client, ATTRIBUTES);
-    /* What is missing is usually added first, so that a target spends most of the time in use. */
+    /* The administrator prefers to add a missing attribute, so that a target is usable most of the time. */
     for (enum attribute missing = ATTRIBUTE_QUOTA; missing-- > 0;)
         if (target_latest(t, missing) == 0 && client_random(a->client, 2) == 0)
             attribute = missing;

@@ -1,4 +1,4 @@
-/* What the handlers for users, ACLs and quotas share: calls that change them, and responses that list them.
+/* Helpers of the handlers for users, ACLs and quotas: calls that change them, and responses that list them.
  *
  * A list can exceed the limit on a frame's header, so a response holds one page of it. The node keeps no
  * state between pages: it walks the list again and skips the entries that the client has. */
