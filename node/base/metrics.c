@@ -36,7 +36,7 @@ void metrics_close(struct metrics *m)
 {
     struct metric_family *family, *next;
     HASH_ITER (hh, m->families, family, next) {
-        ASSERT(queue_empty(&family->metrics));
+        ASSERT(list_empty(&family->metrics));
         HASH_DEL(m->families, family);
         free(family);
     }
@@ -54,7 +54,7 @@ static struct metric_family *create_family(struct metrics *m, enum metric_kind k
     family->name = name;
     family->help = help;
     family->kind = kind;
-    queue_init(&family->metrics);
+    list_init(&family->metrics);
     HASH_ADD_KEYPTR(hh, m->families, name, strlen(name), family);
     HASH_SORT(m->families, compare);
     return family;
@@ -69,7 +69,7 @@ static void add(struct metrics *m, struct metric *metric, enum metric_kind kind,
         family = create_family(m, kind, name, help);
     metric->kind = kind;
     metric->labels = memory_strdup(labels == NULL ? "" : labels);
-    queue_push(&family->metrics, &metric->node);
+    list_push(&family->metrics, &metric->node);
 }
 
 void metrics_add_counter(struct metrics *m, struct metric *metric, const char *name, const char *help,
@@ -96,7 +96,7 @@ void metrics_add_histogram(struct metrics *m, struct metric *metric, const char 
 
 void metrics_remove(struct metric *metric)
 {
-    queue_remove(&metric->node);
+    list_remove(&metric->node);
     free(metric->labels);
     metric->labels = NULL;
 }
@@ -228,31 +228,31 @@ static void begin_family(struct metrics_printer *p, struct metric_family *family
     p->family = family;
     p->has_header = false;
     if (family != NULL)
-        queue_push_front(&family->metrics, &p->cursor.node);
+        list_push_front(&family->metrics, &p->cursor.node);
 }
 
 void metrics_print_start(const struct metrics *m, struct metrics_printer *p)
 {
     p->cursor = (struct metric){.kind = METRIC_CURSOR};
-    queue_init(&p->cursor.node);
+    list_init(&p->cursor.node);
     begin_family(p, m->families);
 }
 
 void metrics_print_stop(struct metrics_printer *p)
 {
-    queue_remove(&p->cursor.node);
+    list_remove(&p->cursor.node);
 }
 
 static void print_next(struct metrics_printer *p, struct bytes *out)
 {
-    struct queue *node = p->cursor.node.next;
-    queue_remove(&p->cursor.node);
+    struct list *node = p->cursor.node.next;
+    list_remove(&p->cursor.node);
     if (node == &p->family->metrics) {
         begin_family(p, p->family->hh.next);
         return;
     }
-    queue_push_front(node, &p->cursor.node); /* Move the cursor past this metric. */
-    const struct metric *metric = QUEUE_ENTRY(node, struct metric, node);
+    list_push_front(node, &p->cursor.node); /* Move the cursor past this metric. */
+    const struct metric *metric = LIST_ITEM(node, struct metric, node);
     if (!p->has_header && metric->kind != METRIC_CURSOR) {
         print_header(out, p->family);
         p->has_header = true;

@@ -6,7 +6,7 @@
 #define BASE_METRICS_H
 
 #include "node/base/hash.h"
-#include "node/base/queue.h"
+#include "node/base/list.h"
 #include "proto/bytes.h"
 #include <stdint.h>
 
@@ -34,7 +34,7 @@ uint64_t histogram_quantile(const struct histogram *h, double quantile);
 unsigned histogram_bucket_of(uint64_t ns);
 
 struct metric {
-    struct queue node;     /* private */
+    struct list node;      /* private */
     enum metric_kind kind; /* private from here */
     char *labels;          /* Escaped labels, such as topic="orders",partition="3". May be empty. */
     union {
@@ -52,7 +52,7 @@ struct metric_family {
     const char *name;
     const char *help;
     enum metric_kind kind;
-    struct queue metrics; /* Also contains the cursors of active printers. */
+    struct list metrics; /* Also contains the cursors of active printers. */
     UT_hash_handle hh;
 };
 

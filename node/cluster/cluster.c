@@ -131,12 +131,12 @@ static struct cluster *create(const struct cluster_options *options,
     c->id = copy_text(options->cluster_id);
     copy_self(c, options->self);
     /* cluster_close unlinks this queue node even if the start failed. */
-    queue_init(&c->peer_observer.node);
-    queue_init(&c->requests);
-    queue_init(&c->operations);
-    queue_init(&c->upgrades);
-    queue_init(&c->controller.placing);
-    queue_init(&c->leadership.transfers);
+    list_init(&c->peer_observer.node);
+    list_init(&c->requests);
+    list_init(&c->operations);
+    list_init(&c->upgrades);
+    list_init(&c->controller.placing);
+    list_init(&c->leadership.transfers);
     reconciler_init(&c->reconciler);
     ids_init(&c->ids);
     return c;

@@ -60,17 +60,17 @@ struct replica {
     struct topic_config config; /* The topic configuration that was last passed to the replica. */
     int64_t start_offset;       /* The log start offset that was last passed to the replica. */
     struct leader_state led;
-    struct queue node; /* Link in the reconciler's `created`, `waiting` or `leaving` queue. */
+    struct list node; /* Link in the reconciler's `created`, `waiting` or `leaving` queue. */
     UT_hash_handle hh;
 };
 
 struct reconciler {
     struct replica *replicas;
-    struct queue created; /* New replicas that do not have a directory yet. */
-    struct queue waiting;
+    struct list created; /* New replicas that do not have a directory yet. */
+    struct list waiting;
     struct data_dir_make make;
     bool is_making;
-    struct queue leaving;
+    struct list leaving;
     unsigned starting;
     unsigned stopping;
     unsigned open; /* Number of replicas with is_open set. */
@@ -93,7 +93,7 @@ struct transfer_all {
 struct leadership {
     struct env_timer timer;
     struct env_timer transfer_all_timer;
-    struct queue transfers; /* Leadership transfers that are in flight. */
+    struct list transfers; /* Leadership transfers that are in flight. */
     unsigned transfer_count;
     bool needs_check; /* The policy must run again, because a transfer finished or the timer fired. */
     bool was_draining;
@@ -106,7 +106,7 @@ struct leadership {
 struct controller {
     /* Requests that wait to place partitions. They are served one at a time, so that each placement takes the
      * previous one into account. */
-    struct queue placing;
+    struct list placing;
     unsigned placing_count;
     bool is_placing;     /* A placement request is proposed but not yet applied. */
     uint64_t since_ns;   /* Time at which this node became the controller, or 0 if it is not. */
@@ -154,7 +154,7 @@ struct id_range {
     int64_t next;
     int64_t end;
     bool is_requesting;
-    struct queue waiters;
+    struct list waiters;
 };
 
 struct peer_state {
@@ -191,11 +191,11 @@ struct cluster {
     struct cluster_clock clock;
     struct id_range ids;
     struct prepared_level prepared;
-    struct queue upgrades; /* Upgrades that this node coordinates (upgrade.c). */
-    struct queue requests; /* Pending requests to the controller (forward.c). */
+    struct list upgrades; /* Upgrades that this node coordinates (upgrade.c). */
+    struct list requests; /* Pending requests to the controller (forward.c). */
     /* Number of placement requests sent to the controller that await a response. */
     unsigned placing_attempts;
-    struct queue operations; /* Pending administrative operations (operations.c). */
+    struct list operations; /* Pending administrative operations (operations.c). */
     struct env_task step_task;
     struct cluster_metrics *metrics;
     int start_status;

@@ -25,7 +25,7 @@ static const uint64_t failed_pause_ns = 3000 * NS_PER_MS;
 /* A leadership transfer in flight. It is allocated separately because its callback can fire after the cluster
  * has closed. */
 struct transfer {
-    struct queue node;
+    struct list node;
     struct cluster *cluster; /* NULL after the cluster has closed. */
     uint64_t raft_group_id;
 };
@@ -45,7 +45,7 @@ static void on_transferred(void *data, int status)
     struct transfer *t = data;
     struct cluster *c = t->cluster;
     uint64_t id = t->raft_group_id;
-    queue_remove(&t->node);
+    list_remove(&t->node);
     free(t);
     if (c == NULL) {
         return;
@@ -72,7 +72,7 @@ bool leadership_move(struct cluster *c, struct raft_group *group, struct leader_
     struct transfer *t = memory_zalloc(sizeof *t);
     t->cluster = c;
     t->raft_group_id = raft_group_id(group);
-    queue_push(&c->leadership.transfers, &t->node);
+    list_push(&c->leadership.transfers, &t->node);
     c->leadership.transfer_count++;
     led->is_moving = true;
     if (raft_group_transfer(group, target, on_transferred, t) == 0) {
@@ -81,7 +81,7 @@ bool leadership_move(struct cluster *c, struct raft_group *group, struct leader_
     }
     c->leadership.transfer_count--;
     led->is_moving = false;
-    queue_remove(&t->node);
+    list_remove(&t->node);
     free(t);
     return false;
 }
@@ -239,9 +239,9 @@ void leadership_stop(struct cluster *c)
     env_timer_stop(c->env, &l->timer);
     env_timer_stop(c->env, &l->transfer_all_timer);
     l->transfer_all.is_active = false;
-    while (!queue_empty(&l->transfers)) {
-        struct transfer *t = QUEUE_ENTRY(queue_first(&l->transfers), struct transfer, node);
-        queue_remove(&t->node);
+    while (!list_empty(&l->transfers)) {
+        struct transfer *t = LIST_ITEM(list_first(&l->transfers), struct transfer, node);
+        list_remove(&t->node);
         t->cluster = NULL;
     }
     l->transfer_count = 0;

@@ -19,9 +19,9 @@ static const uint64_t reopen_pause_ns = 500 * NS_PER_MS;
 
 void reconciler_init(struct reconciler *r)
 {
-    queue_init(&r->created);
-    queue_init(&r->waiting);
-    queue_init(&r->leaving);
+    list_init(&r->created);
+    list_init(&r->waiting);
+    list_init(&r->leaving);
 }
 
 static bool reconciler_is_empty(const struct reconciler *r)
@@ -40,14 +40,14 @@ static struct replica *add(struct reconciler *r, uint64_t raft_group_id)
 {
     struct replica *replica = memory_zalloc(sizeof *replica);
     replica->raft_group_id = raft_group_id;
-    queue_init(&replica->node);
+    list_init(&replica->node);
     HASH_ADD(hh, r->replicas, raft_group_id, sizeof replica->raft_group_id, replica);
     return replica;
 }
 
 static void drop(struct reconciler *r, struct replica *replica)
 {
-    queue_remove(&replica->node);
+    list_remove(&replica->node);
     HASH_DEL(r->replicas, replica);
     free(replica);
 }
@@ -104,7 +104,7 @@ static bool exceeds_limit(const struct cluster *c, unsigned replicas)
 unsigned reconciler_over_limit(const struct cluster *c)
 {
     const struct reconciler *r = &c->reconciler;
-    bool is_stuck = exceeds_limit(c, r->open + 1) && r->stopping == 0 && queue_empty(&r->leaving);
+    bool is_stuck = exceeds_limit(c, r->open + 1) && r->stopping == 0 && list_empty(&r->leaving);
     return is_stuck ? HASH_COUNT(r->replicas) - r->open : 0;
 }
 
@@ -131,8 +131,8 @@ static void prioritize_waiting(struct cluster *c)
     struct reconciler *r = &c->reconciler;
     struct ranked_replica *all = memory_alloc(HASH_COUNT(r->replicas) * sizeof *all);
     size_t count = 0;
-    QUEUE_FOREACH (node, &r->waiting) {
-        struct replica *replica = QUEUE_ENTRY(node, struct replica, node);
+    LIST_FOR_EACH (node, &r->waiting) {
+        struct replica *replica = LIST_ITEM(node, struct replica, node);
         const struct topic_meta *topic =
             metadata_topic_by_group(c->metadata_log.metadata, replica->raft_group_id, NULL);
         uint32_t rank = topic == NULL ? UINT32_MAX : topic->internal ? 0 : topic->partition_count;
@@ -140,8 +140,8 @@ static void prioritize_waiting(struct cluster *c)
     }
     qsort(all, count, sizeof *all, compare_ranks);
     for (size_t i = 0; i < count; i++) {
-        queue_remove(&all[i].replica->node);
-        queue_push(&r->waiting, &all[i].replica->node);
+        list_remove(&all[i].replica->node);
+        list_push(&r->waiting, &all[i].replica->node);
     }
     free(all);
 }
@@ -180,18 +180,18 @@ static bool may_erase(const struct cluster *c, uint64_t raft_group_id)
 
 static void queue_stop(struct reconciler *r, struct replica *replica, bool erase)
 {
-    queue_remove(&replica->node);
+    list_remove(&replica->node);
     replica->state = REPLICA_LEAVING;
     replica->erase_after_stop = erase;
-    queue_push(&r->leaving, &replica->node);
+    list_push(&r->leaving, &replica->node);
 }
 
 static void stop_next(struct cluster *c)
 {
     struct reconciler *r = &c->reconciler;
-    while (r->stopping < STOPPING_MAX && !queue_empty(&r->leaving)) {
-        struct replica *replica = QUEUE_ENTRY(queue_first(&r->leaving), struct replica, node);
-        queue_remove(&replica->node);
+    while (r->stopping < STOPPING_MAX && !list_empty(&r->leaving)) {
+        struct replica *replica = LIST_ITEM(list_first(&r->leaving), struct replica, node);
+        list_remove(&replica->node);
         replica->state = REPLICA_STOPPING;
         r->stopping++;
         /* The callback may call cluster_replica_stopped synchronously, which frees `replica`. */
@@ -258,7 +258,7 @@ static void on_directories_created(struct data_dir_make *make)
         struct replica *replica = find(r, make->ids[i]);
         replica->state = REPLICA_WAITING;
         replica->is_blank = make->is_blank[i];
-        queue_push(&r->waiting, &replica->node);
+        list_push(&r->waiting, &replica->node);
         if (metadata_topic_by_group(c->metadata_log.metadata, make->ids[i], NULL) == NULL) {
             r->has_run = false; /* The topic was deleted in the meantime, so force a full comparison. */
         }
@@ -270,12 +270,12 @@ static void create_next_directories(struct cluster *c)
 {
     struct reconciler *r = &c->reconciler;
     struct data_dir_make *make = &r->make;
-    if (r->is_making || queue_empty(&r->created) || !queue_empty(&r->waiting)) {
+    if (r->is_making || list_empty(&r->created) || !list_empty(&r->waiting)) {
         return;
     }
-    for (make->n = 0; make->n < DATA_DIR_MAKE_MAX && !queue_empty(&r->created); make->n++) {
-        struct replica *replica = QUEUE_ENTRY(queue_first(&r->created), struct replica, node);
-        queue_remove(&replica->node);
+    for (make->n = 0; make->n < DATA_DIR_MAKE_MAX && !list_empty(&r->created); make->n++) {
+        struct replica *replica = LIST_ITEM(list_first(&r->created), struct replica, node);
+        list_remove(&replica->node);
         replica->state = REPLICA_CREATING_DIR;
         make->ids[make->n] = replica->raft_group_id;
     }
@@ -327,12 +327,12 @@ static void start(struct cluster *c, struct replica *replica)
 static void start_next(struct cluster *c)
 {
     struct reconciler *r = &c->reconciler;
-    while (!queue_empty(&r->waiting) && !exceeds_limit(c, r->open + 1)) {
-        struct replica *replica = QUEUE_ENTRY(queue_first(&r->waiting), struct replica, node);
+    while (!list_empty(&r->waiting) && !exceeds_limit(c, r->open + 1)) {
+        struct replica *replica = LIST_ITEM(list_first(&r->waiting), struct replica, node);
         if (r->starting >= (replica->is_established ? OPENING_MAX : CREATING_MAX)) {
             break;
         }
-        queue_remove(&replica->node);
+        list_remove(&replica->node);
         start(c, replica);
     }
 }
@@ -389,7 +389,7 @@ static void retry_failed(struct cluster *c)
             continue;
         }
         replica->state = REPLICA_WAITING;
-        queue_push(&r->waiting, &replica->node);
+        list_push(&r->waiting, &replica->node);
     }
 }
 
@@ -425,7 +425,7 @@ static void reconcile_partition(struct cluster *c, const struct topic_meta *topi
     if (replica == NULL) {
         replica = add(r, partition->raft_group_id);
         replica->is_established = !r->orphans_checked;
-        queue_push(replica->is_established ? &r->waiting : &r->created, &replica->node);
+        list_push(replica->is_established ? &r->waiting : &r->created, &replica->node);
     }
     if (replica->state == REPLICA_RUNNING && !is_current(replica, topic, partition)) {
         replica->config = topic->config;

@@ -21,7 +21,7 @@ struct participant {
 };
 
 struct upgrade {
-    struct queue node;
+    struct list node;
     struct cluster *cluster;
     /* NULL after the first phase. The struct is then freed when the last in-flight request completes. */
     struct cluster_op *op;
@@ -65,7 +65,7 @@ static void free_if_unused(struct upgrade *u)
 static struct cluster_op *detach(struct upgrade *u)
 {
     struct cluster_op *op = u->op;
-    queue_remove(&u->node);
+    list_remove(&u->node);
     env_timer_stop(u->cluster->env, &u->timer);
     u->op = NULL;
     free_if_unused(u);
@@ -285,14 +285,14 @@ void cluster_upgrade(struct cluster *c, struct cluster_op *op, uint64_t timeout_
     /* The probe leaves at least half of the time for the steps that cannot be undone. */
     u->probe_deadline_ns = env_now_ns(c->env) + (probe_ns < timeout_ns / 2 ? probe_ns : timeout_ns / 2);
     begin_round(u, FEATURE_BASE);
-    queue_push(&c->upgrades, &u->node);
+    list_push(&c->upgrades, &u->node);
     env_timer_start(c->env, &u->timer, 0, check_nodes);
 }
 
 void upgrades_close(struct cluster *c)
 {
-    while (!queue_empty(&c->upgrades)) {
-        struct upgrade *u = QUEUE_ENTRY(queue_first(&c->upgrades), struct upgrade, node);
+    while (!list_empty(&c->upgrades)) {
+        struct upgrade *u = LIST_ITEM(list_first(&c->upgrades), struct upgrade, node);
         explain(u, "%s", error_text(ERR_SHUTTING_DOWN));
         finish(u, ERR_SHUTTING_DOWN);
     }

@@ -12,7 +12,7 @@
 #ifndef CLUSTER_UPGRADE_H
 #define CLUSTER_UPGRADE_H
 
-#include "node/base/queue.h"
+#include "node/base/list.h"
 #include "node/cluster/cluster.h"
 #include "node/storage/data_dir.h"
 

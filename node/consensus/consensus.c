@@ -79,12 +79,12 @@ struct consensus *consensus_create(const struct consensus_options *options)
     c->options = *options;
     set_defaults(&c->options);
     c->rpc = options->rpc;
-    queue_init(&c->groups);
-    queue_init(&c->waiting);
-    queue_init(&c->early_elections);
-    queue_init(&c->changed);
-    queue_init(&c->catchups);
-    queue_init(&c->catchups_waiting);
+    list_init(&c->groups);
+    list_init(&c->waiting);
+    list_init(&c->early_elections);
+    list_init(&c->changed);
+    list_init(&c->catchups);
+    list_init(&c->catchups_waiting);
     message_encoder_init(&c->encoder);
     arena_init(&c->arena, ARENA_LIMIT_BYTES);
     add_metrics(c);
@@ -112,7 +112,7 @@ static void on_closed(struct env_task *task)
 
 void consensus_close(struct consensus *c, void (*closed)(void *data), void *data)
 {
-    ASSERT(queue_empty(&c->groups));
+    ASSERT(list_empty(&c->groups));
     c->closing = true;
     c->closed = closed;
     c->closed_data = data;
@@ -142,11 +142,11 @@ bool consensus_peer_can_store(const struct consensus *c, uint32_t node_id)
 
 void consensus_journal_durable(struct consensus *c, uint64_t sequence)
 {
-    struct queue ready;
-    queue_move(&c->waiting, &ready);
-    while (!queue_empty(&ready)) {
-        struct raft_group *g = QUEUE_ENTRY(queue_first(&ready), struct raft_group, waiting);
-        queue_remove(&g->waiting);
+    struct list ready;
+    list_move(&c->waiting, &ready);
+    while (!list_empty(&ready)) {
+        struct raft_group *g = LIST_ITEM(list_first(&ready), struct raft_group, waiting);
+        list_remove(&g->waiting);
         /* The group adds itself to c->waiting again if it needs a later journal position. */
         raft_group_journal_durable(g, sequence);
     }

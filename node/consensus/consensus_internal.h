@@ -19,7 +19,7 @@ enum { IN_SYNC_MAX = 7 }; /* Maximum number of replicas of a partition. */
 /* The last known leader of one Raft group (leaders.c). */
 struct leadership {
     UT_hash_handle hh;
-    struct queue changed; /* Link in consensus.changed while this node has yet to announce the change. */
+    struct list changed; /* Link in consensus.changed while this node has yet to announce the change. */
     uint64_t raft_group_id;
     uint64_t term;
     uint32_t node_id;
@@ -35,28 +35,28 @@ struct consensus {
     struct rpc_observer observer;
     struct log_limit log_limit; /* Rate-limits the log lines about rejected messages. */
 
-    struct queue groups;
+    struct list groups;
     struct raft_group_map groups_by_id;
     uint64_t entry_bytes; /* Total size of the applied entries in memory (libraft/entry_memory.h). */
     /* Total size of the appended entries that are not durable on this node yet. */
     uint64_t unstored_bytes;
     uint64_t ahead_bytes; /* The part of unstored_bytes that is already committed (libraft/quorum.c). */
-    struct queue waiting; /* Raft groups that wait for the journal to become durable. */
+    struct list waiting;  /* Raft groups that wait for the journal to become durable. */
     struct ticks ticks;
     struct env_timer tick;
-    struct queue early_elections; /* Raft groups with a scheduled early election. */
+    struct list early_elections; /* Raft groups with a scheduled early election. */
     struct env_timer early_election_timer;
 
     struct leadership *leaders;
-    struct queue changed;
+    struct list changed;
     struct env_task announce;
     uint64_t announced_all_ms; /* Time at which this node last repeated its announcements. */
     struct env_task close_task;
 
-    struct queue catchups; /* Catch-ups with a request in flight. */
+    struct list catchups; /* Catch-ups with a request in flight. */
     /* Catch-ups that wait to fetch their next chunk. Partitions with the fewest spare in-sync replicas come
      * first. */
-    struct queue catchups_waiting;
+    struct list catchups_waiting;
     struct env_timer catchup_timer;
     struct catchup *catchup_active; /* The catch-up that is fetching or storing a chunk, or NULL. */
     uint64_t next_correlation;

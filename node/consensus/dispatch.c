@@ -95,8 +95,8 @@ static const struct {
 static void on_peer_restarted(void *data, uint32_t node_id)
 {
     struct consensus *c = data;
-    QUEUE_FOREACH (node, &c->groups)
-        leader_reset_follower(QUEUE_ENTRY(node, struct raft_group, node), node_id);
+    LIST_FOR_EACH (node, &c->groups)
+        leader_reset_follower(LIST_ITEM(node, struct raft_group, node), node_id);
 }
 
 static void on_peer_changed(void *data, uint32_t node_id, bool up)
@@ -106,8 +106,8 @@ static void on_peer_changed(void *data, uint32_t node_id, bool up)
         leaders_send_all(c, node_id);
         return;
     }
-    QUEUE_FOREACH (node, &c->groups)
-        catchup_peer_lost(QUEUE_ENTRY(node, struct raft_group, node), node_id);
+    LIST_FOR_EACH (node, &c->groups)
+        catchup_peer_lost(LIST_ITEM(node, struct raft_group, node), node_id);
 }
 
 static void on_peer_dead(void *data, uint32_t node_id)
@@ -119,8 +119,8 @@ static void on_peer_dead(void *data, uint32_t node_id)
 static struct rpc_node_status node_status(void *data)
 {
     const struct consensus *c = data;
-    QUEUE_FOREACH (node, &c->groups) {
-        if (raft_group_disk_is_full(QUEUE_ENTRY(node, struct raft_group, node)))
+    LIST_FOR_EACH (node, &c->groups) {
+        if (raft_group_disk_is_full(LIST_ITEM(node, struct raft_group, node)))
             return (struct rpc_node_status){.disk_is_full = true};
     }
     return (struct rpc_node_status){0};

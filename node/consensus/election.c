@@ -33,12 +33,12 @@ static void on_timer(struct env_timer *timer);
 void election_init(struct election *election, bool is_preferred)
 {
     election->is_preferred = is_preferred;
-    queue_init(&election->node);
+    list_init(&election->node);
 }
 
 void election_close(struct election *election)
 {
-    queue_remove(&election->node);
+    list_remove(&election->node);
 }
 
 /* Returns the number of live voters that precede this node in replica order. */
@@ -111,8 +111,8 @@ static void schedule(struct consensus *c)
 {
     uint64_t now = env_now_ms(c->options.env);
     uint64_t earliest = UINT64_MAX;
-    QUEUE_FOREACH (node, &c->early_elections) {
-        const struct raft_group *g = QUEUE_ENTRY(node, struct raft_group, election.node);
+    LIST_FOR_EACH (node, &c->early_elections) {
+        const struct raft_group *g = LIST_ITEM(node, struct raft_group, election.node);
         if (g->election.due_ms < earliest)
             earliest = g->election.due_ms;
     }
@@ -126,14 +126,14 @@ static void run_due(struct consensus *c)
 {
     uint64_t now = env_now_ms(c->options.env);
     unsigned left = ELECTIONS_PER_ITERATION;
-    struct queue *next;
-    for (struct queue *node = queue_first(&c->early_elections); node != &c->early_elections && left > 0;
+    struct list *next;
+    for (struct list *node = list_first(&c->early_elections); node != &c->early_elections && left > 0;
          node = next) {
         next = node->next;
-        struct raft_group *g = QUEUE_ENTRY(node, struct raft_group, election.node);
+        struct raft_group *g = LIST_ITEM(node, struct raft_group, election.node);
         if (g->election.due_ms > now)
             continue;
-        queue_remove(node);
+        list_remove(node);
         left--;
         start_early_election(g);
     }
@@ -157,17 +157,17 @@ void election_leader_died(struct consensus *c, uint32_t node_id)
 {
     uint64_t now = env_now_ms(c->options.env);
     unsigned elections = 0;
-    QUEUE_FOREACH (node, &c->groups)
-        elections += was_led_by(QUEUE_ENTRY(node, struct raft_group, node), node_id);
+    LIST_FOR_EACH (node, &c->groups)
+        elections += was_led_by(LIST_ITEM(node, struct raft_group, node), node_id);
     unsigned stagger_ms = STAGGER_MS + elections / ELECTIONS_PER_MS;
-    QUEUE_FOREACH (node, &c->groups) {
-        struct raft_group *g = QUEUE_ENTRY(node, struct raft_group, node);
+    LIST_FOR_EACH (node, &c->groups) {
+        struct raft_group *g = LIST_ITEM(node, struct raft_group, node);
         if (!was_led_by(g, node_id))
             continue;
         g->election.dead_leader = node_id;
         g->election.due_ms = now + (uint64_t)stagger_ms * rank(g, node_id);
-        queue_remove(&g->election.node);
-        queue_push(&c->early_elections, &g->election.node);
+        list_remove(&g->election.node);
+        list_push(&c->early_elections, &g->election.node);
     }
     run_due(c);
 }

@@ -6,7 +6,7 @@
 #ifndef CONSENSUS_ELECTION_H
 #define CONSENSUS_ELECTION_H
 
-#include "node/base/queue.h"
+#include "node/base/list.h"
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -17,7 +17,7 @@ struct election {
     /* Time until which the preferred leader campaigns; 0 if it is not campaigning. */
     uint64_t campaign_until_ms;
 
-    struct queue node; /* Link in consensus.early_elections while an early election is scheduled. */
+    struct list node; /* Link in consensus.early_elections while an early election is scheduled. */
     uint64_t due_ms;
     uint32_t dead_leader;
     uint64_t retry_term; /* Latest term of the early election; 0 if none has started. */

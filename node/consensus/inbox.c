@@ -8,30 +8,30 @@ enum { MAX_HELD = 64 };
 
 void raft_inbox_init(struct raft_inbox *inbox)
 {
-    queue_init(&inbox->held);
-    queue_init(&inbox->held_results);
+    list_init(&inbox->held);
+    list_init(&inbox->held_results);
 }
 
 /* ---- delayed messages ---- */
 
-static void enqueue(struct queue *queue, struct message *message)
+static void enqueue(struct list *queue, struct message *message)
 {
     struct message *copy = memory_alloc(sizeof *copy);
     *copy = message_move(message);
-    queue_push(queue, &copy->node);
+    list_push(queue, &copy->node);
 }
 
 /* Removes and returns the oldest message. The caller frees it. */
-static struct message *dequeue(struct queue *queue)
+static struct message *dequeue(struct list *queue)
 {
-    struct message *message = QUEUE_ENTRY(queue_first(queue), struct message, node);
-    queue_remove(&message->node);
+    struct message *message = LIST_ITEM(list_first(queue), struct message, node);
+    list_remove(&message->node);
     return message;
 }
 
-static void drop_all(struct queue *queue)
+static void drop_all(struct list *queue)
 {
-    while (!queue_empty(queue)) {
+    while (!list_empty(queue)) {
         struct message *message = dequeue(queue);
         message_clear(message);
         free(message);
@@ -56,8 +56,8 @@ static bool is_large(const struct message *message)
 static void hold(struct raft_inbox *inbox, struct message *message)
 {
     bool has_large = false;
-    QUEUE_FOREACH (node, &inbox->held)
-        has_large = has_large || is_large(QUEUE_ENTRY(node, struct message, node));
+    LIST_FOR_EACH (node, &inbox->held)
+        has_large = has_large || is_large(LIST_ITEM(node, struct message, node));
     if (inbox->held_count >= MAX_HELD || (has_large && is_large(message)))
         return;
     enqueue(&inbox->held, message);
@@ -137,7 +137,7 @@ bool raft_inbox_deliver_held(struct raft_group *g)
 {
     struct raft_inbox *inbox = &g->inbox;
     struct message *message;
-    if (!queue_empty(&inbox->held_results) && guard_releases_results(g->libraft)) {
+    if (!list_empty(&inbox->held_results) && guard_releases_results(g->libraft)) {
         message = dequeue(&inbox->held_results);
     } else if (raft_inbox_is_holding(inbox) && !libraft_is_writing(g->libraft) && g->reload.from_index == 0) {
         message = dequeue(&inbox->held);

@@ -11,10 +11,10 @@
 struct raft_inbox {
     /* Messages that wait for pending writes (guard G3), or for libraft to restart after a configuration
      * rollback (guard G9). */
-    struct queue held;
+    struct list held;
     unsigned held_count;
     /* Responses that wait until a new leader has stored its barrier (guard G2). */
-    struct queue held_results;
+    struct list held_results;
     uint64_t leader_commit;   /* The commit index that a ready leader last sent. */
     struct streak term_jumps; /* Messages whose term was too far ahead (admission.c). */
 };
@@ -29,7 +29,7 @@ bool raft_inbox_deliver_held(struct raft_group *g);
 
 static inline bool raft_inbox_is_holding(const struct raft_inbox *inbox)
 {
-    return !queue_empty(&inbox->held);
+    return !list_empty(&inbox->held);
 }
 
 #endif

@@ -23,7 +23,7 @@ static struct leadership *leadership_of(struct consensus *c, uint64_t raft_group
         return l;
     l = memory_zalloc(sizeof *l);
     l->raft_group_id = raft_group_id;
-    queue_init(&l->changed);
+    list_init(&l->changed);
     HASH_ADD(hh, c->leaders, raft_group_id, sizeof l->raft_group_id, l);
     return l;
 }
@@ -131,9 +131,9 @@ static void on_announce(struct env_task *task)
     struct consensus *c = container_of(task, struct consensus, announce);
     struct leaders_frame *f = memory_alloc(sizeof *f);
     flotilla__peer_leaders__init(&f->message);
-    while (!queue_empty(&c->changed)) {
-        struct leadership *l = QUEUE_ENTRY(queue_first(&c->changed), struct leadership, changed);
-        queue_remove(&l->changed);
+    while (!list_empty(&c->changed)) {
+        struct leadership *l = LIST_ITEM(list_first(&c->changed), struct leadership, changed);
+        list_remove(&l->changed);
         /* If another node has become the leader, that node sends the announcement. */
         if (l->node_id == 0 || l->node_id == c->options.node_id)
             frame_add(c, f, l, ALL_PEERS);
@@ -147,8 +147,8 @@ static void publish(struct consensus *c, struct leadership *l)
 {
     if (!l)
         return;
-    queue_remove(&l->changed);
-    queue_push(&c->changed, &l->changed);
+    list_remove(&l->changed);
+    list_push(&c->changed, &l->changed);
     env_defer(c->options.env, &c->announce, on_announce);
 }
 
@@ -169,8 +169,8 @@ void leaders_tick(struct consensus *c)
     if (now_ms - c->announced_all_ms < REPEAT_MS)
         return;
     c->announced_all_ms = now_ms;
-    QUEUE_FOREACH (node, &c->groups) {
-        struct raft_group *g = QUEUE_ENTRY(node, struct raft_group, node);
+    LIST_FOR_EACH (node, &c->groups) {
+        struct raft_group *g = LIST_ITEM(node, struct raft_group, node);
         if (raft_group_is_ready_leader(g))
             in_sync_announce(g);
     }
@@ -229,7 +229,7 @@ void leaders_clear_node(struct consensus *c, uint32_t node_id)
 
 static void drop(struct consensus *c, struct leadership *l)
 {
-    queue_remove(&l->changed);
+    list_remove(&l->changed);
     HASH_DEL(c->leaders, l);
     free(l);
 }

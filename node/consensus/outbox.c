@@ -10,7 +10,7 @@ enum { MAX_HELD_FRAMES = 1024 };
 
 /* An encoded message that waits for the journal. */
 struct held_frame {
-    struct queue node;
+    struct list node;
     uint32_t to;
     size_t header_size;
     unsigned char *header;
@@ -20,7 +20,7 @@ struct held_frame {
 
 void raft_outbox_init(struct raft_outbox *outbox)
 {
-    queue_init(&outbox->frames);
+    list_init(&outbox->frames);
 }
 
 static int hold_frame(struct raft_group *g, uint32_t to, const struct message_encoder *e)
@@ -35,7 +35,7 @@ static int hold_frame(struct raft_group *g, uint32_t to, const struct message_en
     f->n_payload = e->n_payload;
     if (payload_bytes > 0)
         memcpy(f->payload, e->payload, payload_bytes);
-    queue_push(&g->outbox.frames, &f->node);
+    list_push(&g->outbox.frames, &f->node);
     g->outbox.count++;
     raft_group_wait_journal(g);
     return 0;
@@ -81,7 +81,7 @@ int raft_outbox_send(struct raft_group *g, struct message *message)
 {
     struct message_encoder *e = &g->consensus->encoder;
     uint32_t to = message->peer;
-    bool hold = !queue_empty(&g->outbox.frames) || guard_hold_until_durable(g->libraft);
+    bool hold = !list_empty(&g->outbox.frames) || guard_hold_until_durable(g->libraft);
     if (!rpc_peer_is_up(g->consensus->rpc, to) || (hold && g->outbox.count >= MAX_HELD_FRAMES)) {
         g->consensus->counts.messages_dropped++;
         return ERR_CLOSED;
@@ -100,13 +100,13 @@ int raft_outbox_send(struct raft_group *g, struct message *message)
 
 void raft_outbox_flush(struct raft_group *g)
 {
-    while (!queue_empty(&g->outbox.frames) && !guard_hold_until_durable(g->libraft)) {
-        struct held_frame *f = QUEUE_ENTRY(queue_first(&g->outbox.frames), struct held_frame, node);
+    while (!list_empty(&g->outbox.frames) && !guard_hold_until_durable(g->libraft)) {
+        struct held_frame *f = LIST_ITEM(list_first(&g->outbox.frames), struct held_frame, node);
         const struct rpc_body body = {.packed_header = f->header,
                                       .packed_header_size = f->header_size,
                                       .payload = f->payload,
                                       .payload_count = f->n_payload};
-        queue_remove(&f->node);
+        list_remove(&f->node);
         g->outbox.count--;
         send_frame(g->consensus, f->to, body);
         free(f->header);
@@ -116,9 +116,9 @@ void raft_outbox_flush(struct raft_group *g)
 
 void raft_outbox_clear(struct raft_outbox *outbox)
 {
-    while (!queue_empty(&outbox->frames)) {
-        struct held_frame *f = QUEUE_ENTRY(queue_first(&outbox->frames), struct held_frame, node);
-        queue_remove(&f->node);
+    while (!list_empty(&outbox->frames)) {
+        struct held_frame *f = LIST_ITEM(list_first(&outbox->frames), struct held_frame, node);
+        list_remove(&f->node);
         drop_payload(f->payload, f->n_payload);
         free(f->header);
         free(f);

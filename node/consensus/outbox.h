@@ -11,7 +11,7 @@
 struct raft_group;
 
 struct raft_outbox {
-    struct queue frames; /* Queue of struct held_frame. */
+    struct list frames; /* Queue of struct held_frame. */
     unsigned count;
 };
 

@@ -160,7 +160,7 @@ struct proposal {
      *   ERR_NOT_LEADER        Leadership was lost before the append at the end of the loop iteration.
      * This field and the following ones are private. */
     void (*cb)(struct proposal *p, int status);
-    struct queue node;
+    struct list node;
     size_t size;
     struct slice batch; /* Held until the batch is appended. */
 };
@@ -186,7 +186,7 @@ struct read_index_req {
     void *data;
     /* This field and the following ones are private. */
     void (*cb)(struct read_index_req *req, int status);
-    struct queue node;
+    struct list node;
     uint64_t round;
     struct env_timer timer;
     void *private_;

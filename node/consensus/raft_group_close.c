@@ -51,8 +51,8 @@ void raft_group_free(struct raft_group *g)
     struct consensus *c = g->consensus;
     raft_group_map_remove(&c->groups_by_id, g->id);
     ticks_remove(&c->ticks, g);
-    queue_remove(&g->node);
-    queue_remove(&g->waiting);
+    list_remove(&g->node);
+    list_remove(&g->waiting);
     election_close(&g->election);
     env_task_cancel(c->options.env, &g->life.fail_task);
     env_task_cancel(c->options.env, &g->proposals.append_task);

@@ -131,8 +131,8 @@ void raft_group_tick(struct raft_group *g)
 
 void raft_group_wait_journal(struct raft_group *g)
 {
-    if (queue_empty(&g->waiting))
-        queue_push(&g->consensus->waiting, &g->waiting);
+    if (list_empty(&g->waiting))
+        list_push(&g->consensus->waiting, &g->waiting);
 }
 
 void raft_group_journal_durable(struct raft_group *g, uint64_t sequence)

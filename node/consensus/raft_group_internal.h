@@ -34,8 +34,8 @@ enum { FIRST_INDEX = 1, BOOTSTRAP_TERM = 1 };
 
 struct raft_group {
     struct consensus *consensus;
-    struct queue node;    /* Link in consensus.groups. */
-    struct queue waiting; /* Link in consensus.waiting. */
+    struct list node;    /* Link in consensus.groups. */
+    struct list waiting; /* Link in consensus.waiting. */
     uint64_t id;
     char *name;
     const struct raft_group_callbacks *callbacks;

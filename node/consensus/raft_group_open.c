@@ -280,8 +280,8 @@ static struct raft_group *group_create(struct consensus *c, const struct raft_gr
     election_init(&g->election, o->campaign_immediately);
     proposals_init(&g->proposals);
     read_index_init(&g->reads);
-    queue_init(&g->waiting);
-    queue_push(&c->groups, &g->node);
+    list_init(&g->waiting);
+    list_push(&c->groups, &g->node);
     raft_group_map_add(&c->groups_by_id, g->id, g);
     ticks_add(&c->ticks, g);
     return g;

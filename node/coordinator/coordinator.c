@@ -78,7 +78,7 @@ struct pending_write {
     struct engine_transition *transition;
     struct groups *service;
     struct coordinator *coordinator; /* NULL after the coordinator has stopped. */
-    struct queue node;
+    struct list node;
 };
 
 static void on_replicated(struct outbox_req *outbox, int status, const char *message)
@@ -88,7 +88,7 @@ static void on_replicated(struct outbox_req *outbox, int status, const char *mes
     if (status != 0 && c != NULL)
         LOG(f->service->options.logger, LOG_DEBUG, "failed to replicate a consumer group transition",
             "error=%s reason=\"%s\"", error_name(status), message != NULL ? message : "");
-    queue_remove(&f->node);
+    list_remove(&f->node);
     /* If leadership was lost, the write may have committed. Report NOT_LEADER, so the client retries on the
      * new coordinator. */
     engine_transition_done(f->transition, status == ERR_OUTCOME_UNKNOWN ? ERR_NOT_LEADER : status,
@@ -107,7 +107,7 @@ static void replicate(void *data, struct engine_transition *transition)
     f->transition = transition;
     f->service = c->service;
     f->coordinator = c;
-    queue_push(&c->pending_writes, &f->node);
+    list_push(&c->pending_writes, &f->node);
     outbox_add(&c->state->outbox, engine_transition_records(transition), &f->outbox, on_replicated);
 }
 
@@ -159,10 +159,10 @@ void coordinator_start(struct group_state *state, uint64_t term)
     c->service = service;
     c->state = state;
     c->term = term;
-    queue_init(&c->pending_writes);
-    queue_init(&c->deletions);
+    list_init(&c->pending_writes);
+    list_init(&c->deletions);
     c->topics_version = UINT64_MAX;
-    queue_push(&service->coordinators, &c->node);
+    list_push(&service->coordinators, &c->node);
     state->coordinator = c;
     c->engine = engine_create(&state->groups, &service->options.engine, &effects, c, coordinator_time(c));
     c->classic = classic_coordinator_create(state);
@@ -184,13 +184,13 @@ void coordinator_stop(struct group_state *state)
     env_task_cancel(env, &c->task);
     classic_coordinator_destroy(c->classic);
     engine_destroy(c->engine);
-    while (!queue_empty(&c->pending_writes)) {
-        struct pending_write *f = QUEUE_ENTRY(queue_first(&c->pending_writes), struct pending_write, node);
-        queue_remove(&f->node);
+    while (!list_empty(&c->pending_writes)) {
+        struct pending_write *f = LIST_ITEM(list_first(&c->pending_writes), struct pending_write, node);
+        list_remove(&f->node);
         f->coordinator = NULL;
     }
     coordinator_detach_deletions(c);
-    queue_remove(&c->node);
+    list_remove(&c->node);
     free(c);
 }
 
@@ -238,12 +238,12 @@ void coordinator_leave(struct coordinator *c, const char *group, const char *mem
 
 void groups_connection_lost(struct groups *g, struct engine_connection *connection)
 {
-    bool had_members = !queue_empty(&connection->sessions);
+    bool had_members = !list_empty(&connection->sessions);
     engine_connection_lost(connection, monotonic_time(g->options.env));
     if (!had_members)
         return;
-    QUEUE_FOREACH (node, &g->coordinators) {
+    LIST_FOR_EACH (node, &g->coordinators) {
         /* Recompute the deadlines, because the grace period may end before the timer fires. */
-        run_soon(QUEUE_ENTRY(node, struct coordinator, node));
+        run_soon(LIST_ITEM(node, struct coordinator, node));
     }
 }

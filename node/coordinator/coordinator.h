@@ -84,7 +84,7 @@ struct coordinator_delete_req {
     struct env_task task;
     int status;
     struct coordinator *coordinator; /* NULL after the coordinator has stopped. */
-    struct queue node;               /* Link in coordinator->deletions. */
+    struct list node;                /* Link in coordinator->deletions. */
     char *group;
     struct partition_set offsets;
     bool entire_group;

@@ -9,7 +9,7 @@ enum { GROUPS_METRICS = 7, GROUPS_GAUGES = 3 };
 struct groups {
     struct groups_options options;
     struct partition_state_machine machine;
-    struct queue coordinators;
+    struct list coordinators;
     struct groups_stats stats;
     size_t classic_bytes; /* Memory used by the members of all classic groups. */
     struct metric counters[GROUPS_METRICS];
@@ -24,9 +24,9 @@ struct coordinator {
     struct engine *engine;
     struct classic_coordinator *classic;
     uint64_t term;
-    struct queue node;           /* Link in service->coordinators. */
-    struct queue pending_writes; /* Transitions that are being replicated. */
-    struct queue deletions;      /* Deletion requests in progress. */
+    struct list node;           /* Link in service->coordinators. */
+    struct list pending_writes; /* Transitions that are being replicated. */
+    struct list deletions;      /* Deletion requests in progress. */
     struct env_timer timer, expiry;
     struct env_task task;
     uint64_t topics_version; /* Version of the topic list that the engine last saw. */

@@ -7,7 +7,7 @@ static void delete_batch(struct coordinator_delete_req *req);
 
 static void end(struct coordinator_delete_req *req, int status)
 {
-    queue_remove(&req->node);
+    list_remove(&req->node);
     partition_set_close(&req->offsets);
     free(req->group);
     req->cb(req, status);
@@ -117,7 +117,7 @@ void coordinator_delete(struct coordinator *c, const char *group, const struct p
                                            .entire_group = offsets == NULL};
     if (offsets != NULL)
         partition_set_copy(&req->offsets, offsets);
-    queue_push(&c->deletions, &req->node);
+    list_push(&c->deletions, &req->node);
     if (is_known(c->state, group) || has_members(c, group))
         delete_batch(req);
     else
@@ -126,10 +126,10 @@ void coordinator_delete(struct coordinator *c, const char *group, const struct p
 
 void coordinator_detach_deletions(struct coordinator *c)
 {
-    while (!queue_empty(&c->deletions)) {
+    while (!list_empty(&c->deletions)) {
         struct coordinator_delete_req *req =
-            QUEUE_ENTRY(queue_first(&c->deletions), struct coordinator_delete_req, node);
-        queue_remove(&req->node);
+            LIST_ITEM(list_first(&c->deletions), struct coordinator_delete_req, node);
+        list_remove(&req->node);
         req->coordinator = NULL;
     }
 }

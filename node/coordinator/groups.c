@@ -28,8 +28,8 @@ static void count_classic(void *data, const struct classic_view *view)
 static struct group_counts count_groups(const struct groups *g)
 {
     struct group_counts counts = {0};
-    QUEUE_FOREACH (node, &g->coordinators) {
-        const struct coordinator *c = counts.coordinator = QUEUE_ENTRY(node, struct coordinator, node);
+    LIST_FOR_EACH (node, &g->coordinators) {
+        const struct coordinator *c = counts.coordinator = LIST_ITEM(node, struct coordinator, node);
         counts.groups += HASH_COUNT(c->state->groups.groups);
         counts.members += engine_member_count(c->engine);
         classic_each(classic_coordinator_groups(c->classic), count_classic, &counts);
@@ -51,8 +51,8 @@ static double read_reconciling(void *data)
 {
     const struct groups *g = data;
     size_t count = 0;
-    QUEUE_FOREACH (node, &g->coordinators) {
-        const struct coordinator *c = QUEUE_ENTRY(node, struct coordinator, node);
+    LIST_FOR_EACH (node, &g->coordinators) {
+        const struct coordinator *c = LIST_ITEM(node, struct coordinator, node);
         for (const struct consumer_group *stored = c->state->groups.groups; stored != NULL;
              stored = stored->hh.next)
             count += !consumer_group_is_stable(stored);
@@ -110,7 +110,7 @@ struct groups *groups_create(const struct groups_options *options)
     g->options.classic.settings.node_bytes = &g->classic_bytes;
     g->machine = offsets_state_machine;
     g->machine.data = g;
-    queue_init(&g->coordinators);
+    list_init(&g->coordinators);
     add_metrics(g);
     return g;
 }

@@ -11,7 +11,7 @@ enum { OUTBOX_BATCH_BYTES = 512 * 1024 };
 
 struct outbox_batch {
     struct produce_req produce;
-    struct queue waiting;
+    struct list waiting;
 };
 
 void outbox_init(struct outbox *o, struct partition *p)
@@ -20,14 +20,14 @@ void outbox_init(struct outbox *o, struct partition *p)
     o->partition = p;
     o->env = partition_env(p);
     batch_builder_init(&o->builder);
-    queue_init(&o->waiting);
+    list_init(&o->waiting);
 }
 
-static void complete(struct queue *waiting, int status, const char *message)
+static void complete(struct list *waiting, int status, const char *message)
 {
-    while (!queue_empty(waiting)) {
-        struct outbox_req *req = QUEUE_ENTRY(queue_first(waiting), struct outbox_req, node);
-        queue_remove(&req->node);
+    while (!list_empty(waiting)) {
+        struct outbox_req *req = LIST_ITEM(list_first(waiting), struct outbox_req, node);
+        list_remove(&req->node);
         req->cb(req, status, message);
     }
 }
@@ -64,7 +64,7 @@ static void propose(struct outbox *o)
         return;
     }
     struct outbox_batch *batch = memory_zalloc(sizeof(*batch));
-    queue_move(&o->waiting, &batch->waiting);
+    list_move(&o->waiting, &batch->waiting);
     int acks = env_sabotaged(o->env, SABOTAGE_COMMIT_IN_MEMORY) ? ACKS_NONE : ACKS_ALL;
     partition_produce(o->partition, &batch->produce, &bytes, acks, on_produced);
     slice_unref(&bytes);
@@ -95,6 +95,6 @@ void outbox_add(struct outbox *o, const struct group_records *records, struct ou
                           r->value_size, NULL, 0);
     }
     req->cb = cb;
-    queue_push(&o->waiting, &req->node);
+    list_push(&o->waiting, &req->node);
     env_defer(o->env, &o->flush, on_flush);
 }

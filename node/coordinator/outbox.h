@@ -15,7 +15,7 @@ struct outbox {
     /* The remaining fields are private. */
     struct env *env;
     struct batch_builder builder;
-    struct queue waiting; /* Requests whose records are in `builder`. */
+    struct list waiting; /* Requests whose records are in `builder`. */
     struct env_task flush;
 };
 
@@ -23,7 +23,7 @@ struct outbox_req {
     void *data;
 
     /* The remaining fields are private. */
-    struct queue node;
+    struct list node;
     int status;
     const char *message;
     void (*cb)(struct outbox_req *req, int status, const char *message);

@@ -13,7 +13,7 @@ struct group_state {
     struct group_table groups;
     struct classic_table classic;
     struct outbox outbox;
-    struct queue commits;            /* Offset commits that are in the outbox or being replicated. */
+    struct list commits;             /* Offset commits that are in the outbox or being replicated. */
     struct coordinator *coordinator; /* NULL unless this replica is a ready leader. */
 };
 

@@ -8,7 +8,7 @@ void env_init(struct env *env, const struct env_ops *ops)
 {
     env->ops = ops;
     timer_heap_init(&env->timers);
-    queue_init(&env->deferred);
+    list_init(&env->deferred);
     env->sabotage = 0;
     env->small_limits = 0;
     memset(env->limits_exceeded, 0, sizeof(env->limits_exceeded));
@@ -84,7 +84,7 @@ void env_timer_stop(struct env *env, struct env_timer *timer)
 
 static bool task_waiting(const struct env_task *task)
 {
-    return task->node.next != NULL && !queue_empty(&task->node);
+    return task->node.next != NULL && !list_empty(&task->node);
 }
 
 void env_defer(struct env *env, struct env_task *task, void (*cb)(struct env_task *task))
@@ -92,26 +92,26 @@ void env_defer(struct env *env, struct env_task *task, void (*cb)(struct env_tas
     if (task_waiting(task))
         return;
     task->cb = cb;
-    queue_push(&env->deferred, &task->node);
+    list_push(&env->deferred, &task->node);
 }
 
 void env_task_cancel(struct env *env, struct env_task *task)
 {
     (void)env;
     if (task_waiting(task))
-        queue_remove(&task->node);
+        list_remove(&task->node);
 }
 
 void env_run_deferred(struct env *env)
 {
     enum { MAX_PASSES = 8 };
-    for (int pass = 0; pass < MAX_PASSES && !queue_empty(&env->deferred); pass++) {
-        struct queue batch;
-        queue_init(&batch);
-        queue_move(&env->deferred, &batch);
-        while (!queue_empty(&batch)) {
-            struct env_task *task = QUEUE_ENTRY(queue_first(&batch), struct env_task, node);
-            queue_remove(&task->node);
+    for (int pass = 0; pass < MAX_PASSES && !list_empty(&env->deferred); pass++) {
+        struct list batch;
+        list_init(&batch);
+        list_move(&env->deferred, &batch);
+        while (!list_empty(&batch)) {
+            struct env_task *task = LIST_ITEM(list_first(&batch), struct env_task, node);
+            list_remove(&task->node);
             task->cb(task);
         }
     }

@@ -14,7 +14,7 @@
 #define ENV_ENV_H
 
 #include "node/base/buf.h"
-#include "node/base/queue.h"
+#include "node/base/list.h"
 #include "proto/error.h"
 #include <stdbool.h>
 #include <stddef.h>
@@ -65,7 +65,7 @@ static inline bool env_timer_running(const struct env_timer *timer)
  * waits for I/O. Use it to send the output of one iteration in a single system call. Deferring a task that is
  * already queued has no effect. */
 struct env_task {
-    struct queue node; /* Private. A zeroed task is idle. */
+    struct list node; /* Private. A zeroed task is idle. */
     void (*cb)(struct env_task *task);
 };
 void env_defer(struct env *env, struct env_task *task, void (*cb)(struct env_task *task));

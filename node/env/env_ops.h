@@ -49,8 +49,8 @@ struct env_ops {
 struct env {
     const struct env_ops *ops;
     struct timer_heap timers;
-    struct queue deferred; /* Queue of struct env_task. */
-    uint64_t sabotage;     /* Bit mask indexed by enum sabotage; 0 outside the simulator. */
+    struct list deferred; /* Queue of struct env_task. */
+    uint64_t sabotage;    /* Bit mask indexed by enum sabotage; 0 outside the simulator. */
     /* Bit mask of the limits (limits.h) that are reduced; 0 outside the simulator. */
     unsigned small_limits;
     uint64_t limits_exceeded[SCALED_LIMITS];
@@ -63,7 +63,7 @@ void env_close(struct env *env);
 void env_run_deferred(struct env *env);
 static inline bool env_has_deferred(const struct env *env)
 {
-    return !queue_empty(&env->deferred);
+    return !list_empty(&env->deferred);
 }
 
 struct env_file_ops {

@@ -184,7 +184,7 @@ static void stop(struct env *env)
 /* ---- signals ---- */
 
 struct signal_watch {
-    struct queue node;
+    struct list node;
     uv_signal_t signal;
     void (*cb)(void *data, int signal);
     void *data;
@@ -219,15 +219,15 @@ static int on_signal(struct env *env, int signal, void (*cb)(void *data, int sig
         return env_uv_error(rv);
     }
     uv_unref((uv_handle_t *)&watch->signal);
-    queue_push(&e->signals, &watch->node);
+    list_push(&e->signals, &watch->node);
     return 0;
 }
 
 static void signals_close(struct env_uv *e)
 {
-    while (!queue_empty(&e->signals)) {
-        struct signal_watch *watch = QUEUE_ENTRY(queue_first(&e->signals), struct signal_watch, node);
-        queue_remove(&watch->node);
+    while (!list_empty(&e->signals)) {
+        struct signal_watch *watch = LIST_ITEM(list_first(&e->signals), struct signal_watch, node);
+        list_remove(&watch->node);
         uv_close((uv_handle_t *)&watch->signal, on_signal_closed);
     }
 }
@@ -295,7 +295,7 @@ struct env *env_uv_create(uint64_t seed)
     env_init(&e->base, &ops);
     int rv = uv_loop_init(&e->loop);
     ASSERT(rv == 0);
-    queue_init(&e->signals);
+    list_init(&e->signals);
     timers_init(e);
     e->pool = work_pool_create(&e->loop);
     e->posts = post_box_create(&e->loop);

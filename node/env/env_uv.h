@@ -25,8 +25,8 @@ struct env_uv {
     struct work_pool *pool;
     struct post_box *posts;
     struct remover *remover;
-    struct queue signals; /* Queue of struct signal_watch. */
-    unsigned open;        /* Number of streams and listeners that are not closed yet. */
+    struct list signals; /* Queue of struct signal_watch. */
+    unsigned open;       /* Number of streams and listeners that are not closed yet. */
 };
 
 static inline struct env_uv *env_uv_of(struct env *env)

@@ -30,7 +30,7 @@ static const uint64_t in_use_pause_ns = 50 * NS_PER_MS;
 
 /* An unlinked file that is still open and holds disk space. */
 struct unlinked_file {
-    struct queue node;
+    struct list node;
     int fd;
     uint64_t size;
 };
@@ -41,7 +41,7 @@ struct remover {
     bool ending;
     unsigned count; /* Number of unlinked files, including the one being truncated. */
     uint64_t bytes;
-    struct queue files;
+    struct list files;
     pthread_cond_t changed;
     pthread_mutex_t lock;
 };
@@ -86,9 +86,9 @@ static void wait_for(struct remover *r, uint64_t ns)
 /* Processes the next file. The caller holds the lock, which is released during the disk operation. */
 static void truncate_next(struct remover *r)
 {
-    struct unlinked_file *f = QUEUE_ENTRY(queue_first(&r->files), struct unlinked_file, node);
+    struct unlinked_file *f = LIST_ITEM(list_first(&r->files), struct unlinked_file, node);
     uint64_t size = f->size;
-    queue_remove(&f->node);
+    list_remove(&f->node);
     pthread_mutex_unlock(&r->lock);
     uint64_t pause_ns = truncate_chunk(f);
     if (pause_ns == 0)
@@ -102,7 +102,7 @@ static void truncate_next(struct remover *r)
         return;
     }
     r->bytes -= size - f->size;
-    queue_push(&r->files, &f->node);
+    list_push(&r->files, &f->node);
     uint64_t even_ns = spread_ns / (r->bytes / CHUNK_BYTES + 1);
     wait_for(r, pause_ns < even_ns ? pause_ns : even_ns);
 }
@@ -112,7 +112,7 @@ static void *remover_main(void *data)
     struct remover *r = data;
     pthread_mutex_lock(&r->lock);
     while (!r->ending) {
-        if (queue_empty(&r->files))
+        if (list_empty(&r->files))
             pthread_cond_wait(&r->changed, &r->lock);
         else
             truncate_next(r);
@@ -132,7 +132,7 @@ struct remover *remover_create(void)
     pthread_cond_init(&r->changed, &attributes);
     pthread_condattr_destroy(&attributes);
     pthread_mutex_init(&r->lock, NULL);
-    queue_init(&r->files);
+    list_init(&r->files);
     return r;
 }
 
@@ -144,9 +144,9 @@ void remover_destroy(struct remover *r)
     pthread_cond_signal(&r->changed);
     if (r->started)
         pthread_join(r->thread, NULL);
-    while (!queue_empty(&r->files)) {
-        struct unlinked_file *f = QUEUE_ENTRY(queue_first(&r->files), struct unlinked_file, node);
-        queue_remove(&f->node);
+    while (!list_empty(&r->files)) {
+        struct unlinked_file *f = LIST_ITEM(list_first(&r->files), struct unlinked_file, node);
+        list_remove(&f->node);
         close(f->fd);
         free(f);
     }
@@ -177,7 +177,7 @@ static void pass_to_thread(struct remover *r, int fd, uint64_t size)
     if (taken) {
         struct unlinked_file *f = memory_alloc(sizeof(*f));
         *f = (struct unlinked_file){.fd = fd, .size = size};
-        queue_push(&r->files, &f->node);
+        list_push(&r->files, &f->node);
         r->bytes += size;
         r->count++;
     }

@@ -30,7 +30,7 @@ struct work_pool {
     bool ending;
 };
 
-static void list_push(struct job_list *list, struct env_work *job)
+static void job_list_push(struct job_list *list, struct env_work *job)
 {
     job->private_ = NULL;
     if (list->first == NULL)
@@ -40,7 +40,7 @@ static void list_push(struct job_list *list, struct env_work *job)
     list->last = job;
 }
 
-static struct env_work *list_pop(struct job_list *list)
+static struct env_work *job_list_pop(struct job_list *list)
 {
     struct env_work *job = list->first;
     if (job != NULL)
@@ -57,7 +57,7 @@ static struct env_work *next_job(struct work_pool *pool)
         return NULL;
     pool->idle--;
     pool->waiting_count--;
-    return list_pop(&pool->waiting);
+    return job_list_pop(&pool->waiting);
 }
 
 /* Queues the job for completion on the loop. The caller holds the lock, which is released around the wake-up
@@ -66,7 +66,7 @@ static void finish_job(struct work_pool *pool, struct env_work *job)
 {
     /* If the list is not empty, a wake-up is already pending. */
     bool wake = pool->finished.first == NULL;
-    list_push(&pool->finished, job);
+    job_list_push(&pool->finished, job);
     pool->idle++;
     if (!wake)
         return;
@@ -106,7 +106,7 @@ static void on_finished(struct loop_wake *wake)
     pthread_mutex_unlock(&pool->lock);
 
     struct env_work *job;
-    while ((job = list_pop(&finished)) != NULL)
+    while ((job = job_list_pop(&finished)) != NULL)
         end_job(pool, job);
 }
 
@@ -132,7 +132,7 @@ void work_pool_submit(struct work_pool *pool, struct env_work *job)
 {
     pool->outstanding++;
     pthread_mutex_lock(&pool->lock);
-    list_push(&pool->waiting, job);
+    job_list_push(&pool->waiting, job);
     pool->waiting_count++;
     bool grow = pool->waiting_count > pool->idle && pool->threads < MAX_THREADS;
     if (grow)

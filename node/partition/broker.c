@@ -12,8 +12,8 @@ struct broker *broker_create(const struct broker_options *options)
     struct broker *b = memory_zalloc(sizeof *b);
     b->options = *options;
     b->env = options->env;
-    queue_init(&b->completed);
-    queue_init(&b->searches);
+    list_init(&b->completed);
+    list_init(&b->searches);
     produce_workers_init(&b->workers);
     broker_metrics_init(&b->metrics, b, options->metrics);
     retention_start(b);

@@ -67,7 +67,7 @@ static void finish(struct fetch_req *req, int status)
     struct env *env = p->broker->env;
     req->state = FETCH_DONE;
     req->status = status;
-    queue_remove(&req->throttled_node);
+    list_remove(&req->throttled_node);
     throttle_release(p->broker->options.throttle, &req->permit, 0);
     req->high_watermark = p->high_watermark;
     req->start_offset = partition_start_offset(p);
@@ -77,9 +77,9 @@ static void finish(struct fetch_req *req, int status)
 
 bool fetch_fail_throttled(struct partition *p, unsigned limit)
 {
-    for (unsigned failed = 0; !queue_empty(&p->throttled) && failed < limit; failed++)
-        finish(QUEUE_ENTRY(queue_first(&p->throttled), struct fetch_req, throttled_node), ERR_NOT_LEADER);
-    return queue_empty(&p->throttled);
+    for (unsigned failed = 0; !list_empty(&p->throttled) && failed < limit; failed++)
+        finish(LIST_ITEM(list_first(&p->throttled), struct fetch_req, throttled_node), ERR_NOT_LEADER);
+    return list_empty(&p->throttled);
 }
 
 /* ---- reading ---- */
@@ -166,7 +166,7 @@ static size_t file_read_bytes(struct fetch_req *req)
 static void on_admitted(struct throttle_req *permit)
 {
     struct fetch_req *req = container_of(permit, struct fetch_req, permit);
-    queue_remove(&req->throttled_node);
+    list_remove(&req->throttled_node);
     start_read(req, file_read_bytes(req));
 }
 
@@ -182,7 +182,7 @@ static void read_disk(struct fetch_req *req)
         return;
     }
     req->state = FETCH_THROTTLED;
-    queue_push(&p->throttled, &req->throttled_node);
+    list_push(&p->throttled, &req->throttled_node);
     if (throttle_acquire(p->broker->options.throttle, &req->permit, THROTTLE_NORMAL, req->max_bytes,
                          on_admitted))
         on_admitted(&req->permit);
@@ -219,7 +219,7 @@ void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset,
 {
     req->cb = cb;
     req->available_bytes = available_bytes;
-    queue_init(&req->throttled_node);
+    list_init(&req->throttled_node);
     req->permit = (struct throttle_req){0};
     memset(&req->task, 0, sizeof req->task);
     req->read.n = 0;

@@ -25,13 +25,13 @@ struct broker {
     struct partition *by_group;
     /* Bytes that produce requests have proposed and that are not committed yet. */
     size_t in_flight_bytes;
-    size_t producer_count;  /* Total number of entries in the producer tables of all replicas. */
-    size_t reading_bytes;   /* Memory held by fetches that have not called back yet. */
-    struct queue completed; /* Produce requests that are finished and await their callback. */
+    size_t producer_count; /* Total number of entries in the producer tables of all replicas. */
+    size_t reading_bytes;  /* Memory held by fetches that have not called back yet. */
+    struct list completed; /* Produce requests that are finished and await their callback. */
     struct env_task complete;
     /* Numbers of produce responses that were queued and delivered. Responses are delivered in queue order. */
     uint64_t responses_queued, responses_delivered;
-    struct queue searches; /* list_offset_reqs that wait to start a timestamp search. */
+    struct list searches; /* list_offset_reqs that wait to start a timestamp search. */
     unsigned searching;
     struct produce_workers workers;
     struct env_timer retention;
@@ -84,8 +84,8 @@ struct partition {
     const struct partition_state_machine *machine; /* NULL unless the topic is internal. */
     void *state;
 
-    struct queue watchers;  /* Watchers, sorted by the last high watermark that each was notified of. */
-    struct queue throttled; /* Fetches that are waiting for the background I/O throttle. */
+    struct list watchers;  /* Watchers, sorted by the last high watermark that each was notified of. */
+    struct list throttled; /* Fetches that are waiting for the background I/O throttle. */
     struct env_task wake;
     struct env_timer more_wakes; /* Continues the notification of watchers in the next loop iteration. */
     struct partition_metrics metrics;

@@ -102,10 +102,10 @@ static int search(struct list_offset_req *req)
 
 static void search_next(struct broker *b)
 {
-    while (b->searching < SEARCHES_MAX && !queue_empty(&b->searches)) {
-        struct list_offset_req *req = QUEUE_ENTRY(queue_first(&b->searches), struct list_offset_req, node);
+    while (b->searching < SEARCHES_MAX && !list_empty(&b->searches)) {
+        struct list_offset_req *req = LIST_ITEM(list_first(&b->searches), struct list_offset_req, node);
         struct partition *p = req->partition;
-        queue_remove(&req->node);
+        list_remove(&req->node);
         int status = search(req);
         if (status == 0)
             continue;
@@ -131,7 +131,7 @@ static int start_lookup(struct partition *p, struct list_offset_req *req, int64_
         req->target_ms = timestamp_ms;
         if (p->broker->searching < SEARCHES_MAX)
             return search(req);
-        queue_push(&p->broker->searches, &req->node);
+        list_push(&p->broker->searches, &req->node);
         return 0;
     }
 }

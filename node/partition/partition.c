@@ -175,8 +175,8 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     p->deleted_below = meta->start_offset;
     p->producers = producer_table_create(topic->inherited_producer_ids, &b->producer_count);
     produce_queue_init(&p->produce_queue);
-    queue_init(&p->throttled);
-    queue_init(&p->watchers);
+    list_init(&p->throttled);
+    list_init(&p->watchers);
     p->machine = broker_state_machine(b, topic->name);
     if (p->machine != NULL) {
         compaction_configure(p->broker->env, &p->config);
@@ -188,7 +188,7 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
 void partition_destroy(struct partition *p)
 {
     ASSERT(p->group == NULL && p->references == 0);
-    ASSERT(queue_empty(&p->watchers) && queue_empty(&p->throttled));
+    ASSERT(list_empty(&p->watchers) && list_empty(&p->throttled));
     if (p->machine != NULL)
         p->machine->destroy(p->state);
     producer_table_destroy(p->producers);

@@ -124,7 +124,7 @@ struct partition_watcher {
     void (*cb)(struct partition_watcher *w, int status);
 
     /* The remaining fields are private. */
-    struct queue node;
+    struct list node;
     int64_t seen; /* The high watermark that the watcher was last notified of. */
 };
 /* Registers a watcher. Returns 0, or the error from partition_check_leader. */
@@ -146,7 +146,7 @@ struct fetch_req {
 
     /* The remaining fields are private. */
     size_t (*available_bytes)(struct fetch_req *req, size_t wanted);
-    struct queue throttled_node; /* Link in partition.throttled. */
+    struct list throttled_node; /* Link in partition.throttled. */
     struct env_task task;
     struct read_index_req read_index;
     struct throttle_req permit;
@@ -189,7 +189,7 @@ struct list_offset_req {
     void (*cb)(struct list_offset_req *req, int status);
 
     /* The remaining fields are private. */
-    struct queue node; /* Link in broker.searches. */
+    struct list node; /* Link in broker.searches. */
     int64_t target_ms;
     struct log_find_req find;
     struct read_index_req read_index;

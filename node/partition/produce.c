@@ -16,7 +16,7 @@ struct in_flight {
     struct proposal proposal;
     struct producer_pending sequence; /* Used only if the producer is idempotent. */
     struct partition *partition;
-    struct queue waiting; /* The produce_reqs that wait for this batch. */
+    struct list waiting; /* The produce_reqs that wait for this batch. */
     size_t size;
     int32_t record_count;
     int64_t log_append_time_ms;
@@ -44,11 +44,11 @@ static void count_response(struct broker_metrics *m, const struct produce_req *r
 
 void produce_complete_due(struct broker *b)
 {
-    struct queue due;
-    queue_move(&b->completed, &due);
-    while (!queue_empty(&due)) {
-        struct produce_req *req = QUEUE_ENTRY(queue_first(&due), struct produce_req, node);
-        queue_remove(&req->node);
+    struct list due;
+    list_move(&b->completed, &due);
+    while (!list_empty(&due)) {
+        struct produce_req *req = LIST_ITEM(list_first(&due), struct produce_req, node);
+        list_remove(&req->node);
         b->responses_delivered++;
         req->cb(req, req->status);
     }
@@ -67,7 +67,7 @@ static void complete(struct broker *b, struct produce_req *req, int status)
     if (status != 0)
         req->base_offset = -1;
     count_response(&b->metrics, req, env_clock_ns(b->env));
-    queue_push(&b->completed, &req->node);
+    list_push(&b->completed, &req->node);
     b->responses_queued++;
     env_defer(b->env, &b->complete, on_complete);
 }
@@ -85,10 +85,10 @@ static int reject(struct produce_req *req, int status, const char *format, ...)
 
 /* ---- outcome of a proposal ---- */
 
-static void complete_waiting(struct in_flight *f, struct queue *node, int status, int durability)
+static void complete_waiting(struct in_flight *f, struct list *node, int status, int durability)
 {
-    struct produce_req *req = QUEUE_ENTRY(node, struct produce_req, node);
-    queue_remove(&req->node);
+    struct produce_req *req = LIST_ITEM(node, struct produce_req, node);
+    list_remove(&req->node);
     req->durability = durability;
     complete(f->partition->broker, req, status);
 }
@@ -101,9 +101,9 @@ static void on_stored(struct proposal *proposal)
     f->stored_ns = env_clock_ns(b->env);
     histogram_record(&b->metrics.stages[STAGE_STORE], f->stored_ns - f->proposed_ns);
 
-    for (struct queue *node = queue_first(&f->waiting), *next; node != &f->waiting; node = next) {
+    for (struct list *node = list_first(&f->waiting), *next; node != &f->waiting; node = next) {
         next = node->next;
-        if (QUEUE_ENTRY(node, struct produce_req, node)->acks == ACKS_LEADER ||
+        if (LIST_ITEM(node, struct produce_req, node)->acks == ACKS_LEADER ||
             env_sabotaged(b->env, SABOTAGE_ACK_BEFORE_QUORUM))
             complete_waiting(f, node, 0, ACKS_LEADER);
     }
@@ -126,8 +126,8 @@ static void on_committed(struct proposal *proposal, int status)
         producer_table_end(p->producers, &f->sequence);
     ASSERT(b->in_flight_bytes >= f->size);
     b->in_flight_bytes -= f->size;
-    while (!queue_empty(&f->waiting))
-        complete_waiting(f, queue_first(&f->waiting), status, ACKS_ALL);
+    while (!list_empty(&f->waiting))
+        complete_waiting(f, list_first(&f->waiting), status, ACKS_ALL);
     free(f);
     partition_unref(p);
 }
@@ -163,7 +163,7 @@ static void await_durability(struct in_flight *f, struct produce_req *req)
         req->durability = req->acks;
         complete(f->partition->broker, req, 0);
     } else {
-        queue_push(&f->waiting, &req->node);
+        list_push(&f->waiting, &req->node);
     }
 }
 
@@ -212,7 +212,7 @@ static int propose(struct partition *p, struct produce_req *req, const struct sl
     f->log_append_time_ms = -1;
     f->idempotent = header->producer_id >= 0;
     f->proposal.stored = on_stored;
-    queue_init(&f->waiting);
+    list_init(&f->waiting);
     if (gets_append_time(p, req)) {
         f->log_append_time_ms = partition_time_ms(p);
         batch_set_log_append_time(batch->data, batch->size, f->log_append_time_ms);
@@ -408,7 +408,7 @@ void partition_produce(struct partition *p, struct produce_req *req, const struc
     req->duplicate = false;
     req->message[0] = '\0';
     req->cb = cb;
-    queue_init(&req->node);
+    list_init(&req->node);
     req->acks = acks;
     req->started_ns = env_clock_ns(p->broker->env);
     req->term = partition_is_running(p) ? raft_group_term(p->group) : 0;

@@ -38,27 +38,27 @@ struct job {
 void produce_workers_init(struct produce_workers *w)
 {
     *w = (struct produce_workers){0};
-    queue_init(&w->waiting);
+    list_init(&w->waiting);
 }
 
 void produce_queue_init(struct produce_queue *q)
 {
     *q = (struct produce_queue){.state = PRODUCE_QUEUE_IDLE};
-    queue_init(&q->requests);
-    queue_init(&q->node);
+    list_init(&q->requests);
+    list_init(&q->node);
 }
 
 /* ---- the queue ---- */
 
 static struct produce_req *first(const struct produce_queue *q)
 {
-    return QUEUE_ENTRY(queue_first(&q->requests), struct produce_req, node);
+    return LIST_ITEM(list_first(&q->requests), struct produce_req, node);
 }
 
 static void push(struct partition *p, struct produce_req *req, const struct slice *batch)
 {
     req->batch = slice_ref(*batch);
-    queue_push(&p->produce_queue.requests, &req->node);
+    list_push(&p->produce_queue.requests, &req->node);
     p->produce_queue.bytes += batch->size;
     p->broker->workers.queued_bytes += batch->size;
 }
@@ -67,7 +67,7 @@ static void push(struct partition *p, struct produce_req *req, const struct slic
 static struct produce_req *pop(struct partition *p)
 {
     struct produce_req *req = first(&p->produce_queue);
-    queue_remove(&req->node);
+    list_remove(&req->node);
     p->produce_queue.bytes -= req->batch.size;
     p->broker->workers.queued_bytes -= req->batch.size;
     return req;
@@ -76,7 +76,7 @@ static struct produce_req *pop(struct partition *p)
 /* Puts a popped request back at the head of the queue. */
 static void put_back(struct partition *p, struct produce_req *req)
 {
-    queue_push_front(&p->produce_queue.requests, &req->node);
+    list_push_front(&p->produce_queue.requests, &req->node);
     p->produce_queue.bytes += req->batch.size;
     p->broker->workers.queued_bytes += req->batch.size;
 }
@@ -95,7 +95,7 @@ static bool exceeds_limit(const struct partition *p, size_t last_size)
  * of order. */
 static void reject_all(struct partition *p)
 {
-    while (!queue_empty(&p->produce_queue.requests)) {
+    while (!list_empty(&p->produce_queue.requests)) {
         struct produce_req *req = pop(p);
         slice_unref(&req->batch);
         snprintf(req->message, sizeof req->message,
@@ -188,7 +188,7 @@ static bool finish_inline(struct partition *p, struct produce_req *req, const st
 static void wait_for_worker(struct partition *p)
 {
     p->produce_queue.state = PRODUCE_QUEUE_WAITING;
-    queue_push(&p->broker->workers.waiting, &p->produce_queue.node);
+    list_push(&p->broker->workers.waiting, &p->produce_queue.node);
 }
 
 /* Marks the queue as idle and releases its reference, which may free the partition. */
@@ -202,7 +202,7 @@ static void become_idle(struct partition *p)
 static void advance(struct partition *p)
 {
     struct produce_queue *q = &p->produce_queue;
-    while (!queue_empty(&q->requests)) {
+    while (!list_empty(&q->requests)) {
         struct produce_req *req = pop(p);
         if (!finish_inline(p, req, &req->batch)) {
             put_back(p, req);
@@ -261,9 +261,9 @@ static void start_job(struct partition *p)
 static void start_workers(struct broker *b)
 {
     struct produce_workers *w = &b->workers;
-    while (w->busy < WORKERS_MAX && !queue_empty(&w->waiting)) {
-        struct partition *p = QUEUE_ENTRY(queue_first(&w->waiting), struct partition, produce_queue.node);
-        queue_remove(&p->produce_queue.node);
+    while (w->busy < WORKERS_MAX && !list_empty(&w->waiting)) {
+        struct partition *p = LIST_ITEM(list_first(&w->waiting), struct partition, produce_queue.node);
+        list_remove(&p->produce_queue.node);
         if (produce_check_partition(p, first(&p->produce_queue)) == 0)
             start_job(p);
         else
@@ -286,7 +286,7 @@ void produce_queue_add(struct partition *p, struct produce_req *req, const struc
     } else if (q->state == PRODUCE_QUEUE_WORKING) {
         q->overflowed = true;
     } else {
-        queue_remove(&q->node);
+        list_remove(&q->node);
         reject_all(p);
         become_idle(p);
     }

@@ -21,17 +21,17 @@ enum produce_queue_state {
  * idle. */
 struct produce_queue {
     enum produce_queue_state state;
-    struct queue requests; /* The queued produce_reqs, in arrival order. */
+    struct list requests; /* The queued produce_reqs, in arrival order. */
     size_t bytes;
     /* True if the queue exceeded its limit while a worker was busy. When the worker finishes, all remaining
      * batches are rejected. */
     bool overflowed;
-    struct queue node; /* Link in produce_workers.waiting. */
+    struct list node; /* Link in produce_workers.waiting. */
 };
 
 /* The node-wide state of the validation workers. */
 struct produce_workers {
-    struct queue waiting; /* The produce_queues that are waiting for a worker. */
+    struct list waiting; /* The produce_queues that are waiting for a worker. */
     unsigned busy;
     size_t queued_bytes;   /* Total size of the batches in all queues. */
     uint64_t iteration_ns; /* Start time of the loop iteration that `inline_bytes` refers to. */

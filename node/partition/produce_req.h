@@ -4,7 +4,7 @@
 #define PARTITION_PRODUCE_REQ_H
 
 #include "node/base/buf.h"
-#include "node/base/queue.h"
+#include "node/base/list.h"
 #include <stdbool.h>
 #include <stdint.h>
 
@@ -32,7 +32,7 @@ struct produce_req {
     void (*cb)(struct produce_req *req, int status);
 
     /* The remaining fields are private. */
-    struct queue node;
+    struct list node;
     struct slice batch; /* Holds a reference while the request is in the produce queue. */
     uint64_t term;      /* The Raft term at the time the request arrived. */
     bool has_timestamps;

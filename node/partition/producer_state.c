@@ -16,9 +16,9 @@ struct producer {
     bool began_at_zero;
     unsigned count; /* Number of entries in `batches`; 0 if the producer has only pending batches. */
     struct producer_batch batches[PRODUCER_BATCHES]; /* The last committed batches, oldest first. */
-    struct queue pending; /* The pending batches, in the order in which they were proposed. */
-    struct queue by_age;  /* Link in producer_table.by_age while count > 0. */
-    uint64_t applied_ns;  /* Local time at which the producer's last batch was applied. */
+    struct list pending; /* The pending batches, in the order in which they were proposed. */
+    struct list by_age;  /* Link in producer_table.by_age while count > 0. */
+    uint64_t applied_ns; /* Local time at which the producer's last batch was applied. */
     UT_hash_handle hh;
 };
 _Static_assert(sizeof(struct producer) + 24 <= PRODUCER_ENTRY_BYTES, "the limit counts the real memory");
@@ -26,7 +26,7 @@ _Static_assert(sizeof(struct producer) + 24 <= PRODUCER_ENTRY_BYTES, "the limit 
 struct producer_table {
     struct producer *producers;
     /* Producers with committed batches, sorted by the offset of their last batch. */
-    struct queue by_age;
+    struct list by_age;
     size_t committed;
     size_t *node_count;
     int64_t inherited_ids;
@@ -52,7 +52,7 @@ static int64_t last_offset_of(const struct producer *producer)
 struct producer_table *producer_table_create(int64_t inherited_ids, size_t *node_count)
 {
     struct producer_table *t = memory_zalloc(sizeof *t);
-    queue_init(&t->by_age);
+    list_init(&t->by_age);
     t->node_count = node_count;
     t->inherited_ids = inherited_ids;
     t->max_expired_id = -1;
@@ -80,8 +80,8 @@ static struct producer *producer_find_or_create(struct producer_table *t, int64_
         return producer;
     producer = memory_zalloc(sizeof *producer);
     producer->id = id;
-    queue_init(&producer->pending);
-    queue_init(&producer->by_age);
+    list_init(&producer->pending);
+    list_init(&producer->by_age);
     HASH_ADD(hh, t->producers, id, sizeof producer->id, producer);
     ++*t->node_count;
     return producer;
@@ -89,7 +89,7 @@ static struct producer *producer_find_or_create(struct producer_table *t, int64_
 
 static void producer_release(struct producer_table *t, struct producer *producer)
 {
-    if (producer->count > 0 || !queue_empty(&producer->pending))
+    if (producer->count > 0 || !list_empty(&producer->pending))
         return;
     HASH_DEL(t->producers, producer);
     --*t->node_count;
@@ -101,7 +101,7 @@ static void producer_evict(struct producer_table *t, struct producer *producer)
 {
     ASSERT(producer->count > 0);
     producer->count = 0;
-    queue_remove(&producer->by_age);
+    list_remove(&producer->by_age);
     t->committed--;
     producer_release(t, producer);
 }
@@ -111,9 +111,9 @@ static void producer_evict(struct producer_table *t, struct producer *producer)
 /* Gets the epoch and last sequence of the producer's latest batch, whether it is pending or committed. */
 static void producer_position(const struct producer *producer, int16_t *epoch, int32_t *last_sequence)
 {
-    if (!queue_empty(&producer->pending)) {
+    if (!list_empty(&producer->pending)) {
         const struct producer_pending *last =
-            QUEUE_ENTRY(queue_last(&producer->pending), struct producer_pending, node);
+            LIST_ITEM(list_last(&producer->pending), struct producer_pending, node);
         *epoch = last->epoch;
         *last_sequence = last->last_sequence;
     } else {
@@ -126,8 +126,8 @@ static void producer_position(const struct producer *producer, int16_t *epoch, i
 static struct producer_pending *find_pending(const struct producer *producer,
                                              const struct batch_header *header)
 {
-    QUEUE_FOREACH (node, &producer->pending) {
-        struct producer_pending *pending = QUEUE_ENTRY(node, struct producer_pending, node);
+    LIST_FOR_EACH (node, &producer->pending) {
+        struct producer_pending *pending = LIST_ITEM(node, struct producer_pending, node);
         if (pending->epoch == header->producer_epoch && pending->base_sequence == header->base_sequence &&
             pending->last_sequence == last_sequence_of(header))
             return pending;
@@ -208,13 +208,13 @@ void producer_table_begin(struct producer_table *t, const struct batch_header *h
     pending->epoch = header->producer_epoch;
     pending->base_sequence = header->base_sequence;
     pending->last_sequence = last_sequence_of(header);
-    queue_push(&producer->pending, &pending->node);
+    list_push(&producer->pending, &pending->node);
 }
 
 void producer_table_end(struct producer_table *t, struct producer_pending *pending)
 {
     struct producer *producer = pending->producer;
-    queue_remove(&pending->node);
+    list_remove(&pending->node);
     pending->producer = NULL;
     producer_release(t, producer);
 }
@@ -239,8 +239,8 @@ static void producer_append(struct producer_table *t, struct producer *producer,
     }
     producer->batches[producer->count++] = *batch;
     producer->applied_ns = now_ns;
-    queue_remove(&producer->by_age);
-    queue_push(&t->by_age, &producer->by_age);
+    list_remove(&producer->by_age);
+    list_push(&t->by_age, &producer->by_age);
 }
 
 void producer_table_apply(struct producer_table *t, const struct batch_header *header, uint64_t now_ns)
@@ -262,8 +262,8 @@ void producer_table_apply(struct producer_table *t, const struct batch_header *h
 int64_t producer_table_idle_below(const struct producer_table *t, uint64_t now_ns, uint64_t idle_ns)
 {
     int64_t below = 0;
-    QUEUE_FOREACH (node, &t->by_age) {
-        const struct producer *producer = QUEUE_ENTRY(node, struct producer, by_age);
+    LIST_FOR_EACH (node, &t->by_age) {
+        const struct producer *producer = LIST_ITEM(node, struct producer, by_age);
         if (now_ns - producer->applied_ns < idle_ns)
             break;
         below = last_offset_of(producer) + 1;
@@ -274,8 +274,8 @@ int64_t producer_table_idle_below(const struct producer_table *t, uint64_t now_n
 size_t producer_table_expire(struct producer_table *t, int64_t offset)
 {
     size_t before = t->committed;
-    while (!queue_empty(&t->by_age)) {
-        struct producer *oldest = QUEUE_ENTRY(queue_first(&t->by_age), struct producer, by_age);
+    while (!list_empty(&t->by_age)) {
+        struct producer *oldest = LIST_ITEM(list_first(&t->by_age), struct producer, by_age);
         if (last_offset_of(oldest) >= offset)
             break;
         if (oldest->id > t->max_expired_id)
@@ -297,8 +297,8 @@ void producer_table_each(const struct producer_table *t,
                                       const struct producer_batch *batches, unsigned count),
                          void *data)
 {
-    QUEUE_FOREACH (node, &t->by_age) {
-        const struct producer *producer = QUEUE_ENTRY(node, struct producer, by_age);
+    LIST_FOR_EACH (node, &t->by_age) {
+        const struct producer *producer = LIST_ITEM(node, struct producer, by_age);
         each(data, producer->id, producer->epoch, producer->began_at_zero, producer->batches,
              producer->count);
     }
@@ -311,8 +311,8 @@ int64_t producer_table_max_expired_id(const struct producer_table *t)
 
 void producer_table_reset(struct producer_table *t, int64_t max_expired_id)
 {
-    while (!queue_empty(&t->by_age))
-        producer_evict(t, QUEUE_ENTRY(queue_first(&t->by_age), struct producer, by_age));
+    while (!list_empty(&t->by_age))
+        producer_evict(t, LIST_ITEM(list_first(&t->by_age), struct producer, by_age));
     t->max_expired_id = max_expired_id;
 }
 

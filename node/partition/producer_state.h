@@ -17,7 +17,7 @@
 #ifndef PARTITION_PRODUCER_STATE_H
 #define PARTITION_PRODUCER_STATE_H
 
-#include "node/base/queue.h"
+#include "node/base/list.h"
 #include "proto/batch.h"
 #include <stdbool.h>
 #include <stddef.h>
@@ -42,7 +42,7 @@ struct producer;
 /* A batch of an idempotent producer that is proposed but not yet committed. The proposal's owner embeds
  * it. */
 struct producer_pending {
-    struct queue node; /* Private link in the producer's pending list. */
+    struct list node; /* Private link in the producer's pending list. */
     struct producer *producer;
     int16_t epoch;
     int32_t base_sequence;

@@ -22,7 +22,7 @@ enum {
 static const unsigned char tls_prefix[2] = {0x16, 0x03};
 
 struct inbound {
-    struct queue node; /* Link in rpc.inbounds. */
+    struct list node; /* Link in rpc.inbounds. */
     struct rpc *rpc;
     struct rpc_peer *peer; /* NULL before the handshake. */
     uint64_t session;
@@ -97,7 +97,7 @@ static void inbound_close(struct inbound *in)
 {
     if (in->peer == NULL)
         end_handshake(in);
-    queue_remove(&in->node);
+    list_remove(&in->node);
     frame_reader_close(&in->reader);
     env_stream_close(in->stream, on_stream_closed, in);
 }
@@ -113,8 +113,8 @@ static void reject(struct inbound *in, enum rejection rejection, const char *rea
 /* Returns the peer's connection, or NULL. */
 static struct inbound *inbound_find(const struct rpc_peer *p)
 {
-    QUEUE_FOREACH (node, &p->rpc->inbounds) {
-        struct inbound *in = QUEUE_ENTRY(node, struct inbound, node);
+    LIST_FOR_EACH (node, &p->rpc->inbounds) {
+        struct inbound *in = LIST_ITEM(node, struct inbound, node);
         if (in->peer == p)
             return in;
     }
@@ -151,8 +151,8 @@ const struct env_stream *inbound_stream(const struct rpc_peer *p, const struct t
 
 void inbound_close_all(struct rpc *rpc)
 {
-    while (!queue_empty(&rpc->inbounds))
-        inbound_close(QUEUE_ENTRY(queue_first(&rpc->inbounds), struct inbound, node));
+    while (!list_empty(&rpc->inbounds))
+        inbound_close(LIST_ITEM(list_first(&rpc->inbounds), struct inbound, node));
 }
 
 /* ---- handshake ---- */
@@ -453,8 +453,8 @@ static struct inbound *choose_eviction(struct inbound *newest)
 {
     struct inbound *chosen = NULL;
     unsigned chosen_rank = 0;
-    QUEUE_FOREACH (node, &newest->rpc->inbounds) {
-        struct inbound *in = QUEUE_ENTRY(node, struct inbound, node);
+    LIST_FOR_EACH (node, &newest->rpc->inbounds) {
+        struct inbound *in = LIST_ITEM(node, struct inbound, node);
         if (in->peer != NULL)
             continue;
         bool is_same_host = in != newest && strcmp(in->remote_host, newest->remote_host) == 0;
@@ -475,7 +475,7 @@ void inbound_accept(struct rpc *rpc, struct env_stream *stream)
     stream_remote_host(stream, in->remote_host);
     in->is_from_peer_host = security_is_peer_host(rpc, in->remote_host);
     frame_reader_init(&in->reader, NULL, native_frame_end, HANDSHAKE_FRAME_SIZE_MAX);
-    queue_push(&rpc->inbounds, &in->node);
+    list_push(&rpc->inbounds, &in->node);
     rpc->open_streams++;
     rpc->handshakes++;
     env_timer_start(rpc->options.env, &in->handshake_timer, HANDSHAKE_TIMEOUT_MS * NS_PER_MS,

@@ -64,13 +64,13 @@ struct send_queue {
 
 /* The requests in flight in one direction between this node and one peer. */
 struct request_window {
-    struct queue requests; /* Ordered from oldest to newest. */
+    struct list requests; /* Ordered from oldest to newest. */
     unsigned count;
     size_t bytes;
 };
 
 struct rpc_peer {
-    struct queue node; /* Link in rpc.peers. */
+    struct list node; /* Link in rpc.peers. */
     struct rpc *rpc;
     uint32_t id;
     char *host;
@@ -115,8 +115,8 @@ struct security {
 };
 
 struct liveness {
-    struct queue current; /* Probes that wait for the running round of pings. */
-    struct queue next;    /* Probes that wait for the next round. */
+    struct list current; /* Probes that wait for the running round of pings. */
+    struct list next;    /* Probes that wait for the next round. */
     bool is_running;
     uint64_t round;         /* The correlation id of the round's pings. */
     unsigned awaited_peers; /* Number of peers that have not responded yet. */
@@ -131,15 +131,15 @@ struct rpc {
     uint64_t session;
     struct feature_range feature_levels;
     struct env_listener *listener;
-    struct queue peers;    /* Queue of struct rpc_peer. They are freed after the last stream has closed. */
-    struct queue inbounds; /* Accepted connections, oldest first. */
-    unsigned handshakes;   /* Number of accepted connections that have not passed the handshake. */
+    struct list peers;    /* Queue of struct rpc_peer. They are freed after the last stream has closed. */
+    struct list inbounds; /* Accepted connections, oldest first. */
+    unsigned handshakes;  /* Number of accepted connections that have not passed the handshake. */
     unsigned open_streams;
     struct liveness liveness;
     struct security security;
     uint64_t last_correlation;
 
-    struct queue observers;
+    struct list observers;
     struct {
         rpc_message_handler handler;
         void *data;
@@ -167,8 +167,8 @@ struct rpc {
 /* Calls the callback named `event` of every observer that has one. */
 #define NOTIFY_OBSERVERS(rpc, event, ...)                                                                    \
     do {                                                                                                     \
-        QUEUE_FOREACH (node_, &(rpc)->observers) {                                                           \
-            const struct rpc_observer *observer_ = QUEUE_ENTRY(node_, struct rpc_observer, node);            \
+        LIST_FOR_EACH (node_, &(rpc)->observers) {                                                           \
+            const struct rpc_observer *observer_ = LIST_ITEM(node_, struct rpc_observer, node);              \
             if (observer_->event != NULL)                                                                    \
                 observer_->event(observer_->data, __VA_ARGS__);                                              \
         }                                                                                                    \

@@ -12,13 +12,13 @@ static void on_finish(struct env_task *task)
 {
     struct rpc *rpc = container_of(task, struct rpc, liveness.finish);
     struct liveness *l = &rpc->liveness;
-    struct queue finished;
+    struct list finished;
     env_timer_stop(rpc->options.env, &l->timeout);
     l->awaited_peers = 0;
-    queue_move(&l->current, &finished);
-    while (!queue_empty(&finished)) {
-        struct rpc_probe *probe = QUEUE_ENTRY(queue_first(&finished), struct rpc_probe, node);
-        queue_remove(&probe->node);
+    list_move(&l->current, &finished);
+    while (!list_empty(&finished)) {
+        struct rpc_probe *probe = LIST_ITEM(list_first(&finished), struct rpc_probe, node);
+        list_remove(&probe->node);
         probe->cb(probe);
     }
     l->is_running = false;
@@ -41,10 +41,10 @@ static void on_start(struct env_task *task)
     struct rpc *rpc = container_of(task, struct rpc, liveness.start);
     struct liveness *l = &rpc->liveness;
     const struct rpc_message ping = {.type = FRAME_PEER_PING, .correlation = ++l->round};
-    queue_move(&l->next, &l->current);
+    list_move(&l->next, &l->current);
     l->awaited_peers = 0;
-    QUEUE_FOREACH (node, &rpc->peers) {
-        struct rpc_peer *p = QUEUE_ENTRY(node, struct rpc_peer, node);
+    LIST_FOR_EACH (node, &rpc->peers) {
+        struct rpc_peer *p = LIST_ITEM(node, struct rpc_peer, node);
         bool is_sent = peer_send(p, &ping) == 0;
         p->probe_round = is_sent ? l->round : 0;
         l->awaited_peers += is_sent;
@@ -58,7 +58,7 @@ static void on_start(struct env_task *task)
 static void schedule_round(struct rpc *rpc)
 {
     struct liveness *l = &rpc->liveness;
-    if (l->is_running || queue_empty(&l->next))
+    if (l->is_running || list_empty(&l->next))
         return;
     l->is_running = true;
     env_defer(rpc->options.env, &l->start, on_start);
@@ -67,13 +67,13 @@ static void schedule_round(struct rpc *rpc)
 void rpc_probe_start(struct rpc *rpc, struct rpc_probe *probe, void (*cb)(struct rpc_probe *probe))
 {
     probe->cb = cb;
-    queue_push(&rpc->liveness.next, &probe->node);
+    list_push(&rpc->liveness.next, &probe->node);
     schedule_round(rpc);
 }
 
 void rpc_probe_cancel(struct rpc_probe *probe)
 {
-    queue_remove(&probe->node);
+    list_remove(&probe->node);
 }
 
 static void stop_awaiting(struct rpc_peer *p)
@@ -99,14 +99,14 @@ void liveness_peer_lost(struct rpc_peer *p)
 void liveness_init(struct rpc *rpc)
 {
     rpc->liveness.round = KEEPALIVE_CORRELATION;
-    queue_init(&rpc->liveness.current);
-    queue_init(&rpc->liveness.next);
+    list_init(&rpc->liveness.current);
+    list_init(&rpc->liveness.next);
 }
 
 void liveness_close(struct rpc *rpc)
 {
     struct liveness *l = &rpc->liveness;
-    ASSERT(queue_empty(&l->next) && queue_empty(&l->current));
+    ASSERT(list_empty(&l->next) && list_empty(&l->current));
     l->awaited_peers = 0; /* Closing the links must not finish a round. */
     env_timer_stop(rpc->options.env, &l->timeout);
     env_task_cancel(rpc->options.env, &l->start);

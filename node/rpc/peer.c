@@ -39,8 +39,8 @@ static void timer_start(struct rpc_peer *p, uint64_t delay_ms)
 
 struct rpc_peer *peer_find(const struct rpc *rpc, uint32_t id)
 {
-    QUEUE_FOREACH (node, &rpc->peers) {
-        struct rpc_peer *p = QUEUE_ENTRY(node, struct rpc_peer, node);
+    LIST_FOR_EACH (node, &rpc->peers) {
+        struct rpc_peer *p = LIST_ITEM(node, struct rpc_peer, node);
         if (p->id == id)
             return p;
     }
@@ -53,16 +53,16 @@ static struct rpc_peer *peer_create(struct rpc *rpc, uint32_t id)
     p->rpc = rpc;
     p->id = id;
     frame_reader_init(&p->reader, NULL, native_frame_end, HANDSHAKE_FRAME_SIZE_MAX);
-    queue_init(&p->sent.requests);
-    queue_init(&p->received.requests);
-    queue_push(&rpc->peers, &p->node);
+    list_init(&p->sent.requests);
+    list_init(&p->received.requests);
+    list_push(&rpc->peers, &p->node);
     security_add_peer(p);
     return p;
 }
 
 void peer_destroy(struct rpc_peer *p)
 {
-    queue_remove(&p->node);
+    list_remove(&p->node);
     security_remove_peer(p);
     request_detach_received(p);
     free(p->host);
@@ -99,8 +99,8 @@ struct rpc_node_status rpc_peer_status(const struct rpc *rpc, uint32_t node_id)
 
 void rpc_block_peers(struct rpc *rpc, const uint32_t *node_ids, unsigned count)
 {
-    QUEUE_FOREACH (node, &rpc->peers) {
-        struct rpc_peer *p = QUEUE_ENTRY(node, struct rpc_peer, node);
+    LIST_FOR_EACH (node, &rpc->peers) {
+        struct rpc_peer *p = LIST_ITEM(node, struct rpc_peer, node);
         p->blocked = false;
         for (unsigned i = 0; i < count; i++)
             p->blocked = p->blocked || node_ids[i] == p->id;

@@ -15,7 +15,7 @@
 enum { ENVELOPE_SIZE_MAX = 32 };
 
 struct rpc_call {
-    struct queue node;     /* Link in rpc_peer.received. */
+    struct list node;      /* Link in rpc_peer.received. */
     struct rpc_peer *peer; /* NULL after the RPC layer was freed. */
     uint64_t session;      /* Identifies the process that sent the request. */
     uint64_t correlation;
@@ -29,16 +29,16 @@ static bool window_is_full(const struct request_window *w, const struct rpc_opti
     return w->count >= limits->requests_max || w->bytes >= limits->request_bytes_max;
 }
 
-static void window_add(struct request_window *w, struct queue *node, size_t size)
+static void window_add(struct request_window *w, struct list *node, size_t size)
 {
-    queue_push(&w->requests, node);
+    list_push(&w->requests, node);
     w->count++;
     w->bytes += size;
 }
 
-static void window_remove(struct request_window *w, struct queue *node, size_t size)
+static void window_remove(struct request_window *w, struct list *node, size_t size)
 {
-    queue_remove(node);
+    list_remove(node);
     w->count--;
     w->bytes -= size;
 }
@@ -166,8 +166,8 @@ static void receive_response(struct rpc_peer *p, const struct frame *frame)
     }
     const struct rpc_received response = {envelope->header.data, envelope->header.len, frame->payload};
     /* Responses mostly arrive in order, so the search is short. A request that timed out is not found. */
-    QUEUE_FOREACH (node, &p->sent.requests) {
-        struct rpc_request *req = QUEUE_ENTRY(node, struct rpc_request, node);
+    LIST_FOR_EACH (node, &p->sent.requests) {
+        struct rpc_request *req = LIST_ITEM(node, struct rpc_request, node);
         if (req->correlation == frame->head.correlation) {
             complete(req, envelope->error, &response);
             return;
@@ -178,8 +178,8 @@ static void receive_response(struct rpc_peer *p, const struct frame *frame)
 void request_fail_sent(struct rpc_peer *p, int status)
 {
     ASSERT(p->state == PEER_DOWN); /* The link is down, so the callbacks cannot add requests. */
-    while (!queue_empty(&p->sent.requests))
-        complete(QUEUE_ENTRY(queue_first(&p->sent.requests), struct rpc_request, node), status,
+    while (!list_empty(&p->sent.requests))
+        complete(LIST_ITEM(list_first(&p->sent.requests), struct rpc_request, node), status,
                  &(struct rpc_received){0});
 }
 
@@ -270,8 +270,8 @@ void request_receive(struct rpc_peer *p, uint64_t session, const struct frame *f
 
 void request_detach_received(struct rpc_peer *p)
 {
-    while (!queue_empty(&p->received.requests)) {
-        struct rpc_call *call = QUEUE_ENTRY(queue_first(&p->received.requests), struct rpc_call, node);
+    while (!list_empty(&p->received.requests)) {
+        struct rpc_call *call = LIST_ITEM(list_first(&p->received.requests), struct rpc_call, node);
         window_remove(&p->received, &call->node, call->size);
         call->peer = NULL;
     }

@@ -51,9 +51,9 @@ struct rpc *rpc_create(const struct rpc_options *options)
     rpc->options.cluster_id = rpc->cluster_id;
     env_random_bytes(options->env, &rpc->session, sizeof rpc->session);
     rpc->feature_levels = (struct feature_range){FEATURE_LEVEL_MIN, FEATURE_LEVEL_MAX};
-    queue_init(&rpc->peers);
-    queue_init(&rpc->inbounds);
-    queue_init(&rpc->observers);
+    list_init(&rpc->peers);
+    list_init(&rpc->inbounds);
+    list_init(&rpc->observers);
     liveness_init(rpc);
     security_init(rpc);
     arena_init(&rpc->arena, ARENA_LIMIT_BYTES);
@@ -87,8 +87,8 @@ static void destroy(struct rpc *rpc)
 {
     void (*closed)(void *) = rpc->closed;
     void *data = rpc->closed_data;
-    while (!queue_empty(&rpc->peers))
-        peer_destroy(QUEUE_ENTRY(queue_first(&rpc->peers), struct rpc_peer, node));
+    while (!list_empty(&rpc->peers))
+        peer_destroy(LIST_ITEM(list_first(&rpc->peers), struct rpc_peer, node));
     if (rpc->options.metrics != NULL)
         for (size_t i = 0; i < sizeof rpc->metrics / sizeof rpc->metrics[0]; i++)
             metrics_remove(&rpc->metrics[i]);
@@ -115,16 +115,16 @@ void rpc_close(struct rpc *rpc, void (*closed)(void *data), void *data)
     rpc->closing = true;
     rpc->closed = closed;
     rpc->closed_data = data;
-    while (!queue_empty(&rpc->observers))
-        queue_remove(queue_first(&rpc->observers));
+    while (!list_empty(&rpc->observers))
+        list_remove(list_first(&rpc->observers));
     liveness_close(rpc);
     security_close(rpc);
     if (rpc->listener != NULL)
         env_listener_close(rpc->listener);
     rpc->listener = NULL;
     inbound_close_all(rpc);
-    QUEUE_FOREACH (node, &rpc->peers)
-        peer_disconnect(QUEUE_ENTRY(node, struct rpc_peer, node));
+    LIST_FOR_EACH (node, &rpc->peers)
+        peer_disconnect(LIST_ITEM(node, struct rpc_peer, node));
     if (rpc->open_streams == 0)
         env_defer(rpc->options.env, &rpc->close_task, on_closed_without_streams);
 }
@@ -133,12 +133,12 @@ void rpc_close(struct rpc *rpc, void (*closed)(void *data), void *data)
 
 void rpc_add_observer(struct rpc *rpc, struct rpc_observer *observer)
 {
-    queue_push(&rpc->observers, &observer->node);
+    list_push(&rpc->observers, &observer->node);
 }
 
 void rpc_remove_observer(struct rpc_observer *observer)
 {
-    queue_remove(&observer->node);
+    list_remove(&observer->node);
 }
 
 void rpc_set_status_source(struct rpc *rpc, struct rpc_node_status (*source)(void *data), void *data)
@@ -202,8 +202,8 @@ int rpc_check_feature_levels(const struct rpc *rpc, uint32_t node_id, uint32_t m
 void rpc_set_feature_levels(struct rpc *rpc, struct feature_range levels)
 {
     rpc->feature_levels = levels;
-    QUEUE_FOREACH (node, &rpc->peers) {
-        struct rpc_peer *p = QUEUE_ENTRY(node, struct rpc_peer, node);
+    LIST_FOR_EACH (node, &rpc->peers) {
+        struct rpc_peer *p = LIST_ITEM(node, struct rpc_peer, node);
         inbound_close_below_level(p, levels.min);
         if (p->state == PEER_UP && p->max_feature_level < levels.min)
             peer_fail(p, ERR_UNSUPPORTED_VERSION, "upgrade");

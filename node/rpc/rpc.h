@@ -97,7 +97,7 @@ struct rpc_observer {
     /* Called with the peer's wall clock when the link comes up, and then every 500 ms. The sample is at most
      * 3 s old, and is not validated. */
     void (*clock_sample)(void *data, uint32_t node_id, int64_t wall_ms);
-    struct queue node; /* private */
+    struct list node; /* private */
 };
 /* The observer must stay in place until it is removed or rpc_close is called. */
 void rpc_add_observer(struct rpc *rpc, struct rpc_observer *observer);
@@ -115,7 +115,7 @@ struct rpc_node_status rpc_peer_status(const struct rpc *rpc, uint32_t node_id);
 /* A liveness probe. A client may notice that a node has died before this node does. Once a probe completes,
  * rpc_peer_is_up and the observers report as down every peer that exited before the probe began. */
 struct rpc_probe {
-    struct queue node; /* private */
+    struct list node; /* private */
     void (*cb)(struct rpc_probe *probe);
 };
 /* Pings every peer whose link is up. Calls `cb`, never from inside this call, when each of them has responded
@@ -192,7 +192,7 @@ typedef void (*rpc_response_cb)(struct rpc_request *req, int status, const struc
 struct rpc_request {
     void *data;
     rpc_response_cb cb; /* This field and the following ones are private. */
-    struct queue node;
+    struct list node;
     struct rpc_peer *peer;
     uint64_t correlation;
     size_t size;

@@ -40,8 +40,8 @@ bool security_check_identity(const struct rpc *rpc, const struct env_stream *str
     if (!tls_stream_is_encrypted(stream) || tls_stream_used_psk(stream))
         return true;
     uint32_t named = 0;
-    QUEUE_FOREACH (node, &rpc->peers) {
-        uint32_t id = QUEUE_ENTRY(node, struct rpc_peer, node)->id;
+    LIST_FOR_EACH (node, &rpc->peers) {
+        uint32_t id = LIST_ITEM(node, struct rpc_peer, node)->id;
         if (!certificate_names(stream, rpc->cluster_id, id))
             continue;
         if (node_id == 0 || id == node_id)
@@ -71,8 +71,8 @@ void stream_remote_host(const struct env_stream *stream, char host[REMOTE_HOST_S
 
 bool security_is_peer_host(const struct rpc *rpc, const char *host)
 {
-    QUEUE_FOREACH (node, &rpc->peers) {
-        if (host[0] != '\0' && strcmp(QUEUE_ENTRY(node, struct rpc_peer, node)->remote_host, host) == 0)
+    LIST_FOR_EACH (node, &rpc->peers) {
+        if (host[0] != '\0' && strcmp(LIST_ITEM(node, struct rpc_peer, node)->remote_host, host) == 0)
             return true;
     }
     return false;
@@ -145,8 +145,8 @@ static void on_renewal(struct env_timer *timer)
 {
     struct rpc *rpc = container_of(timer, struct rpc, security.renewal);
     env_timer_start(rpc->options.env, timer, RENEWAL_INTERVAL_MS * NS_PER_MS, on_renewal);
-    QUEUE_FOREACH (node, &rpc->peers) {
-        if (renew_connection(QUEUE_ENTRY(node, struct rpc_peer, node)))
+    LIST_FOR_EACH (node, &rpc->peers) {
+        if (renew_connection(LIST_ITEM(node, struct rpc_peer, node)))
             return;
     }
 }
@@ -157,8 +157,8 @@ static double read_outdated(void *data)
 {
     const struct rpc *rpc = data;
     unsigned count = 0;
-    QUEUE_FOREACH (node, &rpc->peers) {
-        const struct rpc_peer *p = QUEUE_ENTRY(node, struct rpc_peer, node);
+    LIST_FOR_EACH (node, &rpc->peers) {
+        const struct rpc_peer *p = LIST_ITEM(node, struct rpc_peer, node);
         count += why_inbound_is_outdated(p) != NULL;
         count += why_outbound_is_outdated(p) != NULL;
     }

@@ -179,8 +179,8 @@ int rpc_send(struct rpc *rpc, uint32_t node_id, const struct rpc_message *messag
 void rpc_broadcast(struct rpc *rpc, const struct rpc_message *message)
 {
     ASSERT(message->body.payload_count == 0);
-    QUEUE_FOREACH (node, &rpc->peers)
-        peer_send(QUEUE_ENTRY(node, struct rpc_peer, node), message);
+    LIST_FOR_EACH (node, &rpc->peers)
+        peer_send(LIST_ITEM(node, struct rpc_peer, node), message);
 }
 
 /* ---- batching ---- */
@@ -222,8 +222,8 @@ size_t rpc_queued_bytes_max(const struct rpc *rpc, size_t *limit_bytes)
 {
     size_t longest = 0;
     *limit_bytes = rpc->options.queue_bytes_max;
-    QUEUE_FOREACH (node, &rpc->peers) {
-        size_t queued = QUEUE_ENTRY(node, struct rpc_peer, node)->output.queued_bytes;
+    LIST_FOR_EACH (node, &rpc->peers) {
+        size_t queued = LIST_ITEM(node, struct rpc_peer, node)->output.queued_bytes;
         longest = queued > longest ? queued : longest;
     }
     return longest;

@@ -24,7 +24,7 @@ enum {
 };
 
 struct pending_token {
-    struct queue node;
+    struct list node;
     struct oauth_check *check;
     void (*cb)(struct oauth_check *check, int status);
     bool has_waited; /* True once a download that started after the token's arrival has ended. */
@@ -45,7 +45,7 @@ struct oauth {
     struct env_timer download_timer;
 
     /* Each pending token is in one of these queues. */
-    struct queue to_validate, awaiting_next_download, awaiting_this_download;
+    struct list to_validate, awaiting_next_download, awaiting_this_download;
     struct env_timer validate_timer;
 
     uint64_t downloads, download_failures;
@@ -87,7 +87,7 @@ static void start_download(struct env_timer *timer);
 static void schedule_download(struct oauth *o)
 {
     uint64_t now_ns = env_now_ns(o->env), at_ns = o->next_download_ns;
-    if (!queue_empty(&o->awaiting_next_download) && o->downloads > 0)
+    if (!list_empty(&o->awaiting_next_download) && o->downloads > 0)
         at_ns = o->last_download_ns + DOWNLOAD_GAP_MS * NS_PER_MS;
     if (!o->downloading)
         env_timer_start(o->env, &o->download_timer, at_ns > now_ns ? at_ns - now_ns : 0, start_download);
@@ -105,13 +105,13 @@ static void log_download(struct oauth *o, bool succeeded, size_t previous_count)
             jwk_set_count(o->keys));
 }
 
-static void resume_tokens(struct oauth *o, struct queue *waiting, bool has_waited)
+static void resume_tokens(struct oauth *o, struct list *waiting, bool has_waited)
 {
-    while (!queue_empty(waiting)) {
-        struct pending_token *p = QUEUE_ENTRY(queue_first(waiting), struct pending_token, node);
+    while (!list_empty(waiting)) {
+        struct pending_token *p = LIST_ITEM(list_first(waiting), struct pending_token, node);
         p->has_waited = has_waited;
-        queue_remove(&p->node);
-        queue_push(&o->to_validate, &p->node);
+        list_remove(&p->node);
+        list_push(&o->to_validate, &p->node);
     }
 }
 
@@ -145,7 +145,7 @@ static void start_download(struct env_timer *timer)
     o->downloading = true;
     o->downloads++;
     o->last_download_ns = env_now_ns(o->env);
-    queue_move(&o->awaiting_next_download, &o->awaiting_this_download);
+    list_move(&o->awaiting_next_download, &o->awaiting_this_download);
     download_start(o->env, &o->download, on_downloaded);
 }
 
@@ -157,7 +157,7 @@ void oauth_check_cancel(struct oauth_check *check)
     if (p == NULL)
         return;
     check->private_ = NULL;
-    queue_remove(&p->node);
+    list_remove(&p->node);
     explicit_bzero(p->token, p->size);
     free(p);
 }
@@ -167,8 +167,8 @@ static void validate(struct oauth *o, struct pending_token *p)
     struct jwt_result result;
     int status = jwt_validate(o->keys, &o->policy, p->token, p->size, env_wall_ms(o->env), &result);
     if (status == ERR_NOT_FOUND && !p->has_waited) {
-        queue_remove(&p->node);
-        queue_push(&o->awaiting_next_download, &p->node);
+        list_remove(&p->node);
+        list_push(&o->awaiting_next_download, &p->node);
         schedule_download(o);
         return;
     }
@@ -187,15 +187,15 @@ static void validate(struct oauth *o, struct pending_token *p)
 static void validate_some(struct env_timer *timer)
 {
     struct oauth *o = container_of(timer, struct oauth, validate_timer);
-    for (unsigned i = 0; i < TOKENS_PER_ITERATION && !queue_empty(&o->to_validate); i++)
-        validate(o, QUEUE_ENTRY(queue_first(&o->to_validate), struct pending_token, node));
+    for (unsigned i = 0; i < TOKENS_PER_ITERATION && !list_empty(&o->to_validate); i++)
+        validate(o, LIST_ITEM(list_first(&o->to_validate), struct pending_token, node));
     validate_later(o);
 }
 
 static void validate_later(struct oauth *o)
 {
     /* A timer with a delay cannot expire in the loop iteration that started it. */
-    if (!queue_empty(&o->to_validate) && !env_timer_running(&o->validate_timer))
+    if (!list_empty(&o->to_validate) && !env_timer_running(&o->validate_timer))
         env_timer_start(o->env, &o->validate_timer, 1, validate_some);
 }
 
@@ -208,7 +208,7 @@ void oauth_check_token(struct oauth *o, struct oauth_check *check, const char *t
     if (size > 0)
         memcpy(p->token, token, size);
     check->private_ = p;
-    queue_push(&o->to_validate, &p->node);
+    list_push(&o->to_validate, &p->node);
     validate_later(o);
 }
 
@@ -274,9 +274,9 @@ int oauth_open(struct env *env, struct logger *logger, struct metrics *metrics,
         (struct jwt_policy){c->oauth_issuer, c->oauth_audience, c->oauth_user_claim, c->oauth_user_prefix};
     o->download.url = c->oauth_jwks_url;
     o->download.ca_file = c->oauth_ca_file;
-    queue_init(&o->to_validate);
-    queue_init(&o->awaiting_next_download);
-    queue_init(&o->awaiting_this_download);
+    list_init(&o->to_validate);
+    list_init(&o->awaiting_next_download);
+    list_init(&o->awaiting_this_download);
     download_library_init();
     int rv = check_key_source(o, message, message_size);
     if (rv != 0) {
@@ -298,8 +298,8 @@ int oauth_open(struct env *env, struct logger *logger, struct metrics *metrics,
 void oauth_close(struct oauth *o, void (*closed)(void *data), void *data)
 {
     if (o != NULL) {
-        ASSERT(queue_empty(&o->to_validate) && queue_empty(&o->awaiting_next_download) &&
-               queue_empty(&o->awaiting_this_download));
+        ASSERT(list_empty(&o->to_validate) && list_empty(&o->awaiting_next_download) &&
+               list_empty(&o->awaiting_this_download));
         for (size_t i = 0; i < sizeof(o->metrics) / sizeof(o->metrics[0]); i++)
             metrics_remove(&o->metrics[i]);
         env_timer_stop(o->env, &o->validate_timer);

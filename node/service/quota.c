@@ -8,7 +8,7 @@
 
 struct quota_client {
     UT_hash_handle hh;
-    struct queue node;
+    struct list node;
     uint64_t paid_until_ns; /* Time at which all charged bytes are covered by the allowed rate. */
     uint64_t bytes_per_s;   /* The rate at the last charge. */
     unsigned char id[];
@@ -17,18 +17,18 @@ struct quota_client {
 void quota_init(struct quota *q)
 {
     *q = (struct quota){0};
-    queue_init(&q->lru);
+    list_init(&q->lru);
 }
 
 static struct quota_client *least_recently_used(struct quota *q)
 {
-    return QUEUE_ENTRY(queue_first(&q->lru), struct quota_client, node);
+    return LIST_ITEM(list_first(&q->lru), struct quota_client, node);
 }
 
 static void evict(struct quota *q, struct quota_client *c)
 {
     HASH_DEL(q->clients, c);
-    queue_remove(&c->node);
+    list_remove(&c->node);
     q->count--;
     free(c);
 }
@@ -57,15 +57,15 @@ static struct quota_client *find(struct quota *q, uint64_t now_ns, const void *i
     struct quota_client *c;
     HASH_FIND(hh, q->clients, id, size, c);
     if (c != NULL) {
-        queue_remove(&c->node);
-        queue_push(&q->lru, &c->node);
+        list_remove(&c->node);
+        list_push(&q->lru, &c->node);
         return c;
     }
     evict_unused(q, now_ns);
     c = memory_zalloc(sizeof(*c) + size);
     memcpy(c->id, id, size);
     HASH_ADD_KEYPTR(hh, q->clients, c->id, size, c);
-    queue_push(&q->lru, &c->node);
+    list_push(&q->lru, &c->node);
     q->count++;
     return c;
 }

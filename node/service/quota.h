@@ -10,7 +10,7 @@
 #ifndef SERVICE_QUOTA_H
 #define SERVICE_QUOTA_H
 
-#include "node/base/queue.h"
+#include "node/base/list.h"
 #include <stddef.h>
 #include <stdint.h>
 
@@ -28,7 +28,7 @@ struct quota_client;
 
 struct quota {
     struct quota_client *clients;
-    struct queue lru; /* Clients, least recently used first. */
+    struct list lru; /* Clients, least recently used first. */
     unsigned count;
 };
 

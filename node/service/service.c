@@ -21,7 +21,7 @@ void service_init(struct service *s)
     ASSERT(s->env != NULL && s->config != NULL);
     s->draining = false;
     s->started_ns = env_now_ns(s->env);
-    queue_init(&s->access_observers);
+    list_init(&s->access_observers);
     s->authorizer = authorizer_create(s);
     logins_open(s);
     wait_queues_init(&s->waits, s->env);

@@ -61,7 +61,7 @@ struct service {
     bool draining; /* True while the node is stopping. Calls then complete without waiting. */
 
     /* Private to the service layer. */
-    struct queue access_observers; /* See access/access.h. */
+    struct list access_observers; /* See access/access.h. */
     struct authorizer *authorizer;
     uint64_t sessions;     /* Number of sessions so far. */
     struct logins *logins; /* See access/login.h. */

@@ -10,15 +10,15 @@ enum { QUEUES_PER_POLL_STEP = 64, POLL_MAX_MS = 50 };
 
 struct wait_queue {
     uint64_t raft_group_id;
-    struct queue waiters;
-    struct queue changed_node;
+    struct list waiters;
+    struct list changed_node;
     UT_hash_handle hh;
 };
 
 void wait_queues_init(struct wait_queues *q, struct env *env)
 {
     *q = (struct wait_queues){.env = env};
-    queue_init(&q->changed);
+    list_init(&q->changed);
 }
 
 static struct wait_queue *find_queue(const struct wait_queues *q, uint64_t raft_group_id)
@@ -32,8 +32,8 @@ static struct wait_queue *create_queue(struct wait_queues *q, uint64_t raft_grou
 {
     struct wait_queue *queue = memory_zalloc(sizeof(*queue));
     queue->raft_group_id = raft_group_id;
-    queue_init(&queue->waiters);
-    queue_init(&queue->changed_node);
+    list_init(&queue->waiters);
+    list_init(&queue->changed_node);
     HASH_ADD(hh, q->by_group, raft_group_id, sizeof(queue->raft_group_id), queue);
     return queue;
 }
@@ -42,9 +42,9 @@ static void delete_empty_queues(struct wait_queues *q)
 {
     struct wait_queue *queue, *next;
     HASH_ITER (hh, q->by_group, queue, next) {
-        if (!queue_empty(&queue->waiters))
+        if (!list_empty(&queue->waiters))
             continue;
-        queue_remove(&queue->changed_node);
+        list_remove(&queue->changed_node);
         HASH_DEL(q->by_group, queue);
         free(queue);
     }
@@ -62,7 +62,7 @@ void wait_queues_close(struct wait_queues *q)
 
 void waiter_init(struct wait_queues *q, struct waiter *w, bool ordered, void (*retry)(struct waiter *w))
 {
-    queue_init(&w->node);
+    list_init(&w->node);
     w->sequence = q->next_sequence++;
     w->arrived_ns = env_clock_ns(q->env);
     w->ordered = ordered;
@@ -71,7 +71,7 @@ void waiter_init(struct wait_queues *q, struct waiter *w, bool ordered, void (*r
 
 bool waiter_is_queued(const struct waiter *w)
 {
-    return !queue_empty(&w->node);
+    return !list_empty(&w->node);
 }
 
 bool waiter_is_within(const struct wait_queues *q, const struct waiter *w, uint64_t limit_ms)
@@ -81,8 +81,8 @@ bool waiter_is_within(const struct wait_queues *q, const struct waiter *w, uint6
 
 static bool must_follow(const struct wait_queue *queue, const struct waiter *w)
 {
-    return w->ordered && !queue_empty(&queue->waiters) &&
-           QUEUE_ENTRY(queue_first(&queue->waiters), struct waiter, node)->sequence < w->sequence;
+    return w->ordered && !list_empty(&queue->waiters) &&
+           LIST_ITEM(list_first(&queue->waiters), struct waiter, node)->sequence < w->sequence;
 }
 
 bool wait_queue_must_follow(const struct wait_queues *q, const struct waiter *w, uint64_t raft_group_id)
@@ -97,13 +97,13 @@ bool wait_queue_must_follow(const struct wait_queues *q, const struct waiter *w,
  * examined. */
 static void retry_queue(struct wait_queue *queue)
 {
-    struct queue waiters;
-    queue_move(&queue->waiters, &waiters);
-    while (!queue_empty(&waiters)) {
-        struct waiter *w = QUEUE_ENTRY(queue_first(&waiters), struct waiter, node);
-        queue_remove(&w->node);
+    struct list waiters;
+    list_move(&queue->waiters, &waiters);
+    while (!list_empty(&waiters)) {
+        struct waiter *w = LIST_ITEM(list_first(&waiters), struct waiter, node);
+        list_remove(&w->node);
         if (must_follow(queue, w))
-            queue_push(&queue->waiters, &w->node);
+            list_push(&queue->waiters, &w->node);
         else
             w->retry(w);
     }
@@ -131,9 +131,9 @@ static void on_poll(struct env_timer *timer)
 static void on_retry(struct env_task *task)
 {
     struct wait_queues *q = container_of(task, struct wait_queues, retry);
-    while (!queue_empty(&q->changed)) {
-        struct wait_queue *queue = QUEUE_ENTRY(queue_first(&q->changed), struct wait_queue, changed_node);
-        queue_remove(&queue->changed_node);
+    while (!list_empty(&q->changed)) {
+        struct wait_queue *queue = LIST_ITEM(list_first(&q->changed), struct wait_queue, changed_node);
+        list_remove(&queue->changed_node);
         retry_queue(queue);
     }
 }
@@ -141,9 +141,9 @@ static void on_retry(struct env_task *task)
 void wait_queue_wake(struct wait_queues *q, uint64_t raft_group_id)
 {
     struct wait_queue *queue = find_queue(q, raft_group_id);
-    if (queue == NULL || !queue_empty(&queue->changed_node))
+    if (queue == NULL || !list_empty(&queue->changed_node))
         return;
-    queue_push(&q->changed, &queue->changed_node);
+    list_push(&q->changed, &queue->changed_node);
     env_defer(q->env, &q->retry, on_retry);
 }
 
@@ -155,15 +155,15 @@ void wait_queue_add(struct wait_queues *q, struct waiter *w, uint64_t raft_group
     if (queue == NULL)
         queue = create_queue(q, raft_group_id);
     q->waits++;
-    struct queue *before = queue_last(&queue->waiters);
-    while (before != &queue->waiters && QUEUE_ENTRY(before, struct waiter, node)->sequence > w->sequence)
+    struct list *before = list_last(&queue->waiters);
+    while (before != &queue->waiters && LIST_ITEM(before, struct waiter, node)->sequence > w->sequence)
         before = before->prev;
-    queue_push_front(before, &w->node);
+    list_push_front(before, &w->node);
     if (!env_timer_running(&q->poll))
         env_timer_start(q->env, &q->poll, WAIT_QUEUE_POLL_MS * NS_PER_MS, on_poll);
 }
 
 void wait_queue_remove(struct waiter *w)
 {
-    queue_remove(&w->node);
+    list_remove(&w->node);
 }

@@ -25,7 +25,7 @@ struct wait_queues {
     /* The remaining fields are private. */
     struct env *env;
     struct wait_queue *by_group;
-    struct queue changed; /* Queues whose leader has changed since their last retry. */
+    struct list changed; /* Queues whose leader has changed since their last retry. */
     struct env_timer poll;
     struct env_task retry;
     uint64_t next_sequence;
@@ -33,7 +33,7 @@ struct wait_queues {
 
 /* Embedded in a call that may have to wait. All fields are private. */
 struct waiter {
-    struct queue node;
+    struct list node;
     uint64_t sequence; /* Position in the order of arrival at the node. */
     uint64_t arrived_ns;
     bool ordered;

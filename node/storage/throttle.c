@@ -108,7 +108,7 @@ static void schedule(struct throttle *t)
     uint64_t next_ns = UINT64_MAX;
 
     for (enum throttle_priority p = 0; p < THROTTLE_PRIORITIES; p++)
-        if (!queue_empty(&t->buckets[p].waiting) && delay_ns(t, p) < next_ns)
+        if (!list_empty(&t->buckets[p].waiting) && delay_ns(t, p) < next_ns)
             next_ns = delay_ns(t, p);
     if (next_ns == UINT64_MAX)
         env_timer_stop(t->env, &t->timer);
@@ -122,11 +122,11 @@ static void on_timer(struct env_timer *timer)
 
     update(t);
     for (enum throttle_priority p = 0; p < THROTTLE_PRIORITIES; p++) {
-        struct queue *waiting = &t->buckets[p].waiting;
-        if (queue_empty(waiting) || delay_ns(t, p) > 0)
+        struct list *waiting = &t->buckets[p].waiting;
+        if (list_empty(waiting) || delay_ns(t, p) > 0)
             continue;
-        struct throttle_req *req = QUEUE_ENTRY(queue_first(waiting), struct throttle_req, node);
-        queue_remove(&req->node);
+        struct throttle_req *req = LIST_ITEM(list_first(waiting), struct throttle_req, node);
+        list_remove(&req->node);
         histogram_record(&t->wait_ns, env_now_ns(t->env) - req->queued_ns);
         admit(t, req);
         req->cb(req);
@@ -137,18 +137,18 @@ static void on_timer(struct env_timer *timer)
 bool throttle_acquire(struct throttle *t, struct throttle_req *req, enum throttle_priority priority,
                       size_t bytes, void (*cb)(struct throttle_req *req))
 {
-    struct queue *waiting = &t->buckets[priority].waiting;
+    struct list *waiting = &t->buckets[priority].waiting;
 
     ASSERT(req->state == THROTTLE_IDLE);
     update(t);
     *req = (struct throttle_req){.priority = priority, .bytes = bytes, .cb = cb};
-    if (queue_empty(waiting) && delay_ns(t, priority) == 0) {
+    if (list_empty(waiting) && delay_ns(t, priority) == 0) {
         admit(t, req);
         return true;
     }
     req->state = THROTTLE_WAITING;
     req->queued_ns = env_now_ns(t->env);
-    queue_push(waiting, &req->node);
+    list_push(waiting, &req->node);
     schedule(t);
     return false;
 }
@@ -159,7 +159,7 @@ void throttle_release(struct throttle *t, struct throttle_req *req, size_t bytes
         return;
     update(t);
     if (req->state == THROTTLE_WAITING) {
-        queue_remove(&req->node);
+        list_remove(&req->node);
     } else {
         struct throttle_bucket *bucket = &t->buckets[req->priority];
         double debt = bucket->debt_bytes + (double)bytes - (double)req->bytes;
@@ -228,7 +228,7 @@ void throttle_init(struct throttle *t, struct env *env, struct metrics *metrics,
     *t = (struct throttle){.env = env};
     t->drained_ns = t->interval.began_ns = env_now_ns(env);
     for (enum throttle_priority p = 0; p < THROTTLE_PRIORITIES; p++)
-        queue_init(&t->buckets[p].waiting);
+        list_init(&t->buckets[p].waiting);
     apply_limits(t, limits);
     if (metrics != NULL)
         add_metrics(t, metrics);

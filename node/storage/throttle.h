@@ -30,7 +30,7 @@ struct throttle_limits {
     ((struct throttle_limits){.min = UINT64_C(32) << 20, .max = UINT64_C(1) << 30})
 
 struct throttle_bucket {
-    struct queue waiting; /* Queue of struct throttle_req. */
+    struct list waiting; /* Queue of struct throttle_req. */
     double debt_bytes;
     uint64_t total_bytes; /* Bytes of completed requests. */
 };
@@ -62,7 +62,7 @@ struct throttle {
  * request is idle. */
 struct throttle_req {
     enum { THROTTLE_IDLE, THROTTLE_WAITING, THROTTLE_ADMITTED } state; /* read-only */
-    struct queue node;                                                 /* private from here */
+    struct list node;                                                  /* private from here */
     enum throttle_priority priority;
     size_t bytes;
     uint64_t queued_ns;

@@ -107,9 +107,9 @@ static void handle_commit(struct member *m, const struct received *r)
 
 static void handle_frames(struct member *m)
 {
-    while (!queue_empty(&m->client.received)) {
-        struct received *r = QUEUE_ENTRY(queue_first(&m->client.received), struct received, node);
-        queue_remove(&r->node);
+    while (!list_empty(&m->client.received)) {
+        struct received *r = LIST_ITEM(list_first(&m->client.received), struct received, node);
+        list_remove(&r->node);
         if (r->head.type == FRAME_GROUP_ASSIGNMENT)
             handle_assignment(m, r);
         else if (r->head.type == FRAME_COMMIT_OFFSETS)

@@ -287,8 +287,8 @@ static uint64_t count_protected_events(const struct node *node)
 /* Returns the node's side of the caller's connection, or NULL if the node has closed it. */
 static const struct connection *find_connection(struct scenario *s, const struct caller *c)
 {
-    QUEUE_FOREACH (node, &s->node->server.connections) {
-        const struct connection *connection = QUEUE_ENTRY(node, struct connection, node);
+    LIST_FOR_EACH (node, &s->node->server.connections) {
+        const struct connection *connection = LIST_ITEM(node, struct connection, node);
         if (connection->session.id == c->session_id)
             return connection;
     }
@@ -328,8 +328,8 @@ static void open_caller(struct scenario *s, struct caller *c, bool is_kafka)
                       is_kafka ? node_kafka_port(s->node) : node_client_port(s->node));
     run_loop_for(s->cluster.env, ROUND_TRIP_MS);
     c->opened_ms = env_now_ms(s->cluster.env);
-    QUEUE_FOREACH (node, &s->node->server.connections) {
-        uint64_t id = QUEUE_ENTRY(node, struct connection, node)->session.id;
+    LIST_FOR_EACH (node, &s->node->server.connections) {
+        uint64_t id = LIST_ITEM(node, struct connection, node)->session.id;
         c->session_id = id > c->session_id ? id : c->session_id;
     }
 }

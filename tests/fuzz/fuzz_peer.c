@@ -146,7 +146,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     ASSERT(t->rpc->handshakes == 0);
     if (t->config.security.peer_security == PEER_SECURITY_REQUIRE) {
-        ASSERT(t->handled_frames == 0 && queue_empty(&t->rpc->inbounds));
+        ASSERT(t->handled_frames == 0 && list_empty(&t->rpc->inbounds));
         ASSERT(t->received_size == 0 || (data[1] == 0x16 && data[2] == 0x03));
     }
     env_stream_close(t->stream, NULL, NULL);

@@ -43,15 +43,15 @@ struct scenario {
 
 static void receive_native(struct caller *c)
 {
-    while (!queue_empty(&c->native.received)) {
-        struct received *r = QUEUE_ENTRY(queue_first(&c->native.received), struct received, node);
+    while (!list_empty(&c->native.received)) {
+        struct received *r = LIST_ITEM(list_first(&c->native.received), struct received, node);
         if (r->head.type == FRAME_GROUP_ASSIGNMENT) {
             Flotilla__GroupAssignment *m = received_unpack(r, &flotilla__group_assignment__descriptor);
             snprintf(c->generator.member_id, sizeof(c->generator.member_id), "%s", m->member_id);
             c->generator.member_epoch = m->member_epoch;
             flotilla__group_assignment__free_unpacked(m, NULL);
         }
-        queue_remove(&r->node);
+        list_remove(&r->node);
         received_free(r);
     }
 }

@@ -172,8 +172,8 @@ static void count(struct sim_node *n)
     if (n->node == NULL || n->stopping)
         return;
     for (const struct metric_family *f = n->node->metrics.families; f != NULL; f = f->hh.next)
-        QUEUE_FOREACH (q, &f->metrics)
-            count_metric(n->cluster->counters, f->name, QUEUE_ENTRY(q, struct metric, node));
+        LIST_FOR_EACH (q, &f->metrics)
+            count_metric(n->cluster->counters, f->name, LIST_ITEM(q, struct metric, node));
     for (unsigned i = 0; i < SCALED_LIMITS; i++)
         counters_add(n->cluster->counters, limit_names[i], n->node->env->limits_exceeded[i]);
 }

@@ -110,13 +110,13 @@ static bool propose_planned(struct controller_request *r)
 
 static struct controller_request *first_queued(struct controller *controller)
 {
-    return QUEUE_ENTRY(queue_first(&controller->placing), struct controller_request, node);
+    return LIST_ITEM(list_first(&controller->placing), struct controller_request, node);
 }
 
 static struct controller_request *dequeue(struct controller *controller)
 {
     struct controller_request *r = first_queued(controller);
-    queue_remove(&r->node);
+    list_remove(&r->node);
     controller->placing_count--;
     return r;
 }
@@ -127,7 +127,7 @@ static void reject_overdue(struct cluster *c)
 {
     struct controller *controller = &c->controller;
     uint64_t now = env_now_ns(c->env);
-    while (!queue_empty(&controller->placing) &&
+    while (!list_empty(&controller->placing) &&
            now - first_queued(controller)->queued_ns > PLACING_WAIT_MAX_MS * NS_PER_MS) {
         finish(dequeue(controller), ERR_OVERLOADED);
     }
@@ -142,7 +142,7 @@ static void enqueue_placement(struct controller_request *r)
         return;
     }
     r->queued_ns = env_now_ns(c->env);
-    queue_push(&c->controller.placing, &r->node);
+    list_push(&c->controller.placing, &r->node);
     c->controller.placing_count++;
     controller_place_next(c);
 }
@@ -154,7 +154,7 @@ void controller_place_next(struct cluster *c)
     struct controller *controller = &c->controller;
     reject_overdue(c);
     while (controller_knows_all_nodes(c) && !controller->is_placing && !controller->is_creating_offsets &&
-           !queue_empty(&controller->placing)) {
+           !list_empty(&controller->placing)) {
         struct controller_request *r = dequeue(controller);
         /* Set the flag before the call, because a response callback may submit the next request
          * synchronously. */
@@ -365,13 +365,13 @@ void controller_serve(struct cluster *c, const void *request, size_t size, contr
     r->cb = cb;
     r->data = data;
     flotilla__controller_response__init(&r->reply);
-    queue_init(&r->node);
+    list_init(&r->node);
     serve(r);
 }
 
 void controller_close(struct cluster *c)
 {
-    while (!queue_empty(&c->controller.placing)) {
+    while (!list_empty(&c->controller.placing)) {
         finish(dequeue(&c->controller), ERR_NOT_LEADER);
     }
 }

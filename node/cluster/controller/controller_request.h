@@ -7,7 +7,7 @@
 #include <stdarg.h>
 
 struct controller_request {
-    struct queue node; /* Link in the controller's placement queue. */
+    struct list node; /* Link in the controller's placement queue. */
     uint64_t queued_ns;
     struct cluster *cluster;
     Flotilla__ControllerRequest *request;

@@ -12,7 +12,7 @@ enum {
 };
 
 struct request {
-    struct queue node;
+    struct list node;
     /* NULL after the request has completed. The struct is then freed when the in-flight attempt ends. */
     struct cluster *cluster;
     struct bytes packed;
@@ -50,7 +50,7 @@ static void complete(struct request *r, int status, const Flotilla__ControllerRe
 {
     struct cluster *c = r->cluster;
     release_placement_slot(r);
-    queue_remove(&r->node);
+    list_remove(&r->node);
     env_timer_stop(c->env, &r->timer);
     r->cluster = NULL;
     r->done(r->data, status, reply, r->uncertain);
@@ -182,19 +182,19 @@ static void step(struct request *r, uint32_t controller)
 void requests_step(struct cluster *c)
 {
     uint32_t controller = cluster_controller(c);
-    QUEUE_FOREACH (node, &c->requests) {
-        QUEUE_ENTRY(node, struct request, node)->is_due = true;
+    LIST_FOR_EACH (node, &c->requests) {
+        LIST_ITEM(node, struct request, node)->is_due = true;
     }
     /* Each visited request moves to the end of the queue. This is safe even if a callback completes other
      * requests or adds new ones, which do not have is_due set. */
-    while (!queue_empty(&c->requests)) {
-        struct request *r = QUEUE_ENTRY(queue_first(&c->requests), struct request, node);
+    while (!list_empty(&c->requests)) {
+        struct request *r = LIST_ITEM(list_first(&c->requests), struct request, node);
         if (!r->is_due) {
             break;
         }
         r->is_due = false;
-        queue_remove(&r->node);
-        queue_push(&c->requests, &r->node);
+        list_remove(&r->node);
+        list_push(&c->requests, &r->node);
         step(r, controller);
     }
 }
@@ -211,15 +211,15 @@ void request_send(struct cluster *c, const Flotilla__ControllerRequest *request,
     r->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
     r->done = done;
     r->data = data;
-    queue_push(&c->requests, &r->node);
+    list_push(&c->requests, &r->node);
     wait_ns(r, UINT64_MAX);
     cluster_wake(c);
 }
 
 void requests_close(struct cluster *c)
 {
-    while (!queue_empty(&c->requests)) {
-        struct request *r = QUEUE_ENTRY(queue_first(&c->requests), struct request, node);
+    while (!list_empty(&c->requests)) {
+        struct request *r = LIST_ITEM(list_first(&c->requests), struct request, node);
         r->uncertain = r->uncertain || r->is_attempting;
         complete(r, ERR_SHUTTING_DOWN, NULL);
     }

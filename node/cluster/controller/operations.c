@@ -22,7 +22,7 @@ enum operation_kind {
 };
 
 struct operation {
-    struct queue node;
+    struct list node;
     struct cluster *cluster;
     struct cluster_op *op;
     enum operation_kind kind;
@@ -59,7 +59,7 @@ __attribute__((format(printf, 3, 4))) static void finish(struct operation *o, in
     if (status != 0 && o->kind == OPERATION_RAISE_LEVEL) {
         upgrade_report_incomplete(op);
     }
-    queue_remove(&o->node);
+    list_remove(&o->node);
     env_timer_stop(o->cluster->env, &o->timer);
     free(o);
     op->cb(op);
@@ -182,19 +182,19 @@ static void check(struct operation *o, bool is_late)
 
 void operations_step(struct cluster *c)
 {
-    QUEUE_FOREACH (node, &c->operations) {
-        QUEUE_ENTRY(node, struct operation, node)->is_due = true;
+    LIST_FOR_EACH (node, &c->operations) {
+        LIST_ITEM(node, struct operation, node)->is_due = true;
     }
     /* Each visited operation moves to the end of the queue. This is safe even if a callback finishes other
      * operations or starts new ones, which do not have is_due set. */
-    while (!queue_empty(&c->operations)) {
-        struct operation *o = QUEUE_ENTRY(queue_first(&c->operations), struct operation, node);
+    while (!list_empty(&c->operations)) {
+        struct operation *o = LIST_ITEM(list_first(&c->operations), struct operation, node);
         if (!o->is_due) {
             break;
         }
         o->is_due = false;
-        queue_remove(&o->node);
-        queue_push(&c->operations, &o->node);
+        list_remove(&o->node);
+        list_push(&c->operations, &o->node);
         if (o->has_response) {
             check(o, false);
         }
@@ -270,8 +270,8 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
 
 void operations_close(struct cluster *c)
 {
-    while (!queue_empty(&c->operations)) {
-        finish(QUEUE_ENTRY(queue_first(&c->operations), struct operation, node), ERR_SHUTTING_DOWN, "%s",
+    while (!list_empty(&c->operations)) {
+        finish(LIST_ITEM(list_first(&c->operations), struct operation, node), ERR_SHUTTING_DOWN, "%s",
                error_text(ERR_SHUTTING_DOWN));
         requests_close(c); /* The callback may have started another operation. */
     }
@@ -314,7 +314,7 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
     o->kind = kind;
     (void)snprintf(o->name, sizeof o->name, "%s", name);
     o->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
-    queue_push(&c->operations, &o->node);
+    list_push(&c->operations, &o->node);
     op->status = check_request(o, request);
     if (op->status != 0) {
         /* The callback must not run inside this call. */

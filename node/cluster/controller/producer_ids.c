@@ -8,19 +8,19 @@
 enum { BLOCK_SIZE = 1000 };
 
 struct id_waiter {
-    struct queue node;
+    struct list node;
     struct cluster_op *op;
 };
 
 void ids_init(struct id_range *ids)
 {
-    queue_init(&ids->waiters);
+    list_init(&ids->waiters);
 }
 
 static void finish(struct id_waiter *w, int status, const char *message, int64_t id)
 {
     struct cluster_op *op = w->op;
-    queue_remove(&w->node);
+    list_remove(&w->node);
     free(w);
     op->status = status;
     op->producer_id = id;
@@ -30,10 +30,10 @@ static void finish(struct id_waiter *w, int status, const char *message, int64_t
 
 static void fail_all(struct cluster *c, int status, const char *message)
 {
-    struct queue failed;
-    queue_move(&c->ids.waiters, &failed);
-    while (!queue_empty(&failed)) {
-        finish(QUEUE_ENTRY(queue_first(&failed), struct id_waiter, node), status, message, -1);
+    struct list failed;
+    list_move(&c->ids.waiters, &failed);
+    while (!list_empty(&failed)) {
+        finish(LIST_ITEM(list_first(&failed), struct id_waiter, node), status, message, -1);
     }
 }
 
@@ -67,12 +67,12 @@ static void request_block(struct cluster *c)
 void ids_step(struct cluster *c)
 {
     struct id_range *ids = &c->ids;
-    while (!queue_empty(&ids->waiters) && ids->next < ids->end) {
+    while (!list_empty(&ids->waiters) && ids->next < ids->end) {
         int64_t id = ids->next;
         ids->next++;
-        finish(QUEUE_ENTRY(queue_first(&ids->waiters), struct id_waiter, node), 0, "", id);
+        finish(LIST_ITEM(list_first(&ids->waiters), struct id_waiter, node), 0, "", id);
     }
-    if (!queue_empty(&ids->waiters) && !ids->is_requesting) {
+    if (!list_empty(&ids->waiters) && !ids->is_requesting) {
         request_block(c);
     }
 }
@@ -83,7 +83,7 @@ void cluster_new_producer_id(struct cluster *c, struct cluster_op *op, void (*cb
     op->cb = cb;
     op->private_ = NULL;
     w->op = op;
-    queue_push(&c->ids.waiters, &w->node);
+    list_push(&c->ids.waiters, &w->node);
     cluster_wake(c);
 }
 

@@ -53,8 +53,8 @@ static struct metadata *apply_target(const struct metadata_log *g)
  * leader's entry can replace a lost proposal at the same index. */
 static struct metadata_log_proposal *proposal_at(struct metadata_log *g, uint64_t index, int32_t leader_epoch)
 {
-    QUEUE_FOREACH (node, &g->proposals) {
-        struct metadata_log_proposal *p = QUEUE_ENTRY(node, struct metadata_log_proposal, node);
+    LIST_FOR_EACH (node, &g->proposals) {
+        struct metadata_log_proposal *p = LIST_ITEM(node, struct metadata_log_proposal, node);
         if (p->proposal.index == index) {
             return (int32_t)p->term == leader_epoch ? p : NULL;
         }
@@ -273,7 +273,7 @@ int metadata_log_open(struct metadata_log *g, const struct metadata_log_options 
 {
     *g = (struct metadata_log){.metadata = metadata_create(), .options = *options, .opened = opened};
     memcpy(g->voters, options->voters, options->voter_count * sizeof g->voters[0]);
-    queue_init(&g->proposals);
+    list_init(&g->proposals);
     int rc = open_group(g, &g->group, on_opened);
     g->is_open = rc == 0;
     if (rc == RAFT_GROUP_CONTRADICTED) {
@@ -409,7 +409,7 @@ static void on_timer(struct env_timer *timer)
 static void on_proposal_done(struct proposal *proposal, int status)
 {
     struct metadata_log_proposal *p = proposal->data;
-    queue_remove(&p->node);
+    list_remove(&p->node);
     /* A committed command is not applied if an earlier entry could not be interpreted. */
     p->cb(p, status == 0 && !p->applied ? ERR_OUTCOME_UNKNOWN : status);
 }
@@ -457,7 +457,7 @@ int metadata_log_propose(struct metadata_log *g, struct metadata_log_proposal *p
     int rc = raft_group_propose(g->group, &p->proposal, &batch, on_proposal_done);
     slice_unref(&batch);
     if (rc == 0) {
-        queue_push(&g->proposals, &p->node);
+        list_push(&g->proposals, &p->node);
     }
     return rc;
 }

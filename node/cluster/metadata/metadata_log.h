@@ -45,7 +45,7 @@ struct metadata_log {
     bool is_ready;
 
     /* The remaining fields are private. */
-    struct queue proposals;
+    struct list proposals;
     /* The metadata that is being rebuilt from the snapshot and the log. It replaces `metadata` once it has
      * caught up. NULL if no rebuild is in progress. */
     struct metadata *reloaded;
@@ -100,7 +100,7 @@ struct metadata_log_proposal {
     void (*cb)(struct metadata_log_proposal *p, int status);
 
     /* The remaining fields are private. */
-    struct queue node;
+    struct list node;
     struct proposal proposal;
     uint64_t term;
     bool applied;

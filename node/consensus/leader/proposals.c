@@ -7,19 +7,19 @@ enum { MAX_PER_APPEND = 4096 };
 
 void proposals_init(struct proposals *proposals)
 {
-    queue_init(&proposals->batched);
-    queue_init(&proposals->unstored);
-    queue_init(&proposals->stored);
+    list_init(&proposals->batched);
+    list_init(&proposals->unstored);
+    list_init(&proposals->stored);
 }
 
-static struct proposal *first_of(const struct queue *queue)
+static struct proposal *first_of(const struct list *queue)
 {
-    return QUEUE_ENTRY(queue_first(queue), struct proposal, node);
+    return LIST_ITEM(list_first(queue), struct proposal, node);
 }
 
 static void finish(struct raft_group *g, struct proposal *p, int status)
 {
-    queue_remove(&p->node);
+    list_remove(&p->node);
     g->proposals.inflight_bytes -= p->size;
     p->cb(p, status);
 }
@@ -34,10 +34,10 @@ static bool may_append(const struct raft_group *g)
 
 static void fail_batched(struct raft_group *g)
 {
-    struct queue failed;
-    queue_move(&g->proposals.batched, &failed);
+    struct list failed;
+    list_move(&g->proposals.batched, &failed);
     g->proposals.batched_count = 0;
-    while (!queue_empty(&failed)) {
+    while (!list_empty(&failed)) {
         struct proposal *p = first_of(&failed);
         slice_unref(&p->batch);
         finish(g, p, ERR_NOT_LEADER);
@@ -49,8 +49,8 @@ static void fail_batched(struct raft_group *g)
 static struct slice take_batched(struct raft_group *g)
 {
     struct proposal *p = first_of(&g->proposals.batched);
-    queue_remove(&p->node);
-    queue_push(&g->proposals.unstored, &p->node);
+    list_remove(&p->node);
+    list_push(&g->proposals.unstored, &p->node);
     g->proposals.batched_count--;
     return p->batch;
 }
@@ -104,7 +104,7 @@ static void add_to_batch(struct raft_group *g, struct proposal *p, struct slice 
 {
     p->size = batch.size;
     p->batch = batch;
-    queue_push(&g->proposals.batched, &p->node);
+    list_push(&g->proposals.batched, &p->node);
     g->proposals.batched_count++;
     g->proposals.next_offset += offsets;
     g->proposals.inflight_bytes += p->size;
@@ -145,11 +145,11 @@ int raft_group_propose_command(struct raft_group *g, struct proposal *p, enum ba
 
 static void settle_stored(struct raft_group *g)
 {
-    while (!queue_empty(&g->proposals.unstored) &&
+    while (!list_empty(&g->proposals.unstored) &&
            first_of(&g->proposals.unstored)->index <= libraft_stored_index(g->libraft)) {
         struct proposal *p = first_of(&g->proposals.unstored);
-        queue_remove(&p->node);
-        queue_push(&g->proposals.stored, &p->node);
+        list_remove(&p->node);
+        list_push(&g->proposals.stored, &p->node);
         if (p->stored)
             p->stored(p);
     }
@@ -157,11 +157,11 @@ static void settle_stored(struct raft_group *g)
 
 static void settle_committed(struct raft_group *g)
 {
-    while (!queue_empty(&g->proposals.stored) &&
+    while (!list_empty(&g->proposals.stored) &&
            first_of(&g->proposals.stored)->index <= libraft_applied_index(g->libraft))
         finish(g, first_of(&g->proposals.stored), 0);
     /* A majority has stored these proposals, but this node has not yet. */
-    while (!queue_empty(&g->proposals.unstored) &&
+    while (!list_empty(&g->proposals.unstored) &&
            first_of(&g->proposals.unstored)->index <= libraft_applied_index(g->libraft))
         finish(g, first_of(&g->proposals.unstored), 0);
 }
@@ -185,9 +185,9 @@ void proposals_fail(struct raft_group *g)
         settle_stored(g);
         settle_committed(g);
     }
-    while (!queue_empty(&g->proposals.stored))
+    while (!list_empty(&g->proposals.stored))
         finish(g, first_of(&g->proposals.stored), ERR_OUTCOME_UNKNOWN);
-    while (!queue_empty(&g->proposals.unstored))
+    while (!list_empty(&g->proposals.unstored))
         finish(g, first_of(&g->proposals.unstored), ERR_OUTCOME_UNKNOWN);
     fail_batched(g);
 }

@@ -13,9 +13,9 @@
 #include "node/consensus/raft_group.h"
 
 struct proposals {
-    struct queue batched;  /* Proposals that have not been passed to libraft yet. */
-    struct queue unstored; /* Proposals that are appended but not yet durable on this node. */
-    struct queue stored;   /* Proposals that are durable on this node but not yet applied. */
+    struct list batched;  /* Proposals that have not been passed to libraft yet. */
+    struct list unstored; /* Proposals that are appended but not yet durable on this node. */
+    struct list stored;   /* Proposals that are durable on this node but not yet applied. */
     unsigned batched_count;
     int64_t next_offset;   /* Base offset of the next proposal; valid while batched_count > 0. */
     size_t inflight_bytes; /* Total size of the proposals in all three queues. */

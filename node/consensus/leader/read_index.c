@@ -7,23 +7,23 @@
 
 void read_index_init(struct reads *reads)
 {
-    queue_init(&reads->current);
-    queue_init(&reads->next);
+    list_init(&reads->current);
+    list_init(&reads->next);
 }
 
 static void finish(struct raft_group *g, struct read_index_req *req, int status)
 {
-    queue_remove(&req->node);
+    list_remove(&req->node);
     env_timer_stop(raft_group_env(g), &req->timer);
     req->cb(req, status);
 }
 
-static void finish_all(struct raft_group *g, struct queue *queue, int status)
+static void finish_all(struct raft_group *g, struct list *queue, int status)
 {
-    struct queue finished;
-    queue_move(queue, &finished);
-    while (!queue_empty(&finished))
-        finish(g, QUEUE_ENTRY(queue_first(&finished), struct read_index_req, node), status);
+    struct list finished;
+    list_move(queue, &finished);
+    while (!list_empty(&finished))
+        finish(g, LIST_ITEM(list_first(&finished), struct read_index_req, node), status);
 }
 
 void read_index_fail(struct raft_group *g)
@@ -52,7 +52,7 @@ static bool has_majority(const struct raft_group *g)
 static void start_round(struct raft_group *g)
 {
     g->reads.round++;
-    queue_move(&g->reads.next, &g->reads.current);
+    list_move(&g->reads.next, &g->reads.current);
     FOLLOWERS_FOREACH (f, &g->followers)
         send_round(g, f->node_id, MESSAGE_READ_INDEX, g->leader.term, g->reads.round);
 }
@@ -60,9 +60,9 @@ static void start_round(struct raft_group *g)
 /* Completes rounds for as long as they have a majority. A single replica has one immediately. */
 static void advance(struct raft_group *g)
 {
-    while (!queue_empty(&g->reads.current) && has_majority(g)) {
+    while (!list_empty(&g->reads.current) && has_majority(g)) {
         finish_all(g, &g->reads.current, 0);
-        if (!queue_empty(&g->reads.next))
+        if (!list_empty(&g->reads.next))
             start_round(g);
     }
 }
@@ -72,7 +72,7 @@ static void on_timeout(struct env_timer *timer)
     struct read_index_req *req = container_of(timer, struct read_index_req, timer);
     struct raft_group *g = req->private_;
     finish(g, req, ERR_NOT_LEADER);
-    if (queue_empty(&g->reads.current) && !queue_empty(&g->reads.next) && raft_group_is_ready_leader(g)) {
+    if (list_empty(&g->reads.current) && !list_empty(&g->reads.next) && raft_group_is_ready_leader(g)) {
         start_round(g);
         advance(g);
     }
@@ -81,7 +81,7 @@ static void on_timeout(struct env_timer *timer)
 static void on_iteration_end(struct env_task *task)
 {
     struct raft_group *g = container_of(task, struct raft_group, reads.start_task);
-    if (!raft_group_is_ready_leader(g) || !queue_empty(&g->reads.current) || queue_empty(&g->reads.next))
+    if (!raft_group_is_ready_leader(g) || !list_empty(&g->reads.current) || list_empty(&g->reads.next))
         return;
     start_round(g);
     advance(g);
@@ -95,7 +95,7 @@ int raft_group_read_index(struct raft_group *g, struct read_index_req *req,
     req->cb = cb;
     req->private_ = g;
     memset(&req->timer, 0, sizeof req->timer);
-    queue_push(&g->reads.next, &req->node);
+    list_push(&g->reads.next, &req->node);
     env_timer_start(raft_group_env(g), &req->timer, g->consensus->options.election_timeout_ms * NS_PER_MS,
                     on_timeout);
     env_defer(raft_group_env(g), &g->reads.start_task, on_iteration_end);

@@ -10,8 +10,8 @@
 #include "node/consensus/wire/message.h"
 
 struct reads {
-    struct queue current; /* Reads that wait for the running round. */
-    struct queue next;    /* Reads that arrived after the running round started. */
+    struct list current; /* Reads that wait for the running round. */
+    struct list next;    /* Reads that arrived after the running round started. */
     /* Number of the running round. A follower has confirmed it if its read_round is equal. */
     uint64_t round;
     struct env_task start_task;

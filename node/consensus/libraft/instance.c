@@ -13,8 +13,8 @@ struct libraft *libraft_create(struct raft_group *g)
     lr->group = g;
     lr->consensus = g->consensus;
     lr->env = raft_group_env(g);
-    queue_init(&lr->appends);
-    queue_init(&lr->ahead);
+    list_init(&lr->appends);
+    list_init(&lr->ahead);
     return lr;
 }
 

@@ -24,7 +24,7 @@
  * append is durable on this node, or earlier if a majority has stored it (quorum.c). */
 struct append_op {
     /* Link in libraft.appends, or in libraft.ahead if it is complete but not durable. */
-    struct queue node;
+    struct list node;
     struct libraft *libraft; /* NULL after the instance was closed. */
     struct log_append_req req;
     struct raft_io_append *raft_req; /* libraft's request; NULL once it is reported as complete. */
@@ -74,8 +74,8 @@ struct libraft {
     /* Number of appends that still await their sync or their completion callback, plus any pending snapshot
      * write. */
     unsigned inflight;
-    struct queue appends; /* Appends that are not reported as complete yet, in index order. */
-    struct queue ahead;   /* Appends that are reported as complete but not durable yet. */
+    struct list appends; /* Appends that are not reported as complete yet, in index order. */
+    struct list ahead;   /* Appends that are reported as complete but not durable yet. */
 
     /* ---- snapshot.c ---- */
     struct {

@@ -13,13 +13,13 @@
 /* Tracks an append that is reported as complete but is not durable yet. */
 static void ahead_add(struct libraft *lr, struct append_op *op)
 {
-    queue_push(&lr->ahead, &op->node);
+    list_push(&lr->ahead, &op->node);
     lr->consensus->ahead_bytes += op->bytes;
 }
 
 static void ahead_remove(struct libraft *lr, struct append_op *op)
 {
-    queue_remove(&op->node);
+    list_remove(&op->node);
     lr->consensus->ahead_bytes -= op->bytes;
 }
 
@@ -66,8 +66,8 @@ static void complete_append(struct libraft *lr, struct append_op *op)
 {
     struct raft_io_append *raft_req = op->raft_req;
     raft_io_append_cb cb = op->cb;
-    ASSERT(&op->node == queue_first(&lr->appends)); /* libraft requires completions in order. */
-    queue_remove(&op->node);
+    ASSERT(&op->node == list_first(&lr->appends)); /* libraft requires completions in order. */
+    list_remove(&op->node);
     op->raft_req = NULL;
     if (op->durable)
         end_append(lr, op);
@@ -78,11 +78,11 @@ static void complete_append(struct libraft *lr, struct append_op *op)
 
 bool libraft_complete_append(struct libraft *lr)
 {
-    if (queue_empty(&lr->appends))
+    if (list_empty(&lr->appends))
         return false;
     bool newest = env_sabotaged(lr->env, SABOTAGE_COMPLETED_OUT_OF_ORDER);
     struct append_op *op =
-        QUEUE_ENTRY(newest ? lr->appends.prev : queue_first(&lr->appends), struct append_op, node);
+        LIST_ITEM(newest ? lr->appends.prev : list_first(&lr->appends), struct append_op, node);
     if (op->durable ? guard_release_step(lr, op) : !quorum_reached_without_leader(lr, op))
         return false;
     complete_append(lr, op);
@@ -96,7 +96,7 @@ bool libraft_is_writing(const struct libraft *lr)
 
 bool libraft_awaits_append(const struct libraft *lr)
 {
-    return !queue_empty(&lr->appends);
+    return !list_empty(&lr->appends);
 }
 
 /* libraft makes bytewise copies of received entries. This gives each copy its own reference to the batch. */
@@ -192,7 +192,7 @@ static void complete_synchronously(struct libraft *lr, struct append_op *op)
 {
     struct raft_io_append *raft_req = op->raft_req;
     raft_io_append_cb cb = op->cb;
-    queue_remove(&op->node);
+    list_remove(&op->node);
     detach_append(op);
     lr->inflight--;
     cb(raft_req, 0);
@@ -210,7 +210,7 @@ static int io_append(struct raft_io *io, struct raft_io_append *req, const struc
     op->cb = cb;
     op->first = lr->next_index;
     op->last = lr->next_index + n - 1;
-    queue_push(&lr->appends, &op->node);
+    list_push(&lr->appends, &op->node);
     lr->next_index += n;
     lr->inflight++;
     guard_match_accept(lr);
@@ -270,16 +270,16 @@ static int io_init(struct raft_io *io, raft_id id, const char *address)
 
 static void close_appends(struct libraft *lr)
 {
-    while (!queue_empty(&lr->ahead)) {
-        struct append_op *op = QUEUE_ENTRY(queue_first(&lr->ahead), struct append_op, node);
+    while (!list_empty(&lr->ahead)) {
+        struct append_op *op = LIST_ITEM(list_first(&lr->ahead), struct append_op, node);
         ahead_remove(lr, op);
         detach_append(op);
     }
-    while (!queue_empty(&lr->appends)) {
-        struct append_op *op = QUEUE_ENTRY(queue_first(&lr->appends), struct append_op, node);
+    while (!list_empty(&lr->appends)) {
+        struct append_op *op = LIST_ITEM(list_first(&lr->appends), struct append_op, node);
         struct raft_io_append *raft_req = op->raft_req;
         raft_io_append_cb cb = op->cb;
-        queue_remove(&op->node);
+        list_remove(&op->node);
         detach_append(op);
         cb(raft_req, 0);
     }

@@ -46,9 +46,9 @@ static void on_admitted(struct throttle_req *permit)
 static void on_next_chunk(struct env_timer *timer)
 {
     struct consensus *c = container_of(timer, struct consensus, catchup_timer);
-    struct catchup *u = QUEUE_ENTRY(queue_first(&c->catchups_waiting), struct catchup, node);
+    struct catchup *u = LIST_ITEM(list_first(&c->catchups_waiting), struct catchup, node);
     enum throttle_priority priority = u->spare_replicas <= 0 ? THROTTLE_URGENT : THROTTLE_NORMAL;
-    queue_remove(&u->node);
+    list_remove(&u->node);
     c->catchup_active = u;
     if (throttle_acquire(c->options.throttle, &u->permit, priority, chunk_bytes(c), on_admitted))
         request(u);
@@ -56,7 +56,7 @@ static void on_next_chunk(struct env_timer *timer)
 
 static void schedule_chunk(struct consensus *c)
 {
-    if (c->catchup_active == NULL && !queue_empty(&c->catchups_waiting))
+    if (c->catchup_active == NULL && !list_empty(&c->catchups_waiting))
         env_timer_start(c->options.env, &c->catchup_timer, 0, on_next_chunk);
 }
 
@@ -65,12 +65,12 @@ static void schedule_chunk(struct consensus *c)
 static void queue_chunk(struct catchup *u)
 {
     struct consensus *c = u->group->consensus;
-    struct queue *before = queue_last(&c->catchups_waiting);
+    struct list *before = list_last(&c->catchups_waiting);
     u->spare_replicas = spare_replicas(u->group);
     while (before != &c->catchups_waiting &&
-           QUEUE_ENTRY(before, struct catchup, node)->spare_replicas > u->spare_replicas)
+           LIST_ITEM(before, struct catchup, node)->spare_replicas > u->spare_replicas)
         before = before->prev;
-    queue_push_front(before, &u->node);
+    list_push_front(before, &u->node);
     schedule_chunk(c);
 }
 
@@ -92,9 +92,9 @@ static uint64_t target_index(const struct catchup *u)
 static void catchup_free(struct catchup *u)
 {
     struct raft_group *g = u->group;
-    queue_remove(&u->node);
+    list_remove(&u->node);
     end_chunk(u, 0);
-    if (queue_empty(&g->consensus->catchups_waiting))
+    if (list_empty(&g->consensus->catchups_waiting))
         env_timer_stop(raft_group_env(g), &g->consensus->catchup_timer);
     env_timer_stop(raft_group_env(g), &u->timer);
     if (u->append)
@@ -206,7 +206,7 @@ static void request(struct catchup *u)
         catchup_abort(g, "leader not reachable");
         return;
     }
-    queue_push(&c->catchups, &u->node);
+    list_push(&c->catchups, &u->node);
     env_timer_start(raft_group_env(g), &u->timer, RESPONSE_TIMEOUT_MS * NS_PER_MS, on_deadline);
 }
 
@@ -357,8 +357,8 @@ static bool response_is_in_range(const struct catchup *u, const Flotilla__Catchu
 void catchup_receive_response(struct consensus *c, uint32_t from, const struct frame *frame)
 {
     struct catchup *u = NULL;
-    QUEUE_FOREACH (node, &c->catchups) {
-        struct catchup *candidate = QUEUE_ENTRY(node, struct catchup, node);
+    LIST_FOR_EACH (node, &c->catchups) {
+        struct catchup *candidate = LIST_ITEM(node, struct catchup, node);
         if (candidate->correlation == frame->head.correlation && candidate->from == from)
             u = candidate;
     }
@@ -366,7 +366,7 @@ void catchup_receive_response(struct consensus *c, uint32_t from, const struct f
         arena_allocator(&c->arena), frame->head.header_length, frame->header);
     if (!u || !response)
         return; /* The catch-up was aborted already, or its deadline will abort it. */
-    queue_remove(&u->node);
+    list_remove(&u->node);
     env_timer_stop(c->options.env, &u->timer);
     if (!response_is_in_range(u, response))
         reject_response(u, "catch-up response out of range");
@@ -451,7 +451,7 @@ void catchup_adopt_suffix(struct raft_group *g)
 static void start(struct raft_group *g, struct message *message)
 {
     struct catchup *u = memory_zalloc(sizeof *u);
-    queue_init(&u->node);
+    list_init(&u->node);
     u->group = g;
     u->from = message->peer;
     u->install = message_move(message);

@@ -20,7 +20,7 @@ struct fetched_suffix {
 
 struct catchup {
     /* Link in consensus.catchups_waiting, or in consensus.catchups while a request is in flight. */
-    struct queue node;
+    struct list node;
     struct throttle_req permit; /* Held from before a request until its chunk is durable. */
     /* Number of in-sync replicas beyond a majority when the catch-up was last queued. */
     int spare_replicas;

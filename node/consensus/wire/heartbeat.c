@@ -47,7 +47,7 @@ int heartbeat_decode(struct reader *r, uint32_t from, struct message *message)
     struct append_entries *a = &message->append_entries;
     unsigned kind = reader_u8(r);
     *message = (struct message){.raft_group_id = get(r), .peer = from};
-    queue_init(&message->node);
+    list_init(&message->node);
     message->term = get(r);
     if (kind == HEARTBEAT_APPEND) {
         message->type = MESSAGE_APPEND_ENTRIES;

@@ -9,7 +9,7 @@
 #ifndef CONSENSUS_WIRE_MESSAGE_H
 #define CONSENSUS_WIRE_MESSAGE_H
 
-#include "node/base/queue.h"
+#include "node/base/list.h"
 #include "node/storage/log/log.h"
 #include "proto/peer.pb-c.h"
 
@@ -91,7 +91,7 @@ struct replica_report {
 };
 
 struct message {
-    struct queue node; /* Link in the inbox's queues. */
+    struct list node; /* Link in the inbox's queues. */
     enum message_type type;
     /* Node id of the sender of a received message, or of the recipient of an outgoing one. */
     uint32_t peer;

@@ -181,7 +181,7 @@ int message_decode(const Flotilla__RaftMessage *h, const struct slice *payload, 
                    uint32_t max_batch_bytes, struct message *message, const char **reason)
 {
     memset(message, 0, sizeof *message);
-    queue_init(&message->node);
+    list_init(&message->node);
     message->raft_group_id = h->raft_group_id;
     message->type = (enum message_type)h->type;
     message->term = h->term;

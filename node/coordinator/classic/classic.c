@@ -48,7 +48,7 @@ struct classic *classic_create(const struct classic_table *table, const struct c
     c->settings = *settings;
     c->effects = effects;
     c->data = data;
-    queue_init(&c->transitions);
+    list_init(&c->transitions);
     for (const struct classic_entry *e = table->entries; e != NULL; e = e->hh.next)
         load_group(c, e->group, e->value, now_ms);
     return c;
@@ -67,8 +67,8 @@ bool classic_table_has_capacity(const struct classic *c, size_t bytes)
 
 static void fail_waiting_requests(struct classic_group *g, int16_t error)
 {
-    QUEUE_FOREACH (node, &g->members) {
-        struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
+    LIST_FOR_EACH (node, &g->members) {
+        struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
         if (m->joining)
             classic_fail_join(g, m, error);
         if (m->syncing)
@@ -83,10 +83,10 @@ void classic_destroy(struct classic *c)
         fail_waiting_requests(g, KAFKA_ERR_NOT_COORDINATOR);
         classic_group_destroy(g);
     }
-    while (!queue_empty(&c->transitions)) {
+    while (!list_empty(&c->transitions)) {
         struct classic_transition *transition =
-            QUEUE_ENTRY(queue_first(&c->transitions), struct classic_transition, node);
-        queue_remove(&transition->node);
+            LIST_ITEM(list_first(&c->transitions), struct classic_transition, node);
+        list_remove(&transition->node);
         transition->classic = NULL;
     }
     free(c);
@@ -167,8 +167,8 @@ static void take_assignments(struct classic_group *g, const struct classic_sync 
 
 static void update_sync_deadline(struct classic_group *g)
 {
-    QUEUE_FOREACH (node, &g->members)
-        if (!QUEUE_ENTRY(node, struct classic_member, node)->synced)
+    LIST_FOR_EACH (node, &g->members)
+        if (!LIST_ITEM(node, struct classic_member, node)->synced)
             return;
     g->sync_ms = 0;
 }
@@ -281,8 +281,8 @@ void classic_cancel_request(struct classic *c, const char *group, void *request,
     struct classic_group *g = classic_group_find(c, group);
     if (g == NULL)
         return;
-    QUEUE_FOREACH (node, &g->members) {
-        struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
+    LIST_FOR_EACH (node, &g->members) {
+        struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
         if (m->join_request != request && m->sync_request != request)
             continue;
         m->last_seen_ms = now_ms;
@@ -313,8 +313,8 @@ static void expire_pending(struct classic_group *g, uint64_t now_ms)
 
 static struct classic_member *find_expired(const struct classic_group *g, uint64_t now_ms)
 {
-    QUEUE_FOREACH (node, &g->members) {
-        struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
+    LIST_FOR_EACH (node, &g->members) {
+        struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
         if (classic_member_expires_ms(m) <= now_ms && !is_waiting(m))
             return m;
     }
@@ -327,8 +327,8 @@ static void remove_unsynced_member(struct classic_group *g, uint64_t now_ms)
     if (g->sync_ms == 0 || now_ms < g->sync_ms)
         return;
     g->sync_ms = 0;
-    for (struct queue *node = queue_first(&g->members), *next; node != &g->members; node = next) {
-        struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
+    for (struct list *node = list_first(&g->members), *next; node != &g->members; node = next) {
+        struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
         next = node->next;
         if (m->synced || m->joining)
             continue;
@@ -362,8 +362,8 @@ static uint64_t next_deadline(const struct classic_group *g)
         keep_earliest(&next, g->rebalance_ms);
     if (g->sync_ms > 0)
         keep_earliest(&next, g->sync_ms);
-    QUEUE_FOREACH (node, &g->members) {
-        const struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
+    LIST_FOR_EACH (node, &g->members) {
+        const struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
         if (!is_waiting(m))
             keep_earliest(&next, classic_member_expires_ms(m));
     }
@@ -458,7 +458,7 @@ void classic_transition_done(struct classic_transition *transition, int16_t erro
     struct classic *c = transition->classic;
     struct classic_group *g = c != NULL ? classic_group_find(c, transition->group) : NULL;
     if (c != NULL) {
-        queue_remove(&transition->node);
+        list_remove(&transition->node);
         c->in_flight_bytes -= transition->added_bytes;
     }
     if (g != NULL && transition->assigns)

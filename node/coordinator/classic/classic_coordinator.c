@@ -13,7 +13,7 @@ struct classic_coordinator {
     struct groups *service;
     struct env *env;
     struct classic *classic;
-    struct queue pending_writes; /* Transitions that are being replicated. */
+    struct list pending_writes; /* Transitions that are being replicated. */
     struct env_timer timer;
     struct env_task task;
 };
@@ -58,7 +58,7 @@ static void run_soon(struct classic_coordinator *c)
 /* A transition that is being replicated. It may complete after the coordinator has stopped. */
 struct pending_write {
     struct outbox_req outbox;
-    struct queue node;
+    struct list node;
     struct classic_transition *transition;
     struct classic_coordinator *coordinator; /* NULL after the coordinator has stopped. */
     struct env *env;
@@ -81,7 +81,7 @@ static void on_replicated(struct outbox_req *outbox, int status, const char *mes
     if (status != 0 && c != NULL)
         LOG(c->service->options.logger, LOG_DEBUG, "failed to replicate a classic group transition",
             "error=%s reason=\"%s\"", error_name(status), message != NULL ? message : "");
-    queue_remove(&f->node);
+    list_remove(&f->node);
     classic_transition_done(f->transition, transition_error(status), now_ms(f->env));
     free(f);
     if (c != NULL)
@@ -99,7 +99,7 @@ static void replicate(void *data, struct classic_transition *transition)
     f->transition = transition;
     f->coordinator = c;
     f->env = c->env;
-    queue_push(&c->pending_writes, &f->node);
+    list_push(&c->pending_writes, &f->node);
     group_records_init(&records);
     group_records_add(&records, &key, &classic_transition_value(transition)->base);
     outbox_add(&c->state->outbox, &records, &f->outbox, on_replicated);
@@ -165,7 +165,7 @@ struct classic_coordinator *classic_coordinator_create(struct group_state *state
     c->state = state;
     c->service = service;
     c->env = service->options.env;
-    queue_init(&c->pending_writes);
+    list_init(&c->pending_writes);
     c->classic =
         classic_create(&state->classic, &service->options.classic.settings, &effects, c, now_ms(c->env));
     run_soon(c);
@@ -177,9 +177,9 @@ void classic_coordinator_destroy(struct classic_coordinator *c)
     env_timer_stop(c->env, &c->timer);
     classic_destroy(c->classic);
     env_task_cancel(c->env, &c->task);
-    while (!queue_empty(&c->pending_writes)) {
-        struct pending_write *f = QUEUE_ENTRY(queue_first(&c->pending_writes), struct pending_write, node);
-        queue_remove(&f->node);
+    while (!list_empty(&c->pending_writes)) {
+        struct pending_write *f = LIST_ITEM(list_first(&c->pending_writes), struct pending_write, node);
+        list_remove(&f->node);
         f->coordinator = NULL;
     }
     free(c);

@@ -27,15 +27,15 @@ struct classic_group *classic_group_create(struct classic *c, const char *name)
     g->protocol_type = memory_strdup("");
     g->protocol = memory_strdup("");
     g->leader = memory_strdup("");
-    queue_init(&g->members);
+    list_init(&g->members);
     HASH_ADD_KEYPTR(hh, c->groups, g->name, strlen(g->name), g);
     return g;
 }
 
 void classic_group_destroy(struct classic_group *g)
 {
-    while (!queue_empty(&g->members))
-        classic_group_remove(g, QUEUE_ENTRY(queue_first(&g->members), struct classic_member, node));
+    while (!list_empty(&g->members))
+        classic_group_remove(g, LIST_ITEM(list_first(&g->members), struct classic_member, node));
     while (g->pending != NULL)
         classic_group_drop_pending(g, g->pending);
     HASH_DEL(g->classic->groups, g);
@@ -62,7 +62,7 @@ struct classic_member *classic_group_instance(const struct classic_group *g, con
 
 void classic_group_add(struct classic_group *g, struct classic_member *m)
 {
-    queue_push(&g->members, &m->node);
+    list_push(&g->members, &m->node);
     g->member_count++;
     HASH_ADD_KEYPTR(by_id, g->by_id, m->id, strlen(m->id), m);
     if (m->instance_id != NULL)
@@ -78,7 +78,7 @@ void classic_group_rename(struct classic_group *g, struct classic_member *m, con
 
 void classic_group_remove(struct classic_group *g, struct classic_member *m)
 {
-    queue_remove(&m->node);
+    list_remove(&m->node);
     g->member_count--;
     HASH_DELETE(by_id, g->by_id, m);
     if (m->instance_id != NULL)
@@ -118,8 +118,8 @@ void classic_group_drop_pending(struct classic_group *g, struct classic_pending 
 size_t classic_group_size(const struct classic_group *g)
 {
     size_t size = 0;
-    QUEUE_FOREACH (node, &g->members) {
-        const struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
+    LIST_FOR_EACH (node, &g->members) {
+        const struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
         size += m->metadata_bytes + m->assignment.size;
     }
     return size;
@@ -129,8 +129,8 @@ size_t classic_group_size(const struct classic_group *g)
 
 static bool all_support(const struct classic_group *g, const char *protocol)
 {
-    QUEUE_FOREACH (node, &g->members)
-        if (classic_member_metadata(QUEUE_ENTRY(node, struct classic_member, node), protocol) == NULL)
+    LIST_FOR_EACH (node, &g->members)
+        if (classic_member_metadata(LIST_ITEM(node, struct classic_member, node), protocol) == NULL)
             return false;
     return true;
 }
@@ -165,13 +165,13 @@ static size_t vote_of(const struct classic_member *m, const struct classic_membe
 /* Each member votes for the first of its protocols that all members support. */
 const char *classic_group_vote(const struct classic_group *g)
 {
-    const struct classic_member *first = QUEUE_ENTRY(queue_first(&g->members), struct classic_member, node);
+    const struct classic_member *first = LIST_ITEM(list_first(&g->members), struct classic_member, node);
     size_t votes[CLASSIC_PROTOCOLS_MAX + 1] = {0}, best = 0;
     bool common[CLASSIC_PROTOCOLS_MAX];
     for (size_t i = 0; i < first->protocol_count; i++)
         common[i] = all_support(g, first->protocols[i].name);
-    QUEUE_FOREACH (node, &g->members)
-        votes[vote_of(QUEUE_ENTRY(node, struct classic_member, node), first, common)]++;
+    LIST_FOR_EACH (node, &g->members)
+        votes[vote_of(LIST_ITEM(node, struct classic_member, node), first, common)]++;
     for (size_t i = 1; i < first->protocol_count; i++)
         if (votes[i] > votes[best])
             best = i;
@@ -221,9 +221,9 @@ static Flotilla__ClassicValue *describe(const struct classic_group *g)
     value.leader = g->leader;
     value.generation = g->generation;
     value.members = list;
-    QUEUE_FOREACH (node, &g->members) {
+    LIST_FOR_EACH (node, &g->members) {
         list[value.n_members] = &members[value.n_members];
-        describe_member(g, QUEUE_ENTRY(node, struct classic_member, node), list[value.n_members++]);
+        describe_member(g, LIST_ITEM(node, struct classic_member, node), list[value.n_members++]);
     }
     if (value.n_members == 0)
         value.empty_since_ms = g->classic->effects->wall_ms(g->classic->data);
@@ -256,6 +256,6 @@ void classic_group_replicate(struct classic_group *g, struct classic_transition 
     transition->value = describe(g);
     transition->added_bytes = classic_table_growth(c->table, g->name, transition->value);
     c->in_flight_bytes += transition->added_bytes;
-    queue_push(&c->transitions, &transition->node);
+    list_push(&c->transitions, &transition->node);
     c->effects->replicate(c->data, transition);
 }

@@ -2,7 +2,7 @@
 #ifndef COORDINATOR_CLASSIC_CLASSIC_INTERNAL_H
 #define COORDINATOR_CLASSIC_CLASSIC_INTERNAL_H
 
-#include "node/base/queue.h"
+#include "node/base/list.h"
 #include "node/coordinator/classic/classic.h"
 #include "proto/kafka/errors.h"
 
@@ -17,7 +17,7 @@ struct owned_protocol {
 };
 
 struct classic_member {
-    struct queue node;  /* Link in the group's member list, in join order. */
+    struct list node;   /* Link in the group's member list, in join order. */
     size_t *node_bytes; /* Node-wide memory counter, which includes `held_bytes`. */
     size_t held_bytes;
     char *id;
@@ -52,7 +52,7 @@ struct classic_group {
     char *protocol_type; /* Empty until the first member joins. */
     char *protocol;      /* Empty until a protocol is chosen. */
     char *leader;        /* Empty until a leader is chosen. */
-    struct queue members;
+    struct list members;
     size_t member_count;
     struct classic_member *by_id, *by_instance; /* by_instance holds only static members. */
     struct classic_pending *pending;
@@ -64,7 +64,7 @@ struct classic_group {
 };
 
 struct classic_transition {
-    struct queue node;
+    struct list node;
     struct classic *classic; /* NULL after the coordinator has stopped. */
     char *group;
     bool assigns; /* True if the record stores the leader's assignment for `generation`. */
@@ -84,7 +84,7 @@ struct classic {
     const struct classic_effects *effects;
     void *data;
     struct classic_group *groups;
-    struct queue transitions;
+    struct list transitions;
     size_t in_flight_bytes; /* Number of bytes that transitions in flight will add to the table. */
 };
 

@@ -28,7 +28,7 @@ static void hold(struct classic_member *m, size_t bytes)
 struct classic_member *classic_member_create(const struct classic *c, const char *id, const char *instance_id)
 {
     struct classic_member *m = memory_zalloc(sizeof(*m));
-    queue_init(&m->node);
+    list_init(&m->node);
     m->node_bytes = c->settings.node_bytes;
     m->id = memory_strdup(id);
     m->instance_id = instance_id != NULL ? memory_strdup(instance_id) : NULL;

@@ -55,8 +55,8 @@ void classic_respond_sync(struct classic_group *g, struct classic_member *m, int
 
 void classic_respond_syncs(struct classic_group *g, int16_t error)
 {
-    QUEUE_FOREACH (node, &g->members) {
-        struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
+    LIST_FOR_EACH (node, &g->members) {
+        struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
         if (m->syncing)
             classic_respond_sync(g, m, error);
     }
@@ -73,8 +73,8 @@ static void note(const struct classic_group *g, const char *member_id, const cha
 static uint64_t longest_rebalance_ms(const struct classic_group *g)
 {
     uint64_t longest = 0;
-    QUEUE_FOREACH (node, &g->members) {
-        const struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
+    LIST_FOR_EACH (node, &g->members) {
+        const struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
         if (m->rebalance_timeout_ms > longest)
             longest = m->rebalance_timeout_ms;
     }
@@ -83,8 +83,8 @@ static uint64_t longest_rebalance_ms(const struct classic_group *g)
 
 static void drop_assignments(struct classic_group *g)
 {
-    QUEUE_FOREACH (node, &g->members)
-        classic_member_assign(QUEUE_ENTRY(node, struct classic_member, node), (struct classic_bytes){0});
+    LIST_FOR_EACH (node, &g->members)
+        classic_member_assign(LIST_ITEM(node, struct classic_member, node), (struct classic_bytes){0});
 }
 
 void classic_rebalance(struct classic_group *g, const char *reason, uint64_t now_ms)
@@ -116,8 +116,8 @@ void classic_rebalance(struct classic_group *g, const char *reason, uint64_t now
 
 static bool all_joined(const struct classic_group *g)
 {
-    QUEUE_FOREACH (node, &g->members)
-        if (!QUEUE_ENTRY(node, struct classic_member, node)->joining)
+    LIST_FOR_EACH (node, &g->members)
+        if (!LIST_ITEM(node, struct classic_member, node)->joining)
             return false;
     return g->pending == NULL;
 }
@@ -134,8 +134,8 @@ void classic_try_complete(struct classic_group *g, uint64_t now_ms)
 /* Removes the dynamic members that have not rejoined. Static members stay until their session expires. */
 static void remove_unjoined_members(struct classic_group *g)
 {
-    for (struct queue *node = queue_first(&g->members), *next; node != &g->members; node = next) {
-        struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
+    for (struct list *node = list_first(&g->members), *next; node != &g->members; node = next) {
+        struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
         next = node->next;
         if (m->joining || m->instance_id != NULL)
             continue;
@@ -146,8 +146,8 @@ static void remove_unjoined_members(struct classic_group *g)
 
 static struct classic_member *first_joined(const struct classic_group *g)
 {
-    QUEUE_FOREACH (node, &g->members) {
-        struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
+    LIST_FOR_EACH (node, &g->members) {
+        struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
         if (m->joining)
             return m;
     }
@@ -169,8 +169,8 @@ static struct classic_view_member *list_members(const struct classic_group *g)
 {
     struct classic_view_member *list = memory_zalloc((g->member_count + 1) * sizeof(*list));
     size_t n = 0;
-    QUEUE_FOREACH (node, &g->members) {
-        const struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
+    LIST_FOR_EACH (node, &g->members) {
+        const struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
         const struct owned_bytes *metadata = classic_member_metadata(m, g->protocol);
         list[n].member_id = m->id;
         list[n].instance_id = m->instance_id;
@@ -184,8 +184,8 @@ static struct classic_view_member *list_members(const struct classic_group *g)
 static void send_generation(struct classic_group *g, uint64_t now_ms)
 {
     struct classic_view_member *members = list_members(g);
-    for (struct queue *node = queue_first(&g->members), *next; node != &g->members; node = next) {
-        struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
+    for (struct list *node = list_first(&g->members), *next; node != &g->members; node = next) {
+        struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
         bool leads = strcmp(m->id, g->leader) == 0;
         next = node->next;
         m->synced = false;

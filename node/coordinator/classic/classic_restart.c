@@ -68,8 +68,8 @@ static struct assigned collect_assigned(const struct classic_group *g)
     size_t capacity = classic_group_size(g) / sizeof(uint32_t) + 1;
     struct assigned a = {0};
     a.items = memory_alloc((capacity < ASSIGNED_MAX ? capacity : ASSIGNED_MAX) * sizeof(a.items[0]));
-    QUEUE_FOREACH (node, &g->members) {
-        const struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
+    LIST_FOR_EACH (node, &g->members) {
+        const struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
         (void)consumer_assignment_read(m->assignment.data, m->assignment.size, add_assigned, &a);
     }
     qsort(a.items, a.count, sizeof(a.items[0]), compare_partitions);
@@ -97,8 +97,8 @@ static bool has_unassigned_partitions(const struct classic_group *g)
     if (topics == NULL)
         return true;
     struct subscriptions subscribed = {0};
-    QUEUE_FOREACH (node, &g->members) {
-        const struct classic_member *m = QUEUE_ENTRY(node, struct classic_member, node);
+    LIST_FOR_EACH (node, &g->members) {
+        const struct classic_member *m = LIST_ITEM(node, struct classic_member, node);
         const struct owned_bytes *metadata = classic_member_metadata(m, g->protocol);
         if (metadata != NULL)
             subscriptions_add_classic(&subscribed, metadata->data, metadata->size);

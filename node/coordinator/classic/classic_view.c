@@ -33,8 +33,8 @@ bool classic_get_view(const struct classic *c, const char *group, struct classic
         return false;
     view_group(g, view);
     view->members = memory_zalloc((g->member_count + 1) * sizeof(*view->members));
-    QUEUE_FOREACH (node, &g->members)
-        view_member(g, QUEUE_ENTRY(node, struct classic_member, node), &view->members[view->member_count++]);
+    LIST_FOR_EACH (node, &g->members)
+        view_member(g, LIST_ITEM(node, struct classic_member, node), &view->members[view->member_count++]);
     return true;
 }
 

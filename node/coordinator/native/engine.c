@@ -24,16 +24,16 @@ static struct engine_group *group_find_or_create(struct engine *e, const char *n
     g = memory_zalloc(sizeof(*g));
     g->engine = e;
     g->name = memory_strdup(name);
-    queue_init(&g->events);
-    queue_init(&g->waiters);
-    queue_init(&g->due_node);
+    list_init(&g->events);
+    list_init(&g->waiters);
+    list_init(&g->due_node);
     HASH_ADD_KEYPTR(hh, e->groups, g->name, strlen(g->name), g);
     return g;
 }
 
 static void group_free(struct engine_group *g)
 {
-    queue_remove(&g->due_node);
+    list_remove(&g->due_node);
     patterns_clear(g);
     HASH_DEL(g->engine->groups, g);
     free(g->name);
@@ -42,19 +42,19 @@ static void group_free(struct engine_group *g)
 
 static bool group_is_idle(const struct engine_group *g)
 {
-    return g->transition == NULL && queue_empty(&g->events) && queue_empty(&g->due_node);
+    return g->transition == NULL && list_empty(&g->events) && list_empty(&g->due_node);
 }
 
 /* Schedules the group's next transition for `at_ms`, unless it is already due earlier. */
 static void engine_group_due(struct engine_group *g, uint64_t at_ms)
 {
-    if (!queue_empty(&g->due_node)) {
+    if (!list_empty(&g->due_node)) {
         if (at_ms < g->due_ms)
             g->due_ms = at_ms;
         return;
     }
     g->due_ms = at_ms;
-    queue_push(&g->engine->due, &g->due_node);
+    list_push(&g->engine->due, &g->due_node);
 }
 
 void engine_watch_deadline(struct engine *e, uint64_t at_ms)
@@ -90,7 +90,7 @@ struct engine *engine_create(const struct group_table *table, const struct engin
     e->effects = *effects;
     e->data = data;
     e->next_deadline_ms = e->expected_ms = UINT64_MAX;
-    queue_init(&e->due);
+    list_init(&e->due);
     for (const struct consumer_group *g = table->groups; g != NULL; g = g->hh.next)
         if (g->members != NULL && strcmp(g->protocol, ENGINE_PROTOCOL) == 0)
             load_group(e, g, time);
@@ -99,8 +99,8 @@ struct engine *engine_create(const struct group_table *table, const struct engin
 
 static void event_free(struct event *event)
 {
-    queue_remove(&event->node);
-    queue_remove(&event->by_connection);
+    list_remove(&event->node);
+    list_remove(&event->by_connection);
     if (event->value != NULL)
         flotilla__member_value__free_unpacked(event->value, NULL);
     partition_set_close(&event->owned);
@@ -110,10 +110,10 @@ static void event_free(struct event *event)
     free(event);
 }
 
-static void fail_events(struct engine *e, struct queue *events, int status)
+static void fail_events(struct engine *e, struct list *events, int status)
 {
-    while (!queue_empty(events)) {
-        struct event *event = QUEUE_ENTRY(queue_first(events), struct event, node);
+    while (!list_empty(events)) {
+        struct event *event = LIST_ITEM(list_first(events), struct event, node);
         e->effects.respond(e->data, event->request, status, NULL, 0);
         event_free(event);
     }
@@ -121,11 +121,11 @@ static void fail_events(struct engine *e, struct queue *events, int status)
 
 static void call_waiters(struct engine_group *g)
 {
-    struct queue waiters;
-    queue_move(&g->waiters, &waiters);
-    while (!queue_empty(&waiters)) {
-        struct engine_waiter *w = QUEUE_ENTRY(queue_first(&waiters), struct engine_waiter, node);
-        queue_remove(&w->node);
+    struct list waiters;
+    list_move(&g->waiters, &waiters);
+    while (!list_empty(&waiters)) {
+        struct engine_waiter *w = LIST_ITEM(list_first(&waiters), struct engine_waiter, node);
+        list_remove(&w->node);
         w->cb(w);
     }
 }
@@ -165,8 +165,8 @@ static struct event *add_event(struct engine *e, const char *group, enum event_k
     struct event *event = memory_zalloc(sizeof(*event));
     event->kind = kind;
     event->request = request;
-    queue_init(&event->by_connection);
-    queue_push(&g->events, &event->node);
+    list_init(&event->by_connection);
+    list_push(&g->events, &event->node);
     engine_group_due(g, due_ms);
     return event;
 }
@@ -189,7 +189,7 @@ void engine_join(struct engine *e, struct engine_join *join, struct engine_time 
     event->mixed = join->mixed;
     event->value = join->value;
     event->connection = join->connection;
-    queue_push(&join->connection->joins, &event->by_connection);
+    list_push(&join->connection->joins, &event->by_connection);
     partition_set_move(&event->owned, &join->owned);
     fill_timeouts(&e->settings, event->value);
 }
@@ -324,31 +324,31 @@ static void start_transition(struct engine_group *g, const struct engine_topics 
 /* Starts the due transitions. If the time slice ends, the skipped groups go first in the next call. */
 static void run_due(struct engine *e, const struct engine_topics *topics, struct engine_time time)
 {
-    struct queue due;
+    struct list due;
     bool should_yield = false;
-    queue_move(&e->due, &due);
-    while (!queue_empty(&due) && !should_yield) {
-        struct engine_group *g = QUEUE_ENTRY(queue_first(&due), struct engine_group, due_node);
+    list_move(&e->due, &due);
+    while (!list_empty(&due) && !should_yield) {
+        struct engine_group *g = LIST_ITEM(list_first(&due), struct engine_group, due_node);
         bool is_due = g->transition == NULL && g->due_ms <= time.now_ms;
-        queue_remove(&g->due_node);
+        list_remove(&g->due_node);
         if (is_due && patterns_match_topics(g, topics))
             start_transition(g, topics, time);
         else
-            queue_push(&e->due, &g->due_node);
+            list_push(&e->due, &g->due_node);
         should_yield = is_due && e->effects.should_yield(e->data);
     }
-    while (!queue_empty(&due)) {
-        struct queue *last = queue_last(&due);
-        queue_remove(last);
-        queue_push_front(&e->due, last);
+    while (!list_empty(&due)) {
+        struct list *last = list_last(&due);
+        list_remove(last);
+        list_push_front(&e->due, last);
     }
 }
 
 static uint64_t next_due(const struct engine *e, uint64_t now_ms)
 {
     uint64_t next_ms = has_members(e) ? now_ms + ENGINE_POLL_MS : UINT64_MAX;
-    QUEUE_FOREACH (node, &e->due) {
-        const struct engine_group *g = QUEUE_ENTRY(node, struct engine_group, due_node);
+    LIST_FOR_EACH (node, &e->due) {
+        const struct engine_group *g = LIST_ITEM(node, struct engine_group, due_node);
         if (g->transition == NULL && g->due_ms < next_ms)
             next_ms = g->due_ms;
     }
@@ -481,8 +481,8 @@ static void finish(struct engine_transition *transition, struct engine_time time
     struct engine_group *g = transition->group;
     for (size_t i = 0; i < transition->dead_count; i++)
         note(g, MEMBER_DIED, transition->dead[i], NULL, transition->reasons[i]);
-    while (!queue_empty(&transition->events))
-        complete_event(g, QUEUE_ENTRY(queue_first(&transition->events), struct event, node), time);
+    while (!list_empty(&transition->events))
+        complete_event(g, LIST_ITEM(list_first(&transition->events), struct event, node), time);
     notify_members(transition, time.now_ms);
 }
 
@@ -504,7 +504,7 @@ void engine_transition_done(struct engine_transition *transition, int status, st
     }
     engine_transition_free(transition);
     call_waiters(g);
-    if (group_is_idle(g) && g->sessions == NULL && queue_empty(&g->waiters))
+    if (group_is_idle(g) && g->sessions == NULL && list_empty(&g->waiters))
         group_free(g);
 }
 
@@ -527,7 +527,7 @@ int engine_check_commit(struct engine *e, const char *group, const char *member_
     struct engine_group *g = engine_group_find(e, group);
     if (g != NULL && g->transition != NULL) {
         waiter->cb = cb;
-        queue_push(&g->waiters, &waiter->node);
+        list_push(&g->waiters, &waiter->node);
         return ENGINE_WAIT;
     }
     const struct consumer_group *stored = group_table_find(e->table, group);

@@ -19,7 +19,7 @@
 #ifndef COORDINATOR_NATIVE_ENGINE_H
 #define COORDINATOR_NATIVE_ENGINE_H
 
-#include "node/base/queue.h"
+#include "node/base/list.h"
 #include "node/coordinator/native/engine_push.h"
 #include "node/coordinator/native/group_table.h"
 #include "node/coordinator/records.h"
@@ -146,7 +146,7 @@ void engine_transition_done(struct engine_transition *transition, int status, st
 
 enum { ENGINE_WAIT = 1 };
 struct engine_waiter {
-    struct queue node;
+    struct list node;
     void (*cb)(struct engine_waiter *w);
 };
 /* Checks whether offsets for these partitions may be committed now, and counts the commit as a heartbeat.

@@ -17,7 +17,7 @@ enum {
 
 /* The volatile state of a member, which only the current coordinator has. */
 struct session {
-    struct queue node; /* Link in connection->sessions. */
+    struct list node; /* Link in connection->sessions. */
     struct engine_group *group;
     struct engine_connection *connection; /* NULL while the member is disconnected. */
     char *member_id;
@@ -38,8 +38,8 @@ enum event_kind { EVENT_JOIN, EVENT_LEAVE };
 
 /* A join or leave request that awaits its response. */
 struct event {
-    struct queue node;
-    struct queue by_connection; /* Link in connection->joins; unused for a leave. */
+    struct list node;
+    struct list by_connection; /* Link in connection->joins; unused for a leave. */
     enum event_kind kind;
     void *request;
     struct engine_connection *connection;
@@ -61,10 +61,10 @@ struct engine_group {
     struct engine *engine;
     char *name;
     struct session *sessions; /* Hash table keyed by member id. */
-    struct queue events;
+    struct list events;
     struct engine_transition *transition; /* The transition in flight, or NULL. */
-    struct queue waiters;
-    struct queue due_node; /* Link in engine->due; unlinked if nothing is due. */
+    struct list waiters;
+    struct list due_node; /* Link in engine->due; unlinked if nothing is due. */
     uint64_t due_ms;
     bool retarget;
     struct pattern *patterns; /* Cached matches of the members' topic patterns. */
@@ -77,7 +77,7 @@ struct engine {
     struct engine_effects effects;
     void *data;
     struct engine_group *groups;
-    struct queue due;
+    struct list due;
     size_t in_flight_bytes;    /* Number of bytes that transitions in flight will add to the table. */
     uint64_t next_deadline_ms; /* No member can time out before this time. */
     uint64_t expected_ms;      /* Time at which engine_run should next be called. */
@@ -87,7 +87,7 @@ struct engine_transition {
     struct engine *engine; /* NULL after the engine was destroyed. */
     struct engine_group *group;
     struct group_records records;
-    struct queue events;
+    struct list events;
     char **dead; /* Ids of the members that timed out; `reasons` has the causes. */
     const char **reasons;
     size_t dead_count;

@@ -104,8 +104,8 @@ bool patterns_match_topics(struct engine_group *g, const struct engine_topics *t
     for (const struct consumer_member *m = stored != NULL ? stored->members : NULL; m != NULL; m = m->hh.next)
         if (m->value != NULL && !match_topics(g, m->value->pattern, topics))
             return false;
-    QUEUE_FOREACH (node, &g->events) {
-        const struct event *event = QUEUE_ENTRY(node, struct event, node);
+    LIST_FOR_EACH (node, &g->events) {
+        const struct event *event = LIST_ITEM(node, struct event, node);
         if (event->value != NULL && !match_topics(g, event->value->pattern, topics))
             return false;
     }

@@ -2,14 +2,14 @@
 #ifndef COORDINATOR_NATIVE_ENGINE_PUSH_H
 #define COORDINATOR_NATIVE_ENGINE_PUSH_H
 
-#include "node/base/queue.h"
+#include "node/base/list.h"
 #include "node/coordinator/partition_set.h"
 
 /* The engine's state for a client connection, embedded in the frontend's connection. One connection may serve
  * members of many groups and engines. */
 struct engine_connection {
-    struct queue sessions; /* Both fields are private. */
-    struct queue joins;
+    struct list sessions; /* Both fields are private. */
+    struct list joins;
 };
 
 struct engine_push {

@@ -22,14 +22,14 @@ struct session *session_find_or_create(struct engine_group *g, const char *membe
     s->member_id = memory_strdup(member_id);
     s->revoking_epoch = -1;
     s->pushed_epoch = -1;
-    queue_init(&s->node);
+    list_init(&s->node);
     HASH_ADD_KEYPTR(hh, g->sessions, s->member_id, strlen(s->member_id), s);
     return s;
 }
 
 void session_free(struct session *s)
 {
-    queue_remove(&s->node);
+    list_remove(&s->node);
     HASH_DEL(s->group->sessions, s);
     partition_set_close(&s->still_held);
     free(s->member_id);
@@ -38,16 +38,16 @@ void session_free(struct session *s)
 
 void session_bind(struct session *s, struct engine_connection *c, struct engine_time time)
 {
-    queue_remove(&s->node);
+    list_remove(&s->node);
     s->connection = c;
-    queue_push(&c->sessions, &s->node);
+    list_push(&c->sessions, &s->node);
     s->last_seen_ms = time.now_ms;
     s->pushed_epoch = -1;
 }
 
 void session_disconnect(struct session *s, uint64_t grace_ms, uint64_t now_ms)
 {
-    queue_remove(&s->node);
+    list_remove(&s->node);
     s->connection = NULL;
     s->lost_ms = now_ms;
     s->grace_ms = grace_ms;
@@ -110,8 +110,8 @@ void session_push_end(struct session *s, int status, const char *message)
 
 void engine_connection_init(struct engine_connection *c)
 {
-    queue_init(&c->sessions);
-    queue_init(&c->joins);
+    list_init(&c->sessions);
+    list_init(&c->joins);
 }
 
 /* Returns how long the member may stay disconnected. A static member gets its full session timeout, so it can
@@ -127,13 +127,13 @@ static uint64_t grace_of(const struct session *s)
 
 void engine_connection_lost(struct engine_connection *c, struct engine_time time)
 {
-    while (!queue_empty(&c->joins)) {
-        struct event *event = QUEUE_ENTRY(queue_first(&c->joins), struct event, by_connection);
-        queue_remove(&event->by_connection);
+    while (!list_empty(&c->joins)) {
+        struct event *event = LIST_ITEM(list_first(&c->joins), struct event, by_connection);
+        list_remove(&event->by_connection);
         event->connection = NULL;
     }
-    while (!queue_empty(&c->sessions)) {
-        struct session *s = QUEUE_ENTRY(queue_first(&c->sessions), struct session, node);
+    while (!list_empty(&c->sessions)) {
+        struct session *s = LIST_ITEM(list_first(&c->sessions), struct session, node);
         session_disconnect(s, grace_of(s), time.now_ms);
         engine_watch_deadline(s->group->engine, s->lost_ms + s->grace_ms);
     }

@@ -224,10 +224,10 @@ static void on_leave(struct draft *d, struct event *event)
 
 static void take_events(struct draft *d, struct engine_transition *transition)
 {
-    while (!queue_empty(&d->group->events)) {
-        struct event *event = QUEUE_ENTRY(queue_first(&d->group->events), struct event, node);
-        queue_remove(&event->node);
-        queue_push(&transition->events, &event->node);
+    while (!list_empty(&d->group->events)) {
+        struct event *event = LIST_ITEM(list_first(&d->group->events), struct event, node);
+        list_remove(&event->node);
+        list_push(&transition->events, &event->node);
         if (event->kind == EVENT_JOIN)
             on_join(d, event);
         else
@@ -454,7 +454,7 @@ struct engine_transition *engine_transition_build(struct engine_group *g, const 
     transition->engine = g->engine;
     transition->group = g;
     group_records_init(&transition->records);
-    queue_init(&transition->events);
+    list_init(&transition->events);
     draft_begin(&d, g);
     take_events(&d, transition);
     if (!other_protocol(&d)) {

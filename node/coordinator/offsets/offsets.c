@@ -18,7 +18,7 @@ static void *create(void *data, struct partition *p)
     state->service = data;
     state->offsets = offsets_table_create();
     outbox_init(&state->outbox, p);
-    queue_init(&state->commits);
+    list_init(&state->commits);
     return state;
 }
 
@@ -27,8 +27,8 @@ static void destroy(void *data)
     struct group_state *state = data;
     coordinator_stop(state);
     outbox_close(&state->outbox);
-    while (!queue_empty(&state->commits)) /* These commits complete after the state is freed. */
-        queue_remove(queue_first(&state->commits));
+    while (!list_empty(&state->commits)) /* These commits complete after the state is freed. */
+        list_remove(list_first(&state->commits));
     offsets_table_destroy(state->offsets);
     group_table_clear(&state->groups);
     classic_table_clear(&state->classic);

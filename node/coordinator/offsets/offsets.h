@@ -28,7 +28,7 @@ struct offsets_commit_req {
     /* The remaining fields are private. */
     struct env_task task;
     struct outbox_req outbox;
-    struct queue node;
+    struct list node;
     struct engine_waiter waiter;
     struct group_records records;
     struct partition_set partitions;

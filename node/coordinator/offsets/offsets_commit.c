@@ -148,7 +148,7 @@ static int encode(struct offsets_commit_req *req, const char *group, const struc
 
 bool offsets_commit_in_flight(const struct group_state *state, const char *group)
 {
-    for (const struct queue *node = state->commits.next; node != &state->commits; node = node->next)
+    for (const struct list *node = state->commits.next; node != &state->commits; node = node->next)
         if (strcmp(container_of(node, const struct offsets_commit_req, node)->group, group) == 0)
             return true;
     return false;
@@ -156,7 +156,7 @@ bool offsets_commit_in_flight(const struct group_state *state, const char *group
 
 static void finish(struct offsets_commit_req *req, int status)
 {
-    queue_remove(&req->node);
+    list_remove(&req->node);
     group_records_close(&req->records);
     partition_set_close(&req->partitions);
     free(req->group);
@@ -213,7 +213,7 @@ static void submit(struct offsets_commit_req *req)
         reject(req, status);
         return;
     }
-    queue_push(&state->commits, &req->node);
+    list_push(&state->commits, &req->node);
     outbox_add(&state->outbox, &req->records, &req->outbox, on_replicated);
 }
 
@@ -230,7 +230,7 @@ void offsets_commit_as(struct partition *coordinator, struct offsets_commit_req 
     req->partition = coordinator;
     req->env = partition_env(coordinator);
     req->message[0] = '\0';
-    queue_init(&req->node);
+    list_init(&req->node);
     group_records_init(&req->records);
     req->partitions = (struct partition_set){0};
     req->group = memory_strdup(group);

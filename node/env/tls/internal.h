@@ -17,7 +17,7 @@ enum {
 /* Handshakes that share one time budget per loop iteration. */
 struct handshake_queue {
     struct env *env;
-    struct queue waiting; /* Streams with unprocessed handshake input; see schedule_handshake. */
+    struct list waiting; /* Streams with unprocessed handshake input; see schedule_handshake. */
     struct env_timer timer;
     uint64_t iteration_ns; /* The start of the loop iteration that `used_ns` refers to. */
     uint64_t used_ns;

@@ -53,7 +53,7 @@ struct tls_stream {
     size_t input_size;
     unsigned char *saved_input; /* The allocation that contains `input`, unless that is tls->input. */
     struct env_task read_task;
-    struct queue handshake_node;
+    struct list handshake_node;
     bool was_expedited; /* True once the stream has jumped that queue. */
     struct env_timer handshake_deadline;
     size_t handshake_bytes;
@@ -440,12 +440,12 @@ static void process_input(struct tls_stream *s, bool is_first_in_queue);
 static void on_handshake_timer(struct env_timer *timer)
 {
     struct handshake_queue *q = container_of(timer, struct handshake_queue, timer);
-    while (!queue_empty(&q->waiting) && has_budget(q)) {
-        struct tls_stream *s = QUEUE_ENTRY(queue_first(&q->waiting), struct tls_stream, handshake_node);
-        queue_remove(&s->handshake_node);
+    while (!list_empty(&q->waiting) && has_budget(q)) {
+        struct tls_stream *s = LIST_ITEM(list_first(&q->waiting), struct tls_stream, handshake_node);
+        list_remove(&s->handshake_node);
         process_input(s, true);
     }
-    if (!queue_empty(&q->waiting))
+    if (!list_empty(&q->waiting))
         env_timer_start(q->env, timer, 0, on_handshake_timer);
 }
 
@@ -455,9 +455,9 @@ static void schedule_handshake(struct tls_stream *s, bool is_first_in_queue)
 {
     struct handshake_queue *q = queue_of(s);
     bool is_server = SSL_is_server(s->ssl);
-    if ((is_server && s->input_size == 0) || !queue_empty(&s->handshake_node))
+    if ((is_server && s->input_size == 0) || !list_empty(&s->handshake_node))
         return;
-    if (!is_server || is_first_in_queue || (queue_empty(&q->waiting) && has_budget(q))) {
+    if (!is_server || is_first_in_queue || (list_empty(&q->waiting) && has_budget(q))) {
         continue_handshake(s);
         return;
     }
@@ -465,9 +465,9 @@ static void schedule_handshake(struct tls_stream *s, bool is_first_in_queue)
      * miss its deadline. This happens once, so a slow sender cannot stay at the front. */
     if (!s->was_expedited && BIO_number_written(SSL_get_wbio(s->ssl)) > 0) {
         s->was_expedited = true;
-        queue_push_front(&q->waiting, &s->handshake_node);
+        list_push_front(&q->waiting, &s->handshake_node);
     } else {
-        queue_push(&q->waiting, &s->handshake_node);
+        list_push(&q->waiting, &s->handshake_node);
     }
     if (!env_timer_running(&q->timer))
         env_timer_start(s->env, &q->timer, 0, on_handshake_timer);
@@ -688,7 +688,7 @@ static void stream_close(struct env_stream *stream, void (*cb)(void *data), void
     env_timer_stop(s->env, &s->handshake_deadline);
     env_task_cancel(s->env, &s->read_task);
     env_task_cancel(s->env, &s->write_task);
-    queue_remove(&s->handshake_node);
+    list_remove(&s->handshake_node);
     send_final_output(s);
     env_stream_close(s->inner, on_inner_closed, s);
 }
@@ -706,7 +706,7 @@ struct tls *tls_create(struct env *env)
     BIO_meth_set_ctrl(tls->bio_method, bio_control);
     for (unsigned i = 0; i < TLS_KINDS; i++) {
         tls->handshakes[i].env = env;
-        queue_init(&tls->handshakes[i].waiting);
+        list_init(&tls->handshakes[i].waiting);
     }
     return tls;
 }
@@ -753,7 +753,7 @@ struct env_stream *tls_stream_wrap(struct tls_context *context, enum tls_role ro
     s->input = received;
     s->input_size = received_size;
     s->writes_tail = &s->writes;
-    queue_init(&s->handshake_node);
+    list_init(&s->handshake_node);
     settle_input(s);
     env_timer_start(s->env, &s->handshake_deadline, HANDSHAKE_TIMEOUT_MS * NS_PER_MS, on_handshake_deadline);
     env_stream_read_stop(inner); /* The caller may have been reading it. */

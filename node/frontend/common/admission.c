@@ -19,9 +19,9 @@ static void set_admission(struct connection *c, enum admission admission)
     s->admitted[c->admission]--;
     c->admission = admission;
     s->admitted[admission]++;
-    queue_remove(&c->overflow_node);
+    list_remove(&c->overflow_node);
     if (admission == ADMISSION_OVERFLOW)
-        queue_push(&s->overflow, &c->overflow_node);
+        list_push(&s->overflow, &c->overflow_node);
 }
 
 static void count_rejection(struct server *s, struct env_stream *stream)
@@ -49,7 +49,7 @@ static void on_overflow_timeout(struct env_timer *timer)
 
 static void close_oldest_overflow(struct server *s)
 {
-    struct connection *c = QUEUE_ENTRY(queue_first(&s->overflow), struct connection, overflow_node);
+    struct connection *c = LIST_ITEM(list_first(&s->overflow), struct connection, overflow_node);
     if (connection_is_open(c))
         count_rejection(s, c->stream);
     connection_close(c);

@@ -57,10 +57,10 @@ struct connection *connection_create(struct listener *listener, struct env_strea
     session_init(&c->session, s->service, &listener->config->advertised, env_stream_peer(stream));
     if (env_stream_is_loopback(stream))
         session_set_local(&c->session);
-    queue_init(&c->writes);
-    queue_init(&c->input_node);
-    queue_init(&c->overflow_node);
-    queue_push(&s->connections, &c->node);
+    list_init(&c->writes);
+    list_init(&c->input_node);
+    list_init(&c->overflow_node);
+    list_push(&s->connections, &c->node);
     s->admitted[c->admission]++;
     listener->connection_count++;
     protocol->open(c);
@@ -77,7 +77,7 @@ static void on_stream_closed(void *data)
 {
     struct connection *c = data;
     struct server *s = c->server;
-    ASSERT(queue_empty(&c->writes));
+    ASSERT(list_empty(&c->writes));
     free(c->out);
     free(c);
     server_connection_closed(s);
@@ -92,15 +92,15 @@ void connection_close(struct connection *c)
     env_timer_stop(s->env, &c->timer);
     env_task_cancel(s->env, &c->flush);
     env_task_cancel(s->env, &c->resume);
-    queue_remove(&c->input_node);
+    list_remove(&c->input_node);
     login_close(&c->login);
     prelogin_remove(c);
     c->protocol->detach(c);
     connection_drop_output(c);
     if (!c->parsing)
         frame_reader_close(&c->input);
-    queue_remove(&c->node);
-    queue_remove(&c->overflow_node);
+    list_remove(&c->node);
+    list_remove(&c->overflow_node);
     s->admitted[c->admission]--;
     c->listener->connection_count--;
     env_stream_close(c->stream, on_stream_closed, c);
@@ -355,12 +355,12 @@ static const char *detect_foreign_protocol(const struct connection *c)
 static void on_input_timer(struct env_timer *timer);
 static void on_slow_sender_timer(struct env_timer *timer);
 
-static void pause_and_enqueue(struct connection *c, struct queue *queue)
+static void pause_and_enqueue(struct connection *c, struct list *queue)
 {
     if (!c->paused)
         env_stream_read_stop(c->stream);
     c->paused = true;
-    queue_push(queue, &c->input_node);
+    list_push(queue, &c->input_node);
 }
 
 static void defer_input(struct connection *c)
@@ -460,14 +460,14 @@ static void resume(struct connection *c)
 static void on_resume(struct env_task *task)
 {
     struct connection *c = container_of(task, struct connection, resume);
-    if (queue_empty(&c->input_node))
+    if (list_empty(&c->input_node))
         resume(c);
 }
 
-static void resume_first(struct queue *queue)
+static void resume_first(struct list *queue)
 {
-    struct connection *c = QUEUE_ENTRY(queue_first(queue), struct connection, input_node);
-    queue_remove(&c->input_node);
+    struct connection *c = LIST_ITEM(list_first(queue), struct connection, input_node);
+    list_remove(&c->input_node);
     resume(c);
 }
 
@@ -477,18 +477,18 @@ static void on_input_timer(struct env_timer *timer)
 {
     struct server *s = container_of(timer, struct server, input_timer);
     uint64_t end_ns = env_clock_ns(s->env) + INPUT_SLICE_MS * NS_PER_MS;
-    while (!queue_empty(&s->deferred_input) && env_clock_ns(s->env) <= end_ns)
+    while (!list_empty(&s->deferred_input) && env_clock_ns(s->env) <= end_ns)
         resume_first(&s->deferred_input);
-    if (!queue_empty(&s->deferred_input))
+    if (!list_empty(&s->deferred_input))
         env_timer_start(s->env, timer, 0, on_input_timer);
 }
 
 static void on_slow_sender_timer(struct env_timer *timer)
 {
     struct server *s = container_of(timer, struct server, slow_sender_timer);
-    for (unsigned i = 0; i < SLOW_SENDER_READS_PER_MS && !queue_empty(&s->slow_senders); i++)
+    for (unsigned i = 0; i < SLOW_SENDER_READS_PER_MS && !list_empty(&s->slow_senders); i++)
         resume_first(&s->slow_senders);
-    if (!queue_empty(&s->slow_senders))
+    if (!list_empty(&s->slow_senders))
         env_timer_start(s->env, timer, NS_PER_MS, on_slow_sender_timer);
 }
 

@@ -85,11 +85,11 @@ struct connection {
     struct listener *listener;
     struct env_stream *stream;
     struct session session;
-    struct queue node;
+    struct list node;
     enum connection_state state;
     enum admission admission;
-    bool is_admin;              /* True if the handshake claims an administrative client. */
-    struct queue overflow_node; /* Link in the server's overflow queue; otherwise unlinked. */
+    bool is_admin;             /* True if the handshake claims an administrative client. */
+    struct list overflow_node; /* Link in the server's overflow queue; otherwise unlinked. */
     struct frame_reader input;
     struct env_timer timer; /* Timeout for the handshake or for closing the connection. */
 
@@ -112,7 +112,7 @@ struct connection {
     bool parsing;
     struct env_task resume;
     /* Link in the server's deferred_input or slow_senders queue; otherwise unlinked. */
-    struct queue input_node;
+    struct list input_node;
 
     /* Output state. */
     struct slice *out; /* Queued output that has not been passed to the stream yet. */
@@ -124,7 +124,7 @@ struct connection {
     struct env_task flush;
     /* Schedules the next write when the queued output exceeds the limit of one loop iteration. */
     struct env_timer write_timer;
-    struct queue writes; /* Writes in flight (struct connection_write). */
+    struct list writes; /* Writes in flight (struct connection_write). */
 };
 
 /* Creates a connection. Takes ownership of the stream. */

@@ -16,7 +16,7 @@ enum {
 struct connection_write {
     struct env_write req;
     struct connection *connection;
-    struct queue node;
+    struct list node;
     size_t size;
     struct slice slices[];
 };
@@ -46,7 +46,7 @@ static void on_written(struct env_write *req, int status)
     struct connection_write *w = container_of(req, struct connection_write, req);
     struct connection *c = w->connection;
     count_unsent(c, -(ssize_t)w->size);
-    queue_remove(&w->node);
+    list_remove(&w->node);
     free(w);
     if (c->state == CONNECTION_CLOSED)
         return;
@@ -93,7 +93,7 @@ static void write_output(struct connection *c)
     unsigned n;
     struct connection_write *w = create_write(c, &n);
     size_t size = w->size;
-    queue_push(&c->writes, &w->node);
+    list_push(&c->writes, &w->node);
     c->server->counters.sent_bytes += size;
     int rv = env_stream_write(c->stream, &w->req, w->slices, n, on_written);
     if (rv == 0)
@@ -101,7 +101,7 @@ static void write_output(struct connection *c)
     count_unsent(c, -(ssize_t)size);
     for (unsigned i = 0; i < n; i++)
         slice_unref(&w->slices[i]);
-    queue_remove(&w->node);
+    list_remove(&w->node);
     free(w);
     connection_close(c); /* The write was rejected because the stream is already closed. */
 }
@@ -131,7 +131,7 @@ static void on_flush(struct env_task *task)
     }
     if (c->out_count > 0)
         write_output(c);
-    else if (queue_empty(&c->writes))
+    else if (list_empty(&c->writes))
         connection_output_drained(c);
     buf_unref(c->out_buf); /* An idle connection keeps no output buffer. */
     c->out_buf = NULL;

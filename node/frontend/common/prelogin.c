@@ -17,7 +17,7 @@ struct prelogin_host {
     char address[SESSION_PEER_SIZE];
     struct env *env;
     struct prelogin_set set;
-    struct queue waiting; /* The connections that have not started, oldest first. */
+    struct list waiting; /* The connections that have not started, oldest first. */
     unsigned waiting_count;
     struct env_timer start_timer;
     UT_hash_handle hh;
@@ -40,13 +40,13 @@ static void close_early(struct connection *c, enum prelogin_end end, const char 
 
 static void stop_waiting(struct prelogin *p)
 {
-    p->host->waiting_count -= !queue_empty(&p->waiting_node);
-    queue_remove(&p->waiting_node);
+    p->host->waiting_count -= !list_empty(&p->waiting_node);
+    list_remove(&p->waiting_node);
 }
 
 static void start_newest(struct prelogin_host *host)
 {
-    struct connection *c = QUEUE_ENTRY(queue_last(&host->waiting), struct connection, prelogin.waiting_node);
+    struct connection *c = LIST_ITEM(list_last(&host->waiting), struct connection, prelogin.waiting_node);
     stop_waiting(&c->prelogin);
     connection_start_reading(c);
 }
@@ -100,7 +100,7 @@ static bool may_protect(const struct server *s, const struct prelogin_host *host
 
 static void evict_oldest(struct server *s)
 {
-    close_early(QUEUE_ENTRY(queue_first(&s->prelogin.all.evictable), struct connection, prelogin.node),
+    close_early(LIST_ITEM(list_first(&s->prelogin.all.evictable), struct connection, prelogin.node),
                 PRELOGIN_EVICTED, "too many connections have not logged in");
 }
 
@@ -115,26 +115,26 @@ static struct prelogin_host *find_or_add_host(struct prelogin_table *table, cons
     host = memory_zalloc(sizeof(*host));
     strcpy(host->address, address);
     host->env = session->service->env;
-    queue_init(&host->set.evictable);
-    queue_init(&host->waiting);
+    list_init(&host->set.evictable);
+    list_init(&host->waiting);
     HASH_ADD_STR(table->hosts, address, host);
     return host;
 }
 
-static void set_add(struct prelogin_set *set, struct queue *node, bool is_protected)
+static void set_add(struct prelogin_set *set, struct list *node, bool is_protected)
 {
     set->count++;
     set->protected_count += is_protected;
-    queue_init(node);
+    list_init(node);
     if (!is_protected)
-        queue_push(&set->evictable, node);
+        list_push(&set->evictable, node);
 }
 
-static void set_remove(struct prelogin_set *set, struct queue *node, bool is_protected)
+static void set_remove(struct prelogin_set *set, struct list *node, bool is_protected)
 {
     set->count--;
     set->protected_count -= is_protected;
-    queue_remove(node);
+    list_remove(node);
 }
 
 static void on_deadline(struct env_timer *timer)
@@ -152,12 +152,12 @@ void prelogin_add(struct connection *c)
     set_add(&s->prelogin.all, &p->node, p->is_protected);
     set_add(&host->set, &p->host_node, p->is_protected);
     env_timer_start(s->env, &p->deadline, PRELOGIN_TIMEOUT_MS * NS_PER_MS, on_deadline);
-    queue_push(&host->waiting, &p->waiting_node);
+    list_push(&host->waiting, &p->waiting_node);
     host->waiting_count++;
     fill_window(host);
     /* A set over its limit has at least two evictable connections, so the oldest is not `c`. */
     if (host->set.count > host_limit(s->config))
-        close_early(QUEUE_ENTRY(queue_first(&host->set.evictable), struct connection, prelogin.host_node),
+        close_early(LIST_ITEM(list_first(&host->set.evictable), struct connection, prelogin.host_node),
                     PRELOGIN_EVICTED, "too many connections from this address have not logged in");
     else if (s->prelogin.all.count > total_limit(s->config))
         evict_oldest(s);
@@ -218,7 +218,7 @@ static double read_count(void *data)
 void prelogin_table_init(struct server *s)
 {
     struct prelogin_table *table = &s->prelogin;
-    queue_init(&table->all.evictable);
+    list_init(&table->all.evictable);
     metrics_add_gauge(s->metrics, &table->count_metric, "flotilla_prelogin_connections",
                       "Open client connections that must still log in.", "", read_count, table);
     for (unsigned end = 0; end < PRELOGIN_ENDS; end++)

@@ -44,7 +44,7 @@ struct server;
 /* The connections of one address, or of all addresses. */
 struct prelogin_set {
     unsigned count, protected_count;
-    struct queue evictable; /* Oldest first. */
+    struct list evictable; /* Oldest first. */
 };
 
 /* Embedded in the server. All fields are private. */
@@ -59,8 +59,8 @@ struct prelogin_table {
 /* Embedded in a connection. All fields are private. */
 struct prelogin {
     struct prelogin_host *host; /* NULL unless the limits apply to the connection. */
-    struct queue node, host_node;
-    struct queue waiting_node; /* Linked while the node does not read from the connection yet. */
+    struct list node, host_node;
+    struct list waiting_node; /* Linked while the node does not read from the connection yet. */
     bool is_protected;
     unsigned frames;
     size_t held_bytes;

@@ -20,10 +20,10 @@ enum {
 
 static struct request *pool_take(struct server *s)
 {
-    if (queue_empty(&s->free_requests))
+    if (list_empty(&s->free_requests))
         return NULL;
-    struct request *r = QUEUE_ENTRY(queue_first(&s->free_requests), struct request, node);
-    queue_remove(&r->node);
+    struct request *r = LIST_ITEM(list_first(&s->free_requests), struct request, node);
+    list_remove(&r->node);
     s->free_request_count--;
     return r;
 }
@@ -44,7 +44,7 @@ static void pool_return(struct request *r)
     arena_reset(&r->arena);
     arena_set_limit(&r->arena, ARENA_LIMIT_BYTES); /* The request may have had another limit. */
     memset(r, 0, offsetof(struct request, arena));
-    queue_push(&s->free_requests, &r->node);
+    list_push(&s->free_requests, &r->node);
     s->free_request_count++;
 }
 
@@ -57,7 +57,7 @@ void request_pool_close(struct server *s)
 
 /* ---- lifetime ---- */
 
-struct request *request_create(struct connection *c, struct queue *queue, struct slice payload,
+struct request *request_create(struct connection *c, struct list *queue, struct slice payload,
                                size_t frame_bytes)
 {
     struct server *s = c->server;
@@ -72,7 +72,7 @@ struct request *request_create(struct connection *c, struct queue *queue, struct
     r->connection = c;
     r->payload = payload;
     r->started_ns = env_clock_ns(s->env);
-    queue_push(queue, &r->node);
+    list_push(queue, &r->node);
     c->request_count++;
     request_hold(r, frame_bytes);
     s->live_requests++;
@@ -83,7 +83,7 @@ void request_detach(struct request *r)
 {
     if (r->connection == NULL)
         return;
-    queue_remove(&r->node);
+    list_remove(&r->node);
     r->connection->request_count--;
     r->connection->charged_bytes -= r->charged_bytes;
     r->connection = NULL;

@@ -24,7 +24,7 @@ struct request {
     size_t charged_bytes; /* held_bytes plus the memory reserved for the response. */
 
     /* The protocol sets these fields. */
-    struct queue node; /* Link in one of the connection's request queues. */
+    struct list node; /* Link in one of the connection's request queues. */
     uint16_t type;
     int16_t version; /* Message version; 0 if the protocol does not version message types. */
     uint64_t correlation;
@@ -80,7 +80,7 @@ void request_fetch(struct request *r, struct fetch_call *call,
 /* ---- for protocols ---- */
 
 /* Creates a request and appends it to `queue`. Takes ownership of the `payload` reference. */
-struct request *request_create(struct connection *c, struct queue *queue, struct slice payload,
+struct request *request_create(struct connection *c, struct list *queue, struct slice payload,
                                size_t frame_bytes);
 /* Removes the request from its connection and queue, if it still has them. */
 void request_detach(struct request *r);

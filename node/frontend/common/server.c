@@ -14,11 +14,11 @@ void server_init(struct server *s)
 {
     ASSERT(s->env != NULL && s->config != NULL);
     read_pool_init(&s->pool);
-    queue_init(&s->connections);
-    queue_init(&s->overflow);
-    queue_init(&s->deferred_input);
-    queue_init(&s->slow_senders);
-    queue_init(&s->free_requests);
+    list_init(&s->connections);
+    list_init(&s->overflow);
+    list_init(&s->deferred_input);
+    list_init(&s->slow_senders);
+    list_init(&s->free_requests);
     prelogin_table_init(s);
     server_metrics_add(s);
 }
@@ -89,9 +89,9 @@ static void finish_drain(struct server *s)
 
 static void on_drain_timeout(struct env_timer *timer)
 {
-    struct server *s = QUEUE_ENTRY(timer, struct server, drain_timer);
-    while (!queue_empty(&s->connections))
-        connection_close(QUEUE_ENTRY(queue_first(&s->connections), struct connection, node));
+    struct server *s = LIST_ITEM(timer, struct server, drain_timer);
+    while (!list_empty(&s->connections))
+        connection_close(LIST_ITEM(list_first(&s->connections), struct connection, node));
     if (s->connection_count == 0)
         finish_drain(s);
 }
@@ -102,11 +102,11 @@ void server_drain(struct server *s, uint64_t timeout_ms, void (*drained)(void *d
     s->draining = true;
     s->drained = drained;
     s->drained_data = data;
-    struct queue *next;
-    for (struct queue *node = queue_first(&s->connections); timeout_ms > 0 && node != &s->connections;
+    struct list *next;
+    for (struct list *node = list_first(&s->connections); timeout_ms > 0 && node != &s->connections;
          node = next) {
         next = node->next; /* connection_drain may close and unlink the connection. */
-        connection_drain(QUEUE_ENTRY(node, struct connection, node));
+        connection_drain(LIST_ITEM(node, struct connection, node));
     }
     /* Without connections, the timer only makes the callback asynchronous. */
     uint64_t wait_ms = s->connection_count == 0 ? 0 : timeout_ms;
@@ -115,9 +115,9 @@ void server_drain(struct server *s, uint64_t timeout_ms, void (*drained)(void *d
 
 void server_recheck_certificates(struct server *s)
 {
-    for (struct queue *node = queue_first(&s->connections), *next; node != &s->connections; node = next) {
+    for (struct list *node = list_first(&s->connections), *next; node != &s->connections; node = next) {
         next = node->next; /* The check may close and unlink the connection. */
-        connection_recheck_certificate(QUEUE_ENTRY(node, struct connection, node));
+        connection_recheck_certificate(LIST_ITEM(node, struct connection, node));
     }
 }
 

@@ -66,21 +66,21 @@ struct server {
     struct listener listeners[LISTENERS_MAX];
     unsigned listener_count;
     struct read_pool pool;
-    struct queue connections;
+    struct list connections;
     unsigned connection_count;
     unsigned admitted[ADMISSIONS]; /* Number of open connections of each admission class. */
-    struct queue overflow;         /* Connections with ADMISSION_OVERFLOW, oldest first. */
+    struct list overflow;          /* Connections with ADMISSION_OVERFLOW, oldest first. */
     struct prelogin_table prelogin;
     /* Connections whose input is deferred to a later loop iteration; see connection.c. */
-    struct queue deferred_input;
+    struct list deferred_input;
     struct env_timer input_timer;
     /* Rate-limited connections that send a few bytes at a time and wait for their next read. */
-    struct queue slow_senders;
+    struct list slow_senders;
     struct env_timer slow_sender_timer;
     size_t unsent_bytes; /* Total unsent output of all connections. */
     /* Memory held by pending requests: their frames and their decoded messages. */
     size_t requests_bytes;
-    struct queue free_requests;
+    struct list free_requests;
     unsigned free_request_count;
     unsigned live_requests;
     struct server_counters counters;

@@ -1,9 +1,9 @@
 /* Passes requests and responses between libmicrohttpd's thread and the event loop, and limits connections and
  * memory. */
 #include "node/frontend/http/http.h"
+#include "node/base/list.h"
 #include "node/base/log_limit.h"
 #include "node/base/memory.h"
-#include "node/base/queue.h"
 #include "node/frontend/http/https.h"
 #include "proto/util/units.h"
 #include <errno.h>
@@ -42,7 +42,7 @@ struct http {
 
     pthread_mutex_t lock; /* Protects the fields below. */
     /* Connections, ordered by how long they have been idle or busy, longest first. */
-    struct queue clients;
+    struct list clients;
     unsigned posted; /* Number of requests and notices that the event loop has not completed yet. */
     bool stopping;
     size_t held_bytes;                     /* Memory held by all responses. */
@@ -53,7 +53,7 @@ struct http {
 /* The state of one HTTP connection. */
 struct http_client {
     /* Link in `clients`, until the connection is evicted. The lock protects it, `busy` and `deadline_ns`. */
-    struct queue node;
+    struct list node;
     int fd;
     bool busy;            /* True from the end of a request until its response has been sent. */
     uint64_t deadline_ns; /* Unless it is busy, the connection must send a complete request by this time. */
@@ -93,7 +93,7 @@ static bool uses_tls(const struct http *h)
 /* Requires the lock, which keeps the descriptor open: libmicrohttpd closes it only after client_destroy. */
 static void evict(struct http_client *client)
 {
-    queue_remove(&client->node);
+    list_remove(&client->node);
     /* libmicrohttpd detects the hangup and closes the descriptor. */
     (void)shutdown(client->fd, SHUT_RDWR);
 }
@@ -106,8 +106,8 @@ static void check_deadlines(struct env_timer *timer)
     struct http *h = container_of(timer, struct http, deadline_timer);
     uint64_t now_ns = env_clock_ns(h->options.env);
     pthread_mutex_lock(&h->lock);
-    for (struct queue *node = h->clients.next, *next; node != &h->clients; node = next) {
-        struct http_client *client = QUEUE_ENTRY(node, struct http_client, node);
+    for (struct list *node = h->clients.next, *next; node != &h->clients; node = next) {
+        struct http_client *client = LIST_ITEM(node, struct http_client, node);
         next = node->next;
         if (!client->busy && now_ns > client->deadline_ns)
             evict(client);
@@ -259,8 +259,8 @@ static void evict_if_full(struct http *h)
 {
     struct http_client *oldest_idle = NULL, *oldest_busy = NULL;
     unsigned idle = 0, busy = 0;
-    QUEUE_FOREACH (node, &h->clients) {
-        struct http_client *client = QUEUE_ENTRY(node, struct http_client, node);
+    LIST_FOR_EACH (node, &h->clients) {
+        struct http_client *client = LIST_ITEM(node, struct http_client, node);
         if (client->busy && busy++ == 0)
             oldest_busy = client;
         if (!client->busy && idle++ == 0)
@@ -342,7 +342,7 @@ static struct http_client *client_create(struct http *h, struct MHD_Connection *
     check_first_byte(h, client);
     client->deadline_ns = request_deadline_ns(h, 0);
     pthread_mutex_lock(&h->lock);
-    queue_push(&h->clients, &client->node);
+    list_push(&h->clients, &client->node);
     evict_if_full(h);
     pthread_mutex_unlock(&h->lock);
     return client;
@@ -357,7 +357,7 @@ static void client_destroy(struct http *h, struct http_client *client)
         https_session_close(&client->tls);
     }
     pthread_mutex_lock(&h->lock);
-    queue_remove(&client->node);
+    list_remove(&client->node);
     pthread_mutex_unlock(&h->lock);
     free(client);
 }
@@ -385,11 +385,11 @@ static void set_busy(struct http *h, struct MHD_Connection *connection, bool bus
     if (client == NULL)
         return;
     pthread_mutex_lock(&h->lock);
-    if (!queue_empty(&client->node)) { /* An evicted client is no longer linked. */
+    if (!list_empty(&client->node)) { /* An evicted client is no longer linked. */
         client->busy = busy;
         client->deadline_ns = request_deadline_ns(h, CONNECTION_TIMEOUT_S);
-        queue_remove(&client->node);
-        queue_push(&h->clients, &client->node);
+        list_remove(&client->node);
+        list_push(&h->clients, &client->node);
     }
     pthread_mutex_unlock(&h->lock);
 }
@@ -592,7 +592,7 @@ int http_start(const struct http_options *options, struct http **http)
     h->options = *options;
     if (options->request_timeout_ms == 0)
         h->options.request_timeout_ms = REQUEST_TIMEOUT_MS;
-    queue_init(&h->clients);
+    list_init(&h->clients);
     pthread_mutex_init(&h->lock, NULL);
     if (uses_tls(h))
         h->client_name_type = keyring_client_name_type(options->keyring);

@@ -9,7 +9,7 @@
 #include <strings.h>
 
 struct http_login {
-    struct queue node; /* Link in http_logins.waiting. */
+    struct list node; /* Link in http_logins.waiting. */
     struct session session;
     struct login login;
     struct http_response *response;
@@ -19,7 +19,7 @@ struct http_login {
 void http_logins_init(struct http_logins *logins, unsigned limit)
 {
     logins->limit = limit;
-    queue_init(&logins->waiting);
+    list_init(&logins->waiting);
 }
 
 /* ---- the Authorization header ---- */
@@ -73,9 +73,9 @@ static const char *translate(const char *header, struct bytes *message)
 
 static void complete(struct http_login *h, int status)
 {
-    if (queue_empty(&h->node))
+    if (list_empty(&h->node))
         return; /* The session has ended after its check. login_admit reports that. */
-    queue_remove(&h->node);
+    list_remove(&h->node);
     h->status = status;
     http_resume(h->response);
 }
@@ -99,8 +99,8 @@ static bool may_wait(const struct http_logins *logins, const struct session *ses
     char host[SESSION_PEER_SIZE], other[SESSION_PEER_SIZE];
     unsigned all = 0, from_host = 0;
     session_peer_host(session, host);
-    QUEUE_FOREACH (node, &logins->waiting) {
-        session_peer_host(&QUEUE_ENTRY(node, struct http_login, node)->session, other);
+    LIST_FOR_EACH (node, &logins->waiting) {
+        session_peer_host(&LIST_ITEM(node, struct http_login, node)->session, other);
         all++;
         from_host += strcmp(host, other) == 0;
     }
@@ -117,7 +117,7 @@ static int start_check(struct http_logins *logins, struct http_login *h, const c
     const char *mechanism = translate(header, &message);
     int rv = login_begin(&h->login, (struct sasl_text){mechanism, strlen(mechanism)});
     if (rv == 0) {
-        queue_push(&logins->waiting, &h->node);
+        list_push(&logins->waiting, &h->node);
         login_step(&h->login, (struct sasl_text){(const char *)message.data, message.size});
     }
     if (message.data != NULL)
@@ -135,7 +135,7 @@ static struct http_login *start_login(struct http_logins *logins, struct service
                                     .certificate_expiry_ms = request->certificate_expiry_ms};
     struct http_login *h = memory_zalloc(sizeof(*h));
     snprintf(channel.certificate_name, sizeof(channel.certificate_name), "%s", request->certificate_name);
-    queue_init(&h->node);
+    list_init(&h->node);
     h->response = response;
     session_init(&h->session, s, request->listener, request->peer);
     login_init(&h->login, &h->session, &callbacks);
@@ -171,7 +171,7 @@ enum http_verdict http_login_check(struct http_logins *logins, struct service *s
 {
     struct http_login *h =
         response->state != NULL ? response->state : start_login(logins, s, request, response);
-    if (!queue_empty(&h->node)) {
+    if (!list_empty(&h->node)) {
         response->state = h;
         http_wait(response);
         return HTTP_WAITING;

@@ -11,8 +11,8 @@
 
 /* The requests that wait for a check, on all listeners. */
 struct http_logins {
-    unsigned limit;       /* Set by the owner. One address may use half of it. */
-    struct queue waiting; /* Private. */
+    unsigned limit;      /* Set by the owner. One address may use half of it. */
+    struct list waiting; /* Private. */
 };
 
 void http_logins_init(struct http_logins *logins, unsigned limit);

@@ -50,8 +50,8 @@ static void open(struct connection *base)
     /* A Kafka client reconnects to the advertised address even if there is only one node. */
     if (base->listener->config->advertises_local_address)
         session_set_local_host(&base->session, env_stream_local_host(base->stream));
-    queue_init(&c->waiting);
-    queue_init(&c->running);
+    list_init(&c->waiting);
+    list_init(&c->running);
     unacked_table_init(&c->unacked, &kafka_frontend(base->server)->unacked);
 }
 
@@ -76,16 +76,16 @@ static int next_frame(struct connection *base)
 
 /* ---- request ordering ---- */
 
-static struct request *first(const struct queue *q)
+static struct request *first(const struct list *q)
 {
-    return QUEUE_ENTRY(queue_first(q), struct request, node);
+    return LIST_ITEM(list_first(q), struct request, node);
 }
 
 static bool may_begin(const struct kafka_connection *c)
 {
-    if (queue_empty(&c->waiting) || connection_output_full(&c->base) || env_timer_running(&c->muted))
+    if (list_empty(&c->waiting) || connection_output_full(&c->base) || env_timer_running(&c->muted))
         return false;
-    if (queue_empty(&c->running))
+    if (list_empty(&c->running))
         return true;
     return c->running_others == 0 && kafka_request_is_produce(first(&c->waiting));
 }
@@ -108,7 +108,7 @@ static bool time_slice_admit(struct time_slice *time_slice, struct env *env)
 
 static bool step(struct kafka_connection *c, struct time_slice *time_slice)
 {
-    if (!queue_empty(&c->running) && first(&c->running)->responded) {
+    if (!list_empty(&c->running) && first(&c->running)->responded) {
         kafka_request_send(first(&c->running));
         return true;
     }

@@ -20,9 +20,9 @@ enum {
 
 struct kafka_connection {
     struct connection base;
-    struct queue waiting; /* Requests that have not started, in order of arrival. */
+    struct list waiting; /* Requests that have not started, in order of arrival. */
     /* Started requests, including those whose response waits for an earlier one. */
-    struct queue running;
+    struct list running;
     unsigned running_others; /* Number of running requests that are not Produce requests. */
     struct unacked_table unacked;
     bool advancing;

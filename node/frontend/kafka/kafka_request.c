@@ -24,10 +24,10 @@ void kafka_request_create(struct kafka_connection *c, struct slice frame)
     request_create(&c->base, &c->waiting, frame, frame.size < HOLD_MIN_BYTES ? HOLD_MIN_BYTES : frame.size);
 }
 
-static void detach_queue(struct queue *q)
+static void detach_queue(struct list *q)
 {
-    while (!queue_empty(q)) {
-        struct request *r = QUEUE_ENTRY(queue_first(q), struct request, node);
+    while (!list_empty(q)) {
+        struct request *r = LIST_ITEM(list_first(q), struct request, node);
         bool is_done = r->responded || !r->begun;
         request_detach(r);
         if (is_done)
@@ -45,8 +45,8 @@ void kafka_request_detach_all(struct kafka_connection *c)
 
 void kafka_request_end_waits(struct kafka_connection *c)
 {
-    for (struct queue *node = queue_first(&c->running), *next; node != &c->running; node = next) {
-        struct request *r = QUEUE_ENTRY(node, struct request, node);
+    for (struct list *node = list_first(&c->running), *next; node != &c->running; node = next) {
+        struct request *r = LIST_ITEM(node, struct request, node);
         next = node->next;
         if (!r->responded && r->end_wait != NULL)
             r->end_wait(r);
@@ -61,8 +61,8 @@ bool kafka_request_is_produce(const struct request *r)
 void kafka_request_begin(struct request *r)
 {
     struct kafka_connection *c = kafka_connection_of(r->connection);
-    queue_remove(&r->node);
-    queue_push(&c->running, &r->node);
+    list_remove(&r->node);
+    list_push(&c->running, &r->node);
     r->begun = true;
     if (!kafka_request_is_produce(r))
         c->running_others++;

@@ -25,11 +25,11 @@ static void open(struct connection *base)
     struct server *s = base->server;
     base->state = CONNECTION_NEW;
     frame_reader_init(&base->input, &s->pool, native_frame_end, NATIVE_HELLO_MAX_SIZE);
-    queue_init(&c->requests);
+    list_init(&c->requests);
     quota_gate_init(&c->produce_gate, base, QUOTA_PRODUCE, NULL);
     quota_gate_init(&c->fetch_gate, base, QUOTA_FETCH, on_fetch_gate_opened);
-    queue_init(&c->subscriptions);
-    queue_init(&c->push_waiting);
+    list_init(&c->subscriptions);
+    list_init(&c->push_waiting);
     member_channel_init(&c->members, &base->session, native_push_assignment);
     env_timer_start(s->env, &base->timer, NATIVE_HELLO_TIMEOUT_MS * NS_PER_MS, on_hello_timeout);
 }

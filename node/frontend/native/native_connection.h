@@ -22,7 +22,7 @@ enum {
 
 struct native_connection {
     struct connection base;
-    struct queue requests; /* Pending requests, in order of arrival. */
+    struct list requests; /* Pending requests, in order of arrival. */
 
     struct quota_gate produce_gate;
     struct quota_gate fetch_gate; /* Delays fetches and subscription pushes. */
@@ -30,9 +30,9 @@ struct native_connection {
     struct env_timer keepalive;   /* Sends keepalives while a quota is delaying requests. */
 
     /* subscription.c owns these fields. */
-    struct queue subscriptions;
+    struct list subscriptions;
     unsigned subscription_count;
-    struct queue push_waiting;
+    struct list push_waiting;
     size_t push_reserved;
 
     struct member_channel members; /* Receives the assignments of consumer group members. */

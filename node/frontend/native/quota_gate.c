@@ -5,7 +5,7 @@
 #include "proto/util/units.h"
 
 struct held_request {
-    struct queue node;
+    struct list node;
     struct request *request;
     void (*start)(struct request *r);
 };
@@ -14,12 +14,12 @@ void quota_gate_init(struct quota_gate *gate, struct connection *c, enum quota_k
                      void (*opened)(struct quota_gate *gate))
 {
     *gate = (struct quota_gate){.connection = c, .kind = kind, .opened = opened};
-    queue_init(&gate->held);
+    list_init(&gate->held);
 }
 
 void quota_gate_close(struct quota_gate *gate)
 {
-    ASSERT(queue_empty(&gate->held));
+    ASSERT(list_empty(&gate->held));
     env_timer_stop(gate->connection->server->env, &gate->timer);
 }
 
@@ -30,13 +30,13 @@ bool quota_gate_is_blocked(const struct quota_gate *gate)
 
 bool quota_gate_holds_requests(const struct quota_gate *gate)
 {
-    return !queue_empty(&gate->held);
+    return !list_empty(&gate->held);
 }
 
 static void cancel_held(struct request *r)
 {
     struct held_request *held = r->state;
-    queue_remove(&held->node);
+    list_remove(&held->node);
     request_finish(r);
 }
 
@@ -49,7 +49,7 @@ void quota_gate_enter(struct quota_gate *gate, struct request *r, void (*start)(
     struct held_request *held = request_state(r, sizeof(*held));
     held->request = r;
     held->start = start;
-    queue_push(&gate->held, &held->node);
+    list_push(&gate->held, &held->node);
     r->cancel = cancel_held;
 }
 
@@ -62,9 +62,9 @@ static void on_delay_over(struct env_timer *timer)
      * stalled. */
     if (gate->is_partial_delay && !connection_is_leaving(c))
         quota_gate_block(gate, session_charge(&c->session, gate->kind, 0));
-    while (!quota_gate_is_blocked(gate) && !queue_empty(&gate->held)) {
-        struct held_request *first = QUEUE_ENTRY(queue_first(&gate->held), struct held_request, node);
-        queue_remove(&first->node);
+    while (!quota_gate_is_blocked(gate) && !list_empty(&gate->held)) {
+        struct held_request *first = LIST_ITEM(list_first(&gate->held), struct held_request, node);
+        list_remove(&first->node);
         struct held_request held = *first;
         request_drop_state(held.request);
         held.start(held.request);

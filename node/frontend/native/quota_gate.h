@@ -15,7 +15,7 @@
 struct quota_gate {
     struct connection *connection;
     enum quota_kind kind;
-    struct queue held; /* Delayed requests, oldest first. */
+    struct list held; /* Delayed requests, oldest first. */
     struct env_timer timer;
     uint64_t blocked_until_ns;
     bool is_partial_delay; /* True if the quota returned its maximum delay, so more delay may remain. */

@@ -28,8 +28,8 @@ Flotilla__Status status_routed(int error, const char *message, const struct rout
 
 void request_end_waits(struct native_connection *c)
 {
-    QUEUE_FOREACH (node, &c->requests) {
-        struct request *r = QUEUE_ENTRY(node, struct request, node);
+    LIST_FOR_EACH (node, &c->requests) {
+        struct request *r = LIST_ITEM(node, struct request, node);
         if (r->end_wait != NULL)
             r->end_wait(r);
     }
@@ -37,8 +37,8 @@ void request_end_waits(struct native_connection *c)
 
 void request_detach_all(struct native_connection *c)
 {
-    while (!queue_empty(&c->requests)) {
-        struct request *r = QUEUE_ENTRY(queue_first(&c->requests), struct request, node);
+    while (!list_empty(&c->requests)) {
+        struct request *r = LIST_ITEM(list_first(&c->requests), struct request, node);
         request_detach(r);
         if (r->cancel != NULL)
             r->cancel(r);

@@ -8,8 +8,8 @@
 
 struct subscription {
     struct native_connection *connection;
-    struct queue node;         /* Link in the connection's subscriptions, until this one is closed. */
-    struct queue waiting_node; /* Link in the connection's push_waiting queue; otherwise unlinked. */
+    struct list node;         /* Link in the connection's subscriptions, until this one is closed. */
+    struct list waiting_node; /* Link in the connection's push_waiting queue; otherwise unlinked. */
     uint64_t id;
     struct cursor *cursor;
     struct request *request; /* The SUBSCRIBE request, until the cursor has opened. */
@@ -20,8 +20,8 @@ struct subscription {
 
 static struct subscription *find(const struct native_connection *c, uint64_t id)
 {
-    QUEUE_FOREACH (node, &c->subscriptions) {
-        struct subscription *s = QUEUE_ENTRY(node, struct subscription, node);
+    LIST_FOR_EACH (node, &c->subscriptions) {
+        struct subscription *s = LIST_ITEM(node, struct subscription, node);
         if (s->id == id)
             return s;
     }
@@ -72,18 +72,17 @@ static void read_or_enqueue(struct subscription *s)
     struct native_connection *c = s->connection;
     if (!has_work(s) || connection_is_leaving(&c->base))
         return;
-    if (may_push(c) && queue_empty(&c->push_waiting))
+    if (may_push(c) && list_empty(&c->push_waiting))
         start_read(s);
-    else if (queue_empty(&s->waiting_node))
-        queue_push(&c->push_waiting, &s->waiting_node);
+    else if (list_empty(&s->waiting_node))
+        list_push(&c->push_waiting, &s->waiting_node);
 }
 
 void subscription_resume(struct native_connection *c)
 {
-    while (!queue_empty(&c->push_waiting) && may_push(c)) {
-        struct subscription *s =
-            QUEUE_ENTRY(queue_first(&c->push_waiting), struct subscription, waiting_node);
-        queue_remove(&s->waiting_node);
+    while (!list_empty(&c->push_waiting) && may_push(c)) {
+        struct subscription *s = LIST_ITEM(list_first(&c->push_waiting), struct subscription, waiting_node);
+        list_remove(&s->waiting_node);
         if (has_work(s))
             start_read(s);
     }
@@ -101,9 +100,9 @@ static void add_credit(struct subscription *s, uint64_t bytes)
 /* A subscription whose cursor is still opening is freed after the response to its SUBSCRIBE. */
 static void close_subscription(struct subscription *s)
 {
-    if (!queue_empty(&s->node)) {
-        queue_remove(&s->node);
-        queue_remove(&s->waiting_node);
+    if (!list_empty(&s->node)) {
+        list_remove(&s->node);
+        list_remove(&s->waiting_node);
         release_window(s);
         s->connection->subscription_count--;
     }
@@ -139,14 +138,14 @@ static void end_subscription(struct subscription *s, int error)
 
 void subscription_close_all(struct native_connection *c)
 {
-    while (!queue_empty(&c->subscriptions))
-        close_subscription(QUEUE_ENTRY(queue_first(&c->subscriptions), struct subscription, node));
+    while (!list_empty(&c->subscriptions))
+        close_subscription(LIST_ITEM(list_first(&c->subscriptions), struct subscription, node));
 }
 
 void subscription_end_all(struct native_connection *c, int error)
 {
-    while (!queue_empty(&c->subscriptions))
-        end_subscription(QUEUE_ENTRY(queue_first(&c->subscriptions), struct subscription, node), error);
+    while (!list_empty(&c->subscriptions))
+        end_subscription(LIST_ITEM(list_first(&c->subscriptions), struct subscription, node), error);
 }
 
 /* ---- callbacks of the cursor ---- */
@@ -163,7 +162,7 @@ static void on_opened(void *data, int error)
     response.log_start_offset = position->log_start_offset;
     native_frontend(r->server)->failed[FRAME_SUBSCRIBE] += error != 0;
     s->request = NULL;
-    if (error != 0 || queue_empty(&s->node))
+    if (error != 0 || list_empty(&s->node))
         close_subscription(s);
     else
         read_or_enqueue(s);
@@ -236,8 +235,8 @@ void native_subscribe(struct request *r, const ProtobufCMessage *message)
     s->id = m->subscription;
     s->request = r;
     s->pushed_offset = m->offset;
-    queue_init(&s->waiting_node);
-    queue_push(&c->subscriptions, &s->node);
+    list_init(&s->waiting_node);
+    list_push(&c->subscriptions, &s->node);
     c->subscription_count++;
     *(struct subscription **)request_state(r, sizeof(s)) = s;
     r->cancel = cancel_subscribe;

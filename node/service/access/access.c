@@ -13,23 +13,23 @@ bool access_is_ready(const struct service *s)
 
 void access_add_observer(struct service *s, struct access_observer *observer)
 {
-    queue_push(&s->access_observers, &observer->node);
+    list_push(&s->access_observers, &observer->node);
 }
 
 void access_remove_observer(struct access_observer *observer)
 {
-    queue_remove(&observer->node);
+    list_remove(&observer->node);
 }
 
 void access_changed(struct service *s)
 {
     /* Each observer returns to the service's queue before its callback, which may remove any observer. */
-    struct queue pending;
-    queue_move(&s->access_observers, &pending);
-    while (!queue_empty(&pending)) {
-        struct access_observer *observer = QUEUE_ENTRY(queue_first(&pending), struct access_observer, node);
-        queue_remove(&observer->node);
-        queue_push(&s->access_observers, &observer->node);
+    struct list pending;
+    list_move(&s->access_observers, &pending);
+    while (!list_empty(&pending)) {
+        struct access_observer *observer = LIST_ITEM(list_first(&pending), struct access_observer, node);
+        list_remove(&observer->node);
+        list_push(&s->access_observers, &observer->node);
         observer->changed(observer);
     }
 }

@@ -17,7 +17,7 @@ bool access_is_ready(const struct service *s);
 /* Is notified after a user, an ACL or a quota has changed, and when access_is_ready becomes true. */
 struct access_observer {
     void (*changed)(struct access_observer *observer); /* May remove this observer or any other. */
-    struct queue node;                                 /* Private. */
+    struct list node;                                  /* Private. */
 };
 /* The observer must stay in place until it is removed. */
 void access_add_observer(struct service *s, struct access_observer *observer);

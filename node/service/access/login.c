@@ -275,7 +275,7 @@ int login_begin(struct login *l, struct sasl_text name)
     x->login = l;
     x->service = service_of(l);
     x->mechanism = mechanism;
-    queue_init(&x->password_node);
+    list_init(&x->password_node);
     l->state = LOGIN_EXCHANGING;
     if (!l->is_final)
         access_add_observer(x->service, &l->observer);
@@ -287,7 +287,7 @@ int login_begin(struct login *l, struct sasl_text name)
 void login_init(struct login *l, struct session *session, const struct login_callbacks *callbacks)
 {
     *l = (struct login){.session = session, .callbacks = callbacks, .observer.changed = on_access_changed};
-    queue_init(&l->observer.node);
+    list_init(&l->observer.node);
 }
 
 void login_close(struct login *l)

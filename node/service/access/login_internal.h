@@ -18,7 +18,7 @@ struct logins {
     /* PLAIN runs PBKDF2 on a worker thread. Only one such job exists at a time, so that a flood of logins
      * cannot take the threads and the CPU time that disk syncs and the event loop need. */
     struct password_job *job;
-    struct queue password_queue; /* Exchanges that wait for the job, ordered by `password_round`. */
+    struct list password_queue; /* Exchanges that wait for the job, ordered by `password_round`. */
 
     struct log_limit failure_log;
     uint64_t outcomes[LOGIN_METHODS][LOGIN_OUTCOMES];
@@ -50,7 +50,7 @@ struct login_exchange {
     /* Private to the mechanisms. */
     struct scram_verifier verifier;
     struct scram_server scram;
-    struct queue password_node;
+    struct list password_node;
     uint64_t password_round;
     char host[SESSION_PEER_SIZE]; /* The client's address, while the exchange is in the password queue. */
     struct oauth_check oauth;

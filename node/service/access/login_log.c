@@ -17,7 +17,7 @@ void logins_open(struct service *s)
     static const char *const ends[SESSION_ENDS] = {"reason=\"expired\"", "reason=\"user_deleted\"",
                                                    "reason=\"certificate_revoked\""};
     struct logins *logins = s->logins = memory_zalloc(sizeof(*logins));
-    queue_init(&logins->password_queue);
+    list_init(&logins->password_queue);
     for (unsigned method = 0; method < LOGIN_METHODS; method++) {
         for (unsigned outcome = 0; outcome < LOGIN_OUTCOMES; outcome++) {
             char labels[64];

@@ -124,36 +124,36 @@ static void on_password_checked(struct env_work *work)
     free(job);
 }
 
-static struct login_exchange *queued_exchange(struct queue *node)
+static struct login_exchange *queued_exchange(struct list *node)
 {
-    return QUEUE_ENTRY(node, struct login_exchange, password_node);
+    return LIST_ITEM(node, struct login_exchange, password_node);
 }
 
 /* The queue is served in rounds, and an address has at most one exchange in each round. A flood of logins
  * therefore delays a client at another address by two checks per flooding address, however long the queue is.
  */
-static void enqueue_password(struct queue *queue, struct login_exchange *x)
+static void enqueue_password(struct list *queue, struct login_exchange *x)
 {
     session_peer_host(x->login->session, x->host);
-    struct queue *node = queue_last(queue);
-    while (node != queue_first(queue) && strcmp(queued_exchange(node)->host, x->host) != 0)
+    struct list *node = list_last(queue);
+    while (node != list_first(queue) && strcmp(queued_exchange(node)->host, x->host) != 0)
         node = node->prev;
     /* `node` is the last exchange of this address, or else the first of the current round. */
-    x->password_round = queue_empty(queue) ? 0 : queued_exchange(node)->password_round + 1;
+    x->password_round = list_empty(queue) ? 0 : queued_exchange(node)->password_round + 1;
     while (node != queue && queued_exchange(node)->password_round <= x->password_round)
         node = node->next;
-    queue_push(node, &x->password_node); /* Inserts it before `node`. */
+    list_push(node, &x->password_node); /* Inserts it before `node`. */
 }
 
 static void start_next_job(struct logins *logins)
 {
-    if (logins->job != NULL || queue_empty(&logins->password_queue))
+    if (logins->job != NULL || list_empty(&logins->password_queue))
         return;
-    struct login_exchange *x = queued_exchange(queue_first(&logins->password_queue));
+    struct login_exchange *x = queued_exchange(list_first(&logins->password_queue));
     struct sasl_plain plain;
     const char *reason = sasl_parse_plain(token_of(x), &plain);
     ASSERT(reason == NULL); /* plain_step has accepted this token. */
-    queue_remove(&x->password_node);
+    list_remove(&x->password_node);
     load_verifier(x);
     /* The failure delay starts now. It would otherwise pass in the queue, and expose the job's duration. */
     x->started_ns = env_now_ns(x->service->env);
@@ -180,7 +180,7 @@ static void plain_step(struct login_exchange *x)
 
 void mechanism_abandon_job(struct logins *logins)
 {
-    ASSERT(queue_empty(&logins->password_queue));
+    ASSERT(list_empty(&logins->password_queue));
     if (logins->job != NULL)
         logins->job->logins = NULL;
 }
@@ -234,7 +234,7 @@ void mechanism_close(struct login_exchange *x)
     struct password_job *job = x->service->logins->job;
     if (job != NULL && job->exchange == x)
         job->exchange = NULL;
-    queue_remove(&x->password_node);
+    list_remove(&x->password_node);
     oauth_check_cancel(&x->oauth);
     scram_server_close(&x->scram);
 }

@@ -14,7 +14,7 @@ enum {
 };
 
 struct missing_topic {
-    struct queue node;
+    struct list node;
     struct admin_req admin;
     int status;
     int denial; /* Set if the topic would have been created, but the session lacks the right. */
@@ -32,7 +32,7 @@ void auto_create_init(struct auto_create_req *req, const struct session *session
                                  .arena = arena,
                                  .client_allows_creation = client_allows_creation,
                                  .may_create = client_allows_creation && service->config->auto_create_topics};
-    queue_init(&req->topics);
+    list_init(&req->topics);
 }
 
 /* Returns true if a missing topic should be sent to the controller. The controller itself needs no existence
@@ -46,7 +46,7 @@ static bool should_ask_controller(const struct auto_create_req *req)
 static const struct missing_topic *find_topic(const struct auto_create_req *req, const char *name,
                                               size_t size)
 {
-    for (const struct queue *node = req->topics.next; node != &req->topics; node = node->next) {
+    for (const struct list *node = req->topics.next; node != &req->topics; node = node->next) {
         const struct missing_topic *topic = container_of(node, const struct missing_topic, node);
         if (strlen(topic->name) == size && memcmp(topic->name, name, size) == 0)
             return topic;
@@ -72,7 +72,7 @@ void auto_create_add(struct auto_create_req *req, const char *name, size_t size)
         return;
     memset(topic, 0, sizeof(*topic));
     memcpy(topic->name, text, size + 1);
-    queue_push(&req->topics, &topic->node);
+    list_push(&req->topics, &topic->node);
     req->count++;
 }
 
@@ -104,8 +104,8 @@ bool auto_create_start(struct auto_create_req *req, void (*cb)(struct auto_creat
 {
     req->cb = cb;
     req->pending = req->count;
-    QUEUE_FOREACH (node, &req->topics)
-        start_topic(req, QUEUE_ENTRY(node, struct missing_topic, node));
+    LIST_FOR_EACH (node, &req->topics)
+        start_topic(req, LIST_ITEM(node, struct missing_topic, node));
     return req->count > 0;
 }
 
@@ -135,7 +135,7 @@ const char *auto_create_reason(const struct auto_create_req *req, const char *na
 
 bool auto_create_awaits_metadata(const struct auto_create_req *req)
 {
-    for (const struct queue *node = req->topics.next; node != &req->topics; node = node->next) {
+    for (const struct list *node = req->topics.next; node != &req->topics; node = node->next) {
         const struct missing_topic *topic = container_of(node, const struct missing_topic, node);
         if (topic->status == ERR_TOPIC_EXISTS &&
             metadata_topic(view_metadata(req->service), topic->name) == NULL)

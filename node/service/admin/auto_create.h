@@ -27,7 +27,7 @@ struct auto_create_req {
     struct arena *arena;
     bool client_allows_creation;
     bool may_create;
-    struct queue topics;
+    struct list topics;
     unsigned count;
     unsigned pending;
     void (*cb)(struct auto_create_req *req);

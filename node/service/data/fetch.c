@@ -195,7 +195,7 @@ void service_fetch(const struct session *session, struct fetch_call *call,
     f->session = session;
     f->max_bytes = min_size(min_size(call->max_bytes, FETCH_MAX_BYTES), session_fetch_limit(session));
     f->min_bytes = min_size(call->min_bytes, f->max_bytes);
-    queue_init(&f->reads);
+    list_init(&f->reads);
     for (unsigned i = 0; i < call->partition_count; i++) {
         f->items[i].fetch = f;
         f->items[i].access.operation = ACL_READ;

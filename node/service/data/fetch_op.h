@@ -38,7 +38,7 @@ struct fetch_op {
     bool full;   /* True if more records exist than fit into the result. */
     uint64_t started_ms;
     unsigned next_item;
-    struct queue reads; /* Reads in flight. */
+    struct list reads; /* Reads in flight. */
     unsigned read_count;
     size_t reserved_bytes; /* Bytes reserved for the reads in flight. */
     size_t size_bytes;     /* Total size of the chunks. It is also counted in the service's fetched_bytes. */

@@ -27,7 +27,7 @@ enum {
 
 struct fetch_read {
     struct fetch_item *item;
-    struct queue node;
+    struct list node;
     int64_t offset;
     size_t reserved_bytes;
     struct fetch_req req;
@@ -161,7 +161,7 @@ static void start_read(struct fetch_item *item, struct partition *partition, int
     read->reserved_bytes = max_bytes;
     f->reserved_bytes += max_bytes;
     f->read_count++;
-    queue_push(&f->reads, &read->node);
+    list_push(&f->reads, &read->node);
     partition_fetch(partition, &read->req, offset, max_bytes, limit_read, on_read);
 }
 
@@ -243,7 +243,7 @@ static void on_read(struct fetch_req *req, int status)
     struct fetch_op *f = read->item->fetch;
     f->read_count--;
     f->reserved_bytes -= read->reserved_bytes;
-    queue_remove(&read->node);
+    list_remove(&read->node);
     if (f->session != NULL) /* A canceled read has no slices to release. */
         handle_read(read, status);
     free(read);
@@ -283,6 +283,6 @@ void fetch_pass_start(struct fetch_op *f)
 
 void fetch_pass_cancel(struct fetch_op *f)
 {
-    QUEUE_FOREACH (node, &f->reads)
-        partition_fetch_cancel(&QUEUE_ENTRY(node, struct fetch_read, node)->req);
+    LIST_FOR_EACH (node, &f->reads)
+        partition_fetch_cancel(&LIST_ITEM(node, struct fetch_read, node)->req);
 }

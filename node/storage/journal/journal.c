@@ -200,11 +200,11 @@ static void journal_flush_task(struct env_task *task)
 
 static void journal_wake(struct journal *j)
 {
-    while (!queue_empty(&j->waiting)) {
-        struct journal_wait *wait = QUEUE_ENTRY(queue_first(&j->waiting), struct journal_wait, node);
+    while (!list_empty(&j->waiting)) {
+        struct journal_wait *wait = LIST_ITEM(list_first(&j->waiting), struct journal_wait, node);
         if (wait->sequence > j->durable && j->status == 0)
             return;
-        queue_remove(&wait->node);
+        list_remove(&wait->node);
         wait->cb(wait, wait->sequence <= j->durable ? 0 : j->status);
     }
 }
@@ -332,7 +332,7 @@ int journal_open(const struct journal_options *options, struct journal **journal
     }
     j->directory = directory_of(options->path);
     j->next_frame_number = 1;
-    queue_init(&j->waiting);
+    list_init(&j->waiting);
     int status = journal_recover(j, message, message_size);
     if (status != 0) {
         journal_free(j);
@@ -522,22 +522,22 @@ bool journal_waits_for_space(const struct journal *j)
 void journal_wait(struct journal *j, struct journal_wait *wait, uint64_t sequence,
                   void (*cb)(struct journal_wait *wait, int status))
 {
-    struct queue *before = j->waiting.prev;
+    struct list *before = j->waiting.prev;
 
     wait->cb = cb;
     wait->sequence = sequence;
-    queue_init(&wait->node);
+    list_init(&wait->node);
     if (sequence <= j->durable || j->status != 0) {
         cb(wait, sequence <= j->durable ? 0 : j->status);
         return;
     }
-    while (before != &j->waiting && QUEUE_ENTRY(before, struct journal_wait, node)->sequence > sequence)
+    while (before != &j->waiting && LIST_ITEM(before, struct journal_wait, node)->sequence > sequence)
         before = before->prev;
-    queue_push_front(before, &wait->node);
+    list_push_front(before, &wait->node);
 }
 
 void journal_wait_cancel(struct journal_wait *wait)
 {
     if (wait->node.next != NULL)
-        queue_remove(&wait->node);
+        list_remove(&wait->node);
 }

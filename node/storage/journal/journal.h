@@ -130,7 +130,7 @@ uint64_t journal_put_durable_index(struct journal *j, uint64_t raft_group_id,
 struct journal_wait {
     void *data;
     void (*cb)(struct journal_wait *wait, int status); /* private from here */
-    struct queue node;
+    struct list node;
     uint64_t sequence;
 };
 void journal_wait(struct journal *j, struct journal_wait *wait, uint64_t sequence,

@@ -57,8 +57,8 @@ struct journal {
     bool urgent; /* True if a pending record is not lazy. */
     bool no_space;
     bool retry_waits;
-    int status;           /* 0, or the error that failed the journal. */
-    struct queue waiting; /* Queue of struct journal_wait, sorted by sequence. */
+    int status;          /* 0, or the error that failed the journal. */
+    struct list waiting; /* Queue of struct journal_wait, sorted by sequence. */
     struct env_task task;
     struct env_timer timer; /* Triggers the flush of lazy records, or a retry. */
 

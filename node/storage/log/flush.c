@@ -17,7 +17,7 @@ struct operation *operation_create(enum operation_kind kind, struct segment *seg
     struct operation *op = memory_alloc(sizeof(*op) + capacity * sizeof(op->slices[0]));
 
     *op = (struct operation){.kind = kind, .segment = segment_ref(segment), .capacity = capacity};
-    queue_init(&op->node);
+    list_init(&op->node);
     bytes_init(&op->image);
     return op;
 }
@@ -190,8 +190,8 @@ static int flush_operations(struct flush *r, struct write_buffer *g)
     unsigned i = 0;
     int status = 0;
 
-    QUEUE_FOREACH (node, &r->operations) {
-        struct operation *op = QUEUE_ENTRY(node, struct operation, node);
+    LIST_FOR_EACH (node, &r->operations) {
+        struct operation *op = LIST_ITEM(node, struct operation, node);
         if (op->kind == OPERATION_WRITE) {
             status = write_buffer_add(g, op, i);
         } else {

@@ -16,7 +16,7 @@ enum operation_kind {
 };
 
 struct operation {
-    struct queue node;
+    struct list node;
     enum operation_kind kind;
     struct segment *segment; /* Holds one reference. */
     /* For WRITE, the position of the first slice. For SEAL and TRUNCATE, the file size. */
@@ -43,7 +43,7 @@ void operation_destroy(struct operation *op); /* Drops references, so it must be
 struct flush {
     struct env *env; /* This and the next three fields are inputs. */
     const char *directory;
-    struct queue operations;
+    struct list operations;
     /* True if the directory must be created with the next segment. Cleared once it exists. */
     bool directory_missing;
     int status;    /* 0, or the error that stopped the flush. This and the following fields are results. */

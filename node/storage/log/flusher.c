@@ -14,12 +14,12 @@ struct flusher {
     struct env *env;
     unsigned parallel;
     unsigned running;
-    struct queue waiting;
-    struct queue new_clients; /* Waiting logs that have never flushed. */
-    unsigned backlog;         /* Number of logs in the two queues above. */
+    struct list waiting;
+    struct list new_clients; /* Waiting logs that have never flushed. */
+    unsigned backlog;        /* Number of logs in the two queues above. */
     /* Number of consecutive flushes that started ahead of the logs in `new_clients`. */
     unsigned passed_over;
-    struct queue serial; /* Logs with low-priority work, which run one at a time. */
+    struct list serial; /* Logs with low-priority work, which run one at a time. */
     bool serial_running;
     struct env_task task;
     struct flusher_stats stats;
@@ -31,16 +31,16 @@ struct flusher *flusher_create(struct env *env, unsigned parallel)
 
     f->env = env;
     f->parallel = parallel > 0 ? parallel : 1;
-    queue_init(&f->waiting);
-    queue_init(&f->new_clients);
-    queue_init(&f->serial);
+    list_init(&f->waiting);
+    list_init(&f->new_clients);
+    list_init(&f->serial);
     return f;
 }
 
 void flusher_destroy(struct flusher *f)
 {
     ASSERT(f->running == 0 && f->backlog == 0);
-    ASSERT(!f->serial_running && queue_empty(&f->serial));
+    ASSERT(!f->serial_running && list_empty(&f->serial));
     env_task_cancel(f->env, &f->task);
     free(f);
 }
@@ -50,11 +50,11 @@ const struct flusher_stats *flusher_stats(const struct flusher *f)
     return &f->stats;
 }
 
-static void flusher_start_first(struct queue *clients)
+static void flusher_start_first(struct list *clients)
 {
-    struct flusher_client *client = QUEUE_ENTRY(queue_first(clients), struct flusher_client, node);
+    struct flusher_client *client = LIST_ITEM(list_first(clients), struct flusher_client, node);
 
-    queue_remove(&client->node);
+    list_remove(&client->node);
     client->has_started = true;
     client->start(client);
 }
@@ -73,29 +73,29 @@ static unsigned flusher_concurrency(const struct flusher *f)
 /* Returns the queue to serve next, or NULL if no flush may start. Creating a topic with a thousand partitions
  * must not delay active logs. New logs therefore get at most half of the flush slots if no other log is
  * waiting, and one flush in five otherwise. */
-static struct queue *flusher_next(struct flusher *f)
+static struct list *flusher_next(struct flusher *f)
 {
     bool overdue = f->passed_over >= FLUSHES_PER_NEW_CLIENT;
     unsigned concurrency = flusher_concurrency(f);
 
     if (f->running >= concurrency)
         return NULL;
-    if (!queue_empty(&f->waiting) && (!overdue || queue_empty(&f->new_clients)))
+    if (!list_empty(&f->waiting) && (!overdue || list_empty(&f->new_clients)))
         return &f->waiting;
-    if (queue_empty(&f->new_clients))
+    if (list_empty(&f->new_clients))
         return NULL;
     return overdue || f->running < (concurrency + 1) / 2 ? &f->new_clients : NULL;
 }
 
-static void flusher_count_start(struct flusher *f, const struct queue *served)
+static void flusher_count_start(struct flusher *f, const struct list *served)
 {
-    f->passed_over = served == &f->new_clients || queue_empty(&f->new_clients) ? 0 : f->passed_over + 1;
+    f->passed_over = served == &f->new_clients || list_empty(&f->new_clients) ? 0 : f->passed_over + 1;
 }
 
 static void flusher_start_flushes(struct env_task *task)
 {
     struct flusher *f = container_of(task, struct flusher, task);
-    struct queue *next;
+    struct list *next;
 
     while ((next = flusher_next(f)) != NULL) {
         f->backlog--;
@@ -103,7 +103,7 @@ static void flusher_start_flushes(struct env_task *task)
         flusher_count_start(f, next);
         flusher_start_first(next);
     }
-    if (!f->serial_running && !queue_empty(&f->serial)) {
+    if (!f->serial_running && !list_empty(&f->serial)) {
         f->serial_running = true;
         flusher_start_first(&f->serial);
     }
@@ -111,24 +111,24 @@ static void flusher_start_flushes(struct env_task *task)
 
 void flusher_client_init(struct flusher_client *client, void (*start)(struct flusher_client *client))
 {
-    queue_init(&client->node);
+    list_init(&client->node);
     client->has_started = false;
     client->start = start;
 }
 
 void flusher_submit(struct flusher *f, struct flusher_client *client)
 {
-    if (!queue_empty(&client->node))
+    if (!list_empty(&client->node))
         return;
     f->backlog++;
-    queue_push(client->has_started ? &f->waiting : &f->new_clients, &client->node);
+    list_push(client->has_started ? &f->waiting : &f->new_clients, &client->node);
     env_defer(f->env, &f->task, flusher_start_flushes);
 }
 
 void flusher_submit_serial(struct flusher *f, struct flusher_client *client)
 {
-    ASSERT(queue_empty(&client->node));
-    queue_push(&f->serial, &client->node);
+    ASSERT(list_empty(&client->node));
+    list_push(&f->serial, &client->node);
     env_defer(f->env, &f->task, flusher_start_flushes);
 }
 
@@ -136,14 +136,14 @@ void flusher_serial_finished(struct flusher *f)
 {
     ASSERT(f->serial_running);
     f->serial_running = false;
-    if (!queue_empty(&f->serial))
+    if (!list_empty(&f->serial))
         env_defer(f->env, &f->task, flusher_start_flushes);
 }
 
 void flusher_withdraw(struct flusher *f, struct flusher_client *client)
 {
-    f->backlog -= !queue_empty(&client->node);
-    queue_remove(&client->node);
+    f->backlog -= !list_empty(&client->node);
+    list_remove(&client->node);
 }
 
 static void flusher_count(struct flusher_stats *stats, const struct flush_result *result)

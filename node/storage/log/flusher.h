@@ -7,8 +7,8 @@
 #include "node/storage/log/log.h"
 
 struct flusher_client {
-    struct queue node; /* private */
-    bool has_started;  /* private */
+    struct list node; /* private */
+    bool has_started; /* private */
     void (*start)(struct flusher_client *client);
 };
 

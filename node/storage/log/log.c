@@ -7,9 +7,9 @@
 
 /* ---- segments ---- */
 
-static struct segment *segment_of(const struct log *log, const struct queue *node)
+static struct segment *segment_of(const struct log *log, const struct list *node)
 {
-    return node == &log->segments ? NULL : QUEUE_ENTRY(node, struct segment, node);
+    return node == &log->segments ? NULL : LIST_ITEM(node, struct segment, node);
 }
 
 struct segment *log_active(const struct log *log)
@@ -24,8 +24,8 @@ struct segment *log_oldest(const struct log *log)
 
 struct segment *log_segment_of_index(const struct log *log, uint64_t index)
 {
-    for (struct queue *node = log->segments.prev; node != &log->segments; node = node->prev) {
-        struct segment *s = QUEUE_ENTRY(node, struct segment, node);
+    for (struct list *node = log->segments.prev; node != &log->segments; node = node->prev) {
+        struct segment *s = LIST_ITEM(node, struct segment, node);
         if (s->header.base_index <= index)
             return s;
     }
@@ -34,8 +34,8 @@ struct segment *log_segment_of_index(const struct log *log, uint64_t index)
 
 struct segment *log_segment_of_offset(const struct log *log, int64_t offset)
 {
-    for (struct queue *node = log->segments.prev; node != &log->segments; node = node->prev) {
-        struct segment *s = QUEUE_ENTRY(node, struct segment, node);
+    for (struct list *node = log->segments.prev; node != &log->segments; node = node->prev) {
+        struct segment *s = LIST_ITEM(node, struct segment, node);
         if (s->header.base_offset <= offset && s->end.offset > offset)
             return s;
     }
@@ -44,12 +44,12 @@ struct segment *log_segment_of_offset(const struct log *log, int64_t offset)
 
 void log_add_segment(struct log *log, struct segment *s)
 {
-    queue_push(&log->segments, &s->node);
+    list_push(&log->segments, &s->node);
 }
 
 void log_drop_segment(struct segment *s)
 {
-    queue_remove(&s->node);
+    list_remove(&s->node);
     segment_unref(s);
 }
 
@@ -91,8 +91,8 @@ uint64_t log_size_bytes(const struct log *log)
 {
     uint64_t size = 0;
 
-    QUEUE_FOREACH (node, &log->segments)
-        size += QUEUE_ENTRY(node, struct segment, node)->end.position;
+    LIST_FOR_EACH (node, &log->segments)
+        size += LIST_ITEM(node, struct segment, node)->end.position;
     return size;
 }
 
@@ -160,7 +160,7 @@ static void log_close_work(struct env_work *job)
 
 static void log_free(struct log *log)
 {
-    while (!queue_empty(&log->segments))
+    while (!list_empty(&log->segments))
         log_drop_segment(log_active(log));
     tail_close(&log->tail);
     free(log->directory);
@@ -227,9 +227,9 @@ static void log_close_check(struct env_task *task)
     if (log->flush_running || log->reads > 0)
         return;
     /* Do not wait for disk space, or the close might never complete. */
-    if (!queue_empty(&log->operations) && log_waits_for_space(log))
+    if (!list_empty(&log->operations) && log_waits_for_space(log))
         log_abandon_operations(log, ERR_NO_SPACE);
-    if (queue_empty(&log->operations) && queue_empty(&log->rejected) && log->reads == 0)
+    if (list_empty(&log->operations) && list_empty(&log->rejected) && log->reads == 0)
         log_close_start(log);
     else if (log->journal_waits)
         env_timer_start(log->options.env, &log->retry_timer, poll_ns, log_close_poll);

@@ -17,9 +17,9 @@
 #define STORAGE_LOG_LOG_H
 
 #include "node/base/buf.h"
+#include "node/base/list.h"
 #include "node/base/logger.h"
 #include "node/base/metrics.h"
-#include "node/base/queue.h"
 #include "node/env/env.h"
 #include "node/storage/journal/journal.h"
 
@@ -124,7 +124,7 @@ struct log_append_req {
     /* True if no reader is expected, so only the end of the log stays in the page cache. */
     bool drop_behind;
     void (*cb)(struct log_append_req *req, int status); /* private from here */
-    struct queue node;
+    struct list node;
     uint64_t first_index;
     uint64_t last_index;
 };
@@ -176,7 +176,7 @@ struct log_read_req {
     int64_t next_offset;
     bool needs_disk; /* Result: true if log_read_cached returned nothing because of a page cache miss. */
     void (*cb)(struct log_read_req *req, int status); /* private from here */
-    struct queue node;
+    struct list node;
     struct env_work job;
     struct log *log;
     int64_t offset, limit_offset;
@@ -205,7 +205,7 @@ struct log_find_req {
     int64_t offset; /* Result, like timestamp_ms; -1 if no record matches. */
     int64_t timestamp_ms;
     void (*cb)(struct log_find_req *req, int status); /* private from here */
-    struct queue node;
+    struct list node;
     struct env_work job;
     struct log *log;
     int64_t target_ms, from_offset, limit_offset;
@@ -228,7 +228,7 @@ struct log_range_req {
     uint64_t previous_term;
     int64_t first_offset;
     void (*cb)(struct log_range_req *req, int status); /* private from here */
-    struct queue node;
+    struct list node;
     struct env_work job;
     struct log *log;
     uint64_t from_index, to_index;

@@ -13,7 +13,7 @@ static void log_wake(struct env_task *task)
 void log_wait_written(struct log *log, struct log_wait *wait, uint64_t index)
 {
     wait->index = index;
-    queue_push(&log->waiting, &wait->node);
+    list_push(&log->waiting, &wait->node);
     env_defer(log->options.env, &log->wake_task, log_wake);
 }
 
@@ -26,20 +26,20 @@ static int log_wait_status(const struct log *log, const struct log_wait *wait)
 
 void log_wake_waiting(struct log *log)
 {
-    struct queue all;
+    struct list all;
 
-    queue_move(&log->waiting, &all);
-    while (!queue_empty(&all)) {
-        struct log_wait *wait = QUEUE_ENTRY(queue_first(&all), struct log_wait, node);
+    list_move(&log->waiting, &all);
+    while (!list_empty(&all)) {
+        struct log_wait *wait = LIST_ITEM(list_first(&all), struct log_wait, node);
         int status = log_wait_status(log, wait);
         /* An entry that was truncated in the meantime will never be written, so the read must be
          * re-evaluated. */
         bool ready = status != 0 || wait->index <= log->durable_index || wait->index >= log->end.index;
-        queue_remove(&wait->node);
+        list_remove(&wait->node);
         if (ready)
             wait->ready(wait, status);
         else
-            queue_push(&log->waiting, &wait->node);
+            list_push(&log->waiting, &wait->node);
     }
 }
 

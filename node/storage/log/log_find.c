@@ -190,8 +190,8 @@ static void find_search(struct find *f)
 {
     struct log *log = f->req->log;
 
-    QUEUE_FOREACH (node, &log->segments) {
-        struct segment *s = QUEUE_ENTRY(node, struct segment, node);
+    LIST_FOR_EACH (node, &log->segments) {
+        struct segment *s = LIST_ITEM(node, struct segment, node);
         if (find_candidate(f, s)) {
             const struct log_position *index_entry = segment_index_by_timestamp(&s->index, f->target_ms);
             find_run(f, s, index_entry);
@@ -210,8 +210,8 @@ static bool find_is_inside(const struct find *f, const struct segment *s)
  * those at its ends are scanned. */
 static void find_measure(struct find *f)
 {
-    QUEUE_FOREACH (node, &f->req->log->segments) {
-        struct segment *s = QUEUE_ENTRY(node, struct segment, node);
+    LIST_FOR_EACH (node, &f->req->log->segments) {
+        struct segment *s = LIST_ITEM(node, struct segment, node);
         if (s->end.offset <= f->next_offset || s->header.base_offset >= f->req->limit_offset)
             continue;
         if (!find_is_inside(f, s) && s->written > 0) {

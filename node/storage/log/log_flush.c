@@ -9,12 +9,12 @@ static const uint64_t durable_index_delay_ns = NS_PER_S;
 
 void log_push_operation(struct log *log, struct operation *op)
 {
-    queue_push(&log->operations, &op->node);
+    list_push(&log->operations, &op->node);
 }
 
 void log_schedule(struct log *log)
 {
-    if (!log->flush_running && !log->retry_waits && !log->journal_waits && !queue_empty(&log->operations))
+    if (!log->flush_running && !log->retry_waits && !log->journal_waits && !list_empty(&log->operations))
         flusher_submit(log->options.flusher, &log->flusher_client);
 }
 
@@ -48,8 +48,8 @@ static bool log_may_overtake(const struct log *log, const struct operation *op)
     if (op->kind != OPERATION_REMOVE || op->journal_sequence != 0 ||
         op->segment->end.index > log_first_index(log))
         return false;
-    QUEUE_FOREACH (node, &log->operations) {
-        const struct operation *before = QUEUE_ENTRY(node, struct operation, node);
+    LIST_FOR_EACH (node, &log->operations) {
+        const struct operation *before = LIST_ITEM(node, struct operation, node);
         if (before == op)
             return true;
         if (before->segment == op->segment || (before->kind == OPERATION_CREATE &&
@@ -61,13 +61,13 @@ static bool log_may_overtake(const struct log *log, const struct operation *op)
 
 static void log_fill_with_removals(struct log *log, struct flush *r)
 {
-    struct queue *next;
+    struct list *next;
 
-    for (struct queue *node = queue_first(&log->operations); node != &log->operations; node = next) {
+    for (struct list *node = list_first(&log->operations); node != &log->operations; node = next) {
         next = node->next;
-        if (log_may_overtake(log, QUEUE_ENTRY(node, struct operation, node))) {
-            queue_remove(node);
-            queue_push(&r->operations, node);
+        if (log_may_overtake(log, LIST_ITEM(node, struct operation, node))) {
+            list_remove(node);
+            list_push(&r->operations, node);
         }
     }
 }
@@ -78,18 +78,18 @@ static void log_fill_flush(struct log *log, struct flush *r)
 {
     uint64_t bytes = 0;
 
-    queue_init(&r->operations);
+    list_init(&r->operations);
     if (log->no_space)
         log_fill_with_removals(log, r);
-    if (!queue_empty(&r->operations))
+    if (!list_empty(&r->operations))
         return;
-    while (!queue_empty(&log->operations)) {
-        struct operation *op = QUEUE_ENTRY(queue_first(&log->operations), struct operation, node);
+    while (!list_empty(&log->operations)) {
+        struct operation *op = LIST_ITEM(list_first(&log->operations), struct operation, node);
         if (!log_journal_ready(log, op) || (bytes > 0 && bytes + op->bytes > FORMAT_FLUSH_MAX_BYTES))
             return;
         bytes += op->bytes;
-        queue_remove(&op->node);
-        queue_push(&r->operations, &op->node);
+        list_remove(&op->node);
+        list_push(&r->operations, &op->node);
     }
 }
 
@@ -109,15 +109,15 @@ static void log_flush_start(struct flusher_client *client)
     log->flush = (struct flush){
         .env = log->options.env, .directory = log->directory, .directory_missing = log->directory_missing};
     log_fill_flush(log, &log->flush);
-    if (!queue_empty(&log->flush.operations)) {
+    if (!list_empty(&log->flush.operations)) {
         log->flush_running = true;
         env_work(log->options.env, &log->flush_job, log_flush_work, log_flush_done);
         return;
     }
     flusher_finished(log->options.flusher, NULL);
-    if (queue_empty(&log->operations))
+    if (list_empty(&log->operations))
         return;
-    const struct operation *op = QUEUE_ENTRY(queue_first(&log->operations), struct operation, node);
+    const struct operation *op = LIST_ITEM(list_first(&log->operations), struct operation, node);
     log->journal_waits = true;
     journal_wait(log->options.journal, &log->journal_wait, op->journal_sequence, log_journal_reached);
     log_close_progress(log); /* A closing log does not wait for a journal that is out of space. */
@@ -126,7 +126,7 @@ static void log_flush_start(struct flusher_client *client)
 void log_flush_init(struct log *log)
 {
     flusher_client_init(&log->flusher_client, log_flush_start);
-    queue_init(&log->journal_wait.node);
+    list_init(&log->journal_wait.node);
 }
 
 /* ---- completing a flush ---- */
@@ -151,40 +151,40 @@ static void log_operation_done(struct log *log, struct operation *op)
 }
 
 /* Moves the first `n` operations to `done`, so callbacks can safely append, and requeues the others. */
-static void log_take_done(struct log *log, unsigned n, struct queue *done)
+static void log_take_done(struct log *log, unsigned n, struct list *done)
 {
-    queue_init(done);
+    list_init(done);
     for (; n > 0; n--) {
-        struct queue *node = queue_first(&log->flush.operations);
-        log_operation_done(log, QUEUE_ENTRY(node, struct operation, node));
-        queue_remove(node);
-        queue_push(done, node);
+        struct list *node = list_first(&log->flush.operations);
+        log_operation_done(log, LIST_ITEM(node, struct operation, node));
+        list_remove(node);
+        list_push(done, node);
     }
-    while (!queue_empty(&log->flush.operations)) {
-        struct queue *node = queue_last(&log->flush.operations);
-        queue_remove(node);
-        queue_push_front(&log->operations, node);
+    while (!list_empty(&log->flush.operations)) {
+        struct list *node = list_last(&log->flush.operations);
+        list_remove(node);
+        list_push_front(&log->operations, node);
     }
 }
 
-static void complete_all(struct queue *operations, int status)
+static void complete_all(struct list *operations, int status)
 {
-    while (!queue_empty(operations)) {
-        struct operation *op = QUEUE_ENTRY(queue_first(operations), struct operation, node);
-        queue_remove(&op->node);
+    while (!list_empty(operations)) {
+        struct operation *op = LIST_ITEM(list_first(operations), struct operation, node);
+        list_remove(&op->node);
         operation_complete(op, status);
     }
 }
 
 void log_abandon_operations(struct log *log, int status)
 {
-    struct queue all;
+    struct list all;
 
     if (log->status == 0)
         /* The abandoned operations would leave a gap, so no later operation may run. */
         log->status = status;
     flusher_withdraw(log->options.flusher, &log->flusher_client);
-    queue_move(&log->operations, &all);
+    list_move(&log->operations, &all);
     complete_all(&all, status);
 }
 
@@ -232,7 +232,7 @@ static void log_flush_done(struct env_work *job)
     struct log *log = container_of(job, struct log, flush_job);
     struct flush *r = &log->flush;
     struct flush_result result = {r->bytes, r->write_ns, r->sync_ns, r->sync_failed};
-    struct queue done;
+    struct list done;
     int status = r->status;
     /* If a read found corruption during this flush, the log end was recorded in the journal without the
      * flushed entries. They must therefore not be acknowledged. */
@@ -266,12 +266,12 @@ static void log_flush_done(struct env_work *job)
 static void log_complete_rejected(struct env_task *task)
 {
     struct log *log = container_of(task, struct log, reject_task);
-    struct queue all;
+    struct list all;
 
-    queue_move(&log->rejected, &all);
-    while (!queue_empty(&all)) {
-        struct log_append_req *req = QUEUE_ENTRY(queue_first(&all), struct log_append_req, node);
-        queue_remove(&req->node);
+    list_move(&log->rejected, &all);
+    while (!list_empty(&all)) {
+        struct log_append_req *req = LIST_ITEM(list_first(&all), struct log_append_req, node);
+        list_remove(&req->node);
         req->cb(req, log->status);
     }
     log_close_progress(log);
@@ -279,7 +279,7 @@ static void log_complete_rejected(struct env_task *task)
 
 void log_reject(struct log *log, struct log_append_req *req)
 {
-    queue_push(&log->rejected, &req->node);
+    list_push(&log->rejected, &req->node);
     env_defer(log->options.env, &log->reject_task, log_complete_rejected);
 }
 

@@ -23,7 +23,7 @@ struct log {
 
     /* State that includes all submitted operations. */
     /* Queue of struct segment in ascending order, holding one reference to each. */
-    struct queue segments;
+    struct list segments;
     struct log_position end; /* Index, offset and term after the last entry. The byte position is unused. */
     int64_t start_offset;
     struct tail tail;
@@ -33,7 +33,7 @@ struct log {
     uint64_t generation;
 
     /* Pending file operations. */
-    struct queue operations;
+    struct list operations;
     struct flush flush;
     bool flush_running;
     bool retry_waits;
@@ -54,13 +54,13 @@ struct log {
     /* Failure handling. */
     int status; /* 0, or the error that failed the log. */
     bool no_space;
-    struct queue rejected; /* Queue of struct log_append_req submitted after the failure. */
+    struct list rejected; /* Queue of struct log_append_req submitted after the failure. */
     struct env_task reject_task;
     struct env_task abandon_task;
 
     /* Reads. */
-    unsigned reads;       /* Number of reads in progress. */
-    struct queue waiting; /* Queue of struct log_wait, for entries that are not written yet. */
+    unsigned reads;      /* Number of reads in progress. */
+    struct list waiting; /* Queue of struct log_wait, for entries that are not written yet. */
     struct env_task wake_task;
     struct log_cursor cursors[LOG_CURSORS];
     uint64_t cursor_clock;
@@ -76,7 +76,7 @@ struct log {
 
 /* A read that waits for the entries up to `index` to be in the file. */
 struct log_wait {
-    struct queue node;
+    struct list node;
     uint64_t index;
     void (*ready)(struct log_wait *wait, int status);
 };

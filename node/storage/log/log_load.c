@@ -149,8 +149,8 @@ int log_load(struct log *log, uint64_t from, uint64_t to,
         return ERR_NOT_FOUND;
     if (to > log->durable_index)
         return tail_find(&log->tail, from) != NULL ? load_from_tail(&l) : ERR_NOT_FOUND;
-    QUEUE_FOREACH (node, &log->segments) {
-        struct segment *s = QUEUE_ENTRY(node, struct segment, node);
+    LIST_FOR_EACH (node, &log->segments) {
+        struct segment *s = LIST_ITEM(node, struct segment, node);
         if (s->end.index <= from || s->header.base_index > to)
             continue;
         int status = load_segment(&l, s);

@@ -30,10 +30,10 @@ static struct log *log_create(struct opening *o)
     log->directory = o->directory;
     log->options.directory = log->directory;
     log->max_batch_bytes = log_max_batch(&o->options);
-    queue_init(&log->operations);
-    queue_init(&log->rejected);
-    queue_init(&log->waiting);
-    queue_move(&o->recovery.segments, &log->segments);
+    list_init(&log->operations);
+    list_init(&log->rejected);
+    list_init(&log->waiting);
+    list_move(&o->recovery.segments, &log->segments);
     tail_init(&log->tail);
     log_flush_init(log);
     log->end = o->recovery.end;

@@ -62,10 +62,10 @@ static void log_cap_operations(struct log *log, const struct segment *s, uint64_
                                uint64_t written)
 {
     if (log->flush_running)
-        QUEUE_FOREACH (node, &log->flush.operations)
-            cap_operation(QUEUE_ENTRY(node, struct operation, node), s, last_index, written);
-    QUEUE_FOREACH (node, &log->operations)
-        cap_operation(QUEUE_ENTRY(node, struct operation, node), s, last_index, written);
+        LIST_FOR_EACH (node, &log->flush.operations)
+            cap_operation(LIST_ITEM(node, struct operation, node), s, last_index, written);
+    LIST_FOR_EACH (node, &log->operations)
+        cap_operation(LIST_ITEM(node, struct operation, node), s, last_index, written);
     if (log->durable_index > last_index)
         log->durable_index = last_index;
 }
@@ -196,8 +196,8 @@ int64_t log_retention_offset(const struct log *log, int64_t retention_bytes, int
 
     if (log->status != 0 || log->closing)
         return offset;
-    QUEUE_FOREACH (node, &log->segments) {
-        const struct segment *s = QUEUE_ENTRY(node, struct segment, node);
+    LIST_FOR_EACH (node, &log->segments) {
+        const struct segment *s = LIST_ITEM(node, struct segment, node);
         if (s->end.offset > limit_offset || !retention_expired(s, size, retention_bytes, oldest_timestamp_ms))
             break;
         size -= s->end.position;

@@ -18,14 +18,14 @@ void recovery_init(struct recovery *r, struct env *env, const char *directory, s
                            .max_batch_bytes = max_batch_bytes,
                            .recorded_durable_index = recorded_durable_index,
                            .end = {.index = 1, .max_timestamp_ms = -1}};
-    queue_init(&r->segments);
+    list_init(&r->segments);
 }
 
 void recovery_close(struct recovery *r)
 {
-    while (!queue_empty(&r->segments)) {
-        struct segment *s = QUEUE_ENTRY(queue_first(&r->segments), struct segment, node);
-        queue_remove(&s->node);
+    while (!list_empty(&r->segments)) {
+        struct segment *s = LIST_ITEM(list_first(&r->segments), struct segment, node);
+        list_remove(&s->node);
         segment_unref(s);
     }
     free(r->files);
@@ -225,7 +225,7 @@ static int candidate_open(struct recovery *r, struct candidate *c, uint64_t base
     char path[FORMAT_PATH_MAX];
 
     *c = (struct candidate){.segment = segment_create(r->env, &header), .reread_position = UINT64_MAX};
-    queue_push(&r->segments, &c->segment->node);
+    list_push(&r->segments, &c->segment->node);
     format_segment_path(path, r->directory, base_index, ".log");
     int status = env_file_open(r->env, path, ENV_READ, &c->file);
     if (status == ERR_NOT_A_FILE) {
@@ -387,7 +387,7 @@ static void recovery_reject_foreign(struct recovery *r, struct candidate *c)
     recovery_set_message(r,
                          "segment %020" PRIu64 ".log belongs to another partition's log, or is an older copy",
                          c->segment->header.base_index);
-    queue_remove(&c->segment->node);
+    list_remove(&c->segment->node);
     segment_unref(c->segment);
 }
 
@@ -428,10 +428,10 @@ static void recovery_drop_headerless(struct recovery *r)
 
     if (r->kept_count != 1 || r->file_count != 1)
         return;
-    s = QUEUE_ENTRY(queue_first(&r->segments), struct segment, node);
+    s = LIST_ITEM(list_first(&r->segments), struct segment, node);
     if (!r->files[0].header_missing || !segment_is_empty(s) || s->header.base_index == 1)
         return;
-    queue_remove(&s->node);
+    list_remove(&s->node);
     segment_unref(s);
     r->kept_count = 0;
     r->needs_truncation = false;

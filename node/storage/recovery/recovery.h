@@ -20,8 +20,8 @@ struct recovery {
 
     /* Results of recovery_inspect. */
     struct log_recovery report;
-    int status;            /* If nonzero, report.message gives the reason. */
-    struct queue segments; /* Queue of the segments to keep, each up to its `end`. */
+    int status;           /* If nonzero, report.message gives the reason. */
+    struct list segments; /* Queue of the segments to keep, each up to its `end`. */
     bool marker_valid;
     struct log_position end; /* End of the recovered log. */
     bool directory_missing;

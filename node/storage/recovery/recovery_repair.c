@@ -176,10 +176,10 @@ static int repair_segments(struct recovery *r)
 
     if (r->marker_valid)
         return 0;
-    QUEUE_FOREACH (node, &r->segments) {
-        const struct segment *s = QUEUE_ENTRY(node, struct segment, node);
+    LIST_FOR_EACH (node, &r->segments) {
+        const struct segment *s = LIST_ITEM(node, struct segment, node);
         const struct log_position *unsynced = &r->files[i++].unsynced;
-        bool last = &s->node == queue_last(&r->segments);
+        bool last = &s->node == list_last(&r->segments);
         int status =
             last || s->end.index > r->recorded_durable_index + 1 ? repair_segment(r, s, unsynced, last) : 0;
         if (status != 0)
@@ -204,9 +204,9 @@ static int repair_indexes(struct recovery *r)
 {
     unsigned i = 0;
 
-    QUEUE_FOREACH (node, &r->segments) {
-        struct segment *s = QUEUE_ENTRY(node, struct segment, node);
-        bool last = &s->node == queue_last(&r->segments);
+    LIST_FOR_EACH (node, &r->segments) {
+        struct segment *s = LIST_ITEM(node, struct segment, node);
+        bool last = &s->node == list_last(&r->segments);
         if (!r->files[i++].rewrite_index)
             continue;
         if (repair_index(r, s, last) != 0)

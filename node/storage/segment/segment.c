@@ -23,7 +23,7 @@ struct segment *segment_create(struct env *env, const struct segment_header *hea
 {
     struct segment *s = memory_zalloc(sizeof(*s));
 
-    queue_init(&s->node);
+    list_init(&s->node);
     s->env = env;
     s->header = *header;
     s->references = 1;

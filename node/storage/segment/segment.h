@@ -6,7 +6,7 @@
 #ifndef STORAGE_SEGMENT_SEGMENT_H
 #define STORAGE_SEGMENT_SEGMENT_H
 
-#include "node/base/queue.h"
+#include "node/base/list.h"
 #include "node/env/env.h"
 #include "node/storage/format.h"
 #include "node/storage/segment/index.h"
@@ -23,7 +23,7 @@ struct segment_writer {
 };
 
 struct segment {
-    struct queue node;            /* Links the segment into the log's list, sorted by base index. */
+    struct list node;             /* Links the segment into the log's list, sorted by base index. */
     struct segment_header header; /* Immutable. */
     struct log_position end;      /* Log position after the last submitted batch. */
     struct segment_index index;

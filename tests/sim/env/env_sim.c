@@ -165,7 +165,7 @@ static struct sim_host *event_fire(struct sim *sim, struct sim_event *event)
         return NULL;
     }
     if (p != NULL && p->frozen) {
-        queue_push(&p->held, &event->held);
+        list_push(&p->held, &event->held);
         return NULL;
     }
     sim_hash_add(sim, sim->now_ns);
@@ -270,7 +270,7 @@ static void random_bytes(struct env *env, void *out, size_t size)
 
 struct sim_work {
     struct sim_event event;
-    struct queue node; /* Linked into process->works until the job has run. */
+    struct list node; /* Linked into process->works until the job has run. */
     struct sim_syncs syncs;
     struct sim_process *process;
     struct env_work *job;
@@ -279,7 +279,7 @@ struct sim_work {
 static void work_drop(struct sim_event *event)
 {
     struct sim_work *w = container_of(event, struct sim_work, event);
-    queue_remove(&w->node);
+    list_remove(&w->node);
     free(w);
 }
 
@@ -300,10 +300,10 @@ static void work_run(struct sim_event *event)
     struct sim_work *w = container_of(event, struct sim_work, event);
     struct sim_process *p = w->process;
     struct sim *sim = p->host->sim;
-    queue_remove(&w->node);
+    list_remove(&w->node);
     p->job_cost_ns = 0;
     p->job_syncs = &w->syncs;
-    queue_push(&p->syncing, &w->syncs.node);
+    list_push(&p->syncing, &w->syncs.node);
     w->job->work(w->job);
     p->job_syncs = NULL;
     sim_syncs_end(&w->syncs);
@@ -322,7 +322,7 @@ static void work(struct env *env, struct env_work *job)
     w->process = p;
     w->job = job;
     sim_syncs_init(&w->syncs, p->host->disk);
-    queue_push(&p->works, &w->node);
+    list_push(&p->works, &w->node);
     p->works_pending++;
     sim_event_schedule(sim, &w->event, sim->now_ns + sim_random_between(sim, 2000, 20000), p, work_run,
                        work_drop);
@@ -333,8 +333,8 @@ static void work(struct env *env, struct env_work *job)
 static void works_lose_power(struct sim_process *p)
 {
     p->losing_power = true;
-    QUEUE_FOREACH (node, &p->works) {
-        struct sim_work *w = QUEUE_ENTRY(node, struct sim_work, node);
+    LIST_FOR_EACH (node, &p->works) {
+        struct sim_work *w = LIST_ITEM(node, struct sim_work, node);
         if (sim_random(p->host->sim, 2) == 0)
             w->job->work(w->job);
     }
@@ -381,13 +381,13 @@ static struct sim_process *process_create(struct sim_host *host)
     p->clock.local_ns = sim_random_between(sim, 1, UINT64_C(1000000000000));
     p->clock.since_ns = sim->now_ns;
     p->clock.rate = (uint64_t)(RATE_ONE + host->drift_ppm);
-    queue_init(&p->held);
-    queue_init(&p->works);
-    queue_init(&p->syncing);
-    queue_init(&p->files);
-    queue_init(&p->streams);
-    queue_init(&p->listeners);
-    queue_push(&host->processes, &p->node);
+    list_init(&p->held);
+    list_init(&p->works);
+    list_init(&p->syncing);
+    list_init(&p->files);
+    list_init(&p->streams);
+    list_init(&p->listeners);
+    list_push(&host->processes, &p->node);
     host->process = p;
     host->iterations++;
     sim->next.stale = true;
@@ -398,8 +398,8 @@ static struct sim_process *process_create(struct sim_host *host)
  * power loss only a random prefix of each job's syncs takes effect. */
 static void syncs_end(struct sim_process *p, bool power_loss)
 {
-    while (!queue_empty(&p->syncing)) {
-        struct sim_syncs *syncs = QUEUE_ENTRY(queue_first(&p->syncing), struct sim_syncs, node);
+    while (!list_empty(&p->syncing)) {
+        struct sim_syncs *syncs = LIST_ITEM(list_first(&p->syncing), struct sim_syncs, node);
         unsigned n = syncs->count;
         sim_syncs_close(syncs, power_loss ? (unsigned)sim_random(p->host->sim, n + 1) : n);
     }
@@ -413,11 +413,11 @@ static void process_end(struct sim_process *p, bool silent)
     p->host->sim->next.stale = true;
     syncs_end(p, silent);
     timer_heap_close(&p->env.timers);
-    while (!queue_empty(&p->env.deferred))
-        queue_remove(queue_first(&p->env.deferred));
-    while (!queue_empty(&p->held)) {
-        struct sim_event *event = QUEUE_ENTRY(queue_first(&p->held), struct sim_event, held);
-        queue_remove(&event->held);
+    while (!list_empty(&p->env.deferred))
+        list_remove(list_first(&p->env.deferred));
+    while (!list_empty(&p->held)) {
+        struct sim_event *event = LIST_ITEM(list_first(&p->held), struct sim_event, held);
+        list_remove(&event->held);
         event->drop(event);
     }
     sim_net_release(p, silent);
@@ -469,7 +469,7 @@ static void process_destroy(struct env *env)
     struct sim *sim = p->host->sim;
     if (p->dead)
         return;
-    ASSERT(queue_empty(&p->listeners));
+    ASSERT(list_empty(&p->listeners));
     uint64_t end_ns = sim->now_ns + UINT64_C(60000000000);
     sim->next.stale = true;
     while (p->open_streams > 0 || p->works_pending > 0 || env_has_deferred(env)) {
@@ -523,7 +523,7 @@ struct sim_host *sim_host_create(struct sim *sim, const char *name)
     host->index = sim->host_count;
     host->disk = sim_disk_create(sim);
     host->next_port = 40000;
-    queue_init(&host->processes);
+    list_init(&host->processes);
     sim->hosts[sim->host_count++] = host;
     process_create(host);
     return host;
@@ -590,9 +590,9 @@ void sim_host_thaw(struct sim_host *host)
         return;
     p->frozen = false;
     host->sim->next.stale = true;
-    while (!queue_empty(&p->held)) {
-        struct sim_event *event = QUEUE_ENTRY(queue_first(&p->held), struct sim_event, held);
-        queue_remove(&event->held);
+    while (!list_empty(&p->held)) {
+        struct sim_event *event = LIST_ITEM(list_first(&p->held), struct sim_event, held);
+        list_remove(&event->held);
         sim_event_schedule(host->sim, event, host->sim->now_ns, p, event->fire, event->drop);
     }
 }
@@ -653,15 +653,15 @@ struct sim *sim_create(uint64_t seed)
     memset(sim->next.due_ns, 0xff, sizeof(sim->next.due_ns));
     sim->latency_min_ns = 30000;
     sim->latency_max_ns = 150000;
-    queue_init(&sim->connections);
+    list_init(&sim->connections);
     return sim;
 }
 
 static void host_destroy(struct sim_host *host)
 {
-    while (!queue_empty(&host->processes)) {
-        struct sim_process *p = QUEUE_ENTRY(queue_first(&host->processes), struct sim_process, node);
-        queue_remove(&p->node);
+    while (!list_empty(&host->processes)) {
+        struct sim_process *p = LIST_ITEM(list_first(&host->processes), struct sim_process, node);
+        list_remove(&p->node);
         process_free(p);
     }
     sim_disk_destroy(host->disk);
@@ -679,7 +679,7 @@ void sim_destroy(struct sim *sim)
     }
     for (unsigned i = 0; i < sim->host_count; i++)
         host_destroy(sim->hosts[i]);
-    ASSERT(queue_empty(&sim->connections));
+    ASSERT(list_empty(&sim->connections));
     free(sim->events);
     free(sim->immediate.ring);
     free(sim);

@@ -11,7 +11,7 @@ enum dirty_kind { WRITE, EXTEND, RESIZE };
 
 /* An unsynced change to a file. */
 struct dirty {
-    struct queue node;
+    struct list node;
     uint64_t number; /* Sequence number, taken from disk->last_change. */
     enum dirty_kind kind;
     uint64_t position;
@@ -21,7 +21,7 @@ struct dirty {
 
 /* An unsynced change to a directory. */
 struct change {
-    struct queue node;
+    struct list node;
     uint64_t number;
     struct sim_inode *directory;
     char *name;
@@ -101,7 +101,7 @@ struct sim_inode *sim_inode_create(struct sim_disk *disk, bool directory)
     inode->disk = disk;
     inode->references = 1;
     inode->directory = directory;
-    queue_init(&inode->dirty);
+    list_init(&inode->dirty);
     return inode;
 }
 
@@ -113,15 +113,15 @@ struct sim_inode *sim_inode_ref(struct sim_inode *inode)
 
 static void dirty_free(struct dirty *d)
 {
-    queue_remove(&d->node);
+    list_remove(&d->node);
     free(d->data);
     free(d);
 }
 
 static void dirty_clear(struct sim_inode *inode)
 {
-    while (!queue_empty(&inode->dirty)) {
-        struct dirty *d = QUEUE_ENTRY(queue_first(&inode->dirty), struct dirty, node);
+    while (!list_empty(&inode->dirty)) {
+        struct dirty *d = LIST_ITEM(list_first(&inode->dirty), struct dirty, node);
         dirty_free(d);
     }
     inode->dirty_end = 0;
@@ -150,7 +150,7 @@ static void dirty_add(struct sim_inode *inode, enum dirty_kind kind, uint64_t po
     d->position = position;
     d->size = size;
     d->data = NULL;
-    queue_push(&inode->dirty, &d->node);
+    list_push(&inode->dirty, &d->node);
     if (position + size > inode->dirty_end)
         inode->dirty_end = position + size;
 }
@@ -161,8 +161,8 @@ static void dirty_detach(struct sim_inode *inode, uint64_t begin, uint64_t end)
 {
     if (begin >= inode->dirty_end)
         return;
-    QUEUE_FOREACH (node, &inode->dirty) {
-        struct dirty *d = QUEUE_ENTRY(node, struct dirty, node);
+    LIST_FOR_EACH (node, &inode->dirty) {
+        struct dirty *d = LIST_ITEM(node, struct dirty, node);
         if (d->kind != WRITE || d->data != NULL || d->position >= end || d->position + d->size <= begin)
             continue;
         d->data = memory_alloc((size_t)d->size);
@@ -254,12 +254,12 @@ static void dirty_apply_torn(struct sim_inode *inode, const struct dirty *d)
 
 void sim_inode_sync(struct sim_inode *inode, uint64_t change)
 {
-    if (queue_empty(&inode->dirty))
+    if (list_empty(&inode->dirty))
         return;
-    const struct dirty *newest = QUEUE_ENTRY(queue_last(&inode->dirty), struct dirty, node);
+    const struct dirty *newest = LIST_ITEM(list_last(&inode->dirty), struct dirty, node);
     bool shared = newest->number <= change && !inode->diverged;
-    while (!queue_empty(&inode->dirty)) {
-        struct dirty *d = QUEUE_ENTRY(queue_first(&inode->dirty), struct dirty, node);
+    while (!list_empty(&inode->dirty)) {
+        struct dirty *d = LIST_ITEM(list_first(&inode->dirty), struct dirty, node);
         if (d->number > change)
             return;
         dirty_apply(inode, d, shared);
@@ -285,8 +285,8 @@ static bool is_undone(const struct sim_disk *disk, uint64_t number)
 void sim_inode_sync_torn(struct sim_inode *inode)
 {
     enum { INTACT, LOST, TORN, OUTCOMES };
-    QUEUE_FOREACH (node, &inode->dirty) {
-        const struct dirty *d = QUEUE_ENTRY(node, struct dirty, node);
+    LIST_FOR_EACH (node, &inode->dirty) {
+        const struct dirty *d = LIST_ITEM(node, struct dirty, node);
         uint64_t outcome = is_undone(inode->disk, d->number) ? LOST : sim_random(inode->disk->sim, OUTCOMES);
         if (outcome == INTACT)
             dirty_apply(inode, d, false);
@@ -314,7 +314,7 @@ static struct change *change_add(struct sim_inode *directory, const char *name, 
     c->directory = sim_inode_ref(directory);
     c->name = memory_strdup(name);
     c->inode = inode == NULL ? NULL : sim_inode_ref(inode);
-    queue_push(&directory->disk->changes, &c->node);
+    list_push(&directory->disk->changes, &c->node);
     return c;
 }
 
@@ -330,7 +330,7 @@ static void change_apply(const struct change *c)
 
 static void change_free(struct change *c)
 {
-    queue_remove(&c->node);
+    list_remove(&c->node);
     sim_inode_unref(c->directory);
     sim_inode_unref(c->inode);
     sim_inode_unref(c->from);
@@ -361,9 +361,9 @@ void sim_dir_move(struct sim_inode *from, const char *from_name, struct sim_inod
 
 void sim_dir_make_durable(struct sim_inode *directory, uint64_t change)
 {
-    struct queue *changes = &directory->disk->changes;
-    for (struct queue *node = queue_first(changes), *next; node != changes; node = next) {
-        struct change *c = QUEUE_ENTRY(node, struct change, node);
+    struct list *changes = &directory->disk->changes;
+    for (struct list *node = list_first(changes), *next; node != changes; node = next) {
+        struct change *c = LIST_ITEM(node, struct change, node);
         next = node->next;
         if (c->number <= change && (c->directory == directory || c->from == directory)) {
             change_apply(c);
@@ -379,7 +379,7 @@ struct sim_disk *sim_disk_create(struct sim *sim)
     struct sim_disk *disk = memory_zalloc(sizeof(*disk));
     disk->sim = sim;
     disk->root = sim_inode_create(disk, true);
-    queue_init(&disk->changes);
+    list_init(&disk->changes);
     disk->capacity = UINT64_C(1) << 40;
     disk->read_ns = 2000;
     disk->sync_min_ns = 200000;
@@ -389,8 +389,8 @@ struct sim_disk *sim_disk_create(struct sim *sim)
 
 static void changes_drop(struct sim_disk *disk, bool some_survive)
 {
-    while (!queue_empty(&disk->changes)) {
-        struct change *c = QUEUE_ENTRY(queue_first(&disk->changes), struct change, node);
+    while (!list_empty(&disk->changes)) {
+        struct change *c = LIST_ITEM(list_first(&disk->changes), struct change, node);
         if (some_survive && !is_undone(disk, c->number) && sim_random(disk->sim, 2) == 0)
             change_apply(c);
         change_free(c);
@@ -411,7 +411,7 @@ static void restore(struct sim_inode *inode)
 {
     if (!inode->directory) {
         struct sim_disk *disk = inode->disk;
-        if (queue_empty(&inode->dirty) && !inode->diverged)
+        if (list_empty(&inode->dirty) && !inode->diverged)
             return;
         sim_inode_sync_torn(inode);
         inode->diverged = false;

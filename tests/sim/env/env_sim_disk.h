@@ -8,7 +8,7 @@
 #ifndef SIM_ENV_ENV_SIM_DISK_H
 #define SIM_ENV_ENV_SIM_DISK_H
 
-#include "node/base/queue.h"
+#include "node/base/list.h"
 #include "tests/sim/env/env_sim_content.h"
 #include "tests/sim/env/env_sim_internal.h"
 
@@ -34,7 +34,7 @@ struct sim_inode {
 
     struct content live; /* The two states of a regular file. */
     struct content durable;
-    struct queue dirty; /* List of struct dirty, oldest first. */
+    struct list dirty;  /* List of struct dirty, oldest first. */
     uint64_t dirty_end; /* No dirty write extends beyond this position. */
 
     struct sim_entries live_entries; /* The two states of a directory. */
@@ -44,7 +44,7 @@ struct sim_inode {
 struct sim_disk {
     struct sim *sim;
     struct sim_inode *root;
-    struct queue changes; /* List of struct change: unsynced directory changes, oldest first. */
+    struct list changes;  /* List of struct change: unsynced directory changes, oldest first. */
     uint64_t last_change; /* Sequence number of the newest change to a file or directory. */
     struct sim_range {
         uint64_t from, to;

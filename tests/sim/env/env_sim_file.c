@@ -63,7 +63,7 @@ static int locate_existing(struct env *env, const char *path, struct lookup *loo
 
 struct sim_file {
     struct env_file base;
-    struct queue node; /* Linked into process->files. */
+    struct list node; /* Linked into process->files. */
     struct sim_process *process;
     struct sim_inode *inode; /* NULL once the process is dead. */
     bool writable;
@@ -74,7 +74,7 @@ struct sim_file {
 unsigned sim_host_open_files(struct sim_host *host)
 {
     unsigned count = 0;
-    QUEUE_FOREACH (node, &sim_process_of(sim_host_env(host))->files)
+    LIST_FOR_EACH (node, &sim_process_of(sim_host_env(host))->files)
         count++;
     return count;
 }
@@ -105,7 +105,7 @@ static void file_close(struct env_file *file)
     if (f->process->dead)
         return; /* The file is freed with the process. */
     file_release(f);
-    queue_remove(&f->node);
+    list_remove(&f->node);
     free(f);
 }
 
@@ -159,7 +159,7 @@ static int sync_begin(struct sim_process *p)
 void sim_syncs_init(struct sim_syncs *syncs, struct sim_disk *disk)
 {
     *syncs = (struct sim_syncs){.disk = disk};
-    queue_init(&syncs->node);
+    list_init(&syncs->node);
 }
 
 void sim_syncs_end(struct sim_syncs *syncs)
@@ -185,7 +185,7 @@ void sim_syncs_close(struct sim_syncs *syncs, unsigned n)
     if (n < syncs->count)
         sim_disk_undo(syncs->disk, syncs->all[n].change, syncs->last_change);
     free(syncs->all);
-    queue_remove(&syncs->node);
+    list_remove(&syncs->node);
     sim_syncs_init(syncs, syncs->disk);
 }
 
@@ -207,7 +207,7 @@ static int file_sync(struct env_file *file)
         return ERR_CLOSED;
     int rv = sync_begin(f->process);
     if (rv == 0 && disk_of(f)->is_thin && disk_of(f)->used > disk_of(f)->capacity &&
-        !queue_empty(&f->inode->dirty))
+        !list_empty(&f->inode->dirty))
         rv = ERR_NO_SPACE;
     if (rv == 0)
         sync_inode(f->process, f->inode);
@@ -317,22 +317,22 @@ int sim_file_open(struct env *env, const char *path, int flags, struct env_file 
     f->process = p;
     f->inode = sim_inode_ref(lookup.inode);
     f->writable = (flags & ENV_WRITE) != 0;
-    queue_push(&p->files, &f->node);
+    list_push(&p->files, &f->node);
     *file = &f->base;
     return 0;
 }
 
 void sim_files_release(struct sim_process *process)
 {
-    QUEUE_FOREACH (node, &process->files)
-        file_release(QUEUE_ENTRY(node, struct sim_file, node));
+    LIST_FOR_EACH (node, &process->files)
+        file_release(LIST_ITEM(node, struct sim_file, node));
 }
 
 void sim_files_free(struct sim_process *process)
 {
-    while (!queue_empty(&process->files)) {
-        struct sim_file *f = QUEUE_ENTRY(queue_first(&process->files), struct sim_file, node);
-        queue_remove(&f->node);
+    while (!list_empty(&process->files)) {
+        struct sim_file *f = LIST_ITEM(list_first(&process->files), struct sim_file, node);
+        list_remove(&f->node);
         free(f);
     }
 }

@@ -18,7 +18,7 @@ struct sim_event {
     struct sim_process *process; /* The process that runs the event, or NULL for a network event. */
     void (*fire)(struct sim_event *event);
     void (*drop)(struct sim_event *event); /* Called instead of `fire` if the process is dead. */
-    struct queue held;                     /* Linked into process->held while the process is frozen. */
+    struct list held;                      /* Linked into process->held while the process is frozen. */
 };
 
 void sim_event_schedule(struct sim *sim, struct sim_event *event, uint64_t at_ns, struct sim_process *process,
@@ -62,7 +62,7 @@ struct sim {
     bool cut[SIM_MAX_HOSTS][SIM_MAX_HOSTS]; /* cut[from][to] is true if that direction is blocked. */
     uint64_t latency_min_ns;
     uint64_t latency_max_ns;
-    struct queue connections; /* List of struct sim_connection. */
+    struct list connections; /* List of struct sim_connection. */
 };
 
 /* These mix a value or a byte range into the event hash. */
@@ -86,7 +86,7 @@ struct sim_host {
     char *name;
     unsigned index;
     struct sim_process *process; /* The running process, or NULL. */
-    struct queue processes;      /* All processes ever started. Dead ones are kept until sim_destroy. */
+    struct list processes;       /* All processes ever started. Dead ones are kept until sim_destroy. */
     struct sim_disk *disk;
     int64_t wall_step_ms;
     int32_t drift_ppm;
@@ -100,7 +100,7 @@ struct sim_process {
     bool dead;
     bool frozen;
     bool stopping;
-    struct queue node; /* Linked into host->processes. */
+    struct list node; /* Linked into host->processes. */
     struct sim_host *host;
     struct prng prng;
     struct { /* The process's time is local_ns + (now - since_ns) * rate / 1000000. */
@@ -108,20 +108,20 @@ struct sim_process {
         uint64_t since_ns;
         uint64_t rate;
     } clock;
-    struct queue held; /* Events that became due while the process was frozen. */
+    struct list held; /* Events that became due while the process was frozen. */
 
-    struct queue works;     /* List of struct sim_work: jobs that have not run yet. */
+    struct list works;      /* List of struct sim_work: jobs that have not run yet. */
     unsigned works_pending; /* Number of jobs whose `done` callback has not run yet. */
     uint64_t job_cost_ns;   /* Time that the current job has spent on disk I/O. */
     bool losing_power;      /* True during a power loss, when syncs have no effect. */
     /* List of struct sim_syncs: jobs that have run and are waiting for the disk. */
-    struct queue syncing;
+    struct list syncing;
     struct sim_syncs *job_syncs; /* Syncs of the current job, or NULL outside a job. */
 
-    struct queue files;     /* List of struct sim_file. */
-    struct queue streams;   /* List of struct sim_stream. */
-    struct queue listeners; /* List of struct sim_listener. */
-    unsigned open_streams;  /* Number of streams whose close callback has not run yet. */
+    struct list files;     /* List of struct sim_file. */
+    struct list streams;   /* List of struct sim_stream. */
+    struct list listeners; /* List of struct sim_listener. */
+    unsigned open_streams; /* Number of streams whose close callback has not run yet. */
 
     struct sim_signal signals[SIM_MAX_SIGNALS];
     unsigned signal_count;
@@ -141,7 +141,7 @@ void sim_disk_lose_power(struct sim_disk *disk);
 /* The syncs of one worker job, in order. They take effect when the job completes. Until then, their data is
  * still dirty and a power loss may drop it. */
 struct sim_syncs {
-    struct queue node; /* Linked into process->syncing. */
+    struct list node; /* Linked into process->syncing. */
     struct sim_disk *disk;
     struct sim_sync {
         struct sim_inode *inode;

@@ -59,7 +59,7 @@ static struct sim_connection *connection_create(struct sim_host *from, struct si
     c->sim = from->sim;
     c->sides[0] = (struct sim_side){.connection = c, .host = from, .port = from->next_port++};
     c->sides[1] = (struct sim_side){.connection = c, .host = to, .port = port};
-    queue_push(&c->sim->connections, &c->node);
+    list_push(&c->sim->connections, &c->node);
     return c;
 }
 
@@ -72,7 +72,7 @@ static void connection_unref(struct sim_connection *c)
         sim_segments_clear(&c->sides[i].in_flight);
         sim_segments_clear(&c->sides[i].received);
     }
-    queue_remove(&c->node);
+    list_remove(&c->node);
     free(c);
 }
 
@@ -333,7 +333,7 @@ static void listener_close(struct env_listener *listener)
     struct sim_listener *l = (struct sim_listener *)listener;
     if (l->process->dead)
         return; /* The listener is freed with the process. */
-    queue_remove(&l->node);
+    list_remove(&l->node);
     free(l);
 }
 
@@ -346,8 +346,8 @@ struct sim_listener *sim_listener_find(struct sim_host *host, uint16_t port)
 {
     if (host->process == NULL)
         return NULL;
-    QUEUE_FOREACH (node, &host->process->listeners) {
-        struct sim_listener *l = QUEUE_ENTRY(node, struct sim_listener, node);
+    LIST_FOR_EACH (node, &host->process->listeners) {
+        struct sim_listener *l = LIST_ITEM(node, struct sim_listener, node);
         if (l->port == port)
             return l;
     }
@@ -371,7 +371,7 @@ int sim_listen(struct env *env, const char *host, uint16_t port, struct env_list
     l->port = port;
     l->cb = cb;
     l->data = data;
-    queue_push(&p->listeners, &l->node);
+    list_push(&p->listeners, &l->node);
     *listener = &l->base;
     return 0;
 }
@@ -380,8 +380,8 @@ int sim_listen(struct env *env, const char *host, uint16_t port, struct env_list
 
 void sim_net_release(struct sim_process *process, bool silent)
 {
-    QUEUE_FOREACH (node, &process->streams) {
-        struct sim_stream *s = QUEUE_ENTRY(node, struct sim_stream, node);
+    LIST_FOR_EACH (node, &process->streams) {
+        struct sim_stream *s = LIST_ITEM(node, struct sim_stream, node);
         if (s->attempt != NULL)
             sim_attempt_cancel(s);
         if (s->side != NULL && silent)
@@ -394,11 +394,11 @@ void sim_net_release(struct sim_process *process, bool silent)
 
 void sim_net_free(struct sim_process *process)
 {
-    while (!queue_empty(&process->streams))
-        sim_stream_free(QUEUE_ENTRY(queue_first(&process->streams), struct sim_stream, node));
-    while (!queue_empty(&process->listeners)) {
-        struct sim_listener *l = QUEUE_ENTRY(queue_first(&process->listeners), struct sim_listener, node);
-        queue_remove(&l->node);
+    while (!list_empty(&process->streams))
+        sim_stream_free(LIST_ITEM(list_first(&process->streams), struct sim_stream, node));
+    while (!list_empty(&process->listeners)) {
+        struct sim_listener *l = LIST_ITEM(list_first(&process->listeners), struct sim_listener, node);
+        list_remove(&l->node);
         free(l);
     }
 }
@@ -434,8 +434,8 @@ static void side_resume(struct sim_side *side)
 
 static void resume_all(struct sim *sim)
 {
-    QUEUE_FOREACH (node, &sim->connections) {
-        struct sim_connection *c = QUEUE_ENTRY(node, struct sim_connection, node);
+    LIST_FOR_EACH (node, &sim->connections) {
+        struct sim_connection *c = LIST_ITEM(node, struct sim_connection, node);
         side_resume(&c->sides[0]);
         side_resume(&c->sides[1]);
     }
@@ -490,8 +490,8 @@ static bool is_between(const struct sim_connection *c, const struct sim_host *a,
 
 void sim_link_reset(struct sim_host *a, struct sim_host *b)
 {
-    QUEUE_FOREACH (node, &a->sim->connections) {
-        struct sim_connection *c = QUEUE_ENTRY(node, struct sim_connection, node);
+    LIST_FOR_EACH (node, &a->sim->connections) {
+        struct sim_connection *c = LIST_ITEM(node, struct sim_connection, node);
         if (is_between(c, a, b)) {
             reset_side(&c->sides[0]);
             reset_side(&c->sides[1]);
@@ -501,8 +501,8 @@ void sim_link_reset(struct sim_host *a, struct sim_host *b)
 
 void sim_link_mute(struct sim_host *a, struct sim_host *b)
 {
-    QUEUE_FOREACH (node, &a->sim->connections) {
-        struct sim_connection *c = QUEUE_ENTRY(node, struct sim_connection, node);
+    LIST_FOR_EACH (node, &a->sim->connections) {
+        struct sim_connection *c = LIST_ITEM(node, struct sim_connection, node);
         if (!is_between(c, a, b))
             continue;
         c->muted = true;

@@ -57,8 +57,8 @@ struct sim_side {
 };
 
 struct sim_connection {
-    bool muted;        /* True if the connection is half-open and drops all segments. */
-    struct queue node; /* Linked into sim->connections. */
+    bool muted;       /* True if the connection is half-open and drops all segments. */
+    struct list node; /* Linked into sim->connections. */
     struct sim *sim;
     unsigned references;      /* Held by streams and scheduled events. */
     struct sim_side sides[2]; /* Side 0 initiated the connection, and side 1 accepted it. */
@@ -66,7 +66,7 @@ struct sim_connection {
 
 struct sim_listener {
     struct env_listener base;
-    struct queue node; /* Linked into process->listeners. */
+    struct list node; /* Linked into process->listeners. */
     struct sim_process *process;
     uint16_t port;
     void (*cb)(void *data, struct env_stream *stream);
@@ -75,7 +75,7 @@ struct sim_listener {
 
 struct sim_stream {
     struct env_stream base;
-    struct queue node; /* Linked into process->streams. */
+    struct list node; /* Linked into process->streams. */
     struct sim_process *process;
     struct sim_side *side; /* NULL before the stream is connected and after it is closed. */
     bool loopback;

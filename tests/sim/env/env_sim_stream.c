@@ -26,7 +26,7 @@ struct sim_stream *sim_stream_create(struct sim_process *process)
     s->process = process;
     s->writes_tail = &s->writes;
     s->finished_tail = &s->finished;
-    queue_push(&process->streams, &s->node);
+    list_push(&process->streams, &s->node);
     process->open_streams++;
     return s;
 }
@@ -34,7 +34,7 @@ struct sim_stream *sim_stream_create(struct sim_process *process)
 void sim_stream_free(struct sim_stream *s)
 {
     s->process->open_streams--;
-    queue_remove(&s->node);
+    list_remove(&s->node);
     free(s);
 }
 

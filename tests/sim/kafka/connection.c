@@ -9,7 +9,7 @@
 enum { CONNECT_TIMEOUT_MS = 300, LENGTH_BYTES = 4, READ_BYTES = 16 * 1024 };
 
 struct pending_request {
-    struct queue node;
+    struct list node;
     int16_t api_key;
     int32_t correlation_id;
     uint64_t deadline_ms;
@@ -19,13 +19,13 @@ struct pending_request {
 
 static struct pending_request *oldest_request(const struct model_connection *c)
 {
-    return c->in_flight > 0 ? QUEUE_ENTRY(queue_first(&c->requests), struct pending_request, node) : NULL;
+    return c->in_flight > 0 ? LIST_ITEM(list_first(&c->requests), struct pending_request, node) : NULL;
 }
 
 static void complete_oldest(struct model_connection *c, const void *response)
 {
     struct pending_request *r = oldest_request(c);
-    queue_remove(&r->node);
+    list_remove(&r->node);
     c->in_flight--;
     r->cb(r->data, response);
     free(r);
@@ -150,7 +150,7 @@ void model_connection_send(struct model_connection *c, int16_t api_key, const vo
                                   .deadline_ms = model_now_ms(client) + client->request_timeout_ms + wait_ms,
                                   .cb = cb,
                                   .data = data};
-    queue_push(&c->requests, &r->node);
+    list_push(&c->requests, &r->node);
     c->in_flight++;
     write_frame(c, frame);
 }
@@ -294,6 +294,6 @@ void model_connection_set_address(struct model_connection *c, struct kafka_strin
 void model_connection_init(struct model_connection *c, struct model_client *client)
 {
     *c = (struct model_connection){.client = client};
-    queue_init(&c->requests);
+    list_init(&c->requests);
     bytes_init(&c->input);
 }

@@ -25,7 +25,7 @@ struct model_connection {
     uint64_t renewal_ms; /* Time of the next login; 0 if the session does not expire. */
     struct sasl_exchange exchange;
     int32_t next_correlation_id;
-    struct queue requests; /* Requests in flight, oldest first. */
+    struct list requests; /* Requests in flight, oldest first. */
     struct bytes input;
 };
 

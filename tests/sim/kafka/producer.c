@@ -17,7 +17,7 @@ enum {
 };
 
 struct model_batch {
-    struct queue node;
+    struct list node;
     struct producer_partition *partition;
     struct batch_builder builder;
     uint32_t records[MAX_BATCH_RECORDS]; /* The records' sequence numbers in the history. */
@@ -33,7 +33,7 @@ struct model_batch {
 
 struct producer_partition {
     unsigned topic, index;
-    struct queue batches; /* Batches without an outcome, oldest first. */
+    struct list batches; /* Batches without an outcome, oldest first. */
     unsigned queued;
     unsigned in_flight;
     /* Producer epoch of the partition's batches. In Java it may be older than the producer's. */
@@ -75,14 +75,14 @@ static bool is_java(const struct model_producer *p)
     return p->client.profile->family == MODEL_JAVA;
 }
 
-static struct model_batch *batch_of(struct queue *node)
+static struct model_batch *batch_of(struct list *node)
 {
-    return QUEUE_ENTRY(node, struct model_batch, node);
+    return LIST_ITEM(node, struct model_batch, node);
 }
 
 static struct model_batch *oldest_batch(const struct producer_partition *partition)
 {
-    return partition->queued > 0 ? batch_of(queue_first(&partition->batches)) : NULL;
+    return partition->queued > 0 ? batch_of(list_first(&partition->batches)) : NULL;
 }
 
 static void trace_batch(const struct model_producer *p, const struct model_batch *b, const char *event)
@@ -102,7 +102,7 @@ static void complete_batch(struct model_producer *p, struct model_batch *b, int 
     for (int32_t i = 0; i < b->builder.count; i++)
         history_delivered(p->client.options.history, p->number, b->records[i], status,
                           base_offset < 0 ? -1 : base_offset + i);
-    queue_remove(&b->node);
+    list_remove(&b->node);
     b->partition->queued--;
     batch_builder_close(&b->builder);
     free(b);
@@ -141,7 +141,7 @@ static void restart_sequence(struct model_producer *p, struct producer_partition
 {
     partition->epoch = p->epoch;
     partition->next_sequence = partition->next_ack = 0;
-    QUEUE_FOREACH (node, &partition->batches) {
+    LIST_FOR_EACH (node, &partition->batches) {
         struct model_batch *b = batch_of(node);
         if (b->sequence < 0)
             break;
@@ -185,7 +185,7 @@ static void expire_batches(struct model_producer *p, struct producer_partition *
 {
     struct producer_partition *expired = NULL;
     for (unsigned i = 0; i < count; i++) {
-        QUEUE_FOREACH (node, &partitions[i].batches) {
+        LIST_FOR_EACH (node, &partitions[i].batches) {
             const struct model_batch *b = batch_of(node);
             if (b->sequence < 0)
                 break;
@@ -331,7 +331,7 @@ static struct model_batch *sendable_batch(struct model_producer *p, struct produ
 {
     if (model_now_ms(&p->client) < partition->next_send_ms)
         return NULL;
-    QUEUE_FOREACH (node, &partition->batches) {
+    LIST_FOR_EACH (node, &partition->batches) {
         struct model_batch *b = batch_of(node);
         if (b->in_flight)
             continue;
@@ -476,7 +476,7 @@ static void on_poll(void *data)
 /* Returns the batch that takes the partition's next record, or NULL if its queue is full. */
 static struct model_batch *open_batch(struct model_producer *p, struct producer_partition *partition)
 {
-    struct model_batch *b = partition->queued > 0 ? batch_of(queue_last(&partition->batches)) : NULL;
+    struct model_batch *b = partition->queued > 0 ? batch_of(list_last(&partition->batches)) : NULL;
     if (b != NULL && b->sequence < 0 && b->builder.count < MAX_BATCH_RECORDS &&
         batch_builder_size(&b->builder) < MAX_BATCH_BYTES)
         return b;
@@ -485,7 +485,7 @@ static struct model_batch *open_batch(struct model_producer *p, struct producer_
     b = memory_alloc(sizeof(*b));
     *b = (struct model_batch){.partition = partition, .sequence = -1, .created_ms = model_now_ms(&p->client)};
     batch_builder_init(&b->builder);
-    queue_push(&partition->batches, &b->node);
+    list_push(&partition->batches, &b->node);
     partition->queued++;
     return b;
 }
@@ -533,7 +533,7 @@ struct model_producer *model_producer_create(const struct model_options *options
     for (unsigned i = 0; i < PARTITIONS; i++) {
         p->partitions[i].topic = i / HISTORY_PARTITIONS;
         p->partitions[i].index = i % HISTORY_PARTITIONS;
-        queue_init(&p->partitions[i].batches);
+        list_init(&p->partitions[i].batches);
     }
     env_timer_start(p->client.env, &p->application, p->pause_ns, on_application_timer);
     return p;

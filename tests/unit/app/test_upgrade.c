@@ -255,7 +255,7 @@ static void test_upgrade_interrupted_while_raising_level_reports_end_of_rollback
     struct cluster_op op = {.data = &done};
     restart_with_max_level(cluster, OLD, FEATURE_LEVEL_MAX);
     cluster_upgrade(cluster_of(cluster, 0), &op, 5000, on_done);
-    while (!queue_empty(&cluster_of(cluster, 0)->upgrades))
+    while (!list_empty(&cluster_of(cluster, 0)->upgrades))
         sim_run_for(cluster->sim, NS_PER_MS / 100);
     sim_host_freeze(cluster->hosts[1]);
     sim_host_freeze(cluster->hosts[2]);

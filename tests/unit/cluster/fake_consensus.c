@@ -75,16 +75,16 @@ void fake_world_init(struct fake_world *w, unsigned nodes)
     w->env.now_ns = 1000000000;
     w->env.random_state = 42;
     w->node_count = nodes;
-    queue_init(&w->forwards);
+    list_init(&w->forwards);
     for (unsigned i = 0; i < nodes; i++) {
         w->nodes[i] = (struct consensus){.world = w, .node_id = i + 1, .is_up = true};
-        queue_init(&w->nodes[i].rpc.observers);
+        list_init(&w->nodes[i].rpc.observers);
     }
 }
 
 static void forward_free(struct fake_forward *f)
 {
-    queue_remove(&f->node);
+    list_remove(&f->node);
     env_task_cancel(&f->world->env.env, &f->task);
     env_timer_stop(&f->world->env.env, &f->timer);
     bytes_close(&f->bytes);
@@ -93,8 +93,8 @@ static void forward_free(struct fake_forward *f)
 
 void fake_world_close(struct fake_world *w)
 {
-    while (!queue_empty(&w->forwards)) {
-        struct fake_forward *f = QUEUE_ENTRY(queue_first(&w->forwards), struct fake_forward, node);
+    while (!list_empty(&w->forwards)) {
+        struct fake_forward *f = LIST_ITEM(list_first(&w->forwards), struct fake_forward, node);
         struct rpc_request *req = f->req;
         forward_free(f);
         req->cb(req, ERR_CANCELED, &(struct rpc_received){0});
@@ -176,12 +176,12 @@ void fake_world_elect(struct fake_world *w, uint64_t raft_group_id, uint32_t nod
 
 static void fail_forwards(struct fake_world *w, uint32_t node_id)
 {
-    struct queue all;
-    queue_move(&w->forwards, &all);
-    while (!queue_empty(&all)) {
-        struct fake_forward *f = QUEUE_ENTRY(queue_first(&all), struct fake_forward, node);
-        queue_remove(&f->node);
-        queue_push(&w->forwards, &f->node);
+    struct list all;
+    list_move(&w->forwards, &all);
+    while (!list_empty(&all)) {
+        struct fake_forward *f = LIST_ITEM(list_first(&all), struct fake_forward, node);
+        list_remove(&f->node);
+        list_push(&w->forwards, &f->node);
         if (f->to == node_id || f->from == node_id) {
             struct rpc_request *req = f->req;
             forward_free(f);
@@ -192,8 +192,8 @@ static void fail_forwards(struct fake_world *w, uint32_t node_id)
 
 static void notify_peer_changed(const struct rpc *rpc, uint32_t node_id, bool up)
 {
-    QUEUE_FOREACH (node, &rpc->observers) {
-        const struct rpc_observer *observer = QUEUE_ENTRY(node, struct rpc_observer, node);
+    LIST_FOR_EACH (node, &rpc->observers) {
+        const struct rpc_observer *observer = LIST_ITEM(node, struct rpc_observer, node);
         observer->peer_changed(observer->data, node_id, up);
     }
 }
@@ -511,12 +511,12 @@ static const struct consensus *node_of(const struct rpc *rpc)
 
 void rpc_add_observer(struct rpc *rpc, struct rpc_observer *observer)
 {
-    queue_push(&rpc->observers, &observer->node);
+    list_push(&rpc->observers, &observer->node);
 }
 
 void rpc_remove_observer(struct rpc_observer *observer)
 {
-    queue_remove(&observer->node);
+    list_remove(&observer->node);
 }
 
 void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port)
@@ -651,7 +651,7 @@ int rpc_request_send(struct rpc *rpc, struct rpc_request *req, uint32_t node_id,
     bytes_init(&f->bytes);
     append_header(&f->bytes, body);
     req->cb = cb;
-    queue_push(&c->world->forwards, &f->node);
+    list_push(&c->world->forwards, &f->node);
     env_defer(&c->world->env.env, &f->task, on_forward_arrived);
     env_timer_start(&c->world->env.env, &f->timer, timeout_ms * 1000000, on_forward_timeout);
     return 0;
@@ -662,8 +662,8 @@ void rpc_respond(struct rpc_call *call, int status, const struct rpc_body *body)
     struct fake_world *w = call->world;
     uint64_t ticket = call->ticket;
     free(call);
-    QUEUE_FOREACH (node, &w->forwards) {
-        struct fake_forward *f = QUEUE_ENTRY(node, struct fake_forward, node);
+    LIST_FOR_EACH (node, &w->forwards) {
+        struct fake_forward *f = LIST_ITEM(node, struct fake_forward, node);
         if (f->ticket == ticket) {
             assert_false(f->has_response);
             f->has_response = true;

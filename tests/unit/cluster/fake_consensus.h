@@ -49,7 +49,7 @@ struct fake_entry {
 };
 
 struct rpc {
-    struct queue observers;
+    struct list observers;
     rpc_request_handler handler;
     void *handler_data;
 };
@@ -69,7 +69,7 @@ struct consensus {
 };
 
 struct fake_forward {
-    struct queue node;
+    struct list node;
     struct fake_world *world;
     struct rpc_request *req;
     uint32_t from;
@@ -105,7 +105,7 @@ struct fake_world {
     uint32_t wiped_node;       /* Id of a node that has a replaced disk and has not rejoined yet. */
     unsigned fail_opens;       /* Number of upcoming attempts to open the metadata log that fail. */
     struct env_task commit_task;
-    struct queue forwards;
+    struct list forwards;
     uint64_t next_ticket;
 };
 

@@ -192,8 +192,8 @@ static void test_follower_catches_up_promptly_after_disk_was_full_for_long(void 
 static uint64_t held_bytes(const struct raft_group *g)
 {
     uint64_t bytes = 0;
-    QUEUE_FOREACH (node, &g->inbox.held) {
-        const struct message *m = QUEUE_ENTRY(node, struct message, node);
+    LIST_FOR_EACH (node, &g->inbox.held) {
+        const struct message *m = LIST_ITEM(node, struct message, node);
         for (unsigned i = 0; m->type == MESSAGE_APPEND_ENTRIES && i < m->append_entries.n_entries; i++)
             bytes += m->append_entries.entries[i].bytes.size;
     }

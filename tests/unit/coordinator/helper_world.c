@@ -25,7 +25,7 @@ static void on_replicate(void *data, struct engine_transition *transition)
 static void deliver(struct client *c, struct message *m)
 {
     if (c->connected) {
-        queue_push(&c->inbox, &m->node);
+        list_push(&c->inbox, &m->node);
         return;
     }
     partition_set_close(&m->assigned);
@@ -99,9 +99,9 @@ void world_open(struct world *w)
 
 static void drop_inbox(struct client *c)
 {
-    while (!queue_empty(&c->inbox)) {
-        struct message *m = QUEUE_ENTRY(queue_first(&c->inbox), struct message, node);
-        queue_remove(&m->node);
+    while (!list_empty(&c->inbox)) {
+        struct message *m = LIST_ITEM(list_first(&c->inbox), struct message, node);
+        list_remove(&m->node);
         partition_set_close(&m->assigned);
         free(m);
     }
@@ -210,7 +210,7 @@ static bool settle_once(struct world *w)
         struct client *c = &w->clients[i];
         if (c->world == NULL)
             continue;
-        while (!queue_empty(&c->inbox)) {
+        while (!list_empty(&c->inbox)) {
             client_read(c, true);
             busy = true;
         }
@@ -246,7 +246,7 @@ struct client *world_client(struct world *w, unsigned number, const char *group)
     *c = (struct client){.world = w, .number = number, .group = group};
     snprintf(c->id, sizeof(c->id), "member-%02u", number);
     c->instance_id = c->rack = c->pattern = c->assignor = "";
-    queue_init(&c->inbox);
+    list_init(&c->inbox);
     engine_connection_init(&c->connection);
     return c;
 }
@@ -385,10 +385,10 @@ static void handle_push(struct client *c, const struct message *m, bool send_rep
 
 void client_read(struct client *c, bool send_report)
 {
-    if (queue_empty(&c->inbox))
+    if (list_empty(&c->inbox))
         return;
-    struct message *m = QUEUE_ENTRY(queue_first(&c->inbox), struct message, node);
-    queue_remove(&m->node);
+    struct message *m = LIST_ITEM(list_first(&c->inbox), struct message, node);
+    list_remove(&m->node);
     if (m->is_push)
         handle_push(c, m, send_report);
     else

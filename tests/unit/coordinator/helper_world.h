@@ -10,7 +10,7 @@ enum { WORLD_CLIENTS = 24, WORLD_TOPICS = 8, WORLD_GROUPS = 2 };
 struct world;
 
 struct message {
-    struct queue node;
+    struct list node;
     bool is_push;
     int status;
     int64_t epoch;
@@ -38,7 +38,7 @@ struct client {
     bool stable;
     /* True if the client has not reported its partitions since it received its last assignment. */
     bool unreported;
-    struct queue inbox;           /* Messages that the client has not read yet. */
+    struct list inbox;            /* Messages that the client has not read yet. */
     unsigned lost;                /* Number of errors that require the client to rejoin. */
     bool replaced;                /* True for a static member that lost its membership; it does not rejoin. */
     unsigned moved_in, moved_out; /* Partitions gained and lost since the test reset the counters. */

@@ -348,7 +348,7 @@ void assert_holds_records(struct node *n, int64_t count)
     }
 }
 
-struct list {
+struct listing {
     struct list_offset_req req;
     bool completed;
     int status;
@@ -356,14 +356,14 @@ struct list {
 
 static void on_listed(struct list_offset_req *req, int status)
 {
-    struct list *l = (struct list *)req;
+    struct listing *l = (struct listing *)req;
     l->completed = true;
     l->status = status;
 }
 
 int64_t list_offset(struct node *n, int64_t timestamp_ms)
 {
-    struct list l = {0};
+    struct listing l = {0};
     partition_list_offset(orders(n), &l.req, timestamp_ms, on_listed);
     WAIT_FOR(n, l.completed);
     assert_int_equal(l.status, 0);

@@ -24,7 +24,7 @@ static void test_join_response_is_sent_only_after_commit(void **state)
     w->time.now_ms += 10;
     world_run(w);
     assert_int_equal(w->transition_count, 1);
-    assert_true(queue_empty(&c->inbox));
+    assert_true(list_empty(&c->inbox));
     world_commit(w, 0);
     client_read(c, true); /* The join response arrives before the first assignment. */
     assert_int_equal(c->status, 0);
@@ -211,7 +211,7 @@ static void test_member_is_removed_if_it_keeps_revoked_partitions(void **state)
         engine_heartbeat(w->engine, GROUP, new->id, 0, NULL, w->time);
         world_run(w);
         world_commit(w, 0);
-        while (!queue_empty(&new->inbox))
+        while (!list_empty(&new->inbox))
             client_read(new, true);
     }
     assert_int_equal(w->deaths, 1);

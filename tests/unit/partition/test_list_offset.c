@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-struct list {
+struct listing {
     struct list_offset_req req;
     unsigned responses;
     int status;
@@ -14,12 +14,12 @@ struct list {
 
 static void on_listed(struct list_offset_req *req, int status)
 {
-    struct list *t = (struct list *)req;
+    struct listing *t = (struct listing *)req;
     t->responses++;
     t->status = status;
 }
 
-static void list(struct fixture *f, struct list *t, int64_t timestamp_ms)
+static void list(struct fixture *f, struct listing *t, int64_t timestamp_ms)
 {
     t->responses = 0;
     partition_list_offset(f->partition, &t->req, timestamp_ms, on_listed);
@@ -27,7 +27,7 @@ static void list(struct fixture *f, struct list *t, int64_t timestamp_ms)
     fixture_run(f);
 }
 
-static void assert_found(const struct list *t, int64_t offset, int64_t timestamp_ms)
+static void assert_found(const struct listing *t, int64_t offset, int64_t timestamp_ms)
 {
     assert_int_equal(t->responses, 1);
     assert_int_equal(t->status, 0);
@@ -50,7 +50,7 @@ static void test_end_offset_is_returned_after_leadership_check(void **state)
     append_committed(f, 5);
     struct produce p;
     produce_plain(f, &p, 5, ACKS_ALL);
-    struct list t;
+    struct listing t;
     list(f, &t, OFFSET_END);
     assert_int_equal(t.responses, 0);
     fixture_confirm(f, 0);
@@ -69,7 +69,7 @@ static void test_start_offset_lookup_returns_log_start(void **state)
     append_committed(f, 5);
     append_committed(f, 5);
     f->group->start_offset = 5;
-    struct list t;
+    struct listing t;
     list(f, &t, OFFSET_START);
     assert_found(&t, 5, -1);
 }
@@ -80,7 +80,7 @@ static void test_timestamp_lookup_returns_first_matching_record(void **state)
     append_at(f, 1000);
     append_at(f, 3000);
     append_at(f, 2000);
-    struct list t;
+    struct listing t;
     list(f, &t, 1001);
     assert_found(&t, 1, 3000);
     list(f, &t, 0);
@@ -99,7 +99,7 @@ static void test_deleted_records_are_not_found(void **state)
     append_at(f, 2000);
     f->meta.start_offset = 1;
     broker_replica_callbacks.configure(f->broker, &f->topic, &f->meta);
-    struct list t;
+    struct listing t;
     list(f, &t, 1500);
     assert_found(&t, 2, 2000);
     list(f, &t, OFFSET_MAX_TIMESTAMP);
@@ -115,7 +115,7 @@ static void test_timestamp_lookup_confirms_leadership_before_reporting_no_match(
 {
     struct fixture *f = *state;
     append_at(f, 1000);
-    struct list t;
+    struct listing t;
     list(f, &t, 1001);
     assert_int_equal(t.responses, 0);
     append_at(f, 2000);
@@ -134,7 +134,7 @@ static void test_uncommitted_records_are_not_found(void **state)
     append_at(f, 1000);
     struct produce p;
     produce(f, &p, &(struct batch_spec){.producer_id = -1, .timestamp_ms = 2000}, ACKS_ALL);
-    struct list t;
+    struct listing t;
     list(f, &t, 2000);
     fixture_confirm(f, 0);
     assert_found(&t, -1, -1);
@@ -144,7 +144,7 @@ static void test_uncommitted_records_are_not_found(void **state)
 static void test_lookup_is_rejected_for_invalid_timestamp_or_on_follower(void **state)
 {
     struct fixture *f = *state;
-    struct list t;
+    struct listing t;
     list(f, &t, -4);
     assert_int_equal(t.status, ERR_INVALID_ARGUMENT);
     fake_group_lose(f->group, 2, 0);
@@ -156,7 +156,7 @@ static void test_stop_fails_pending_lookups(void **state)
 {
     struct fixture *f = *state;
     append_committed(f, 1);
-    struct list end, time;
+    struct listing end, time;
     list(f, &end, OFFSET_END);
     time.responses = 0;
     partition_list_offset(f->partition, &time.req, 0, on_listed);
@@ -171,7 +171,7 @@ static void test_stop_fails_pending_lookups(void **state)
 
 enum { LISTS = 15 };
 
-static void search_all(struct fixture *f, struct list lists[LISTS])
+static void search_all(struct fixture *f, struct listing lists[LISTS])
 {
     for (unsigned i = 0; i < LISTS; i++) {
         lists[i].responses = 0;
@@ -183,7 +183,7 @@ static void test_concurrent_timestamp_searches_are_limited(void **state)
 {
     struct fixture *f = *state;
     append_at(f, 1000);
-    struct list lists[LISTS];
+    struct listing lists[LISTS];
     search_all(f, lists);
     assert_int_equal(f->group->find_count, 4);
     fixture_run(f);
@@ -195,7 +195,7 @@ static void test_stop_fails_queued_searches(void **state)
 {
     struct fixture *f = *state;
     append_at(f, 1000);
-    struct list lists[LISTS];
+    struct listing lists[LISTS];
     search_all(f, lists);
     broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
     fixture_run(f);

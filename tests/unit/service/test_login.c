@@ -385,7 +385,7 @@ static void test_plain_checks_one_password_at_a_time_and_survives_closes(void **
     for (unsigned i = 0; i < 4; i++) {
         attempt_open(&a[i], cluster, &encrypted);
         plain_start(&a[i], "alice", test_password("alice"));
-        assert_int_equal(queue_empty(&logins->password_queue), i == 0);
+        assert_int_equal(list_empty(&logins->password_queue), i == 0);
     }
     login_close(&a[0].login); /* Its job is running. */
     login_close(&a[2].login); /* Its job is queued. */

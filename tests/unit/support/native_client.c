@@ -19,7 +19,7 @@ static void queue_frame(struct client *c, struct frame *frame)
     r->header = malloc(frame->head.header_length + 1);
     memcpy(r->header, frame->header, frame->head.header_length);
     r->payload = frame->payload;
-    queue_push(&c->received, &r->node);
+    list_push(&c->received, &r->node);
 }
 
 static void on_alloc(void *data, unsigned char **into, size_t *size)
@@ -49,7 +49,7 @@ static const struct env_stream_callbacks callbacks = {on_alloc, on_read};
 void client_open(struct client *c, struct env *env, uint16_t port)
 {
     memset(c, 0, sizeof(*c));
-    queue_init(&c->received);
+    list_init(&c->received);
     read_pool_init(&c->pool);
     frame_reader_init(&c->input, &c->pool, native_frame_end, FRAME_MAX_SIZE);
     wire_open(&c->wire, env, port, &callbacks, c);
@@ -58,9 +58,9 @@ void client_open(struct client *c, struct env *env, uint16_t port)
 void client_close(struct client *c)
 {
     wire_close(&c->wire);
-    while (!queue_empty(&c->received)) {
-        struct received *r = QUEUE_ENTRY(queue_first(&c->received), struct received, node);
-        queue_remove(&r->node);
+    while (!list_empty(&c->received)) {
+        struct received *r = LIST_ITEM(list_first(&c->received), struct received, node);
+        list_remove(&r->node);
         received_free(r);
     }
     frame_reader_close(&c->input);
@@ -97,11 +97,11 @@ struct wanted {
 static bool find_wanted_frame(void *data)
 {
     struct wanted *w = data;
-    QUEUE_FOREACH (node, &w->client->received) {
-        struct received *r = QUEUE_ENTRY(node, struct received, node);
+    LIST_FOR_EACH (node, &w->client->received) {
+        struct received *r = LIST_ITEM(node, struct received, node);
         if (w->type != 0 ? r->head.type == w->type : r->head.correlation == w->correlation) {
             w->found = r;
-            queue_remove(&r->node);
+            list_remove(&r->node);
             return true;
         }
     }

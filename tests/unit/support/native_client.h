@@ -10,7 +10,7 @@
 #include "tests/unit/support/wire.h"
 
 struct received {
-    struct queue node;
+    struct list node;
     struct frame_head head;
     unsigned char *header;
     struct slice payload;
@@ -20,7 +20,7 @@ struct client {
     struct wire wire;
     struct read_pool pool;
     struct frame_reader input;
-    struct queue received;
+    struct list received;
     uint64_t correlation;
     uint64_t lifetime_ms; /* From the last client_login. */
     char message[256];    /* Status message from the last call that returns or checks an error code. */

@@ -13,7 +13,7 @@ enum { KEY_TOPIC_AT = 12, KEY_MAX = KEY_TOPIC_AT + TOPIC_NAME_MAX };
 
 struct unacked_entry {
     struct unacked_table *table; /* NULL once the entry has been removed from its table. */
-    struct queue idle;           /* Link in the pool while in_flight is 0. */
+    struct list idle;            /* Link in the pool while in_flight is 0. */
     unsigned in_flight;
     int16_t epoch;
     struct unacked_sequences sequences;
@@ -27,7 +27,7 @@ struct unacked_entry {
 
 void unacked_pool_init(struct unacked_pool *pool)
 {
-    queue_init(&pool->idle);
+    list_init(&pool->idle);
     pool->idle_count = 0;
 }
 
@@ -38,9 +38,9 @@ void unacked_table_init(struct unacked_table *t, struct unacked_pool *pool)
 
 static void leave_pool(struct unacked_entry *e)
 {
-    if (queue_empty(&e->idle))
+    if (list_empty(&e->idle))
         return;
-    queue_remove(&e->idle);
+    list_remove(&e->idle);
     e->table->pool->idle_count--;
 }
 
@@ -57,9 +57,9 @@ static void remove_entry(struct unacked_entry *e)
 static void enter_pool(struct unacked_entry *e)
 {
     struct unacked_pool *pool = e->table->pool;
-    queue_push(&pool->idle, &e->idle);
+    list_push(&pool->idle, &e->idle);
     if (++pool->idle_count > UNACKED_IDLE_MAX)
-        remove_entry(QUEUE_ENTRY(queue_first(&pool->idle), struct unacked_entry, idle));
+        remove_entry(LIST_ITEM(list_first(&pool->idle), struct unacked_entry, idle));
 }
 
 void unacked_table_close(struct unacked_table *t)
@@ -83,7 +83,7 @@ static struct unacked_entry *find_or_create(struct unacked_table *t, int64_t pro
         return e;
     e = memory_zalloc(sizeof *e + size);
     e->table = t;
-    queue_init(&e->idle);
+    list_init(&e->idle);
     memcpy(e->key, key, size);
     HASH_ADD_KEYPTR_BYHASHVALUE(hh, t->entries, e->key, size, hash, e);
     return e;

@@ -26,7 +26,7 @@ struct unacked_entry;
 
 /* The idle entries of all connections of a node. */
 struct unacked_pool {
-    struct queue idle; /* Entries without batches in flight, oldest first. */
+    struct list idle; /* Entries without batches in flight, oldest first. */
     size_t idle_count;
 };
 

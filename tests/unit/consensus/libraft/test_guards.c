@@ -45,7 +45,7 @@ static int set_up(void **state)
     instance.raft.state = RAFT_FOLLOWER;
     configuration_of_voters(&instance.raft.configuration, ids, 3);
     raft_inbox_init(&group.inbox);
-    queue_init(&instance.appends);
+    list_init(&instance.appends);
     return 0;
 }
 
@@ -160,10 +160,10 @@ static void test_message_with_newer_term_is_held_while_writes_are_pending(void *
     vote.request_vote.pre_vote = false;
     assert_true(guard_term_hold(&instance, &vote));
     /* Once one message is held, all later ones are held too, which preserves their order. */
-    queue_push(&group.inbox.held, &newer.node);
+    list_push(&group.inbox.held, &newer.node);
     instance.inflight = 0;
     assert_true(guard_term_hold(&instance, &same));
-    queue_remove(&newer.node);
+    list_remove(&newer.node);
 }
 
 static void test_follower_skips_tick_while_writes_are_pending(void **state)
@@ -193,10 +193,10 @@ static void test_leader_delays_append_completion_until_majority_has_entries(void
     struct append_op barrier = {.first = 20, .last = 20, .durable = true};
     assert_false(guard_release_step(&instance, &barrier));
     struct message waiting;
-    queue_push(&group.inbox.held, &waiting.node);
+    list_push(&group.inbox.held, &waiting.node);
     /* A message with a newer term waits for the pending writes. */
     assert_false(guard_release_step(&instance, &op));
-    queue_remove(&waiting.node);
+    list_remove(&waiting.node);
     instance.raft.state = RAFT_FOLLOWER;
     assert_false(guard_release_step(&instance, &op));
 }

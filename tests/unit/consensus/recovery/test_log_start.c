@@ -120,7 +120,7 @@ static void contradict_once(uint64_t prev, uint64_t prev_term, unsigned n)
                               .type = MESSAGE_APPEND_ENTRIES,
                               .term = raft_group_term(follower->group)};
     struct append_entries *a = &message.append_entries;
-    queue_init(&message.node);
+    list_init(&message.node);
     message.peer = cluster_leader(cluster, 0)->id;
     *a = (struct append_entries){.prev_log_index = prev, .prev_log_term = prev_term, .n_entries = n};
     a->entries = n > 0 ? heap_batch_create(n) : NULL;

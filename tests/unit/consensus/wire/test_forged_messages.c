@@ -301,7 +301,7 @@ static void test_snapshot_with_out_of_range_field_is_rejected(void **state)
 static bool awaits_range(void *data)
 {
     (void)data;
-    return !queue_empty(&cluster->nodes[follower].consensus->catchups);
+    return !list_empty(&cluster->nodes[follower].consensus->catchups);
 }
 
 /* Responds to the follower's next catch-up request before the leader does. */

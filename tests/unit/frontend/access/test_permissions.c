@@ -373,7 +373,7 @@ static void check_anonymous(struct trial *t)
     } else {
         client_wait_rejection(&t->native, ERR_LOGIN_REQUIRED);
         client_wait_end(&t->native);
-        expect(t, queue_empty(&t->native.received), "an anonymous client", "there is a response", 0);
+        expect(t, list_empty(&t->native.received), "an anonymous client", "there is a response", 0);
     }
     disconnect(t);
 }

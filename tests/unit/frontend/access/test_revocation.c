@@ -111,7 +111,7 @@ static void expect_no_further_push(void)
     append_record();
     settle();
     client_ping(&alice);
-    assert_true(queue_empty(&alice.received));
+    assert_true(list_empty(&alice.received));
 }
 
 static void test_idle_subscription_ends_when_its_rule_is_deleted(void **state)
@@ -146,27 +146,27 @@ static void test_subscription_continues_after_an_unrelated_change(void **state)
 /* The observers are notified after the change is applied, and a record may be appended in between. */
 static void test_streams_deliver_no_record_before_they_are_notified(void **state)
 {
-    struct queue *observers = &node.cluster.nodes[0]->service.access_observers, held;
+    struct list *observers = &node.cluster.nodes[0]->service.access_observers, held;
     size_t size;
     (void)state;
     subscribe();
     uint64_t fetch = send_native(&alice, FRAME_FETCH, &flotilla__fetch_request__descriptor,
                                  "topic_id=$ORDERS max_bytes=1000 min_bytes=1 max_wait_ms=15000");
     settle();
-    queue_move(observers, &held);
+    list_move(observers, &held);
     revoke_rule(alice_may(ACL_READ, ACL_TOPIC, "orders"));
     settle();
-    assert_true(queue_empty(&alice.received));
+    assert_true(list_empty(&alice.received));
     append_record();
     expect_push(ERR_TOPIC_DENIED);
     const Flotilla__FetchResponse *m =
         take(client_wait(&alice, fetch), &flotilla__fetch_response__descriptor, &size);
     assert_int_equal(m->status->error, ERR_TOPIC_DENIED);
     assert_int_equal(size, 0);
-    while (!queue_empty(&held)) {
-        struct queue *observer = queue_first(&held);
-        queue_remove(observer);
-        queue_push(observers, observer);
+    while (!list_empty(&held)) {
+        struct list *observer = list_first(&held);
+        list_remove(observer);
+        list_push(observers, observer);
     }
 }
 
@@ -207,7 +207,7 @@ static void test_fetch_drops_a_read_that_completes_after_the_revocation(void **s
                                  "topic_id=$ORDERS max_bytes=1");
     settle();
     revoke_rule(alice_may(ACL_READ, ACL_TOPIC, "orders"));
-    assert_true(queue_empty(&alice.received));
+    assert_true(list_empty(&alice.received));
     const Flotilla__FetchResponse *m =
         take(client_wait(&alice, fetch), &flotilla__fetch_response__descriptor, &size);
     assert_int_equal(m->status->error, ERR_TOPIC_DENIED);

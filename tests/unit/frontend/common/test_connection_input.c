@@ -162,9 +162,9 @@ static int set_up(void **state)
     client_count = 0;
     frame_ms = 0;
     read_pool_init(&server.pool);
-    queue_init(&server.connections);
-    queue_init(&server.deferred_input);
-    queue_init(&server.slow_senders);
+    list_init(&server.connections);
+    list_init(&server.deferred_input);
+    list_init(&server.slow_senders);
     return 0;
 }
 
@@ -261,7 +261,7 @@ static unsigned receive_in_chunks(struct client *c, unsigned count, size_t paylo
     for (size_t at = 0; at < size; at += chunk) {
         env_run_once(server.env, false);
         receive(c, bytes + at, chunk < size - at ? chunk : size - at);
-        waits += !queue_empty(&server.slow_senders);
+        waits += !list_empty(&server.slow_senders);
         while (c->base.paused)
             env_run_once(server.env, true);
     }

@@ -65,7 +65,7 @@ static int set_up(void **state)
     connection.server = &server;
     connection.stream = &written.base;
     connection.state = CONNECTION_OPEN;
-    queue_init(&connection.writes);
+    list_init(&connection.writes);
     return 0;
 }
 

@@ -141,12 +141,12 @@ static bool has_all_responses(void *data)
     struct pipeline *a = data;
     if (a->server->unsent_bytes > a->peak_unsent_bytes)
         a->peak_unsent_bytes = a->server->unsent_bytes;
-    for (; !queue_empty(&a->client.received); a->responses++) {
-        struct received *r = QUEUE_ENTRY(queue_first(&a->client.received), struct received, node);
+    for (; !list_empty(&a->client.received); a->responses++) {
+        struct received *r = LIST_ITEM(list_first(&a->client.received), struct received, node);
         Flotilla__PingResponse *response = received_unpack(r, &flotilla__ping_response__descriptor);
         assert_true(response->status->error == 0 || response->status->error == ERR_OVERLOADED);
         flotilla__ping_response__free_unpacked(response, NULL);
-        queue_remove(&r->node);
+        list_remove(&r->node);
         received_free(r);
     }
     return a->responses == REQUESTS;

@@ -148,12 +148,12 @@ static int heartbeat(struct member *m, bool reports)
 static bool take_pushes(struct member *m)
 {
     bool any = false;
-    for (struct queue *node = m->client.received.next, *next; node != &m->client.received; node = next) {
-        struct received *r = QUEUE_ENTRY(node, struct received, node);
+    for (struct list *node = m->client.received.next, *next; node != &m->client.received; node = next) {
+        struct received *r = LIST_ITEM(node, struct received, node);
         next = node->next;
         if (r->head.type != FRAME_GROUP_ASSIGNMENT)
             continue;
-        queue_remove(&r->node);
+        list_remove(&r->node);
         Flotilla__GroupAssignment *push = received_unpack(r, &flotilla__group_assignment__descriptor);
         take_push(m, push);
         flotilla__group_assignment__free_unpacked(push, NULL);

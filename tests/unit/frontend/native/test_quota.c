@@ -141,8 +141,8 @@ static void reconnect_with_keepalive(uint32_t keepalive_ms)
 static unsigned take_keepalives(void)
 {
     unsigned count = 0;
-    while (!queue_empty(&client.received)) {
-        struct received *r = QUEUE_ENTRY(queue_first(&client.received), struct received, node);
+    while (!list_empty(&client.received)) {
+        struct received *r = LIST_ITEM(list_first(&client.received), struct received, node);
         r = client_wait_type(&client, r->head.type);
         count += r->head.type == FRAME_PING && (r->head.flags & FRAME_RESPONSE) == 0;
         received_free(r);
@@ -269,8 +269,8 @@ static void test_concurrent_fetches_are_fully_charged_against_quota(void **state
     assert_true(debt_ms > QUOTA_WAIT_MAX_MS + 5000);
     uint64_t next = send_fetch(0);
     sim_run_for(cluster.sim, (debt_ms - 1000) * NS_PER_MS);
-    QUEUE_FOREACH (node, &client.received)
-        assert_int_not_equal(QUEUE_ENTRY(node, struct received, node)->head.correlation, next);
+    LIST_FOR_EACH (node, &client.received)
+        assert_int_not_equal(LIST_ITEM(node, struct received, node)->head.correlation, next);
     await_fetch(next);
 }
 

@@ -88,8 +88,8 @@ static void test_produce_without_acks_is_stored_without_response(void **state)
     assert_int_equal(list_offset(&c, id, -1), 12);
     assert_int_equal(list_offset(&c, id, -2), 0);
     assert_int_equal(list_offset(&c, id, 1000), 0);
-    QUEUE_FOREACH (node, &c.received) {
-        assert_int_not_equal(QUEUE_ENTRY(node, struct received, node)->head.correlation, unacknowledged);
+    LIST_FOR_EACH (node, &c.received) {
+        assert_int_not_equal(LIST_ITEM(node, struct received, node)->head.correlation, unacknowledged);
     }
     client_close(&c);
 }

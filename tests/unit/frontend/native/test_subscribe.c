@@ -81,8 +81,8 @@ static void test_pushes_stop_when_credit_is_exhausted(void **state)
     assert_int_equal(subscribe(&c, id, 1, 0, 1), 0);
     take_pushes(&c, "c", 10);
     client_ping(&c);
-    QUEUE_FOREACH (node, &c.received) {
-        assert_int_not_equal(QUEUE_ENTRY(node, struct received, node)->head.type, FRAME_PUSH);
+    LIST_FOR_EACH (node, &c.received) {
+        assert_int_not_equal(LIST_ITEM(node, struct received, node)->head.type, FRAME_PUSH);
     }
     Flotilla__Credit credit = FLOTILLA__CREDIT__INIT;
     credit.subscription = 1;
