@@ -87,7 +87,24 @@ enum error_class {
     X(TRANSACTIONAL_ID_DENIED, -67, BAD_ARGUMENT, "not authorized to use the transactional id")              \
     X(SECURITY_DISABLED, -68, BAD_ARGUMENT, "access control is off on this node")                            \
     X(INVALID_CREDENTIAL, -69, BAD_ARGUMENT, "invalid user name or SCRAM parameters")                        \
-    X(NOT_READY, -70, RETRIABLE, "the node cannot check credentials yet")
+    X(NOT_READY, -70, RETRIABLE, "the node cannot check credentials yet")                                    \
+    X(UNKNOWN_QUEUE, -71, BAD_ARGUMENT, "there is no such queue")                                            \
+    X(UNKNOWN_EXCHANGE, -72, BAD_ARGUMENT, "there is no such exchange")                                      \
+    X(UNKNOWN_VHOST, -73, BAD_ARGUMENT, "there is no such virtual host")                                     \
+    X(QUEUE_DENIED, -74, BAD_ARGUMENT, "not authorized for this operation on the queue")                     \
+    X(EXCHANGE_DENIED, -75, BAD_ARGUMENT, "not authorized for this operation on the exchange")               \
+    X(RESERVED_NAME, -76, BAD_ARGUMENT, "the name is reserved")                                              \
+    X(DEFINITION_DIFFERS, -77, BAD_ARGUMENT, "already exists with other settings")                           \
+    X(QUEUE_LOCKED, -78, BAD_ARGUMENT, "the queue is exclusive to another connection")                       \
+    X(EXCLUSIVE_CONSUMER, -79, BAD_ARGUMENT, "the queue is in exclusive use")                                \
+    X(IN_USE, -80, BAD_ARGUMENT, "still in use")                                                             \
+    X(QUEUE_NOT_EMPTY, -81, BAD_ARGUMENT, "the queue is not empty")                                          \
+    X(QUEUE_FULL, -82, RETRIABLE, "the queue has reached its length limit")                                  \
+    X(NO_ROUTE, -83, BAD_ARGUMENT, "no queue is bound for the message")                                      \
+    X(LEASE_LOST, -84, BAD_ARGUMENT, "the lease on the message has ended")                                   \
+    X(INVALID_SELECTOR, -85, BAD_ARGUMENT, "invalid filter expression")                                      \
+    X(QUEUE_STATE_FULL, -86, RETRIABLE, "the queue tracks too many unsettled messages")                      \
+    X(QUEUE_LOADING, -87, RETRIABLE, "the queue's leader is still loading")
 
 enum error_code {
     ERROR_OK = 0,

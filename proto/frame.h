@@ -85,7 +85,8 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(PEER_FORWARD, 67)                                                                                      \
     X(PEER_CATCHUP, 68)                                                                                      \
     X(PEER_PING, 69)                                                                                         \
-    X(PEER_HEARTBEATS, 70)
+    X(PEER_HEARTBEATS, 70)                                                                                   \
+    X(PEER_QUEUE, 71) /* level 4 */
 
 enum frame_type {
 #define X(name, number) FRAME_##name = number,

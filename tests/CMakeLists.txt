@@ -87,6 +87,7 @@ foreach(name leadership operations replicas)
   target_sources(unit_cluster_${name} PRIVATE unit/cluster/fixture.c unit/cluster/fake_consensus.c)
 endforeach()
 unit_tests(partition partition sim_env)
+unit_tests(queue queue sim_env)
 unit_tests(coordinator coordinator sim_env)
 target_sources(unit_coordinator_single_node PRIVATE unit/coordinator/single_node.c)
 # Complete nodes in one process, and clients for both protocols.

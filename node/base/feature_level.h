@@ -29,9 +29,13 @@ enum feature_level {
     FEATURE_ACCESS_CONTROL = 3, /* The metadata holds users, ACLs and quotas. */
     FEATURE_TLS_LISTENERS = 3,  /* A listener record may have a security other than plaintext. */
 
+    /* Level 4. */
+    FEATURE_QUEUES = 4,         /* Queues and exchanges, state entries in partitions, FRAME_PEER_QUEUE. */
+    FEATURE_AMQP_LISTENERS = 4, /* A listener record may have the protocol AMQP. */
+
     /* The range that this binary supports. */
     FEATURE_LEVEL_MIN = 1,
-    FEATURE_LEVEL_MAX = 3,
+    FEATURE_LEVEL_MAX = 4,
 };
 
 /* An inclusive range of levels. */

@@ -50,6 +50,14 @@
     X(ACLS_FORGOTTEN, "restoring a snapshot drops the ACLs")                                                 \
     X(USERS_SEEDED_AGAIN, "a deleted initial user is created again at a restart")                            \
     X(QUOTA_IGNORED, "a client over its quota is not delayed")                                               \
+    X(LEASE_UNCOMMITTED, "a message is delivered before its lease is committed")                             \
+    X(PLAN_KEPT, "a queue's leader keeps its uncommitted plan for its next term")                            \
+    X(TIED_ENTRY_ALONE, "a tied state entry is applied without its batch")                                   \
+    X(OPEN_RANGE_TRIMMED, "a log is trimmed past an unsettled message")                                      \
+    X(KEY_FREED_ON_RETRY, "a key is unblocked while its message waits for a retry")                          \
+    X(MOVE_REPEATED, "a target stores a moved message twice")                                                \
+    X(DELIVERED_EARLY, "a delayed message is leased before it is due")                                       \
+    X(PUBLISH_REPEATED, "a resent publish is appended twice")                                                \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
     X(APPEND_FAILS, "an append is reported to libraft as failed")                                            \

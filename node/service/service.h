@@ -27,6 +27,9 @@ struct logins;
 struct metrics;
 struct node_config;
 struct oauth;
+struct queue_definitions;
+struct queue_host;
+struct queue_router;
 struct rpc;
 struct throttle;
 
@@ -56,6 +59,7 @@ struct service {
     struct broker *broker;
     struct throttle *throttle;
     struct coordinators *coordinators; /* See groups/coordinators.h. */
+    struct queue_host *queue_host;     /* See node/queue/host.h. */
 
     /* Read-only. */
     bool draining; /* True while the node is stopping. Calls then complete without waiting. */
@@ -63,8 +67,10 @@ struct service {
     /* Private to the service layer. */
     struct list access_observers; /* See access/access.h. */
     struct authorizer *authorizer;
-    uint64_t sessions;     /* Number of sessions so far. */
-    struct logins *logins; /* See access/login.h. */
+    uint64_t sessions;                           /* Number of sessions so far. */
+    struct logins *logins;                       /* See access/login.h. */
+    struct queue_definitions *queue_definitions; /* See queues/definitions.h. */
+    struct queue_router *queue_router;           /* See queues/queue_router.h. */
     struct wait_queues waits;
     struct service_quota quotas[QUOTA_KINDS];
     struct log_limit quota_log;

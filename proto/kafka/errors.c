@@ -68,7 +68,24 @@
     X(TRANSACTIONAL_ID_DENIED, TRANSACTIONAL_ID_AUTHORIZATION_FAILED)                                        \
     X(SECURITY_DISABLED, SECURITY_DISABLED)                                                                  \
     X(INVALID_CREDENTIAL, UNACCEPTABLE_CREDENTIAL)                                                           \
-    X(NOT_READY, REQUEST_TIMED_OUT)
+    X(NOT_READY, REQUEST_TIMED_OUT)                                                                          \
+    X(UNKNOWN_QUEUE, INVALID_REQUEST)                                                                        \
+    X(UNKNOWN_EXCHANGE, INVALID_REQUEST)                                                                     \
+    X(UNKNOWN_VHOST, INVALID_REQUEST)                                                                        \
+    X(QUEUE_DENIED, INVALID_REQUEST)                                                                         \
+    X(EXCHANGE_DENIED, INVALID_REQUEST)                                                                      \
+    X(RESERVED_NAME, INVALID_REQUEST)                                                                        \
+    X(DEFINITION_DIFFERS, INVALID_REQUEST)                                                                   \
+    X(QUEUE_LOCKED, INVALID_REQUEST)                                                                         \
+    X(EXCLUSIVE_CONSUMER, INVALID_REQUEST)                                                                   \
+    X(IN_USE, INVALID_REQUEST)                                                                               \
+    X(QUEUE_NOT_EMPTY, INVALID_REQUEST)                                                                      \
+    X(QUEUE_FULL, REQUEST_TIMED_OUT)                                                                         \
+    X(NO_ROUTE, INVALID_REQUEST)                                                                             \
+    X(LEASE_LOST, INVALID_REQUEST)                                                                           \
+    X(INVALID_SELECTOR, INVALID_REQUEST)                                                                     \
+    X(QUEUE_STATE_FULL, REQUEST_TIMED_OUT)                                                                   \
+    X(QUEUE_LOADING, REQUEST_TIMED_OUT)
 
 int16_t kafka_error_from(int error)
 {

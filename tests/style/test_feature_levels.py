@@ -32,12 +32,15 @@ def lines(path):
 def newer_definitions():
     """Yields the path, the line number and the text of each definition that level 1 does not have."""
     for path in sorted((ROOT / "proto").glob("*.proto")):
-        if path.name == "client.proto":  # clients tolerate unknown fields and requests
+        if path.name.startswith("client"):  # clients tolerate unknown fields and requests
             continue
         highest = 0
         for number, line in lines(path):
             if message := re.match(r"(?:message|enum) (\w+)", line):
                 highest = int(LEVEL_1_FIELDS.get(message[1], 0))
+                # The fields of a message that is new as a whole need no level of their own, until one is added later.
+                if fields := re.search(r"level \d+: fields 1 to (\d+)", line):
+                    highest = int(fields[1])
             elif (field := re.match(r"\s+[\w. ]+ = (\d+)", line)) and int(field[1]) > highest:
                 yield path, number, line
     for name, pattern, highest in ENUMERATIONS:

@@ -5,13 +5,14 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 # From the bottom up. A layer may include only itself and the layers before it.
-layers=(base env net storage config security rpc consensus cluster partition coordinator service frontend app)
+layers=(base env net storage config security rpc consensus cluster partition coordinator queue service frontend app)
 # The headers below node/service that a frontend may reach: the metadata, which it gets as const, and value types.
 frontend_headers=(
     node/cluster/cluster_op.h
     node/cluster/health.h
     node/cluster/metadata/metadata.h
     node/cluster/metadata/metadata_access.h
+    node/cluster/metadata/metadata_queues.h
     node/cluster/metadata/topic_config.h
     node/coordinator/classic/classic_messages.h
     node/coordinator/native/engine_push.h
@@ -61,8 +62,8 @@ for i in "${!layers[@]}"; do
     done
 done
 
-forbid node/frontend 'node/(storage|rpc|consensus|cluster|partition|coordinator)/' "a frontend must call node/service"
-hidden=$(find node/{storage,rpc,consensus,cluster,partition,coordinator} -name '*.h' |
+forbid node/frontend 'node/(storage|rpc|consensus|cluster|partition|coordinator|queue)/' "a frontend must call node/service"
+hidden=$(find node/{storage,rpc,consensus,cluster,partition,coordinator,queue} -name '*.h' |
     grep -vxFf <(printf '%s\n' "${frontend_headers[@]}") | paste -sd'|')
 while read -r file; do
     fail "$file: reaches a header below node/service that frontend_headers in $0 does not list"

@@ -1,0 +1,133 @@
+/* The part of the cluster metadata that defines virtual hosts, queues, exchanges and bindings. Like the rest
+ * of `struct metadata`, it changes only by applying commands. A returned pointer is valid until the next
+ * apply or restore. Names are any bytes except zero, at most QUEUE_NAME_MAX. */
+#ifndef CLUSTER_METADATA_METADATA_QUEUES_H
+#define CLUSTER_METADATA_METADATA_QUEUES_H
+
+#include "node/cluster/metadata/metadata.h"
+#include "proto/queue/settings.h"
+
+/* Returns a number that increases when a definition changes, and when a snapshot is restored. */
+uint64_t metadata_queues_version(const struct metadata *m);
+
+/* ---- virtual hosts ---- */
+
+bool metadata_has_vhost(const struct metadata *m, const char *vhost); /* VHOST_DEFAULT always exists. */
+void metadata_each_vhost(const struct metadata *m, void (*each)(void *data, const char *vhost), void *data);
+
+/* ---- queues ---- */
+
+/* The values are stored in the metadata log and must not change. */
+enum queue_storage {
+    QUEUE_OWN_TOPIC = 1, /* A private topic, which is created and deleted with the queue. */
+    QUEUE_ATTACHED,      /* An ordinary topic. Deleting the topic deletes the queue. */
+    QUEUE_TRANSIENT,     /* The memory of the owner's process. */
+};
+
+/* A process, and optionally one of its connections. */
+struct queue_owner {
+    uint32_t node_id;
+    uint64_t boot;       /* The process's rpc_session. */
+    uint64_t session_id; /* Not 0 if the queue is exclusive to that connection. */
+};
+
+/* A frontend's canonical encoding of the flags and arguments with which a queue or an exchange was first
+ * declared. It is only compared, and is empty if the native protocol created the definition. */
+struct declaration {
+    const unsigned char *data;
+    size_t size;
+};
+
+struct queue_meta {
+    uint64_t id; /* Assigned in increasing order from 1, and never reused. */
+    const char *vhost;
+    const char *name;
+    enum queue_storage storage;
+    uint8_t topic_id[TOPIC_ID_SIZE]; /* Unused for a transient queue. */
+    struct queue_owner owner;        /* Only for a transient queue. */
+    struct queue_settings settings;
+    const struct queue_setting *set; /* The settings that were set explicitly, in name order. */
+    size_t set_count;
+    struct declaration declaration;
+    uint64_t changed; /* The metadata_queues_version in which the queue last changed. */
+};
+
+const struct queue_meta *metadata_queue(const struct metadata *m, const char *vhost, const char *name);
+const struct queue_meta *metadata_queue_by_id(const struct metadata *m, uint64_t id);
+/* Returns true if the queue existed and has been deleted. An id that is merely unknown may be a newer one. */
+bool metadata_queue_was_deleted(const struct metadata *m, uint64_t id);
+/* Calls `each` for every queue, in id order. */
+void metadata_each_queue(const struct metadata *m, void (*each)(void *data, const struct queue_meta *q),
+                         void *data);
+/* Calls `each` for the queues that read the topic, in id order. */
+void metadata_each_queue_of_topic(const struct metadata *m, const uint8_t topic_id[TOPIC_ID_SIZE],
+                                  void (*each)(void *data, const struct queue_meta *q), void *data);
+
+/* Each partition of a queue is stored in a queue log (node/queue/log/queue_log.h). The id of that log is the
+ * partition's Raft group id, or for a transient queue its id with this bit set. */
+#define QUEUE_LOG_TRANSIENT (UINT64_C(1) << 63)
+uint32_t queue_partition_count(const struct metadata *m, const struct queue_meta *q);
+uint64_t queue_log_id(const struct metadata *m, const struct queue_meta *q, uint32_t partition);
+bool metadata_queue_log_was_deleted(const struct metadata *m, uint64_t log_id);
+
+/* ---- exchanges and bindings ---- */
+
+/* The values are stored in the metadata log and must not change. */
+enum exchange_type { EXCHANGE_DIRECT = 1, EXCHANGE_FANOUT, EXCHANGE_TOPIC, EXCHANGE_HEADERS };
+/* Returns "direct", "fanout", "topic" or "headers"; NULL for an invalid value. */
+const char *exchange_type_name(enum exchange_type type);
+enum exchange_type exchange_type_parse(const char *name); /* Returns 0 for an unknown name. */
+
+/* Every virtual host also has the default exchange, whose name is empty and which has no exchange_meta, and
+ * the predefined exchanges amq.direct, amq.fanout, amq.topic, amq.headers and amq.match. */
+struct exchange_meta {
+    const char *vhost;
+    const char *name;
+    enum exchange_type type;
+    bool is_internal;      /* Clients may not publish to it. */
+    bool auto_delete;      /* It is deleted with the last binding of which it is the source. */
+    const char *alternate; /* The exchange that routes the messages that match no binding, or NULL. */
+    struct declaration declaration;
+};
+
+struct binding_meta {
+    const char *source; /* The name of an exchange. */
+    const char *destination;
+    bool to_exchange;
+    const char *routing_key;
+    /* The conditions for a headers exchange, including x-match. A value is compared with the header's bytes,
+     * and a NULL value requires only that the header exists. Arguments are part of any binding's identity. */
+    const struct record_header *arguments;
+    size_t argument_count;
+};
+
+const struct exchange_meta *metadata_exchange(const struct metadata *m, const char *vhost, const char *name);
+void metadata_each_exchange(const struct metadata *m, const char *vhost,
+                            void (*each)(void *data, const struct exchange_meta *e), void *data);
+/* Calls `each` for the bindings of which the exchange is the source. */
+void metadata_each_binding(const struct metadata *m, const struct exchange_meta *source,
+                           void (*each)(void *data, const struct binding_meta *b), void *data);
+
+/* ---- routing ---- */
+
+struct routing_input {
+    const char *vhost;
+    const char *exchange;            /* Empty for the default exchange, which routes by queue name. */
+    const char *const *routing_keys; /* The routing key, followed by those of CC and BCC. */
+    size_t routing_key_count;
+    const struct record *record; /* A headers exchange matches its headers. */
+};
+
+/* The result of routing, and the memory that routing needs. Start with a zeroed struct, and reuse it. */
+struct routing {
+    const struct queue_meta *
+        *queues; /* Each queue occurs once, in an order that is the same on every node. */
+    size_t count;
+    struct routing_scratch *scratch; /* Private. */
+};
+/* Follows bindings and alternate exchanges, through cycles too. Returns 0, possibly without a queue, or
+ * ERR_UNKNOWN_EXCHANGE. */
+int metadata_route(const struct metadata *m, const struct routing_input *input, struct routing *routing);
+void routing_close(struct routing *routing);
+
+#endif

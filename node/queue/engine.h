@@ -1,0 +1,80 @@
+/* The queue engine of one queue log. It serves all queues that read the log.
+ *
+ * The leader decides and the log records: every change of a message's state is an operation in a state entry,
+ * which all replicas apply to the same table. A message is delivered only after its lease is committed. The
+ * leader plans on a second copy of the table, which includes its uncommitted entries and is discarded when
+ * its term ends. See docs/internals/queues.md.
+ *
+ * Routers and other engines reach the engine through the frames of proto/queue_peer.proto. The engine reaches
+ * the rest of the node only through its log and `struct queue_engine_host`. Everything runs on the event
+ * loop. */
+#ifndef QUEUE_ENGINE_H
+#define QUEUE_ENGINE_H
+
+#include "node/base/logger.h"
+#include "node/cluster/metadata/metadata_queues.h"
+#include "node/queue/link.h"
+#include "node/queue/log/queue_log.h"
+#include "proto/queue/stats.h"
+
+/* Time for which the leases of a holder outlive an election or the loss of its connection. */
+enum { HOLDER_GRACE_MS = 5000 };
+
+struct queue_engine;
+struct record_budget;
+
+struct queue_log_leader {
+    uint32_t node_id; /* 0 if no leader is known. */
+    uint64_t term;
+};
+
+/* The services of the node, shared by its engines. No function calls back into an engine. */
+struct queue_engine_host {
+    void *data;
+    struct logger *logger;
+    struct record_budget *records;
+
+    /* Returns the cluster metadata. The mover uses it to route dead letters. */
+    const struct metadata *(*metadata)(void *data);
+    /* Calls `each` for every queue that reads the log. `partitions` is the number of the queue's partitions.
+     */
+    void (*each_queue)(void *data, uint64_t log_id,
+                       void (*each)(void *each_data, const struct queue_meta *q, uint32_t partitions),
+                       void *each_data);
+    bool (*queue_was_deleted)(void *data, uint64_t queue_id);
+    struct queue_log_leader (*leader)(void *data, uint64_t log_id);
+    /* Works like queue_link_send. */
+    void (*send)(void *data, struct queue_peer to, const Flotilla__QueueFrame *frame,
+                 const struct slice *payload, unsigned payload_count);
+
+    /* These requests change definitions. The host retries them, and ignores repetitions. */
+    void (*create_dead_letter_queue)(void *data, uint64_t queue_id);
+    void (*trip_breaker)(void *data, uint64_t queue_id);
+    /* Reports that `auto-delete` or `expires` has come into effect. */
+    void (*delete_unused)(void *data, uint64_t queue_id);
+};
+
+/* Creates the engine and makes it the log's listener. An engine whose log has no queues is small and idle. */
+struct queue_engine *queue_engine_create(struct queue_log *log, const struct queue_engine_host *host);
+/* Cancels the reads. Appends that are pending in the log may complete later. */
+void queue_engine_destroy(struct queue_engine *e);
+
+/* Executes a frame. An engine that does not lead in the frame's term responds with ERR_NOT_LEADER. */
+void queue_engine_receive(struct queue_engine *e, struct queue_peer from, const Flotilla__QueueFrame *frame,
+                          const struct slice *payload);
+/* Reports that a queue of this log has been created, changed or deleted. */
+void queue_engine_definitions_changed(struct queue_engine *e);
+/* Reports that frames to or from the node may have been lost. Its holders are detached, and keep their leases
+ * for HOLDER_GRACE_MS. */
+void queue_engine_link_reset(struct queue_engine *e, uint32_t node_id);
+/* Reports that every process of the node has ended, except the one with `live_boot`, which may be 0. The
+ * messages of their holders return immediately. */
+void queue_engine_node_died(struct queue_engine *e, uint32_t node_id, uint64_t live_boot);
+
+/* On a leader, calls `each` with the current counts of every queue. Does not wait for disk reads, so a count
+ * may be slightly out of date. */
+void queue_engine_each_stats(struct queue_engine *e,
+                             void (*each)(void *data, uint64_t queue_id, const struct queue_stats *stats),
+                             void *data);
+
+#endif

@@ -1,0 +1,1 @@
+#include "node/queue/link.h"

@@ -1,0 +1,104 @@
+/* A queue log is the storage under one queue engine: a replica of a partition (partition_log.h), or the
+ * memory of a transient queue (memory_log.h). It holds record batches and, in the same order, the engine's
+ * state entries, which have an index but no offset.
+ *
+ * The log reports to a listener, which is the engine. Only `plan` and `leading` may call back into the log's
+ * propose, append and read operations; the accessors are always allowed. Everything runs on the event loop.
+ */
+#ifndef QUEUE_LOG_QUEUE_LOG_H
+#define QUEUE_LOG_QUEUE_LOG_H
+
+#include "node/env/env.h"
+#include "node/partition/produce_req.h"
+#include "proto/batch.h"
+
+enum { QUEUE_STATE_ENTRY_MAX = 1024 * 1024 };
+
+struct queue_log;
+
+struct queue_log_listener {
+    /* ---- on every replica, in index order ---- */
+    void (*batch_applied)(void *data, uint64_t index, const struct batch_header *header,
+                          const struct slice *batch);
+    /* Returns 0, or ERR_CORRUPT, which stops the replica. */
+    int (*state_applied)(void *data, uint64_t index, const void *entry, size_t size);
+    /* Appends the state as of the last applied entry. Appends nothing if the log has never had a queue. */
+    void (*snapshot)(void *data, struct bytes *out);
+    /* Replaces the state. A size of 0 selects the empty state. Returns 0 or ERR_CORRUPT. The log's accessors
+     * may not reflect the snapshot yet. */
+    int (*restore)(void *data, const void *state, size_t size);
+    /* Returns the lowest offset that committed state still needs, or INT64_MAX. Retention by age stops there,
+     * and a private log is trimmed up to it. */
+    int64_t (*held_offset)(void *data);
+    /* Reports that the replica has started or stopped being the ready leader. The calls alternate. After a
+     * start, every earlier entry is applied. A stop precedes every apply of another leader's entry, and must
+     * not propose. */
+    void (*leading)(void *data, bool leads, uint64_t term);
+
+    /* ---- on the leader ---- */
+    /* Decides about a batch of `append` that is about to be proposed. A retry of a stored batch does not get
+     * here. Returns 0, or an error with which the request fails without consuming its sequence numbers. */
+    int (*admit)(void *data, struct produce_req *req, const struct batch_header *header,
+                 const struct slice *batch);
+    /* Reports a proposed batch of any origin. Its offsets are assigned. */
+    void (*batch_proposed)(void *data, const struct batch_header *header, const struct slice *batch);
+    /* Called after one or more batch_proposed, before those batches are written and sent. A state entry that
+     * is proposed here commits together with them. */
+    void (*plan)(void *data);
+};
+
+/* The caller owns the request and keeps it in place until the callback. */
+struct queue_read {
+    void *data;
+    /* Receives 0 and complete, consecutive batches, of which the first contains the requested offset. A slice
+     * may hold several batches. The slices are valid during the callback; use slice_ref to keep one. */
+    void (*cb)(struct queue_read *read, int status, const struct slice *slices, unsigned count);
+    void *private_;
+};
+
+struct queue_log_ops {
+    /* Proposes a state entry of at most QUEUE_STATE_ENTRY_MAX bytes, which is copied. The limits on bytes in
+     * flight and the disk's reserve do not apply. Returns 0, after which the entry is applied in the order of
+     * the calls, unless `leading` reports a stop first. After an error nothing was proposed, and the caller
+     * may try again later: the cause can be a leadership transfer that fails, or a full disk. */
+    int (*propose)(struct queue_log *log, const void *entry, size_t size);
+    /* Proposes a state entry and, at the next index, a valid uncompressed batch without a producer id, or
+     * neither. The batch may be modified in place. Besides the errors of `propose`, it fails with
+     * ERR_OVERLOADED, and with ERR_READ_ONLY when so little of the disk's reserve is left that only state
+     * entries may use it. */
+    int (*propose_tied)(struct queue_log *log, const void *entry, size_t size, const struct slice *batch);
+    /* Works like partition_produce with ACKS_ALL. */
+    void (*append)(struct queue_log *log, struct produce_req *req, const struct slice *batch,
+                   void (*cb)(struct produce_req *req, int status));
+    /* Reads committed batches, on any replica: about `max_bytes`, and at least one. `offset` must be below
+     * the high watermark. The callback runs exactly once unless the read is canceled, and never from inside
+     * this call. It receives ERR_OFFSET_OUT_OF_RANGE if the offset has been deleted. Only a background read
+     * is subject to the node's throttle. */
+    void (*read)(struct queue_log *log, struct queue_read *read, int64_t offset, size_t max_bytes,
+                 bool is_background);
+    /* Prevents the callback of a pending read. The request may be freed immediately. */
+    void (*cancel_read)(struct queue_log *log, struct queue_read *read);
+
+    int64_t (*start_offset)(const struct queue_log *log);
+    int64_t (*high_watermark)(const struct queue_log *log);
+    /* These two return cluster_time_ms and cluster_clock_trusted. */
+    int64_t (*time_ms)(const struct queue_log *log);
+    bool (*clock_trusted)(const struct queue_log *log);
+};
+
+/* All fields are read-only for the engine. */
+struct queue_log {
+    const struct queue_log_ops *ops;
+    struct env *env;
+    uint64_t id;        /* See queue_log_id. */
+    uint32_t partition; /* The index within its topic. */
+    const char *name;   /* For log messages. */
+    const char
+        *directory;  /* Where derived files may be kept. They are erased with the replica. May be NULL. */
+    bool is_private; /* True if the log belongs to one queue, and uses log append time. */
+    /* The creator of the log sets these two before the log reports anything. */
+    const struct queue_log_listener *listener;
+    void *listener_data;
+};
+
+#endif

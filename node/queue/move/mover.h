@@ -1,0 +1,85 @@
+/* The mover takes messages from one queue to others exactly once, for dead-lettering and redrive. Each engine
+ * has one, which is both a source and a target.
+ *
+ * The source commits the target logs of each message, with the next sequence number of each pair of source
+ * and target. It then sends the records. The target appends them together with a tied entry that stores the
+ * highest sequence number, so it can drop repetitions and reject gaps. Finally the source settles the
+ * message.
+ *
+ * The mover's replicated state is a section of the engine's state entries and snapshot. Internal to
+ * node/queue. */
+#ifndef QUEUE_MOVE_MOVER_H
+#define QUEUE_MOVE_MOVER_H
+
+#include "node/queue/engine.h"
+#include "proto/queue/death.h"
+
+struct mover;
+struct record_cache;
+
+/* Why a message leaves its queue. The engine stores this with the message's state. */
+struct departure {
+    uint64_t queue_id;
+    int64_t offset;
+    enum death_reason reason; /* 0 for a redrive. */
+    uint64_t target_queue_id; /* Only for a redrive. */
+    int64_t time_ms;
+    uint32_t deliveries;
+    const char *error; /* The consumer's error text; never NULL. */
+};
+
+enum move_result {
+    MOVE_COMPLETED,
+    MOVE_DROPPED,  /* A dead letter had no route, or would have completed a cycle without a rejection. */
+    MOVE_RETURNED, /* The target of a redrive was deleted, so the message becomes ready again. */
+};
+
+/* The engine's side. The mover calls these only on the leader, and they refer to the state that includes the
+ * uncommitted entries. */
+struct mover_engine {
+    void *data;
+    /* Finds the first message in the state `moving` at or after (queue_id, offset), in that order. Returns
+     * false if there is none. `departure->error` is valid until the next call to the engine. */
+    bool (*next_departure)(void *data, uint64_t queue_id, int64_t offset, struct departure *departure);
+    /* Adds operations to the state entry that is being built. Those of one mover_plan commit atomically. */
+    void (*finish)(void *data, uint64_t queue_id, int64_t offset, enum move_result result);
+    void (*record)(void *data, const void *operations,
+                   size_t size); /* Reaches mover_apply after the commit. */
+    /* Proposes the pending entry, and then `operations` tied to `batch`. Returns the errors of propose_tied,
+     * or ERR_QUEUE_FULL if the log's queue rejects publishes. */
+    int (*record_tied)(void *data, const void *operations, size_t size, const struct slice *batch);
+    /* Schedules a call of mover_plan. */
+    void (*wake)(void *data);
+};
+
+/* `engine` is copied. */
+struct mover *mover_create(struct queue_log *log, const struct queue_engine_host *host,
+                           const struct mover_engine *engine);
+void mover_destroy(struct mover *m);
+
+/* ---- on every replica ---- */
+
+/* Applies committed operations. Those of a tied entry arrive only together with its batch. Returns 0 or
+ * ERR_CORRUPT. */
+int mover_apply(struct mover *m, const void *operations, size_t size);
+/* Reports that the committed state has dropped the queue, with its departures. */
+void mover_queue_dropped(struct mover *m, uint64_t queue_id);
+void mover_snapshot(const struct mover *m, struct bytes *out);
+/* A size of 0 selects the empty state. Returns 0 or ERR_CORRUPT. */
+int mover_restore(struct mover *m, const void *state, size_t size);
+
+/* ---- on the leader ---- */
+
+/* `records` must stay valid until mover_stop. The engine calls mover_plan after the cache has loaded records.
+ */
+void mover_start(struct mover *m, uint64_t term, struct record_cache *records);
+void mover_stop(struct mover *m);
+/* Routes new departures, sends committed ones and finishes acknowledged ones. It records at most 256 KiB. The
+ * engine calls it while it builds each state entry. */
+void mover_plan(struct mover *m);
+/* Executes a `move` or `moved` frame. */
+void mover_receive(struct mover *m, struct queue_peer from, const Flotilla__QueueFrame *frame,
+                   const struct slice *payload);
+void mover_link_reset(struct mover *m, uint32_t node_id);
+
+#endif

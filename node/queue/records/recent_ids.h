@@ -1,0 +1,29 @@
+/* The message ids of the records that a private log has received within a time window, for detecting
+ * duplicates. Only the leader has this table. It is derived from the log, so a new leader rebuilds it, and
+ * the log must be kept from recent_ids_first_offset on. */
+#ifndef QUEUE_RECORDS_RECENT_IDS_H
+#define QUEUE_RECORDS_RECENT_IDS_H
+
+#include "node/queue/log/queue_log.h"
+
+enum { RECENT_IDS_MAX = 1 << 20 };
+
+struct recent_ids;
+
+/* Starts to read the committed records from the log's start, and calls `loaded` when it has finished. */
+struct recent_ids *recent_ids_create(struct queue_log *log, int64_t window_ms, void (*loaded)(void *data),
+                                     void *data);
+void recent_ids_destroy(struct recent_ids *ids);
+void recent_ids_set_window(struct recent_ids *ids, int64_t window_ms);
+
+/* Sets `is_duplicate[i]` for each record of an uncompressed batch whose id is committed or occurs earlier in
+ * the batch. Returns 0, or ERR_QUEUE_LOADING if the caller must try again later: the table is still being
+ * built, it is full, or an id belongs to a record that is not committed yet. */
+int recent_ids_check(struct recent_ids *ids, const struct batch_header *header, const struct slice *batch,
+                     bool *is_duplicate);
+/* Adds the ids of a proposed batch. */
+void recent_ids_add(struct recent_ids *ids, const struct batch_header *header, const struct slice *batch);
+/* Returns an offset below which no record is within the window. */
+int64_t recent_ids_first_offset(struct recent_ids *ids);
+
+#endif

@@ -1,0 +1,52 @@
+/* The leader's cache of parsed batches. It gives the engine synchronous access to a record by its offset, and
+ * loads missing ones from the queue log, with read-ahead. Workers decompress. All caches of a node share one
+ * memory budget, and evict the least recently used batches.
+ *
+ * A cached record is valid until the end of the current callback of the event loop. Its `encoded` slice can
+ * be referenced for longer. */
+#ifndef QUEUE_RECORDS_RECORD_CACHE_H
+#define QUEUE_RECORDS_RECORD_CACHE_H
+
+#include "node/queue/log/queue_log.h"
+#include "proto/queue/message.h"
+
+struct record_cache;
+struct record_budget;
+
+struct record_budget *record_budget_create(size_t limit_bytes);
+void record_budget_destroy(struct record_budget *budget); /* All its caches must be destroyed. */
+size_t record_budget_used_bytes(const struct record_budget *budget);
+
+/* `loaded` is called when it is worth repeating a call that returned RECORD_LOADING. */
+struct record_cache *record_cache_create(struct queue_log *log, struct record_budget *budget,
+                                         void (*loaded)(void *data), void *data);
+/* Cancels the reads. It may be called while a worker is busy for the cache. */
+void record_cache_destroy(struct record_cache *cache);
+
+/* Adds a proposed batch, which need not be committed. The cache must be destroyed when leadership ends. */
+void record_cache_add(struct record_cache *cache, const struct batch_header *header,
+                      const struct slice *batch);
+/* Reports that the high watermark has advanced, so evicted batches below it can be read again. */
+void record_cache_committed(struct record_cache *cache);
+/* Evicts the batches that end at or below `offset`, because no queue needs them. */
+void record_cache_release_below(struct record_cache *cache, int64_t offset);
+
+struct cached_record {
+    struct message_facts facts;
+    /* The record as a run of one. The bytes of consecutive records of a batch are adjacent. The slice holds
+     * no reference of its own. */
+    struct record_run run;
+    struct slice encoded;
+};
+
+enum { RECORD_LOADING = 1 };
+
+/* Finds a record that has been proposed. Returns 0; RECORD_LOADING; ERR_OFFSET_OUT_OF_RANGE if it has been
+ * deleted; or ERR_CORRUPT if its batch cannot be parsed. A batch that was loaded stays cached until `loaded`
+ * has returned, whatever the budget, so a caller that retries there always makes progress. */
+int record_cache_get(struct record_cache *cache, int64_t offset, struct cached_record *record);
+/* Decodes a cached record. The header array is valid until the next call for this cache. */
+void record_cache_decode(struct record_cache *cache, const struct cached_record *cached,
+                         struct record *record);
+
+#endif

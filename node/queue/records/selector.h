@@ -1,0 +1,23 @@
+/* Selectors: conditions on a record's key, headers and JSON body, in the subset of SQL-92 that JMS 2.0
+ * defines in section 3.8.1 (docs/reference/filters.md).
+ *
+ *      key LIKE 'eu-%' AND region IN ('de', 'fr') AND "content-type" = 'application/json' AND body.total >
+ * 100
+ *
+ * A compiled selector is immutable and may be used on any thread. */
+#ifndef QUEUE_RECORDS_SELECTOR_H
+#define QUEUE_RECORDS_SELECTOR_H
+
+#include "proto/batch.h"
+
+enum { SELECTOR_TEXT_MAX = 1024 };
+
+struct selector;
+
+/* Returns 0, or ERR_INVALID_SELECTOR with a `message` that gives the position and the expected token. */
+int selector_compile(const char *text, struct selector **selector, char *message, size_t message_size);
+void selector_destroy(struct selector *selector); /* Accepts NULL. */
+/* Returns true if the condition is true. A missing field is NULL, which makes a comparison unknown. */
+bool selector_matches(const struct selector *selector, const struct record *record);
+
+#endif

@@ -1,0 +1,79 @@
+/* Calls that read or change the content of a queue without leasing messages. They wait for the queue's
+ * leaders.
+ *
+ * The caller owns the request and keeps it, and everything that the arguments point to, in place until the
+ * callback. The callback runs exactly once, never from inside the submitting call. The session must remain
+ * valid until then, or until inspect_req_cancel. Every call checks the session's rights, and can fail with
+ * ERR_UNKNOWN_QUEUE, ERR_QUEUE_DENIED, ERR_QUEUE_LOCKED, ERR_TIMED_OUT or ERR_SHUTTING_DOWN. */
+#ifndef SERVICE_QUEUES_INSPECT_H
+#define SERVICE_QUEUES_INSPECT_H
+
+#include "node/service/service.h"
+#include "proto/queue/message.h"
+#include "proto/queue/stats.h"
+
+/* A position in a scan. A scan that starts with a zeroed cursor covers the whole queue. */
+struct scan_cursor {
+    uint32_t partition;
+    int64_t offset;
+    /* Exclusive. If it is 0, the scan sets it to the partition's end, so that it does not follow new
+     * messages. */
+    int64_t end_offset;
+};
+
+struct inspect_req {
+    void *data;
+    uint64_t timeout_ms; /* 0 means no limit. */
+
+    /* Results. */
+    struct queue_stats stats;  /* The sum over all partitions. */
+    uint32_t leader_id;        /* The node that leads the first partition. */
+    uint64_t count;            /* Messages that were purged, deleted or selected. */
+    struct scan_cursor cursor; /* Where a scan continues. */
+    bool is_complete;          /* True if the scan has reached the end. */
+    char message[512];
+
+    struct inspect_op *op; /* Private. */
+};
+typedef void (*inspect_cb)(struct inspect_req *req, int status);
+
+/* Makes a pending call complete soon, and detaches it from its session. */
+void inspect_req_cancel(struct inspect_req *req);
+
+/* Sets `stats`. With `counts_as_use`, it restarts the timer of the queue's `expires` setting. */
+void queue_describe(const struct session *session, struct inspect_req *req, uint64_t queue_id,
+                    bool counts_as_use, inspect_cb cb);
+/* Removes all messages that are not leased, and sets `count`. */
+void queue_purge(const struct session *session, struct inspect_req *req, uint64_t queue_id, inspect_cb cb);
+/* Deletes the queue and sets `count` to its ready messages. Fails with ERR_IN_USE or ERR_QUEUE_NOT_EMPTY if a
+ * condition does not hold. The check and the deletion are not atomic. */
+void queue_delete_if(const struct session *session, struct inspect_req *req, uint64_t queue_id,
+                     bool if_unused, bool if_empty, inspect_cb cb);
+
+enum scan_action { SCAN_LIST, SCAN_COUNT, SCAN_DISCARD, SCAN_REDRIVE };
+
+struct scanned_message {
+    struct message_ref ref; /* `delivery` is the number of deliveries so far. */
+    uint32_t failures;
+    enum message_state state;
+    int64_t due_ms;
+    struct record record;
+};
+
+struct scan {
+    enum scan_action action;
+    struct scan_cursor cursor;
+    const char *selector;   /* NULL or empty selects all messages. */
+    const char *dead_queue; /* If not NULL, selects only the dead letters of this queue. */
+    uint32_t max_messages;
+    uint64_t target_queue_id; /* For SCAN_REDRIVE, which needs the right to write to that queue. */
+    /* For SCAN_LIST: called for each message, before the callback. */
+    void (*each)(struct inspect_req *req, const struct scanned_message *message);
+};
+/* Performs one step of a scan, within one partition and with limited work. It may select no message although
+ * the scan is not complete. Sets `count`, `cursor` and `is_complete`. Can also fail with ERR_INVALID_SELECTOR
+ * and ERR_QUEUE_STATE_FULL. */
+void queue_scan(const struct session *session, struct inspect_req *req, uint64_t queue_id,
+                const struct scan *scan, inspect_cb cb);
+
+#endif

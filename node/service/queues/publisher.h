@@ -1,0 +1,72 @@
+/* A publisher sends one client's messages through exchanges to queues. Each message is stored exactly once in
+ * every queue that it is routed to, in the publisher's order, also across elections. A message for several
+ * queues is not stored atomically. Queues that are attached to the same topic share one copy.
+ *
+ * Callbacks never run from inside a call to this module. They may call any function of the service. */
+#ifndef SERVICE_QUEUES_PUBLISHER_H
+#define SERVICE_QUEUES_PUBLISHER_H
+
+#include "node/service/service.h"
+#include "proto/queue/message.h"
+
+struct publisher;
+
+struct publication {
+    const char
+        *exchange; /* Empty for the default exchange, whose routing key is a queue or a reply address. */
+    const char *routing_key;
+    const char *const *hidden_keys; /* Further routing keys that are not stored (BCC). */
+    size_t hidden_key_count;
+    /* The key, value and headers. The publisher sets HEADER_EXCHANGE and HEADER_ROUTING_KEY, and also routes
+     * by each HEADER_CC. */
+    struct record record;
+    int64_t delay_ms;  /* If positive, the publisher sets HEADER_DUE by the cluster's clock. */
+    bool is_mandatory; /* Report ERR_NO_ROUTE instead of success if no queue gets the message. */
+};
+
+struct publish_result {
+    uint64_t sequence; /* Counts the publisher's messages from 1. */
+    /* 0 once every queue has committed the message, or:
+     *   ERR_NO_ROUTE          `returned` is the message
+     *   ERR_QUEUE_FULL        at least one queue rejected it
+     *   ERR_UNKNOWN_EXCHANGE, ERR_UNKNOWN_VHOST, ERR_TOO_LARGE, a denial
+     *   ERR_RESERVED_NAME     the exchange is internal
+     *   ERR_INVALID_ARGUMENT  HEADER_USER is not the session's user, or a queue's settings exclude the
+     * message ERR_READ_ONLY         a disk is full, and the publisher does not wait ERR_TIMED_OUT,
+     * ERR_SHUTTING_DOWN   the outcome is unknown */
+    int status;
+    const char *message; /* Explains an error; never NULL. */
+    bool is_duplicate;   /* True if a queue dropped the message because it had its id already. */
+    const struct publication *returned;
+};
+
+struct publisher_options {
+    const char *vhost;   /* Copied. */
+    uint64_t timeout_ms; /* Limit on the wait for a message's outcome; 0 means none. */
+    bool waits_for_disk; /* If true, a full disk blocks the publisher instead of failing its messages. */
+    /* If true, the messages after one that is invalid, denied or for an unknown exchange are discarded. */
+    bool stops_at_error;
+
+    void *data;
+    /* Reports each message, in the order of publisher_send. The result is valid during the call. */
+    void (*completed)(void *data, const struct publish_result *result);
+    /* Reports that publisher_is_full has become false. */
+    void (*writable)(void *data);
+    /* Reports that messages have started or stopped waiting for disk space. May be NULL. */
+    void (*blocked)(void *data, bool is_blocked);
+};
+
+/* The session must remain valid until publisher_destroy. */
+struct publisher *publisher_create(const struct session *session, const struct publisher_options *options);
+/* Ends the callbacks. The messages that were sent are still stored. */
+void publisher_destroy(struct publisher *p);
+
+/* Copies the message, charges the session's quota, and returns the message's sequence number. */
+uint64_t publisher_send(struct publisher *p, const struct publication *publication);
+/* Returns true while the frontend must stop reading from its client, because the publisher or the node has
+ * too many bytes in flight, or because of a quota. publisher_send still accepts messages. */
+bool publisher_is_full(const struct publisher *p);
+/* Returns the number of messages that have not been reported yet. */
+uint64_t publisher_pending(const struct publisher *p);
+
+#endif

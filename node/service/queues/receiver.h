@@ -1,0 +1,101 @@
+/* A receiver leases messages of one queue for one client, from all of the queue's partitions, and settles
+ * them. It holds its leases across elections. They end when it closes or when this node dies.
+ *
+ * Callbacks never run from inside a call to this module. They may call any function of the service, including
+ * receiver_close. */
+#ifndef SERVICE_QUEUES_RECEIVER_H
+#define SERVICE_QUEUES_RECEIVER_H
+
+#include "node/service/service.h"
+#include "proto/queue/message.h"
+
+enum { PREFETCH_MAX = 65535 };
+
+struct receiver;
+
+/* A limit on the unsettled messages of several receivers together. A limit of 0 means none. */
+struct prefetch_pool *prefetch_pool_create(struct service *s);
+void prefetch_pool_set_limit(struct prefetch_pool *pool, uint32_t limit);
+void prefetch_pool_destroy(
+    struct prefetch_pool *pool); /* receiver_close must have been called for its users. */
+
+struct delivery {
+    struct message_ref ref;
+    uint32_t failures;
+    struct record record; /* Valid during the callback. */
+    struct buf *owner; /* Holds the record's bytes. A reference lets the frontend send them without a copy. */
+};
+
+enum receiver_lease {
+    LEASE_EXTENDABLE, /* The queue's `lease` setting applies. */
+    LEASE_FIXED,      /* The queue's `consumer-timeout` setting applies. */
+};
+
+struct receiver_options {
+    uint64_t queue_id; /* From queue_find (definitions.h). */
+    /* A consumer gets messages as they become ready. Any other receiver gets them only from receiver_poll. */
+    bool is_consumer;
+    bool is_exclusive;
+    int32_t priority;
+    uint32_t prefetch;          /* Limit on a consumer's unsettled messages; 0 selects PREFETCH_MAX. */
+    struct prefetch_pool *pool; /* May be NULL. */
+    bool settles_on_delivery; /* Each message is acknowledged when `deliver` returns, and no prefetch applies.
+                               */
+    enum receiver_lease lease;
+    int64_t lease_ms; /* If positive, it replaces the queue's setting. */
+
+    void *data;
+    /* Reports that every partition has accepted the receiver. It precedes the first delivery. */
+    void (*opened)(void *data);
+    void (*deliver)(void *data, const struct delivery *delivery);
+    /* Reports a lease that ended before it was settled: with ERR_TIMED_OUT at its deadline, otherwise with
+     * ERR_LEASE_LOST. The message counts against the prefetch until the client settles it. May be NULL. */
+    void (*lease_lost)(void *data, struct message_ref ref, int cause);
+    /* Reports, possibly instead of `opened`, that no more messages will come: ERR_UNKNOWN_QUEUE,
+     * ERR_EXCLUSIVE_CONSUMER, ERR_QUEUE_DENIED, ERR_QUEUE_LOCKED, ERR_OVERLOADED at the limit on receivers,
+     * or ERR_SHUTTING_DOWN. Later calls complete without an effect. The owner must still close the receiver.
+     */
+    void (*ended)(void *data, int status, const char *message);
+};
+
+/* The session must remain valid until receiver_close. */
+struct receiver *receiver_open(const struct session *session, const struct receiver_options *options);
+
+/* Stops or resumes `deliver` for a consumer, for example while its socket is full. It takes effect
+ * immediately. */
+void receiver_pause(struct receiver *r, bool paused);
+
+/* Reports the outcome of a delivery. `delay_ms` is the back-off or the new duration of the lease, and -1
+ * selects the queue's setting. `error` may be NULL, and is copied. Returns 0, or ERR_INVALID_ARGUMENT if this
+ * receiver has not delivered the message or has settled it already. */
+int receiver_settle(struct receiver *r, struct message_ref ref, enum message_outcome outcome,
+                    int64_t delay_ms, const char *error);
+
+/* A wait for one of the operations below. The caller keeps it in place until the callback, which runs exactly
+ * once, even if the receiver is closed meanwhile. */
+struct receiver_req {
+    void *data;
+    uint32_t
+        delivered; /* Results of receiver_poll: the messages delivered, and the ready ones that remain. */
+    uint64_t remaining;
+
+    void (*cb)(struct receiver_req *req, int status); /* This field and the following ones are private. */
+    struct list node;
+    int kind;
+    uint64_t position;
+};
+typedef void (*receiver_cb)(struct receiver_req *req, int status);
+
+/* Delivers up to `max` messages that are ready now, and then calls back. Only one poll may be pending. */
+void receiver_poll(struct receiver *r, struct receiver_req *req, uint32_t max, receiver_cb cb);
+/* Calls back when the earlier settlements are committed. `lease_lost` has reported those without an effect.
+ */
+void receiver_flush(struct receiver *r, struct receiver_req *req, receiver_cb cb);
+/* Ends the deliveries immediately, and calls back when the queue no longer counts the receiver as a consumer.
+ * The delivered messages stay leased and can be settled. */
+void receiver_cancel(struct receiver *r, struct receiver_req *req, receiver_cb cb);
+/* Ends the callbacks of the options immediately. Commits the earlier settlements, returns the other delivered
+ * messages with a failure each, frees the receiver, and calls back. `req` and `cb` may be NULL. */
+void receiver_close(struct receiver *r, struct receiver_req *req, receiver_cb cb);
+
+#endif

@@ -1,0 +1,111 @@
+/* The representation of a queue message as a record, which is the same for every protocol
+ * (docs/reference/messages.md). The body is the record's value, the ordering key is its key, and everything
+ * else is a header. Numbers in headers are decimal text. A header with a malformed number is ignored.
+ *
+ * All functions are pure and may be called on any thread. */
+#ifndef PROTO_QUEUE_MESSAGE_H
+#define PROTO_QUEUE_MESSAGE_H
+
+#include "proto/batch.h"
+
+/* Properties with a conventional meaning. The broker interprets only HEADER_MESSAGE_ID. */
+#define HEADER_CONTENT_TYPE   "content-type"
+#define HEADER_CORRELATION_ID "correlation-id"
+#define HEADER_MESSAGE_ID     "message-id"
+#define HEADER_REPLY_TO       "reply-to"
+
+/* Headers with this prefix are reserved. They are written by the broker or instruct it. */
+#define HEADER_RESERVED_PREFIX "flotilla-"
+#define HEADER_EXCHANGE        "flotilla-exchange"    /* Absent for the default exchange. */
+#define HEADER_ROUTING_KEY     "flotilla-routing-key" /* If absent, the queue's name applies. */
+#define HEADER_CC              "flotilla-cc"          /* A further routing key. May be repeated. */
+#define HEADER_KEY             "flotilla-key"         /* The record's key, in protocols that have none. */
+#define HEADER_DUE             "flotilla-due"         /* Earliest delivery, in ms since the epoch. */
+#define HEADER_PRIORITY        "flotilla-priority"    /* 0 to 255. Higher priorities are delivered first. */
+#define HEADER_TTL             "flotilla-ttl"         /* Lifetime in ms, from the append or the due time. */
+#define HEADER_USER            "flotilla-user"        /* The publisher's user, verified by the broker. */
+/* The original types of the headers that are not reserved, so reserved ones can be added and removed without
+ * changing it. The AMQP frontend defines the format. */
+#define HEADER_TYPES "flotilla-types"
+/* The headers of dead letters are in death.h. */
+
+#define VHOST_DEFAULT "/"
+/* A reply address is this prefix and a token. Publishing to it through the default exchange reaches one
+ * connection. The prefix is RabbitMQ's, so its clients can be both callers and responders. */
+#define REPLY_ADDRESS_PREFIX "amq.rabbitmq.reply-to."
+
+enum {
+    QUEUE_NAME_MAX =
+        255, /* Limit in bytes on names of queues, exchanges and virtual hosts, and on routing keys. */
+    MESSAGE_BODY_MAX = 16 * 1024 * 1024,
+    MESSAGE_HEADER_BYTES_MAX = 256 * 1024, /* Limit on the key and all headers of a published message. */
+    MESSAGE_ERROR_MAX = 1024,              /* A consumer's error text is truncated to this many bytes. */
+    MESSAGE_PRIORITY_LEVELS = 32,
+    MESSAGE_NO_PRIORITY = -1,
+    MESSAGE_NO_TTL = -1,
+};
+
+/* Identifies one delivery of a message within its queue. */
+struct message_ref {
+    uint32_t partition;
+    uint32_t delivery; /* 1 for the first delivery. */
+    int64_t offset;
+};
+
+/* The result of a delivery. The values are part of the wire formats. */
+enum message_outcome {
+    OUTCOME_DONE = 1,
+    OUTCOME_RETRY,   /* Counts as a failure. The message is delivered again, or dead-lettered at the limit. */
+    OUTCOME_RELEASE, /* Makes the message available again without counting a failure. */
+    OUTCOME_DEAD,    /* Dead-letters the message. */
+    OUTCOME_EXTEND,  /* Keeps the lease and moves its deadline. */
+    OUTCOME_UNSENT,  /* Like RELEASE, but no application has seen this delivery, so it is not counted. */
+};
+
+/* The state of an unsettled message. The values are part of the wire formats. */
+enum message_state { MESSAGE_READY = 1, MESSAGE_LEASED, MESSAGE_DELAYED, MESSAGE_MOVING };
+
+/* The fields of a record that the queue engine schedules by. */
+struct message_facts {
+    int64_t timestamp_ms;
+    int64_t due_ms;    /* 0 if the message is not delayed. */
+    int64_t ttl_ms;    /* MESSAGE_NO_TTL if there is none. */
+    uint64_t key_hash; /* The same on every node and in every version. 0 if the key is null or empty. */
+    uint32_t body_size;
+    int16_t priority; /* Clamped to MESSAGE_PRIORITY_LEVELS - 1, or MESSAGE_NO_PRIORITY. */
+    bool has_id;      /* True if HEADER_MESSAGE_ID is present and not empty. */
+};
+void message_facts_of(const struct record *record, struct message_facts *facts);
+
+/* Returns the first header with this name, or NULL. */
+const struct record_header *message_header(const struct record *record, const char *name);
+/* Stores the value of a header that holds a non-negative decimal number. Returns false otherwise, and for
+ * NULL. */
+bool message_header_number(const struct record_header *header, int64_t *value);
+bool message_header_is_reserved(const struct record_header *header);
+
+/* A run is a sequence of consecutive, uncompressed records of one batch, encoded as in that batch. Nodes pass
+ * messages to each other as runs, because a run is a byte range that needs no re-encoding. */
+struct record_run {
+    int64_t first_offset;
+    uint32_t count;
+    int64_t base_timestamp_ms; /* The batch's base timestamp, or its log append time. */
+    bool is_log_append_time;   /* If true, the records' timestamp deltas are ignored. */
+};
+
+/* Iterates over a run. The bytes need not be trusted. Start with a zeroed struct, which can be reused for any
+ * number of runs. */
+struct run_reader {
+    struct record_run run; /* All fields are private. */
+    struct reader at;
+    uint32_t index;
+    struct record_header *headers;
+    size_t header_capacity;
+};
+void run_reader_start(struct run_reader *r, const struct record_run *run, const void *bytes, size_t size);
+/* Returns 1 for a record, 0 at the end, or ERR_CORRUPT. The record points into the run's bytes, and its
+ * header array is valid until the next call. */
+int run_reader_next(struct run_reader *r, struct record *record);
+void run_reader_close(struct run_reader *r);
+
+#endif

@@ -1,0 +1,96 @@
+/* The settings of a queue. One table defines their names, syntax and defaults for all protocols and the tool
+ * (docs/reference/queue-settings.md). The metadata stores them as text, and `struct queue_settings` holds the
+ * parsed result. A duration is a number with a unit, such as "250ms" or "30s". A limit of "none" has no
+ * effect.
+ *
+ * All functions are pure and may be called on any thread. */
+#ifndef PROTO_QUEUE_SETTINGS_H
+#define PROTO_QUEUE_SETTINGS_H
+
+#include "proto/queue/message.h"
+
+enum { QUEUE_NO_LIMIT = -1 };
+
+enum queue_start { QUEUE_START_LATEST, QUEUE_START_EARLIEST };
+enum queue_backoff { BACKOFF_EXPONENTIAL, BACKOFF_LINEAR };
+/* Selects the outcomes after which a message waits: OUTCOME_RETRY is "failed", OUTCOME_RELEASE "released". */
+enum queue_backoff_on { BACKOFF_ON_FAILED, BACKOFF_ON_RELEASED, BACKOFF_ON_ALL, BACKOFF_ON_NONE };
+enum queue_overflow { OVERFLOW_DROP_HEAD, OVERFLOW_REJECT_PUBLISH, OVERFLOW_REJECT_PUBLISH_DLX };
+enum queue_dead_letter { DEAD_LETTER_QUEUE, DEAD_LETTER_EXCHANGE, DEAD_LETTER_DROP };
+enum queue_paused { QUEUE_RUNNING, QUEUE_PAUSED_BY_USER, QUEUE_PAUSED_BY_BREAKER };
+
+/* Each comment gives the setting's name, its values and, in brackets, its default. Strings point to the text
+ * that was parsed, and are NULL if they are not set. */
+struct queue_settings {
+    /* These settings are fixed when the queue is created. */
+    const char *topic;         /* topic: the topic to attach to [own storage] */
+    const char *filter;        /* filter: a selector; only for attached queues [all records] */
+    enum queue_start start;    /* start: latest, earliest; only for attached queues [latest] */
+    uint32_t partitions;       /* partitions: only for own storage [1] */
+    uint32_t replicas;         /* replicas: only for own storage; 0 is the cluster's default [0] */
+    uint32_t priorities;       /* priorities: number of levels, 1 to 32 [1] */
+    uint32_t default_priority; /* default-priority: for messages without one [0] */
+    bool ordered_by_key;       /* order: none, key; excludes priorities and delayed messages [none] */
+    bool auto_delete;          /* auto-delete: delete the queue when its last consumer leaves [false] */
+
+    /* These settings can be changed at any time. */
+    bool hold;                   /* hold: unsettled messages suspend the topic's retention by age [true] */
+    int64_t lease_ms;            /* lease: for protocols that can extend a lease [30s] */
+    int64_t consumer_timeout_ms; /* consumer-timeout: the lease for protocols that cannot [none] */
+    int64_t max_attempts;        /* max-attempts: the number of failures that dead-letters a message [10] */
+    enum queue_backoff backoff;  /* backoff: exponential (min * 2^(n-1)), linear (min * n) [exponential] */
+    enum queue_backoff_on backoff_on; /* backoff-on: failed, released, all, none [failed] */
+    int64_t backoff_min_ms;           /* backoff-min [1s] */
+    int64_t backoff_max_ms;           /* backoff-max [5m] */
+    uint32_t jitter_percent;          /* jitter: a back-off is shortened by up to this percentage [20] */
+    int64_t ttl_ms;                   /* ttl [none] */
+    int64_t expires_ms;               /* expires: delete the queue after it was unused for this long [none] */
+    int64_t max_length;               /* max-length: limit on ready messages, per partition [none] */
+    int64_t max_bytes;                /* max-bytes: limit on their bodies, per partition [none] */
+    /* overflow: drop-head, reject-publish, reject-publish-dlx; only the first for attached queues [drop-head]
+     */
+    enum queue_overflow overflow;
+    bool single_active_consumer; /* single-active-consumer [false] */
+    int64_t rate;                /* rate: limit on deliveries per second, over all partitions [none] */
+    int64_t dedup_window_ms;     /* dedup-window: drop repeated message ids; only for own storage [none] */
+    enum queue_dead_letter dead_letter;  /* dead-letter: queue, exchange, drop [queue] */
+    const char *dead_letter_queue;       /* dead-letter-queue: created on demand [NAME.dead] */
+    const char *dead_letter_exchange;    /* dead-letter-exchange: empty for the default exchange */
+    const char *dead_letter_routing_key; /* dead-letter-routing-key [the message's routing keys] */
+    int64_t
+        breaker_percent; /* breaker: pause when more than this share of a window is dead-lettered [none] */
+    uint32_t breaker_window;  /* breaker-window: number of recently settled messages [100] */
+    enum queue_paused paused; /* paused: false, true, breaker [false] */
+};
+
+struct queue_setting {
+    const char *name;
+    const char *value; /* In a change, NULL restores the default. */
+};
+
+struct queue_setting_key {
+    const char *name;
+    const char *default_value;
+    const char *help; /* A one-line description. */
+    bool is_fixed;    /* True if the setting cannot be changed after the queue's creation. */
+};
+/* Returns the key with this position in the documentation's order, or NULL after the last one. */
+const struct queue_setting_key *queue_setting_key(size_t index);
+
+/* Parses the settings on top of the defaults, and checks the rules that involve several of them. The strings
+ * of `set` must outlive `settings`. Returns 0, or ERR_INVALID_CONFIG with a reason that names the setting and
+ * its allowed values. The syntax of `filter` is not checked. */
+int queue_settings_parse(struct queue_settings *settings, const struct queue_setting *set, size_t count,
+                         char *reason, size_t reason_size);
+/* Writes the name of the queue that receives the dead letters of `queue` under DEAD_LETTER_QUEUE. */
+void queue_dead_letter_name(const char *queue, const struct queue_settings *settings,
+                            char name[QUEUE_NAME_MAX + 1]);
+
+/* Returns true if the queue's leader decides about each published record. */
+static inline bool queue_settings_screen_publishes(const struct queue_settings *s)
+{
+    bool is_limited = s->max_length != QUEUE_NO_LIMIT || s->max_bytes != QUEUE_NO_LIMIT;
+    return s->dedup_window_ms != QUEUE_NO_LIMIT || (is_limited && s->overflow != OVERFLOW_DROP_HEAD);
+}
+
+#endif

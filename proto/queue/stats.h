@@ -1,0 +1,26 @@
+/* The counts that describe a queue, or one of its partitions. */
+#ifndef PROTO_QUEUE_STATS_H
+#define PROTO_QUEUE_STATS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct queue_stats {
+    /* The unsettled messages. Each is in exactly one of these four counts. */
+    uint64_t ready;
+    uint64_t in_flight;
+    uint64_t delayed; /* Not due yet, or waiting for a retry. */
+    uint64_t moving;  /* On the way to another queue. */
+    bool is_estimate; /* True if `ready` is an upper limit, because a filter has not seen all records yet. */
+    uint64_t oldest_age_ms; /* Age of the oldest message that is ready or in flight; 0 if there is none. */
+    uint32_t consumers;
+
+    /* Totals since the queue was created. They survive a change of leader. */
+    uint64_t acknowledged, retried, dead_lettered, expired, dropped, purged;
+    uint64_t lost; /* Deleted from an attached topic before they were settled. */
+
+    bool is_state_full; /* True while the limit on unsettled ranges keeps new messages from being leased. */
+    char hot_key[64];   /* With is_state_full and order by key: the key that blocks the most ranges. */
+};
+
+#endif
