@@ -13,13 +13,22 @@
 #include "proto/queue_peer.pb-c.h"
 #include <stdbool.h>
 
+struct env;
+struct metrics;
 struct queue_link;
+struct rpc;
 
 /* One process of a node. */
 struct queue_peer {
     uint32_t node_id;
     uint64_t boot;
 };
+
+/* `metrics` may be NULL. */
+struct queue_link *queue_link_create(struct env *env, struct metrics *metrics, struct rpc *rpc, uint32_t node_id);
+/* Stops using the RPC layer. All later frames are dropped. */
+void queue_link_stop(struct queue_link *link);
+void queue_link_destroy(struct queue_link *link); /* The link must be stopped. */
 
 enum queue_link_side { QUEUE_LINK_ENGINES, QUEUE_LINK_ROUTER, QUEUE_LINK_SIDES };
 
