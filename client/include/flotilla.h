@@ -1,6 +1,6 @@
 /* libflotilla is the C client library of Flotilla, a distributed, replicated log cluster.
  *
- * This is the only public header. All long-lived types are opaque. The library starts one background thread
+ * Queues are in flotilla_queues.h. All long-lived types are opaque. The library starts one background thread
  * per client, keeps no global state, installs no signal handler and prints nothing. Any thread may call any
  * function, but an object must not be destroyed while another thread uses it. After fork(), only the parent
  * may use its clients. In the child, their functions immediately return FLOTILLA_ERR_UNSUPPORTED

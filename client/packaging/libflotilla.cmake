@@ -1,5 +1,5 @@
 # Defines the installed client library: libflotilla.so, libflotilla.a, the header, and the pkg-config and CMake files. Both
-# libraries contain all of the client's code and export only the functions of flotilla.h.
+# libraries contain all of the client's code and export only the functions of the public headers.
 include(GNUInstallDirs)
 set(FLOTILLA_PUBLIC_SYMBOLS "flotilla_[a-z]*") # excludes flotilla__*, the generated protobuf code
 set(libflotilla_objects $<TARGET_OBJECTS:flotilla_client> $<TARGET_OBJECTS:proto> $<TARGET_OBJECTS:messages>)
@@ -42,7 +42,8 @@ write_basic_package_version_file(flotilla-config-version.cmake COMPATIBILITY Sam
 install(TARGETS flotilla_shared LIBRARY DESTINATION ${CMAKE_INSTALL_LIBDIR} COMPONENT library
                                         NAMELINK_COMPONENT development)
 install(FILES ${CMAKE_BINARY_DIR}/libflotilla.a DESTINATION ${CMAKE_INSTALL_LIBDIR} COMPONENT development)
-install(FILES client/include/flotilla.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR} COMPONENT development)
+install(FILES client/include/flotilla.h client/include/flotilla_queues.h DESTINATION ${CMAKE_INSTALL_INCLUDEDIR}
+        COMPONENT development)
 install(FILES ${CMAKE_BINARY_DIR}/flotilla.pc DESTINATION ${CMAKE_INSTALL_LIBDIR}/pkgconfig COMPONENT development)
 install(FILES ${CMAKE_BINARY_DIR}/flotilla-config.cmake ${CMAKE_BINARY_DIR}/flotilla-config-version.cmake
         DESTINATION ${CMAKE_INSTALL_LIBDIR}/cmake/flotilla COMPONENT development)

@@ -10,7 +10,7 @@ prefix=$directory/prefix
 trap '"$prefix/bin/flotilla" local destroy --dir "$directory/c" >/dev/null 2>&1 || true; rm -rf "$directory"' EXIT
 
 quietly cmake --install "$build" --prefix "$prefix"
-for file in bin/flotilla sbin/flotillad include/flotilla.h share/man/man1/flotilla.1 share/man/man3/libflotilla.3; do
+for file in bin/flotilla sbin/flotillad include/flotilla.h include/flotilla_queues.h share/man/man1/flotilla.1 share/man/man3/libflotilla.3; do
     [ -e "$prefix/$file" ] || fail "$file is not installed"
 done
 library=$(find "$prefix" -name libflotilla.so)
@@ -19,7 +19,7 @@ readelf -d "$library" | grep -q 'SONAME.*libflotilla\.so\.0' || fail "the librar
 for symbols in "-D $library" "-g $archive"; do
     # shellcheck disable=SC2086
     shown=$(nm --defined-only $symbols | awk 'NF == 3 { print $3 }' | grep -vE '^(flotilla_[a-z][a-z_]*|FLOTILLA_0)(@.*)?$' || true)
-    [ -z "$shown" ] || fail "$symbols exports symbols that are not in flotilla.h: $shown"
+    [ -z "$shown" ] || fail "$symbols exports symbols that are not in the public headers: $shown"
 done
 
 export PKG_CONFIG_PATH=$(dirname "$library")/pkgconfig LD_LIBRARY_PATH=$(dirname "$library")

@@ -1,5 +1,6 @@
-// Checks that flotilla.h compiles as C++17 with all warnings as errors.
+// Checks that the public headers compile as C++17 with all warnings as errors.
 #include <flotilla.h>
+#include <flotilla_queues.h>
 #include <memory>
 #include <string>
 
