@@ -74,6 +74,9 @@ struct cluster_options {
     /* Called after a user, an ACL or a quota has changed, and when cluster_access_ready becomes true. It is
      * never called while a command is being applied. May be NULL. */
     void (*access_changed)(void *data);
+    /* Called after metadata_queues_version has changed, before the callback of the operation that changed it.
+     * It is never called while a command is being applied. May be NULL. */
+    void (*queues_changed)(void *data);
     void *data;
 };
 

@@ -53,7 +53,7 @@ const char *acl_check(const struct acl *rule)
 {
     char buffer[ACL_ADDRESS_SIZE];
     if (rule->resource == ACL_RESOURCE_ANY || acl_resource_name(rule->resource) == NULL)
-        return "the resource type must be topic, group, cluster or transactional-id";
+        return "the resource type must be topic, group, cluster, transactional-id, queue or exchange";
     if (rule->pattern != ACL_LITERAL && rule->pattern != ACL_PREFIXED)
         return "the pattern type must be literal or prefixed";
     if (!access_name_is_valid(rule->name))

@@ -9,7 +9,11 @@
 
 #include "proto/queue/message.h"
 
-enum { QUEUE_NO_LIMIT = -1 };
+enum {
+    QUEUE_NO_LIMIT = -1,
+    QUEUE_SETTINGS_MAX = 64,        /* Limit on the settings in one declaration or change. */
+    QUEUE_SETTING_VALUE_MAX = 4096, /* Limit in bytes on the longest value, which is that of `filter`. */
+};
 
 enum queue_start { QUEUE_START_LATEST, QUEUE_START_EARLIEST };
 enum queue_backoff { BACKOFF_EXPONENTIAL, BACKOFF_LINEAR };
@@ -76,12 +80,18 @@ struct queue_setting_key {
 };
 /* Returns the key with this position in the documentation's order, or NULL after the last one. */
 const struct queue_setting_key *queue_setting_key(size_t index);
+const struct queue_setting_key *queue_setting_find(const char *name); /* NULL for an unknown name. */
+/* Writes a description of the values that the key allows, such as "1 to 32". */
+void queue_setting_allowed(const struct queue_setting_key *key, char *text, size_t size);
 
 /* Parses the settings on top of the defaults, and checks the rules that involve several of them. The strings
  * of `set` must outlive `settings`. Returns 0, or ERR_INVALID_CONFIG with a reason that names the setting and
- * its allowed values. The syntax of `filter` is not checked. */
+ * its allowed values. The syntax of `filter` is not checked. If a name is repeated, its last value counts.
+ * Setting dead-letter-exchange changes the default of dead-letter to exchange. */
 int queue_settings_parse(struct queue_settings *settings, const struct queue_setting *set, size_t count,
                          char *reason, size_t reason_size);
+/* Returns true if the setting `name`, which must exist, has the same value in both. */
+bool queue_settings_agree(const struct queue_settings *a, const struct queue_settings *b, const char *name);
 /* Writes the name of the queue that receives the dead letters of `queue` under DEAD_LETTER_QUEUE. */
 void queue_dead_letter_name(const char *queue, const struct queue_settings *settings,
                             char name[QUEUE_NAME_MAX + 1]);

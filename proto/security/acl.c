@@ -1,11 +1,13 @@
-/* The names of the access control enums. */
+/* The names of the access control enums, and of the resources in virtual hosts. */
 #include "proto/security/acl.h"
+#include <string.h>
 
 #define NAME_OF(names, value) ((unsigned)(value) < sizeof(names) / sizeof(names[0]) ? names[value] : NULL)
 
 const char *acl_resource_name(enum acl_resource resource)
 {
-    static const char *const names[] = {NULL, "any", "topic", "group", "cluster", "transactional-id"};
+    static const char *const names[] = {
+        NULL, "any", "topic", "group", "cluster", "transactional-id", [ACL_QUEUE] = "queue", "exchange"};
     return NAME_OF(names, resource);
 }
 
@@ -37,4 +39,22 @@ const char *acl_permission_name(enum acl_permission permission)
 {
     static const char *const names[] = {NULL, "any", "deny", "allow"};
     return NAME_OF(names, permission);
+}
+
+void acl_scoped_name(const char *vhost, const char *name, char scoped[ACL_SCOPED_NAME_SIZE])
+{
+    bool is_default = strcmp(vhost, "/") == 0;
+    if (!is_default || name[0] == '@') {
+        *scoped++ = '@';
+        for (size_t i = 0; !is_default && i < ACL_NAME_MAX && vhost[i] != '\0'; i++) {
+            if (vhost[i] == '/' || vhost[i] == '%')
+                scoped = stpcpy(scoped, vhost[i] == '/' ? "%2F" : "%25");
+            else
+                *scoped++ = vhost[i];
+        }
+        *scoped++ = '/';
+    }
+    size_t size = strnlen(name, ACL_NAME_MAX);
+    memcpy(scoped, name, size);
+    scoped[size] = '\0';
 }

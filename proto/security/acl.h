@@ -17,7 +17,16 @@ enum {
 };
 
 /* In each enum, the values that end in _ANY or _MATCH are valid only in filters. */
-enum acl_resource { ACL_RESOURCE_ANY = 1, ACL_TOPIC, ACL_GROUP, ACL_CLUSTER, ACL_TRANSACTIONAL_ID };
+enum acl_resource {
+    ACL_RESOURCE_ANY = 1,
+    ACL_TOPIC,
+    ACL_GROUP,
+    ACL_CLUSTER,
+    ACL_TRANSACTIONAL_ID,
+    /* Kafka has no such resources. The values leave space for the types that it may add. */
+    ACL_QUEUE = 64,
+    ACL_EXCHANGE,
+};
 enum acl_pattern {
     ACL_PATTERN_ANY = 1,
     ACL_PATTERN_MATCH, /* Selects the rules that apply to the named resource, including wildcard and prefixes.
@@ -58,5 +67,21 @@ const char *acl_resource_name(enum acl_resource resource);
 const char *acl_pattern_name(enum acl_pattern pattern);
 const char *acl_operation_name(enum acl_operation operation);
 const char *acl_permission_name(enum acl_permission permission);
+
+/* Returns true if resources of the type belong to a virtual host. Kafka's protocol does not know them. */
+static inline bool acl_resource_is_scoped(enum acl_resource resource)
+{
+    return resource == ACL_QUEUE || resource == ACL_EXCHANGE;
+}
+
+enum { ACL_SCOPED_NAME_SIZE = 4 * ACL_NAME_MAX + 3 };
+/* Writes the resource name of a queue or an exchange, or of a prefix of their names. Each argument is cut off
+ * after ACL_NAME_MAX bytes. No two objects have the same resource name, and the result for a prefix is never
+ * the prefix of a resource name in another virtual host:
+ *
+ *     NAME           in the default virtual host "/"
+ *     @/NAME         in the default virtual host, if NAME begins with @
+ *     @VHOST/NAME    otherwise, with each / and % of VHOST written as %2F and %25 */
+void acl_scoped_name(const char *vhost, const char *name, char scoped[ACL_SCOPED_NAME_SIZE]);
 
 #endif

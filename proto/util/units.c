@@ -1,4 +1,4 @@
-/* Parses sizes with unit suffixes. */
+/* Parses sizes and durations with unit suffixes. */
 #include "proto/util/units.h"
 #include <stddef.h>
 
@@ -16,24 +16,21 @@ static bool equals_ignoring_case(const char *text, const char *lower)
     return *text == '\0';
 }
 
+/* A list of units ends with one whose name is NULL. */
+struct unit {
+    const char *name;
+    int64_t factor;
+};
+
 /* Returns 0 for an unknown unit. */
-static int64_t unit_bytes(const char *name)
+static int64_t unit_factor(const struct unit *units, const char *name)
 {
-    static const struct {
-        const char *name;
-        int64_t bytes;
-    } units[] = {
-        {"", 1},        {"b", 1},         {"k", 1 << 10},     {"kib", 1 << 10},
-        {"kb", 1000},   {"m", 1 << 20},   {"mib", 1 << 20},   {"mb", 1000000},
-        {"g", 1 << 30}, {"gib", 1 << 30}, {"gb", 1000000000},
-    };
-    for (size_t i = 0; i < sizeof units / sizeof *units; i++)
-        if (equals_ignoring_case(name, units[i].name))
-            return units[i].bytes;
-    return 0;
+    while (units->name != NULL && !equals_ignoring_case(name, units->name))
+        units++;
+    return units->factor;
 }
 
-bool units_parse_size(const char *text, int64_t *bytes)
+static bool parse_quantity(const char *text, const struct unit *units, int64_t *value)
 {
     enum { DENOMINATOR_MAX = 1000000000 }; /* Keeps numerator * unit within 63 bits. */
     int64_t total = 0, numerator = 0, denominator = 1;
@@ -53,10 +50,29 @@ bool units_parse_size(const char *text, int64_t *bytes)
     }
     while (*text == ' ')
         text++;
-    int64_t unit = unit_bytes(text);
+    int64_t unit = unit_factor(units, text);
     if (unit == 0 || __builtin_mul_overflow(total, unit, &total) ||
         __builtin_add_overflow(total, numerator * unit / denominator, &total))
         return false;
-    *bytes = total;
+    *value = total;
     return true;
+}
+
+bool units_parse_size(const char *text, int64_t *bytes)
+{
+    static const struct unit units[] = {
+        {"", 1},        {"b", 1},         {"k", 1 << 10},     {"kib", 1 << 10},
+        {"kb", 1000},   {"m", 1 << 20},   {"mib", 1 << 20},   {"mb", 1000000},
+        {"g", 1 << 30}, {"gib", 1 << 30}, {"gb", 1000000000}, {NULL, 0},
+    };
+    return parse_quantity(text, units, bytes);
+}
+
+bool units_parse_duration(const char *text, int64_t *milliseconds)
+{
+    static const struct unit units[] = {
+        {"", 1},        {"ms", 1},      {"s", 1000},     {"m", 60000},
+        {"min", 60000}, {"h", 3600000}, {"d", 86400000}, {NULL, 0},
+    };
+    return parse_quantity(text, units, milliseconds);
 }

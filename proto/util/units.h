@@ -12,5 +12,8 @@
  * powers of 1024, and KB, MB and GB are powers of 1000; case is ignored. A fraction of a byte is dropped.
  * Returns false and leaves `bytes` unchanged if the text is not a size or exceeds INT64_MAX. */
 bool units_parse_size(const char *text, int64_t *bytes);
+/* Parses a duration such as "250ms", "1.5s", "5m", "5min", "2h" or "7d" in the same way. A number without a
+ * unit is in milliseconds. */
+bool units_parse_duration(const char *text, int64_t *milliseconds);
 
 #endif

@@ -40,6 +40,7 @@ struct topic_meta {
     char name[TOPIC_NAME_MAX + 1];
     uint8_t id[TOPIC_ID_SIZE];
     bool internal;
+    uint64_t queue_id; /* If not 0, this is the private topic of that queue, and clients cannot see it. */
     struct partition_meta *partitions;
     uint32_t partition_count;
     struct topic_config config;

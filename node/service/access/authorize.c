@@ -195,7 +195,7 @@ uint32_t authorize_operations(const struct session *session, enum acl_resource r
 static uint64_t *note_first_use(struct authorizer *a, const struct session *session,
                                 enum acl_operation operation, enum acl_resource resource, const char *name)
 {
-    enum { RESOURCE_SHIFT = 4, SESSION_SHIFT = 8 };
+    enum { RESOURCE_SHIFT = 4, SESSION_SHIFT = 11 };
     uint32_t action = (uint32_t)session->id << SESSION_SHIFT | resource << RESOURCE_SHIFT | operation;
     uint64_t key = (uint64_t)action << 32 | hash_bytes(name, strlen(name));
     uint64_t *set = a->audited[hash_bytes(&key, sizeof(key)) % AUDITED_SETS];
@@ -229,6 +229,10 @@ static int denial_of(enum acl_resource resource)
         return ERR_GROUP_DENIED;
     case ACL_TRANSACTIONAL_ID:
         return ERR_TRANSACTIONAL_ID_DENIED;
+    case ACL_QUEUE:
+        return ERR_QUEUE_DENIED;
+    case ACL_EXCHANGE:
+        return ERR_EXCHANGE_DENIED;
     default:
         return ERR_CLUSTER_DENIED;
     }
@@ -269,14 +273,22 @@ int authorize(const struct session *session, enum acl_operation operation, enum 
     return is_off(session->service) ? 0 : decide_and_record(session, operation, resource, name);
 }
 
+static uint64_t decision_version(const struct session *session)
+{
+    return 1 + metadata_access_version(view_metadata(session->service));
+}
+
+bool authorize_is_current(const struct session *session, const struct access_decision *last)
+{
+    return is_off(session->service) || last->version == decision_version(session);
+}
+
 int authorize_again(const struct session *session, struct access_decision *last, enum acl_operation operation,
                     enum acl_resource resource, const char *name)
 {
-    if (is_off(session->service))
-        return 0;
-    uint64_t version = 1 + metadata_access_version(view_metadata(session->service));
-    if (last->version != version)
-        *last = (struct access_decision){version, decide_and_record(session, operation, resource, name)};
+    if (!authorize_is_current(session, last))
+        *last = (struct access_decision){decision_version(session),
+                                         decide_and_record(session, operation, resource, name)};
     return last->status;
 }
 
@@ -346,7 +358,7 @@ static bool is_empty(const char *text)
 static bool request_is_valid(const struct access_request *r)
 {
     return r->operation >= ACL_READ && r->operation <= ACL_IDEMPOTENT_WRITE && r->resource >= ACL_TOPIC &&
-           r->resource <= ACL_TRANSACTIONAL_ID && r->host != NULL && !is_empty(r->name) &&
+           acl_resource_name(r->resource) != NULL && r->host != NULL && !is_empty(r->name) &&
            strlen(r->name) <= ACL_NAME_MAX && strlen(r->user) <= USER_NAME_MAX;
 }
 

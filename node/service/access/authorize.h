@@ -36,6 +36,8 @@ struct access_decision {
  * must be the same in every call. */
 int authorize_again(const struct session *session, struct access_decision *last, enum acl_operation operation,
                     enum acl_resource resource, const char *name);
+/* Returns true if authorize_again would return `last->status` without looking at its other arguments. */
+bool authorize_is_current(const struct session *session, const struct access_decision *last);
 
 /* Returns true if authorize would return 0, and records nothing. It is meant for filtering lists. */
 bool authorize_permits(const struct session *session, enum acl_operation operation,

@@ -1,0 +1,316 @@
+/* Parses and checks queue settings; see settings.h. Applying a metadata command depends on these rules, so a
+ * new setting or a different range needs a feature level. */
+#include "proto/queue/settings.h"
+#include "proto/crc32c.h"
+#include "proto/error.h"
+#include "proto/util/nearest.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#define MS_PER_DAY INT64_C(86400000)
+/* A hundred years. In nanoseconds and added to the current time, it still fits into 63 bits. */
+#define DURATION_MAX_MS (36500 * MS_PER_DAY)
+
+enum syntax { TEXT, CHOICE, NUMBER, SIZE, DURATION };
+
+struct key {
+    struct queue_setting_key public;
+    enum syntax syntax;
+    size_t offset, size; /* Of the field in struct queue_settings. */
+    int64_t min, max;    /* The range of the value, or of a text's length. */
+    bool allows_none;
+    const char *choices[5]; /* In the order of the field's enum, followed by NULL. */
+};
+
+#define FIELD(name)                                                                                          \
+    .offset = offsetof(struct queue_settings, name), .size = sizeof(((struct queue_settings *)0)->name)
+#define RANGE(low, high) .min = (low), .max = (high)
+#define LIMIT(low, high) RANGE(low, high), .allows_none = true
+#define BOOLEAN          .choices = {"false", "true"}
+
+/* clang-format off */
+static const struct key keys[] = {
+    {{"topic", "", "The topic that the queue reads. Without it, the queue has its own storage.", true},
+     TEXT, FIELD(topic), RANGE(1, QUEUE_NAME_MAX)},
+    {{"filter", "", "A selector that chooses the topic's records for an attached queue.", true},
+     TEXT, FIELD(filter), RANGE(1, QUEUE_SETTING_VALUE_MAX)},
+    {{"start", "latest", "The position in the topic at which an attached queue starts.", true},
+     CHOICE, FIELD(start), .choices = {"latest", "earliest"}},
+    {{"partitions", "1", "The number of partitions of the queue's own storage.", true},
+     NUMBER, FIELD(partitions), RANGE(1, 256)},
+    {{"replicas", "0", "The number of replicas of the queue's own storage; 0 is the cluster's default.", true},
+     NUMBER, FIELD(replicas), RANGE(0, 7)},
+    {{"priorities", "1", "The number of priority levels.", true},
+     NUMBER, FIELD(priorities), RANGE(1, MESSAGE_PRIORITY_LEVELS)},
+    {{"default-priority", "0", "The priority of a message that has none.", true},
+     NUMBER, FIELD(default_priority), RANGE(0, MESSAGE_PRIORITY_LEVELS - 1)},
+    {{"order", "none", "With key, only the oldest unsettled message of each key is delivered.", true},
+     CHOICE, FIELD(ordered_by_key), .choices = {"none", "key"}},
+    {{"auto-delete", "false", "Deletes the queue when its last consumer leaves.", true},
+     CHOICE, FIELD(auto_delete), BOOLEAN},
+
+    {{"hold", "true", "Unsettled messages of an attached queue suspend the topic's retention by age.", false},
+     CHOICE, FIELD(hold), BOOLEAN},
+    {{"lease", "30s", "The time that a consumer has to settle a message or to extend its lease.", false},
+     DURATION, FIELD(lease_ms), RANGE(1, DURATION_MAX_MS)},
+    {{"consumer-timeout", "none", "The lease for protocols that cannot extend one, such as AMQP.", false},
+     DURATION, FIELD(consumer_timeout_ms), LIMIT(1, DURATION_MAX_MS)},
+    {{"max-attempts", "10", "The number of failures after which a message becomes a dead letter.", false},
+     NUMBER, FIELD(max_attempts), LIMIT(1, INT64_MAX)},
+    {{"backoff", "exponential", "The growth of the wait before each further attempt.", false},
+     CHOICE, FIELD(backoff), .choices = {"exponential", "linear"}},
+    {{"backoff-on", "failed", "The outcomes after which a message waits.", false},
+     CHOICE, FIELD(backoff_on), .choices = {"failed", "released", "all", "none"}},
+    {{"backoff-min", "1s", "The wait before the second attempt.", false},
+     DURATION, FIELD(backoff_min_ms), RANGE(0, DURATION_MAX_MS)},
+    {{"backoff-max", "5m", "The longest wait between two attempts.", false},
+     DURATION, FIELD(backoff_max_ms), RANGE(0, DURATION_MAX_MS)},
+    {{"jitter", "20", "Shortens each wait by a random share of up to this percentage.", false},
+     NUMBER, FIELD(jitter_percent), RANGE(0, 100)},
+    {{"ttl", "none", "The time after which a message that was not delivered expires.", false},
+     DURATION, FIELD(ttl_ms), LIMIT(0, DURATION_MAX_MS)},
+    {{"expires", "none", "Deletes the queue after it was unused for this long.", false},
+     DURATION, FIELD(expires_ms), LIMIT(1, DURATION_MAX_MS)},
+    {{"max-length", "none", "The limit on ready messages in each partition.", false},
+     NUMBER, FIELD(max_length), LIMIT(0, INT64_MAX)},
+    {{"max-bytes", "none", "The limit on the bodies of the ready messages in each partition.", false},
+     SIZE, FIELD(max_bytes), LIMIT(0, INT64_MAX)},
+    {{"overflow", "drop-head", "The action when a message exceeds max-length or max-bytes.", false},
+     CHOICE, FIELD(overflow), .choices = {"drop-head", "reject-publish", "reject-publish-dlx"}},
+    {{"single-active-consumer", "false", "Delivers to one consumer at a time.", false},
+     CHOICE, FIELD(single_active_consumer), BOOLEAN},
+    {{"rate", "none", "The limit on deliveries per second, over all partitions.", false},
+     NUMBER, FIELD(rate), LIMIT(1, 1000000000)},
+    {{"dedup-window", "none", "Drops a message whose id was already published within this time.", false},
+     DURATION, FIELD(dedup_window_ms), LIMIT(1, DURATION_MAX_MS)},
+    {{"dead-letter", "queue", "The destination of dead letters.", false},
+     CHOICE, FIELD(dead_letter), .choices = {"queue", "exchange", "drop"}},
+    {{"dead-letter-queue", "", "The queue for dead letters, instead of NAME.dead. It is created on demand.", false},
+     TEXT, FIELD(dead_letter_queue), RANGE(1, QUEUE_NAME_MAX)},
+    {{"dead-letter-exchange", "", "The exchange for dead letters. An empty name is the default exchange.", false},
+     TEXT, FIELD(dead_letter_exchange), RANGE(0, QUEUE_NAME_MAX)},
+    {{"dead-letter-routing-key", "", "Replaces the routing keys of a dead letter in that exchange.", false},
+     TEXT, FIELD(dead_letter_routing_key), RANGE(0, QUEUE_NAME_MAX)},
+    {{"breaker", "none", "Pauses the queue if dead letters exceed this percentage of breaker-window.", false},
+     NUMBER, FIELD(breaker_percent), LIMIT(0, 99)},
+    {{"breaker-window", "100", "The number of recently settled messages that the breaker evaluates.", false},
+     NUMBER, FIELD(breaker_window), RANGE(1, 10000)},
+    {{"paused", "false", "Stops deliveries. The breaker sets the value breaker.", false},
+     CHOICE, FIELD(paused), .choices = {"false", "true", "breaker"}},
+};
+/* clang-format on */
+
+enum { KEY_COUNT = sizeof keys / sizeof keys[0] };
+_Static_assert((int)KEY_COUNT <= (int)QUEUE_SETTINGS_MAX, "a queue must be able to set every setting");
+
+const struct queue_setting_key *queue_setting_key(size_t index)
+{
+    return index < KEY_COUNT ? &keys[index].public : NULL;
+}
+
+static const struct key *find_key(const char *name)
+{
+    for (size_t i = 0; i < KEY_COUNT; i++)
+        if (strcmp(keys[i].public.name, name) == 0)
+            return &keys[i];
+    return NULL;
+}
+
+const struct queue_setting_key *queue_setting_find(const char *name)
+{
+    const struct key *key = find_key(name);
+    return key != NULL ? &key->public : NULL;
+}
+
+/* ---- one setting ---- */
+
+static bool parse_choice(const struct key *key, const char *text, int64_t *value)
+{
+    for (*value = 0; key->choices[*value] != NULL; ++*value)
+        if (strcmp(key->choices[*value], text) == 0)
+            return true;
+    return false;
+}
+
+/* Parses any syntax but TEXT. */
+static bool parse_value(const struct key *key, const char *text, int64_t *value)
+{
+    if (key->syntax == CHOICE)
+        return parse_choice(key, text, value);
+    if (key->allows_none && strcmp(text, "none") == 0) {
+        *value = QUEUE_NO_LIMIT;
+        return true;
+    }
+    bool has_unit = text[strspn(text, "0123456789.")] != '\0';
+    bool is_valid;
+    if (key->syntax == DURATION) /* The unit is required, because "30" could mean seconds or milliseconds. */
+        is_valid = (has_unit || strcmp(text, "0") == 0) && units_parse_duration(text, value);
+    else
+        is_valid = (key->syntax == SIZE || (!has_unit && strchr(text, '.') == NULL)) &&
+                   units_parse_size(text, value);
+    return is_valid && *value >= key->min && *value <= key->max;
+}
+
+/* Stores the value in the key's field. Returns false if the key does not allow it. */
+static bool assign(struct queue_settings *settings, const struct key *key, const char *text)
+{
+    char *field = (char *)settings + key->offset;
+    int64_t value = (int64_t)strlen(text);
+    if (key->syntax == TEXT) {
+        memcpy(field, &text, sizeof text);
+        return value >= key->min && value <= key->max;
+    }
+    if (value > QUEUE_NAME_MAX || !parse_value(key, text, &value))
+        return false;
+    if (key->size == sizeof(bool))
+        memcpy(field, &(bool){value != 0}, key->size);
+    else if (key->size == sizeof(uint32_t))
+        memcpy(field, &(uint32_t){(uint32_t)value}, key->size);
+    else
+        memcpy(field, &value, key->size);
+    return true;
+}
+
+void queue_setting_allowed(const struct queue_setting_key *public, char *text, size_t size)
+{
+    const struct key *key = (const struct key *)public;
+    const char *none = key->allows_none ? ", or none" : "";
+    switch (key->syntax) {
+    case TEXT:
+        snprintf(text, size, "%" PRId64 " to %" PRId64 " bytes", key->min, key->max);
+        break;
+    case CHOICE:
+        for (size_t i = 0, used = 0; key->choices[i] != NULL && used < size; i++)
+            used += (size_t)snprintf(text + used, size - used, "%s%s", i > 0 ? ", " : "", key->choices[i]);
+        break;
+    case NUMBER:
+        if (key->max == INT64_MAX)
+            snprintf(text, size, "%" PRId64 " or more%s", key->min, none);
+        else
+            snprintf(text, size, "%" PRId64 " to %" PRId64 "%s", key->min, key->max, none);
+        break;
+    case SIZE:
+        snprintf(text, size, "a size such as 64MiB%s", none);
+        break;
+    case DURATION:
+        snprintf(text, size, "%" PRId64 "ms to %" PRId64 "d%s", key->min, key->max / MS_PER_DAY, none);
+        break;
+    }
+}
+
+static int reject_name(const char *name, char *reason, size_t reason_size)
+{
+    const char *names[KEY_COUNT];
+    for (size_t i = 0; i < KEY_COUNT; i++)
+        names[i] = keys[i].public.name;
+    const char *nearest = nearest_name(name, names, KEY_COUNT);
+    if (nearest != NULL)
+        snprintf(reason, reason_size, "unknown queue setting %.64s; did you mean %s?", name, nearest);
+    else
+        snprintf(reason, reason_size, "unknown queue setting %.64s; see docs/reference/queue-settings.md",
+                 name);
+    return ERR_INVALID_CONFIG;
+}
+
+static int reject_value(const struct key *key, const char *value, char *reason, size_t reason_size)
+{
+    char allowed[96];
+    queue_setting_allowed(&key->public, allowed, sizeof allowed);
+    snprintf(reason, reason_size, "%s=%.64s is invalid; allowed: %s%s", key->public.name, value,
+             key->syntax == DURATION ? "a duration with a unit, " : "", allowed);
+    return ERR_INVALID_CONFIG;
+}
+
+/* ---- all settings ---- */
+
+static const char *check_storage(const struct queue_settings *s)
+{
+    if (s->topic == NULL) {
+        bool is_misplaced = s->filter != NULL || s->start != QUEUE_START_LATEST || !s->hold;
+        return is_misplaced ? "filter, start and hold apply only to an attached queue; set topic too" : NULL;
+    }
+    if (s->partitions != 1 || s->replicas != 0)
+        return "an attached queue has the partitions and replicas of its topic; remove these settings";
+    if (s->overflow != OVERFLOW_DROP_HEAD)
+        return "an attached queue cannot reject the topic's records; overflow must be drop-head";
+    if (s->dedup_window_ms != QUEUE_NO_LIMIT)
+        return "an attached queue cannot drop the topic's records; dedup-window must be none";
+    return NULL;
+}
+
+static const char *check_delivery(const struct queue_settings *s)
+{
+    if (s->ordered_by_key && s->priorities > 1)
+        return "order=key excludes priorities; remove one of them";
+    if (s->default_priority >= s->priorities)
+        return "default-priority must be below priorities";
+    if (s->backoff_min_ms > s->backoff_max_ms)
+        return "backoff-min must not exceed backoff-max";
+    return NULL;
+}
+
+static const char *check_dead_letters(const struct queue_settings *s)
+{
+    if (s->dead_letter != DEAD_LETTER_QUEUE && s->dead_letter_queue != NULL)
+        return "dead-letter-queue needs dead-letter=queue";
+    if (s->dead_letter == DEAD_LETTER_EXCHANGE)
+        return s->dead_letter_exchange == NULL ? "dead-letter=exchange needs dead-letter-exchange" : NULL;
+    if (s->dead_letter_exchange != NULL || s->dead_letter_routing_key != NULL)
+        return "dead-letter-exchange and dead-letter-routing-key need dead-letter=exchange";
+    return NULL;
+}
+
+int queue_settings_parse(struct queue_settings *settings, const struct queue_setting *set, size_t count,
+                         char *reason, size_t reason_size)
+{
+    const char *values[KEY_COUNT] = {NULL};
+    *settings = (struct queue_settings){0};
+    for (size_t i = 0; i < count; i++) {
+        const struct key *key = find_key(set[i].name);
+        if (key == NULL)
+            return reject_name(set[i].name, reason, reason_size);
+        values[key - keys] = set[i].value;
+    }
+    for (size_t i = 0; i < KEY_COUNT; i++) {
+        const char *value =
+            values[i] != NULL || keys[i].syntax == TEXT ? values[i] : keys[i].public.default_value;
+        if (value != NULL && !assign(settings, &keys[i], value))
+            return reject_value(&keys[i], value, reason, reason_size);
+    }
+    if (settings->dead_letter_exchange != NULL && values[find_key("dead-letter") - keys] == NULL)
+        settings->dead_letter = DEAD_LETTER_EXCHANGE;
+
+    const char *fault = check_storage(settings);
+    fault = fault != NULL ? fault : check_delivery(settings);
+    fault = fault != NULL ? fault : check_dead_letters(settings);
+    if (fault != NULL)
+        snprintf(reason, reason_size, "%s", fault);
+    return fault != NULL ? ERR_INVALID_CONFIG : 0;
+}
+
+bool queue_settings_agree(const struct queue_settings *a, const struct queue_settings *b, const char *name)
+{
+    const struct key *key = find_key(name);
+    const void *left = (const char *)a + key->offset, *right = (const char *)b + key->offset;
+    if (key->syntax != TEXT)
+        return memcmp(left, right, key->size) == 0;
+    const char *left_text = *(const char *const *)left, *right_text = *(const char *const *)right;
+    return left_text == NULL || right_text == NULL ? left_text == right_text
+                                                   : strcmp(left_text, right_text) == 0;
+}
+
+void queue_dead_letter_name(const char *queue, const struct queue_settings *settings,
+                            char name[QUEUE_NAME_MAX + 1])
+{
+    enum { NAME_SIZE = QUEUE_NAME_MAX + 1 };
+    size_t length = strlen(queue);
+    if (settings->dead_letter_queue != NULL)
+        snprintf(name, NAME_SIZE, "%s", settings->dead_letter_queue);
+    else if (length + sizeof ".dead" <= NAME_SIZE)
+        snprintf(name, NAME_SIZE, "%s.dead", queue);
+    else /* The checksum keeps apart the queues whose names differ only in the part that is cut off. */
+        snprintf(name, NAME_SIZE, "%.*s-%08" PRIx32 ".dead", (int)(NAME_SIZE - sizeof "-12345678.dead"),
+                 queue, crc32c(0, queue, length));
+}
