@@ -249,6 +249,7 @@ static bool batch_control_payload_ok(struct batch_control *control)
     switch (control->type) {
     case BATCH_CONTROL_BARRIER:
     case BATCH_CONTROL_CHANGE:
+    case BATCH_CONTROL_STATE:
         return true;
     case BATCH_CONTROL_START:
     case BATCH_CONTROL_EXPIRE_PRODUCERS:

@@ -20,8 +20,9 @@
  *        61      records               compressed together by the codec
  *
  * A control batch stores either a Raft-internal entry (barrier or configuration change) or a command of the
- * partition's leader (advance the log start offset, or expire idempotent producers). It is never served to a
- * client. Its record count is 0, its lastOffsetDelta and producer id are -1, and its body is:
+ * partition's leader (advance the log start offset, expire idempotent producers, or change the state of its
+ * queues). It is never served to a client.
+ * Its record count is 0, its lastOffsetDelta and producer id are -1, and its body is:
  *
  *        61    2 type                  enum batch_control_type
  *        63    2 version               0
@@ -30,7 +31,8 @@
  *        81    8 nextOffset            offset of the next data batch (equals baseOffset)
  *        89      payload               BARRIER, CHANGE: opaque libraft bytes. START: the offset (8) of the
  *                                      first record kept. EXPIRE_PRODUCERS: an offset (8); producers whose
- *                                      last batch begins below it expire. Both are at most nextOffset.
+ *                                      last batch begins below it expire. Both are at most nextOffset. STATE:
+ * a state entry, which only the queue engine interprets.
  *
  * Every term begins with a control batch, the leader's barrier. When a log is read back, the epoch and base
  * offset of the data batches, which their CRC does not cover, are checked against the CRC-protected copy in
@@ -59,6 +61,7 @@ enum batch_control_type {
     BATCH_CONTROL_CHANGE = 2,
     BATCH_CONTROL_START = 3,
     BATCH_CONTROL_EXPIRE_PRODUCERS = 4,
+    BATCH_CONTROL_STATE = 5, /* Requires feature level 4. */
 };
 
 struct batch_header {
@@ -154,17 +157,18 @@ struct batch_control {
     int64_t next_offset;
     const unsigned char *payload; /* Points into the batch. */
     size_t payload_size;
-    int64_t offset; /* The argument of a command; set by batch_control_decode. */
+    int64_t offset; /* The argument of START or EXPIRE_PRODUCERS; set by batch_control_decode. */
 };
 /* Returns true for the types that a leader proposes and the state machine applies. The other types store
  * libraft's own entries. */
 static inline bool batch_control_is_command(enum batch_control_type type)
 {
-    return type == BATCH_CONTROL_START || type == BATCH_CONTROL_EXPIRE_PRODUCERS;
+    return type == BATCH_CONTROL_START || type == BATCH_CONTROL_EXPIRE_PRODUCERS ||
+           type == BATCH_CONTROL_STATE;
 }
 /* Appends a complete control batch to `out`. */
 void batch_control_encode(struct bytes *out, const struct batch_control *control);
-/* Appends a command, of BATCH_COMMAND_SIZE bytes, with its argument `offset`. */
+/* Appends a START or EXPIRE_PRODUCERS command, of BATCH_COMMAND_SIZE bytes, with its argument `offset`. */
 void batch_command_encode(struct bytes *out, enum batch_control_type type, uint64_t index, uint64_t term,
                           int64_t next_offset, int64_t offset);
 /* Decodes a complete control batch whose CRC the caller has checked. Returns 0 or ERR_CORRUPT. */

@@ -18,8 +18,8 @@
 
 enum raft_group_role { RAFT_GROUP_FOLLOWER, RAFT_GROUP_CANDIDATE, RAFT_GROUP_LEADER, RAFT_GROUP_FAILED };
 
-/* The state machine of a Raft group. A callback must not close the group or propose to it; it must defer such
- * calls. */
+/* The state machine of a Raft group. A callback must not close the group, and only `before_append` and
+ * `role_changed` may propose to it; the others must defer such calls. */
 struct raft_group_callbacks {
     /* Applies a committed data batch. Called in index order, once per entry since the last `restore`. Use
      * slice_ref to keep `bytes`. */
@@ -27,6 +27,12 @@ struct raft_group_callbacks {
     /* Applies a committed command (raft_group_propose_command), in order with the data batches. NULL if the
      * state machine has no commands. */
     void (*command)(void *data, enum batch_control_type type, int64_t offset);
+    /* Applies a committed state entry (raft_group_propose_state), in order with the data batches. `entry` is
+     * valid during the call. NULL if the state machine has no state entries. */
+    void (*state)(void *data, uint64_t index, const void *entry, size_t size);
+    /* Called on the leader just before it appends the proposals of a loop iteration. A proposal that is made
+     * here shares their append, sync and messages. May be NULL. */
+    void (*before_append)(void *data);
     /* Reports that the role has changed or that the leader has become ready. `ready` is true once the barrier
      * of the leader's term is committed. All earlier entries are then applied, and the leader may serve
      * proposals and reads of the latest offset. */
@@ -173,11 +179,19 @@ struct proposal {
  *   ERR_REPLICA_FAILED   The replica has stopped. */
 int raft_group_propose(struct raft_group *g, struct proposal *p, const struct slice *batch,
                        void (*cb)(struct proposal *p, int status));
-/* Proposes a command (batch_control_is_command) for the state machines of all replicas. A command is an entry
+/* Returns the result that raft_group_propose would have now for a batch of `size` bytes. */
+int raft_group_check_proposal(const struct raft_group *g, size_t size);
+/* Proposes a START or EXPIRE_PRODUCERS command for the state machines of all replicas. A command is an entry
  * that consumes no offset. `offset` is its argument, and must not exceed the committed end offset. The errors
  * and the callback are those of raft_group_propose. */
 int raft_group_propose_command(struct raft_group *g, struct proposal *p, enum batch_control_type type,
                                int64_t offset, void (*cb)(struct proposal *p, int status));
+/* Proposes a state entry: a command with opaque content, which is copied. State entries record
+ * acknowledgements, which must not wait behind new records, so they neither count as bytes in flight nor are
+ * subject to that limit. The errors and the callback are otherwise those of raft_group_propose. An entry that
+ * does not fit into a batch fails with ERR_INVALID_ARGUMENT. */
+int raft_group_propose_state(struct raft_group *g, struct proposal *p, const void *entry, size_t size,
+                             void (*cb)(struct proposal *p, int status));
 
 /* raft_group_read_index confirms with one round of messages that this node still leads (ReadIndex, thesis
  * 6.4). Linearizable reads need this: the latest offset and coordinator state. It returns ERR_NOT_LEADER, or

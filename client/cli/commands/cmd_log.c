@@ -68,6 +68,8 @@ static const char *control_name(const struct inspect_batch *b)
         return "start";
     case BATCH_CONTROL_EXPIRE_PRODUCERS:
         return "expire-producers";
+    case BATCH_CONTROL_STATE:
+        return "state";
     default:
         return "configuration";
     }

@@ -66,12 +66,14 @@ static void append_batched(struct raft_group *g)
 static void on_iteration_end(struct env_task *task)
 {
     struct raft_group *g = container_of(task, struct raft_group, proposals.append_task);
+    if (g->callbacks->before_append && g->proposals.batched_count > 0 && may_append(g))
+        g->callbacks->before_append(g->data);
     while (g->proposals.batched_count > 0 && may_append(g))
         append_batched(g);
     raft_group_advance(g);
 }
 
-static int check_proposal(const struct raft_group *g, size_t size)
+static int check_writable_leader(const struct raft_group *g)
 {
     if (g->life.failed_status != 0)
         return ERR_REPLICA_FAILED;
@@ -81,6 +83,14 @@ static int check_proposal(const struct raft_group *g, size_t size)
     int rv = log_writable(g->log);
     if (rv != 0)
         return rv == ERR_NO_SPACE ? ERR_READ_ONLY : ERR_REPLICA_FAILED;
+    return 0;
+}
+
+int raft_group_check_proposal(const struct raft_group *g, size_t size)
+{
+    int rv = check_writable_leader(g);
+    if (rv != 0)
+        return rv;
     if (g->proposals.inflight_bytes > 0 &&
         g->proposals.inflight_bytes + size > g->consensus->options.inflight_bytes &&
         !env_sabotaged(raft_group_env(g), SABOTAGE_NO_BACK_PRESSURE))
@@ -100,9 +110,10 @@ static void assign_position(struct raft_group *g, struct proposal *p,
 }
 
 /* Queues the proposal and takes ownership of `batch`, which already contains its offset and epoch. */
-static void add_to_batch(struct raft_group *g, struct proposal *p, struct slice batch, int32_t offsets)
+static void add_to_batch(struct raft_group *g, struct proposal *p, struct slice batch, int32_t offsets,
+                         size_t inflight_bytes)
 {
-    p->size = batch.size;
+    p->size = inflight_bytes;
     p->batch = batch;
     list_push(&g->proposals.batched, &p->node);
     g->proposals.batched_count++;
@@ -115,14 +126,14 @@ int raft_group_propose(struct raft_group *g, struct proposal *p, const struct sl
                        void (*cb)(struct proposal *p, int status))
 {
     struct batch_header header;
-    int rv = check_proposal(g, batch->size);
+    int rv = raft_group_check_proposal(g, batch->size);
     if (rv == 0)
         rv = batch_header_decode(batch->data, batch->size, batch->size, &header);
     if (rv != 0)
         return rv;
     assign_position(g, p, cb);
     batch_stamp(batch->data, p->base_offset, (int32_t)g->leader.term);
-    add_to_batch(g, p, slice_ref(*batch), header.last_offset_delta + 1);
+    add_to_batch(g, p, slice_ref(*batch), header.last_offset_delta + 1, batch->size);
     return 0;
 }
 
@@ -130,13 +141,36 @@ int raft_group_propose_command(struct raft_group *g, struct proposal *p, enum ba
                                int64_t offset, void (*cb)(struct proposal *p, int status))
 {
     struct bytes encoded;
-    int rv = check_proposal(g, BATCH_COMMAND_SIZE);
+    int rv = raft_group_check_proposal(g, BATCH_COMMAND_SIZE);
     if (rv != 0)
         return rv;
     assign_position(g, p, cb);
     bytes_init(&encoded);
     batch_command_encode(&encoded, type, p->index, g->leader.term, p->base_offset, offset);
-    add_to_batch(g, p, slice_copy(encoded.data, encoded.size), 0);
+    add_to_batch(g, p, slice_copy(encoded.data, encoded.size), 0, encoded.size);
+    bytes_close(&encoded);
+    return 0;
+}
+
+int raft_group_propose_state(struct raft_group *g, struct proposal *p, const void *entry, size_t size,
+                             void (*cb)(struct proposal *p, int status))
+{
+    if (size > g->consensus->options.max_batch_bytes - BATCH_HEADER_SIZE - BATCH_CONTROL_BODY_SIZE)
+        return ERR_INVALID_ARGUMENT;
+    int rv = check_writable_leader(g);
+    if (rv != 0)
+        return rv;
+    assign_position(g, p, cb);
+    const struct batch_control control = {.type = BATCH_CONTROL_STATE,
+                                          .index = p->index,
+                                          .term = g->leader.term,
+                                          .next_offset = p->base_offset,
+                                          .payload = entry,
+                                          .payload_size = size};
+    struct bytes encoded;
+    bytes_init(&encoded);
+    batch_control_encode(&encoded, &control);
+    add_to_batch(g, p, slice_copy(encoded.data, encoded.size), 0, 0);
     bytes_close(&encoded);
     return 0;
 }

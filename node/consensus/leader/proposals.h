@@ -18,7 +18,7 @@ struct proposals {
     struct list stored;   /* Proposals that are durable on this node but not yet applied. */
     unsigned batched_count;
     int64_t next_offset;   /* Base offset of the next proposal; valid while batched_count > 0. */
-    size_t inflight_bytes; /* Total size of the proposals in all three queues. */
+    size_t inflight_bytes; /* Total size of the proposals in all three queues, except state entries. */
     struct env_task append_task;
 };
 

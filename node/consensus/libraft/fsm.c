@@ -17,13 +17,20 @@ static void limit_memory(struct libraft *lr, size_t size)
         raft_set_snapshot_threshold(&lr->raft, 1);
 }
 
-/* Applies a command and requests a snapshot. A command frees disk space only once a snapshot covers it, and
- * an idle Raft group would otherwise never take one. */
+/* Applies a command. START and EXPIRE_PRODUCERS also request a snapshot: they free disk space only once a
+ * snapshot covers them, and an idle Raft group would otherwise never take one. State entries are as frequent
+ * as data batches, and only count towards the next snapshot. */
 static void apply_command(struct libraft *lr, const struct slice *bytes)
 {
     struct batch_control control;
     int rv = batch_control_decode(bytes->data, bytes->size, &control);
     ASSERT(rv == 0);
+    if (control.type == BATCH_CONTROL_STATE) {
+        if (lr->group->callbacks->state)
+            lr->group->callbacks->state(lr->group->data, control.index, control.payload,
+                                        control.payload_size);
+        return;
+    }
     if (lr->group->callbacks->command)
         lr->group->callbacks->command(lr->group->data, control.type, control.offset);
     raft_set_snapshot_threshold(&lr->raft, 1); /* Requests a snapshot. */

@@ -77,6 +77,24 @@ static void on_command(void *data, enum batch_control_type type, int64_t start_o
     t->start_offset = start_offset;
 }
 
+static void on_state(void *data, uint64_t index, const void *entry, size_t size)
+{
+    struct test_group *t = data;
+    uint64_t id = size >= sizeof id ? load_be64(entry) : 0;
+    if (index <= t->applied)
+        violate(t->node->cluster, "applied twice", t->node->id, index);
+    t->applied = index;
+    t->hash = mix(t->hash, index, id + size);
+    oracle_applied(t, index, id);
+}
+
+static void on_before_append(void *data)
+{
+    struct test_group *t = data;
+    if (t->node->cluster->before_append != NULL)
+        t->node->cluster->before_append(t);
+}
+
 static void on_role(void *data, enum raft_group_role role, uint64_t term, bool ready)
 {
     struct test_group *t = data;
@@ -131,6 +149,8 @@ static void on_failed(void *data, int status, const char *message)
 static const struct raft_group_callbacks callbacks = {
     .apply = on_apply,
     .command = on_command,
+    .state = on_state,
+    .before_append = on_before_append,
     .role_changed = on_role,
     .snapshot = on_snapshot,
     .restore = on_restore,

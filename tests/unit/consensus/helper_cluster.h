@@ -70,6 +70,7 @@ struct test_cluster {
     uint32_t corrupt_node_id;
     /* Id of a node that keeps very few entries in memory, or 0. */
     uint32_t low_memory_node_id;
+    void (*before_append)(struct test_group *leader); /* See raft_group_callbacks. May be NULL. */
     /* The oracle's state. It checks only the first Raft group. */
     uint64_t *hashes;   /* The hash chain after each index. */
     uint64_t *ids;      /* The record id at each index. */
