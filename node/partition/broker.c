@@ -50,6 +50,13 @@ void broker_register_state_machine(struct broker *b, const char *topic,
     b->state_machines[b->state_machine_count++] = (struct state_machine_entry){topic, machine};
 }
 
+void broker_set_extension(struct broker *b, const struct partition_extension *extension, void *data)
+{
+    ASSERT(b->extension == NULL);
+    b->extension = extension;
+    b->extension_data = data;
+}
+
 void broker_set_cluster(struct broker *b, struct cluster *cluster)
 {
     b->cluster = cluster;

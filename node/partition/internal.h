@@ -4,6 +4,7 @@
 
 #include "node/base/hash.h"
 #include "node/base/log_limit.h"
+#include "node/partition/extension.h"
 #include "node/partition/metrics.h"
 #include "node/partition/partition.h"
 #include "node/partition/produce_queue.h"
@@ -22,6 +23,8 @@ struct broker {
     struct cluster *cluster;
     struct state_machine_entry *state_machines;
     size_t state_machine_count;
+    const struct partition_extension *extension; /* May be NULL. */
+    void *extension_data;
     struct partition *by_group;
     /* Bytes that produce requests have proposed and that are not committed yet. */
     size_t in_flight_bytes;
@@ -83,6 +86,8 @@ struct partition {
     bool expiry_is_proposed;
     const struct partition_state_machine *machine; /* NULL unless the topic is internal. */
     void *state;
+    const struct partition_extension *extension; /* NULL if the topic is internal. */
+    void *extension_state;
 
     struct list watchers;  /* Watchers, sorted by the last high watermark that each was notified of. */
     struct list throttled; /* Fetches that are waiting for the background I/O throttle. */
@@ -130,8 +135,8 @@ static inline bool partition_is_running(const struct partition *p)
 /* ---- state.c: the partition's snapshot (PartitionState of proto/storage.proto) ---- */
 
 void partition_state_encode(const struct partition *p, struct bytes *out);
-/* Replaces the producer table and the state machine's state with those of a snapshot. A `size` of 0 selects
- * the empty state. Returns 0, or ERR_CORRUPT with both left empty. */
+/* Replaces the producer table and the states of the state machine and the extension with those of a
+ * snapshot. A `size` of 0 selects the empty state. Returns 0, or ERR_CORRUPT with all of them left empty. */
 int partition_state_decode(struct partition *p, const void *data, size_t size);
 
 /* ---- waking watchers and throttled fetches (watch.c, fetch.c) ---- */

@@ -77,12 +77,33 @@ static void wake_later(struct partition *p)
 static void on_apply(void *data, uint64_t index, const struct batch_header *header, const struct slice *bytes)
 {
     struct partition *p = data;
-    (void)index;
     producer_table_apply(p->producers, header, env_now_ns(p->broker->env));
     if (p->machine != NULL)
         p->machine->apply(p->state, header, bytes);
     p->high_watermark = batch_next_offset(header);
+    if (p->extension != NULL)
+        p->extension->apply_batch(p->extension_state, index, header, bytes);
     wake_later(p);
+}
+
+static void on_state(void *data, uint64_t index, const void *entry, size_t size)
+{
+    struct partition *p = data;
+    if (p->extension != NULL)
+        p->extension->apply_state(p->extension_state, index, entry, size);
+}
+
+static void on_before_append(void *data)
+{
+    struct partition *p = data;
+    if (p->extension != NULL)
+        p->extension->before_append(p->extension_state);
+}
+
+static void report_role(struct partition *p)
+{
+    if (p->extension != NULL)
+        p->extension->role_changed(p->extension_state);
 }
 
 static void on_command(void *data, enum batch_control_type type, int64_t offset)
@@ -103,6 +124,7 @@ static void on_role_changed(void *data, enum raft_group_role role, uint64_t term
         p->leader_start_term = term;
         p->leader_start_offset = p->high_watermark;
     }
+    report_role(p);
     wake_later(p);
 }
 
@@ -154,6 +176,8 @@ static void on_failed(void *data, int status, const char *message)
 static const struct raft_group_callbacks partition_group_callbacks = {
     .apply = on_apply,
     .command = on_command,
+    .state = on_state,
+    .before_append = on_before_append,
     .role_changed = on_role_changed,
     .snapshot = on_snapshot,
     .restore = on_restore,
@@ -181,6 +205,9 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     if (p->machine != NULL) {
         compaction_configure(p->broker->env, &p->config);
         p->state = p->machine->create(p->machine->data, p);
+    } else if (b->extension != NULL) {
+        p->extension = b->extension;
+        p->extension_state = p->extension->create(b->extension_data, p, topic);
     }
     return p;
 }
@@ -191,6 +218,8 @@ void partition_destroy(struct partition *p)
     ASSERT(list_empty(&p->watchers) && list_empty(&p->throttled));
     if (p->machine != NULL)
         p->machine->destroy(p->state);
+    if (p->extension != NULL)
+        p->extension->destroy(p->extension_state);
     producer_table_destroy(p->producers);
     free(p);
 }
@@ -203,6 +232,7 @@ static void on_opened(void *data, struct raft_group *group, int status, const ch
         p->phase = PARTITION_RUNNING;
         p->announced_high_watermark = p->high_watermark;
         partition_metrics_init(&p->metrics, p, p->broker->options.metrics);
+        report_role(p);
     } else {
         char quoted[320];
         LOG(p->broker->options.logger, LOG_ERROR, "cannot open a replica", "group=%s error=%s reason=%s",
@@ -216,7 +246,7 @@ int partition_open(struct partition *p, const struct partition_meta *meta, struc
 {
     struct broker *b = p->broker;
     char directory[4096];
-    data_dir_group_path(b->options.data_dir, p->raft_group_id, directory, sizeof directory);
+    partition_directory(p, directory, sizeof directory);
     struct raft_group_options options = {
         .raft_group_id = p->raft_group_id,
         .name = p->name,
@@ -281,6 +311,7 @@ void partition_close(struct partition *p, void (*closed)(struct partition *p))
     env_timer_stop(p->broker->env, &p->more_wakes);
     if (p->machine != NULL)
         p->machine->leading(p->state, false, 0);
+    report_role(p);
     if (was_running)
         partition_metrics_close(&p->metrics);
     close_after_failing_waiters(p);
@@ -296,6 +327,31 @@ uint64_t partition_group_id(const struct partition *p)
 const char *partition_topic(const struct partition *p)
 {
     return p->topic;
+}
+
+const char *partition_name(const struct partition *p)
+{
+    return p->name;
+}
+
+void partition_directory(const struct partition *p, char *out, size_t out_size)
+{
+    data_dir_group_path(p->broker->options.data_dir, p->raft_group_id, out, out_size);
+}
+
+struct throttle *partition_throttle(const struct partition *p)
+{
+    return p->broker->options.throttle;
+}
+
+struct log *partition_storage(const struct partition *p)
+{
+    return partition_is_running(p) ? raft_group_log(p->group) : NULL;
+}
+
+uint64_t partition_leader_term(const struct partition *p)
+{
+    return partition_is_running(p) && raft_group_is_ready_leader(p->group) ? raft_group_term(p->group) : 0;
 }
 
 uint32_t partition_index(const struct partition *p)

@@ -134,12 +134,17 @@ static void on_committed(struct proposal *proposal, int status)
 
 /* ---- proposing ---- */
 
+static bool exceeds_in_flight_limit(const struct broker *b, size_t size)
+{
+    /* If nothing is in flight, accept a batch of any size. Otherwise a small limit would block large batches
+     * forever. */
+    return b->in_flight_bytes > 0 && b->in_flight_bytes + size > b->options.produce_bytes;
+}
+
 static int check_admission(const struct partition *p, struct produce_req *req, size_t size)
 {
     const struct broker *b = p->broker;
-    /* If nothing is in flight, accept a batch of any size. Otherwise a small limit would block large batches
-     * forever. */
-    if (b->in_flight_bytes > 0 && b->in_flight_bytes + size > b->options.produce_bytes)
+    if (exceeds_in_flight_limit(b, size))
         return reject(req, ERR_OVERLOADED, "%zu bytes are in flight on this node, the limit is %llu",
                       b->in_flight_bytes, (unsigned long long)b->options.produce_bytes);
     if (req->acks != ACKS_ALL)
@@ -196,15 +201,21 @@ static void record_rejection(struct partition *p, int status)
     p->rejection_position = p->broker->responses_queued;
 }
 
-static int propose(struct partition *p, struct produce_req *req, const struct slice *batch,
-                   const struct batch_header *header)
+static void report_proposed(struct partition *p, const struct slice *batch)
+{
+    struct batch_header header;
+    if (p->extension == NULL)
+        return;
+    int status = batch_header_decode(batch->data, batch->size, batch->size, &header);
+    ASSERT(status == 0);
+    p->extension->proposed(p->extension_state, &header, batch);
+}
+
+/* Proposes the batch to the Raft group. Returns 0 and stores its record in `out`, or returns an error. */
+static int start_in_flight(struct partition *p, const struct slice *batch, const struct batch_header *header,
+                           bool sets_append_time, struct in_flight **out)
 {
     struct broker *b = p->broker;
-    if (follows_rejected_batch(p))
-        return reject_after_earlier(p, req);
-    int status = check_admission(p, req, batch->size);
-    if (status != 0)
-        return status;
     struct in_flight *f = memory_zalloc(sizeof *f);
     f->partition = p;
     f->size = batch->size;
@@ -213,14 +224,12 @@ static int propose(struct partition *p, struct produce_req *req, const struct sl
     f->idempotent = header->producer_id >= 0;
     f->proposal.stored = on_stored;
     list_init(&f->waiting);
-    if (gets_append_time(p, req)) {
+    if (sets_append_time) {
         f->log_append_time_ms = partition_time_ms(p);
         batch_set_log_append_time(batch->data, batch->size, f->log_append_time_ms);
     }
     f->proposed_ns = env_clock_ns(b->env);
-    histogram_record(&b->metrics.stages[STAGE_VALIDATE], f->proposed_ns - req->started_ns);
-
-    status = raft_group_propose(p->group, &f->proposal, batch, on_committed);
+    int status = raft_group_propose(p->group, &f->proposal, batch, on_committed);
     if (status != 0) {
         free(f);
         return status;
@@ -229,7 +238,63 @@ static int propose(struct partition *p, struct produce_req *req, const struct sl
     b->in_flight_bytes += f->size;
     if (f->idempotent)
         producer_table_begin(p->producers, header, &f->sequence);
+    report_proposed(p, batch);
+    *out = f;
+    return 0;
+}
+
+static int propose(struct partition *p, struct produce_req *req, const struct slice *batch,
+                   const struct batch_header *header)
+{
+    struct in_flight *f;
+    if (follows_rejected_batch(p))
+        return reject_after_earlier(p, req);
+    int status = check_admission(p, req, batch->size);
+    if (status == 0 && p->extension != NULL)
+        status = p->extension->admit(p->extension_state, req, header, batch);
+    if (status == 0)
+        status = start_in_flight(p, batch, header, gets_append_time(p, req), &f);
+    if (status != 0)
+        return status;
+    histogram_record(&p->broker->metrics.stages[STAGE_VALIDATE], f->proposed_ns - req->started_ns);
     await_durability(f, req);
+    return 0;
+}
+
+/* ---- proposals of the extension ---- */
+
+static void on_state_done(struct proposal *proposal, int status)
+{
+    (void)status; /* A proposal fails only with its leader's term, which the extension tracks itself. */
+    free(proposal);
+}
+
+int partition_propose_state(struct partition *p, const void *entry, size_t size)
+{
+    if (!partition_is_running(p))
+        return ERR_NOT_LEADER;
+    struct proposal *proposal = memory_zalloc(sizeof *proposal);
+    int status = raft_group_propose_state(p->group, proposal, entry, size, on_state_done);
+    if (status != 0)
+        free(proposal);
+    return status;
+}
+
+int partition_propose_tied(struct partition *p, const void *entry, size_t size, const struct slice *batch)
+{
+    struct batch_header header;
+    struct in_flight *f;
+    int status = batch_header_decode(batch->data, batch->size, batch->size, &header);
+    ASSERT(status == 0 && header.producer_id < 0);
+    status = partition_is_running(p) ? raft_group_check_proposal(p->group, batch->size) : ERR_NOT_LEADER;
+    if (status == 0 && exceeds_in_flight_limit(p->broker, batch->size))
+        status = ERR_OVERLOADED;
+    if (status == 0)
+        status = partition_propose_state(p, entry, size);
+    if (status != 0)
+        return status;
+    status = start_in_flight(p, batch, &header, p->config.log_append_time || header.max_timestamp_ms < 0, &f);
+    ASSERT(status == 0); /* A state entry does not change the result of raft_group_check_proposal. */
     return 0;
 }
 

@@ -1,5 +1,5 @@
-/* Encodes and decodes the partition's snapshot state: the producer table, the log start offset and the state
- * machine's state. */
+/* Encodes and decodes the partition's snapshot state: the producer table, the log start offset, and the state
+ * of the state machine or the extension. */
 #include "node/partition/internal.h"
 
 #include "node/base/memory.h"
@@ -68,6 +68,10 @@ void partition_state_encode(const struct partition *p, struct bytes *out)
     bytes_init(&application);
     if (p->machine != NULL)
         p->machine->snapshot(p->state, &application);
+    struct bytes queues;
+    bytes_init(&queues);
+    if (p->extension != NULL)
+        p->extension->snapshot(p->extension_state, &queues);
 
     Flotilla__PartitionState state = FLOTILLA__PARTITION_STATE__INIT;
     state.producers = e.producer_pointers;
@@ -77,9 +81,12 @@ void partition_state_encode(const struct partition *p, struct bytes *out)
     state.log_start_offset = p->start_offset;
     state.application.data = application.data;
     state.application.len = application.size;
+    state.queues.data = queues.data;
+    state.queues.len = queues.size;
     size_t size = flotilla__partition_state__get_packed_size(&state);
     flotilla__partition_state__pack(&state, bytes_extend(out, size));
 
+    bytes_close(&queues);
     bytes_close(&application);
     encoder_close(&e);
 }
@@ -122,28 +129,29 @@ static int decode_producers(struct partition *p, const Flotilla__PartitionState 
     return status;
 }
 
-static void clear(struct partition *p)
+static int restore(struct partition *p, const Flotilla__PartitionState *state)
 {
-    p->start_offset = 0;
-    producer_table_reset(p->producers, -1);
-    if (p->machine != NULL)
-        p->machine->restore(p->state, NULL, 0);
-}
-
-int partition_state_decode(struct partition *p, const void *data, size_t size)
-{
-    clear(p);
-    if (size == 0)
-        return 0;
-    Flotilla__PartitionState *state = flotilla__partition_state__unpack(NULL, size, data);
-    if (state == NULL)
-        return ERR_CORRUPT;
     int status = state->log_start_offset >= 0 ? decode_producers(p, state) : ERR_CORRUPT;
     p->start_offset = state->log_start_offset;
     if (status == 0 && p->machine != NULL)
         status = p->machine->restore(p->state, state->application.data, state->application.len);
-    flotilla__partition_state__free_unpacked(state, NULL);
+    if (status == 0 && p->extension != NULL)
+        status = p->extension->restore(p->extension_state, state->queues.data, state->queues.len);
+    return status;
+}
+
+int partition_state_decode(struct partition *p, const void *data, size_t size)
+{
+    const Flotilla__PartitionState empty = FLOTILLA__PARTITION_STATE__INIT;
+    if (size == 0)
+        return restore(p, &empty);
+    int status = ERR_CORRUPT;
+    Flotilla__PartitionState *state = flotilla__partition_state__unpack(NULL, size, data);
+    if (state != NULL) {
+        status = restore(p, state);
+        flotilla__partition_state__free_unpacked(state, NULL);
+    }
     if (status != 0)
-        clear(p);
+        (void)restore(p, &empty);
     return status;
 }

@@ -192,6 +192,40 @@ int raft_group_propose_command(struct raft_group *group, struct proposal *p, enu
     return status;
 }
 
+int raft_group_check_proposal(const struct raft_group *group, size_t size)
+{
+    (void)size;
+    return propose_status(of_group(group));
+}
+
+int raft_group_propose_state(struct raft_group *group, struct proposal *p, const void *entry, size_t size,
+                             void (*cb)(struct proposal *p, int status))
+{
+    struct fake_group *g = of_group(group);
+    int status = propose_status(g);
+    if (status != 0 && status != ERR_OVERLOADED)
+        return status;
+    struct bytes encoded;
+    bytes_init(&encoded);
+    batch_control_encode(&encoded, &(struct batch_control){.type = BATCH_CONTROL_STATE,
+                                                           .index = g->count + 1,
+                                                           .term = g->term,
+                                                           .next_offset = end_offset(g),
+                                                           .payload = entry,
+                                                           .payload_size = size});
+    p->cb = cb;
+    add_batch(g, p, slice_copy(encoded.data, encoded.size));
+    bytes_close(&encoded);
+    return 0;
+}
+
+void raft_group_fail(struct raft_group *group, int status, const char *message)
+{
+    (void)message;
+    of_group(group)->failed_status = status;
+    of_group(group)->ready = false;
+}
+
 int raft_group_read_index(struct raft_group *g, struct read_index_req *req,
                           void (*cb)(struct read_index_req *req, int status))
 {
@@ -232,7 +266,10 @@ static void apply(struct fake_group *g, uint64_t index, const struct fake_batch 
     }
     int status = batch_control_decode(b->bytes.data, b->bytes.size, &control);
     assert(status == 0 && batch_control_is_command(control.type));
-    g->callbacks->command(g->data, control.type, control.offset);
+    if (control.type == BATCH_CONTROL_STATE)
+        g->callbacks->state(g->data, index, control.payload, control.payload_size);
+    else
+        g->callbacks->command(g->data, control.type, control.offset);
 }
 
 void fake_group_commit(struct fake_group *g, unsigned n)

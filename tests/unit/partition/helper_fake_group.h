@@ -27,6 +27,7 @@ struct fake_group {
     unsigned replicas;
     unsigned in_sync;
     int propose_error; /* If nonzero, raft_group_propose fails with this error. */
+    int failed_status; /* The status that was passed to raft_group_fail. */
 
     struct fake_batch batches[FAKE_BATCHES_MAX];
     unsigned count;     /* Number of batches in the log. */

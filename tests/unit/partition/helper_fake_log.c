@@ -43,7 +43,7 @@ static void fill_read(struct fake_group *g, struct log_read_req *req)
     for (unsigned i = 0; i < g->count && req->n < LOG_READ_MAX_SLICES; i++) {
         const struct fake_batch *b = &g->batches[i];
         int64_t next = batch_next_offset(&b->header);
-        if (next <= req->offset)
+        if (next <= req->offset || batch_is_control(&b->header))
             continue;
         if (next > req->limit_offset || (req->n > 0 && req->size + b->bytes.size > req->max_bytes))
             break;

@@ -42,6 +42,8 @@ void fixture_start(struct fixture *f)
 {
     f->broker = broker_create(&f->options);
     broker_set_cluster(f->broker, (struct cluster *)f);
+    if (f->broker_created != NULL)
+        f->broker_created(f);
     broker_replica_callbacks.start(f->broker, &f->topic, &f->meta,
                                    (struct replica_start){.campaign_immediately = true});
     fixture_run(f);

@@ -23,7 +23,8 @@ struct fixture {
     struct metrics metrics;
     struct throttle throttle;
     struct fake_cluster cluster;
-    struct broker_options options; /* A test may change these before fixture_start. */
+    struct broker_options options;             /* A test may change these before fixture_start. */
+    void (*broker_created)(struct fixture *f); /* Called before the replica starts. May be NULL. */
     struct broker *broker;
     struct partition_meta meta;
     struct topic_meta topic;

@@ -1,0 +1,56 @@
+/* The partition extension: a second state machine on every replica of the topics that are not internal. The
+ * queue layer is its only user (node/queue/log/partition_log.c).
+ *
+ * An extension keeps its state in the partition's own log, as state entries (raft_group_propose_state), and
+ * in the partition's snapshot. Unlike with a partition_state_machine, clients still write to the topic, and
+ * its records are deleted by retention rather than by compaction. */
+#ifndef PARTITION_EXTENSION_H
+#define PARTITION_EXTENSION_H
+
+#include "node/partition/partition.h"
+
+/* `state` is the result of `create`. Only `role_changed` and `before_append` may propose. */
+struct partition_extension {
+    /* Called before the replica opens. `topic` is valid during the call. */
+    void *(*create)(void *data, struct partition *p, const struct topic_meta *topic);
+    /* Called after the replica's Raft group and log have closed. */
+    void (*destroy)(void *state);
+
+    /* These four work like the callbacks of the Raft group. The high watermark includes the applied batch. */
+    void (*apply_batch)(void *state, uint64_t index, const struct batch_header *header,
+                        const struct slice *batch);
+    void (*apply_state)(void *state, uint64_t index, const void *entry, size_t size);
+    void (*snapshot)(void *state, struct bytes *out);
+    int (*restore)(void *state, const void *bytes, size_t size);
+    /* Reports that partition_leader_term may have changed. A deposed leader can apply its successor's entries
+     * before this call. */
+    void (*role_changed)(void *state);
+    /* Returns the lowest offset that the extension still needs, or INT64_MAX (see retention.c). */
+    int64_t (*held_offset)(void *state);
+
+    /* Returns 0, or the error of a produce request that has passed all other checks and is not a retry. */
+    int (*admit)(void *state, struct produce_req *req, const struct batch_header *header,
+                 const struct slice *batch);
+    /* Reports a proposed batch. `header` has its final offset and timestamp. */
+    void (*proposed)(void *state, const struct batch_header *header, const struct slice *batch);
+    void (*before_append)(void *state); /* See raft_group_callbacks. */
+};
+
+/* Extends every replica that starts from now on. `extension` and `data` must outlive the broker. */
+void broker_set_extension(struct broker *b, const struct partition_extension *extension, void *data);
+
+/* Returns the term in which this replica is running and the ready leader, or 0. */
+uint64_t partition_leader_term(const struct partition *p);
+/* Returns the replica's log, or NULL while the replica is opening or closing. */
+struct log *partition_storage(const struct partition *p);
+const char *partition_name(const struct partition *p); /* Returns a name such as "orders/3". */
+void partition_directory(const struct partition *p, char *out, size_t out_size);
+struct throttle *partition_throttle(const struct partition *p);
+
+/* Proposes a state entry, which is copied. Returns 0 or an error of raft_group_propose_state. */
+int partition_propose_state(struct partition *p, const void *entry, size_t size);
+/* Proposes a state entry and, at the next index, a valid batch without a producer id, or neither. Returns 0
+ * or an error of raft_group_propose. `proposed` runs inside this call. */
+int partition_propose_tied(struct partition *p, const void *entry, size_t size, const struct slice *batch);
+
+#endif

@@ -1,0 +1,334 @@
+/* Implements the queue log as a partition extension (node/partition/extension.h).
+ *
+ * The Raft group reports a change of role only after libraft has returned, and libraft can lose leadership
+ * and apply the successor's entries in one call. Every apply therefore checks the leader's term first. */
+#include "node/queue/log/partition_log.h"
+
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/partition/extension.h"
+#include <stdlib.h>
+#include <string.h>
+
+struct partition_log {
+    struct queue_log log;
+    struct partition *partition;
+    struct partition_log_owner *owner;
+    uint64_t leader_term; /* The term that the listener knows this replica to lead, or 0. */
+    bool needs_plan;      /* A batch was proposed since the last `plan`. */
+    bool is_corrupt;      /* The listener has rejected a state entry, so later entries are ignored. */
+    char directory[];
+};
+
+static struct partition *partition_of(const struct queue_log *log)
+{
+    return container_of(log, struct partition_log, log)->partition;
+}
+
+/* ---- reads ---- */
+
+/* A read has its own memory, because a worker may still use it after the caller has canceled the request. */
+struct pending_read {
+    struct queue_read *read; /* NULL after a cancellation. */
+    struct partition *partition;
+    int64_t offset;
+    size_t max_bytes;
+    bool is_in_log; /* The log owns `req` until its callback. */
+    int status;
+    struct log_read_req req;
+    struct throttle_req permit;
+    struct env_task task;
+};
+
+static void read_destroy(struct pending_read *r)
+{
+    for (unsigned i = 0; i < r->req.n; i++)
+        slice_unref(&r->req.slices[i]);
+    free(r);
+}
+
+static void on_read_due(struct env_task *task)
+{
+    struct pending_read *r = container_of(task, struct pending_read, task);
+    r->read->private_ = NULL;
+    r->read->cb(r->read, r->status, r->req.slices, r->status == 0 ? r->req.n : 0);
+    read_destroy(r);
+}
+
+static void on_read_admitted(struct throttle_req *permit);
+
+static void read_finish(struct pending_read *r, int status)
+{
+    struct throttle *throttle = partition_throttle(r->partition);
+    throttle_release(throttle, &r->permit, r->req.size);
+    if (r->read == NULL) {
+        read_destroy(r);
+    } else if (status == 0 && r->req.needs_disk) {
+        if (throttle_acquire(throttle, &r->permit, THROTTLE_NORMAL, r->max_bytes, on_read_admitted))
+            on_read_admitted(&r->permit);
+    } else {
+        ASSERT(status != 0 || r->req.n > 0);
+        r->status = status;
+        env_defer(partition_env(r->partition), &r->task, on_read_due);
+    }
+}
+
+static void on_log_read(struct log_read_req *req, int status)
+{
+    struct pending_read *r = container_of(req, struct pending_read, req);
+    r->is_in_log = false;
+    /* A repair has truncated the log during the read. */
+    read_finish(r, status == 0 && req->n == 0 && !req->needs_disk ? ERR_REPLICA_FAILED : status);
+}
+
+/* Returns 0 if the replica can read the offset. */
+static int read_check(const struct partition *p, int64_t offset)
+{
+    const struct log *log = partition_storage(p);
+    if (log == NULL)
+        return ERR_CANCELED;
+    if (offset < partition_start_offset(p) || offset >= partition_high_watermark(p))
+        return ERR_OFFSET_OUT_OF_RANGE;
+    /* The log of a replica that is being repaired can end below its high watermark. */
+    return offset < log_end_offset(log) ? 0 : ERR_REPLICA_FAILED;
+}
+
+static void read_start(struct pending_read *r, bool may_use_disk)
+{
+    struct partition *p = r->partition;
+    int status = read_check(p, r->offset);
+    if (status == 0)
+        status = (may_use_disk ? log_read : log_read_cached)(
+            partition_storage(p), &r->req, r->offset, partition_high_watermark(p), r->max_bytes, on_log_read);
+    if (status == 0)
+        r->is_in_log = true;
+    else
+        on_log_read(&r->req, status == 1 ? 0 : status);
+}
+
+static void on_read_admitted(struct throttle_req *permit)
+{
+    read_start(container_of(permit, struct pending_read, permit), true);
+}
+
+static void op_read(struct queue_log *log, struct queue_read *read, int64_t offset, size_t max_bytes,
+                    bool is_background)
+{
+    struct pending_read *r = memory_zalloc(sizeof *r);
+    r->read = read;
+    r->partition = partition_of(log);
+    r->offset = offset;
+    r->max_bytes = max_bytes;
+    read->private_ = r;
+    read_start(r, !is_background);
+}
+
+static void op_cancel_read(struct queue_log *log, struct queue_read *read)
+{
+    struct pending_read *r = read->private_;
+    if (r == NULL)
+        return;
+    read->private_ = NULL;
+    r->read = NULL;
+    if (r->is_in_log)
+        return;
+    env_task_cancel(log->env, &r->task);
+    read_finish(r, ERR_CANCELED);
+}
+
+/* ---- the other operations ---- */
+
+static int op_propose(struct queue_log *log, const void *entry, size_t size)
+{
+    ASSERT(size <= QUEUE_STATE_ENTRY_MAX);
+    return partition_propose_state(partition_of(log), entry, size);
+}
+
+static int op_propose_tied(struct queue_log *log, const void *entry, size_t size, const struct slice *batch)
+{
+    ASSERT(size <= QUEUE_STATE_ENTRY_MAX);
+    return partition_propose_tied(partition_of(log), entry, size, batch);
+}
+
+static void op_append(struct queue_log *log, struct produce_req *req, const struct slice *batch,
+                      void (*cb)(struct produce_req *req, int status))
+{
+    partition_produce(partition_of(log), req, batch, ACKS_ALL, cb);
+}
+
+static int64_t op_start_offset(const struct queue_log *log)
+{
+    return partition_start_offset(partition_of(log));
+}
+
+static int64_t op_high_watermark(const struct queue_log *log)
+{
+    return partition_high_watermark(partition_of(log));
+}
+
+static int64_t op_time_ms(const struct queue_log *log)
+{
+    return partition_time_ms(partition_of(log));
+}
+
+static bool op_clock_trusted(const struct queue_log *log)
+{
+    return partition_clock_trusted(partition_of(log));
+}
+
+static const struct queue_log_ops ops = {
+    .propose = op_propose,
+    .propose_tied = op_propose_tied,
+    .append = op_append,
+    .read = op_read,
+    .cancel_read = op_cancel_read,
+    .start_offset = op_start_offset,
+    .high_watermark = op_high_watermark,
+    .time_ms = op_time_ms,
+    .clock_trusted = op_clock_trusted,
+};
+
+/* ---- leadership ---- */
+
+static void report_stop_if_deposed(struct partition_log *l)
+{
+    uint64_t term = l->leader_term;
+    if (term == 0 || term == partition_leader_term(l->partition))
+        return;
+    l->leader_term = 0;
+    l->needs_plan = false;
+    l->log.listener->leading(l->log.listener_data, false, term);
+}
+
+static void on_role_changed(void *state)
+{
+    struct partition_log *l = state;
+    report_stop_if_deposed(l);
+    uint64_t term = partition_leader_term(l->partition);
+    if (term == l->leader_term)
+        return;
+    l->leader_term = term;
+    l->log.listener->leading(l->log.listener_data, true, term);
+}
+
+/* ---- events of every replica ---- */
+
+static void on_apply_batch(void *state, uint64_t index, const struct batch_header *header,
+                           const struct slice *batch)
+{
+    struct partition_log *l = state;
+    report_stop_if_deposed(l);
+    if (!l->is_corrupt)
+        l->log.listener->batch_applied(l->log.listener_data, index, header, batch);
+}
+
+static void on_apply_state(void *state, uint64_t index, const void *entry, size_t size)
+{
+    struct partition_log *l = state;
+    report_stop_if_deposed(l);
+    if (l->is_corrupt || l->log.listener->state_applied(l->log.listener_data, index, entry, size) == 0)
+        return;
+    l->is_corrupt = true;
+    raft_group_fail(partition_group(l->partition), ERR_CORRUPT,
+                    "a committed state entry does not fit the state of the partition's queues");
+}
+
+static void on_snapshot(void *state, struct bytes *out)
+{
+    struct partition_log *l = state;
+    l->log.listener->snapshot(l->log.listener_data, out);
+}
+
+static int on_restore(void *state, const void *bytes, size_t size)
+{
+    struct partition_log *l = state;
+    report_stop_if_deposed(l);
+    return l->log.listener->restore(l->log.listener_data, bytes, size);
+}
+
+static int64_t on_held_offset(void *state)
+{
+    struct partition_log *l = state;
+    return l->log.listener->held_offset(l->log.listener_data);
+}
+
+/* ---- events of the leader ---- */
+
+static int on_admit(void *state, struct produce_req *req, const struct batch_header *header,
+                    const struct slice *batch)
+{
+    struct partition_log *l = state;
+    /* The listener must see every batch of its term. */
+    if (l->leader_term != partition_leader_term(l->partition))
+        return ERR_LEADER_NOT_AVAILABLE;
+    return l->log.listener->admit(l->log.listener_data, req, header, batch);
+}
+
+static void on_proposed(void *state, const struct batch_header *header, const struct slice *batch)
+{
+    struct partition_log *l = state;
+    l->needs_plan = true;
+    l->log.listener->batch_proposed(l->log.listener_data, header, batch);
+}
+
+static void on_before_append(void *state)
+{
+    struct partition_log *l = state;
+    /* `plan` may propose more batches. The limits on bytes in flight end this loop. */
+    while (l->needs_plan) {
+        l->needs_plan = false;
+        l->log.listener->plan(l->log.listener_data);
+    }
+}
+
+/* ---- lifecycle ---- */
+
+static void *on_create(void *data, struct partition *p, const struct topic_meta *topic)
+{
+    char directory[4096];
+    partition_directory(p, directory, sizeof directory);
+    size_t directory_size = strlen(directory) + 1;
+    struct partition_log *l = memory_zalloc(sizeof *l + directory_size);
+    memcpy(l->directory, directory, directory_size);
+    l->partition = p;
+    l->owner = data;
+    l->log = (struct queue_log){
+        .ops = &ops,
+        .env = partition_env(p),
+        .id = partition_group_id(p),
+        .partition = partition_index(p),
+        .name = partition_name(p),
+        .directory = l->directory,
+        .is_private = topic->queue_id != 0,
+    };
+    l->owner->opened(l->owner->data, &l->log);
+    ASSERT(l->log.listener != NULL);
+    return l;
+}
+
+static void on_destroy(void *state)
+{
+    struct partition_log *l = state;
+    ASSERT(l->leader_term == 0);
+    l->owner->closed(l->owner->data, &l->log);
+    free(l);
+}
+
+static const struct partition_extension extension = {
+    .create = on_create,
+    .destroy = on_destroy,
+    .apply_batch = on_apply_batch,
+    .apply_state = on_apply_state,
+    .snapshot = on_snapshot,
+    .restore = on_restore,
+    .role_changed = on_role_changed,
+    .held_offset = on_held_offset,
+    .admit = on_admit,
+    .proposed = on_proposed,
+    .before_append = on_before_append,
+};
+
+void partition_logs_register(struct broker *broker, struct partition_log_owner *owner)
+{
+    broker_set_extension(broker, &extension, owner);
+}
