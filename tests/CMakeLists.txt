@@ -89,6 +89,7 @@ endforeach()
 unit_tests(partition partition sim_env)
 target_link_libraries(unit_partition_queue_log PRIVATE queue)
 unit_tests(queue queue sim_env)
+target_sources(unit_queue_link PRIVATE unit/rpc/helper_nodes.c)
 unit_tests(coordinator coordinator sim_env)
 target_sources(unit_coordinator_single_node PRIVATE unit/coordinator/single_node.c)
 # Complete nodes in one process, and clients for both protocols.

@@ -38,8 +38,9 @@ struct link_peer {
     uint64_t boot; /* The process that sent the last frame; 0 before the first. */
     uint64_t epoch;
     uint64_t sent, acknowledged; /* Outbound payload bytes of this epoch. */
-    uint64_t received, reported; /* Inbound payload bytes, and how many of them the peer knows to have arrived. */
-    bool is_epoch_confirmed;     /* True once the peer has sent a frame of this epoch. */
+    uint64_t received,
+        reported;            /* Inbound payload bytes, and how many of them the peer knows to have arrived. */
+    bool is_epoch_confirmed; /* True once the peer has sent a frame of this epoch. */
     struct list backlog;
     size_t backlog_bytes;
     struct env_timer probe;
@@ -121,11 +122,13 @@ static void dispatch(struct queue_link *link, struct queue_peer from, const void
                      const struct slice *payload)
 {
     arena_reset(&link->arena);
-    const Flotilla__QueueFrame *frame = flotilla__queue_frame__unpack(arena_allocator(&link->arena), size, packed);
+    const Flotilla__QueueFrame *frame =
+        flotilla__queue_frame__unpack(arena_allocator(&link->arena), size, packed);
     if (frame == NULL || frame->body_case == FLOTILLA__QUEUE_FRAME__BODY__NOT_SET)
         return;
     bool is_for_router = frame->body_case >= FLOTILLA__QUEUE_FRAME__BODY_RESULT;
-    const struct queue_link_receiver *r = link->receivers[is_for_router ? QUEUE_LINK_ROUTER : QUEUE_LINK_ENGINES];
+    const struct queue_link_receiver *r =
+        link->receivers[is_for_router ? QUEUE_LINK_ROUTER : QUEUE_LINK_ENGINES];
     if (r != NULL)
         r->frame(r->data, from, frame, payload);
 }
@@ -145,13 +148,13 @@ static void on_deliver_local(struct env_task *task)
     }
 }
 
-static void send_local(struct queue_link *link, const Flotilla__QueueFrame *frame, const struct slice *payload,
-                       unsigned count)
+static void send_local(struct queue_link *link, const Flotilla__QueueFrame *frame,
+                       const struct slice *payload, unsigned count)
 {
     /* The log stamps a batch in place, while its sender may still need the original for a retry. */
     bool is_stored = frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_APPEND ||
                      frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_MOVE;
-    struct slice whole = count == 0 ? slice_none()
+    struct slice whole = count == 0                 ? slice_none()
                          : count == 1 && !is_stored ? slice_ref(payload[0])
                                                     : concatenate(payload, count);
     list_push(&link->local, &outgoing_create(0, frame, &whole, 1)->node);
@@ -201,8 +204,7 @@ static void schedule_probe(struct link_peer *p)
 static void on_probe(struct env_timer *timer)
 {
     struct link_peer *p = container_of(timer, struct link_peer, probe);
-    bool is_settled = p->is_epoch_confirmed && p->acknowledged == p->sent;
-    if (is_settled || !rpc_peer_is_up(p->link->rpc, p->id))
+    if (p->is_epoch_confirmed && p->acknowledged == p->sent)
         return;
     send_status(p, true);
     schedule_probe(p);
@@ -337,7 +339,8 @@ static void on_frame(void *data, uint32_t from, const struct frame *frame)
 
 /* ---- public functions ---- */
 
-struct queue_link *queue_link_create(struct env *env, struct metrics *metrics, struct rpc *rpc, uint32_t node_id)
+struct queue_link *queue_link_create(struct env *env, struct metrics *metrics, struct rpc *rpc,
+                                     uint32_t node_id)
 {
     struct queue_link *link = memory_zalloc(sizeof *link);
     link->env = env;
@@ -351,9 +354,10 @@ struct queue_link *queue_link_create(struct env *env, struct metrics *metrics, s
     rpc_set_message_handler(rpc, FRAME_PEER_QUEUE, on_frame, link);
     link->has_metric = metrics != NULL;
     if (link->has_metric)
-        metrics_add_counter(metrics, &link->resets_metric, "flotilla_queue_link_resets_total",
-                            "Times that queue traffic with a peer started over because frames may have been lost.",
-                            NULL, &link->resets);
+        metrics_add_counter(
+            metrics, &link->resets_metric, "flotilla_queue_link_resets_total",
+            "Times that queue traffic with a peer started over because frames may have been lost.", NULL,
+            &link->resets);
     return link;
 }
 
@@ -409,10 +413,12 @@ void queue_link_send(struct queue_link *link, struct queue_peer to, const Flotil
             send_local(link, frame, payload, payload_count);
         return;
     }
-    /* The peer is registered even if the frame is dropped, so that the next connection starts a new epoch. */
     struct link_peer *p = need_peer(link, to.node_id);
-    if (!rpc_peer_is_up(link->rpc, to.node_id))
+    if (!rpc_peer_is_up(link->rpc, to.node_id)) {
+        p->sent++; /* The peer sees the dropped frame as a gap. */
+        schedule_probe(p);
         return;
+    }
     struct outgoing *o = outgoing_create(to.boot, frame, payload, payload_count);
     list_push(&p->backlog, &o->node);
     p->backlog_bytes += o->size;
