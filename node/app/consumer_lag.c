@@ -144,23 +144,6 @@ static double read_omitted(void *data)
     return (double)((const struct consumer_lag *)data)->omitted_groups;
 }
 
-/* Percent-encodes special and non-ASCII bytes, because a single label that is not UTF-8 makes Prometheus
- * discard the entire scrape. Returns false if the name is too long. */
-static bool encode_group(const char *name, char out[GROUP_LABEL_SIZE])
-{
-    size_t used = 0;
-    for (const unsigned char *at = (const unsigned char *)name; *at != '\0'; at++) {
-        if (used + 4 > GROUP_LABEL_SIZE)
-            return false;
-        if (*at < ' ' || *at > '~' || strchr("%\"\\", *at) != NULL)
-            used += (size_t)snprintf(out + used, 4, "%%%02X", *at);
-        else
-            out[used++] = (char)*at;
-    }
-    out[used] = '\0';
-    return true;
-}
-
 /* The state of one refresh. */
 struct walk {
     struct consumer_lag *lag;
@@ -206,7 +189,8 @@ static void visit_offset(void *data, const struct offset_commit *commit)
 static void visit_group(void *data, const struct group_info *info)
 {
     struct walk *walk = data;
-    walk->is_truncated = walk->budget == 0 || !encode_group(info->name, walk->group);
+    walk->is_truncated =
+        walk->budget == 0 || !metrics_encode_label(info->name, walk->group, sizeof walk->group);
     if (!walk->is_truncated)
         offsets_each(walk->coordinator, info->name, NULL, visit_offset, walk);
     walk->lag->omitted_groups += walk->is_truncated;

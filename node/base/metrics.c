@@ -266,3 +266,17 @@ bool metrics_print_some(struct metrics_printer *p, struct bytes *out)
         print_next(p, out);
     return p->family != NULL;
 }
+
+bool metrics_encode_label(const char *value, char *out, size_t size)
+{
+    size_t used = 0;
+    const unsigned char *at = (const unsigned char *)value;
+    for (; *at != '\0' && used + 4 <= size; at++) {
+        if (*at < ' ' || *at > '~' || strchr("%\"\\", *at) != NULL)
+            used += (size_t)snprintf(out + used, 4, "%%%02X", *at);
+        else
+            out[used++] = (char)*at;
+    }
+    out[used] = '\0';
+    return *at == '\0';
+}

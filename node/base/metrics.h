@@ -71,6 +71,9 @@ void metrics_add_gauge(struct metrics *m, struct metric *metric, const char *nam
 void metrics_add_histogram(struct metrics *m, struct metric *metric, const char *name, const char *help,
                            const char *labels, const struct histogram *h);
 void metrics_remove(struct metric *metric);
+/* Writes a client's text as a label value. Special and non-ASCII bytes are percent-encoded, because a single
+ * label that is not UTF-8 makes Prometheus discard the entire scrape. Returns false if it was truncated. */
+bool metrics_encode_label(const char *value, char *out, size_t size);
 
 /* Prints the registry in the Prometheus text exposition format 0.0.4. Metrics of one name are printed
  * together. A histogram is printed as a reduced set of cumulative `le` buckets in seconds, with _sum and

@@ -109,6 +109,8 @@ struct node_config {
     uint64_t heartbeat_ms;
     uint64_t election_timeout_ms;
     uint64_t cache_bytes;
+    uint64_t queue_cache_bytes;
+    uint64_t queue_transient_bytes;
     uint64_t entry_memory_bytes;
     uint64_t entry_memory_total_bytes;
     uint64_t inflight_bytes;

@@ -156,6 +156,12 @@ static const struct setting table[] = {
     {"cache-bytes", SETTING_SIZE, FIELD(cache_bytes), 64 * KIB, GIB, "2MiB", NULL,
      "Size of the in-memory cache of the newest records, per active partition, from which consumers are "
      "served."},
+    {"queue-cache-bytes", SETTING_SIZE, FIELD(queue_cache_bytes), MIB, 64 * GIB, "64MiB", NULL,
+     "Memory in which this node caches the next messages of all queues that it leads."},
+    {"queue-transient-bytes", SETTING_SIZE, FIELD(queue_transient_bytes), MIB, 64 * GIB, "256MiB", NULL,
+     "Memory for the messages of this node's transient queues, such as exclusive ones. One queue may use a "
+     "quarter of it. "
+     "Further messages are rejected."},
     {"entry-memory-bytes", SETTING_SIZE, FIELD(entry_memory_bytes), 256 * KIB, GIB, "2MiB", NULL,
      "Memory per partition for the newest Raft entries, from which followers are served. A follower that is "
      "further behind catches up from the segment files."},

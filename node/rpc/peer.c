@@ -91,6 +91,12 @@ bool rpc_peer_is_up(const struct rpc *rpc, uint32_t node_id)
     return peer_is_up(peer_find(rpc, node_id));
 }
 
+uint64_t rpc_peer_session(const struct rpc *rpc, uint32_t node_id)
+{
+    const struct rpc_peer *p = peer_find(rpc, node_id);
+    return p != NULL ? p->session : 0;
+}
+
 struct rpc_node_status rpc_peer_status(const struct rpc *rpc, uint32_t node_id)
 {
     const struct rpc_peer *p = peer_find(rpc, node_id);

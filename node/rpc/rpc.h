@@ -74,6 +74,8 @@ void rpc_close(struct rpc *rpc, void (*closed)(void *data), void *data);
 void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port);
 /* Returns true if the link to the node has passed the handshake; false for unknown nodes and for this one. */
 bool rpc_peer_is_up(const struct rpc *rpc, uint32_t node_id);
+/* Returns the rpc_session of the peer's process that last completed a handshake, or 0. */
+uint64_t rpc_peer_session(const struct rpc *rpc, uint32_t node_id);
 /* Sets the range of feature levels at which this node may run. The default is all levels that the binary
  * supports. The handshake rejects a peer whose range does not overlap. Existing connections to peers that do
  * not support `levels.min` are closed immediately. Must not be called from an observer. */

@@ -1,0 +1,346 @@
+/* Creates the engines of a node, and passes frames and cluster events to them. */
+#include "node/queue/host_internal.h"
+
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/queue/records/record_cache.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+const struct metadata *host_metadata(const struct queue_host *host)
+{
+    return host->cluster != NULL ? cluster_metadata(host->cluster) : host->no_metadata;
+}
+
+/* ---- engines ---- */
+
+struct hosted_engine *host_find_engine(const struct queue_host *host, uint64_t log_id)
+{
+    struct hosted_engine *h;
+    HASH_FIND(hh, host->engines, &log_id, sizeof log_id, h);
+    return h;
+}
+
+static void add_engine(void *data, struct queue_log *log)
+{
+    struct queue_host *host = data;
+    struct hosted_engine *h = memory_zalloc(sizeof *h);
+    ASSERT(host_find_engine(host, log->id) == NULL);
+    h->log_id = log->id;
+    h->log = log;
+    HASH_ADD(hh, host->engines, log_id, sizeof h->log_id, h);
+    h->engine = queue_engine_create(log, &host->services);
+}
+
+static void remove_engine(void *data, struct queue_log *log)
+{
+    struct queue_host *host = data;
+    struct hosted_engine *h = host_find_engine(host, log->id);
+    HASH_DEL(host->engines, h);
+    queue_engine_destroy(h->engine);
+    free(h);
+}
+
+/* ---- transient queues ---- */
+
+static bool is_own_transient_queue(const struct queue_host *host, const struct queue_meta *q)
+{
+    struct queue_peer self = queue_link_self(host->link);
+    return q->storage == QUEUE_TRANSIENT && q->owner.node_id == self.node_id && q->owner.boot == self.boot;
+}
+
+static int64_t time_ms(void *data)
+{
+    return cluster_time_ms(((struct queue_host *)data)->cluster);
+}
+
+static bool clock_trusted(void *data)
+{
+    return cluster_clock_trusted(((struct queue_host *)data)->cluster);
+}
+
+static void open_transient_log(struct queue_host *host, const struct queue_meta *q)
+{
+    char name[40];
+    snprintf(name, sizeof name, "transient.%" PRIu64, q->id);
+    const struct memory_log_options options = {.env = host->options.env,
+                                               .id = QUEUE_LOG_TRANSIENT | q->id,
+                                               .name = name,
+                                               .budget = &host->transient_budget,
+                                               .time_ms = time_ms,
+                                               .clock_trusted = clock_trusted,
+                                               .data = host};
+    struct queue_log *log = memory_log_create(&options);
+    add_engine(host, log);
+    memory_log_start(log);
+}
+
+static void close_transient_log(struct queue_host *host, struct queue_log *log)
+{
+    memory_log_stop(log);
+    remove_engine(host, log);
+    memory_log_destroy(log);
+}
+
+/* ---- definitions ---- */
+
+struct known_queue *host_find_queue(const struct queue_host *host, uint64_t queue_id)
+{
+    struct known_queue *k;
+    HASH_FIND(hh, host->queues, &queue_id, sizeof queue_id, k);
+    return k;
+}
+
+static void notify_engines(const struct queue_host *host, const struct known_queue *k)
+{
+    for (uint32_t i = 0; i < k->log_count; i++) {
+        const struct hosted_engine *h = host_find_engine(host, k->log_ids[i]);
+        if (h != NULL)
+            queue_engine_definitions_changed(h->engine);
+    }
+}
+
+static void compare_queue(void *data, const struct queue_meta *q)
+{
+    struct queue_host *host = data;
+    const struct metadata *m = host_metadata(host);
+    struct known_queue *k = host_find_queue(host, q->id);
+    if (k == NULL) {
+        k = memory_zalloc(sizeof *k);
+        k->id = q->id;
+        HASH_ADD(hh, host->queues, id, sizeof k->id, k);
+        if (is_own_transient_queue(host, q))
+            open_transient_log(host, q);
+    }
+    k->generation = host->generation;
+    /* Only an attached queue can gain partitions. */
+    if (k->log_count > 0 && k->changed == q->changed &&
+        (q->storage != QUEUE_ATTACHED || k->log_count == queue_partition_count(m, q)))
+        return;
+    k->changed = q->changed;
+    k->log_count = queue_partition_count(m, q);
+    k->log_ids = memory_realloc(k->log_ids, (k->log_count + 1) * sizeof *k->log_ids);
+    for (uint32_t i = 0; i < k->log_count; i++)
+        k->log_ids[i] = queue_log_id(m, q, i);
+    notify_engines(host, k);
+}
+
+static void remove_queue(struct queue_host *host, struct known_queue *k)
+{
+    const struct hosted_engine *transient = host_find_engine(host, QUEUE_LOG_TRANSIENT | k->id);
+    if (transient != NULL)
+        close_transient_log(host, transient->log);
+    HASH_DEL(host->queues, k);
+    free(k->log_ids);
+    free(k);
+}
+
+void queue_host_definitions_changed(struct queue_host *host)
+{
+    struct known_queue *k, *next;
+    if (host->cluster == NULL)
+        return;
+    host->generation++;
+    metadata_each_queue(host_metadata(host), compare_queue, host);
+    HASH_ITER (hh, host->queues, k, next) {
+        if (k->generation == host->generation)
+            continue;
+        notify_engines(host, k);
+        remove_queue(host, k);
+    }
+    host_metrics_wake(host);
+}
+
+/* ---- the engines' services ---- */
+
+static const struct metadata *get_metadata(void *data)
+{
+    return host_metadata(data);
+}
+
+struct queue_visit {
+    void (*each)(void *data, const struct queue_meta *q, uint32_t partitions);
+    void *data;
+    uint32_t partitions;
+};
+
+static void visit_queue(void *data, const struct queue_meta *q)
+{
+    const struct queue_visit *visit = data;
+    visit->each(visit->data, q, visit->partitions);
+}
+
+static void each_queue(void *data, uint64_t log_id,
+                       void (*each)(void *each_data, const struct queue_meta *q, uint32_t partitions),
+                       void *each_data)
+{
+    const struct metadata *m = host_metadata(data);
+    if (log_id & QUEUE_LOG_TRANSIENT) {
+        const struct queue_meta *q = metadata_queue_by_id(m, log_id & ~QUEUE_LOG_TRANSIENT);
+        if (q != NULL)
+            each(each_data, q, 1);
+        return;
+    }
+    const struct partition_meta *partition;
+    const struct topic_meta *topic = metadata_topic_by_group(m, log_id, &partition);
+    if (topic != NULL)
+        metadata_each_queue_of_topic(m, topic->id, visit_queue,
+                                     &(struct queue_visit){each, each_data, topic->partition_count});
+}
+
+static bool queue_was_deleted(void *data, uint64_t queue_id)
+{
+    return metadata_queue_was_deleted(host_metadata(data), queue_id);
+}
+
+struct queue_log_leader queue_host_leader(const struct queue_host *host, uint64_t log_id)
+{
+    int32_t epoch;
+    if (host->cluster == NULL)
+        return (struct queue_log_leader){0};
+    if (log_id & QUEUE_LOG_TRANSIENT) {
+        const struct queue_meta *q = metadata_queue_by_id(host_metadata(host), log_id & ~QUEUE_LOG_TRANSIENT);
+        return (struct queue_log_leader){q != NULL ? q->owner.node_id : 0, 1};
+    }
+    uint32_t node_id = cluster_leader(host->cluster, log_id, &epoch);
+    return (struct queue_log_leader){node_id, (uint64_t)epoch};
+}
+
+static struct queue_log_leader get_leader(void *data, uint64_t log_id)
+{
+    return queue_host_leader(data, log_id);
+}
+
+static void send_frame(void *data, struct queue_peer to, const Flotilla__QueueFrame *frame,
+                       const struct slice *payload, unsigned payload_count)
+{
+    queue_link_send(((struct queue_host *)data)->link, to, frame, payload, payload_count);
+}
+
+static void create_dead_letter_queue(void *data, uint64_t queue_id)
+{
+    host_request(data, REQUEST_DEAD_LETTER_QUEUE, queue_id);
+}
+
+static void trip_breaker(void *data, uint64_t queue_id)
+{
+    host_request(data, REQUEST_BREAKER, queue_id);
+}
+
+static void delete_unused(void *data, uint64_t queue_id)
+{
+    host_request(data, REQUEST_DELETION, queue_id);
+}
+
+/* ---- frames and peers ---- */
+
+/* Responds to a request for a log that this node does not have: its replica is not open yet, or is gone. */
+static void reject(struct queue_host *host, struct queue_peer from, const Flotilla__QueueFrame *request)
+{
+    Flotilla__QueueResult result = FLOTILLA__QUEUE_RESULT__INIT;
+    Flotilla__QueueFrame frame = *request;
+    if (request->request_id == 0)
+        return;
+    result.error = queue_was_deleted(host, request->queue_id) ? ERR_UNKNOWN_QUEUE : ERR_NOT_LEADER;
+    frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_RESULT;
+    frame.result = &result;
+    queue_link_send(host->link, from, &frame, NULL, 0);
+}
+
+static void on_frame(void *data, struct queue_peer from, const Flotilla__QueueFrame *frame,
+                     const struct slice *payload)
+{
+    const struct hosted_engine *h = host_find_engine(data, frame->log_id);
+    if (h != NULL)
+        queue_engine_receive(h->engine, from, frame, payload);
+    else
+        reject(data, from, frame);
+}
+
+static void on_reset(void *data, uint32_t node_id)
+{
+    const struct queue_host *host = data;
+    for (const struct hosted_engine *h = host->engines; h != NULL; h = h->hh.next)
+        queue_engine_link_reset(h->engine, node_id);
+}
+
+static void end_processes(const struct queue_host *host, uint32_t node_id, uint64_t live_boot)
+{
+    for (const struct hosted_engine *h = host->engines; h != NULL; h = h->hh.next)
+        queue_engine_node_died(h->engine, node_id, live_boot);
+}
+
+static void on_peer_dead(void *data, uint32_t node_id)
+{
+    end_processes(data, node_id, 0);
+}
+
+static void on_peer_restarted(void *data, uint32_t node_id)
+{
+    const struct queue_host *host = data;
+    end_processes(host, node_id, rpc_peer_session(host->options.rpc, node_id));
+}
+
+/* ---- lifecycle ---- */
+
+struct queue_host *queue_host_create(const struct queue_host_options *options)
+{
+    struct queue_host *host = memory_zalloc(sizeof *host);
+    host->options = *options;
+    host->no_metadata = metadata_create();
+    host->transient_budget.limit_bytes = options->transient_bytes;
+    host->services = (struct queue_engine_host){.data = host,
+                                                .logger = options->logger,
+                                                .records = record_budget_create(options->cache_bytes),
+                                                .metadata = get_metadata,
+                                                .each_queue = each_queue,
+                                                .queue_was_deleted = queue_was_deleted,
+                                                .leader = get_leader,
+                                                .send = send_frame,
+                                                .create_dead_letter_queue = create_dead_letter_queue,
+                                                .trip_breaker = trip_breaker,
+                                                .delete_unused = delete_unused};
+    host->link = queue_link_create(options->env, options->metrics, options->rpc, options->node_id);
+    host->receiver = (struct queue_link_receiver){.data = host, .frame = on_frame, .reset = on_reset};
+    queue_link_set_receiver(host->link, QUEUE_LINK_ENGINES, &host->receiver);
+    host->observer =
+        (struct rpc_observer){.data = host, .peer_dead = on_peer_dead, .peer_restarted = on_peer_restarted};
+    rpc_add_observer(options->rpc, &host->observer);
+    host->log_owner =
+        (struct partition_log_owner){.opened = add_engine, .closed = remove_engine, .data = host};
+    partition_logs_register(options->broker, &host->log_owner);
+    host_metrics_start(host);
+    return host;
+}
+
+void queue_host_set_cluster(struct queue_host *host, struct cluster *cluster)
+{
+    host->cluster = cluster;
+    queue_host_definitions_changed(host);
+}
+
+void queue_host_stop(struct queue_host *host)
+{
+    queue_link_stop(host->link);
+    rpc_remove_observer(&host->observer);
+    while (host->queues != NULL)
+        remove_queue(host, host->queues);
+    host->cluster = NULL;
+    host_requests_stop(host);
+    host_metrics_stop(host);
+}
+
+void queue_host_destroy(struct queue_host *host)
+{
+    ASSERT(host->engines == NULL && host->requests == NULL);
+    queue_link_destroy(host->link);
+    record_budget_destroy(host->services.records);
+    metadata_destroy(host->no_metadata);
+    free(host);
+}
+
+struct queue_link *queue_host_link(struct queue_host *host)
+{
+    return host->link;
+}

@@ -1,0 +1,82 @@
+/* The state that the files of the queue host share:
+ *
+ *   host.c           the engines, and the events that reach them
+ *   host_requests.c  the changes of definitions that engines request
+ *   host_metrics.c   the metrics of each queue */
+#ifndef QUEUE_HOST_INTERNAL_H
+#define QUEUE_HOST_INTERNAL_H
+
+#include "node/cluster/cluster.h"
+#include "node/queue/host.h"
+#include "node/queue/log/memory_log.h"
+#include "node/queue/log/partition_log.h"
+
+struct hosted_engine {
+    uint64_t log_id;
+    struct queue_log *log;
+    struct queue_engine *engine;
+    UT_hash_handle hh;
+};
+
+/* The last definition of a queue that the engines were notified of. */
+struct known_queue {
+    uint64_t id;
+    uint64_t changed;
+    uint64_t generation; /* The last comparison with the metadata that found the queue. */
+    uint64_t *log_ids;
+    uint32_t log_count;
+    bool holds_dead_letters; /* True if it is the dead-letter queue of another queue. */
+    UT_hash_handle hh;
+};
+
+enum host_request_kind { REQUEST_DEAD_LETTER_QUEUE, REQUEST_BREAKER, REQUEST_DELETION };
+
+struct host_metrics {
+    struct queue_series *series; /* Hash table, keyed by queue and partition. */
+    uint64_t generation;
+    uint64_t marked_generation; /* The host's generation for which holds_dead_letters was computed. */
+    uint64_t omitted;
+    struct env_timer refresh;
+    struct metric node_metrics[3];
+};
+
+struct queue_host {
+    struct queue_host_options options;
+    struct cluster *cluster; /* NULL before queue_host_set_cluster and after queue_host_stop. */
+    struct queue_link *link;
+    struct queue_link_receiver receiver;
+    struct rpc_observer observer;
+    struct partition_log_owner log_owner;
+    struct queue_engine_host services;
+    struct memory_log_budget transient_budget;
+    struct metadata *no_metadata; /* Stands in for the cluster's metadata while replicas close. */
+
+    struct hosted_engine *engines; /* Hash table, keyed by log id. */
+    struct known_queue *queues;    /* Hash table, keyed by queue id. */
+    uint64_t generation;
+    struct host_request *requests; /* Hash table, keyed by queue id and kind. */
+    struct host_metrics metrics;
+};
+
+/* ---- host.c ---- */
+
+const struct metadata *host_metadata(const struct queue_host *host);
+/* These two return NULL if there is no match. */
+struct hosted_engine *host_find_engine(const struct queue_host *host, uint64_t log_id);
+struct known_queue *host_find_queue(const struct queue_host *host, uint64_t queue_id);
+
+/* ---- host_requests.c ---- */
+
+/* Starts the request in the next loop iteration, unless the same one is pending. */
+void host_request(struct queue_host *host, enum host_request_kind kind, uint64_t queue_id);
+/* Frees the requests that are waiting. The others are freed when the cluster completes them. */
+void host_requests_stop(struct queue_host *host);
+
+/* ---- host_metrics.c ---- */
+
+void host_metrics_start(struct queue_host *host);
+/* Starts the periodic refresh, which runs only while the cluster has queues. */
+void host_metrics_wake(struct queue_host *host);
+void host_metrics_stop(struct queue_host *host);
+
+#endif

@@ -1,0 +1,234 @@
+/* Exports the counts of each queue partition that this node leads. Clients create queues, so the number of
+ * series is limited. Exclusive queues and other transient ones are left out, because their names change
+ * constantly. */
+#include "node/queue/host_internal.h"
+
+#include "node/base/memory.h"
+#include "node/queue/records/record_cache.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { REFRESH_MS = 1000, QUEUE_PARTITIONS_MAX = 5000, LABEL_SIZE = 3 * QUEUE_NAME_MAX + 1 };
+
+/* Each row is X(NAME, metric name, help, value), where `s` is the stats, `q` the queue and `k` its
+ * known_queue. */
+#define GAUGE_TABLE(X)                                                                                       \
+    X(READY, "flotilla_queue_ready_messages", "Messages that wait for a consumer.", s->ready)                \
+    X(IN_FLIGHT, "flotilla_queue_in_flight_messages", "Messages that are leased to a consumer.",             \
+      s->in_flight)                                                                                          \
+    X(DELAYED, "flotilla_queue_delayed_messages", "Messages that are not due yet, or wait for a retry.",     \
+      s->delayed)                                                                                            \
+    X(MOVING, "flotilla_queue_moving_messages", "Messages on their way to another queue.", s->moving)        \
+    X(DEAD, "flotilla_queue_dead_messages",                                                                  \
+      "Messages in this queue if it is a dead-letter queue, otherwise 0.",                                   \
+      k->holds_dead_letters ? s->ready + s->in_flight + s->delayed : 0)                                      \
+    X(AGE, "flotilla_queue_oldest_message_age_seconds",                                                      \
+      "Age of the oldest message that is ready or in flight; 0 in a dead-letter queue.",                     \
+      k->holds_dead_letters ? 0 : (double)s->oldest_age_ms / 1000)                                           \
+    X(CONSUMERS, "flotilla_queue_consumers", "Consumers of the queue.", s->consumers)                        \
+    X(PAUSED, "flotilla_queue_paused",                                                                       \
+      "0 if the queue is running, 1 if a user paused it, 2 if its breaker did.", q->settings.paused)         \
+    X(STATE_FULL, "flotilla_queue_state_full",                                                               \
+      "1 while too many unsettled messages keep new ones from being delivered.", s->is_state_full)
+
+/* Each row is X(field of struct queue_stats, metric name, help). */
+#define COUNTER_TABLE(X)                                                                                     \
+    X(acknowledged, "flotilla_queue_acknowledged_total", "Messages that consumers have acknowledged.")       \
+    X(retried, "flotilla_queue_retried_total", "Failed deliveries that were followed by a retry.")           \
+    X(dead_lettered, "flotilla_queue_dead_lettered_total",                                                   \
+      "Messages that were moved to a dead-letter queue.")                                                    \
+    X(expired, "flotilla_queue_expired_total", "Messages whose time to live has ended.")                     \
+    X(dropped, "flotilla_queue_dropped_total",                                                               \
+      "Dead letters that were discarded, by a setting or for lack of a route.")                              \
+    X(lost, "flotilla_queue_lost_total", "Unsettled messages that were deleted from the queue's topic.")
+
+#define X(name, ...) GAUGE_##name,
+enum { GAUGE_TABLE(X) GAUGES };
+#undef X
+#define X(field, ...) COUNTER_##field,
+enum { COUNTER_TABLE(X) COUNTERS };
+#undef X
+
+struct series_key {
+    uint64_t queue_id;
+    uint64_t log_id;
+};
+
+struct queue_series {
+    struct series_key key;
+    uint64_t generation; /* The last refresh that found the partition. */
+    double gauges[GAUGES];
+    uint64_t counters[COUNTERS];
+    struct metric metrics[GAUGES + COUNTERS];
+    UT_hash_handle hh;
+};
+
+/* ---- the series of one queue partition ---- */
+
+static double read_gauge(void *data)
+{
+    return *(const double *)data;
+}
+
+static struct queue_series *series_create(struct queue_host *host, const struct queue_meta *q,
+                                          const struct queue_log *log)
+{
+    char vhost[LABEL_SIZE], queue[LABEL_SIZE], labels[2 * LABEL_SIZE + 64];
+    struct metrics *m = host->options.metrics;
+    struct queue_series *series = memory_zalloc(sizeof *series);
+    series->key = (struct series_key){q->id, log->id};
+    HASH_ADD(hh, host->metrics.series, key, sizeof series->key, series);
+    metrics_encode_label(q->vhost, vhost, sizeof vhost);
+    metrics_encode_label(q->name, queue, sizeof queue);
+    snprintf(labels, sizeof labels, "vhost=\"%s\",queue=\"%s\",partition=\"%" PRIu32 "\"", vhost, queue,
+             log->partition);
+#define X(id, name, help, value)                                                                             \
+    metrics_add_gauge(m, &series->metrics[GAUGE_##id], name, help, labels, read_gauge,                       \
+                      &series->gauges[GAUGE_##id]);
+    GAUGE_TABLE(X)
+#undef X
+#define X(id, name, help)                                                                                    \
+    metrics_add_counter(m, &series->metrics[GAUGES + COUNTER_##id], name, help, labels,                      \
+                        &series->counters[COUNTER_##id]);
+    COUNTER_TABLE(X)
+#undef X
+    return series;
+}
+
+static void series_set(struct queue_series *series, const struct queue_stats *s, const struct queue_meta *q,
+                       const struct known_queue *k)
+{
+#define X(id, name, help, value) series->gauges[GAUGE_##id] = (double)(value);
+    GAUGE_TABLE(X)
+#undef X
+#define X(field, name, help) series->counters[COUNTER_##field] = s->field;
+    COUNTER_TABLE(X)
+#undef X
+}
+
+/* Removes the series that the current refresh has not visited. */
+static void sweep(struct host_metrics *metrics)
+{
+    struct queue_series *series, *next;
+    HASH_ITER (hh, metrics->series, series, next) {
+        if (series->generation == metrics->generation)
+            continue;
+        for (int i = 0; i < GAUGES + COUNTERS; i++)
+            metrics_remove(&series->metrics[i]);
+        HASH_DEL(metrics->series, series);
+        free(series);
+    }
+}
+
+/* ---- the refresh ---- */
+
+static void mark_dead_letter_queue(void *data, const struct queue_meta *source)
+{
+    const struct queue_host *host = data;
+    char name[QUEUE_NAME_MAX + 1];
+    if (source->settings.dead_letter != DEAD_LETTER_QUEUE)
+        return;
+    queue_dead_letter_name(source->name, &source->settings, name);
+    const struct queue_meta *target = metadata_queue(host_metadata(host), source->vhost, name);
+    struct known_queue *k = target != NULL ? host_find_queue(host, target->id) : NULL;
+    if (k != NULL)
+        k->holds_dead_letters = true;
+}
+
+static void mark_dead_letter_queues(struct queue_host *host)
+{
+    if (host->metrics.marked_generation == host->generation)
+        return;
+    host->metrics.marked_generation = host->generation;
+    for (struct known_queue *k = host->queues; k != NULL; k = k->hh.next)
+        k->holds_dead_letters = false;
+    metadata_each_queue(host_metadata(host), mark_dead_letter_queue, host);
+}
+
+struct walk {
+    struct queue_host *host;
+    const struct queue_log *log;
+};
+
+static void update_series(void *data, uint64_t queue_id, const struct queue_stats *stats)
+{
+    const struct walk *walk = data;
+    struct host_metrics *metrics = &walk->host->metrics;
+    const struct queue_meta *q = metadata_queue_by_id(host_metadata(walk->host), queue_id);
+    const struct known_queue *k = host_find_queue(walk->host, queue_id);
+    const struct series_key key = {queue_id, walk->log->id};
+    struct queue_series *series;
+    if (q == NULL || k == NULL)
+        return;
+    HASH_FIND(hh, metrics->series, &key, sizeof key, series);
+    if (series == NULL && HASH_COUNT(metrics->series) >= QUEUE_PARTITIONS_MAX) {
+        metrics->omitted++;
+        return;
+    }
+    if (series == NULL)
+        series = series_create(walk->host, q, walk->log);
+    series->generation = metrics->generation;
+    series_set(series, stats, q, k);
+}
+
+static void on_refresh(struct env_timer *timer)
+{
+    struct queue_host *host = container_of(timer, struct queue_host, metrics.refresh);
+    host->metrics.generation++;
+    host->metrics.omitted = 0;
+    mark_dead_letter_queues(host);
+    for (const struct hosted_engine *h = host->engines; h != NULL; h = h->hh.next)
+        if (!(h->log_id & QUEUE_LOG_TRANSIENT))
+            queue_engine_each_stats(h->engine, update_series, &(struct walk){host, h->log});
+    sweep(&host->metrics);
+    host_metrics_wake(host);
+}
+
+void host_metrics_wake(struct queue_host *host)
+{
+    if (host->queues != NULL && !env_timer_running(&host->metrics.refresh))
+        env_timer_start(host->options.env, &host->metrics.refresh, REFRESH_MS * NS_PER_MS, on_refresh);
+}
+
+/* ---- the node's totals ---- */
+
+static double read_cache_bytes(void *data)
+{
+    return (double)record_budget_used_bytes(((const struct queue_host *)data)->services.records);
+}
+
+static double read_transient_bytes(void *data)
+{
+    return (double)((const struct queue_host *)data)->transient_budget.used_bytes;
+}
+
+static double read_omitted(void *data)
+{
+    return (double)((const struct queue_host *)data)->metrics.omitted;
+}
+
+void host_metrics_start(struct queue_host *host)
+{
+    struct metrics *m = host->options.metrics;
+    struct metric *metrics = host->metrics.node_metrics;
+    metrics_add_gauge(m, &metrics[0], "flotilla_queue_cache_bytes",
+                      "Memory of the records that queue leaders cache.", NULL, read_cache_bytes, host);
+    metrics_add_gauge(m, &metrics[1], "flotilla_queue_transient_bytes",
+                      "Memory of the messages in transient queues.", NULL, read_transient_bytes, host);
+    metrics_add_gauge(
+        m, &metrics[2], "flotilla_queue_partitions_omitted",
+        "Queue partitions that this node leads but has no series for, because of the limit on series.", NULL,
+        read_omitted, host);
+}
+
+void host_metrics_stop(struct queue_host *host)
+{
+    struct host_metrics *metrics = &host->metrics;
+    env_timer_stop(host->options.env, &metrics->refresh);
+    metrics->generation++;
+    sweep(metrics);
+    for (size_t i = 0; i < sizeof metrics->node_metrics / sizeof metrics->node_metrics[0]; i++)
+        metrics_remove(&metrics->node_metrics[i]);
+}

@@ -1,0 +1,150 @@
+/* Carries out the changes of definitions that engines request: creating a dead-letter queue, pausing a queue
+ * whose breaker has tripped, and deleting an unused queue.
+ *
+ * A failed request is retried only while its reason still holds on this node. A leader that was cut off from
+ * its consumers must not delete their queue after it has rejoined the cluster. */
+#include "node/queue/host_internal.h"
+
+#include "node/base/memory.h"
+#include "node/cluster/queue_changes.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { RETRY_MS = 1000, ATTEMPTS_PER_WARNING = 60 };
+
+struct request_key {
+    uint64_t queue_id;
+    uint64_t kind; /* An enum host_request_kind. It is this wide so that the key has no padding. */
+};
+
+struct host_request {
+    struct request_key key;
+    struct queue_host *host;
+    struct env_timer timer; /* Runs unless `op` is pending. */
+    struct cluster_op op;
+    unsigned failures;
+    UT_hash_handle hh;
+};
+
+static void on_timer(struct env_timer *timer);
+
+static void destroy(struct host_request *r)
+{
+    env_timer_stop(r->host->options.env, &r->timer);
+    HASH_DEL(r->host->requests, r);
+    free(r);
+}
+
+static void on_done(struct cluster_op *op)
+{
+    struct host_request *r = container_of(op, struct host_request, op);
+    char quoted[320];
+    if (op->status == 0 || op->status == ERR_EXISTS || op->status == ERR_UNKNOWN_QUEUE ||
+        r->host->cluster == NULL) {
+        destroy(r);
+        return;
+    }
+    if (r->failures++ % ATTEMPTS_PER_WARNING == 0)
+        LOG(r->host->options.logger, LOG_WARN, "cannot create, pause or delete a queue; retrying",
+            "queue_id=%" PRIu64 " error=%s reason=%s", r->key.queue_id, error_name(op->status),
+            logger_quote(quoted, sizeof quoted, op->message));
+    env_timer_start(r->host->options.env, &r->timer, RETRY_MS * NS_PER_MS, on_timer);
+}
+
+/* ---- the requests ---- */
+
+static void create_dead_letter_queue(struct host_request *r, const struct queue_meta *source)
+{
+    char name[QUEUE_NAME_MAX + 1], replicas[16];
+    snprintf(replicas, sizeof replicas, "%" PRIu32, source->settings.replicas);
+    /* A program that examines dead letters and fails must not move them on. */
+    const struct queue_setting settings[] = {{"max-attempts", "none"}, {"replicas", replicas}};
+    queue_dead_letter_name(source->name, &source->settings, name);
+    const struct queue_spec spec = {.vhost = source->vhost,
+                                    .name = name,
+                                    .settings = settings,
+                                    .setting_count = source->settings.replicas != 0 ? 2 : 1};
+    cluster_create_queue(r->host->cluster, &r->op, &spec, on_done);
+}
+
+static void pause_queue(struct host_request *r, const struct queue_meta *q)
+{
+    const struct queue_setting paused = {"paused", "breaker"};
+    char quoted[2 * QUEUE_NAME_MAX];
+    if (r->failures == 0)
+        LOG(r->host->options.logger, LOG_WARN,
+            "the breaker pauses a queue: fix its consumers, then run flotilla queue resume",
+            "queue=%s breaker_percent=%" PRId64, logger_quote(quoted, sizeof quoted, q->name),
+            q->settings.breaker_percent);
+    cluster_alter_queue(r->host->cluster, &r->op, q->id, &paused, 1, on_done);
+}
+
+/* ---- checking that a request is still wanted ---- */
+
+struct usage {
+    uint64_t queue_id;
+    bool is_led;
+    uint32_t consumers;
+};
+
+static void add_usage(void *data, uint64_t queue_id, const struct queue_stats *stats)
+{
+    struct usage *usage = data;
+    if (queue_id != usage->queue_id)
+        return;
+    usage->is_led = true;
+    usage->consumers += stats->consumers;
+}
+
+static bool is_wanted(const struct host_request *r, const struct queue_meta *q)
+{
+    const struct known_queue *k = host_find_queue(r->host, q->id);
+    struct usage usage = {.queue_id = q->id};
+    for (uint32_t i = 0; k != NULL && i < k->log_count; i++) {
+        const struct hosted_engine *h = host_find_engine(r->host, k->log_ids[i]);
+        if (h != NULL)
+            queue_engine_each_stats(h->engine, add_usage, &usage);
+    }
+    if (r->key.kind == REQUEST_BREAKER && q->settings.paused != QUEUE_RUNNING)
+        return false;
+    return usage.is_led && (r->key.kind != REQUEST_DELETION || usage.consumers == 0);
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct host_request *r = container_of(timer, struct host_request, timer);
+    const struct queue_meta *q = metadata_queue_by_id(host_metadata(r->host), r->key.queue_id);
+    r->op = (struct cluster_op){0};
+    if (q == NULL || !is_wanted(r, q))
+        destroy(r);
+    else if (r->key.kind == REQUEST_DEAD_LETTER_QUEUE)
+        create_dead_letter_queue(r, q);
+    else if (r->key.kind == REQUEST_BREAKER)
+        pause_queue(r, q);
+    else
+        cluster_delete_queue(r->host->cluster, &r->op, q->id, on_done);
+}
+
+void host_request(struct queue_host *host, enum host_request_kind kind, uint64_t queue_id)
+{
+    const struct request_key key = {queue_id, kind};
+    struct host_request *r;
+    HASH_FIND(hh, host->requests, &key, sizeof key, r);
+    if (r != NULL || host->cluster == NULL)
+        return;
+    r = memory_zalloc(sizeof *r);
+    r->key = key;
+    r->host = host;
+    HASH_ADD(hh, host->requests, key, sizeof r->key, r);
+    env_timer_start(host->options.env, &r->timer, 0, on_timer);
+}
+
+void host_requests_stop(struct queue_host *host)
+{
+    struct host_request *r, *next;
+    HASH_ITER (hh, host->requests, r, next)
+        if (env_timer_running(&r->timer))
+            destroy(r);
+}
