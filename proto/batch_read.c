@@ -47,28 +47,6 @@ void batch_reader_close(struct batch_reader *r)
     *r = (struct batch_reader){0};
 }
 
-/* Grows the header array. The record's size limits `count`, because each header takes at least
- * RECORD_HEADER_MIN_SIZE bytes. */
-static void batch_reader_reserve_headers(struct batch_reader *r, size_t count)
-{
-    if (count <= r->header_capacity)
-        return;
-    struct record_header *headers = realloc(r->headers, count * sizeof(*headers));
-    if (headers == NULL)
-        abort();
-    r->headers = headers;
-    r->header_capacity = count;
-}
-
-static bool batch_reader_read_headers(struct batch_reader *r, struct record_fields *f)
-{
-    batch_reader_reserve_headers(r, f->header_count);
-    for (size_t i = 0; i < f->header_count; i++)
-        if (!record_header_read(&f->headers, &r->headers[i]))
-            return false;
-    return reader_left(&f->headers) == 0;
-}
-
 /* Returns true if the offset delta is increasing and in range. Compaction may leave gaps, also at the end,
  * but never reorders records. */
 static bool batch_reader_accept_delta(struct batch_reader *r, int64_t delta)
@@ -96,18 +74,12 @@ int batch_reader_next(struct batch_reader *r, struct record *record)
         return batch_is_control(&r->header) || reader_left(&r->at) == 0 ? 0 : batch_reader_fail(r);
     if (!record_read(&r->at, &f) || !batch_reader_accept_delta(r, f.offset_delta))
         return batch_reader_fail(r);
-    if (f.header_count > 0 && !batch_reader_read_headers(r, &f))
+    if (!record_decode(&f, &r->headers, &r->header_capacity, record))
         return batch_reader_fail(r);
 
     r->index++;
     record->offset = (int64_t)((uint64_t)r->header.base_offset + (uint64_t)f.offset_delta);
     record->timestamp_ms = batch_is_log_append_time(&r->header) ? r->header.max_timestamp_ms
                                                                 : record_create_time(&r->header, &f);
-    record->key = f.key;
-    record->key_size = f.key_size;
-    record->value = f.value;
-    record->value_size = f.value_size;
-    record->headers = r->headers;
-    record->header_count = f.header_count;
     return 1;
 }

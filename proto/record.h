@@ -1,4 +1,4 @@
-/* Parses one record within a batch. Private to batch*.c. The encoding is:
+/* Parses one record within a batch. Private to batch*.c and queue/message.c. The encoding is:
  *
  *    length          varint   size of the remaining fields
  *    attributes      int8     unused
@@ -15,6 +15,7 @@
 
 #include "proto/batch.h"
 #include "proto/bytes.h"
+#include <stdlib.h>
 
 /* The smallest header has two one-byte lengths. The smallest record has a length and six one-byte fields. */
 enum { RECORD_HEADER_MIN_SIZE = 2, RECORD_MIN_SIZE = 7 };
@@ -92,6 +93,29 @@ static inline bool record_header_read(struct reader *r, struct record_header *h)
     h->key = (const char *)reader_bytes(r, h->key_size);
     h->value = record_read_nullable(r, &h->value_size);
     return !r->failed;
+}
+
+/* Fills in the key, value and headers of `record`. The headers are stored in `*headers`, which grows as
+ * needed; the record's size limits their number. Returns false if they are malformed. */
+static inline bool record_decode(struct record_fields *f, struct record_header **headers, size_t *capacity,
+                                 struct record *record)
+{
+    if (f->header_count > *capacity) {
+        *headers = realloc(*headers, f->header_count * sizeof(**headers));
+        if (*headers == NULL)
+            abort();
+        *capacity = f->header_count;
+    }
+    for (size_t i = 0; i < f->header_count; i++)
+        if (!record_header_read(&f->headers, &(*headers)[i]))
+            return false;
+    record->key = f->key;
+    record->key_size = f->key_size;
+    record->value = f->value;
+    record->value_size = f->value_size;
+    record->headers = *headers;
+    record->header_count = f->header_count;
+    return reader_left(&f->headers) == 0;
 }
 
 #endif

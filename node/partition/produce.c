@@ -333,20 +333,6 @@ static int reject_sequence(struct produce_req *req, int status, const struct bat
     }
 }
 
-/* Returns true if the batch would overtake an earlier batch from the same connection that the producer will
- * retry. A Kafka client interprets ERR_OUT_OF_ORDER_SEQUENCE as data loss and starts a new epoch, in which it
- * stores its unacknowledged batches a second time (docs/decisions/0026). */
-static bool overtakes_earlier(const struct unacked_sequences *earlier, int32_t sequence, int verdict,
-                              const struct producer_check *found)
-{
-    if (!earlier->any || !sequence_is_before(earlier->first, sequence))
-        return false;
-    if (verdict == PRODUCER_FIRST)
-        return true;
-    return verdict == ERR_OUT_OF_ORDER_SEQUENCE && sequence_is_before(found->expected_sequence, sequence) &&
-           !sequence_is_before(earlier->last, found->expected_sequence);
-}
-
 /* Returns true if the batch may have overtaken one that the previous leader rejected. That is assumed if the
  * batch leaves a sequence gap, is not a retry, and its producer has stored nothing under this leader. Clients
  * retry in order, so a gap that remains on the retry is real. */
@@ -400,7 +386,7 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
         return propose(p, req, batch, header);
     struct producer_check found;
     int verdict = producer_table_check(p->producers, header, &found);
-    if ((overtakes_earlier(&req->earlier, header->base_sequence, verdict, &found) ||
+    if ((producer_overtakes_earlier(&req->earlier, header->base_sequence, verdict, &found) ||
          overtakes_at_failover(p, &req->earlier, header->base_sequence, verdict, &found)) &&
         !env_sabotaged(p->broker->env, SABOTAGE_REJECTION_FORGOTTEN))
         verdict = ERR_EARLIER_BATCH_MISSING;

@@ -200,6 +200,17 @@ int producer_table_check(struct producer_table *t, const struct batch_header *he
     return is_old_duplicate(producer, header) ? ERR_DUPLICATE_SEQUENCE : ERR_OUT_OF_ORDER_SEQUENCE;
 }
 
+bool producer_overtakes_earlier(const struct unacked_sequences *earlier, int32_t sequence, int verdict,
+                                const struct producer_check *found)
+{
+    if (!earlier->any || !sequence_is_before(earlier->first, sequence))
+        return false;
+    if (verdict == PRODUCER_FIRST)
+        return true;
+    return verdict == ERR_OUT_OF_ORDER_SEQUENCE && sequence_is_before(found->expected_sequence, sequence) &&
+           !sequence_is_before(earlier->last, found->expected_sequence);
+}
+
 void producer_table_begin(struct producer_table *t, const struct batch_header *header,
                           struct producer_pending *pending)
 {

@@ -18,6 +18,7 @@
 #define PARTITION_PRODUCER_STATE_H
 
 #include "node/base/list.h"
+#include "node/partition/produce_req.h"
 #include "proto/batch.h"
 #include <stdbool.h>
 #include <stddef.h>
@@ -77,6 +78,11 @@ struct producer_check {
  * batch that is older than the last five, or ERR_INVALID_ARGUMENT for a negative epoch or sequence. */
 int producer_table_check(struct producer_table *t, const struct batch_header *header,
                          struct producer_check *found);
+/* Returns true if the batch would overtake an earlier batch from the same connection that the producer will
+ * retry. A Kafka client interprets ERR_OUT_OF_ORDER_SEQUENCE as data loss and starts a new epoch, in which it
+ * stores its unacknowledged batches a second time (docs/decisions/0026). */
+bool producer_overtakes_earlier(const struct unacked_sequences *earlier, int32_t sequence, int verdict,
+                                const struct producer_check *found);
 /* Records a proposed batch as pending. Its verdict must have been PRODUCER_APPEND or PRODUCER_FIRST. */
 void producer_table_begin(struct producer_table *t, const struct batch_header *header,
                           struct producer_pending *pending);

@@ -1,10 +1,192 @@
+/* Implements the interpretation of records as messages, and the run reader. */
 #include "proto/queue/message.h"
+
+#include "proto/error.h"
+#include "proto/record.h"
+
+/* ---- headers ---- */
+
+static inline bool has_name(const struct record_header *header, const char *name)
+{
+    size_t size = strlen(name);
+    return header->key_size == size && memcmp(header->key, name, size) == 0;
+}
 
 const struct record_header *message_header(const struct record *record, const char *name)
 {
-    size_t size = strlen(name);
     for (size_t i = 0; i < record->header_count; i++)
-        if (record->headers[i].key_size == size && memcmp(record->headers[i].key, name, size) == 0)
+        if (has_name(&record->headers[i], name))
             return &record->headers[i];
     return NULL;
+}
+
+bool message_header_number(const struct record_header *header, int64_t *value)
+{
+    if (header == NULL || header->value_size == 0)
+        return false;
+    int64_t number = 0;
+    for (size_t i = 0; i < header->value_size; i++) {
+        int digit = header->value[i] - '0';
+        if (digit < 0 || digit > 9 || __builtin_mul_overflow(number, 10, &number) ||
+            __builtin_add_overflow(number, digit, &number))
+            return false;
+    }
+    *value = number;
+    return true;
+}
+
+bool message_header_is_reserved(const struct record_header *header)
+{
+    size_t size = sizeof HEADER_RESERVED_PREFIX - 1;
+    return header->key_size >= size && memcmp(header->key, HEADER_RESERVED_PREFIX, size) == 0;
+}
+
+/* ---- facts ---- */
+
+/* Returns the 64-bit FNV-1a hash (Fowler, Noll and Vo). State entries store it, so it must never change. It
+ * needs no secret, because two keys that collide are merely delivered in one order. */
+static uint64_t hash_key(const unsigned char *key, size_t size)
+{
+    if (size == 0)
+        return 0;
+    uint64_t hash = UINT64_C(0xcbf29ce484222325);
+    for (size_t i = 0; i < size; i++)
+        hash = (hash ^ key[i]) * UINT64_C(0x100000001b3);
+    return hash != 0 ? hash : 1;
+}
+
+static struct message_facts facts_without_headers(int64_t timestamp_ms, const unsigned char *key,
+                                                  size_t key_size, size_t body_size)
+{
+    return (struct message_facts){.timestamp_ms = timestamp_ms,
+                                  .ttl_ms = MESSAGE_NO_TTL,
+                                  .key_hash = hash_key(key, key_size),
+                                  .body_size = (uint32_t)body_size,
+                                  .priority = MESSAGE_NO_PRIORITY};
+}
+
+enum { SEEN_ID = 1, SEEN_DUE = 2, SEEN_TTL = 4, SEEN_PRIORITY = 8 };
+
+/* Returns true for the first header of a name, which is the one that message_header finds. */
+static inline bool is_first(const struct record_header *header, const char *name, unsigned bit,
+                            unsigned *seen)
+{
+    if ((*seen & bit) != 0 || !has_name(header, name))
+        return false;
+    *seen |= bit;
+    return true;
+}
+
+static void facts_add_header(struct message_facts *facts, const struct record_header *header, unsigned *seen)
+{
+    int64_t priority;
+    if (is_first(header, HEADER_MESSAGE_ID, SEEN_ID, seen))
+        facts->has_id = header->value_size > 0;
+    else if (is_first(header, HEADER_DUE, SEEN_DUE, seen))
+        message_header_number(header, &facts->due_ms);
+    else if (is_first(header, HEADER_TTL, SEEN_TTL, seen))
+        message_header_number(header, &facts->ttl_ms);
+    else if (is_first(header, HEADER_PRIORITY, SEEN_PRIORITY, seen) &&
+             message_header_number(header, &priority))
+        facts->priority =
+            (int16_t)(priority < MESSAGE_PRIORITY_LEVELS ? priority : MESSAGE_PRIORITY_LEVELS - 1);
+}
+
+void message_facts_of(const struct record *record, struct message_facts *facts)
+{
+    unsigned seen = 0;
+    *facts = facts_without_headers(record->timestamp_ms, record->key, record->key_size, record->value_size);
+    for (size_t i = 0; i < record->header_count; i++)
+        facts_add_header(facts, &record->headers[i], &seen);
+}
+
+/* ---- runs ---- */
+
+struct record_run record_run_of_batch(const struct batch_header *header)
+{
+    bool is_log_append_time = batch_is_log_append_time(header);
+    return (struct record_run){
+        .first_offset = header->base_offset,
+        .count = (uint32_t)header->record_count,
+        .base_timestamp_ms = is_log_append_time ? header->max_timestamp_ms : header->base_timestamp_ms,
+        .is_log_append_time = is_log_append_time,
+    };
+}
+
+void run_reader_start(struct run_reader *r, const struct record_run *run, const void *bytes, size_t size)
+{
+    r->run = *run;
+    r->index = 0;
+    reader_init(&r->at, bytes, size);
+}
+
+static int run_reader_fail(struct run_reader *r)
+{
+    r->at.failed = true;
+    return ERR_CORRUPT;
+}
+
+static int run_reader_read(struct run_reader *r, struct record_fields *f)
+{
+    if (r->at.failed)
+        return ERR_CORRUPT;
+    if (r->index == r->run.count)
+        return reader_left(&r->at) == 0 ? 0 : run_reader_fail(r);
+    if (!record_read(&r->at, f))
+        return run_reader_fail(r);
+    r->index++;
+    return 1;
+}
+
+/* The sum wraps around, as in record_create_time. */
+static int64_t run_timestamp_ms(const struct record_run *run, const struct record_fields *f)
+{
+    uint64_t delta = run->is_log_append_time ? 0 : (uint64_t)f->timestamp_delta;
+    return (int64_t)((uint64_t)run->base_timestamp_ms + delta);
+}
+
+int run_reader_next(struct run_reader *r, struct record *record)
+{
+    struct record_fields f;
+    int status = run_reader_read(r, &f);
+    if (status != 1)
+        return status;
+    if (!record_decode(&f, &r->headers, &r->header_capacity, record))
+        return run_reader_fail(r);
+    record->offset = (int64_t)((uint64_t)r->run.first_offset + r->index - 1);
+    record->timestamp_ms = run_timestamp_ms(&r->run, &f);
+    return 1;
+}
+
+int run_reader_next_facts(struct run_reader *r, struct message_facts *facts)
+{
+    struct record_fields f;
+    int status = run_reader_read(r, &f);
+    if (status != 1)
+        return status;
+    unsigned seen = 0;
+    *facts = facts_without_headers(run_timestamp_ms(&r->run, &f), f.key, f.key_size, f.value_size);
+    for (size_t i = 0; i < f.header_count; i++) {
+        struct record_header header;
+        if (!record_header_read(&f.headers, &header))
+            return run_reader_fail(r);
+        facts_add_header(facts, &header, &seen);
+    }
+    return reader_left(&f.headers) == 0 ? 1 : run_reader_fail(r);
+}
+
+int run_reader_skip(struct run_reader *r, uint32_t count)
+{
+    if (count > r->run.count - r->index)
+        return run_reader_fail(r);
+    for (uint32_t i = 0; i < count && !r->at.failed; i++)
+        reader_bytes(&r->at, (size_t)record_read_int(&r->at)); /* A negative length exceeds every size. */
+    r->index += count;
+    return r->at.failed ? ERR_CORRUPT : 0;
+}
+
+void run_reader_close(struct run_reader *r)
+{
+    free(r->headers);
+    *r = (struct run_reader){0};
 }

@@ -93,6 +93,9 @@ struct record_run {
     bool is_log_append_time;   /* If true, the records' timestamp deltas are ignored. */
 };
 
+/* Returns the run of all records of a batch. */
+struct record_run record_run_of_batch(const struct batch_header *header);
+
 /* Iterates over a run. The bytes need not be trusted. Start with a zeroed struct, which can be reused for any
  * number of runs. */
 struct run_reader {
@@ -106,6 +109,15 @@ void run_reader_start(struct run_reader *r, const struct record_run *run, const 
 /* Returns 1 for a record, 0 at the end, or ERR_CORRUPT. The record points into the run's bytes, and its
  * header array is valid until the next call. */
 int run_reader_next(struct run_reader *r, struct record *record);
+/* Works like run_reader_next, but derives only the facts. It allocates nothing, so it needs no close. */
+int run_reader_next_facts(struct run_reader *r, struct message_facts *facts);
+/* Passes over `count` records and checks only their lengths. Returns 0 or ERR_CORRUPT. */
+int run_reader_skip(struct run_reader *r, uint32_t count);
+/* Returns the first byte of the next record. */
+static inline const unsigned char *run_reader_position(const struct run_reader *r)
+{
+    return r->at.at;
+}
 void run_reader_close(struct run_reader *r);
 
 #endif

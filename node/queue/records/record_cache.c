@@ -1,0 +1,459 @@
+/* Implements the record cache. Batches are evicted only by a deferred task, which keeps every record valid
+ * until the end of the current callback, and every loaded batch until `loaded` has returned.
+ *
+ * Read-ahead follows the on-demand algorithm of Linux (Wu et al., "Linux readahead: less tricks for more",
+ * 2007). A read that continues an earlier one doubles in size, and the first use of its result starts the
+ * next read. Random access therefore causes only small reads. */
+#include "node/queue/records/record_cache.h"
+
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/queue/records/batch_view.h"
+#include "node/queue/records/batch_walk.h"
+#include "proto/codec.h"
+#include <search.h>
+#include <stdlib.h>
+
+enum {
+    STREAMS = 8, /* The number of sequential readers that get read-ahead, and the limit on pending reads. */
+    READ_MIN_BYTES = 16 * 1024,
+    READ_MAX_BYTES = 1024 * 1024,
+    READ_BUDGET_PART = 16, /* A read stops growing at the budget divided by this number. */
+    NEARBY_RECORDS = 64,   /* A pending read probably returns this many records. */
+    DECOMPRESSIONS_MAX = 2,
+    RETRY_MS = 100,
+    BATCH_OVERHEAD_BYTES = 96, /* The tree node and the heap's own headers. */
+};
+
+struct record_budget {
+    size_t limit_bytes;
+    size_t used_bytes;
+    struct list batches; /* Least recently used first. A batch is absent while it is decompressed. */
+};
+
+struct cached_batch {
+    struct batch_view view; /* Its bytes are compressed until `codec` is BATCH_NONE. */
+    struct list node;       /* Link in record_budget.batches. */
+    struct record_cache *cache;
+    struct decompression *decompression;
+    size_t charged_bytes;
+    int64_t read_ahead_offset; /* If this is not 0, the first use of the batch starts a read there. */
+    enum batch_codec codec;
+    bool is_corrupt;
+};
+
+struct decompression {
+    struct env_work job;
+    struct cached_batch *batch; /* NULL if the batch was evicted meanwhile. */
+    enum batch_codec codec;
+    struct slice input;
+    struct slice output;
+    int status;
+};
+
+struct stream {
+    struct queue_read read;
+    int64_t offset; /* The start of the pending read, or else the end of the last one. */
+    size_t size;    /* The size of that read; 0 if there was none. */
+    bool is_sequential;
+    bool is_pending;
+};
+
+struct record_cache {
+    struct cached_batch *current; /* The batch of the last successful lookup, or NULL. */
+    struct queue_log *log;
+    struct record_budget *budget;
+    void (*loaded)(void *data);
+    void *data;
+    void *batches; /* A tsearch tree, ordered by offset. */
+    struct stream streams[STREAMS];
+    unsigned next_stream;
+    unsigned decompressions;
+    int64_t released_offset;
+    struct env_task evict;
+    struct env_timer retry;
+    struct run_reader reader;
+    bool is_awaited; /* A call has returned RECORD_LOADING since the last `loaded`. */
+    bool awaits_commit;
+};
+
+/* ---- the budget ---- */
+
+struct record_budget *record_budget_create(size_t limit_bytes)
+{
+    struct record_budget *budget = memory_zalloc(sizeof *budget);
+    budget->limit_bytes = limit_bytes;
+    list_init(&budget->batches);
+    return budget;
+}
+
+void record_budget_destroy(struct record_budget *budget)
+{
+    ASSERT(budget->used_bytes == 0);
+    free(budget);
+}
+
+size_t record_budget_used_bytes(const struct record_budget *budget)
+{
+    return budget->used_bytes;
+}
+
+/* ---- the set of batches ---- */
+
+static int64_t end_of(const struct cached_batch *batch)
+{
+    return batch->view.run.first_offset + batch->view.run.count;
+}
+
+/* Batches that overlap are equal. */
+static int compare_batches(const void *left, const void *right)
+{
+    const struct cached_batch *a = left, *b = right;
+    return end_of(a) <= b->view.run.first_offset ? -1 : end_of(b) <= a->view.run.first_offset;
+}
+
+static int match_containing(const void *key, const void *item)
+{
+    int64_t offset = *(const int64_t *)key;
+    const struct cached_batch *batch = item;
+    return offset < batch->view.run.first_offset ? -1 : offset >= end_of(batch);
+}
+
+static int match_below(const void *key, const void *item)
+{
+    return end_of(item) <= *(const int64_t *)key ? 0 : -1;
+}
+
+static struct cached_batch *find(const struct record_cache *cache, int64_t offset,
+                                 int (*match)(const void *key, const void *item))
+{
+    struct cached_batch **found = tfind(&offset, &cache->batches, match);
+    return found != NULL ? *found : NULL;
+}
+
+static void evict(struct cached_batch *batch)
+{
+    struct record_cache *cache = batch->cache;
+    if (batch->decompression != NULL) {
+        batch->decompression->batch = NULL;
+        cache->decompressions--;
+    }
+    if (cache->current == batch)
+        cache->current = NULL;
+    cache->budget->used_bytes -= batch->charged_bytes;
+    tdelete(batch, &cache->batches, compare_batches);
+    list_remove(&batch->node);
+    batch_view_close(&batch->view);
+    free(batch);
+}
+
+static void evict_below(struct record_cache *cache, int64_t offset)
+{
+    for (struct cached_batch *batch; (batch = find(cache, offset, match_below)) != NULL;)
+        evict(batch);
+}
+
+static void notify(struct record_cache *cache)
+{
+    if (!cache->is_awaited)
+        return;
+    cache->is_awaited = false;
+    cache->loaded(cache->data);
+}
+
+static void on_evict(struct env_task *task)
+{
+    struct record_cache *cache = container_of(task, struct record_cache, evict);
+    struct record_budget *budget = cache->budget;
+    unsigned decompressions = cache->decompressions;
+    evict_below(cache, cache->released_offset);
+    cache->released_offset = 0;
+    /* The most recently used batch stays. If it exceeds the budget, each record would otherwise load it
+     * again. */
+    while (budget->used_bytes > budget->limit_bytes &&
+           list_first(&budget->batches) != list_last(&budget->batches))
+        evict(LIST_ITEM(list_first(&budget->batches), struct cached_batch, node));
+    if (cache->decompressions < decompressions)
+        notify(cache);
+}
+
+/* Marks the batch as the most recently used one, and updates its share of the budget. */
+static void touch(struct cached_batch *batch)
+{
+    struct record_cache *cache = batch->cache;
+    struct record_budget *budget = cache->budget;
+    const struct buf *buffer = batch->view.bytes.owner;
+    budget->used_bytes -= batch->charged_bytes;
+    batch->charged_bytes = sizeof *batch + BATCH_OVERHEAD_BYTES + batch->view.parsed_bytes + buffer->capacity;
+    budget->used_bytes += batch->charged_bytes;
+    list_remove(&batch->node);
+    list_push(&budget->batches, &batch->node);
+    if (budget->used_bytes > budget->limit_bytes)
+        env_defer(cache->log->env, &cache->evict, on_evict);
+}
+
+/* Returns the records of a batch. A reference keeps the entire buffer alive and is charged for it, so a batch
+ * that fills less than half of its buffer is copied. */
+static struct slice keep_records(const struct slice *batch)
+{
+    size_t size = batch->size - BATCH_HEADER_SIZE;
+    if (batch->owner != NULL && batch->size >= batch->owner->capacity / 2)
+        return slice_sub(*batch, BATCH_HEADER_SIZE, size);
+    return slice_copy(batch->data + BATCH_HEADER_SIZE, size);
+}
+
+/* Returns the cached batch, which may have existed before. */
+static struct cached_batch *insert(struct record_cache *cache, const struct batch_header *header,
+                                   const struct slice *bytes)
+{
+    struct cached_batch *batch = memory_zalloc(sizeof *batch);
+    batch->view.run = record_run_of_batch(header);
+    batch->view.run.count = (uint32_t)header->last_offset_delta + 1;
+    struct cached_batch **slot = tsearch(batch, &cache->batches, compare_batches);
+    if (slot == NULL)
+        abort();
+    if (*slot != batch) {
+        free(batch);
+        return *slot;
+    }
+    batch->view.bytes = keep_records(bytes);
+    batch->cache = cache;
+    batch->codec = batch_codec_of(header);
+    batch->is_corrupt = batch->view.run.count != (uint32_t)header->record_count;
+    list_init(&batch->node);
+    touch(batch);
+    return batch;
+}
+
+/* ---- loading ---- */
+
+static void on_retry(struct env_timer *timer)
+{
+    notify(container_of(timer, struct record_cache, retry));
+}
+
+static void retry_after(struct record_cache *cache, uint64_t delay_ms)
+{
+    if (delay_ms == 0 || !env_timer_running(&cache->retry))
+        env_timer_start(cache->log->env, &cache->retry, delay_ms * 1000000, on_retry);
+}
+
+static void on_read(struct queue_read *read, int status, const struct slice *slices, unsigned count)
+{
+    struct stream *stream = container_of(read, struct stream, read);
+    struct record_cache *cache = read->data;
+    struct batch_walk walk = {.slices = slices, .count = status == 0 ? count : 0};
+    struct batch_header header;
+    struct cached_batch *first = NULL;
+    stream->is_pending = false;
+    for (struct slice bytes; batch_walk_next(&walk, &header, &bytes);) {
+        struct cached_batch *batch = insert(cache, &header, &bytes);
+        first = first != NULL ? first : batch;
+        stream->offset = end_of(batch);
+    }
+    if (first == NULL && stream->offset >= cache->log->ops->start_offset(cache->log)) {
+        stream->size = 0;
+        retry_after(cache, RETRY_MS);
+        return;
+    }
+    if (first != NULL && first->decompression == NULL)
+        touch(first);
+    if (first != NULL && stream->is_sequential)
+        first->read_ahead_offset = stream->offset;
+    notify(cache);
+}
+
+/* Returns the stream that ended at `offset`, or else an idle one. Returns NULL if no read should start. */
+static struct stream *choose_stream(struct record_cache *cache, int64_t offset)
+{
+    struct stream *continued = NULL;
+    for (struct stream *s = cache->streams; s < cache->streams + STREAMS; s++) {
+        if (s->is_pending && s->offset <= offset && offset - s->offset < NEARBY_RECORDS)
+            return NULL;
+        if (!s->is_pending && s->offset == offset)
+            continued = s;
+    }
+    for (unsigned i = 0; i < STREAMS && continued == NULL; i++) {
+        struct stream *s = &cache->streams[cache->next_stream++ % STREAMS];
+        if (!s->is_pending)
+            return s;
+    }
+    return continued;
+}
+
+static void start_read(struct record_cache *cache, int64_t offset)
+{
+    struct stream *stream = choose_stream(cache, offset);
+    if (stream == NULL)
+        return;
+    stream->is_sequential = stream->size > 0 && stream->offset == offset;
+    if (!stream->is_sequential)
+        stream->size = READ_MIN_BYTES;
+    else if (stream->size < READ_MAX_BYTES && stream->size < cache->budget->limit_bytes / READ_BUDGET_PART)
+        stream->size *= 2;
+    stream->offset = offset;
+    stream->is_pending = true;
+    stream->read = (struct queue_read){.data = cache, .cb = on_read};
+    cache->log->ops->read(cache->log, &stream->read, offset, stream->size, false);
+}
+
+static void decompress(struct env_work *job)
+{
+    struct decompression *d = container_of(job, struct decompression, job);
+    struct bytes out;
+    bytes_init(&out);
+    d->status = codec_decompress(d->codec, d->input.data, d->input.size, BATCH_MAX_SIZE, &out, NULL);
+    if (d->status == 0)
+        d->output = slice_copy(out.data, out.size);
+    bytes_close(&out);
+}
+
+static void on_decompressed(struct env_work *job)
+{
+    struct decompression *d = container_of(job, struct decompression, job);
+    struct cached_batch *batch = d->batch;
+    struct slice output = d->output;
+    int status = d->status;
+    slice_unref(&d->input);
+    free(d);
+    if (batch == NULL) {
+        slice_unref(&output);
+        return;
+    }
+    batch->decompression = NULL;
+    batch->cache->decompressions--;
+    if (status == 0) {
+        slice_unref(&batch->view.bytes);
+        batch->view.bytes = output;
+        batch->codec = BATCH_NONE;
+    }
+    batch->is_corrupt = status != 0 && status != ERR_OUT_OF_MEMORY;
+    touch(batch);
+    if (status == ERR_OUT_OF_MEMORY)
+        retry_after(batch->cache, RETRY_MS);
+    else
+        notify(batch->cache);
+}
+
+static void start_decompression(struct cached_batch *batch)
+{
+    struct record_cache *cache = batch->cache;
+    if (batch->codec == BATCH_NONE || batch->is_corrupt || batch->decompression != NULL ||
+        cache->decompressions == DECOMPRESSIONS_MAX)
+        return;
+    struct decompression *d = memory_alloc(sizeof *d);
+    *d = (struct decompression){.batch = batch, .codec = batch->codec, .input = slice_ref(batch->view.bytes)};
+    batch->decompression = d;
+    cache->decompressions++;
+    list_remove(&batch->node);
+    env_work(cache->log->env, &d->job, decompress, on_decompressed);
+}
+
+static int load(struct record_cache *cache, int64_t offset)
+{
+    const struct queue_log *log = cache->log;
+    if (offset < log->ops->start_offset(log))
+        return ERR_OFFSET_OUT_OF_RANGE;
+    if (offset < log->ops->high_watermark(log))
+        start_read(cache, offset);
+    else
+        cache->awaits_commit = true;
+    cache->is_awaited = true;
+    return RECORD_LOADING;
+}
+
+/* Starts the read that the first use of a batch triggers. */
+static void read_ahead(struct record_cache *cache, struct cached_batch *batch)
+{
+    int64_t offset = batch->read_ahead_offset;
+    batch->read_ahead_offset = 0;
+    if (offset != 0 && offset < cache->log->ops->high_watermark(cache->log) &&
+        find(cache, offset, match_containing) == NULL)
+        start_read(cache, offset);
+}
+
+/* Starts to decompress the batch, and also the next one if the caller appears to read sequentially. */
+static int await_decompression(struct record_cache *cache, struct cached_batch *batch, int64_t offset)
+{
+    start_decompression(batch);
+    struct cached_batch *next = find(cache, end_of(batch), match_containing);
+    if (next != NULL && offset == batch->view.run.first_offset)
+        start_decompression(next);
+    cache->is_awaited = true;
+    return RECORD_LOADING;
+}
+
+/* ---- the interface ---- */
+
+static int get_slowly(struct record_cache *cache, int64_t offset, struct cached_record *record)
+{
+    struct cached_batch *batch = find(cache, offset, match_containing);
+    if (batch == NULL)
+        return load(cache, offset);
+    if (batch->is_corrupt)
+        return ERR_CORRUPT;
+    read_ahead(cache, batch);
+    if (batch->codec != BATCH_NONE)
+        return await_decompression(cache, batch, offset);
+    if (!batch_view_get(&batch->view, offset, record))
+        batch->is_corrupt =
+            batch_view_parse(&batch->view, offset) != 0 || !batch_view_get(&batch->view, offset, record);
+    touch(batch);
+    cache->current = batch->is_corrupt ? NULL : batch;
+    return batch->is_corrupt ? ERR_CORRUPT : 0;
+}
+
+int record_cache_get(struct record_cache *cache, int64_t offset, struct cached_record *record)
+{
+    if (cache->current != NULL && batch_view_get(&cache->current->view, offset, record))
+        return 0;
+    return get_slowly(cache, offset, record);
+}
+
+void record_cache_decode(struct record_cache *cache, const struct cached_record *cached,
+                         struct record *record)
+{
+    run_reader_start(&cache->reader, &cached->run, cached->encoded.data, cached->encoded.size);
+    ASSERT(run_reader_next(&cache->reader, record) == 1); /* The same bytes have yielded the facts. */
+}
+
+void record_cache_add(struct record_cache *cache, const struct batch_header *header,
+                      const struct slice *batch)
+{
+    insert(cache, header, batch);
+}
+
+void record_cache_committed(struct record_cache *cache)
+{
+    if (cache->awaits_commit)
+        retry_after(cache, 0);
+    cache->awaits_commit = false;
+}
+
+void record_cache_release_below(struct record_cache *cache, int64_t offset)
+{
+    if (find(cache, offset, match_below) == NULL)
+        return;
+    cache->released_offset = offset;
+    env_defer(cache->log->env, &cache->evict, on_evict);
+}
+
+struct record_cache *record_cache_create(struct queue_log *log, struct record_budget *budget,
+                                         void (*loaded)(void *data), void *data)
+{
+    struct record_cache *cache = memory_alloc(sizeof *cache);
+    *cache = (struct record_cache){.log = log, .budget = budget, .loaded = loaded, .data = data};
+    return cache;
+}
+
+void record_cache_destroy(struct record_cache *cache)
+{
+    for (struct stream *s = cache->streams; s < cache->streams + STREAMS; s++)
+        if (s->is_pending)
+            cache->log->ops->cancel_read(cache->log, &s->read);
+    evict_below(cache, INT64_MAX);
+    env_task_cancel(cache->log->env, &cache->evict);
+    env_timer_stop(cache->log->env, &cache->retry);
+    run_reader_close(&cache->reader);
+    free(cache);
+}
