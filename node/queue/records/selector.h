@@ -1,8 +1,7 @@
 /* Selectors: conditions on a record's key, headers and JSON body, in the subset of SQL-92 that JMS 2.0
  * defines in section 3.8.1 (docs/reference/filters.md).
  *
- *      key LIKE 'eu-%' AND region IN ('de', 'fr') AND "content-type" = 'application/json' AND body.total >
- * 100
+ *      key LIKE 'eu-%' AND region IN ('de', 'fr') AND "x-tier" = 'gold' AND body.total > 100
  *
  * A compiled selector is immutable and may be used on any thread. */
 #ifndef QUEUE_RECORDS_SELECTOR_H
@@ -10,11 +9,18 @@
 
 #include "proto/batch.h"
 
-enum { SELECTOR_TEXT_MAX = 1024 };
+/* Selectors are evaluated on the event loop, so the work for one record is limited. */
+enum {
+    SELECTOR_TEXT_MAX = 1024,
+    SELECTOR_DEPTH_MAX = 32,                   /* Nested parentheses, signs and NOTs. */
+    SELECTOR_JSON_MAX = 256 * 1024,            /* All fields of a larger body are NULL. */
+    SELECTOR_LIKE_STEPS_MAX = 4 * 1024 * 1024, /* For all patterns together. Beyond it, LIKE is unknown. */
+};
 
 struct selector;
 
-/* Returns 0, or ERR_INVALID_SELECTOR with a `message` that gives the position and the expected token. */
+/* Returns 0, or ERR_INVALID_SELECTOR with a `message` that gives the position and the expected token. An
+ * empty text matches every record. */
 int selector_compile(const char *text, struct selector **selector, char *message, size_t message_size);
 void selector_destroy(struct selector *selector); /* Accepts NULL. */
 /* Returns true if the condition is true. A missing field is NULL, which makes a comparison unknown. */

@@ -24,8 +24,9 @@ void side_index_apply(struct side_index *index, const struct batch_header *heade
 /* Sets the lowest offset of interest. A higher one frees entries and files. A lower one, or one above
  * side_index_end, may restart the indexing from there. */
 void side_index_set_start(struct side_index *index, int64_t offset);
-/* Returns the offset below which all records are indexed. */
-int64_t side_index_end(const struct side_index *index);
+/* Returns the offset below which all records are indexed. If that is below the high watermark, `progress`
+ * follows. */
+int64_t side_index_end(struct side_index *index);
 
 /* ---- delayed records ---- */
 

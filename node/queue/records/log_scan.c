@@ -1,0 +1,137 @@
+/* Implements the steps of a log scan. */
+#include "node/queue/records/log_scan.h"
+
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/queue/records/batch_walk.h"
+#include "proto/codec.h"
+#include <stdlib.h>
+
+enum {
+    READ_BYTES = 256 * 1024,
+    DECOMPRESSED_BYTES = 2 * 1024 * 1024, /* A step ends with the batch that reaches this size. */
+    RETRY_MS = 100,
+};
+
+struct scan_job {
+    struct env_work work;
+    struct log_scan *scan; /* NULL if the scan was stopped. */
+    struct bytes out;      /* The batches without compression. */
+    unsigned count;
+    struct slice slices[];
+};
+
+static void finish(struct log_scan *scan)
+{
+    scan->is_running = false;
+    scan->done(scan);
+}
+
+static void on_retry(struct env_timer *timer)
+{
+    finish(container_of(timer, struct log_scan, retry));
+}
+
+static void deliver(struct log_scan *scan, const struct slice *slices, unsigned count)
+{
+    struct batch_walk walk = {.slices = slices, .count = count};
+    struct batch_header header;
+    bool any = false;
+    for (struct slice batch; batch_walk_next(&walk, &header, &batch); any = true)
+        scan->batch(scan, &header, &batch);
+    if (any)
+        finish(scan);
+    else
+        env_timer_start(scan->log->env, &scan->retry, RETRY_MS * UINT64_C(1000000), on_retry);
+}
+
+static int append_decompressed(struct bytes *out, struct batch_header header, const struct slice *batch)
+{
+    size_t start = out->size;
+    bytes_extend(out, BATCH_HEADER_SIZE);
+    int status = codec_decompress(batch_codec_of(&header), batch->data + BATCH_HEADER_SIZE,
+                                  batch->size - BATCH_HEADER_SIZE, BATCH_MAX_SIZE, out, NULL);
+    if (status != 0) {
+        out->size = start;
+        return status;
+    }
+    header.attributes ^= (uint16_t)batch_codec_of(&header);
+    header.size = (uint32_t)(out->size - start);
+    batch_seal(out->data + start, &header);
+    return 0;
+}
+
+static void decompress(struct env_work *work)
+{
+    struct scan_job *job = container_of(work, struct scan_job, work);
+    struct batch_walk walk = {.slices = job->slices, .count = job->count};
+    struct batch_header header;
+    for (struct slice batch; job->out.size < DECOMPRESSED_BYTES && batch_walk_next(&walk, &header, &batch);) {
+        bool is_compressed = batch_codec_of(&header) != BATCH_NONE;
+        int status = is_compressed ? append_decompressed(&job->out, header, &batch) : 0;
+        if (status == ERR_OUT_OF_MEMORY)
+            return;
+        if (!is_compressed || status != 0)
+            bytes_append(&job->out, batch.data, batch.size);
+    }
+}
+
+static void on_decompressed(struct env_work *work)
+{
+    struct scan_job *job = container_of(work, struct scan_job, work);
+    for (unsigned i = 0; i < job->count; i++)
+        slice_unref(&job->slices[i]);
+    if (job->scan != NULL) {
+        job->scan->job = NULL;
+        deliver(job->scan, &(struct slice){NULL, job->out.data, job->out.size}, 1);
+    }
+    bytes_close(&job->out);
+    free(job);
+}
+
+static bool any_compressed(const struct slice *slices, unsigned count)
+{
+    struct batch_walk walk = {.slices = slices, .count = count};
+    struct batch_header header;
+    for (struct slice batch; batch_walk_next(&walk, &header, &batch);)
+        if (batch_codec_of(&header) != BATCH_NONE)
+            return true;
+    return false;
+}
+
+static void on_read(struct queue_read *read, int status, const struct slice *slices, unsigned count)
+{
+    struct log_scan *scan = container_of(read, struct log_scan, read);
+    scan->is_reading = false;
+    if (status != 0 || !any_compressed(slices, count)) {
+        deliver(scan, slices, status == 0 ? count : 0);
+        return;
+    }
+    struct scan_job *job = memory_zalloc(sizeof *job + count * sizeof *slices);
+    job->scan = scan;
+    job->count = count;
+    bytes_init(&job->out);
+    for (unsigned i = 0; i < count; i++)
+        job->slices[i] = slice_ref(slices[i]);
+    scan->job = job;
+    env_work(scan->log->env, &job->work, decompress, on_decompressed);
+}
+
+void log_scan_step(struct log_scan *scan, int64_t offset, bool is_background)
+{
+    ASSERT(!scan->is_running);
+    scan->is_running = scan->is_reading = true;
+    scan->read = (struct queue_read){.cb = on_read};
+    scan->log->ops->read(scan->log, &scan->read, offset, READ_BYTES, is_background);
+}
+
+void log_scan_stop(struct log_scan *scan)
+{
+    if (scan->is_reading)
+        scan->log->ops->cancel_read(scan->log, &scan->read);
+    if (scan->job != NULL)
+        scan->job->scan = NULL;
+    env_timer_stop(scan->log->env, &scan->retry);
+    scan->job = NULL;
+    scan->is_running = scan->is_reading = false;
+}

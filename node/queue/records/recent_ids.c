@@ -1,0 +1,266 @@
+/* Implements the table of recent ids. The ids are in a ring in log order, and each hash bucket is a chain
+ * from its newest id to older ones, as in the match finder of DEFLATE (RFC 1951, section 4). A chain ends
+ * where it leaves the ring, so expiry only advances the ring's start. An id needs 48 bytes. */
+#include "node/queue/records/recent_ids.h"
+
+#include "node/base/memory.h"
+#include "node/queue/records/log_scan.h"
+#include "proto/queue/message.h"
+#include <sodium/crypto_shorthash_siphash24.h>
+#include <stdlib.h>
+
+enum { CAPACITY_MIN = 16, COMMIT_POLL_MS = 5 };
+
+struct recent_id {
+    uint64_t hash[2]; /* With 128 bits and a secret key, equal hashes are treated as equal ids. */
+    int64_t timestamp_ms;
+    int64_t offset;
+    uint64_t older; /* The next id in the chain, as its sequence number plus 1. */
+};
+
+struct id_table {
+    struct recent_id *ring; /* Indexed by the sequence number modulo the capacity. */
+    uint64_t *buckets;      /* The newest id of each chain, as its sequence number plus 1. */
+    uint64_t capacity;      /* A power of 2, or 0. */
+    uint64_t first;         /* The sequence number of the oldest id. */
+    uint64_t end;
+};
+
+struct recent_ids {
+    struct queue_log *log;
+    struct id_table table;
+    unsigned char key[crypto_shorthash_siphashx24_KEYBYTES];
+    int64_t window_ms;
+    int64_t end_offset;      /* The records below it have been added. */
+    int64_t proposed_offset; /* The end of the last proposed batch. */
+    struct log_scan scan;
+    struct env_timer timer;
+    struct run_reader reader;
+    void (*loaded)(void *data);
+    void *data;
+};
+
+/* ---- the table ---- */
+
+static uint64_t table_count(const struct id_table *t)
+{
+    return t->end - t->first;
+}
+
+static struct recent_id *table_at(const struct id_table *t, uint64_t sequence)
+{
+    return &t->ring[sequence & (t->capacity - 1)];
+}
+
+static void table_close(struct id_table *t)
+{
+    free(t->ring);
+    free(t->buckets);
+}
+
+static void table_link(struct id_table *t, struct recent_id id)
+{
+    uint64_t *bucket = &t->buckets[id.hash[0] & (t->capacity - 1)];
+    id.older = *bucket;
+    *table_at(t, t->end) = id;
+    *bucket = ++t->end;
+}
+
+static void table_resize(struct id_table *t, uint64_t capacity)
+{
+    struct id_table resized = {.ring = memory_alloc(capacity * sizeof *t->ring),
+                               .buckets = memory_zalloc(capacity * sizeof *t->buckets),
+                               .capacity = capacity};
+    for (uint64_t sequence = t->first; sequence < t->end; sequence++)
+        table_link(&resized, *table_at(t, sequence));
+    table_close(t);
+    *t = resized;
+}
+
+/* Evicts the oldest id at the limit. Only records that bypass recent_ids_check can cause that. */
+static void table_add(struct id_table *t, const struct recent_id *id)
+{
+    if (table_count(t) == RECENT_IDS_MAX)
+        t->first++;
+    else if (table_count(t) == t->capacity)
+        table_resize(t, t->capacity > 0 ? 2 * t->capacity : CAPACITY_MIN);
+    table_link(t, *id);
+}
+
+/* Returns the newest entry with the hash of `id`, or NULL. */
+static const struct recent_id *table_find(const struct id_table *t, const struct recent_id *id)
+{
+    uint64_t link = t->capacity > 0 ? t->buckets[id->hash[0] & (t->capacity - 1)] : 0;
+    for (; link > t->first; link = table_at(t, link - 1)->older)
+        if (memcmp(table_at(t, link - 1)->hash, id->hash, sizeof id->hash) == 0)
+            return table_at(t, link - 1);
+    return NULL;
+}
+
+/* ---- records ---- */
+
+/* Removes the expired ids, and returns the latest append time that is outside the window. */
+static int64_t expire(struct recent_ids *ids)
+{
+    struct id_table *t = &ids->table;
+    int64_t expired_ms = ids->log->ops->time_ms(ids->log) - ids->window_ms;
+    while (table_count(t) > 0 && table_at(t, t->first)->timestamp_ms <= expired_ms)
+        t->first++;
+    uint64_t capacity = t->capacity;
+    while (capacity > CAPACITY_MIN && table_count(t) < capacity / 8)
+        capacity /= 2;
+    if (capacity != t->capacity)
+        table_resize(t, capacity);
+    return expired_ms;
+}
+
+static void start_batch(struct recent_ids *ids, const struct batch_header *header, const struct slice *batch)
+{
+    struct record_run run = record_run_of_batch(header);
+    size_t size = batch_codec_of(header) == BATCH_NONE ? batch->size - BATCH_HEADER_SIZE : 0;
+    run_reader_start(&ids->reader, &run, batch->data + BATCH_HEADER_SIZE, size);
+}
+
+/* Finds the next record of the batch that has an id. Returns false if there is none. */
+static bool next_id(struct recent_ids *ids, struct recent_id *id)
+{
+    for (struct record record; run_reader_next(&ids->reader, &record) == 1;) {
+        const struct record_header *header = message_header(&record, HEADER_MESSAGE_ID);
+        if (header == NULL || header->value_size == 0)
+            continue;
+        *id = (struct recent_id){.timestamp_ms = record.timestamp_ms, .offset = record.offset};
+        crypto_shorthash_siphashx24((unsigned char *)id->hash, header->value, header->value_size, ids->key);
+        return true;
+    }
+    return false;
+}
+
+static void add_batch(struct recent_ids *ids, const struct batch_header *header, const struct slice *batch)
+{
+    int64_t expired_ms = expire(ids);
+    start_batch(ids, header, batch);
+    for (struct recent_id id; next_id(ids, &id);)
+        if (id.timestamp_ms > expired_ms)
+            table_add(&ids->table, &id);
+    ids->end_offset = batch_next_offset(header);
+}
+
+/* ---- loading ---- */
+
+static bool is_loading(const struct recent_ids *ids)
+{
+    return ids->scan.is_running || env_timer_running(&ids->timer);
+}
+
+static void on_timer(struct env_timer *timer);
+
+/* Reads until the table includes every proposed batch. The batches that were proposed meanwhile can be read
+ * only after their commit. */
+static void load(struct recent_ids *ids)
+{
+    struct queue_log *log = ids->log;
+    if (ids->end_offset < log->ops->start_offset(log))
+        ids->end_offset = log->ops->start_offset(log);
+    if (ids->end_offset < log->ops->high_watermark(log))
+        log_scan_step(&ids->scan, ids->end_offset, false);
+    else if (ids->end_offset < ids->proposed_offset)
+        env_timer_start(log->env, &ids->timer, COMMIT_POLL_MS * UINT64_C(1000000), on_timer);
+    else
+        ids->loaded(ids->data);
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    load(container_of(timer, struct recent_ids, timer));
+}
+
+static void on_scanned_batch(struct log_scan *scan, const struct batch_header *header,
+                             const struct slice *batch)
+{
+    struct recent_ids *ids = container_of(scan, struct recent_ids, scan);
+    if (batch_next_offset(header) > ids->end_offset)
+        add_batch(ids, header, batch);
+}
+
+static void on_scanned(struct log_scan *scan)
+{
+    load(container_of(scan, struct recent_ids, scan));
+}
+
+static void start_loading(struct recent_ids *ids)
+{
+    if (!is_loading(ids))
+        env_timer_start(ids->log->env, &ids->timer, 0, on_timer);
+}
+
+/* ---- the interface ---- */
+
+struct recent_ids *recent_ids_create(struct queue_log *log, int64_t window_ms, void (*loaded)(void *data),
+                                     void *data)
+{
+    struct recent_ids *ids = memory_alloc(sizeof *ids);
+    *ids = (struct recent_ids){.log = log,
+                               .window_ms = window_ms,
+                               .end_offset = log->ops->start_offset(log),
+                               .scan = {.log = log, .batch = on_scanned_batch, .done = on_scanned},
+                               .loaded = loaded,
+                               .data = data};
+    env_random_bytes(log->env, ids->key, sizeof ids->key);
+    start_loading(ids);
+    return ids;
+}
+
+void recent_ids_destroy(struct recent_ids *ids)
+{
+    log_scan_stop(&ids->scan);
+    env_timer_stop(ids->log->env, &ids->timer);
+    run_reader_close(&ids->reader);
+    table_close(&ids->table);
+    free(ids);
+}
+
+void recent_ids_set_window(struct recent_ids *ids, int64_t window_ms)
+{
+    ids->window_ms = window_ms;
+}
+
+int recent_ids_check(struct recent_ids *ids, const struct batch_header *header, const struct slice *batch,
+                     bool *is_duplicate)
+{
+    int64_t expired_ms = expire(ids);
+    int64_t high_watermark = ids->log->ops->high_watermark(ids->log);
+    if (ids->end_offset < high_watermark)
+        start_loading(ids);
+
+    struct id_table new_ids = {0};
+    bool must_wait = false;
+    memset(is_duplicate, 0, (size_t)header->record_count * sizeof *is_duplicate);
+    start_batch(ids, header, batch);
+    for (struct recent_id id; !must_wait && next_id(ids, &id);) {
+        const struct recent_id *stored = table_find(&ids->table, &id);
+        bool is_recent = stored != NULL && stored->timestamp_ms > expired_ms;
+        if (is_recent || table_find(&new_ids, &id) != NULL)
+            is_duplicate[(uint64_t)id.offset - (uint64_t)header->base_offset] = true;
+        else
+            table_add(&new_ids, &id);
+        must_wait = is_loading(ids) || (is_recent && stored->offset >= high_watermark) ||
+                    table_count(&ids->table) + table_count(&new_ids) > RECENT_IDS_MAX;
+    }
+    table_close(&new_ids);
+    return must_wait ? ERR_QUEUE_LOADING : 0;
+}
+
+void recent_ids_add(struct recent_ids *ids, const struct batch_header *header, const struct slice *batch)
+{
+    ids->proposed_offset = batch_next_offset(header);
+    if (header->base_offset == ids->end_offset && batch_codec_of(header) == BATCH_NONE)
+        add_batch(ids, header, batch);
+    else
+        start_loading(ids);
+}
+
+int64_t recent_ids_first_offset(struct recent_ids *ids)
+{
+    expire(ids);
+    return table_count(&ids->table) > 0 ? table_at(&ids->table, ids->table.first)->offset : ids->end_offset;
+}

@@ -1,0 +1,304 @@
+/* Evaluates a compiled selector, in the three-valued logic of SQL. */
+#include "node/queue/records/selector_lexer.h"
+
+#include <jansson.h>
+#include <math.h>
+#include <strings.h>
+
+struct evaluation {
+    const struct record *record;
+    json_t *json; /* NULL if the body is not JSON. */
+    bool is_parsed;
+    size_t like_steps_left;
+};
+
+static struct value evaluate(struct evaluation *ev, const struct expression *e);
+
+/* ---- values ---- */
+
+static const struct value null = {.type = VALUE_NULL};
+
+static struct value boolean(bool truth)
+{
+    return (struct value){.type = VALUE_BOOLEAN, .boolean = truth};
+}
+
+static struct value integer(int64_t number)
+{
+    return (struct value){.type = VALUE_INTEGER, .integer = number};
+}
+
+static struct value real(double number)
+{
+    return isfinite(number) ? (struct value){.type = VALUE_REAL, .real = number} : null;
+}
+
+static struct value string(enum value_type type, const void *bytes, size_t size)
+{
+    return bytes != NULL ? (struct value){.type = type, .bytes = bytes, .size = size} : null;
+}
+
+static bool is_number(struct value v)
+{
+    return v.type == VALUE_INTEGER || v.type == VALUE_REAL;
+}
+
+static bool is_string(struct value v)
+{
+    return v.type == VALUE_STRING || v.type == VALUE_TEXT;
+}
+
+static bool is_text(struct value v, const char *word)
+{
+    return v.type == VALUE_TEXT && v.size == strlen(word) &&
+           strncasecmp((const char *)v.bytes, word, v.size) == 0;
+}
+
+/* These two functions return NULL for a value that does not convert. */
+static struct value as_number(struct value v)
+{
+    return v.type == VALUE_TEXT ? selector_number(v.bytes, v.size) : is_number(v) ? v : null;
+}
+
+static struct value as_boolean(struct value v)
+{
+    if (v.type == VALUE_BOOLEAN)
+        return v;
+    return is_text(v, "true") ? boolean(true) : is_text(v, "false") ? boolean(false) : null;
+}
+
+static double real_of(struct value number)
+{
+    return number.type == VALUE_INTEGER ? (double)number.integer : number.real;
+}
+
+/* ---- identifiers ---- */
+
+static struct value header_value(const struct record *record, struct value name)
+{
+    for (size_t i = 0; i < record->header_count; i++) {
+        const struct record_header *header = &record->headers[i];
+        if (header->key_size == name.size && memcmp(header->key, name.bytes, name.size) == 0)
+            return string(VALUE_TEXT, header->value, header->value_size);
+    }
+    return null;
+}
+
+static json_t *parse_body(const struct record *record)
+{
+    if (record->value == NULL || record->value_size > SELECTOR_JSON_MAX)
+        return NULL;
+    json_error_t error;
+    const char *text = (const char *)record->value;
+    json_t *json = json_loadb(text, record->value_size, JSON_ALLOW_NUL, &error);
+    /* One integer beyond 64 bits must not hide all other fields. */
+    if (json == NULL && json_error_code(&error) == json_error_numeric_overflow)
+        json = json_loadb(text, record->value_size, JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, NULL);
+    return json;
+}
+
+static struct value field_value(struct evaluation *ev, const struct expression *path)
+{
+    if (!ev->is_parsed)
+        ev->json = parse_body(ev->record);
+    ev->is_parsed = true;
+    const json_t *json = ev->json;
+    for (const struct expression *step = path; step != NULL && json != NULL; step = step->next)
+        json = step->value.type == VALUE_INTEGER
+                   ? json_array_get(json, (size_t)step->value.integer)
+                   : json_object_getn(json, (const char *)step->value.bytes, step->value.size);
+    if (json == NULL || json_is_null(json))
+        return null;
+    if (json_is_string(json))
+        return string(VALUE_STRING, json_string_value(json), json_string_length(json));
+    if (json_is_number(json))
+        return json_is_integer(json) ? integer(json_integer_value(json)) : real(json_real_value(json));
+    return json_is_boolean(json) ? boolean(json_is_true(json)) : (struct value){.type = VALUE_COMPOUND};
+}
+
+/* ---- arithmetic ---- */
+
+/* Returns false if the result is not a 64-bit integer. */
+static bool calculate_integer(enum expression_kind kind, int64_t a, int64_t b, int64_t *result)
+{
+    switch (kind) {
+    case EXPRESSION_ADD:
+        return !__builtin_add_overflow(a, b, result);
+    case EXPRESSION_SUBTRACT:
+        return !__builtin_sub_overflow(a, b, result);
+    case EXPRESSION_MULTIPLY:
+        return !__builtin_mul_overflow(a, b, result);
+    default:
+        if (b == 0 || (a == INT64_MIN && b == -1))
+            return false;
+        *result = a / b;
+        return true;
+    }
+}
+
+static struct value calculate(enum expression_kind kind, struct value a, struct value b)
+{
+    int64_t result;
+    if (!is_number(a) || !is_number(b))
+        return null;
+    if (a.type == VALUE_INTEGER && b.type == VALUE_INTEGER &&
+        calculate_integer(kind, a.integer, b.integer, &result))
+        return integer(result);
+    switch (kind) {
+    case EXPRESSION_ADD:
+        return real(real_of(a) + real_of(b));
+    case EXPRESSION_SUBTRACT:
+        return real(real_of(a) - real_of(b));
+    case EXPRESSION_MULTIPLY:
+        return real(real_of(a) * real_of(b));
+    default:
+        return real_of(b) != 0 ? real(real_of(a) / real_of(b)) : null;
+    }
+}
+
+/* ---- predicates ---- */
+
+#define ORDER_OF(a, b) ((a) < (b) ? ORDER_LESS : (a) > (b) ? ORDER_GREATER : ORDER_EQUAL)
+
+/* Returns 0 for values of different types, which JMS makes every comparison false for. */
+static unsigned order_of(struct value a, struct value b)
+{
+    if (is_string(a) && is_string(b)) {
+        int order = memcmp(a.bytes, b.bytes, a.size < b.size ? a.size : b.size);
+        return order != 0 ? ORDER_OF(order, 0) : ORDER_OF(a.size, b.size);
+    }
+    if (a.type == VALUE_BOOLEAN || b.type == VALUE_BOOLEAN) {
+        a = as_boolean(a);
+        b = as_boolean(b);
+        return a.type == b.type ? ORDER_OF(a.boolean, b.boolean) : 0;
+    }
+    a = as_number(a);
+    b = as_number(b);
+    if (a.type == VALUE_INTEGER && b.type == VALUE_INTEGER)
+        return ORDER_OF(a.integer, b.integer);
+    return is_number(a) && is_number(b) ? ORDER_OF(real_of(a), real_of(b)) : 0;
+}
+
+static struct value compare(struct value a, unsigned orders, struct value b)
+{
+    return a.type == VALUE_NULL || b.type == VALUE_NULL ? null : boolean((order_of(a, b) & orders) != 0);
+}
+
+static struct value is_in(struct evaluation *ev, struct value v, const struct expression *list)
+{
+    struct value result = boolean(false);
+    for (const struct expression *item = list; item != NULL; item = item->next) {
+        struct value equal = compare(v, ORDER_EQUAL, evaluate(ev, item));
+        if (equal.type == VALUE_NULL)
+            result = null;
+        else if (equal.boolean)
+            return equal;
+    }
+    return result;
+}
+
+static size_t after_character(struct value text, size_t at)
+{
+    size_t end = at + 1;
+    while (end < text.size && end < at + 4 &&
+           (text.bytes[end] & 0xc0) == 0x80) /* UTF-8 continuation bytes. */
+        end++;
+    return end;
+}
+
+/* A mismatch returns only to the most recent %, because an earlier one cannot produce a match that this one
+ * misses. The time is therefore at most the product of the two lengths. */
+static struct value is_like(struct evaluation *ev, struct value text, const int16_t *pattern)
+{
+    if (!is_string(text))
+        return text.type == VALUE_NULL ? null : boolean(false);
+    const int16_t *retry_pattern = NULL;
+    size_t at = 0, retry_at = 0;
+    for (; ev->like_steps_left > 0; ev->like_steps_left--) {
+        if (*pattern == PATTERN_ANY_SEQUENCE) {
+            retry_pattern = ++pattern;
+            retry_at = at;
+            if (*pattern == PATTERN_END)
+                return boolean(true);
+        } else if (at == text.size) {
+            return boolean(*pattern == PATTERN_END);
+        } else if (*pattern == PATTERN_ANY_CHARACTER || *pattern == text.bytes[at]) {
+            at = *pattern++ == PATTERN_ANY_CHARACTER ? after_character(text, at) : at + 1;
+        } else if (retry_pattern != NULL) {
+            pattern = retry_pattern;
+            at = retry_at = after_character(text, retry_at);
+        } else {
+            return boolean(false);
+        }
+    }
+    return null;
+}
+
+/* Evaluates AND, for which one false operand is decisive, or OR, for which one true operand is. */
+static struct value connect(struct evaluation *ev, const struct expression *e, bool decisive)
+{
+    struct value left = as_boolean(evaluate(ev, e->left));
+    if (left.type != VALUE_NULL && left.boolean == decisive)
+        return left;
+    struct value right = as_boolean(evaluate(ev, e->right));
+    if (right.type != VALUE_NULL && right.boolean == decisive)
+        return right;
+    return left.type == VALUE_NULL ? left : right;
+}
+
+static struct value negate(struct value v)
+{
+    return v.type == VALUE_NULL ? v : boolean(!v.boolean);
+}
+
+/* SELECTOR_TEXT_MAX limits the depth of the recursion. */
+static struct value evaluate(struct evaluation *ev, const struct expression *e)
+{
+    const struct record *record = ev->record;
+    struct value left;
+    switch (e->kind) {
+    case EXPRESSION_LITERAL:
+        return e->value;
+    case EXPRESSION_KEY:
+        return string(VALUE_TEXT, record->key, record->key_size);
+    case EXPRESSION_OFFSET:
+        return integer(record->offset);
+    case EXPRESSION_TIMESTAMP:
+        return integer(record->timestamp_ms);
+    case EXPRESSION_BODY:
+        return string(VALUE_TEXT, record->value, record->value_size);
+    case EXPRESSION_HEADER:
+        return header_value(record, e->value);
+    case EXPRESSION_FIELD:
+        return field_value(ev, e->right);
+    case EXPRESSION_NOT:
+        return negate(as_boolean(evaluate(ev, e->left)));
+    case EXPRESSION_AND:
+    case EXPRESSION_OR:
+        return connect(ev, e, e->kind == EXPRESSION_OR);
+    case EXPRESSION_ADD:
+    case EXPRESSION_SUBTRACT:
+    case EXPRESSION_MULTIPLY:
+    case EXPRESSION_DIVIDE:
+        left = as_number(evaluate(ev, e->left));
+        return calculate(e->kind, left, as_number(evaluate(ev, e->right)));
+    case EXPRESSION_COMPARE:
+        left = evaluate(ev, e->left);
+        return compare(left, e->orders, evaluate(ev, e->right));
+    case EXPRESSION_IN:
+        return is_in(ev, evaluate(ev, e->left), e->right);
+    case EXPRESSION_IS_NULL:
+        return boolean(evaluate(ev, e->left).type == VALUE_NULL);
+    case EXPRESSION_LIKE:
+        return is_like(ev, evaluate(ev, e->left), e->pattern);
+    }
+    return null;
+}
+
+bool selector_matches(const struct selector *selector, const struct record *record)
+{
+    struct evaluation ev = {.record = record, .like_steps_left = SELECTOR_LIKE_STEPS_MAX};
+    struct value result = as_boolean(evaluate(&ev, selector->root));
+    json_decref(ev.json);
+    return result.type == VALUE_BOOLEAN && result.boolean;
+}

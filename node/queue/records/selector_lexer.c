@@ -1,0 +1,94 @@
+/* Implements the tokens and numbers of selectors. */
+#include "node/queue/records/selector_lexer.h"
+
+#include <errno.h>
+#include <math.h>
+#include <stdlib.h>
+#include <strings.h>
+
+enum { NUMBER_TEXT_MAX = 63 };
+
+static bool is_digit(char c)
+{
+    return c >= '0' && c <= '9';
+}
+
+/* The bytes of all non-ASCII characters count as letters. */
+static bool is_letter(char c)
+{
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_' || c == '$' || (c & 0x80) != 0;
+}
+
+/* A doubled quote stands for the quote itself. */
+static struct token quoted_at(const char *text, enum token_kind kind)
+{
+    size_t size = 1;
+    for (; text[size] != '\0'; size++)
+        if (text[size] == text[0] && text[++size] != text[0])
+            return (struct token){kind, text, size};
+    return (struct token){TOKEN_UNCLOSED, text, size};
+}
+
+static struct token number_at(const char *text)
+{
+    size_t size = 1;
+    while (is_digit(text[size]) || is_letter(text[size]) || text[size] == '.' ||
+           ((text[size] == '+' || text[size] == '-') && (text[size - 1] == 'e' || text[size - 1] == 'E')))
+        size++;
+    return (struct token){TOKEN_NUMBER, text, size};
+}
+
+struct token token_at(const char *text)
+{
+    text += strspn(text, " \t\r\n\f");
+    if (text[0] == '\0')
+        return (struct token){TOKEN_END, text, 0};
+    if (text[0] == '\'' || text[0] == '"')
+        return quoted_at(text, text[0] == '"' ? TOKEN_QUOTED : TOKEN_STRING);
+    if (is_digit(text[0]) || (text[0] == '.' && is_digit(text[1])))
+        return number_at(text);
+    if (is_letter(text[0])) {
+        size_t size = 1;
+        while (is_letter(text[size]) || is_digit(text[size]))
+            size++;
+        return (struct token){TOKEN_WORD, text, size};
+    }
+    bool is_pair = (strchr("<>!", text[0]) != NULL && text[1] == '=') || (text[0] == '<' && text[1] == '>');
+    return (struct token){TOKEN_SYMBOL, text, is_pair ? 2 : 1};
+}
+
+bool token_is(struct token token, const char *text)
+{
+    return token.size == strlen(text) && strncasecmp(token.text, text, token.size) == 0;
+}
+
+size_t token_unquote(struct token token, unsigned char *out)
+{
+    if (token.kind == TOKEN_WORD) {
+        memcpy(out, token.text, token.size);
+        return token.size;
+    }
+    size_t size = 0;
+    for (size_t i = 1; i + 1 < token.size; i += token.text[i] == token.text[0] ? 2 : 1)
+        out[size++] = (unsigned char)token.text[i];
+    return size;
+}
+
+struct value selector_number(const void *text, size_t size)
+{
+    const struct value malformed = {.type = VALUE_NULL};
+    char copy[NUMBER_TEXT_MAX + 1], *end;
+    if (size == 0 || size > NUMBER_TEXT_MAX)
+        return malformed;
+    memcpy(copy, text, size);
+    copy[size] = '\0';
+    /* The C library would also accept spaces, hexadecimal numbers, "inf" and "nan". */
+    if (strspn(copy, "0123456789+-.eE") != size)
+        return malformed;
+    errno = 0;
+    int64_t integer = strtoll(copy, &end, 10);
+    if (errno == 0 && *end == '\0')
+        return (struct value){.type = VALUE_INTEGER, .integer = integer};
+    double real = strtod(copy, &end);
+    return *end == '\0' && isfinite(real) ? (struct value){.type = VALUE_REAL, .real = real} : malformed;
+}

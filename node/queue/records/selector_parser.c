@@ -1,0 +1,484 @@
+/* Compiles a selector by recursive descent:
+ *
+ *    or        = and {OR and}
+ *    and       = not {AND not}
+ *    not       = NOT not | predicate
+ *    predicate = sum [comparison sum | IS [NOT] NULL | [NOT] BETWEEN sum AND sum
+ *                    | [NOT] IN "(" sum {"," sum} ")" | [NOT] LIKE string [ESCAPE string]]
+ *    sum       = product {("+" | "-") product}
+ *    product   = factor {("*" | "/") factor}
+ *    factor    = ("+" | "-") factor | "(" or ")" | literal | identifier
+ *
+ * After the first error the parser sees only the end of the text, so every function returns quickly, and with
+ * a valid expression. */
+#include "node/base/memory.h"
+#include "node/queue/records/selector_lexer.h"
+#include "proto/error.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { QUOTED_TOKEN_MAX = 32 };
+
+/* The types that an expression may have, as a set. */
+enum { TYPE_CONDITION = 1, TYPE_NUMBER = 2, TYPE_STRING = 4, TYPE_ANY = 7 };
+
+struct parser {
+    const char *text;
+    struct token token;
+    struct arena *arena;
+    unsigned depth;
+    bool failed;
+    char *message;
+    size_t message_size;
+};
+
+typedef struct expression *parse_function(struct parser *p);
+static parse_function parse_or, parse_not, parse_factor;
+
+/* ---- tokens and errors ---- */
+
+static void fail_at(struct parser *p, struct token found, const char *expected)
+{
+    if (p->failed)
+        return;
+    int position = (int)(found.text - p->text) + 1;
+    if (found.kind == TOKEN_END)
+        snprintf(p->message, p->message_size, "at position %d: expected %s, but the filter ends", position,
+                 expected);
+    else
+        snprintf(p->message, p->message_size, "at position %d: expected %s, but found %.*s", position,
+                 found.kind == TOKEN_UNCLOSED ? "a closing quote" : expected,
+                 found.size < QUOTED_TOKEN_MAX ? (int)found.size : QUOTED_TOKEN_MAX, found.text);
+    p->failed = true;
+    p->token = (struct token){TOKEN_END, p->text + strlen(p->text), 0};
+}
+
+static struct token take(struct parser *p)
+{
+    struct token token = p->token;
+    p->token = token_at(token.text + token.size);
+    return token;
+}
+
+static bool accept(struct parser *p, const char *text)
+{
+    if (!token_is(p->token, text))
+        return false;
+    take(p);
+    return true;
+}
+
+static void expect(struct parser *p, const char *text, const char *description)
+{
+    if (!accept(p, text))
+        fail_at(p, p->token, description);
+}
+
+/* ---- expressions and their types ---- */
+
+static void *allocate(struct parser *p, size_t size)
+{
+    void *memory = arena_alloc(p->arena, size);
+    if (memory == NULL)
+        abort();
+    return memory;
+}
+
+static struct expression *make(struct parser *p, enum expression_kind kind, const struct expression *left,
+                               const struct expression *right)
+{
+    struct expression *e = allocate(p, sizeof *e);
+    *e = (struct expression){.kind = kind, .left = left, .right = right};
+    return e;
+}
+
+static struct expression *make_literal(struct parser *p, struct value value)
+{
+    struct expression *e = make(p, EXPRESSION_LITERAL, NULL, NULL);
+    e->value = value;
+    return e;
+}
+
+static struct expression *make_comparison(struct parser *p, const struct expression *left, unsigned orders,
+                                          const struct expression *right)
+{
+    struct expression *e = make(p, EXPRESSION_COMPARE, left, right);
+    e->orders = orders;
+    return e;
+}
+
+static struct expression *fail(struct parser *p, const char *expected)
+{
+    fail_at(p, p->token, expected);
+    return make_literal(p, (struct value){.type = VALUE_NULL});
+}
+
+static unsigned types_of(const struct expression *e)
+{
+    switch (e->kind) {
+    case EXPRESSION_LITERAL:
+        return e->value.type == VALUE_BOOLEAN  ? TYPE_CONDITION
+               : e->value.type == VALUE_STRING ? TYPE_STRING
+                                               : TYPE_NUMBER;
+    case EXPRESSION_KEY:
+    case EXPRESSION_BODY:
+    case EXPRESSION_HEADER:
+    case EXPRESSION_FIELD:
+        return TYPE_ANY;
+    case EXPRESSION_OFFSET:
+    case EXPRESSION_TIMESTAMP:
+    case EXPRESSION_ADD:
+    case EXPRESSION_SUBTRACT:
+    case EXPRESSION_MULTIPLY:
+    case EXPRESSION_DIVIDE:
+        return TYPE_NUMBER;
+    default:
+        return TYPE_CONDITION;
+    }
+}
+
+/* Fails unless the expression, which begins at `first`, can have one of the types. */
+static void require(struct parser *p, struct token first, const struct expression *e, unsigned types)
+{
+    if ((types_of(e) & types) != 0)
+        return;
+    fail_at(p, first,
+            types == TYPE_CONDITION ? "a condition"
+            : types == TYPE_NUMBER  ? "a number"
+            : types == TYPE_STRING  ? "a string"
+                                    : "a number or a string");
+}
+
+static struct expression *parse_typed(struct parser *p, parse_function *parse, unsigned types)
+{
+    struct token first = p->token;
+    struct expression *e = parse(p);
+    require(p, first, e, types);
+    return e;
+}
+
+/* Every recursion of the grammar passes through this function. */
+static struct expression *parse_nested(struct parser *p, parse_function *parse, unsigned types)
+{
+    if (p->depth == SELECTOR_DEPTH_MAX)
+        return fail(p, "an expression with fewer levels of nesting");
+    p->depth++;
+    struct expression *e = parse_typed(p, parse, types);
+    p->depth--;
+    return e;
+}
+
+/* ---- operands ---- */
+
+static struct value take_string(struct parser *p)
+{
+    unsigned char *bytes = allocate(p, p->token.size);
+    size_t size = token_unquote(take(p), bytes);
+    return (struct value){.type = VALUE_STRING, .bytes = bytes, .size = size};
+}
+
+static struct expression *parse_number(struct parser *p)
+{
+    struct value number = selector_number(p->token.text, p->token.size);
+    if (number.type == VALUE_NULL)
+        return fail(p, "a decimal number");
+    take(p);
+    return make_literal(p, number);
+}
+
+/* Returns the next step of a JSON path, or NULL at its end. */
+static struct expression *parse_step(struct parser *p)
+{
+    if (accept(p, "."))
+        return p->token.kind == TOKEN_WORD || p->token.kind == TOKEN_QUOTED ? make_literal(p, take_string(p))
+                                                                            : fail(p, "a field name");
+    if (!accept(p, "["))
+        return NULL;
+    if (selector_number(p->token.text, p->token.size).type != VALUE_INTEGER)
+        return fail(p, "an array index");
+    struct expression *index = parse_number(p);
+    expect(p, "]", "]");
+    return index;
+}
+
+static struct expression *parse_body(struct parser *p)
+{
+    struct expression *path = parse_step(p);
+    for (struct expression *last = path, *step; last != NULL; last = step)
+        last->next = step = parse_step(p);
+    return make(p, path != NULL ? EXPRESSION_FIELD : EXPRESSION_BODY, NULL, path);
+}
+
+/* Works like accept, but identifiers are case-sensitive. */
+static bool accept_identifier(struct parser *p, const char *name)
+{
+    return strncmp(p->token.text, name, p->token.size) == 0 && accept(p, name);
+}
+
+static bool is_keyword(struct token token)
+{
+    static const char *const keywords[] = {"AND",  "OR",     "NOT", "BETWEEN", "IN",
+                                           "LIKE", "ESCAPE", "IS",  "NULL"};
+    for (size_t i = 0; i < sizeof keywords / sizeof *keywords; i++)
+        if (token_is(token, keywords[i]))
+            return true;
+    return false;
+}
+
+static struct expression *parse_identifier(struct parser *p)
+{
+    if (accept_identifier(p, "key"))
+        return make(p, EXPRESSION_KEY, NULL, NULL);
+    if (accept_identifier(p, "offset"))
+        return make(p, EXPRESSION_OFFSET, NULL, NULL);
+    if (accept_identifier(p, "timestamp"))
+        return make(p, EXPRESSION_TIMESTAMP, NULL, NULL);
+    if (accept_identifier(p, "body"))
+        return parse_body(p);
+
+    /* Without this check, content-type would silently subtract one header from another. */
+    struct token name = p->token;
+    const char *after = name.text + name.size;
+    if (name.kind == TOKEN_WORD && (*after == '-' || *after == '.')) {
+        struct token rest = token_at(after + 1);
+        if (rest.kind == TOKEN_WORD && rest.text == after + 1) {
+            p->token.size += 1 + rest.size;
+            return fail(p, "double quotes around a header name that contains - or .");
+        }
+    }
+    struct expression *header = make(p, EXPRESSION_HEADER, NULL, NULL);
+    header->value = take_string(p);
+    return header;
+}
+
+static struct expression *parse_factor(struct parser *p)
+{
+    if (token_is(p->token, "-") || token_is(p->token, "+")) {
+        enum expression_kind kind = token_is(take(p), "-") ? EXPRESSION_SUBTRACT : EXPRESSION_ADD;
+        struct expression *zero = make_literal(p, (struct value){.type = VALUE_INTEGER});
+        return make(p, kind, zero, parse_nested(p, parse_factor, TYPE_NUMBER));
+    }
+    if (accept(p, "(")) {
+        struct expression *e = parse_nested(p, parse_or, TYPE_ANY);
+        expect(p, ")", "an operator or )");
+        return e;
+    }
+    if (token_is(p->token, "TRUE") || token_is(p->token, "FALSE"))
+        return make_literal(p, (struct value){.type = VALUE_BOOLEAN, .boolean = token_is(take(p), "TRUE")});
+    if (p->token.kind == TOKEN_NUMBER)
+        return parse_number(p);
+    if (p->token.kind == TOKEN_STRING)
+        return make_literal(p, take_string(p));
+    if (p->token.kind == TOKEN_QUOTED || (p->token.kind == TOKEN_WORD && !is_keyword(p->token)))
+        return parse_identifier(p);
+    return fail(p,
+                token_is(p->token, "NULL") ? "a value (use IS NULL to test for a missing one)" : "a value");
+}
+
+/* ---- operators ---- */
+
+struct binary_operator {
+    const char *text; /* NULL ends a list. */
+    enum expression_kind kind;
+};
+
+/* Parses a sequence of operands with left-associative operators of one precedence. */
+static struct expression *parse_chain(struct parser *p, parse_function *parse_operand, unsigned types,
+                                      const struct binary_operator *operators)
+{
+    struct token first = p->token;
+    struct expression *left = parse_operand(p);
+    for (;;) {
+        const struct binary_operator *found = operators;
+        while (found->text != NULL && !accept(p, found->text))
+            found++;
+        if (found->text == NULL)
+            return left;
+        require(p, first, left, types);
+        left = make(p, found->kind, left, parse_typed(p, parse_operand, types));
+    }
+}
+
+static struct expression *parse_product(struct parser *p)
+{
+    static const struct binary_operator operators[] = {
+        {"*", EXPRESSION_MULTIPLY}, {"/", EXPRESSION_DIVIDE}, {0}};
+    return parse_chain(p, parse_factor, TYPE_NUMBER, operators);
+}
+
+static struct expression *parse_sum(struct parser *p)
+{
+    static const struct binary_operator operators[] = {
+        {"+", EXPRESSION_ADD}, {"-", EXPRESSION_SUBTRACT}, {0}};
+    return parse_chain(p, parse_product, TYPE_NUMBER, operators);
+}
+
+/* Consumes a comparison operator and returns the orders for which it is true, or returns 0. */
+static unsigned accept_comparison(struct parser *p)
+{
+    static const struct {
+        const char *text;
+        unsigned orders;
+    } operators[] = {
+        {"=", ORDER_EQUAL},
+        {"<>", ORDER_LESS | ORDER_GREATER},
+        {"!=", ORDER_LESS | ORDER_GREATER},
+        {"<", ORDER_LESS},
+        {"<=", ORDER_LESS | ORDER_EQUAL},
+        {">", ORDER_GREATER},
+        {">=", ORDER_GREATER | ORDER_EQUAL},
+    };
+    for (size_t i = 0; i < sizeof operators / sizeof *operators; i++)
+        if (accept(p, operators[i].text))
+            return operators[i].orders;
+    return 0;
+}
+
+/* The two comparisons share `left`. It is not a condition, so it contains no other BETWEEN, and evaluating it
+ * twice cannot become exponential. */
+static struct expression *parse_between(struct parser *p, const struct expression *left)
+{
+    unsigned types = types_of(left) & ~(unsigned)TYPE_CONDITION;
+    struct expression *low = parse_typed(p, parse_sum, types);
+    expect(p, "AND", "AND");
+    struct expression *high = parse_typed(p, parse_sum, types);
+    return make(p, EXPRESSION_AND, make_comparison(p, left, ORDER_GREATER | ORDER_EQUAL, low),
+                make_comparison(p, left, ORDER_LESS | ORDER_EQUAL, high));
+}
+
+static struct expression *parse_in(struct parser *p, const struct expression *left)
+{
+    expect(p, "(", "( and a list of values");
+    struct expression *list = parse_typed(p, parse_sum, types_of(left));
+    for (struct expression *last = list, *item; accept(p, ","); last = item)
+        last->next = item = parse_typed(p, parse_sum, types_of(left));
+    expect(p, ")", "a comma or )");
+    return make(p, EXPRESSION_IN, left, list);
+}
+
+/* Returns the escape character of a LIKE, or -1 if it has none. */
+static int parse_escape(struct parser *p)
+{
+    if (!accept(p, "ESCAPE"))
+        return -1;
+    struct token token = p->token;
+    struct value escape = token.kind == TOKEN_STRING ? take_string(p) : (struct value){0};
+    if (escape.size == 1)
+        return escape.bytes[0];
+    fail_at(p, token, "one ASCII character in single quotes");
+    return -1;
+}
+
+static struct expression *parse_like(struct parser *p, const struct expression *left)
+{
+    struct token token = p->token;
+    if (token.kind != TOKEN_STRING)
+        return fail(p, "a pattern in single quotes");
+    struct value text = take_string(p);
+    int escape = parse_escape(p);
+    int16_t *pattern = allocate(p, (text.size + 1) * sizeof *pattern), *out = pattern;
+    for (size_t i = 0; i < text.size; i++) {
+        unsigned char c = text.bytes[i];
+        if (c != escape)
+            *out++ = c == '%' ? PATTERN_ANY_SEQUENCE : c == '_' ? PATTERN_ANY_CHARACTER : c;
+        else if (++i < text.size)
+            *out++ = text.bytes[i];
+        else
+            fail_at(p, token, "a pattern that does not end with its escape character");
+    }
+    *out = PATTERN_END;
+    struct expression *e = make(p, EXPRESSION_LIKE, left, NULL);
+    e->pattern = pattern;
+    return e;
+}
+
+static struct expression *parse_predicate(struct parser *p)
+{
+    struct token first = p->token;
+    struct expression *left = parse_sum(p), *e;
+    unsigned orders = accept_comparison(p);
+    if (orders != 0)
+        return make_comparison(p, left, orders, parse_typed(p, parse_sum, types_of(left)));
+
+    bool is_null_test = accept(p, "IS");
+    bool is_negated = accept(p, "NOT");
+    if (is_null_test) {
+        expect(p, "NULL", "NULL");
+        e = make(p, EXPRESSION_IS_NULL, left, NULL);
+    } else if (accept(p, "BETWEEN")) {
+        require(p, first, left, TYPE_NUMBER | TYPE_STRING);
+        e = parse_between(p, left);
+    } else if (accept(p, "IN")) {
+        e = parse_in(p, left);
+    } else if (accept(p, "LIKE")) {
+        require(p, first, left, TYPE_STRING);
+        e = parse_like(p, left);
+    } else {
+        return is_negated ? fail(p, "BETWEEN, IN or LIKE") : left;
+    }
+    return is_negated ? make(p, EXPRESSION_NOT, e, NULL) : e;
+}
+
+static struct expression *parse_not(struct parser *p)
+{
+    if (accept(p, "NOT"))
+        return make(p, EXPRESSION_NOT, parse_nested(p, parse_not, TYPE_CONDITION), NULL);
+    return parse_predicate(p);
+}
+
+static struct expression *parse_and(struct parser *p)
+{
+    static const struct binary_operator operators[] = {{"AND", EXPRESSION_AND}, {0}};
+    return parse_chain(p, parse_not, TYPE_CONDITION, operators);
+}
+
+static struct expression *parse_or(struct parser *p)
+{
+    static const struct binary_operator operators[] = {{"OR", EXPRESSION_OR}, {0}};
+    return parse_chain(p, parse_and, TYPE_CONDITION, operators);
+}
+
+/* ---- the interface ---- */
+
+static struct expression *parse_selector(struct parser *p)
+{
+    struct token first = p->token;
+    if (first.kind == TOKEN_END)
+        return make_literal(p, (struct value){.type = VALUE_BOOLEAN, .boolean = true});
+    struct expression *root = parse_or(p);
+    if (p->token.kind != TOKEN_END)
+        return fail(p, "an operator or the end of the filter");
+    require(p, first, root, TYPE_CONDITION);
+    return root;
+}
+
+int selector_compile(const char *text, struct selector **selector, char *message, size_t message_size)
+{
+    *selector = NULL;
+    if (strnlen(text, SELECTOR_TEXT_MAX + 1) > SELECTOR_TEXT_MAX) {
+        snprintf(message, message_size, "the filter is longer than the limit of %d bytes", SELECTOR_TEXT_MAX);
+        return ERR_INVALID_SELECTOR;
+    }
+    struct selector *s = memory_zalloc(sizeof *s);
+    arena_init(&s->arena, SIZE_MAX); /* The length of the text limits the tree. */
+    struct parser p = {.text = text,
+                       .token = token_at(text),
+                       .arena = &s->arena,
+                       .message = message,
+                       .message_size = message_size};
+    s->root = parse_selector(&p);
+    if (p.failed) {
+        selector_destroy(s);
+        return ERR_INVALID_SELECTOR;
+    }
+    *selector = s;
+    return 0;
+}
+
+void selector_destroy(struct selector *selector)
+{
+    if (selector == NULL)
+        return;
+    arena_close(&selector->arena);
+    free(selector);
+}

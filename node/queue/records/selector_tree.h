@@ -1,0 +1,70 @@
+/* The syntax tree of a compiled selector. Private to selector*.c. */
+#ifndef QUEUE_RECORDS_SELECTOR_TREE_H
+#define QUEUE_RECORDS_SELECTOR_TREE_H
+
+#include "node/queue/records/selector.h"
+#include "proto/arena.h"
+
+enum value_type {
+    VALUE_NULL, /* Also the truth value "unknown". */
+    VALUE_BOOLEAN,
+    VALUE_INTEGER,
+    VALUE_REAL,
+    VALUE_STRING,
+    VALUE_TEXT,     /* A string without a declared type, which converts to a number or boolean on demand. */
+    VALUE_COMPOUND, /* A JSON object or array. It is not NULL, and it equals nothing. */
+};
+
+struct value {
+    enum value_type type;
+    union {
+        bool boolean;
+        int64_t integer;
+        double real;
+        const unsigned char *bytes;
+    };
+    size_t size; /* The size of `bytes`. */
+};
+
+enum expression_kind {
+    EXPRESSION_LITERAL, /* `value` */
+    EXPRESSION_KEY,
+    EXPRESSION_OFFSET,
+    EXPRESSION_TIMESTAMP,
+    EXPRESSION_BODY,
+    EXPRESSION_HEADER, /* `value` is the name. */
+    EXPRESSION_FIELD,  /* `right` is the list of literals that form the path: names and array indexes. */
+    EXPRESSION_NOT,    /* `left` */
+    EXPRESSION_AND,    /* `left` and `right`, as in the kinds that follow. */
+    EXPRESSION_OR,
+    EXPRESSION_ADD,
+    EXPRESSION_SUBTRACT,
+    EXPRESSION_MULTIPLY,
+    EXPRESSION_DIVIDE,
+    EXPRESSION_COMPARE, /* True if the order of the operands is among `orders`. */
+    EXPRESSION_IN,      /* `right` is a list. */
+    EXPRESSION_IS_NULL, /* `left` */
+    EXPRESSION_LIKE,    /* `left` and `pattern` */
+};
+
+enum { ORDER_LESS = 1, ORDER_EQUAL = 2, ORDER_GREATER = 4 };
+
+/* An element of a LIKE pattern is a byte or one of these. */
+enum { PATTERN_END = -1, PATTERN_ANY_CHARACTER = -2, PATTERN_ANY_SEQUENCE = -3 };
+
+struct expression {
+    enum expression_kind kind;
+    unsigned orders;
+    struct value value;
+    const int16_t *pattern;
+    const struct expression *left;
+    const struct expression *right;
+    const struct expression *next; /* The next element of a list. */
+};
+
+struct selector {
+    struct arena arena; /* Holds the tree. */
+    const struct expression *root;
+};
+
+#endif

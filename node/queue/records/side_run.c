@@ -1,0 +1,175 @@
+/* Implements sorted lists of entries, and the building of a run. */
+#include "node/queue/records/side_run.h"
+
+#include "node/base/memory.h"
+#include <stdlib.h>
+
+enum { NEWEST_MAX = 512 };
+
+/* ---- lists ---- */
+
+void side_list_clear(struct side_list *list)
+{
+    free(list->entries);
+    *list = (struct side_list){0};
+}
+
+size_t side_list_rank(struct side_list list, struct due_position position)
+{
+    size_t low = 0, high = list.count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (due_position_before(position, side_entry_position(list.entries[middle])))
+            high = middle;
+        else
+            low = middle + 1;
+    }
+    return low;
+}
+
+const struct side_entry *side_list_next(struct side_list list, struct due_position after, int64_t from_offset)
+{
+    for (size_t i = side_list_rank(list, after); i < list.count; i++)
+        if ((int64_t)list.entries[i].offset >= from_offset)
+            return &list.entries[i];
+    return NULL;
+}
+
+size_t side_list_count(struct side_list list, struct due_position after, int64_t from_offset)
+{
+    size_t count = 0;
+    for (size_t i = side_list_rank(list, after); i < list.count; i++)
+        count += (int64_t)list.entries[i].offset >= from_offset;
+    return count;
+}
+
+void side_list_merge(struct side_list *list, struct side_list other, int64_t from_offset)
+{
+    size_t total = list->count + other.count;
+    if (total == 0)
+        return;
+    struct side_list merged = {memory_alloc(total * sizeof *merged.entries), 0};
+    for (size_t i = 0, j = 0; i + j < total;) {
+        bool is_own = j == other.count ||
+                      (i < list->count && due_position_before(side_entry_position(list->entries[i]),
+                                                              side_entry_position(other.entries[j])));
+        struct side_entry entry = is_own ? list->entries[i++] : other.entries[j++];
+        if ((int64_t)entry.offset >= from_offset)
+            merged.entries[merged.count++] = entry;
+    }
+    free(list->entries);
+    *list = merged;
+}
+
+/* ---- runs ---- */
+
+struct side_run *side_run_create(int64_t offset)
+{
+    struct side_run *run = memory_alloc(sizeof *run);
+    *run = (struct side_run){.first_offset = offset, .end_offset = offset, .references = 1};
+    return run;
+}
+
+void side_run_unref(struct side_run *run)
+{
+    if (--run->references > 0)
+        return;
+    side_list_clear(&run->list);
+    side_list_clear(&run->newest);
+    side_list_clear(&run->block_ends);
+    free(run->marks);
+    free(run);
+}
+
+static void merge_newest(struct side_run *run)
+{
+    side_list_merge(&run->list, run->newest, run->first_offset);
+    side_list_clear(&run->newest);
+}
+
+static void add_entry(struct side_run *run, const struct message_facts *facts)
+{
+    struct side_list *list = &run->newest;
+    if ((list->count & (list->count - 1)) == 0)
+        list->entries = memory_realloc(list->entries, (2 * list->count + 1) * sizeof *list->entries);
+    struct side_entry entry = {.due_ms = facts->due_ms,
+                               .offset = (uint64_t)run->end_offset & (UINT64_MAX >> (64 - SIDE_OFFSET_BITS)),
+                               .priority = (int8_t)facts->priority};
+    size_t at = side_list_rank(*list, side_entry_position(entry));
+    memmove(list->entries + at + 1, list->entries + at, (list->count - at) * sizeof entry);
+    list->entries[at] = entry;
+    if (++list->count == NEWEST_MAX)
+        merge_newest(run);
+}
+
+void side_run_add(struct side_run *run, const struct message_facts *facts, size_t size)
+{
+    if (run->mark_count == 0 || run->mark_bytes >= SIDE_MARK_BYTES) {
+        run->marks = memory_realloc(run->marks, (run->mark_count + 1) * sizeof *run->marks);
+        run->marks[run->mark_count++] = (struct side_mark){.offset = run->end_offset};
+        run->mark_bytes = 0;
+    }
+    run->marks[run->mark_count - 1].priorities |= facts != NULL ? priority_bit(facts->priority) : UINT64_MAX;
+    run->mark_bytes += size;
+    if (facts != NULL && facts->due_ms != 0)
+        add_entry(run, facts);
+    run->end_offset++;
+}
+
+/* Returns the index of the mark that covers `offset`. */
+static size_t find_mark(const struct side_run *run, int64_t offset)
+{
+    size_t low = 0, high = run->mark_count;
+    while (high - low > 1) {
+        size_t middle = low + (high - low) / 2;
+        if (run->marks[middle].offset <= offset)
+            low = middle;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+/* The entries below the offset remain until the next merge. */
+void side_run_trim(struct side_run *run, int64_t offset)
+{
+    if (offset <= run->first_offset)
+        return;
+    run->first_offset = offset;
+    size_t obsolete = find_mark(run, offset);
+    run->mark_count -= obsolete;
+    if (obsolete > 0)
+        memmove(run->marks, run->marks + obsolete, run->mark_count * sizeof *run->marks);
+}
+
+static void join_equal_marks(struct side_run *run)
+{
+    size_t count = 1;
+    for (size_t i = 1; i < run->mark_count; i++)
+        if (run->marks[i].priorities != run->marks[count - 1].priorities)
+            run->marks[count++] = run->marks[i];
+    run->mark_count = count;
+    run->marks = memory_realloc(run->marks, count * sizeof *run->marks);
+}
+
+void side_run_seal(struct side_run *run)
+{
+    merge_newest(run);
+    join_equal_marks(run);
+    run->entry_count = run->list.count;
+    size_t blocks = (run->entry_count + SIDE_BLOCK_ENTRIES - 1) / SIDE_BLOCK_ENTRIES;
+    if (blocks > 0)
+        run->block_ends = (struct side_list){memory_alloc(blocks * sizeof(struct side_entry)), blocks};
+    for (size_t i = 0; i < blocks; i++) {
+        size_t end = i + 1 < blocks ? (i + 1) * SIDE_BLOCK_ENTRIES : run->entry_count;
+        run->block_ends.entries[i] = run->list.entries[end - 1];
+    }
+}
+
+int64_t side_run_skip(const struct side_run *run, int64_t offset, uint64_t priorities)
+{
+    for (size_t i = find_mark(run, offset); i < run->mark_count; i++)
+        if ((run->marks[i].priorities & priorities) != 0)
+            return run->marks[i].offset > offset ? run->marks[i].offset : offset;
+    return run->end_offset;
+}

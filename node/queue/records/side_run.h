@@ -1,0 +1,88 @@
+/* A run is the part of a side index that covers one range of offsets. The newest run is built in memory. Once
+ * it is sealed it never changes, and its entries can move to a file (side_file.h). Private to side_*.c. */
+#ifndef QUEUE_RECORDS_SIDE_RUN_H
+#define QUEUE_RECORDS_SIDE_RUN_H
+
+#include "node/queue/records/side_index.h"
+
+enum {
+    SIDE_RUN_ENTRIES_MAX = 64 * 1024,
+    SIDE_RUN_MARKS_MAX = 1024,
+    SIDE_MARK_BYTES = 64 * 1024, /* The size of the records after which a new mark begins. */
+    SIDE_BLOCK_ENTRIES = 256,    /* The unit in which entries are read from a file. */
+    SIDE_OFFSET_BITS = 56,
+};
+
+/* A delayed record. At ten million records per second, offsets need two centuries to outgrow the field. */
+struct side_entry {
+    int64_t due_ms;
+    uint64_t offset : SIDE_OFFSET_BITS;
+    int64_t priority : 64 - SIDE_OFFSET_BITS;
+};
+
+static inline struct due_position side_entry_position(struct side_entry entry)
+{
+    return (struct due_position){entry.due_ms, (int64_t)entry.offset};
+}
+
+/* Entries in the order of their positions. A zeroed list is empty. */
+struct side_list {
+    struct side_entry *entries;
+    size_t count;
+};
+
+void side_list_clear(struct side_list *list);
+/* Returns the number of entries at or before `position`. */
+size_t side_list_rank(struct side_list list, struct due_position position);
+/* Finds the first entry after `after` whose offset is at least `from_offset`. Returns NULL if there is none.
+ */
+const struct side_entry *side_list_next(struct side_list list, struct due_position after,
+                                        int64_t from_offset);
+/* Counts such entries. */
+size_t side_list_count(struct side_list list, struct due_position after, int64_t from_offset);
+/* Adds the entries of `other`. It omits the entries of both lists whose offset is below `from_offset`. */
+void side_list_merge(struct side_list *list, struct side_list other, int64_t from_offset);
+
+/* The priorities of the records from `offset` up to the next mark. */
+struct side_mark {
+    int64_t offset;
+    uint64_t priorities;
+};
+
+struct side_run {
+    int64_t first_offset;
+    int64_t end_offset;
+    struct side_mark *marks;
+    size_t mark_count;
+    /* The entries. The list of a stored run is empty, unless it was loaded again. */
+    struct side_list list;
+
+    /* ---- while the run is built ---- */
+    struct side_list newest; /* Further entries. A short list keeps insertion cheap. */
+    size_t mark_bytes;       /* The size of the records since the last mark. */
+
+    /* ---- once it is sealed ---- */
+    size_t entry_count;
+    struct side_list block_ends; /* The last entry of each block. */
+    bool is_stored;
+    unsigned references; /* The index holds one, and so does a job. They change only on the event loop. */
+};
+
+struct side_run *side_run_create(int64_t offset);
+void side_run_unref(struct side_run *run);
+
+/* Adds the record at run->end_offset. `facts` is NULL for a record that cannot be parsed. */
+void side_run_add(struct side_run *run, const struct message_facts *facts, size_t size);
+/* Raises the first offset of a run that is being built, to at most its end. */
+void side_run_trim(struct side_run *run, int64_t offset);
+static inline bool side_run_is_full(const struct side_run *run)
+{
+    return run->list.count + run->newest.count == SIDE_RUN_ENTRIES_MAX ||
+           (run->mark_count == SIDE_RUN_MARKS_MAX && run->mark_bytes >= SIDE_MARK_BYTES);
+}
+void side_run_seal(struct side_run *run);
+
+/* Works like side_index_skip within the run, which must contain `offset`. */
+int64_t side_run_skip(const struct side_run *run, int64_t offset, uint64_t priorities);
+
+#endif
