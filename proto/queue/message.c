@@ -35,6 +35,11 @@ bool message_header_number(const struct record_header *header, int64_t *value)
     return true;
 }
 
+bool message_header_has_name(const struct record_header *header, const char *name)
+{
+    return has_name(header, name);
+}
+
 bool message_header_is_reserved(const struct record_header *header)
 {
     size_t size = sizeof HEADER_RESERVED_PREFIX - 1;

@@ -24,6 +24,9 @@
 #define HEADER_PRIORITY        "flotilla-priority"    /* 0 to 255. Higher priorities are delivered first. */
 #define HEADER_TTL             "flotilla-ttl"         /* Lifetime in ms, from the append or the due time. */
 #define HEADER_USER            "flotilla-user"        /* The publisher's user, verified by the broker. */
+/* A queue id. Of the queues that are attached to the topic, only this one receives the record, whatever its
+ * filter. The broker sets it when it moves a message into an attached queue. */
+#define HEADER_ONLY_QUEUE "flotilla-only-queue"
 /* The original types of the headers that are not reserved, so reserved ones can be added and removed without
  * changing it. The AMQP frontend defines the format. */
 #define HEADER_TYPES "flotilla-types"
@@ -82,6 +85,7 @@ const struct record_header *message_header(const struct record *record, const ch
 /* Stores the value of a header that holds a non-negative decimal number. Returns false otherwise, and for
  * NULL. */
 bool message_header_number(const struct record_header *header, int64_t *value);
+bool message_header_has_name(const struct record_header *header, const char *name);
 bool message_header_is_reserved(const struct record_header *header);
 
 /* A run is a sequence of consecutive, uncompressed records of one batch, encoded as in that batch. Nodes pass

@@ -3,8 +3,8 @@
  *
  * The source commits the target logs of each message, with the next sequence number of each pair of source
  * and target. It then sends the records. The target appends them together with a tied entry that stores the
- * highest sequence number, so it can drop repetitions and reject gaps. Finally the source settles the
- * message.
+ * highest sequence number, so it can drop repetitions. Finally the source settles the message. See
+ * docs/internals/queue-moves.md.
  *
  * The mover's replicated state is a section of the engine's state entries and snapshot. Internal to
  * node/queue. */
@@ -30,7 +30,7 @@ struct departure {
 
 enum move_result {
     MOVE_COMPLETED,
-    MOVE_DROPPED,  /* A dead letter had no route, or would have completed a cycle without a rejection. */
+    MOVE_DROPPED,  /* No route, a cycle without a rejection, or a record that can no longer be read. */
     MOVE_RETURNED, /* The target of a redrive was deleted, so the message becomes ready again. */
 };
 
@@ -77,7 +77,7 @@ void mover_stop(struct mover *m);
 /* Routes new departures, sends committed ones and finishes acknowledged ones. It records at most 256 KiB. The
  * engine calls it while it builds each state entry. */
 void mover_plan(struct mover *m);
-/* Executes a `move` or `moved` frame. */
+/* Executes a `move` or `moved` frame. Both are valid in any term, and may also be passed to a follower. */
 void mover_receive(struct mover *m, struct queue_peer from, const Flotilla__QueueFrame *frame,
                    const struct slice *payload);
 void mover_link_reset(struct mover *m, uint32_t node_id);

@@ -1,0 +1,48 @@
+/* A letter is the record that a departing message becomes in its target: the same key and body, with the
+ * headers of a dead letter or of a redriven message (proto/queue/death.h).
+ *
+ * Composing is a pure function of replicated state, so every leader sends the same record. The settings that
+ * affect the letter can change at any time, so a move stores them as its envelope: the dead-letter exchange
+ * and, optionally, the dead-letter routing key, each followed by a zero byte. An empty envelope leaves the
+ * message's exchange and routing keys as they are. Internal to node/queue/move. */
+#ifndef QUEUE_MOVE_LETTER_H
+#define QUEUE_MOVE_LETTER_H
+
+#include "node/queue/move/mover.h"
+
+enum { ENVELOPE_MAX = 2 * (QUEUE_NAME_MAX + 1) };
+
+/* Writes the envelope for the dead letters of a queue into `memory`, and returns it. */
+struct slice envelope_of(const struct queue_settings *settings, unsigned char memory[ENVELOPE_MAX]);
+bool envelope_is_valid(const unsigned char *data, size_t size);
+bool envelope_equals(const struct slice *a, const struct slice *b);
+
+struct letter_input {
+    const struct record *record;
+    const struct departure *departure;
+    const char *queue; /* The name of the queue that the message leaves. */
+    const struct slice *envelope;
+    uint64_t only_queue_id; /* The value of HEADER_ONLY_QUEUE, or 0. */
+};
+
+/* Start with a zeroed struct, and reuse it. The public fields point into the input and into the struct. */
+struct letter {
+    struct record record;
+    /* If the envelope is not empty, these are the exchange and the keys by which the letter is routed. */
+    const char *exchange;
+    const char **routing_keys;
+    size_t routing_key_count;
+
+    struct record_header *headers; /* The remaining fields are private. */
+    size_t capacity;               /* Of `headers` and `routing_keys`. */
+    struct bytes keys, newest_death;
+    char deliveries[24], only_queue[24];
+};
+
+void letter_compose(struct letter *letter, const struct letter_input *input);
+/* Returns true if the message has died in `queue` before, and only time or length limits have moved it since.
+ * It would then circulate forever. */
+bool letter_completes_cycle(const struct letter *letter, const char *queue);
+void letter_close(struct letter *letter);
+
+#endif

@@ -1,0 +1,122 @@
+/* Stores the letters that a source sends, each exactly once. */
+#include "node/queue/move/mover_internal.h"
+
+#include "node/base/assert.h"
+#include "node/env/sabotage.h"
+#include "proto/error.h"
+
+static uint64_t stored_sequence(const struct move_table *t, uint64_t source_log_id)
+{
+    const struct move_source *source = move_table_source(t, source_log_id);
+    return source != NULL ? source->sequence : 0;
+}
+
+static void respond(struct mover *m, struct queue_peer to, uint64_t source_log_id, int error)
+{
+    Flotilla__QueueMoved moved = FLOTILLA__QUEUE_MOVED__INIT;
+    moved.target_log_id = m->log->id;
+    moved.committed_sequence = stored_sequence(&m->committed, source_log_id);
+    moved.error = error;
+    Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
+    frame.log_id = source_log_id;
+    frame.term = m->host->leader(m->host->data, source_log_id).term;
+    frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_MOVED;
+    frame.moved = &moved;
+    m->host->send(m->host->data, to, &frame, NULL, 0);
+}
+
+static bool is_valid(const Flotilla__QueueMove *move, const struct slice *batch, struct batch_header *header)
+{
+    char reason[128];
+    struct batch_timestamps timestamps;
+    return move->first_sequence > 0 && move->first_sequence < INT64_MAX && batch != NULL &&
+           batch_validate(batch->data, batch->size, header, reason, sizeof(reason)) == 0 &&
+           header->attributes == 0 && header->producer_id == -1 &&
+           batch_validate_records(header, batch->data + BATCH_HEADER_SIZE, batch->size - BATCH_HEADER_SIZE,
+                                  &timestamps, reason, sizeof(reason)) == 0;
+}
+
+/* Returns a new reference to a batch without the first `count` records. A new leader of the source, or one
+ * that has more to send, repeats records with other batch boundaries. */
+static struct slice without_first(const struct slice *batch, uint64_t count)
+{
+    if (count == 0)
+        return slice_ref(*batch);
+    struct batch_reader reader;
+    int status = batch_reader_init(&reader, batch->data, batch->size, BATCH_MAX_SIZE);
+    ASSERT(status == 0); /* The batch has been validated. */
+    struct batch_builder builder;
+    batch_builder_init(&builder);
+    struct record r;
+    for (uint64_t i = 0; batch_reader_next(&reader, &r) == 1; i++)
+        if (i >= count)
+            batch_builder_add(&builder, r.timestamp_ms, r.key, r.key_size, r.value, r.value_size, r.headers,
+                              r.header_count);
+    struct slice rest = move_batch_finish(&builder);
+    batch_builder_close(&builder);
+    batch_reader_close(&reader);
+    return rest;
+}
+
+/* Proposes the records that the log does not have yet. Returns 0 or the error for the source. */
+static int store(struct mover *m, const Flotilla__QueueMove *move, const struct slice *batch)
+{
+    struct batch_header header;
+    if (m->records == NULL)
+        return ERR_NOT_LEADER;
+    if (!is_valid(move, batch, &header))
+        return ERR_CORRUPT;
+    if (metadata_queue_log_was_deleted(mover_metadata(m), move->source_log_id))
+        return ERR_UNKNOWN_QUEUE; /* The source's sequence number may have been removed. */
+
+    uint64_t stored = stored_sequence(&m->ahead, move->source_log_id);
+    uint64_t last = move->first_sequence + (uint64_t)header.record_count - 1;
+    uint64_t repeated = stored >= move->first_sequence ? stored - move->first_sequence + 1 : 0;
+    if (env_sabotaged(m->log->env, SABOTAGE_MOVE_REPEATED))
+        repeated = 0;
+    if (repeated >= (uint64_t)header.record_count)
+        return 0;
+
+    struct bytes operation;
+    bytes_init(&operation);
+    move_put_source(&operation, move->source_log_id, last > stored ? last : stored);
+    struct slice rest = without_first(batch, repeated);
+    int status = m->engine.record_tied(m->engine.data, operation.data, operation.size, &rest);
+    if (status == 0)
+        status = move_table_apply(&m->ahead, operation.data, operation.size);
+    slice_unref(&rest);
+    bytes_close(&operation);
+    return status;
+}
+
+static bool is_committed(const struct mover *m, const struct move_source *source)
+{
+    return stored_sequence(&m->committed, source->log_id) >= source->sequence;
+}
+
+void move_receive_batch(struct mover *m, struct queue_peer from, const Flotilla__QueueMove *move,
+                        const struct slice *batch)
+{
+    int status = store(m, move, batch);
+    struct move_source *source = move_table_source(&m->ahead, move->source_log_id);
+    if (status != 0 || is_committed(m, source)) {
+        respond(m, from, move->source_log_id, status);
+        return;
+    }
+    source->sender = from;
+    if (list_empty(&source->node))
+        list_push(&m->waiting_sources, &source->node);
+}
+
+void move_receive_committed(struct mover *m)
+{
+    for (struct list *node = list_first(&m->waiting_sources), *next; node != &m->waiting_sources;
+         node = next) {
+        next = node->next;
+        struct move_source *source = LIST_ITEM(node, struct move_source, node);
+        if (is_committed(m, source)) {
+            list_remove(node);
+            respond(m, source->sender, source->log_id, 0);
+        }
+    }
+}

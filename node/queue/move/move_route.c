@@ -1,0 +1,389 @@
+/* Routes departures and assigns their sequence numbers.
+ *
+ * A queue can have millions of departures, and the table holds only a window of them. Each queue therefore
+ * has a sweep, a cursor that visits its departures in offset order. The sweep waits at a message whose target
+ * has no capacity. If that target has stalled, the sweep passes over its messages to reach those of other
+ * targets, and the target gets no new legs until the sweep has restarted. Both rules keep messages in order.
+ *
+ * New departures can appear behind a sweep, so it restarts after reaching the end. It first pauses in
+ * proportion to the messages that it visited in vain, which limits the CPU time that a stalled target costs.
+ */
+#include "node/queue/move/mover_internal.h"
+
+#include "node/base/memory.h"
+#include "proto/partitioner.h"
+#include <stdlib.h>
+
+enum {
+    VISITS_PER_PLAN = 4096,
+    VISITS_PER_SWEEP = 1024, /* In one plan. */
+    PAUSE_PER_VISIT_US = 20,
+    STALL_MS = 1000,
+    /* Once the table has this many legs, each target is limited to its reserve, so stalled targets cannot
+     * stop the others. */
+    SHARED_LEGS_MAX = 8192,
+    TARGET_LEGS_RESERVED = 64,
+    TABLE_LEGS_MAX = 32768,
+    /* Messages without a key go to the same partition in runs of this length, which makes larger batches. */
+    KEYLESS_RUN = 64,
+};
+
+struct sweep {
+    uint64_t queue_id;
+    int64_t offset;
+    uint64_t futile_visits;
+    uint64_t restart_ms; /* 0 until the sweep has reached the end. */
+    bool awaits_dead_letter_queue;
+    UT_hash_handle hh;
+};
+
+enum visit { VISIT_ROUTED, VISIT_PASSED_OVER, VISIT_WAIT };
+
+/* The message that is being routed. */
+struct routed {
+    const struct departure *departure;
+    const struct queue_meta *source;
+    const struct move *move; /* Not NULL if the message is routed again. */
+    struct slice envelope;
+};
+
+/* ---- choosing the targets ---- */
+
+static struct leg_assignment *chosen_legs(const struct mover *m)
+{
+    return (struct leg_assignment *)(void *)m->legs.data;
+}
+
+static size_t chosen_count(const struct mover *m)
+{
+    return m->legs.size / sizeof(struct leg_assignment);
+}
+
+static uint64_t choose_log(const struct mover *m, const struct queue_meta *q)
+{
+    const struct record *record = &m->letter.record;
+    uint32_t count = queue_partition_count(mover_metadata(m), q);
+    uint32_t partition =
+        record->key != NULL
+            ? partition_for_key(record->key, record->key_size, count)
+            : (uint32_t)(((uint64_t)record->offset / KEYLESS_RUN + m->log->partition) % count);
+    return queue_log_id(mover_metadata(m), q, partition);
+}
+
+/* Returns the id of `q` if the other queues of its topic must ignore the copy, and otherwise 0. They have had
+ * the original of a redriven message, and of a dead letter that stays in its topic. */
+static uint64_t only_queue_of(const struct routed *r, const struct queue_meta *q)
+{
+    if (q->storage != QUEUE_ATTACHED)
+        return 0;
+    bool shares_topic =
+        r->source->storage == QUEUE_ATTACHED && memcmp(q->topic_id, r->source->topic_id, TOPIC_ID_SIZE) == 0;
+    return r->departure->reason == 0 || shares_topic ? q->id : 0;
+}
+
+/* Returns true if a leg from an earlier routing reaches the queue. The number of partitions may have grown
+ * since then. */
+static bool has_leg_to(const struct mover *m, const struct routed *r, const struct queue_meta *q)
+{
+    if (r->move == NULL)
+        return false;
+    for (uint32_t i = queue_partition_count(mover_metadata(m), q); i-- > 0;) {
+        uint64_t log_id = queue_log_id(mover_metadata(m), q, i);
+        for (const struct leg *leg = r->move->legs; leg != NULL; leg = leg->next)
+            if (leg->target->log_id == log_id && leg->only_queue_id == only_queue_of(r, q))
+                return true;
+    }
+    return false;
+}
+
+static void choose_queue(struct mover *m, const struct routed *r, const struct queue_meta *q)
+{
+    if (has_leg_to(m, r, q) || (r->departure->reason != 0 && letter_completes_cycle(&m->letter, q->name)))
+        return;
+    struct leg_assignment leg = {.log_id = choose_log(m, q), .only_queue_id = only_queue_of(r, q)};
+    bytes_append(&m->legs, &leg, sizeof(leg));
+}
+
+static int compare_legs(const void *left, const void *right)
+{
+    const struct leg_assignment *a = left, *b = right;
+    if (a->log_id != b->log_id)
+        return a->log_id < b->log_id ? -1 : 1;
+    return (a->only_queue_id > b->only_queue_id) - (a->only_queue_id < b->only_queue_id);
+}
+
+static void choose_by_exchange(struct mover *m, const struct routed *r)
+{
+    struct routing_input input = {.vhost = r->source->vhost,
+                                  .exchange = m->letter.exchange,
+                                  .routing_keys = m->letter.routing_keys,
+                                  .routing_key_count = m->letter.routing_key_count,
+                                  .record = &m->letter.record};
+    if (metadata_route(mover_metadata(m), &input, &m->routing) != 0)
+        return;
+    for (size_t i = 0; i < m->routing.count; i++)
+        choose_queue(m, r, m->routing.queues[i]);
+    if (chosen_count(m) < 2)
+        return;
+
+    /* Queues that are attached to one topic share a copy. */
+    struct leg_assignment *legs = chosen_legs(m);
+    qsort(legs, chosen_count(m), sizeof(*legs), compare_legs);
+    size_t count = 1;
+    for (size_t i = 1; i < chosen_count(m); i++)
+        if (compare_legs(&legs[i], &legs[count - 1]) != 0)
+            legs[count++] = legs[i];
+    m->legs.size = count * sizeof(*legs);
+}
+
+/* ---- assigning sequence numbers ---- */
+
+/* Returns VISIT_ROUTED if all chosen targets can take another leg. */
+static enum visit check_capacity(struct mover *m)
+{
+    size_t limit = m->ahead.leg_count < SHARED_LEGS_MAX ? TARGET_LEGS_MAX : TARGET_LEGS_RESERVED;
+    enum visit visit = m->ahead.leg_count < TABLE_LEGS_MAX ? VISIT_ROUTED : VISIT_WAIT;
+    for (size_t i = 0; i < chosen_count(m); i++) {
+        struct move_target *target = move_table_target(&m->ahead, chosen_legs(m)[i].log_id);
+        if (target == NULL || (target->unconfirmed_count < limit && !target->progress.is_passed_over))
+            continue;
+        if (target->progress.is_passed_over || mover_now_ms(m) - target->progress.progress_ms >= STALL_MS) {
+            target->progress.is_passed_over = true;
+            return VISIT_PASSED_OVER;
+        }
+        visit = VISIT_WAIT;
+    }
+    return visit;
+}
+
+static void assign(struct mover *m, const struct routed *r, struct move_key key)
+{
+    struct leg_assignment *legs = chosen_legs(m);
+    size_t count = chosen_count(m);
+    if (count > MOVE_LEGS_MAX) {
+        LOG(m->host->logger, LOG_WARN, "dead letter matches too many queues; the others get no copy",
+            "log=%s offset=%lld queues=%zu limit=%d", m->log->name, (long long)key.offset, count,
+            MOVE_LEGS_MAX);
+        count = MOVE_LEGS_MAX;
+    }
+    for (size_t i = 0; i < count; i++) {
+        const struct move_target *target = move_table_target(&m->ahead, legs[i].log_id);
+        if (i > 0 && legs[i].log_id == legs[i - 1].log_id)
+            legs[i].sequence = legs[i - 1].sequence + 1;
+        else
+            legs[i].sequence = target != NULL ? target->last_sequence + 1 : 1;
+    }
+    move_put_assign(&m->operations, key, &r->envelope, legs, count);
+    mover_apply_ahead(m);
+    for (size_t i = 0; i < count; i++) {
+        struct move_target *target = move_table_target(&m->ahead, legs[i].log_id);
+        if (LIST_ITEM(list_first(&target->unconfirmed), struct leg, node)->sequence == legs[i].sequence)
+            target->progress.progress_ms = mover_now_ms(m);
+    }
+}
+
+/* ---- visiting a departure ---- */
+
+static enum visit finish(struct mover *m, const struct departure *departure, enum move_result result)
+{
+    mover_finish(m, (struct move_key){departure->queue_id, departure->offset}, result);
+    return VISIT_ROUTED;
+}
+
+/* Routes the message to `target`, or by its envelope if that is NULL. */
+static enum visit route(struct mover *m, const struct routed *r, const struct queue_meta *target)
+{
+    int status = mover_compose(
+        m,
+        (struct letter_input){.departure = r->departure, .queue = r->source->name, .envelope = &r->envelope});
+    if (status == RECORD_LOADING)
+        return VISIT_WAIT;
+    if (status != 0)
+        return finish(m, r->departure, MOVE_DROPPED);
+
+    bytes_clear(&m->legs);
+    if (target != NULL)
+        choose_queue(m, r, target);
+    else if (r->envelope.size > 0)
+        choose_by_exchange(m, r);
+    if (chosen_count(m) == 0 && r->move == NULL)
+        return finish(m, r->departure, MOVE_DROPPED);
+    enum visit visit = check_capacity(m);
+    if (visit == VISIT_ROUTED)
+        assign(m, r, (struct move_key){r->departure->queue_id, r->departure->offset});
+    return visit;
+}
+
+static enum visit route_redrive(struct mover *m, const struct routed *r)
+{
+    uint64_t id = r->departure->target_queue_id;
+    const struct queue_meta *target = metadata_queue_by_id(mover_metadata(m), id);
+    if (target != NULL)
+        return route(m, r, target);
+    /* Unless the queue was deleted, this node's metadata is behind that of the previous leader or the client.
+     */
+    return m->host->queue_was_deleted(m->host->data, id) ? finish(m, r->departure, MOVE_RETURNED)
+                                                         : VISIT_WAIT;
+}
+
+static const struct queue_meta *dead_letter_queue_of(const struct mover *m, const struct queue_meta *source)
+{
+    char name[QUEUE_NAME_MAX + 1];
+    queue_dead_letter_name(source->name, &source->settings, name);
+    return metadata_queue(mover_metadata(m), source->vhost, name);
+}
+
+static enum visit route_dead_letter(struct mover *m, struct sweep *sweep, struct routed r)
+{
+    unsigned char envelope[ENVELOPE_MAX];
+    r.envelope = envelope_of(&r.source->settings, envelope);
+    if (r.source->settings.dead_letter != DEAD_LETTER_QUEUE)
+        return route(m, &r, NULL);
+    const struct queue_meta *target = dead_letter_queue_of(m, r.source);
+    if (target != NULL)
+        return route(m, &r, target);
+    if (!sweep->awaits_dead_letter_queue)
+        m->host->create_dead_letter_queue(m->host->data, r.source->id);
+    sweep->awaits_dead_letter_queue = true;
+    return VISIT_PASSED_OVER;
+}
+
+static enum visit visit_departure(struct mover *m, struct sweep *sweep, const struct queue_meta *source,
+                                  const struct departure *departure)
+{
+    struct routed r = {.departure = departure, .source = source};
+    r.move = move_table_move(&m->ahead, (struct move_key){departure->queue_id, departure->offset});
+    if (r.move == NULL)
+        return departure->reason == 0 ? route_redrive(m, &r) : route_dead_letter(m, sweep, r);
+    if (!r.move->needs_route)
+        return VISIT_PASSED_OVER;
+    r.envelope = r.move->envelope;
+    return route(m, &r, NULL);
+}
+
+/* ---- sweeps ---- */
+
+static void restart(struct sweep *sweep)
+{
+    sweep->offset = 0;
+    sweep->futile_visits = 0;
+    sweep->restart_ms = 0;
+    sweep->awaits_dead_letter_queue = false;
+}
+
+static bool should_restart(const struct mover *m, const struct sweep *sweep, const struct queue_meta *source)
+{
+    if (sweep->restart_ms != 0 && mover_now_ms(m) + 1 >= sweep->restart_ms)
+        return true;
+    return sweep->awaits_dead_letter_queue &&
+           (source->settings.dead_letter != DEAD_LETTER_QUEUE || dead_letter_queue_of(m, source) != NULL);
+}
+
+/* Returns the number of departures that the sweep has visited. */
+static unsigned advance(struct mover *m, struct sweep *sweep)
+{
+    /* Without a definition, either the metadata is behind or the engine is about to drop the queue. */
+    const struct queue_meta *source = metadata_queue_by_id(mover_metadata(m), sweep->queue_id);
+    if (source == NULL)
+        return 0;
+    if (should_restart(m, sweep, source))
+        restart(sweep);
+
+    unsigned visits = 0;
+    for (; visits < VISITS_PER_SWEEP && mover_has_capacity(m); visits++) {
+        struct departure departure;
+        if (!m->engine.next_departure(m->engine.data, sweep->queue_id, sweep->offset, &departure) ||
+            departure.queue_id != sweep->queue_id) {
+            if (sweep->restart_ms == 0)
+                sweep->restart_ms = mover_now_ms(m) + 1 + sweep->futile_visits * PAUSE_PER_VISIT_US / 1000;
+            return visits;
+        }
+        enum visit visit = visit_departure(m, sweep, source, &departure);
+        if (visit == VISIT_WAIT)
+            return visits;
+        sweep->futile_visits += visit == VISIT_PASSED_OVER;
+        sweep->offset = departure.offset + 1;
+    }
+    mover_wake(m);
+    return visits;
+}
+
+static void add_sweeps(struct mover *m)
+{
+    struct departure departure;
+    for (uint64_t id = 0; m->engine.next_departure(m->engine.data, id, 0, &departure); id++) {
+        id = departure.queue_id;
+        struct sweep *sweep;
+        HASH_FIND(hh, m->sweeps, &id, sizeof(id), sweep);
+        if (sweep == NULL) {
+            sweep = memory_zalloc(sizeof(*sweep));
+            sweep->queue_id = id;
+            HASH_ADD(hh, m->sweeps, queue_id, sizeof(id), sweep);
+        }
+    }
+}
+
+static bool has_departures(const struct mover *m, uint64_t queue_id)
+{
+    struct departure departure;
+    return m->engine.next_departure(m->engine.data, queue_id, 0, &departure) &&
+           departure.queue_id == queue_id;
+}
+
+/* Lets a target that was passed over take legs again once it has caught up. */
+static void readmit_targets(struct mover *m)
+{
+    for (struct move_target *target = m->ahead.targets; target != NULL; target = target->hh.next) {
+        if (target->progress.is_passed_over && target->unconfirmed_count <= TARGET_LEGS_RESERVED / 2) {
+            target->progress.is_passed_over = false;
+            move_route_restart(m);
+        }
+    }
+}
+
+void move_route_plan(struct mover *m)
+{
+    add_sweeps(m);
+    if (m->sweeps == NULL)
+        return;
+    readmit_targets(m);
+
+    /* A sweep that has made progress moves to the end, so the queues take turns. */
+    unsigned visits = 0;
+    struct sweep *next = m->sweeps;
+    for (unsigned left = HASH_COUNT(m->sweeps); left > 0; left--) {
+        struct sweep *sweep = next;
+        next = sweep->hh.next;
+        if (visits >= VISITS_PER_PLAN) {
+            mover_wake(m);
+            break;
+        }
+        unsigned sweep_visits = advance(m, sweep);
+        visits += sweep_visits;
+        if (!has_departures(m, sweep->queue_id)) {
+            HASH_DEL(m->sweeps, sweep);
+            free(sweep);
+        } else if (sweep_visits > 0 && next != NULL) {
+            HASH_DEL(m->sweeps, sweep);
+            HASH_ADD(hh, m->sweeps, queue_id, sizeof(sweep->queue_id), sweep);
+        }
+    }
+}
+
+void move_route_restart(struct mover *m)
+{
+    for (struct sweep *sweep = m->sweeps; sweep != NULL; sweep = sweep->hh.next)
+        restart(sweep);
+}
+
+void move_route_stop(struct mover *m)
+{
+    while (m->sweeps != NULL) {
+        struct sweep *sweep = m->sweeps;
+        HASH_DEL(m->sweeps, sweep);
+        free(sweep);
+    }
+    routing_close(&m->routing);
+    m->routing = (struct routing){0};
+    bytes_close(&m->legs);
+}

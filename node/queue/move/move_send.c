@@ -1,0 +1,183 @@
+/* Sends the committed legs to their targets.
+ *
+ * Each target has at most one frame in flight, and every frame starts at the target's lowest unconfirmed leg.
+ * All lower sequence numbers are therefore either stored or abandoned, and the target can accept a frame
+ * that skips some. A message is abandoned when its queue is dropped or its record is deleted. */
+#include "node/queue/move/mover_internal.h"
+
+#include "node/base/assert.h"
+#include "proto/error.h"
+
+enum {
+    FRAME_BYTES = 512 * 1024, /* A frame ends with the record that reaches this size. */
+    PLAN_FRAME_BYTES = 2 * 1024 * 1024,
+    IN_FLIGHT_BYTES_MAX = 8 * 1024 * 1024,
+    /* Both delays double with each attempt. */
+    RESPONSE_TIMEOUT_MS = 500,
+    ERROR_BACKOFF_MS = 25,
+    DOUBLINGS_MAX = 4,
+};
+
+static uint64_t retry_time(const struct mover *m, const struct target_progress *p, uint64_t delay_ms)
+{
+    unsigned doublings = p->attempts > 0 ? p->attempts - 1 : 0;
+    return mover_now_ms(m) + (delay_ms << (doublings < DOUBLINGS_MAX ? doublings : DOUBLINGS_MAX));
+}
+
+static struct leg *first_leg(const struct move_target *target)
+{
+    return list_empty(&target->unconfirmed) ? NULL
+                                            : LIST_ITEM(list_first(&target->unconfirmed), struct leg, node);
+}
+
+/* Composes the leg's letter. Returns 0, RECORD_LOADING, or an error if the message no longer exists. */
+static int compose(struct mover *m, const struct leg *leg)
+{
+    const struct move *move = leg->move;
+    const struct queue_meta *source = metadata_queue_by_id(mover_metadata(m), move->key.queue_id);
+    struct departure departure;
+    if (!mover_find_departure(m, move->key, &departure))
+        return ERR_NOT_FOUND;
+    if (source == NULL)
+        return RECORD_LOADING; /* The metadata is behind, or the engine is about to drop the queue. */
+    return mover_compose(m, (struct letter_input){.departure = &departure,
+                                                  .queue = source->name,
+                                                  .envelope = &move->envelope,
+                                                  .only_queue_id = leg->only_queue_id});
+}
+
+/* Abandons the target's first legs while their messages no longer exist. */
+static void abandon_lost(struct mover *m, struct move_target *target)
+{
+    for (struct leg *leg; (leg = first_leg(target)) != NULL && mover_has_capacity(m) && compose(m, leg) < 0;)
+        mover_finish(m, leg->move->key, MOVE_DROPPED);
+}
+
+/* Adds the letters of the target's first legs, as long as they are committed, consecutive and available. */
+static void build_batch(struct mover *m, const struct move_target *target, struct batch_builder *builder)
+{
+    const struct move_target *committed = move_table_target(&m->committed, target->log_id);
+    /* A target that has failed twice is probed with one record. */
+    size_t limit_bytes = target->progress.attempts >= 2 ? 0 : FRAME_BYTES;
+    LIST_FOR_EACH (node, &target->unconfirmed) {
+        const struct leg *leg = LIST_ITEM(node, struct leg, node);
+        if (committed == NULL || leg->sequence > committed->last_sequence ||
+            leg->sequence != first_leg(target)->sequence + (uint64_t)builder->count || compose(m, leg) != 0)
+            return;
+        const struct record *r = &m->letter.record;
+        batch_builder_add(builder, r->timestamp_ms, r->key, r->key_size, r->value, r->value_size, r->headers,
+                          r->header_count);
+        if (batch_builder_size(builder) >= limit_bytes)
+            return;
+    }
+}
+
+static void send_batch(struct mover *m, struct move_target *target, struct queue_log_leader leader,
+                       struct batch_builder *builder)
+{
+    Flotilla__QueueMove move = FLOTILLA__QUEUE_MOVE__INIT;
+    move.source_log_id = m->log->id;
+    move.first_sequence = first_leg(target)->sequence;
+    Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
+    frame.log_id = target->log_id;
+    frame.term = leader.term;
+    frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_MOVE;
+    frame.move = &move;
+
+    struct target_progress *p = &target->progress;
+    p->sent_to = leader;
+    p->sent_sequence = move.first_sequence + (uint64_t)builder->count - 1;
+    p->attempts++;
+    p->retry_ms = retry_time(m, p, RESPONSE_TIMEOUT_MS);
+
+    struct slice payload = move_batch_finish(builder);
+    p->in_flight_bytes = payload.size;
+    m->host->send(m->host->data, (struct queue_peer){.node_id = leader.node_id}, &frame, &payload, 1);
+    slice_unref(&payload);
+}
+
+/* Sends the target's next frame if it is due. Returns the frame's size. */
+static size_t serve(struct mover *m, struct move_target *target)
+{
+    struct target_progress *p = &target->progress;
+    struct queue_log_leader leader = m->host->leader(m->host->data, target->log_id);
+    bool is_new_leader = leader.node_id != p->sent_to.node_id || leader.term != p->sent_to.term;
+    if (leader.node_id == 0 || (!is_new_leader && mover_now_ms(m) < p->retry_ms))
+        return 0;
+    if (is_new_leader)
+        p->attempts = 0;
+
+    abandon_lost(m, target);
+    struct batch_builder builder;
+    batch_builder_init(&builder);
+    build_batch(m, target, &builder);
+    bool has_records = builder.count > 0;
+    if (has_records)
+        send_batch(m, target, leader, &builder);
+    batch_builder_close(&builder);
+    return has_records ? p->in_flight_bytes : 0;
+}
+
+void move_send_plan(struct mover *m)
+{
+    struct list *busy = &m->ahead.busy_targets;
+    size_t count = 0, in_flight_bytes = 0, sent_bytes = 0;
+    LIST_FOR_EACH (node, busy) {
+        const struct target_progress *p = &LIST_ITEM(node, struct move_target, node)->progress;
+        in_flight_bytes += mover_now_ms(m) < p->retry_ms ? p->in_flight_bytes : 0;
+        count++;
+    }
+    /* The list rotates, so the next plan continues where this one has reached a limit. */
+    for (; count > 0 && !list_empty(busy) && in_flight_bytes + sent_bytes < IN_FLIGHT_BYTES_MAX; count--) {
+        if (sent_bytes >= PLAN_FRAME_BYTES) {
+            mover_wake(m);
+            return;
+        }
+        struct move_target *target = LIST_ITEM(list_first(busy), struct move_target, node);
+        list_remove(&target->node);
+        list_push(busy, &target->node);
+        sent_bytes += serve(m, target);
+    }
+}
+
+void move_send_handle_response(struct mover *m, const Flotilla__QueueMoved *moved)
+{
+    struct move_target *target = move_table_target(&m->ahead, moved->target_log_id);
+    if (target == NULL)
+        return;
+    struct target_progress *p = &target->progress;
+    move_table_confirm(&m->ahead, target, moved->committed_sequence);
+    if (moved->committed_sequence >= p->sent_sequence && p->attempts > 0) {
+        p->progress_ms = mover_now_ms(m);
+        p->attempts = 0;
+        p->in_flight_bytes = 0;
+        p->retry_ms = 0;
+    } else if (moved->error != 0) {
+        p->in_flight_bytes = 0;
+        p->retry_ms = retry_time(m, p, ERROR_BACKOFF_MS);
+    }
+    mover_wake(m);
+}
+
+void mover_link_reset(struct mover *m, uint32_t node_id)
+{
+    LIST_FOR_EACH (node, &m->ahead.busy_targets) {
+        struct target_progress *p = &LIST_ITEM(node, struct move_target, node)->progress;
+        if (p->sent_to.node_id == node_id) {
+            p->retry_ms = 0;
+            mover_wake(m);
+        }
+    }
+}
+
+struct slice move_batch_finish(struct batch_builder *builder)
+{
+    struct batch_options options = {.producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
+    struct bytes out;
+    bytes_init(&out);
+    int status = batch_builder_finish_into(builder, &options, &out);
+    ASSERT(status == 0); /* Only compression and sizes above 2 GiB can fail. */
+    struct slice batch = slice_copy(out.data, out.size);
+    bytes_close(&out);
+    return batch;
+}

@@ -1,0 +1,414 @@
+/* An operation is a type byte followed by varints (docs/internals/queue-moves.md). */
+#include "node/queue/move/move_table.h"
+
+#include "node/base/memory.h"
+#include "node/queue/move/letter.h"
+#include "proto/error.h"
+#include <stdlib.h>
+
+/* The values are stored in state entries and snapshots, and must not change. */
+enum move_operation {
+    OP_ASSIGN = 1,    /* queue, offset, envelope, count, and for each leg: log, sequence, only queue */
+    OP_REMOVE,        /* queue, offset */
+    OP_NEEDS_ROUTE,   /* queue, offset; only in snapshots */
+    OP_TARGET,        /* log, last sequence; only in snapshots */
+    OP_REMOVE_TARGET, /* log */
+    OP_SOURCE,        /* log, sequence */
+    OP_REMOVE_SOURCE, /* log */
+};
+
+/* ---- the table ---- */
+
+void move_table_init(struct move_table *t)
+{
+    *t = (struct move_table){0};
+    list_init(&t->busy_targets);
+    list_init(&t->ended);
+}
+
+struct move *move_table_move(const struct move_table *t, struct move_key key)
+{
+    struct move *move;
+    HASH_FIND(hh, t->moves, &key, sizeof(key), move);
+    return move;
+}
+
+struct move_target *move_table_target(const struct move_table *t, uint64_t log_id)
+{
+    struct move_target *target;
+    HASH_FIND(hh, t->targets, &log_id, sizeof(log_id), target);
+    return target;
+}
+
+struct move_source *move_table_source(const struct move_table *t, uint64_t log_id)
+{
+    struct move_source *source;
+    HASH_FIND(hh, t->sources, &log_id, sizeof(log_id), source);
+    return source;
+}
+
+static struct move *ensure_move(struct move_table *t, struct move_key key, struct slice envelope)
+{
+    struct move *move = move_table_move(t, key);
+    if (move == NULL) {
+        move = memory_zalloc(sizeof(*move));
+        move->key = key;
+        move->envelope = slice_ref(envelope);
+        list_init(&move->node);
+        HASH_ADD(hh, t->moves, key, sizeof(key), move);
+    }
+    return move;
+}
+
+static struct move_target *ensure_target(struct move_table *t, uint64_t log_id)
+{
+    struct move_target *target = move_table_target(t, log_id);
+    if (target == NULL) {
+        target = memory_zalloc(sizeof(*target));
+        target->log_id = log_id;
+        list_init(&target->unconfirmed);
+        list_init(&target->node);
+        HASH_ADD(hh, t->targets, log_id, sizeof(log_id), target);
+    }
+    return target;
+}
+
+static struct move_source *ensure_source(struct move_table *t, uint64_t log_id)
+{
+    struct move_source *source = move_table_source(t, log_id);
+    if (source == NULL) {
+        source = memory_zalloc(sizeof(*source));
+        source->log_id = log_id;
+        list_init(&source->node);
+        HASH_ADD(hh, t->sources, log_id, sizeof(log_id), source);
+    }
+    return source;
+}
+
+static void update_ended(struct move_table *t, struct move *move)
+{
+    list_remove(&move->node);
+    if (move->unconfirmed == 0 && !move->needs_route)
+        list_push(&t->ended, &move->node);
+}
+
+static void add_leg(struct move_table *t, struct move *move, const struct leg_assignment *assignment)
+{
+    struct move_target *target = ensure_target(t, assignment->log_id);
+    struct leg *leg = memory_alloc(sizeof(*leg));
+    *leg = (struct leg){.move = move,
+                        .target = target,
+                        .sequence = assignment->sequence,
+                        .only_queue_id = assignment->only_queue_id,
+                        .next = move->legs};
+    move->legs = leg;
+    move->unconfirmed++;
+
+    /* Only a snapshot with moves that were routed again has legs out of order. */
+    struct list *before = list_last(&target->unconfirmed);
+    while (before != &target->unconfirmed && LIST_ITEM(before, struct leg, node)->sequence > leg->sequence)
+        before = before->prev;
+    list_push_front(before, &leg->node);
+    if (target->unconfirmed_count++ == 0)
+        list_push(&t->busy_targets, &target->node);
+    if (leg->sequence > target->last_sequence)
+        target->last_sequence = leg->sequence;
+    target->leg_count++;
+    t->leg_count++;
+}
+
+static void unlink_leg(struct leg *leg)
+{
+    list_remove(&leg->node);
+    leg->move->unconfirmed--;
+    if (--leg->target->unconfirmed_count == 0)
+        list_remove(&leg->target->node);
+}
+
+/* Removes the move's legs to `target`, or all of them for NULL. Returns true if there were any. */
+static bool remove_legs(struct move_table *t, struct move *move, const struct move_target *target)
+{
+    size_t count_before = t->leg_count;
+    for (struct leg **link = &move->legs, *leg; (leg = *link) != NULL;) {
+        if (target != NULL && leg->target != target) {
+            link = &leg->next;
+            continue;
+        }
+        *link = leg->next;
+        if (!list_empty(&leg->node))
+            unlink_leg(leg);
+        leg->target->leg_count--;
+        t->leg_count--;
+        free(leg);
+    }
+    return t->leg_count < count_before;
+}
+
+static void remove_move(struct move_table *t, struct move *move)
+{
+    remove_legs(t, move, NULL);
+    list_remove(&move->node);
+    HASH_DEL(t->moves, move);
+    slice_unref(&move->envelope);
+    free(move);
+}
+
+static void remove_target(struct move_table *t, struct move_target *target)
+{
+    for (struct move *move = t->moves, *next; target->leg_count > 0; move = next) {
+        next = move->hh.next;
+        if (!remove_legs(t, move, target))
+            continue;
+        move->needs_route = true;
+        update_ended(t, move);
+        if (move->legs == NULL)
+            remove_move(t, move);
+    }
+    HASH_DEL(t->targets, target);
+    free(target);
+}
+
+static void remove_source(struct move_table *t, struct move_source *source)
+{
+    list_remove(&source->node);
+    HASH_DEL(t->sources, source);
+    free(source);
+}
+
+void move_table_clear(struct move_table *t)
+{
+    while (t->moves != NULL)
+        remove_move(t, t->moves);
+    while (t->targets != NULL)
+        remove_target(t, t->targets);
+    while (t->sources != NULL)
+        remove_source(t, t->sources);
+}
+
+void move_table_drop_queue(struct move_table *t, uint64_t queue_id)
+{
+    for (struct move *move = t->moves, *next; move != NULL; move = next) {
+        next = move->hh.next;
+        if (move->key.queue_id == queue_id)
+            remove_move(t, move);
+    }
+}
+
+void move_table_confirm(struct move_table *t, struct move_target *target, uint64_t sequence)
+{
+    while (!list_empty(&target->unconfirmed)) {
+        struct leg *leg = LIST_ITEM(list_first(&target->unconfirmed), struct leg, node);
+        if (leg->sequence > sequence)
+            break;
+        unlink_leg(leg);
+        update_ended(t, leg->move);
+    }
+}
+
+/* ---- encoding ---- */
+
+static void put_number(struct bytes *out, uint64_t number)
+{
+    unsigned char encoded[VARINT_MAX_SIZE];
+    bytes_append(out, encoded, (size_t)(varint_store(encoded, (int64_t)number) - encoded));
+}
+
+/* Rotates QUEUE_LOG_TRANSIENT into the lowest bit, which keeps the varint short. */
+static void put_log(struct bytes *out, uint64_t log_id)
+{
+    put_number(out, log_id << 1 | log_id >> 63);
+}
+
+static void put_move_operation(struct bytes *out, enum move_operation type, struct move_key key)
+{
+    bytes_put_u8(out, (uint8_t)type);
+    put_number(out, key.queue_id);
+    put_number(out, (uint64_t)key.offset);
+}
+
+static void put_log_operation(struct bytes *out, enum move_operation type, uint64_t log_id)
+{
+    bytes_put_u8(out, (uint8_t)type);
+    put_log(out, log_id);
+}
+
+/* An envelope is its size and bytes. In a snapshot, the size -1 repeats that of the previous move. */
+static void put_envelope(struct bytes *out, const struct slice *envelope)
+{
+    put_number(out, envelope != NULL ? envelope->size : UINT64_MAX);
+    if (envelope != NULL)
+        bytes_append(out, envelope->data, envelope->size);
+}
+
+void move_put_assign(struct bytes *out, struct move_key key, const struct slice *envelope,
+                     const struct leg_assignment *legs, size_t count)
+{
+    put_move_operation(out, OP_ASSIGN, key);
+    put_envelope(out, envelope);
+    put_number(out, count);
+    for (size_t i = 0; i < count; i++) {
+        put_log(out, legs[i].log_id);
+        put_number(out, legs[i].sequence);
+        put_number(out, legs[i].only_queue_id);
+    }
+}
+
+void move_put_remove(struct bytes *out, struct move_key key)
+{
+    put_move_operation(out, OP_REMOVE, key);
+}
+
+void move_put_remove_target(struct bytes *out, uint64_t log_id)
+{
+    put_log_operation(out, OP_REMOVE_TARGET, log_id);
+}
+
+void move_put_source(struct bytes *out, uint64_t log_id, uint64_t sequence)
+{
+    put_log_operation(out, OP_SOURCE, log_id);
+    put_number(out, sequence);
+}
+
+void move_put_remove_source(struct bytes *out, uint64_t log_id)
+{
+    put_log_operation(out, OP_REMOVE_SOURCE, log_id);
+}
+
+/* Writes the legs oldest first, so a restored table produces the same snapshot. */
+static void snapshot_move(const struct move *move, struct bytes *out)
+{
+    size_t count = 0;
+    for (const struct leg *leg = move->legs; leg != NULL; leg = leg->next)
+        count++;
+    struct leg_assignment *legs = memory_alloc(count * sizeof(*legs)), *at = legs + count;
+    for (const struct leg *leg = move->legs; leg != NULL; leg = leg->next)
+        *--at = (struct leg_assignment){leg->target->log_id, leg->sequence, leg->only_queue_id};
+    const struct move *previous = move->hh.prev;
+    bool is_repeated = previous != NULL && envelope_equals(&previous->envelope, &move->envelope);
+    move_put_assign(out, move->key, is_repeated ? NULL : &move->envelope, legs, count);
+    free(legs);
+    if (move->needs_route)
+        put_move_operation(out, OP_NEEDS_ROUTE, move->key);
+}
+
+void move_table_snapshot(const struct move_table *t, struct bytes *out)
+{
+    for (const struct move_source *source = t->sources; source != NULL; source = source->hh.next)
+        move_put_source(out, source->log_id, source->sequence);
+    for (const struct move_target *target = t->targets; target != NULL; target = target->hh.next) {
+        put_log_operation(out, OP_TARGET, target->log_id);
+        put_number(out, target->last_sequence);
+    }
+    for (const struct move *move = t->moves; move != NULL; move = move->hh.next)
+        snapshot_move(move, out);
+}
+
+/* ---- applying ---- */
+
+static uint64_t read_number(struct reader *r)
+{
+    return (uint64_t)reader_varint(r);
+}
+
+static uint64_t read_log(struct reader *r)
+{
+    uint64_t rotated = read_number(r);
+    return rotated >> 1 | rotated << 63;
+}
+
+static struct move_key read_key(struct reader *r)
+{
+    uint64_t queue_id = read_number(r);
+    return (struct move_key){queue_id, reader_varint(r)};
+}
+
+/* Replaces `envelope`, which is that of the previous operation. */
+static bool read_envelope(struct reader *r, struct slice *envelope)
+{
+    uint64_t size = read_number(r);
+    if (size == UINT64_MAX)
+        return true;
+    const unsigned char *data = reader_bytes(r, size);
+    if (r->failed || !envelope_is_valid(data, size))
+        return false;
+    slice_unref(envelope);
+    if (size > 0)
+        *envelope = slice_copy(data, size);
+    return true;
+}
+
+static bool apply_assign(struct move_table *t, struct reader *r, struct slice *envelope)
+{
+    struct move_key key = read_key(r);
+    if (!read_envelope(r, envelope))
+        return false;
+    struct move *move = ensure_move(t, key, *envelope);
+    for (uint64_t count = read_number(r); count > 0 && !r->failed; count--) {
+        struct leg_assignment leg;
+        leg.log_id = read_log(r);
+        leg.sequence = read_number(r);
+        leg.only_queue_id = read_number(r);
+        add_leg(t, move, &leg);
+    }
+    move->needs_route = false;
+    update_ended(t, move);
+    return move->legs != NULL;
+}
+
+static void apply_move_operation(struct move_table *t, enum move_operation type, struct reader *r)
+{
+    struct move *move = move_table_move(t, read_key(r));
+    if (move == NULL)
+        return; /* Its queue was dropped. */
+    if (type == OP_REMOVE) {
+        remove_move(t, move);
+    } else {
+        move->needs_route = true;
+        update_ended(t, move);
+    }
+}
+
+static void apply_log_operation(struct move_table *t, enum move_operation type, struct reader *r)
+{
+    uint64_t log_id = read_log(r);
+    if (type == OP_TARGET)
+        ensure_target(t, log_id)->last_sequence = read_number(r);
+    else if (type == OP_SOURCE)
+        ensure_source(t, log_id)->sequence = read_number(r);
+    else if (type == OP_REMOVE_TARGET)
+        remove_target(t, ensure_target(t, log_id));
+    else
+        remove_source(t, ensure_source(t, log_id));
+}
+
+static bool apply_operation(struct move_table *t, struct reader *r, struct slice *envelope)
+{
+    enum move_operation type = reader_u8(r);
+    switch (type) {
+    case OP_ASSIGN:
+        return apply_assign(t, r, envelope);
+    case OP_REMOVE:
+    case OP_NEEDS_ROUTE:
+        apply_move_operation(t, type, r);
+        return true;
+    case OP_TARGET:
+    case OP_REMOVE_TARGET:
+    case OP_SOURCE:
+    case OP_REMOVE_SOURCE:
+        apply_log_operation(t, type, r);
+        return true;
+    }
+    return false;
+}
+
+int move_table_apply(struct move_table *t, const void *operations, size_t size)
+{
+    struct reader r;
+    reader_init(&r, operations, size);
+    struct slice envelope = slice_none();
+    bool is_valid = true;
+    while (is_valid && reader_left(&r) > 0)
+        is_valid = apply_operation(t, &r, &envelope) && !r.failed;
+    slice_unref(&envelope);
+    return is_valid ? 0 : ERR_CORRUPT;
+}

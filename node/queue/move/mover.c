@@ -1,0 +1,216 @@
+#include "node/queue/move/mover_internal.h"
+
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include <stdlib.h>
+
+enum {
+    /* No event reports a new leader of a target, or a new definition, so the mover polls while it has work.
+     */
+    POLL_INTERVAL_MS = 25,
+    /* A source is removed at the second check that finds its log deleted. By then every node has applied the
+     * deletion, so no frame of that source can arrive at a leader that would take it for new. */
+    CLEANUP_INTERVAL_MS = 60 * 1000,
+    FINISHES_PER_PLAN = 2048,
+    /* Removing a target that has legs visits the entire table. */
+    TARGET_REMOVALS_PER_PLAN = 16,
+};
+
+struct mover *mover_create(struct queue_log *log, const struct queue_engine_host *host,
+                           const struct mover_engine *engine)
+{
+    struct mover *m = memory_zalloc(sizeof(*m));
+    m->log = log;
+    m->host = host;
+    m->engine = *engine;
+    move_table_init(&m->committed);
+    move_table_init(&m->ahead);
+    list_init(&m->waiting_sources);
+    return m;
+}
+
+void mover_destroy(struct mover *m)
+{
+    mover_stop(m);
+    move_table_clear(&m->committed);
+    free(m);
+}
+
+/* ---- on every replica ---- */
+
+int mover_apply(struct mover *m, const void *operations, size_t size)
+{
+    int status = move_table_apply(&m->committed, operations, size);
+    if (status != 0 || m->records == NULL)
+        return status;
+    move_receive_committed(m);
+    if (!list_empty(&m->ahead.busy_targets))
+        mover_wake(m);
+    return 0;
+}
+
+void mover_queue_dropped(struct mover *m, uint64_t queue_id)
+{
+    move_table_drop_queue(&m->committed, queue_id);
+    move_table_drop_queue(&m->ahead, queue_id);
+}
+
+void mover_snapshot(const struct mover *m, struct bytes *out)
+{
+    move_table_snapshot(&m->committed, out);
+}
+
+int mover_restore(struct mover *m, const void *state, size_t size)
+{
+    move_table_clear(&m->committed);
+    return move_table_apply(&m->committed, state, size);
+}
+
+/* ---- on the leader ---- */
+
+void mover_apply_ahead(struct mover *m)
+{
+    if (m->operations.size == m->operations_applied)
+        return;
+    int status = move_table_apply(&m->ahead, m->operations.data + m->operations_applied,
+                                  m->operations.size - m->operations_applied);
+    ASSERT(status == 0);
+    m->operations_applied = m->operations.size;
+}
+
+static void clear_operations(struct mover *m)
+{
+    bytes_close(&m->operations);
+    m->operations_applied = 0;
+}
+
+void mover_start(struct mover *m, uint64_t term, struct record_cache *records)
+{
+    (void)term;
+    m->records = records;
+    move_table_snapshot(&m->committed, &m->operations);
+    mover_apply_ahead(m);
+    clear_operations(m);
+    for (struct move_target *target = m->ahead.targets; target != NULL; target = target->hh.next)
+        target->progress.progress_ms = mover_now_ms(m);
+    m->cleanup_ms = 0;
+}
+
+void mover_stop(struct mover *m)
+{
+    m->records = NULL;
+    env_timer_stop(m->log->env, &m->timer);
+    move_route_stop(m);
+    move_table_clear(&m->ahead);
+    letter_close(&m->letter);
+}
+
+bool mover_has_capacity(const struct mover *m)
+{
+    if (m->operations.size < MOVE_PLAN_BYTES)
+        return true;
+    mover_wake(m);
+    return false;
+}
+
+bool mover_find_departure(const struct mover *m, struct move_key key, struct departure *departure)
+{
+    return m->engine.next_departure(m->engine.data, key.queue_id, key.offset, departure) &&
+           departure->queue_id == key.queue_id && departure->offset == key.offset;
+}
+
+void mover_finish(struct mover *m, struct move_key key, enum move_result result)
+{
+    struct departure departure;
+    if (mover_find_departure(m, key, &departure))
+        m->engine.finish(m->engine.data, key.queue_id, key.offset, result);
+    if (move_table_move(&m->ahead, key) != NULL) {
+        move_put_remove(&m->operations, key);
+        mover_apply_ahead(m);
+    }
+}
+
+int mover_compose(struct mover *m, struct letter_input input)
+{
+    struct cached_record cached;
+    int status = record_cache_get(m->records, input.departure->offset, &cached);
+    if (status != 0)
+        return status;
+    struct record record;
+    record_cache_decode(m->records, &cached, &record);
+    input.record = &record;
+    letter_compose(&m->letter, &input);
+    return 0;
+}
+
+static void finish_ended_moves(struct mover *m)
+{
+    for (unsigned i = 0; i < FINISHES_PER_PLAN && !list_empty(&m->ahead.ended); i++)
+        mover_finish(m, LIST_ITEM(list_first(&m->ahead.ended), struct move, node)->key, MOVE_COMPLETED);
+    if (!list_empty(&m->ahead.ended))
+        mover_wake(m);
+}
+
+static void remove_deleted_busy_targets(struct mover *m)
+{
+    unsigned count = 0;
+    LIST_FOR_EACH (node, &m->ahead.busy_targets) {
+        uint64_t log_id = LIST_ITEM(node, struct move_target, node)->log_id;
+        if (count < TARGET_REMOVALS_PER_PLAN && metadata_queue_log_was_deleted(mover_metadata(m), log_id)) {
+            move_put_remove_target(&m->operations, log_id);
+            count++;
+        }
+    }
+    if (count > 0) {
+        mover_apply_ahead(m);
+        move_route_restart(m);
+    }
+}
+
+/* Limits the table to the logs that exist. The table grows only while the log is active, so this needs no
+ * timer. */
+static void remove_deleted_idle_logs(struct mover *m)
+{
+    for (struct move_target *target = m->ahead.targets; target != NULL; target = target->hh.next)
+        if (target->leg_count == 0 && metadata_queue_log_was_deleted(mover_metadata(m), target->log_id) &&
+            mover_has_capacity(m))
+            move_put_remove_target(&m->operations, target->log_id);
+    for (struct move_source *source = m->ahead.sources; source != NULL; source = source->hh.next) {
+        if (source->was_seen_deleted && mover_has_capacity(m))
+            move_put_remove_source(&m->operations, source->log_id);
+        source->was_seen_deleted = metadata_queue_log_was_deleted(mover_metadata(m), source->log_id);
+    }
+    mover_apply_ahead(m);
+    m->cleanup_ms = mover_now_ms(m) + CLEANUP_INTERVAL_MS;
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    mover_wake(container_of(timer, struct mover, timer));
+}
+
+void mover_plan(struct mover *m)
+{
+    finish_ended_moves(m);
+    remove_deleted_busy_targets(m);
+    if (mover_now_ms(m) >= m->cleanup_ms)
+        remove_deleted_idle_logs(m);
+    move_send_plan(m);
+    move_route_plan(m);
+
+    if (m->operations.size > 0) {
+        m->engine.record(m->engine.data, m->operations.data, m->operations.size);
+        clear_operations(m);
+    }
+    if ((m->sweeps != NULL || m->ahead.moves != NULL) && !env_timer_running(&m->timer))
+        env_timer_start(m->log->env, &m->timer, POLL_INTERVAL_MS * UINT64_C(1000000), on_timer);
+}
+
+void mover_receive(struct mover *m, struct queue_peer from, const Flotilla__QueueFrame *frame,
+                   const struct slice *payload)
+{
+    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_MOVE)
+        move_receive_batch(m, from, frame->move, payload);
+    else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_MOVED)
+        move_send_handle_response(m, frame->moved);
+}

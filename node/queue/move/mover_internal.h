@@ -1,0 +1,91 @@
+/* The parts of the mover:
+ *
+ *      mover.c          the life cycle, and the steps of a plan
+ *      move_route.c     the source chooses the targets of a departure, and assigns sequence numbers
+ *      move_send.c      the source sends the committed legs
+ *      move_receive.c   the target stores them
+ */
+#ifndef QUEUE_MOVE_MOVER_INTERNAL_H
+#define QUEUE_MOVE_MOVER_INTERNAL_H
+
+#include "node/queue/move/letter.h"
+#include "node/queue/move/move_table.h"
+#include "node/queue/records/record_cache.h"
+
+enum {
+    /* A plan starts no further operation beyond this size. With the largest one, it stays below 256 KiB. */
+    MOVE_PLAN_BYTES = 64 * 1024,
+    /* Limit on the unconfirmed legs of one target. */
+    TARGET_LEGS_MAX = 2048,
+};
+
+struct mover {
+    struct queue_log *log;
+    const struct queue_engine_host *host;
+    struct mover_engine engine;
+    struct move_table committed;
+
+    /* The remaining fields are used only while the replica leads. */
+    struct record_cache *records; /* NULL on a follower. */
+    struct move_table ahead;      /* The committed table, with the recorded operations applied. */
+    struct bytes operations;      /* Those of the current plan. */
+    size_t operations_applied;    /* The size of the prefix that `ahead` includes. */
+    struct env_timer timer;       /* Runs while a message is moving. */
+    uint64_t cleanup_ms;          /* When to check again for deleted logs. */
+    struct letter letter;
+
+    struct sweep *sweeps;   /* See move_route.c. */
+    struct routing routing; /* The result of the last metadata_route. */
+    struct bytes legs;      /* An array of struct leg_assignment. */
+
+    struct list waiting_sources; /* The sources in `ahead` that get a response after a commit. */
+};
+
+/* ---- mover.c ---- */
+
+static inline const struct metadata *mover_metadata(const struct mover *m)
+{
+    return m->host->metadata(m->host->data);
+}
+static inline uint64_t mover_now_ms(const struct mover *m)
+{
+    return env_now_ms(m->log->env);
+}
+static inline void mover_wake(const struct mover *m)
+{
+    m->engine.wake(m->engine.data);
+}
+/* Applies to `ahead` the operations that were appended to `operations` since the last call. */
+void mover_apply_ahead(struct mover *m);
+/* Returns true if the plan may record more. Otherwise it schedules another plan. */
+bool mover_has_capacity(const struct mover *m);
+/* Returns false if the engine no longer has the message in the state `moving`. */
+bool mover_find_departure(const struct mover *m, struct move_key key, struct departure *departure);
+/* Removes the message's move, if it has one, and reports the result to the engine. */
+void mover_finish(struct mover *m, struct move_key key, enum move_result result);
+/* Composes `m->letter`, with the record at the departure's offset in place of `input.record`. Returns the
+ * results of record_cache_get. */
+int mover_compose(struct mover *m, struct letter_input input);
+
+/* ---- move_route.c ---- */
+
+void move_route_plan(struct mover *m);
+/* Makes routing visit every departure again, because one that it has passed can now be routed. */
+void move_route_restart(struct mover *m);
+void move_route_stop(struct mover *m);
+
+/* ---- move_send.c ---- */
+
+void move_send_plan(struct mover *m);
+void move_send_handle_response(struct mover *m, const Flotilla__QueueMoved *moved);
+/* Finishes a batch in the form of a `move` frame's payload. The caller owns the reference. */
+struct slice move_batch_finish(struct batch_builder *builder);
+
+/* ---- move_receive.c ---- */
+
+void move_receive_batch(struct mover *m, struct queue_peer from, const Flotilla__QueueMove *move,
+                        const struct slice *batch);
+/* Responds to the sources whose batches have been committed. */
+void move_receive_committed(struct mover *m);
+
+#endif
