@@ -217,6 +217,7 @@ fuzz_target(peer fuzz/corpus/peer 1000 test_support)
 fuzz_target(tls fuzz/corpus/tls 1500 test_certificates)
 fuzz_target(client fuzz/corpus/client 4000 flotilla_client)
 fuzz_target(sasl fuzz/corpus/sasl 20000 security)
+fuzz_target(selector fuzz/corpus/selector 20000 queue)
 fuzz_target(login fuzz/corpus/login 2000 test_support fuzz/request_generator.c)
 fuzz_target(requests fuzz/corpus/requests 500 test_support fuzz/request_generator.c)
 

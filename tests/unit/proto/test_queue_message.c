@@ -1,0 +1,127 @@
+/* Tests the facts of a message and the run reader. */
+#include "proto/error.h"
+#include "proto/queue/message.h"
+#include "tests/unit/proto/helper_cmocka.h"
+#include <stdlib.h>
+
+static struct record_header header(const char *name, const char *value)
+{
+    return (struct record_header){name, strlen(name), (const unsigned char *)value,
+                                  value ? strlen(value) : 0};
+}
+
+static void test_header_number_malformed_or_too_large_is_rejected(void **state)
+{
+    (void)state;
+    static const char *const malformed[] = {NULL, "", "-1", "+1", " 1", "1 ", "1.0", "9223372036854775808"};
+    int64_t value = 7;
+    for (size_t i = 0; i < sizeof malformed / sizeof *malformed; i++) {
+        struct record_header h = header("n", malformed[i]);
+        assert_false(message_header_number(&h, &value));
+    }
+    assert_false(message_header_number(NULL, &value));
+    assert_int_equal(value, 7);
+    struct record_header h = header("n", "9223372036854775807");
+    assert_true(message_header_number(&h, &value));
+    assert_int_equal(value, INT64_MAX);
+}
+
+static void test_facts_repeated_header_first_one_counts(void **state)
+{
+    (void)state;
+    struct record_header headers[] = {header(HEADER_DUE, "x"), header(HEADER_DUE, "5"),
+                                      header(HEADER_TTL, "0"), header(HEADER_PRIORITY, "200"),
+                                      header(HEADER_TTL, "9"), header(HEADER_MESSAGE_ID, "")};
+    struct message_facts facts;
+    message_facts_of(&(struct record){.headers = headers, .header_count = 6}, &facts);
+    assert_int_equal(facts.due_ms, 0);
+    assert_int_equal(facts.ttl_ms, 0);
+    assert_int_equal(facts.priority, MESSAGE_PRIORITY_LEVELS - 1);
+    assert_false(facts.has_id);
+    assert_int_equal(facts.key_hash, 0);
+    assert_true(message_header_is_reserved(&headers[0]));
+    assert_false(message_header_is_reserved(&headers[5]));
+}
+
+static void test_facts_key_hash_equals_published_fnv1a_vector(void **state)
+{
+    (void)state;
+    struct message_facts facts;
+    message_facts_of(&(struct record){.key = (const unsigned char *)"foobar", .key_size = 6}, &facts);
+    assert_int_equal(facts.key_hash, UINT64_C(0x85944171f73967e8));
+}
+
+/* Builds three records with the timestamps 100 to 102 and the priority 3. */
+static struct record_run build_run(struct bytes *batch)
+{
+    struct batch_builder builder;
+    struct batch_header decoded;
+    struct record_header priority = header(HEADER_PRIORITY, "3");
+    batch_builder_init(&builder);
+    for (int i = 0; i < 3; i++)
+        batch_builder_add(&builder, 100 + i, "k", 1, "body", 4, &priority, 1);
+    assert_int_equal(batch_builder_finish(&builder, &(struct batch_options){.producer_id = -1}, batch), 0);
+    batch_builder_close(&builder);
+    batch_stamp(batch->data, 40, 1);
+    assert_int_equal(batch_header_decode(batch->data, batch->size, batch->size, &decoded), 0);
+    return record_run_of_batch(&decoded);
+}
+
+static void test_run_reader_part_of_batch_keeps_offsets_and_timestamps(void **state)
+{
+    (void)state;
+    struct bytes batch = {0};
+    struct run_reader reader = {0};
+    struct record record;
+    struct message_facts facts;
+    struct record_run run = build_run(&batch);
+    run_reader_start(&reader, &run, batch.data + BATCH_HEADER_SIZE, batch.size - BATCH_HEADER_SIZE);
+    assert_int_equal(run_reader_skip(&reader, 1), 0);
+    const unsigned char *rest = run_reader_position(&reader);
+    run.first_offset++;
+    run.count--;
+    run_reader_start(&reader, &run, rest, (size_t)(batch.data + batch.size - rest));
+    assert_int_equal(run_reader_next(&reader, &record), 1);
+    assert_int_equal(record.offset, 41);
+    assert_int_equal(record.timestamp_ms, 101);
+    assert_non_null(message_header(&record, HEADER_PRIORITY));
+    assert_int_equal(run_reader_next_facts(&reader, &facts), 1);
+    assert_int_equal(facts.timestamp_ms, 102);
+    assert_int_equal(facts.priority, 3);
+    assert_int_equal(facts.body_size, 4);
+    assert_int_equal(run_reader_next(&reader, &record), 0);
+    run_reader_close(&reader);
+    bytes_close(&batch);
+}
+
+static void test_run_reader_wrong_size_or_count_returns_corrupt(void **state)
+{
+    (void)state;
+    struct bytes batch = {0};
+    struct run_reader reader = {0};
+    struct record record;
+    struct record_run run = build_run(&batch);
+    size_t full = batch.size - BATCH_HEADER_SIZE;
+    for (size_t size = 0; size <= full; size++) {
+        int status;
+        run.count = size < full ? 3 : 2;
+        run_reader_start(&reader, &run, batch.data + BATCH_HEADER_SIZE, size);
+        while ((status = run_reader_next(&reader, &record)) == 1)
+            continue;
+        assert_int_equal(status, ERR_CORRUPT);
+    }
+    run_reader_close(&reader);
+    bytes_close(&batch);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_header_number_malformed_or_too_large_is_rejected),
+        cmocka_unit_test(test_facts_repeated_header_first_one_counts),
+        cmocka_unit_test(test_facts_key_hash_equals_published_fnv1a_vector),
+        cmocka_unit_test(test_run_reader_part_of_batch_keeps_offsets_and_timestamps),
+        cmocka_unit_test(test_run_reader_wrong_size_or_count_returns_corrupt),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
