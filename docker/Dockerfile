@@ -22,7 +22,7 @@ WORKDIR /var/lib/flotilla
 ENV FLOTILLA_DATA_DIR=/var/lib/flotilla/data FLOTILLA_LISTEN_HOST=0.0.0.0
 VOLUME /var/lib/flotilla
 # Kafka protocol, native protocol, peers, HTTP
-EXPOSE 9092 9192 9292 9392
+EXPOSE 5672 9092 9192 9292 9392
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s CMD ["flotilla-healthcheck"]
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["flotilla-entrypoint"]

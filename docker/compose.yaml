@@ -3,9 +3,9 @@
 #   docker compose -f docker/compose.yaml up --build --detach
 #   docker compose -f docker/compose.yaml run --rm admin cluster status
 #
-#                               native protocol                Kafka protocol
-#   clients in this network     node-1:9192 (also -2, -3)      node-1:9092 (also -2, -3)
-#   clients on this machine     localhost:9192, 9193, 9194     localhost:9092, 9093, 9094
+#                               native protocol                Kafka protocol               AMQP
+#   clients in this network     node-1:9192 (also -2, -3)      node-1:9092 (also -2, -3)    node-1:5672 (also -2, -3)
+#   clients on this machine     localhost:9192, 9193, 9194     localhost:9092, 9093, 9094   localhost:5672, 5673, 5674
 #
 # The listeners named "outside" serve this machine: they advertise the ports that `ports` maps to them.
 # All ports use TLS, and clients must log in. The service "init" creates the keys and the administrator's password once.
@@ -51,30 +51,30 @@ services:
     environment:
       FLOTILLA_NODE_ID: 1
       FLOTILLA_LISTENERS: >-
-        native://:9192 kafka://:9092 http://:9392
+        native://:9192 kafka://:9092 amqp://:5672 http://:9392
         outside=native://:19192?advertise=localhost:9192
         outside=kafka://:19092?advertise=localhost:9092
-    ports: ["127.0.0.1:9192:19192", "127.0.0.1:9092:19092", "127.0.0.1:9392:9392"]
+    ports: ["127.0.0.1:9192:19192", "127.0.0.1:9092:19092", "127.0.0.1:9392:9392", "127.0.0.1:5672:5672"]
     volumes: ["data-1:/var/lib/flotilla", "node-keys:/etc/flotilla:ro"]
   node-2:
     <<: *node
     environment:
       FLOTILLA_NODE_ID: 2
       FLOTILLA_LISTENERS: >-
-        native://:9192 kafka://:9092 http://:9392
+        native://:9192 kafka://:9092 amqp://:5672 http://:9392
         outside=native://:19192?advertise=localhost:9193
         outside=kafka://:19092?advertise=localhost:9093
-    ports: ["127.0.0.1:9193:19192", "127.0.0.1:9093:19092", "127.0.0.1:9393:9392"]
+    ports: ["127.0.0.1:9193:19192", "127.0.0.1:9093:19092", "127.0.0.1:9393:9392", "127.0.0.1:5673:5672"]
     volumes: ["data-2:/var/lib/flotilla", "node-keys:/etc/flotilla:ro"]
   node-3:
     <<: *node
     environment:
       FLOTILLA_NODE_ID: 3
       FLOTILLA_LISTENERS: >-
-        native://:9192 kafka://:9092 http://:9392
+        native://:9192 kafka://:9092 amqp://:5672 http://:9392
         outside=native://:19192?advertise=localhost:9194
         outside=kafka://:19092?advertise=localhost:9094
-    ports: ["127.0.0.1:9194:19192", "127.0.0.1:9094:19092", "127.0.0.1:9394:9392"]
+    ports: ["127.0.0.1:9194:19192", "127.0.0.1:9094:19092", "127.0.0.1:9394:9392", "127.0.0.1:5674:5672"]
     volumes: ["data-3:/var/lib/flotilla", "node-keys:/etc/flotilla:ro"]
 
 volumes: {operator: , node-keys: , data-1: , data-2: , data-3: }

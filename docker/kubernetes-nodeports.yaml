@@ -13,6 +13,7 @@ spec:
   ports:
     - {name: clients, port: 19192, nodePort: 30190}
     - {name: kafka, port: 19092, nodePort: 30090}
+    - {name: amqp, port: 5672, nodePort: 30670}
 ---
 apiVersion: v1
 kind: Service
@@ -26,6 +27,7 @@ spec:
   ports:
     - {name: clients, port: 19192, nodePort: 30191}
     - {name: kafka, port: 19092, nodePort: 30091}
+    - {name: amqp, port: 5672, nodePort: 30671}
 ---
 apiVersion: v1
 kind: Service
@@ -39,3 +41,4 @@ spec:
   ports:
     - {name: clients, port: 19192, nodePort: 30192}
     - {name: kafka, port: 19092, nodePort: 30092}
+    - {name: amqp, port: 5672, nodePort: 30672}

@@ -1,7 +1,8 @@
 # Three nodes as a StatefulSet. The pods wait for the Secret flotilla-node, which holds their keys and settings; docker/README.md
 # has the two commands that create it. Then run: kubectl apply -f docker/kubernetes.yaml
 # First push the image to a registry, and set `image` and the storage class and size of the volumes.
-# Clients inside Kubernetes connect to flotilla:9192,flotilla-nodes:9192, or to port 9092 for the Kafka protocol.
+# Clients inside Kubernetes connect to flotilla:9192,flotilla-nodes:9192, to port 9092 for the Kafka protocol, or to
+# port 5672 for AMQP.
 # For clients outside, also apply kubernetes-nodeports.yaml.
 apiVersion: v1
 kind: Service
@@ -17,6 +18,7 @@ spec:
     - {name: peers, port: 9292}
     - {name: clients, port: 9192}
     - {name: kafka, port: 9092}
+    - {name: amqp, port: 5672}
     - {name: http, port: 9392}
 ---
 apiVersion: v1
@@ -29,6 +31,7 @@ spec:
   ports:
     - {name: clients, port: 9192}
     - {name: kafka, port: 9092}
+    - {name: amqp, port: 5672}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -97,13 +100,14 @@ spec:
             # The "outside" listeners advertise the pod's NodePorts. On IPv6 hosts, write [$(HOST_IP)].
             - name: FLOTILLA_LISTENERS
               value: >-
-                native://:9192 kafka://:9092 http://:9392
+                native://:9192 kafka://:9092 amqp://:5672 http://:9392
                 outside=native://:19192?advertise=$(HOST_IP):3019$(POD_INDEX)
                 outside=kafka://:19092?advertise=$(HOST_IP):3009$(POD_INDEX)
           ports:
             - {name: peers, containerPort: 9292}
             - {name: clients, containerPort: 9192}
             - {name: kafka, containerPort: 9092}
+            - {name: amqp, containerPort: 5672}
             - {name: http, containerPort: 9392}
             - {name: clients-outside, containerPort: 19192}
             - {name: kafka-outside, containerPort: 19092}

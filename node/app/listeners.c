@@ -77,6 +77,8 @@ int listeners_open(struct node *n, char *message, size_t message_size)
         struct listener_config *l = &n->listeners.items[i];
         char label[LISTENER_LABEL_SIZE];
         uint16_t port = l->bind.port;
+        if (l->advertised.protocol == LISTENER_AMQP)
+            continue; /* This binary has no frontend for it. */
         int rv = l->advertised.protocol == LISTENER_HTTP
                      ? listen_http(n, l, &port)
                      : server_listen(&n->server, protocols[l->advertised.protocol], l, &port);
@@ -145,7 +147,7 @@ void listeners_log(const struct node *n)
             e->name, listener_protocol_name(e->protocol), listener_security_name(e->security),
             address_format(l->bind.host, l->bind.port, bind),
             address_format(e->address.host, e->address.port, advertised));
-        if (l->advertises_local_address && e->protocol != LISTENER_HTTP)
+        if (l->advertises_local_address && listener_protocol_redirects(e->protocol))
             local_host = e->address.host;
     }
     if (local_host != NULL)
@@ -168,6 +170,11 @@ uint16_t node_client_port(const struct node *n)
 uint16_t node_kafka_port(const struct node *n)
 {
     return first_port(n, LISTENER_KAFKA);
+}
+
+uint16_t node_amqp_port(const struct node *n)
+{
+    return first_port(n, LISTENER_AMQP);
 }
 
 uint16_t node_http_port(const struct node *n)

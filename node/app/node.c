@@ -421,12 +421,11 @@ static void log_started(struct node *n)
 {
     char directory[1100];
     LOG(n->logger, LOG_INFO, "started",
-        "version=%s cluster=%s data_dir=%s listen=%s client_port=%u kafka_port=%u peer_port=%u http_port=%u "
-        "advertise=%s "
-        "nodes=%u",
+        "version=%s cluster=%s data_dir=%s listen=%s client_port=%u kafka_port=%u amqp_port=%u peer_port=%u "
+        "http_port=%u advertise=%s nodes=%u",
         FLOTILLA_VERSION, n->config.cluster_id,
         logger_quote(directory, sizeof(directory), n->config.data_dir), n->config.listen_host,
-        node_client_port(n), node_kafka_port(n), node_peer_port(n), node_http_port(n),
+        node_client_port(n), node_kafka_port(n), node_amqp_port(n), node_peer_port(n), node_http_port(n),
         n->config.advertise_host, n->config.peer_count > 0 ? n->config.peer_count : 1);
 }
 

@@ -29,6 +29,7 @@ uint16_t node_peer_port(const struct node *n);
 /* These functions return the bound port of the first listener of each protocol, or 0 if there is none. */
 uint16_t node_client_port(const struct node *n);
 uint16_t node_kafka_port(const struct node *n);
+uint16_t node_amqp_port(const struct node *n);
 uint16_t node_http_port(const struct node *n);
 struct logger *node_logger(struct node *n);
 

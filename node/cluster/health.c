@@ -99,7 +99,7 @@ static bool advertises(const struct node_meta *node, const char *host, uint16_t 
 {
     for (unsigned i = 0; i < node->listener_count; i++) {
         const struct endpoint *e = &node->listeners[i];
-        if (e->protocol != LISTENER_HTTP && e->address.port == port &&
+        if (listener_protocol_redirects(e->protocol) && e->address.port == port &&
             strcasecmp(e->address.host, host) == 0) {
             return true;
         }
@@ -108,13 +108,13 @@ static bool advertises(const struct node_meta *node, const char *host, uint16_t 
            strcasecmp(node->client_host, host) == 0;
 }
 
-/* HTTP listeners are not checked, because HTTP clients are never redirected to another node. */
+/* HTTP and AMQP listeners are not checked, because their clients are never redirected to another node. */
 static void check_listeners(const struct cluster *c, struct problem_list *list)
 {
     const struct metadata *m = c->metadata_log.metadata;
     for (unsigned i = 0; i < c->self.listener_count; i++) {
         const struct endpoint *e = &c->self.listeners[i];
-        if (e->protocol == LISTENER_HTTP) {
+        if (!listener_protocol_redirects(e->protocol)) {
             continue;
         }
         const char *protocol = listener_protocol_name(e->protocol);

@@ -31,16 +31,21 @@ static bool has_own_levels(const struct cluster *c, const struct node_meta *node
 
 /* Returns this node's description as the current level can store it. Binaries below FEATURE_TLS_LISTENERS
  * reject a record with a TLS listener, so such a listener is published as plaintext. Clients still reach it,
- * because they receive only its address. */
+ * because they receive only its address. An AMQP listener is omitted below FEATURE_AMQP_LISTENERS. */
 static struct node_meta published_self(const struct cluster *c, struct endpoint listeners[LISTENERS_MAX])
 {
     struct node_meta self = c->self;
-    if (metadata_feature_level(c->metadata_log.metadata) < FEATURE_TLS_LISTENERS) {
-        for (unsigned i = 0; i < self.listener_count; i++) {
-            listeners[i] = self.listeners[i];
-            listeners[i].security = LISTENER_PLAINTEXT;
+    uint32_t level = metadata_feature_level(c->metadata_log.metadata);
+    self.listeners = listeners;
+    self.listener_count = 0;
+    for (unsigned i = 0; i < c->self.listener_count; i++) {
+        struct endpoint listener = c->self.listeners[i];
+        if (level < FEATURE_TLS_LISTENERS) {
+            listener.security = LISTENER_PLAINTEXT;
         }
-        self.listeners = listeners;
+        if (listener.protocol != LISTENER_AMQP || level >= FEATURE_AMQP_LISTENERS) {
+            listeners[self.listener_count++] = listener;
+        }
     }
     return self;
 }

@@ -96,7 +96,7 @@ struct node_config {
     /* The `listeners` setting, which may be empty. Use config_listeners to resolve it. */
     struct listener_list listeners;
     /* Used only if `listeners` is empty. 0 selects any free port. */
-    uint16_t client_port, kafka_port, http_port;
+    uint16_t client_port, kafka_port, amqp_port, http_port;
     uint16_t peer_port;
     struct security_config security;
     char rack[64];
@@ -164,7 +164,7 @@ int config_complete(struct node_config *config, char *message, size_t message_si
 int config_load(struct node_config *config, int argc, char **argv, char **environment, char *message,
                 size_t message_size);
 /* Resolves the listeners of a complete configuration: the `listeners` setting with omitted hosts and ports
- * filled in or, if that is empty, one listener per protocol from client-port, kafka-port and http-port. Only
+ * filled in or, if that is empty, one listener per protocol from its port setting, such as kafka-port. Only
  * in the second case can a port be 0; the caller then advertises the port that the system assigns. */
 void config_listeners(const struct node_config *config, struct listener_list *list);
 /* Returns the name of a listener for messages: `kafka listener "outside"`, or the setting that defines it,

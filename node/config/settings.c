@@ -42,12 +42,12 @@ static const struct setting table[] = {
      "Address to bind for the peer port and for every listener without a host of its own; :: accepts IPv6 "
      "and IPv4."},
     {"listeners", SETTING_LISTENERS, FIELD(listeners), 0, LISTENERS_MAX, "",
-     "one listener named default for each of client-port, kafka-port and http-port",
+     "one listener named default for each of client-port, kafka-port, amqp-port and http-port",
      "Ports for clients, each with the address to advertise, for example "
-     "outside=kafka://0.0.0.0:19092?advertise=example.org:31092. The protocols are native, kafka and http. A "
-     "client "
-     "receives the addresses of the listeners that have the same name as the one it connected to. Replaces "
-     "client-port, kafka-port and http-port."},
+     "outside=kafka://0.0.0.0:19092?advertise=example.org:31092. The protocols are native, kafka, amqp and "
+     "http. A client receives the addresses of the listeners that have the same name as the one it connected "
+     "to. Replaces "
+     "client-port, kafka-port, amqp-port and http-port."},
     {"client-port", SETTING_PORT, FIELD(client_port), 0, 65535, "9192", NULL,
      "Port for the native client protocol. 0 selects any free port."},
     {"peer-port", SETTING_PORT, FIELD(peer_port), 0, 65535, "",
@@ -58,6 +58,8 @@ static const struct setting table[] = {
      "Port for /livez, /readyz and /metrics. 0 selects any free port."},
     {"kafka-port", SETTING_PORT, FIELD(kafka_port), 0, 65535, "9092", NULL,
      "Port for the Kafka protocol. 0 selects any free port."},
+    {"amqp-port", SETTING_PORT, FIELD(amqp_port), 0, 65535, "5672", NULL,
+     "Port for AMQP 0-9-1, with or without TLS. 0 selects any free port."},
     {"advertise-host", SETTING_HOST, FIELD(advertise_host), 0, 0, "",
      "this node's host in peers; without peers the listen-host",
      "Host that clients should connect to, without a port or a scheme; a listener can advertise another "

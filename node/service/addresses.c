@@ -25,7 +25,8 @@ static struct node_address primary_address(const struct session *session, const 
         primary++;
     uint16_t port = protocol == LISTENER_NATIVE  ? node->client_port
                     : protocol == LISTENER_KAFKA ? node->kafka_port
-                                                 : node->http_port;
+                    : protocol == LISTENER_HTTP  ? node->http_port
+                                                 : 0;
     if (port == 0 || strcmp(session->listener, primary->name) != 0)
         return no_address;
     return (struct node_address){node->client_host, port};

@@ -22,7 +22,7 @@ peers="1@[::1]:$((base + 1)),2@[::1]:$((base + 2)),3@[::1]:$((base + 3))"
 export FLOTILLA_BOOTSTRAP="[::1]:$((base + 11))"
 start() { # NODE OPTION...
     flotillad --node-id "$1" --peers "$peers" --data-dir "$directory/$1" --client-port $((base + 10 + $1)) \
-        --http-port $((base + 20 + $1)) --kafka-port $((base + 30 + $1)) "${@:2}" >>"$directory/$1.log" 2>&1 &
+        --http-port $((base + 20 + $1)) --kafka-port $((base + 30 + $1)) --amqp-port 0 "${@:2}" >>"$directory/$1.log" 2>&1 &
     pids[$1]=$!
 }
 restart() { kill "${pids[$1]}" && wait "${pids[$1]}" && start "$@"; }

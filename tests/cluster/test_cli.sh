@@ -29,6 +29,7 @@ eventually() {
 expect 0 'running' flotilla local start --nodes 3 --dir "$directory/c"
 eval "$(flotilla local env --dir "$directory/c")"
 expect 0 'FLOTILLA_HTTP=http' flotilla local env --dir "$directory/c"
+expect 0 'AMQP_URL=amqp://guest:guest@127.0.0.1:[0-9]*,amqp://' flotilla local env --dir "$directory/c"
 expect 0 '^ *1 +running' flotilla local status --dir "$directory/c"
 
 expect 0 'created orders' flotilla topic create orders --partitions 6 --replicas 3 --config retention.ms=3600000
@@ -263,7 +264,7 @@ done
 # A node that cannot start must report the reason.
 data=$directory/c/node-1/data
 id=$(grep -o '"cluster_id": *"[^"]*"' "$directory/c/cluster.json" | cut -d'"' -f4)
-node() { timeout 20 flotillad --listen-host=127.0.0.1 --client-port="${P1:-0}" --peer-port=0 --http-port=0 --kafka-port=0 "$@"; }
+node() { timeout 20 flotillad --listen-host=127.0.0.1 --client-port="${P1:-0}" --peer-port=0 --http-port=0 --kafka-port=0 --amqp-port=0 "$@"; }
 expect 1 'in use by another process' node --node-id=1 --data-dir="$data" --cluster-id="$id"
 flotilla local stop --dir "$directory/c"
 expect 1 'node 1' node --node-id=2 --data-dir="$data" --cluster-id="$id"
@@ -288,7 +289,7 @@ expect 0 '"kind":"summary"' flotilla log dump --json --records "$data"
 # Lesson: a diagnostic tool must not print the credentials in the files that it inspects.
 key=$(printf '%032d' 7 | base64)
 echo "seeded-name SCRAM-SHA-256\$4096:c2FsdA==\$$key:$key" >"$directory/users"
-flotillad --listen-host=127.0.0.1 --client-port=0 --peer-port=0 --http-port=0 --kafka-port=0 --node-id=1 \
+flotillad --listen-host=127.0.0.1 --client-port=0 --peer-port=0 --http-port=0 --kafka-port=0 --amqp-port=0 --node-id=1 \
     --data-dir="$directory/seeded" --super-users=seeded-name --initial-users-file="$directory/users" 2>"$directory/seeded.log" &
 eventually 0 'change=seed_users' cat "$directory/seeded.log"
 kill $! && wait $!
@@ -304,7 +305,7 @@ expect 0 'may now lead' repair --force-recover
 expect '[12]' 'already belongs to a cluster' repair --force-bootstrap
 flotilla local start --dir "$directory/c" >/dev/null
 expect 1 'in use' env P1="$(echo "$FLOTILLA_BOOTSTRAP" | sed 's/,.*//; s/.*://')" bash -c "
-  timeout 20 flotillad --listen-host=127.0.0.1 --client-port=\$P1 --peer-port=0 --http-port=0 --kafka-port=0 --node-id=1 --data-dir='$directory/y'"
+  timeout 20 flotillad --listen-host=127.0.0.1 --client-port=\$P1 --peer-port=0 --http-port=0 --kafka-port=0 --amqp-port=0 --node-id=1 --data-dir='$directory/y'"
 http=${FLOTILLA_HTTP#http://}
 get() { exec 3<>"/dev/tcp/${http%:*}/${http#*:}"; printf 'GET %s HTTP/1.0\r\n\r\n' "$1" >&3; cat <&3; exec 3>&-; }
 expect 0 '200' get /livez

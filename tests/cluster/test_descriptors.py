@@ -48,7 +48,7 @@ try:
         fail(f"a topic beyond the limit was not rejected with its reason: {rejected.stderr}")
     topic("create", "large", "--partitions", capacity[1])
 
-    sockets = [s for port in ("client_port", "kafka_port", "peer_port", "http_port") for s in flood(node[port], FILE_LIMIT)]
+    sockets = [s for port in ("client_port", "kafka_port", "amqp_port", "peer_port", "http_port") for s in flood(node[port], FILE_LIMIT)]
     urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://127.0.0.1:{node['http_port']}/livez", timeout=30)
     topic("delete", "large")
     topic("create", "again", "--partitions", capacity[1])

@@ -410,6 +410,7 @@ static _Noreturn void exec_lone_node(struct lone_node *n, int out, void (*restri
                          "--peer-port=0",
                          "--http-port=0",
                          "--kafka-port=0",
+                         "--amqp-port=0",
                          "--listen-host=127.0.0.1",
                          NULL};
     restrict_self(n);

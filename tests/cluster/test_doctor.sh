@@ -16,6 +16,7 @@ finds() {
 }
 
 export FLOTILLA_DATA_DIR=$directory/data FLOTILLA_CLIENT_PORT=0 FLOTILLA_PEER_PORT=0 FLOTILLA_HTTP_PORT=0 FLOTILLA_KAFKA_PORT=0
+export FLOTILLA_AMQP_PORT=0
 
 finds ok sync 'fdatasync' --
 finds ok space 'are free' --
@@ -38,7 +39,7 @@ finds ok addresses 'advertises 127.0.1.1' -- --node-id 1 --peers 1@127.0.0.1:1,2
 finds change addresses 'lists this node as 192.0.2.7' -- --node-id 2 --peers 1@127.0.0.1:1,2@192.0.2.7:2 --insecure true
 finds change ports 'client-port 9192 on 192.0.2.7' -- --listen-host 192.0.2.7 --client-port 9192 --insecure true
 (
-    unset FLOTILLA_CLIENT_PORT FLOTILLA_HTTP_PORT FLOTILLA_KAFKA_PORT
+    unset FLOTILLA_CLIENT_PORT FLOTILLA_HTTP_PORT FLOTILLA_KAFKA_PORT FLOTILLA_AMQP_PORT
     finds change ports '19092 on 192.0.2.7' -- --listeners "native://:$port,outside=kafka://192.0.2.7:19092" --insecure true
     finds ok addresses 'advertises 192.0.2.7:31192' -- --listeners "native://:$port?advertise=192.0.2.7:31192"
     finds consider addresses 'advertises no-such-host.invalid' -- --listeners "native://:$port?advertise=no-such-host.invalid"

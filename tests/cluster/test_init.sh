@@ -31,7 +31,7 @@ verify() { openssl verify -x509_strict -CAfile "$@" >out 2>&1; } # CA OPTION... 
 
 base=$((12000 + RANDOM % 7000)) # below the range of ephemeral ports
 cluster=(--peers "1@127.0.0.1:$base,2@127.0.0.1:$((base + 1)),3@127.0.0.2:$((base + 2))"
-    --client-port $((base + 2)) --kafka-port $((base + 10)) --http-port $((base + 20)))
+    --client-port $((base + 2)) --kafka-port $((base + 10)) --http-port $((base + 20)) --amqp-port $((base + 30)))
 
 # run_printed_commands FILE: starts the nodes and connects exactly as the output of `flotilla init` instructs.
 run_printed_commands() {
@@ -123,6 +123,7 @@ stop_nodes
 flotilla local start --secure --dir "secure one" >/dev/null
 eval "$(flotilla local env --dir "secure one")"
 [ "$FLOTILLA_USER" = admin ] && [ -s "$FLOTILLA_PASSWORD_FILE" ] || fail "local env has no credentials"
+[[ $AMQP_URL == "amqps://admin:$(cat "$FLOTILLA_PASSWORD_FILE")@127.0.0.1:"* ]] || fail "AMQP_URL has no credentials"
 flotilla topic create orders --partitions 1 >/dev/null
 fails_with 'requires a login' env -u FLOTILLA_USER -u FLOTILLA_PASSWORD_FILE flotilla topic delete orders
 flotilla local restart 2 --now --dir "secure one"

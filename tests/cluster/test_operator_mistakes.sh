@@ -34,7 +34,7 @@ restart() { kill "${pids[$1]}" && wait "${pids[$1]}" && start "$@"; }
 
 base=$((12000 + RANDOM % 7000)) # below the range of ephemeral ports
 flotilla init --peers "1@127.0.0.1:$base,2@127.0.0.1:$((base + 1)),3@127.0.0.1:$((base + 2))" \
-    --client-port $((base + 11)) --kafka-port $((base + 21)) --http-port $((base + 31)) >/dev/null
+    --client-port $((base + 11)) --kafka-port $((base + 21)) --http-port $((base + 31)) --amqp-port $((base + 41)) >/dev/null
 files=flotilla-cluster/node-1
 node=(flotillad --config $files/flotilla.yaml)
 secret=$(openssl rand -hex 32)

@@ -222,7 +222,8 @@ with tempfile.TemporaryDirectory(prefix="flotilla-revocation-") as directory:
     base = 12000 + os.getpid() % 7000  # Below the range of ephemeral ports.
     ports = {protocol: base + 10 * (i + 1) for i, protocol in enumerate(PROTOCOLS)}
     succeed("flotilla", "init", "--peers", ",".join(f"{n}@{HOST}:{base + n}" for n in (1, 2, 3)),
-            "--client-port", str(ports["native"]), "--kafka-port", str(ports["kafka"]), "--http-port", str(ports["http"]))
+            "--client-port", str(ports["native"]), "--kafka-port", str(ports["kafka"]), "--http-port", str(ports["http"]),
+            "--amqp-port", str(base + 50))
     for user in ("alice", "bob"):
         succeed("flotilla", "cert", "issue", user)
     try:

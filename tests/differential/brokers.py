@@ -111,7 +111,7 @@ def kafka(jars, directory):
 
 def flotilla(program, directory):
     """Returns a context manager that runs flotillad and yields its Ports."""
-    ports = dict(zip(("kafka-port", "client-port", "peer-port", "http-port"), _free_ports(4)))
+    ports = dict(zip(("kafka-port", "client-port", "peer-port", "http-port", "amqp-port"), _free_ports(5)))
     settings = FLOTILLA_SETTINGS | ports | {"listen-host": HOST, "data-dir": directory / "flotilla"}
     command = [program, *(f"--{name}={value}" for name, value in settings.items())]
     return _running(command, Ports(ports["kafka-port"], ports["kafka-port"]), directory / "flotilla.log")

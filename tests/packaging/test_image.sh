@@ -27,7 +27,7 @@ export FLOTILLA_LISTEN_HOST=127.0.0.2 # the health check must work with a specif
 port=$((12000 + RANDOM % 7000)) # below the range of ephemeral ports
 start() { # HOSTNAME
     HOSTNAME=$1 FLOTILLA_NODE_ID=ordinal FLOTILLA_PEERS=3@127.0.0.2:$((port + 1)) FLOTILLA_DATA_DIR=$work/data/node FLOTILLA_CLIENT_PORT=$port \
-        FLOTILLA_HTTP_PORT=$((port + 2)) FLOTILLA_KAFKA_PORT=0 FLOTILLA_ADVERTISE_HOST=127.0.0.2 \
+        FLOTILLA_HTTP_PORT=$((port + 2)) FLOTILLA_KAFKA_PORT=0 FLOTILLA_AMQP_PORT=0 FLOTILLA_ADVERTISE_HOST=127.0.0.2 \
         "${unprivileged[@]}" flotilla-entrypoint >"$work/log" 2>&1 &
     node=$!
 }

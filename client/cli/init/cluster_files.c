@@ -177,6 +177,7 @@ static void print_configuration(FILE *out, const struct cluster_plan *plan, cons
     }
     print_port(out, "client-port", node->client_port, PLAN_CLIENT_PORT);
     print_port(out, "kafka-port", node->kafka_port, PLAN_KAFKA_PORT);
+    print_port(out, "amqp-port", node->amqp_port, PLAN_AMQP_PORT);
     print_port(out, "http-port", node->http_port, PLAN_HTTP_PORT);
     fputs(plan->has_peer_secret
               ? "\npeer-secret-file: peer.secret\n"

@@ -18,12 +18,18 @@
 
 #define CLUSTER_ADMIN_USER "admin"
 
-enum { PLAN_NODES_MAX = 7, PLAN_CLIENT_PORT = 9192, PLAN_KAFKA_PORT = 9092, PLAN_HTTP_PORT = 9392 };
+enum {
+    PLAN_NODES_MAX = 7,
+    PLAN_CLIENT_PORT = 9192,
+    PLAN_KAFKA_PORT = 9092,
+    PLAN_AMQP_PORT = 5672,
+    PLAN_HTTP_PORT = 9392
+};
 
 struct planned_node {
     unsigned id;
     const char *host;
-    uint16_t peer_port, client_port, kafka_port, http_port;
+    uint16_t peer_port, client_port, kafka_port, amqp_port, http_port;
 };
 
 struct cluster_plan {

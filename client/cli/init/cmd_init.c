@@ -12,7 +12,7 @@ _Static_assert((int)PLAN_NODES_MAX == (int)CONFIG_PEERS_MAX, "a plan holds every
 
 struct init {
     const char *peers, *cluster_id;
-    int64_t client_port, kafka_port, http_port;
+    int64_t client_port, kafka_port, amqp_port, http_port;
     struct node_config config; /* Holds the values that the node's own parser has checked. */
     struct cluster_plan plan;
     struct init_error error;
@@ -65,8 +65,9 @@ static bool shares_machine(const struct cluster_plan *plan, const struct planned
 static bool port_is_planned(const struct cluster_plan *plan, const struct planned_node *node, uint16_t port)
 {
     for (const struct planned_node *n = plan->nodes; n < plan->nodes + plan->count; n++) {
-        if (on_same_machine(n, node) && (port == n->peer_port || port == n->client_port ||
-                                         port == n->kafka_port || port == n->http_port)) {
+        if (on_same_machine(n, node) &&
+            (port == n->peer_port || port == n->client_port || port == n->kafka_port ||
+             port == n->amqp_port || port == n->http_port)) {
             return true;
         }
     }
@@ -113,6 +114,7 @@ static bool make_plan(struct init *init)
         }
         node->client_port = next_port(plan, node, init->client_port);
         node->kafka_port = next_port(plan, node, init->kafka_port);
+        node->amqp_port = next_port(plan, node, init->amqp_port);
         node->http_port = next_port(plan, node, init->http_port);
     }
     return true;
@@ -138,8 +140,8 @@ static void print_start_command(const struct cluster_plan *plan, const struct pl
     if (plan->has_peer_secret && shares_machine(plan, node)) {
         snprintf(data, sizeof(data), "data-%u", node->id);
         print_path(" --data-dir ", plan->directory, data);
-        printf(" --client-port %u --kafka-port %u --http-port %u", node->client_port, node->kafka_port,
-               node->http_port);
+        printf(" --client-port %u --kafka-port %u --amqp-port %u --http-port %u", node->client_port,
+               node->kafka_port, node->amqp_port, node->http_port);
         if (host_is_loopback(node->host)) {
             printf(" --listen-host %s", node->host);
         }
@@ -190,6 +192,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
 {
     struct init init = {.client_port = PLAN_CLIENT_PORT,
                         .kafka_port = PLAN_KAFKA_PORT,
+                        .amqp_port = PLAN_AMQP_PORT,
                         .http_port = PLAN_HTTP_PORT,
                         .plan.directory = "flotilla-cluster"};
     const struct cli_option options[] = {
@@ -209,6 +212,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
         {"client-port", 0, CLI_NUMBER, &init.client_port, "PORT",
          "the native port; further nodes on the same host get the next ports", 1, 65000},
         {"kafka-port", 0, CLI_NUMBER, &init.kafka_port, "PORT", "the same for the Kafka port", 1, 65000},
+        {"amqp-port", 0, CLI_NUMBER, &init.amqp_port, "PORT", "the same for the AMQP port", 1, 65000},
         {"http-port", 0, CLI_NUMBER, &init.http_port, "PORT", "the same for the HTTP port", 1, 65000},
     };
     char **rest = NULL;

@@ -110,11 +110,12 @@ static void print_status_json(const struct local_cluster *c)
         const struct local_node *n = &c->nodes[i];
         pid_t pid = 0;
         enum local_state state = local_node_state(c, n->id, &pid);
-        json_array_append_new(nodes, json_pack("{s:i, s:s, s:i, s:I, s:i, s:i, s:i, s:i}", "id", (int)n->id,
-                                               "state", state_name(state), "pid", (int)pid, "rss_bytes",
-                                               (json_int_t)(pid != 0 ? resident_bytes(pid) : 0),
-                                               "client_port", n->client_port, "kafka_port", n->kafka_port,
-                                               "peer_port", n->peer_port, "http_port", n->http_port));
+        json_array_append_new(nodes,
+                              json_pack("{s:i, s:s, s:i, s:I, s:i, s:i, s:i, s:i, s:i}", "id", (int)n->id,
+                                        "state", state_name(state), "pid", (int)pid, "rss_bytes",
+                                        (json_int_t)(pid != 0 ? resident_bytes(pid) : 0), "client_port",
+                                        n->client_port, "kafka_port", n->kafka_port, "amqp_port",
+                                        n->amqp_port, "peer_port", n->peer_port, "http_port", n->http_port));
     }
     json_t *root = json_pack("{s:s, s:s, s:b, s:o}", "directory", c->directory, "cluster_id", c->cluster_id,
                              "secure", c->secure, "nodes", nodes);
@@ -125,10 +126,10 @@ static void print_status_json(const struct local_cluster *c)
 
 static void print_status(const struct local_cluster *c)
 {
-    static const char *const headings[] = {"NODE",    "STATE", "PID",   "MEMORY",
-                                           "CLIENTS", "KAFKA", "PEERS", "HTTP"};
-    static const bool right[] = {true, false, true, true, true, true, true, true};
-    struct cli_table *table = cli_table_create(headings, right, 8);
+    static const char *const headings[] = {"NODE",  "STATE", "PID",   "MEMORY", "CLIENTS",
+                                           "KAFKA", "AMQP",  "PEERS", "HTTP"};
+    static const bool right[] = {true, false, true, true, true, true, true, true, true};
+    struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings));
     for (unsigned i = 0; i < c->count; i++) {
         const struct local_node *n = &c->nodes[i];
         pid_t pid = 0;
@@ -143,6 +144,7 @@ static void print_status(const struct local_cluster *c)
         cli_table_cell(table, "%s", memory);
         cli_table_cell(table, "%u", n->client_port);
         cli_table_cell(table, "%u", n->kafka_port);
+        cli_table_cell(table, "%u", n->amqp_port);
         cli_table_cell(table, "%u", n->peer_port);
         cli_table_cell(table, "%u", n->http_port);
     }
@@ -260,6 +262,19 @@ static void print_credentials(const struct local_cluster *c)
     putchar('\n');
 }
 
+/* The shell reads a secure cluster's password from its file, so the output does not contain it. The password
+ * is hexadecimal and needs no escaping in a URL. */
+static void print_amqp_urls(const struct local_cluster *c)
+{
+    const char *prefix = c->secure ? "amqps://" CLUSTER_ADMIN_USER ":$(cat \"$FLOTILLA_PASSWORD_FILE\")"
+                                   : "amqp://guest:guest";
+    printf("export AMQP_URL=%s", c->secure ? "\"" : "");
+    for (unsigned i = 0; i < c->count; i++) {
+        printf("%s%s@%s:%u", i > 0 ? "," : "", prefix, c->nodes[i].host, c->nodes[i].amqp_port);
+    }
+    printf("%s\n", c->secure ? "\"" : "");
+}
+
 static int environment(const struct cli_command *self, int argc, char **argv)
 {
     struct local_target t;
@@ -279,6 +294,7 @@ static int environment(const struct cli_command *self, int argc, char **argv)
     if (t.cluster.secure) {
         print_credentials(&t.cluster);
     }
+    print_amqp_urls(&t.cluster);
     return CLI_OK;
 }
 

@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { PORT_FIRST = 19000, PORT_LAST = 31000, PORTS_PER_NODE = 10 };
+enum { PORT_FIRST = 19000, PORT_LAST = 31000, PORTS_PER_NODE = 10, AMQP_PORT_OFFSET = 4 };
 
 #define LOOPBACK "127.0.0.1"
 
@@ -69,7 +69,8 @@ static void assign_ports(struct local_cluster *c, int64_t base)
                                           .client_port = (uint16_t)first,
                                           .peer_port = (uint16_t)(first + 1),
                                           .http_port = (uint16_t)(first + 2),
-                                          .kafka_port = (uint16_t)(first + 3)};
+                                          .kafka_port = (uint16_t)(first + 3),
+                                          .amqp_port = (uint16_t)(first + AMQP_PORT_OFFSET)};
     }
 }
 
@@ -77,8 +78,8 @@ static bool ports_free(const struct local_cluster *c, uint16_t *taken)
 {
     for (unsigned i = 0; i < c->count; i++) {
         const uint16_t ports[] = {c->nodes[i].client_port, c->nodes[i].peer_port, c->nodes[i].http_port,
-                                  c->nodes[i].kafka_port};
-        for (size_t k = 0; k < 4; k++) {
+                                  c->nodes[i].kafka_port, c->nodes[i].amqp_port};
+        for (size_t k = 0; k < CLI_COUNT(ports); k++) {
             if (!port_free(ports[k])) {
                 *taken = ports[k];
                 return false;
@@ -119,9 +120,9 @@ static bool save(struct local_cluster *c)
     for (unsigned i = 0; i < c->count; i++) {
         const struct local_node *n = &c->nodes[i];
         json_array_append_new(json_object_get(root, "nodes"),
-                              json_pack("{s:i, s:i, s:i, s:i, s:i}", "id", n->id, "client_port",
+                              json_pack("{s:i, s:i, s:i, s:i, s:i, s:i}", "id", n->id, "client_port",
                                         n->client_port, "peer_port", n->peer_port, "http_port", n->http_port,
-                                        "kafka_port", n->kafka_port));
+                                        "kafka_port", n->kafka_port, "amqp_port", n->amqp_port));
     }
     int rc = json_dump_file(root, path, JSON_INDENT(2));
     json_decref(root);
@@ -139,9 +140,12 @@ static bool load_node(json_t *json, struct local_node *n, unsigned expected_id)
 {
     *n = (struct local_node){.id = (unsigned)json_integer_value(json_object_get(json, "id")),
                              .host = LOOPBACK};
-    return n->id == expected_id && port_of(json, "client_port", &n->client_port) &&
-           port_of(json, "peer_port", &n->peer_port) && port_of(json, "http_port", &n->http_port) &&
-           port_of(json, "kafka_port", &n->kafka_port);
+    bool has_client_port = port_of(json, "client_port", &n->client_port);
+    if (!port_of(json, "amqp_port", &n->amqp_port)) { /* An older version created the cluster. */
+        n->amqp_port = (uint16_t)(n->client_port + AMQP_PORT_OFFSET);
+    }
+    return n->id == expected_id && has_client_port && port_of(json, "peer_port", &n->peer_port) &&
+           port_of(json, "http_port", &n->http_port) && port_of(json, "kafka_port", &n->kafka_port);
 }
 
 bool local_load(struct local_cluster *c, const char *directory)
@@ -263,6 +267,7 @@ bool local_secure(struct local_cluster *c)
                                               .peer_port = n->peer_port,
                                               .client_port = n->client_port,
                                               .kafka_port = n->kafka_port,
+                                              .amqp_port = n->amqp_port,
                                               .http_port = n->http_port};
     }
     c->secure = cluster_files_write(&plan, &error);

@@ -27,6 +27,7 @@ struct local_node {
     uint16_t peer_port;
     uint16_t http_port;
     uint16_t kafka_port;
+    uint16_t amqp_port;
 };
 
 struct local_cluster {

@@ -184,6 +184,7 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
     argument(a, "--peer-port=%u", n->peer_port);
     argument(a, "--http-port=%u", n->http_port);
     argument(a, "--kafka-port=%u", n->kafka_port);
+    argument(a, "--amqp-port=%u", n->amqp_port);
     peers_argument(c, a);
     if (c->secure) {
         char security[4200];

@@ -176,7 +176,7 @@ static const struct {
     {"--peers|1@tcp://host:9292", "", "is not a peer"},
     {"--listeners|host:9192", "", "is not a listener; use NAME=PROTOCOL://HOST:PORT"},
     {"--listeners|PLAINTEXT://:9092", "",
-     "protocol \"PLAINTEXT\" is not supported; allowed: native, kafka, http"},
+     "protocol \"PLAINTEXT\" is not supported; allowed: native, kafka, http, amqp"},
     {"--listeners|native://:1?security=ssl", "",
      "security \"ssl\" is not supported; allowed: plaintext, tls, mtls"},
     {"--listeners|native://:1?advertize=a", "", "key \"advertize\" is not supported; allowed: name, "},
@@ -347,7 +347,8 @@ static void test_listeners_default_to_port_settings(void **state)
          "FLOTILLA_LISTENERS=");
     assert_listeners(&l, "default native [::]:9192 [2001:db8::1]:9192\n"
                          "default kafka [::]:0 [2001:db8::1]:0\n"
-                         "default http [::]:9392 [2001:db8::1]:9392\n");
+                         "default http [::]:9392 [2001:db8::1]:9392\n"
+                         "default amqp [::]:5672 [2001:db8::1]:5672\n");
 }
 
 static void test_omitted_parts_of_listener_get_defaults(void **state)

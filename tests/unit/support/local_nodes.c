@@ -46,7 +46,7 @@ static void configure(struct local_nodes *cluster, unsigned index, const uint16_
     struct node_config *c = &cluster->configs[index];
     config_defaults(c);
     c->node_id = index + 1;
-    c->client_port = c->kafka_port = c->http_port = 0;
+    c->client_port = c->kafka_port = c->amqp_port = c->http_port = 0;
     c->http_off = cluster->sim != NULL;          /* The HTTP library cannot use the simulated network. */
     c->security.insecure = cluster->sim != NULL; /* Simulated hosts are not on loopback. */
     c->log_level = getenv("LOCAL_NODES_LOG") != NULL ? LOG_DEBUG : LOG_ERROR;
