@@ -10,7 +10,8 @@ enum { RECENT_IDS_MAX = 1 << 20 };
 
 struct recent_ids;
 
-/* Starts to read the committed records from the log's start, and calls `loaded` when it has finished. */
+/* Starts to read the committed records from the log's start, and calls `loaded` when it has finished. It
+ * does both again if a proposed batch is compressed or is not passed to recent_ids_add. */
 struct recent_ids *recent_ids_create(struct queue_log *log, int64_t window_ms, void (*loaded)(void *data),
                                      void *data);
 void recent_ids_destroy(struct recent_ids *ids);
@@ -18,7 +19,8 @@ void recent_ids_set_window(struct recent_ids *ids, int64_t window_ms);
 
 /* Sets `is_duplicate[i]` for each record of an uncompressed batch whose id is committed or occurs earlier in
  * the batch. Returns 0, or ERR_QUEUE_LOADING if the caller must try again later: the table is still being
- * built, it is full, or an id belongs to a record that is not committed yet. */
+ * built, it is full, or an id belongs to a record that is not committed yet. A batch without ids never
+ * has to wait. */
 int recent_ids_check(struct recent_ids *ids, const struct batch_header *header, const struct slice *batch,
                      bool *is_duplicate);
 /* Adds the ids of a proposed batch. */
