@@ -1,0 +1,537 @@
+#include "node/queue/engine.h"
+#include "node/base/memory.h"
+#include "node/env/sabotage.h"
+#include "node/queue/engine_probe.h"
+#include "node/queue/leader/leader.h"
+#include "node/queue/table/state_entry.h"
+#include "proto/crc32c.h"
+#include <stdlib.h>
+
+enum { SNAPSHOT_FORMAT = 1 };
+
+/* A router's append, from its arrival to the log's callback. */
+struct append {
+    struct produce_req req;
+    struct list node;
+    struct queue_engine *engine; /* NULL after the engine was destroyed. */
+    struct recipient from;
+    uint64_t number;
+    struct bytes verdicts;
+};
+
+struct queue_engine {
+    struct queue_replica replica;
+    uint64_t applied_index;
+    struct bytes tied;   /* A tied entry that waits for its batch, or empty. */
+    uint64_t tied_index; /* The index of that entry. */
+    bool is_corrupt;     /* A tied entry was invalid. The next state entry reports it. */
+    struct env_task index_task;
+
+    bool leads;
+    uint64_t term;
+    int64_t end;           /* While it leads: the offset after the last proposed record. */
+    struct leader *leader; /* NULL unless it leads and the log has had a queue in this term. */
+    struct list appends;
+    struct append *screened;      /* An admitted append with verdicts, whose batch is proposed next. */
+    struct queue_table kept_plan; /* Only for SABOTAGE_PLAN_KEPT. */
+};
+
+/* ---- the mover's calls ---- */
+
+static struct leader *leader_of(void *engine)
+{
+    return ((struct queue_engine *)engine)->leader;
+}
+
+static bool next_departure(void *data, uint64_t queue_id, int64_t offset, struct departure *departure)
+{
+    return leader_next_departure(leader_of(data), queue_id, offset, departure);
+}
+
+static void finish_move(void *data, uint64_t queue_id, int64_t offset, enum move_result result)
+{
+    leader_finish_move(leader_of(data), queue_id, offset, result);
+}
+
+static void record_move(void *data, const void *operations, size_t size)
+{
+    leader_record_move(leader_of(data), operations, size);
+}
+
+static int record_tied(void *data, const void *operations, size_t size, const struct slice *batch)
+{
+    struct queue_engine *e = data;
+    e->screened = NULL;
+    return leader_record_tied(e->leader, operations, size, batch);
+}
+
+static void wake(void *data)
+{
+    if (leader_of(data) != NULL)
+        leader_wake(leader_of(data));
+}
+
+static struct mover *mover_of(struct queue_engine *e)
+{
+    struct queue_replica *r = &e->replica;
+    if (r->mover == NULL)
+        r->mover = mover_create(
+            r->log, r->host,
+            &(struct mover_engine){e, next_departure, finish_move, record_move, record_tied, wake});
+    return r->mover;
+}
+
+/* ---- the side index ---- */
+
+static void destroy_index(struct queue_replica *r)
+{
+    if (r->index != NULL)
+        side_index_destroy(r->index);
+    r->index = NULL;
+}
+
+/* Runs as a task, because the index reads the log, which a listener may not do while it applies an entry. */
+static void update_index(struct env_task *task)
+{
+    struct queue_engine *e = container_of(task, struct queue_engine, index_task);
+    struct queue_replica *r = &e->replica;
+    if (r->committed.queues.count == 0) {
+        destroy_index(r);
+        return;
+    }
+    int64_t start = INT64_MAX, log_start = r->log->ops->start_offset(r->log);
+    for (size_t i = 0; i < r->committed.queues.count; i++) {
+        int64_t offset = queue_state_backlog_offset(r->committed.queues.items[i]);
+        start = offset < start ? offset : start;
+    }
+    start = start > log_start ? start : log_start;
+    if (r->index == NULL || start < r->index_start)
+        wake(e);
+    if (r->index == NULL)
+        r->index = side_index_create(r->log, r->host->logger, start, wake, e);
+    else if (start != r->index_start)
+        side_index_set_start(r->index, start);
+    r->index_start = start;
+}
+
+/* ---- the replicated state ---- */
+
+static void on_queue_dropped(void *data, uint64_t queue_id)
+{
+    mover_queue_dropped(mover_of(data), queue_id);
+}
+
+static int execute_entry(struct queue_engine *e, const struct state_entry *entry)
+{
+    struct queue_replica *r = &e->replica;
+    int status =
+        queue_table_apply(&r->committed, entry->table_operations, entry->table_size, on_queue_dropped, e);
+    if (status == 0 && entry->mover_size > 0)
+        status = mover_apply(mover_of(e), entry->mover_operations, entry->mover_size);
+    if (status != 0)
+        return status;
+    env_defer(r->log->env, &e->index_task, update_index);
+    if (e->leader != NULL)
+        leader_entry_committed(e->leader);
+    return 0;
+}
+
+static void discard_tied(struct queue_engine *e)
+{
+    bytes_close(&e->tied);
+    bytes_init(&e->tied);
+    e->tied_index = 0;
+}
+
+static int on_state_applied(void *data, uint64_t index, const void *bytes, size_t size)
+{
+    struct queue_engine *e = data;
+    struct state_entry entry;
+    if (e->is_corrupt || state_entry_decode(bytes, size, &entry) != 0)
+        return ERR_CORRUPT;
+    e->applied_index = index;
+    discard_tied(e);
+    if (!entry.is_tied || env_sabotaged(e->replica.log->env, SABOTAGE_TIED_ENTRY_ALONE))
+        return execute_entry(e, &entry);
+    bytes_append(&e->tied, bytes, size);
+    e->tied_index = index;
+    return 0;
+}
+
+/* Another leader's barrier would have the index after a tied entry whose batch was lost. */
+static void on_batch_applied(void *data, uint64_t index, const struct batch_header *header,
+                             const struct slice *batch)
+{
+    struct queue_engine *e = data;
+    e->applied_index = index;
+    if (e->replica.index != NULL)
+        side_index_apply(e->replica.index, header, batch);
+    if (e->tied.size > 0) {
+        struct state_entry entry;
+        if (index == e->tied_index + 1 &&
+            (state_entry_decode(e->tied.data, e->tied.size, &entry) != 0 || execute_entry(e, &entry) != 0))
+            e->is_corrupt = true;
+        discard_tied(e);
+    }
+    if (e->leader != NULL)
+        leader_batch_committed(e->leader);
+}
+
+static void put_section(struct bytes *out, struct bytes *section)
+{
+    bytes_put_u32(out, (uint32_t)section->size);
+    bytes_append(out, section->data, section->size);
+}
+
+static void on_snapshot(void *data, struct bytes *out)
+{
+    struct queue_engine *e = data;
+    struct bytes table = {0}, mover = {0};
+    queue_table_snapshot(&e->replica.committed, &table);
+    if (e->replica.mover != NULL)
+        mover_snapshot(e->replica.mover, &mover);
+    if (table.size + mover.size + e->tied.size > 0) {
+        bytes_put_u8(out, SNAPSHOT_FORMAT);
+        put_section(out, &table);
+        put_section(out, &mover);
+        put_section(out, &e->tied);
+        bytes_put_u64(out, e->tied_index);
+    }
+    bytes_close(&table);
+    bytes_close(&mover);
+}
+
+static const void *get_section(struct reader *r, size_t *size)
+{
+    *size = reader_u32(r);
+    return reader_bytes(r, *size);
+}
+
+static int on_restore(void *data, const void *state, size_t size)
+{
+    struct queue_engine *e = data;
+    struct queue_replica *r = &e->replica;
+    queue_table_clear(&r->committed);
+    destroy_index(r);
+    discard_tied(e);
+    e->applied_index = 0;
+    e->is_corrupt = false;
+    if (size == 0)
+        return r->mover != NULL ? mover_restore(r->mover, NULL, 0) : 0;
+
+    struct reader in;
+    reader_init(&in, state, size);
+    size_t table_size, mover_size, tied_size;
+    uint8_t format = reader_u8(&in);
+    const void *table = get_section(&in, &table_size);
+    const void *mover = get_section(&in, &mover_size);
+    const void *tied = get_section(&in, &tied_size);
+    e->tied_index = reader_u64(&in);
+    if (in.failed || reader_left(&in) > 0 || format != SNAPSHOT_FORMAT ||
+        queue_table_apply(&r->committed, table, table_size, NULL, NULL) != 0)
+        return ERR_CORRUPT;
+    bytes_append(&e->tied, tied, tied_size);
+    env_defer(r->log->env, &e->index_task, update_index);
+    return mover_restore(mover_of(e), mover, mover_size);
+}
+
+static int64_t on_held_offset(void *data)
+{
+    const struct queue_replica *r = &((struct queue_engine *)data)->replica;
+    /* The records of a private log can be committed before the creation of its queue. */
+    int64_t held = r->log->is_private && r->committed.queues.count == 0 ? 0 : INT64_MAX;
+    for (size_t i = 0; i < r->committed.queues.count; i++) {
+        const struct queue_state *q = r->committed.queues.items[i];
+        if (!(q->flags & QUEUE_HOLDS_LOG))
+            continue;
+        int64_t offset = queue_state_backlog_offset(q);
+        const struct range *oldest = range_set_from(&q->open, 0);
+        if (oldest != NULL && oldest->first < offset &&
+            !env_sabotaged(r->log->env, SABOTAGE_OPEN_RANGE_TRIMMED))
+            offset = oldest->first;
+        offset = q->keep_from < offset ? q->keep_from : offset;
+        held = offset < held ? offset : held;
+    }
+    return held;
+}
+
+/* ---- leadership ---- */
+
+static void note_queue(void *has_queue, const struct queue_meta *q, uint32_t partitions)
+{
+    (void)q;
+    (void)partitions;
+    *(bool *)has_queue = true;
+}
+
+static void start_leader(struct queue_engine *e)
+{
+    struct queue_replica *r = &e->replica;
+    bool has_queue = r->committed.queues.count > 0;
+    r->host->each_queue(r->host->data, r->log->id, note_queue, &has_queue);
+    if (!has_queue)
+        return;
+    e->leader =
+        leader_create(r, e->term, e->end, e->kept_plan.queues.count > 0 ? &e->kept_plan : &r->committed);
+    queue_table_clear(&e->kept_plan);
+    mover_start(mover_of(e), e->term, e->leader->records);
+}
+
+static void stop_leader(struct queue_engine *e)
+{
+    if (e->leader == NULL)
+        return;
+    if (env_sabotaged(e->replica.log->env, SABOTAGE_PLAN_KEPT))
+        queue_table_copy(&e->kept_plan, &e->leader->plan.ahead);
+    mover_stop(e->replica.mover);
+    leader_destroy(e->leader);
+    e->leader = NULL;
+}
+
+void queue_engine_definitions_changed(struct queue_engine *e)
+{
+    if (e->leads && e->leader == NULL)
+        start_leader(e);
+    if (e->leader != NULL)
+        leader_read_definitions(e->leader);
+}
+
+static void on_leading(void *data, bool leads, uint64_t term)
+{
+    struct queue_engine *e = data;
+    e->leads = leads;
+    e->term = term;
+    e->screened = NULL;
+    if (leads) {
+        e->end = e->replica.log->ops->high_watermark(e->replica.log);
+        queue_engine_definitions_changed(e);
+    } else {
+        stop_leader(e);
+    }
+}
+
+/* ---- appends ---- */
+
+static void send_result(struct queue_engine *e, const struct recipient *to, Flotilla__QueueResult *result)
+{
+    Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
+    frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_RESULT;
+    frame.result = result;
+    recipient_send(to, e->replica.host, e->replica.log->id, &frame, NULL, 0);
+}
+
+static void complete_append(struct queue_engine *e, struct append *a, int status)
+{
+    Flotilla__QueueResult result = FLOTILLA__QUEUE_RESULT__INIT;
+    result.error = status;
+    result.message = a->req.message;
+    result.base_offset = a->req.base_offset;
+    if (status == 0 || status == ERR_QUEUE_FULL)
+        result.verdicts = (ProtobufCBinaryData){a->verdicts.size, a->verdicts.data};
+    send_result(e, &a->from, &result);
+
+    list_remove(&a->node);
+    if (e->screened == a)
+        e->screened = NULL;
+    e->replica.appends_completed = list_empty(&e->appends)
+                                       ? e->replica.appends_received
+                                       : LIST_ITEM(list_first(&e->appends), struct append, node)->number - 1;
+    wake(e);
+}
+
+static void on_appended(struct produce_req *req, int status)
+{
+    struct append *a = container_of(req, struct append, req);
+    if (a->engine != NULL)
+        complete_append(a->engine, a, status);
+    bytes_close(&a->verdicts);
+    free(a);
+}
+
+static void append(struct queue_engine *e, const struct recipient *from, const struct slice *batch)
+{
+    struct append *a = memory_zalloc(sizeof(*a));
+    a->req.data = e;
+    a->engine = e;
+    a->from = *from;
+    a->number = ++e->replica.appends_received;
+    list_push(&e->appends, &a->node);
+    e->replica.log->ops->append(e->replica.log, &a->req, batch, on_appended);
+}
+
+static int on_admit(void *data, struct produce_req *req, const struct batch_header *header,
+                    const struct slice *batch)
+{
+    struct queue_engine *e = data;
+    e->screened = NULL;
+    if (req->data != e || e->leader == NULL) /* Only a router's append is screened. */
+        return 0;
+    struct append *a = container_of(req, struct append, req);
+    bytes_clear(&a->verdicts);
+    int status = leader_admit(e->leader, a->from.queue_id, header, batch, &a->verdicts);
+    if (status == 0 && a->verdicts.size > 0)
+        e->screened = a;
+    return status;
+}
+
+static void on_batch_proposed(void *data, const struct batch_header *header, const struct slice *batch)
+{
+    struct queue_engine *e = data;
+    e->end = batch_next_offset(header);
+    bool is_screened = e->screened != NULL && e->screened->verdicts.size == (size_t)header->record_count;
+    if (e->leader != NULL)
+        leader_batch_proposed(e->leader, header, batch, is_screened ? &e->screened->verdicts : NULL);
+    e->screened = NULL;
+}
+
+static void on_plan(void *data)
+{
+    if (leader_of(data) != NULL)
+        leader_plan(leader_of(data));
+}
+
+/* ---- the interface ---- */
+
+static const struct queue_log_listener listener = {
+    .batch_applied = on_batch_applied,
+    .state_applied = on_state_applied,
+    .snapshot = on_snapshot,
+    .restore = on_restore,
+    .held_offset = on_held_offset,
+    .leading = on_leading,
+    .admit = on_admit,
+    .batch_proposed = on_batch_proposed,
+    .plan = on_plan,
+};
+
+struct queue_engine *queue_engine_create(struct queue_log *log, const struct queue_engine_host *host)
+{
+    struct queue_engine *e = memory_zalloc(sizeof(*e));
+    e->replica.log = log;
+    e->replica.host = host;
+    list_init(&e->appends);
+    log->listener = &listener;
+    log->listener_data = e;
+    return e;
+}
+
+void queue_engine_destroy(struct queue_engine *e)
+{
+    struct queue_replica *r = &e->replica;
+    stop_leader(e);
+    while (!list_empty(&e->appends)) {
+        struct append *a = LIST_ITEM(list_first(&e->appends), struct append, node);
+        complete_append(e, a, ERR_OUTCOME_UNKNOWN);
+        a->engine = NULL;
+    }
+    env_task_cancel(r->log->env, &e->index_task);
+    destroy_index(r);
+    if (r->mover != NULL)
+        mover_destroy(r->mover);
+    queue_table_clear(&r->committed);
+    queue_table_clear(&e->kept_plan);
+    bytes_close(&e->tied);
+    free(e);
+}
+
+/* Responds to a frame that this engine cannot execute, in the way that its sender expects. */
+static void reject(struct queue_engine *e, struct queue_peer from, const Flotilla__QueueFrame *request,
+                   int error)
+{
+    struct recipient to = recipient_of(from, request);
+    Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
+    if (request->body_case == FLOTILLA__QUEUE_FRAME__BODY_MOVE) {
+        Flotilla__QueueMoved moved = FLOTILLA__QUEUE_MOVED__INIT;
+        moved.target_log_id = e->replica.log->id;
+        moved.error = error;
+        frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_MOVED;
+        frame.moved = &moved;
+        recipient_send(&to, e->replica.host, request->move->source_log_id, &frame, NULL, 0);
+    } else if (request->body_case == FLOTILLA__QUEUE_FRAME__BODY_CREDIT) {
+        Flotilla__QueueDetached detached = FLOTILLA__QUEUE_DETACHED__INIT;
+        detached.error = error == ERR_UNKNOWN_QUEUE ? error : ERR_NOT_LEADER;
+        frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_DETACHED;
+        frame.detached = &detached;
+        recipient_send(&to, e->replica.host, e->replica.log->id, &frame, NULL, 0);
+    } else if (request->body_case != FLOTILLA__QUEUE_FRAME__BODY_MOVED) {
+        Flotilla__QueueResult result = FLOTILLA__QUEUE_RESULT__INIT;
+        result.error = error;
+        result.base_offset = -1;
+        send_result(e, &to, &result);
+    }
+}
+
+/* Returns 0 if this engine serves the frame's queue in the frame's term. */
+static int check_request(struct queue_engine *e, const Flotilla__QueueFrame *frame)
+{
+    const struct queue_engine_host *host = e->replica.host;
+    if (!e->leads || frame->term != e->term)
+        return ERR_NOT_LEADER;
+    if (e->leader != NULL && leader_serves(e->leader, frame->queue_id))
+        return 0;
+    return host->queue_was_deleted(host->data, frame->queue_id) ? ERR_UNKNOWN_QUEUE : ERR_QUEUE_LOADING;
+}
+
+void queue_engine_receive(struct queue_engine *e, struct queue_peer from, const Flotilla__QueueFrame *frame,
+                          const struct slice *payload)
+{
+    struct slice no_payload = slice_none();
+    if (payload == NULL)
+        payload = &no_payload;
+    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_MOVE ||
+        frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_MOVED) {
+        if (e->leader != NULL)
+            mover_receive(e->replica.mover, from, frame, payload);
+        else
+            reject(e, from, frame, e->leads ? ERR_QUEUE_LOADING : ERR_NOT_LEADER);
+        return;
+    }
+    int status = check_request(e, frame);
+    struct recipient sender = recipient_of(from, frame);
+    if (status != 0)
+        reject(e, from, frame, status);
+    else if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_APPEND)
+        append(e, &sender, payload);
+    else
+        leader_receive(e->leader, from, frame);
+}
+
+void queue_engine_link_reset(struct queue_engine *e, uint32_t node_id)
+{
+    if (e->leader == NULL)
+        return;
+    leader_link_reset(e->leader, node_id);
+    mover_link_reset(e->replica.mover, node_id);
+}
+
+void queue_engine_node_died(struct queue_engine *e, uint32_t node_id, uint64_t live_boot)
+{
+    if (e->leader != NULL)
+        leader_node_died(e->leader, node_id, live_boot);
+}
+
+void queue_engine_each_stats(struct queue_engine *e,
+                             void (*each)(void *data, uint64_t queue_id, const struct queue_stats *stats),
+                             void *data)
+{
+    if (e->leader != NULL)
+        leader_each_stats(e->leader, each, data);
+}
+
+struct queue_engine_probe queue_engine_probe(const struct queue_engine *e)
+{
+    const struct queue_plan *plan = e->leader != NULL ? &e->leader->plan : NULL;
+    return (struct queue_engine_probe){.applied_index = e->applied_index,
+                                       .committed = &e->replica.committed,
+                                       .ahead = plan != NULL ? &plan->ahead : NULL,
+                                       .is_at_rest = plan == NULL || plan_position(plan) == plan->committed};
+}
+
+uint32_t queue_table_digest(const struct queue_table *t)
+{
+    struct bytes state = {0};
+    queue_table_snapshot(t, &state);
+    uint32_t digest = crc32c(0, state.data, state.size);
+    bytes_close(&state);
+    return digest;
+}

@@ -1,0 +1,355 @@
+#include "node/queue/leader/backlog.h"
+#include "node/queue/leader/leases.h"
+#include "node/queue/leader/limits.h"
+#include "node/queue/leader/timer.h"
+
+enum {
+    INDEX_SKIP_INTERVAL = 32 /* Records of other levels after which a cursor consults the index again. */
+};
+
+enum record_kind { OTHER_LEVEL, EXCLUDED, DEFERRED, SKIPPED, EARLY, READY };
+
+/* The records that a cursor has passed, and that are not in the plan yet. */
+struct passage {
+    unsigned level;
+    int64_t offset, count;
+    struct deferred_records deferred;
+    int64_t skipped_first, skipped_end;
+};
+
+static enum record_kind classify(struct served_queue *q, unsigned level, const struct cached_record *record)
+{
+    int64_t offset = record->run.first_offset;
+    if (served_queue_level(q, record->facts.priority) != level)
+        return OTHER_LEVEL;
+    if (!served_queue_matches(q, record))
+        return EXCLUDED;
+    if (timer_defers(q, offset, &record->facts))
+        return DEFERRED;
+    if (q->state->skipped.count > 0 && range_set_at(&q->state->skipped, offset) != NULL)
+        return SKIPPED;
+    return record->facts.due_ms > q->leader->now_ms ? EARLY : READY;
+}
+
+bool backlog_contains(struct served_queue *q, const struct cached_record *record)
+{
+    const struct queue_state *s = q->state;
+    int64_t offset = record->run.first_offset;
+    bool is_passed = offset < s->next[served_queue_level(q, record->facts.priority)];
+    return offset >= s->floor && (!is_passed || timer_defers(q, offset, &record->facts)) &&
+           range_set_at(&s->skipped, offset) == NULL && served_queue_matches(q, record);
+}
+
+void backlog_skip(struct served_queue *q, int64_t offset, const struct message_facts *facts)
+{
+    struct range range = {.first = offset, .end = offset + 1, .state = MESSAGE_READY};
+    if (facts->due_ms > q->leader->now_ms && timer_defers(q, offset, facts)) {
+        range.state = MESSAGE_DELAYED; /* The count of delayed messages must leave it out. */
+        range.time_ms = facts->due_ms;
+    }
+    PLAN(q, OPERATION_SKIP, .range = range);
+    limits_note_taken(q, offset, facts);
+}
+
+/* ---- cursors ---- */
+
+static void unskip(struct served_queue *q, const struct passage *p)
+{
+    if (p->skipped_first < p->skipped_end)
+        PLAN(q, OPERATION_UNSKIP, .unskip = {p->skipped_first, p->skipped_end});
+}
+
+/* Returns false if the record needs state for which the queue has no capacity. */
+static bool pass(struct served_queue *q, struct passage *p, enum record_kind kind,
+                 const struct message_facts *facts)
+{
+    if (kind == EARLY) {
+        if (served_queue_capacity(q) == 0)
+            return false;
+        struct range range = served_queue_new_range(q, p->offset, facts);
+        range.state = MESSAGE_DELAYED;
+        range.time_ms = facts->due_ms;
+        PLAN(q, OPERATION_PUT, .range = range);
+        leader_wake_at(q->leader, facts->due_ms);
+    } else if (kind == DEFERRED) {
+        deferred_records_add(&p->deferred, (struct due_position){facts->due_ms, p->offset});
+    } else if (kind == SKIPPED) {
+        if (p->skipped_end != p->offset) {
+            unskip(q, p);
+            p->skipped_first = p->offset;
+        }
+        p->skipped_end = p->offset + 1;
+    }
+    p->count += kind != OTHER_LEVEL;
+    p->offset++;
+    return true;
+}
+
+static int64_t skip_other_levels(struct served_queue *q, unsigned level, int64_t offset)
+{
+    struct side_index *index = q->state->levels > 1 ? served_queue_index(q) : NULL;
+    if (index == NULL || offset >= side_index_end(index))
+        return offset;
+    uint64_t priorities = 0;
+    for (int16_t priority = MESSAGE_NO_PRIORITY; priority < MESSAGE_PRIORITY_LEVELS; priority++)
+        if (served_queue_level(q, priority) == level)
+            priorities |= priority_bit(priority);
+    return side_index_skip(index, offset, priorities);
+}
+
+/* Moves the cursor to the next ready record of its level. Returns false if it has not reached one. */
+static bool move_cursor(struct served_queue *q, unsigned level, struct cached_record *record)
+{
+    struct passage p = {.level = level, .offset = q->state->next[level]};
+    bool is_found = false;
+    for (unsigned visited = 0; p.offset < q->leader->end; visited++) {
+        if (visited % INDEX_SKIP_INTERVAL == 0 &&
+            (p.offset = skip_other_levels(q, level, p.offset)) >= q->leader->end)
+            break;
+        enum read_result result = served_queue_read(q, p.offset, record);
+        if (result == READ_DELETED) {
+            q->is_waiting = true;
+            leader_wake_in(q->leader, 0);
+        }
+        if (result != READ_DONE)
+            break;
+        enum record_kind kind = classify(q, level, record);
+        is_found = kind == READY;
+        if (is_found || !pass(q, &p, kind, &record->facts))
+            break;
+    }
+    if (p.offset > q->state->next[level]) {
+        unskip(q, &p);
+        timer_defer(q, &p.deferred);
+        PLAN(q, OPERATION_ADVANCE, .advance = {level, p.offset, p.count});
+    }
+    return is_found;
+}
+
+void backlog_note_losses(struct served_queue *q)
+{
+    const struct queue_state *s = q->state;
+    int64_t start = q->leader->log->ops->start_offset(q->leader->log);
+    const struct range *skipped = range_set_from(&s->skipped, 0);
+    if (skipped != NULL && skipped->first < start)
+        PLAN(q, OPERATION_UNSKIP, .unskip = {0, start});
+    for (unsigned level = 0; level < s->levels; level++)
+        if (s->next[level] < start) {
+            PLAN(q, OPERATION_ADVANCE, .advance = {level, start, 0});
+            limits_recount(q);
+        }
+    /* A holder can still settle a deleted message, and the mover decides about those that are moving. */
+    const struct range *r;
+    for (int64_t offset = 0; (r = range_set_from(&s->open, offset)) != NULL && r->first < start;) {
+        offset = r->end;
+        if (r->state != MESSAGE_READY && r->state != MESSAGE_DELAYED)
+            continue;
+        if (!served_queue_spend(q))
+            return;
+        PLAN(q, OPERATION_SETTLE, .settle = {r->first, min_i64(r->end, start), TOTAL_LOST});
+    }
+}
+
+/* ---- runs ---- */
+
+/* The run may take at most `capacity` messages. */
+static bool find_at_cursor(struct served_queue *q, unsigned level, uint64_t capacity, struct run *run)
+{
+    if (!move_cursor(q, level, &run->record) || capacity == 0)
+        return false;
+    int64_t offset = q->state->next[level];
+    run->range = served_queue_new_range(q, offset, &run->record.facts);
+    run->range.end = offset;
+    run->is_open = false;
+    run->limit = run->range.key_hash != 0 ? offset + 1 : min_i64(q->leader->end, offset + (int64_t)capacity);
+    return true;
+}
+
+static bool find_in_range(struct served_queue *q, const struct range *r, struct run *run)
+{
+    enum read_result result = served_queue_read(q, r->first, &run->record);
+    if (result == READ_DELETED) {
+        q->is_waiting = true;
+        leader_wake_in(q->leader, 0);
+    }
+    run->range = range_in_state(r, r->first, r->first, MESSAGE_READY);
+    run->is_open = true;
+    run->limit = r->end;
+    return result == READ_DONE;
+}
+
+static const struct range *first_ready(const struct served_queue *q, unsigned level)
+{
+    const struct range *r =
+        range_set_seek(&q->state->open, RANGES_READY, &(struct range){.level = (uint8_t)level});
+    return r != NULL && r->level == level ? r : NULL;
+}
+
+static bool find_by_priority(struct served_queue *q, uint64_t capacity, struct run *run)
+{
+    for (unsigned level = q->state->levels; level-- > 0 && !q->is_waiting;) {
+        const struct range *ready = first_ready(q, level);
+        if (ready != NULL)
+            return find_in_range(q, ready, run);
+        if (capacity > 0 && find_at_cursor(q, level, capacity, run))
+            return true;
+    }
+    return false;
+}
+
+void run_add(struct served_queue *q, struct run *run)
+{
+    if (!run->is_open)
+        limits_note_taken(q, run->range.end, &run->record.facts);
+    run->range.end++;
+}
+
+bool run_find_more(struct served_queue *q, struct run *run)
+{
+    int64_t offset = run->range.end;
+    if (offset >= run->limit || served_queue_read(q, offset, &run->record) != READ_DONE)
+        return false;
+    if (run->is_open)
+        return true;
+    struct range next = served_queue_new_range(q, offset, &run->record.facts);
+    return next.key_hash == 0 && next.body_size == run->range.body_size &&
+           classify(q, run->range.level, &run->record) == READY;
+}
+
+void run_take(struct served_queue *q, const struct run *run)
+{
+    if (!run->is_open)
+        PLAN(q, OPERATION_ADVANCE,
+             .advance = {run->range.level, run->range.end, (int64_t)range_count(&run->range)});
+}
+
+/* ---- expiry ---- */
+
+struct head head_of(const struct cached_record *record)
+{
+    const struct message_facts *f = &record->facts;
+    return (struct head){record->run.first_offset, max_i64(f->timestamp_ms, f->due_ms), f->ttl_ms};
+}
+
+/* Returns INT64_MAX if the message does not expire. A record without a timestamp has no age. */
+static int64_t expiry_ms(const struct served_queue *q, const struct head *head)
+{
+    int64_t own_ms = head->ttl_ms != MESSAGE_NO_TTL ? head->ttl_ms : INT64_MAX;
+    int64_t ttl_ms = q->settings.ttl_ms != QUEUE_NO_LIMIT ? min_i64(q->settings.ttl_ms, own_ms) : own_ms;
+    return head->since_ms > 0 ? time_after(head->since_ms, ttl_ms) : INT64_MAX;
+}
+
+static bool has_expired(const struct served_queue *q, const struct head *head)
+{
+    return q->leader->clock_trusted && expiry_ms(q, head) <= q->leader->now_ms;
+}
+
+static bool record_has_expired(const struct served_queue *q, const struct cached_record *record)
+{
+    struct head head = head_of(record);
+    return has_expired(q, &head);
+}
+
+bool backlog_is_stale(const struct served_queue *q, const struct cached_record *record)
+{
+    /* A lifetime of 0 allows a delivery in the pass in which the message becomes ready. */
+    bool is_fresh =
+        record->run.first_offset >= q->leader->fresh_end || record->facts.due_ms > q->last_pass_ms;
+    bool is_instant = record->facts.ttl_ms == 0 || q->settings.ttl_ms == 0;
+    return !(is_fresh && is_instant) && record_has_expired(q, record);
+}
+
+static void expire_run(struct served_queue *q, struct run *run,
+                       bool (*is_expired)(const struct served_queue *q, const struct cached_record *record))
+{
+    do
+        run_add(q, run);
+    while (run_find_more(q, run) && is_expired(q, &run->record));
+    run_take(q, run);
+    PLAN(q, OPERATION_COUNT, .count = {TOTAL_EXPIRED, (int64_t)range_count(&run->range)});
+    leases_dead_letter(q, &run->range, DEATH_EXPIRED, NULL);
+}
+
+/* Returns the number of records at a cursor that may be dead-lettered. Dropping them needs no state. */
+static uint64_t dead_letter_capacity(const struct served_queue *q)
+{
+    return q->settings.dead_letter == DEAD_LETTER_DROP ? OPEN_MESSAGES_MAX : served_queue_capacity(q);
+}
+
+/* Returns true if the message at `offset` is known to be alive, and then schedules its expiry. */
+static bool is_known_alive(struct served_queue *q, const struct head *head, int64_t offset)
+{
+    if (head->offset != offset || has_expired(q, head))
+        return false;
+    leader_wake_at(q->leader, expiry_ms(q, head));
+    return true;
+}
+
+static void expire_ready(struct served_queue *q, unsigned level)
+{
+    struct head *head = &q->heads[level].ready;
+    const struct range *r;
+    struct run run;
+    while ((r = first_ready(q, level)) != NULL && !is_known_alive(q, head, r->first) &&
+           find_in_range(q, r, &run)) {
+        *head = head_of(&run.record);
+        if (has_expired(q, head))
+            expire_run(q, &run, record_has_expired);
+    }
+}
+
+static void expire_at_cursor(struct served_queue *q, unsigned level)
+{
+    const struct queue_state *s = q->state;
+    struct head *head = &q->heads[level].cursor;
+    if (range_set_at(&s->skipped, head->offset) != NULL)
+        head->offset = -1;
+    struct run run;
+    while (!is_known_alive(q, head, s->next[level]) && move_cursor(q, level, &run.record)) {
+        *head = head_of(&run.record);
+        if (!has_expired(q, head))
+            continue;
+        if (!find_at_cursor(q, level, dead_letter_capacity(q), &run))
+            return;
+        expire_run(q, &run, record_has_expired);
+    }
+}
+
+void backlog_expire(struct served_queue *q)
+{
+    for (unsigned level = q->state->levels; level-- > 0;) {
+        expire_ready(q, level);
+        expire_at_cursor(q, level);
+    }
+}
+
+/* ---- the head ---- */
+
+bool backlog_find(struct served_queue *q, struct run *run)
+{
+    while (find_by_priority(q, served_queue_capacity(q), run)) {
+        if (backlog_is_stale(q, &run->record)) {
+            expire_run(q, run, backlog_is_stale);
+        } else if (!run->is_open &&
+                   range_set_blocks_key(&q->state->open, run->range.key_hash, run->range.first)) {
+            run_add(q, run);
+            run_take(q, run);
+            PLAN(q, OPERATION_PUT, .range = run->range);
+        } else {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool backlog_find_oldest(struct served_queue *q, struct run *run)
+{
+    const struct range_set *open = &q->state->open;
+    if (q->settings.ordered_by_key && open->messages_in[MESSAGE_READY] > 0) {
+        const struct range *r = range_set_from(open, 0); /* The oldest one may be blocked by its key. */
+        while (r->state != MESSAGE_READY)
+            r = range_set_from(open, r->end);
+        return find_in_range(q, r, run);
+    }
+    return find_by_priority(q, dead_letter_capacity(q), run);
+}

@@ -1,0 +1,48 @@
+/* Finds the messages at the head of a queue, among its ready ranges and at its cursors, and expires them. On
+ * the way, a cursor passes the records that are not ready: those of other levels, those that the filter
+ * excludes, skipped ones and delayed ones. */
+#ifndef QUEUE_LEADER_BACKLOG_H
+#define QUEUE_LEADER_BACKLOG_H
+
+#include "node/queue/leader/served_queue.h"
+
+/* Consecutive ready messages with the same state, which the caller collects and then takes:
+ *
+ *      if (backlog_find(q, &run)) {
+ *          do
+ *              run_add(q, &run);
+ *          while (run_find_more(q, &run) && the caller wants run.record);
+ *          run_take(q, &run);
+ *          ... lease or settle run.range ...
+ *      } */
+struct run {
+    struct range range;          /* The messages that were added. */
+    struct cached_record record; /* The message at range.end, which can be added next. */
+    bool is_open;                /* True for a part of a ready range, and false for records at a cursor. */
+    int64_t limit;               /* Private: the run must end here. */
+};
+
+/* Finds the message that is to be leased next. Returns false if there is none, or the step must wait. */
+bool backlog_find(struct served_queue *q, struct run *run);
+/* Finds the message that `drop-head` removes next. */
+bool backlog_find_oldest(struct served_queue *q, struct run *run);
+void run_add(struct served_queue *q, struct run *run);
+bool run_find_more(struct served_queue *q, struct run *run);
+/* Moves the cursor past the run. The caller must then open or settle its range. */
+void run_take(struct served_queue *q, const struct run *run);
+
+/* Returns true if the message is too old to be leased. */
+bool backlog_is_stale(const struct served_queue *q, const struct cached_record *record);
+/* Returns true if the record is for the queue and has not been taken up. */
+bool backlog_contains(struct served_queue *q, const struct cached_record *record);
+/* Takes up such a record out of order. The caller must then open or settle it. */
+void backlog_skip(struct served_queue *q, int64_t offset, const struct message_facts *facts);
+
+/* Moves the cursors past the records that retention has deleted. */
+void backlog_note_losses(struct served_queue *q);
+/* Moves each cursor to a ready message, and dead-letters the expired messages at the heads. */
+void backlog_expire(struct served_queue *q);
+
+struct head head_of(const struct cached_record *record);
+
+#endif

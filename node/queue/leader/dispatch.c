@@ -1,0 +1,268 @@
+#include "node/queue/leader/dispatch.h"
+#include "node/queue/leader/backlog.h"
+#include "node/queue/leader/holders.h"
+#include "node/queue/leader/leases.h"
+#include "node/queue/leader/stats.h"
+#include "proto/util/units.h"
+
+enum {
+    OUTBOX_BYTES_MAX = 32 * 1024 * 1024, /* Limit on the deliveries that wait for a commit. */
+    /* Holders take single messages in turn, unless each of them can get a run of at least this length. */
+    RUN_MIN = 16,
+    RUN_MAX = 256,
+    RATE_BURST_MS = 50, /* The token bucket holds the tokens of this time, which makes up for late timers. */
+    RATE_TICK_MS = 5,
+};
+
+/* ---- deliveries ---- */
+
+static void end_delivery(struct served_queue *q, struct holder *h)
+{
+    if (h->delivery != NULL)
+        outbox_push(&q->leader->outbox, h->delivery);
+    h->delivery = NULL;
+    list_remove(&h->delivering);
+}
+
+static struct output *delivery_for(struct served_queue *q, struct holder *h)
+{
+    if (h->delivery == NULL) {
+        struct recipient to = holder_recipient(q, h);
+        h->delivery = output_create(&to, FLOTILLA__QUEUE_FRAME__BODY_DELIVER);
+        list_push(&q->holders->delivering, &h->delivering);
+    }
+    return h->delivery;
+}
+
+static bool outbox_has_capacity(struct served_queue *q)
+{
+    if (q->leader->outbox.payload_bytes < OUTBOX_BYTES_MAX)
+        return true;
+    q->is_waiting = true;
+    leader_wake_in(q->leader, RATE_TICK_MS * NS_PER_MS);
+    return false;
+}
+
+/* Sends the leases that the router has not received. */
+static void resend(struct served_queue *q, struct holder *h)
+{
+    const struct range *unsent;
+    while ((unsent = range_set_from(&h->unsent, 0)) != NULL && outbox_has_capacity(q)) {
+        int64_t offset = unsent->first;
+        struct cached_record record;
+        enum read_result result = served_queue_read(q, offset, &record);
+        if (result == READ_LATER)
+            break;
+        const struct range *r = range_set_at(&q->state->open, offset);
+        if (r != NULL && r->state == MESSAGE_LEASED && holder_id_compare(&r->holder, &h->id) == 0) {
+            if (result == READ_DELETED) {
+                PLAN(q, OPERATION_SETTLE, .settle = {offset, offset + 1, TOTAL_LOST});
+            } else {
+                output_add_record(delivery_for(q, h), &record, r);
+                h->delivery->is_repeated = true;
+                if (output_is_full(h->delivery))
+                    end_delivery(q, h);
+            }
+        }
+        range_set_remove(&h->unsent, offset, offset + 1);
+    }
+    end_delivery(q, h);
+    if (h->unsent.count == 0) {
+        list_remove(&h->resending);
+        holder_update(q, h);
+    }
+}
+
+/* ---- the rate limit ---- */
+
+static double tokens_per_ns(const struct served_queue *q)
+{
+    return (double)q->settings.rate / q->partitions / (double)NS_PER_S;
+}
+
+static void refill(struct served_queue *q)
+{
+    struct holders *hs = q->holders;
+    uint64_t now_ns = env_now_ns(q->leader->log->env);
+    if (q->settings.rate != QUEUE_NO_LIMIT) {
+        double capacity = 1 + tokens_per_ns(q) * (double)(RATE_BURST_MS * NS_PER_MS);
+        double tokens = hs->tokens + tokens_per_ns(q) * (double)(now_ns - hs->refilled_ns);
+        hs->tokens = tokens < capacity ? tokens : capacity;
+    }
+    hs->refilled_ns = now_ns;
+}
+
+/* Returns the number of deliveries that the rate allows now. */
+static uint64_t rate_allowance(const struct served_queue *q)
+{
+    return q->settings.rate == QUEUE_NO_LIMIT ? UINT32_MAX : (uint64_t)q->holders->tokens;
+}
+
+static void wait_for_token(struct served_queue *q)
+{
+    if (q->settings.rate <= 0)
+        return;
+    uint64_t delay_ns = (uint64_t)((1 - q->holders->tokens) / tokens_per_ns(q)) + 1;
+    leader_wake_in(q->leader, delay_ns > RATE_TICK_MS * NS_PER_MS ? delay_ns : RATE_TICK_MS * NS_PER_MS);
+}
+
+/* ---- leasing ---- */
+
+static bool is_paused(const struct served_queue *q)
+{
+    return q->settings.paused != QUEUE_RUNNING || q->holders->is_tripped;
+}
+
+/* A new active consumer gets nothing until the leases of all other holders have ended. */
+static bool awaits_predecessor(struct served_queue *q)
+{
+    struct holders *hs = q->holders;
+    if (hs->active_must_wait) {
+        const struct range_set *open = &q->state->open;
+        const struct range *first = range_set_first(open, RANGES_BY_HOLDER);
+        struct range after_active = {.holder = hs->active->id, .first = INT64_MAX};
+        hs->active_must_wait =
+            first != NULL && (holder_id_compare(&first->holder, &hs->active->id) != 0 ||
+                              range_set_next(open, RANGES_BY_HOLDER, &after_active) != NULL);
+    }
+    return hs->active_must_wait;
+}
+
+/* Finds the next message if the queue may lease one now. */
+static bool find_leasable(struct served_queue *q, struct run *run)
+{
+    if (is_paused(q) || awaits_predecessor(q) || !backlog_find(q, run))
+        return false;
+    if (rate_allowance(q) > 0)
+        return true;
+    wait_for_token(q);
+    return false;
+}
+
+static struct credit *usable_credit(struct holder *h)
+{
+    if (h->poll.is_pending && credit_is_left(&h->poll.credit))
+        return &h->poll.credit;
+    return credit_is_left(&h->credit) ? &h->credit : NULL;
+}
+
+/* Leases at most `limit` messages of the run, and returns their number. */
+static uint64_t lease_run(struct served_queue *q, struct holder *h, struct run *run, uint64_t limit)
+{
+    struct range lease = range_in_state(&run->range, run->range.first, run->range.end, MESSAGE_LEASED);
+    lease.deliveries += lease.deliveries < UINT32_MAX;
+    lease.holder = h->id;
+    lease.duration_ms = h->lease_ms;
+    lease.time_ms = h->lease_ms > 0 ? time_after(q->leader->now_ms, h->lease_ms) : 0;
+
+    struct output *delivery = delivery_for(q, h);
+    struct credit *credit = usable_credit(h);
+    if (limit > rate_allowance(q))
+        limit = rate_allowance(q);
+    do {
+        output_add_record(delivery, &run->record, &lease);
+        credit->messages--;
+        credit->bytes -= (int64_t)run->record.encoded.size;
+        run_add(q, run);
+    } while (range_count(&run->range) < limit && credit_is_left(credit) && !output_is_full(delivery) &&
+             run_find_more(q, run) && !backlog_is_stale(q, &run->record));
+    run_take(q, run);
+    lease.end = run->range.end;
+    PLAN(q, OPERATION_PUT, .range = lease);
+
+    if (q->settings.rate != QUEUE_NO_LIMIT)
+        q->holders->tokens -= (double)range_count(&lease);
+    if (lease.time_ms != 0)
+        leader_wake_at(q->leader, lease.time_ms);
+    if (output_is_full(delivery))
+        end_delivery(q, h);
+    return range_count(&lease);
+}
+
+/* Returns the number of messages that a holder gets in one turn. */
+static uint64_t share_per_turn(const struct served_queue *q)
+{
+    const struct queue_state *s = q->state;
+    size_t holders = q->holders->eligible.count;
+    if (holders <= 1)
+        return UINT64_MAX;
+    uint64_t available = (uint64_t)(q->leader->end - s->passed) + s->open.messages_in[MESSAGE_READY];
+    uint64_t share = (available < rate_allowance(q) ? available : rate_allowance(q)) / holders;
+    if (share < RUN_MIN || q->filter != NULL ||
+        q->settings.ordered_by_key) /* `available` may be far too high. */
+        return 1;
+    return share < RUN_MAX ? share : RUN_MAX;
+}
+
+static void lease_messages(struct served_queue *q)
+{
+    struct holders *hs = q->holders;
+    uint64_t share = share_per_turn(q), taken = 0;
+    struct run run;
+    while (hs->eligible.count > 0 && outbox_has_capacity(q) && find_leasable(q, &run)) {
+        struct holder *h = hs->eligible.items[0];
+        taken += lease_run(q, h, &run, share - taken);
+        plan_checkpoint(&q->leader->plan);
+        if (taken == share || usable_credit(h) == NULL) {
+            holder_end_turn(q, h);
+            taken = 0;
+        }
+    }
+    if (taken > 0)
+        holder_end_turn(q, hs->eligible.items[0]);
+    while (!list_empty(&hs->delivering))
+        end_delivery(q, LIST_ITEM(list_first(&hs->delivering), struct holder, delivering));
+}
+
+static void announce_messages(struct served_queue *q)
+{
+    struct list *awaiting = &q->holders->awaiting;
+    struct run run;
+    if (list_empty(awaiting) || !find_leasable(q, &run))
+        return;
+    for (struct list *node = list_first(awaiting), *next; node != awaiting; node = next) {
+        next = node->next;
+        struct holder *h = LIST_ITEM(node, struct holder, awaiting);
+        if (!holder_may_lease(q, h))
+            continue;
+        struct recipient to = holder_recipient(q, h);
+        outbox_push(&q->leader->outbox, output_create(&to, FLOTILLA__QUEUE_FRAME__BODY_AVAILABLE));
+        list_remove(node);
+    }
+}
+
+void dispatch_messages(struct served_queue *q)
+{
+    struct list *resending = &q->holders->resending;
+    while (!list_empty(resending) && !q->is_waiting)
+        resend(q, LIST_ITEM(list_first(resending), struct holder, resending));
+    refill(q);
+    lease_messages(q);
+    announce_messages(q);
+}
+
+void dispatch_finish_polls(struct served_queue *q, bool is_waiting)
+{
+    struct list *polling = &q->holders->polling;
+    for (struct list *node = list_first(polling), *next; node != polling; node = next) {
+        next = node->next;
+        struct holder *h = LIST_ITEM(node, struct holder, polling);
+        bool may_get_more = is_waiting || h->poll.after_append > q->leader->replica->appends_completed;
+        if (h->unsent.count > 0 || (may_get_more && credit_is_left(&h->poll.credit)))
+            continue;
+        if (h->poll.notify)
+            leader_wake(q->leader); /* A message may be available already. */
+        holder_end_poll(q, h, 0, stats_ready(q));
+    }
+}
+
+uint64_t dispatch_demand(const struct served_queue *q)
+{
+    const struct holders *hs = q->holders;
+    if (is_paused(q) || hs->active_must_wait || q->settings.ordered_by_key)
+        return 0;
+    uint64_t demand = 0;
+    for (size_t i = 0; i < hs->eligible.count && demand < rate_allowance(q); i++)
+        demand += (uint64_t)usable_credit(hs->eligible.items[i])->messages;
+    return demand < rate_allowance(q) ? demand : rate_allowance(q);
+}

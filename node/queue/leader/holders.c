@@ -1,0 +1,491 @@
+#include "node/queue/leader/holders.h"
+#include "node/base/memory.h"
+#include "node/queue/leader/leases.h"
+#include "proto/util/units.h"
+#include <stdlib.h>
+
+enum { HOLDERS_MAX = 65536 /* Per queue. */ };
+
+static const int64_t CREDIT_MAX = INT64_MAX / 4;
+
+static uint64_t now_ns(const struct served_queue *q)
+{
+    return env_now_ns(q->leader->log->env);
+}
+
+static int compare_id(const void *key, const void *item)
+{
+    return holder_id_compare(key, &((const struct holder *)item)->id);
+}
+
+static int compare_turn(const void *key, const void *item)
+{
+    const struct holder *a = key, *b = item;
+    if (a->priority != b->priority)
+        return a->priority > b->priority ? -1 : 1;
+    return (a->turn > b->turn) - (a->turn < b->turn);
+}
+
+static struct holder *find_holder(const struct served_queue *q, const struct holder_id *id)
+{
+    return sorted_set_find(&q->holders->all, id, compare_id);
+}
+
+static struct holder *add_holder(struct holders *hs, const struct holder_id *id)
+{
+    struct holder *h = memory_zalloc(sizeof(*h));
+    h->id = *id;
+    h->turn = ++hs->sequence;
+    list_init(&h->in_grace);
+    list_init(&h->polling);
+    list_init(&h->awaiting);
+    list_init(&h->resending);
+    list_init(&h->delivering);
+    sorted_set_insert(&hs->all, id, compare_id, h);
+    return h;
+}
+
+struct recipient holder_recipient(const struct served_queue *q, const struct holder *h)
+{
+    return (struct recipient){
+        {h->id.node_id, h->id.boot}, q->leader->term, q->id, 0, h->id.number, h->attachment};
+}
+
+/* ---- eligibility ---- */
+
+bool holder_may_lease(const struct served_queue *q, const struct holder *h)
+{
+    const struct holders *hs = q->holders;
+    return !q->settings.single_active_consumer || (hs->active != NULL ? h == hs->active : !h->is_consumer);
+}
+
+void holder_update(struct served_queue *q, struct holder *h)
+{
+    struct sorted_set *eligible = &q->holders->eligible;
+    bool has_credit = credit_is_left(&h->credit) || (h->poll.is_pending && credit_is_left(&h->poll.credit));
+    if (!has_credit || !h->is_attached || h->unsent.count > 0 || !holder_may_lease(q, h))
+        sorted_set_remove(eligible, h, compare_turn);
+    else if (sorted_set_find(eligible, h, compare_turn) == NULL)
+        sorted_set_insert(eligible, h, compare_turn, h);
+}
+
+void holder_end_turn(struct served_queue *q, struct holder *h)
+{
+    sorted_set_remove(&q->holders->eligible, h, compare_turn);
+    h->turn = ++q->holders->sequence;
+    holder_update(q, h);
+}
+
+/* Prefers a consumer with leases, so that an election does not change the active consumer. */
+static bool takes_precedence(const struct served_queue *q, const struct holder *a, const struct holder *b)
+{
+    if (a->priority != b->priority)
+        return a->priority > b->priority;
+    bool a_has_leases = leases_of(q, &a->id, 0) != NULL, b_has_leases = leases_of(q, &b->id, 0) != NULL;
+    return a_has_leases != b_has_leases ? a_has_leases : a->arrival < b->arrival;
+}
+
+static void choose_active(struct served_queue *q)
+{
+    struct holders *hs = q->holders;
+    struct holder *best = NULL;
+    for (size_t i = 0; q->settings.single_active_consumer && i < hs->all.count; i++) {
+        struct holder *h = hs->all.items[i];
+        if (h->is_attached && h->is_consumer && (best == NULL || takes_precedence(q, h, best)))
+            best = h;
+    }
+    if (best == hs->active)
+        return;
+    hs->active = best;
+    hs->active_must_wait = best != NULL;
+    for (size_t i = 0; i < hs->all.count; i++)
+        holder_update(q, hs->all.items[i]);
+}
+
+/* ---- life cycle ---- */
+
+void holder_end_poll(struct served_queue *q, struct holder *h, int error, uint64_t remaining)
+{
+    if (!h->poll.is_pending)
+        return;
+    struct recipient to = holder_recipient(q, h);
+    to.request_id = h->poll.request_id;
+    struct output *o = output_create(&to, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
+    o->result.error = error;
+    o->result.count = remaining;
+    outbox_push(&q->leader->outbox, o);
+    h->poll.is_pending = false;
+    list_remove(&h->polling);
+    if (error == 0 && h->poll.notify && list_empty(&h->awaiting))
+        list_push(&q->holders->awaiting, &h->awaiting);
+    holder_update(q, h);
+}
+
+/* Removes the holder's credit and its status as a consumer. */
+static void stop_serving(struct served_queue *q, struct holder *h, int poll_error)
+{
+    struct holders *hs = q->holders;
+    holder_end_poll(q, h, poll_error, 0);
+    list_remove(&h->awaiting);
+    h->credit = (struct credit){0};
+    holder_update(q, h);
+    if (!h->is_consumer)
+        return;
+    h->is_consumer = false;
+    hs->consumers--;
+    holders_note_use(q);
+    if (hs->exclusive == h)
+        hs->exclusive = NULL;
+}
+
+static void disconnect(struct served_queue *q, struct holder *h, int poll_error)
+{
+    stop_serving(q, h, poll_error);
+    h->is_attached = false;
+    range_set_clear(&h->unsent);
+    list_remove(&h->resending);
+    list_remove(&h->in_grace);
+}
+
+static void begin_grace(struct served_queue *q, struct holders *hs, struct holder *h)
+{
+    h->grace_until_ns = now_ns(q) + HOLDER_GRACE_MS * NS_PER_MS;
+    list_push(&hs->in_grace, &h->in_grace);
+}
+
+static void remove_holder(struct served_queue *q, struct holder *h)
+{
+    disconnect(q, h, 0);
+    leases_revoke(q, &h->id);
+    if (q->holders->active == h)
+        choose_active(q);
+    free(sorted_set_remove(&q->holders->all, &h->id, compare_id));
+}
+
+struct holders *holders_create(struct served_queue *q)
+{
+    struct holders *hs = memory_zalloc(sizeof(*hs));
+    list_init(&hs->in_grace);
+    list_init(&hs->polling);
+    list_init(&hs->awaiting);
+    list_init(&hs->resending);
+    list_init(&hs->delivering);
+    hs->used_ns = hs->refilled_ns = now_ns(q);
+    hs->tokens = 1;
+    if (q->state->flags & QUEUE_HAD_CONSUMER)
+        hs->consumers_expected_until_ns = now_ns(q) + HOLDER_GRACE_MS * NS_PER_MS;
+    const struct range_set *open = &q->state->open;
+    for (const struct range *r = range_set_first(open, RANGES_BY_HOLDER); r != NULL;
+         r = range_set_next(open, RANGES_BY_HOLDER, &(struct range){.holder = r->holder, .first = INT64_MAX}))
+        begin_grace(q, hs, add_holder(hs, &r->holder));
+    return hs;
+}
+
+static void send_detached(struct served_queue *q, const struct recipient *to, int error)
+{
+    struct output *o = output_create(to, FLOTILLA__QUEUE_FRAME__BODY_DETACHED);
+    o->result.error = error;
+    outbox_push(&q->leader->outbox, o);
+}
+
+void holders_destroy(struct served_queue *q, int error)
+{
+    struct holders *hs = q->holders;
+    for (size_t i = 0; i < hs->all.count; i++) {
+        struct holder *h = hs->all.items[i];
+        struct recipient to = holder_recipient(q, h);
+        bool was_attached = h->is_attached;
+        disconnect(q, h, error);
+        if (was_attached)
+            send_detached(q, &to, error);
+    }
+    sorted_set_clear(&hs->eligible, free); /* It is empty, because no holder is attached. */
+    sorted_set_clear(&hs->all, free);
+    breaker_reset(&hs->breaker);
+    free(hs);
+}
+
+void holders_configure(struct served_queue *q)
+{
+    struct holders *hs = q->holders;
+    if (hs->is_tripped || q->settings.paused != QUEUE_RUNNING)
+        breaker_reset(&hs->breaker);
+    hs->is_tripped = false;
+    choose_active(q);
+}
+
+void holders_link_reset(struct served_queue *q, uint32_t node_id)
+{
+    struct holders *hs = q->holders;
+    for (size_t i = 0; i < hs->all.count; i++) {
+        struct holder *h = hs->all.items[i];
+        if (h->id.node_id != node_id || !h->is_attached)
+            continue;
+        if (h->is_consumer)
+            hs->consumers_expected_until_ns = now_ns(q) + HOLDER_GRACE_MS * NS_PER_MS;
+        disconnect(q, h, ERR_NOT_LEADER);
+        begin_grace(q, hs, h);
+    }
+    choose_active(q);
+}
+
+void holders_node_died(struct served_queue *q, uint32_t node_id, uint64_t live_boot)
+{
+    for (size_t i = q->holders->all.count; i-- > 0;) {
+        struct holder *h = q->holders->all.items[i];
+        if (h->id.node_id == node_id && h->id.boot != live_boot)
+            remove_holder(q, h);
+    }
+}
+
+void holders_end_grace(struct served_queue *q)
+{
+    struct list *in_grace = &q->holders->in_grace;
+    while (!list_empty(in_grace)) {
+        struct holder *h = LIST_ITEM(list_first(in_grace), struct holder, in_grace);
+        if (h->grace_until_ns > now_ns(q)) {
+            leader_wake_in(q->leader, h->grace_until_ns - now_ns(q));
+            return;
+        }
+        remove_holder(q, h);
+    }
+}
+
+/* ---- the queue's life cycle ---- */
+
+void holders_note_use(struct served_queue *q)
+{
+    q->holders->used_ns = now_ns(q);
+    q->holders->is_reported_unused = false;
+}
+
+/* Returns the time from which the queue counts as unused, or UINT64_MAX. */
+static uint64_t unused_from_ns(const struct served_queue *q)
+{
+    const struct holders *hs = q->holders;
+    uint64_t from_ns = UINT64_MAX;
+    if (q->settings.auto_delete && (q->state->flags & QUEUE_HAD_CONSUMER))
+        from_ns = 0;
+    else if (q->settings.expires_ms != QUEUE_NO_LIMIT &&
+             (uint64_t)q->settings.expires_ms < UINT64_MAX / 2 / NS_PER_MS)
+        from_ns = hs->used_ns + (uint64_t)q->settings.expires_ms * NS_PER_MS;
+    return from_ns > hs->consumers_expected_until_ns ? from_ns : hs->consumers_expected_until_ns;
+}
+
+void holders_check_unused(struct served_queue *q)
+{
+    struct holders *hs = q->holders;
+    /* A consumer attaches to every partition, so the first one decides for all. */
+    if (hs->consumers > 0 || hs->is_reported_unused || q->leader->log->partition != 0)
+        return;
+    uint64_t from_ns = unused_from_ns(q);
+    if (from_ns <= now_ns(q)) {
+        const struct queue_engine_host *host = q->leader->replica->host;
+        hs->is_reported_unused = true;
+        host->delete_unused(host->data, q->id);
+    } else if (from_ns != UINT64_MAX) {
+        leader_wake_in(q->leader, from_ns - now_ns(q));
+    }
+}
+
+void holders_note_outcome(struct served_queue *q, uint64_t count, bool is_dead)
+{
+    struct holders *hs = q->holders;
+    const struct queue_settings *s = &q->settings;
+    if (s->breaker_percent == QUEUE_NO_LIMIT || s->paused != QUEUE_RUNNING || hs->is_tripped ||
+        !breaker_add(&hs->breaker, s->breaker_window, s->breaker_percent, count, is_dead))
+        return;
+    const struct queue_engine_host *host = q->leader->replica->host;
+    hs->is_tripped = true;
+    host->trip_breaker(host->data, q->id);
+}
+
+void holders_report_expiry(struct served_queue *q, const struct holder_id *id, const struct range *range)
+{
+    struct holder *h = find_holder(q, id);
+    if (h == NULL || !h->is_attached)
+        return;
+    struct recipient to = holder_recipient(q, h);
+    struct output *o = output_create(&to, FLOTILLA__QUEUE_FRAME__BODY_LEASES_LOST);
+    output_add_lost(o, range->first, range->end, range->deliveries);
+    outbox_push(&q->leader->outbox, o);
+}
+
+/* ---- requests ---- */
+
+static void respond(struct served_queue *q, const struct recipient *to, int error, const char *message)
+{
+    outbox_push_result(&q->leader->outbox, to, error, message);
+}
+
+/* Compares the leases that the router reports with those that the holder has. */
+static void reconcile(struct served_queue *q, struct holder *h, const Flotilla__QueueAttach *attach,
+                      struct output *result)
+{
+    for (const struct range *r = leases_of(q, &h->id, 0); r != NULL; r = leases_of(q, &h->id, r->end))
+        range_set_put(&h->unsent, r);
+    for (size_t i = 0; i < attach->n_held; i++) {
+        const Flotilla__LeaseRange *held = attach->held[i];
+        for (int64_t first = held->first, end; first < held->first + held->count; first = end) {
+            const struct range *r = range_set_from(&q->state->open, first);
+            bool is_open = r != NULL && r->first <= first;
+            end = min_i64(held->first + held->count, is_open ? r->end : r != NULL ? r->first : INT64_MAX);
+            if (is_open && r->state == MESSAGE_LEASED && r->deliveries == held->delivery &&
+                holder_id_compare(&r->holder, &h->id) == 0)
+                range_set_remove(&h->unsent, first, end);
+            else
+                output_add_lost(result, first, end, held->delivery);
+        }
+    }
+    if (h->unsent.count > 0)
+        list_push(&q->holders->resending, &h->resending);
+}
+
+static void become_consumer(struct served_queue *q, struct holder *h, bool is_exclusive)
+{
+    h->is_consumer = true;
+    q->holders->consumers++;
+    if (is_exclusive)
+        q->holders->exclusive = h;
+    if (q->settings.auto_delete || q->settings.expires_ms != QUEUE_NO_LIMIT)
+        served_queue_set_flag(q, QUEUE_HAD_CONSUMER, true);
+}
+
+/* Returns 0, or the error with which the attach fails. `h` is NULL for a new holder. */
+static int check_attach(const struct holders *hs, const struct holder *h, const Flotilla__QueueAttach *attach)
+{
+    if (!settlements_are_valid(attach->settlements, attach->n_settlements) ||
+        !lease_ranges_are_valid(attach->held, attach->n_held))
+        return ERR_INVALID_ARGUMENT;
+    if (h == NULL && hs->all.count >= HOLDERS_MAX)
+        return ERR_OVERLOADED;
+    uint32_t others = hs->consumers - (h != NULL && h->is_consumer);
+    if (attach->is_consumer && others > 0 && (attach->is_exclusive || hs->exclusive != NULL))
+        return ERR_EXCLUSIVE_CONSUMER;
+    return 0;
+}
+
+static void on_attach(struct served_queue *q, struct holder *h, const struct holder_id *id,
+                      const struct recipient *from, const Flotilla__QueueAttach *attach)
+{
+    struct holders *hs = q->holders;
+    int status = check_attach(hs, h, attach);
+    if (status != 0) {
+        respond(q, from, status, NULL);
+        return;
+    }
+    if (h == NULL)
+        h = add_holder(hs, id);
+    disconnect(q, h, ERR_NOT_LEADER);
+    h->is_attached = true;
+    h->attachment = from->attachment;
+    h->priority = attach->priority;
+    h->lease_ms = attach->lease_ms < INT64_MAX ? (int64_t)attach->lease_ms : INT64_MAX;
+    h->arrival = ++hs->sequence;
+    if (attach->is_consumer)
+        become_consumer(q, h, attach->is_exclusive);
+    holders_note_use(q);
+
+    struct output *result = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
+    for (size_t i = 0; i < attach->n_settlements; i++)
+        leases_settle(q, id, h->lease_ms, attach->settlements[i], result);
+    reconcile(q, h, attach, result);
+    outbox_push(&q->leader->outbox, result);
+    choose_active(q);
+}
+
+static int64_t add_credit(int64_t amount, uint64_t more)
+{
+    return more < (uint64_t)(CREDIT_MAX - amount) ? amount + (int64_t)more : CREDIT_MAX;
+}
+
+static void on_credit(struct served_queue *q, struct holder *h, const Flotilla__QueueCredit *credit)
+{
+    h->credit.messages = add_credit(h->credit.messages, credit->messages);
+    h->credit.bytes = add_credit(h->credit.bytes, credit->bytes);
+    holder_update(q, h);
+}
+
+static void on_poll(struct served_queue *q, struct holder *h, const struct recipient *from,
+                    const Flotilla__QueuePoll *poll)
+{
+    holder_end_poll(q, h, 0, 0);
+    list_remove(&h->awaiting);
+    h->poll.is_pending = true;
+    h->poll.notify = poll->notify;
+    h->poll.credit = (struct credit){poll->messages, add_credit(0, poll->bytes)};
+    h->poll.request_id = from->request_id;
+    h->poll.after_append = q->leader->replica->appends_received;
+    list_push(&q->holders->polling, &h->polling);
+    holders_note_use(q);
+    holder_update(q, h);
+}
+
+static void on_settle(struct served_queue *q, const struct holder *h, const struct holder_id *id,
+                      const struct recipient *from, const Flotilla__QueueSettle *settle)
+{
+    if (!settlements_are_valid(settle->settlements, settle->n_settlements)) {
+        respond(q, from, ERR_INVALID_ARGUMENT, "a settlement has an unknown outcome or an invalid range");
+        return;
+    }
+    struct queue_plan *plan = &q->leader->plan;
+    bool is_urgent = plan->is_urgent || settle->is_awaited;
+    struct output *result = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
+    for (size_t i = 0; i < settle->n_settlements; i++) {
+        leases_settle(q, id, h != NULL ? h->lease_ms : 0, settle->settlements[i], result);
+        is_urgent |= settle->settlements[i]->outcome != OUTCOME_DONE;
+    }
+    outbox_push(&q->leader->outbox, result);
+    plan->is_urgent = is_urgent;
+}
+
+/* The leases that the router has not received would otherwise follow the result. */
+static void on_cancel(struct served_queue *q, struct holder *h)
+{
+    stop_serving(q, h, 0);
+    leases_return_unsent(q, &h->id, &h->unsent);
+    range_set_clear(&h->unsent);
+    list_remove(&h->resending);
+    choose_active(q);
+}
+
+void holders_receive(struct served_queue *q, const struct recipient *from, const Flotilla__QueueFrame *frame)
+{
+    struct holder_id id = {from->peer.node_id, from->peer.boot, from->holder};
+    struct holder *h = find_holder(q, &id);
+    if (h != NULL && from->attachment < h->attachment)
+        return;
+    bool is_attached = h != NULL && h->is_attached && from->attachment == h->attachment;
+    switch (frame->body_case) {
+    case FLOTILLA__QUEUE_FRAME__BODY_ATTACH:
+        on_attach(q, h, &id, from, frame->attach);
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_CREDIT:
+        if (is_attached)
+            on_credit(q, h, frame->credit);
+        else
+            send_detached(q, from, ERR_NOT_LEADER);
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_POLL:
+        if (is_attached)
+            on_poll(q, h, from, frame->poll);
+        else
+            respond(q, from, ERR_NOT_LEADER, "the holder is not attached");
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_SETTLE:
+        on_settle(q, h, &id, from, frame->settle);
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_CANCEL:
+        if (h != NULL)
+            on_cancel(q, h);
+        respond(q, from, 0, NULL);
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_DETACH:
+        if (h != NULL)
+            remove_holder(q, h);
+        respond(q, from, 0, NULL);
+        break;
+    default:
+        respond(q, from, ERR_UNSUPPORTED, "the queue's leader does not know this request");
+    }
+}

@@ -1,0 +1,91 @@
+/* The holders of a queue, and their requests. A holder is attached while its router can reach this leader.
+ * After an election or a reset of the link it is in its grace period, and keeps its leases until that ends.
+ */
+#ifndef QUEUE_LEADER_HOLDERS_H
+#define QUEUE_LEADER_HOLDERS_H
+
+#include "node/queue/leader/breaker.h"
+#include "node/queue/leader/served_queue.h"
+
+struct credit {
+    int64_t messages, bytes;
+};
+static inline bool credit_is_left(const struct credit *c)
+{
+    return c->messages > 0 && c->bytes > 0;
+}
+
+struct holder {
+    struct holder_id id;
+    uint32_t attachment;
+    bool is_attached, is_consumer;
+    int32_t priority;
+    int64_t lease_ms;
+    uint64_t arrival;        /* Orders the consumers by the time of their attachment. */
+    uint64_t turn;           /* Orders the holders with credit by the time at which they were last served. */
+    uint64_t grace_until_ns; /* Only while the holder is not attached. */
+
+    struct credit credit;
+    struct {
+        bool is_pending, notify;
+        struct credit credit;
+        uint64_t request_id;
+        uint64_t after_append; /* The poll sees the appends up to this one. */
+    } poll;
+    struct range_set unsent; /* Leases that the router has not received. */
+    struct output *delivery; /* The frame that the current pass is filling, or NULL. */
+
+    struct list in_grace, polling, awaiting, resending, delivering; /* Nodes of the lists below. */
+};
+
+struct holders {
+    struct sorted_set all;      /* By id. */
+    struct sorted_set eligible; /* Those that can take a message, in the order in which they are served. */
+    struct list in_grace, polling, awaiting, resending, delivering;
+    uint64_t sequence;
+    uint32_t consumers; /* Number of attached consumers. */
+    struct holder *exclusive;
+    struct holder *active; /* The single active consumer, or NULL. */
+    bool active_must_wait; /* Another holder may still have leases. */
+
+    double tokens; /* The rate limit's token bucket. */
+    uint64_t refilled_ns;
+    struct breaker breaker;
+    bool is_tripped; /* The breaker has tripped, and the definition does not show it yet. */
+
+    uint64_t used_ns;
+    uint64_t consumers_expected_until_ns; /* Consumers may be about to attach again. */
+    bool is_reported_unused;
+};
+
+/* Starts the grace period of the holders that have leases. */
+struct holders *holders_create(struct served_queue *q);
+/* Reports `error` to the attached holders. */
+void holders_destroy(struct served_queue *q, int error);
+void holders_configure(struct served_queue *q);
+
+/* Executes an attach, credit, poll, settle, cancel or detach. */
+void holders_receive(struct served_queue *q, const struct recipient *from, const Flotilla__QueueFrame *frame);
+void holders_link_reset(struct served_queue *q, uint32_t node_id);
+void holders_node_died(struct served_queue *q, uint32_t node_id, uint64_t live_boot);
+void holders_end_grace(struct served_queue *q);
+/* Restarts the timer of `expires`. */
+void holders_note_use(struct served_queue *q);
+/* Asks the host to delete the queue if `auto-delete` or `expires` has come into effect. */
+void holders_check_unused(struct served_queue *q);
+/* Feeds the breaker. */
+void holders_note_outcome(struct served_queue *q, uint64_t count, bool is_dead);
+/* Sends `leases_lost` to the holder if it is attached. */
+void holders_report_expiry(struct served_queue *q, const struct holder_id *id, const struct range *range);
+
+struct recipient holder_recipient(const struct served_queue *q, const struct holder *h);
+/* Returns false if `single-active-consumer` keeps messages from the holder. */
+bool holder_may_lease(const struct served_queue *q, const struct holder *h);
+/* Adds the holder to the eligible ones or removes it, after a change of its credit or its state. */
+void holder_update(struct served_queue *q, struct holder *h);
+/* Moves the holder behind the others of its priority. */
+void holder_end_turn(struct served_queue *q, struct holder *h);
+/* Responds to the holder's poll, if there is one. */
+void holder_end_poll(struct served_queue *q, struct holder *h, int error, uint64_t remaining);
+
+#endif

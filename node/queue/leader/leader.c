@@ -1,0 +1,354 @@
+#include "node/queue/leader/leader.h"
+#include "node/base/memory.h"
+#include "node/queue/leader/holders.h"
+#include "node/queue/leader/limits.h"
+#include "node/queue/leader/requests.h"
+#include "node/queue/leader/stats.h"
+#include "proto/util/units.h"
+#include <stdlib.h>
+
+enum {
+    LAZY_COMMIT_MS =
+        2, /* Time for which an acknowledgement that is not awaited waits for other operations. */
+    PROPOSE_RETRY_MS = 20,
+    CLOCK_CHECK_MS = 1000, /* Limit on a wait for the log's clock, which can jump. */
+    /* Limits on the records that one step of a pass reads: for all queues together, and for each at least. */
+    STEP_RECORDS = 4096,
+    STEP_RECORDS_PER_QUEUE = 64,
+};
+
+static int compare_id(const void *key, const void *item)
+{
+    uint64_t a = *(const uint64_t *)key, b = ((const struct served_queue *)item)->id;
+    return (a > b) - (a < b);
+}
+
+static struct served_queue *find_queue(const struct leader *l, uint64_t id)
+{
+    return sorted_set_find(&l->queues, &id, compare_id);
+}
+
+bool leader_serves(const struct leader *l, uint64_t queue_id)
+{
+    return find_queue(l, queue_id) != NULL;
+}
+
+static void read_clock(struct leader *l)
+{
+    int64_t now_ms = l->log->ops->time_ms(l->log);
+    l->now_ms =
+        now_ms > 0 ? now_ms : 1; /* A time of 0 means none, and operations have no negative numbers. */
+    l->clock_trusted = l->log->ops->clock_trusted(l->log);
+}
+
+/* ---- passes ---- */
+
+static void on_task(struct env_task *task)
+{
+    leader_plan(container_of(task, struct leader, task));
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    leader_plan(container_of(timer, struct leader, timer));
+}
+
+static void on_records_loaded(void *data)
+{
+    leader_plan(data);
+}
+
+void leader_wake(struct leader *l)
+{
+    env_defer(l->log->env, &l->task, on_task);
+}
+
+void leader_wake_in(struct leader *l, uint64_t delay_ns)
+{
+    if (delay_ns < l->wake_in_ns)
+        l->wake_in_ns = delay_ns;
+}
+
+void leader_wake_at(struct leader *l, int64_t time_ms)
+{
+    if (time_ms == INT64_MAX)
+        return;
+    bool is_soon = time_ms > l->now_ms && time_ms - l->now_ms < CLOCK_CHECK_MS;
+    leader_wake_in(l, (uint64_t)(is_soon ? time_ms - l->now_ms : CLOCK_CHECK_MS) * NS_PER_MS);
+}
+
+static void plan_queues(struct leader *l)
+{
+    int64_t needed = l->end;
+    bool is_complete = true;
+    for (size_t i = 0; i < l->queues.count; i++) {
+        struct served_queue *q = l->queues.items[i];
+        unsigned share = STEP_RECORDS / (unsigned)l->queues.count;
+        served_queue_plan(q, share > STEP_RECORDS_PER_QUEUE ? share : STEP_RECORDS_PER_QUEUE);
+        is_complete &= !q->is_dispatching;
+        const struct range *oldest = range_set_from(&q->state->open, 0);
+        needed = min_i64(needed, queue_state_lowest_cursor(q->state));
+        if (oldest != NULL)
+            needed = min_i64(needed, oldest->first);
+    }
+    if (is_complete)
+        l->fresh_end = l->end;
+    record_cache_release_below(l->records, needed);
+}
+
+static int propose(struct leader *l)
+{
+    uint64_t now_ns = env_now_ns(l->log->env);
+    if (!l->plan.is_urgent && plan_is_pending(&l->plan)) {
+        if (l->lazy_until_ns == 0)
+            l->lazy_until_ns = now_ns + LAZY_COMMIT_MS * NS_PER_MS;
+        if (now_ns < l->lazy_until_ns) {
+            leader_wake_in(l, l->lazy_until_ns - now_ns);
+            return 0;
+        }
+    }
+    l->lazy_until_ns = 0;
+    return plan_propose(&l->plan);
+}
+
+void leader_plan(struct leader *l)
+{
+    if (l->is_planning) {
+        leader_wake(l);
+        return;
+    }
+    struct env *env = l->log->env;
+    env_task_cancel(env, &l->task);
+    l->is_planning = true;
+    l->wake_in_ns = UINT64_MAX;
+    read_clock(l);
+    /* The plan does not grow while the log rejects it. */
+    int status = plan_propose_sealed(&l->plan);
+    if (status == 0) {
+        plan_queues(l);
+        plan_checkpoint(&l->plan);
+        mover_plan(l->replica->mover);
+        status = propose(l);
+    }
+    if (status != 0)
+        leader_wake_in(l, PROPOSE_RETRY_MS * NS_PER_MS);
+    outbox_flush(&l->outbox);
+    l->is_planning = false;
+    if (l->wake_in_ns == UINT64_MAX)
+        env_timer_stop(env, &l->timer);
+    else
+        env_timer_start(env, &l->timer, l->wake_in_ns, on_timer);
+}
+
+/* ---- life cycle and definitions ---- */
+
+struct leader *leader_create(struct queue_replica *replica, uint64_t term, int64_t end,
+                             const struct queue_table *table)
+{
+    struct leader *l = memory_zalloc(sizeof(*l));
+    l->replica = replica;
+    l->log = replica->log;
+    l->term = term;
+    l->end = l->fresh_end = end;
+    plan_init(&l->plan, l->log, table);
+    outbox_init(&l->outbox, &l->plan, l->log, replica->host);
+    l->records = record_cache_create(l->log, replica->host->records, on_records_loaded, l);
+    return l;
+}
+
+static void destroy_queue(void *q)
+{
+    served_queue_destroy(q, ERR_NOT_LEADER);
+}
+
+void leader_destroy(struct leader *l)
+{
+    sorted_set_clear(&l->queues, destroy_queue);
+    outbox_close(&l->outbox);
+    record_cache_destroy(l->records);
+    plan_close(&l->plan);
+    env_task_cancel(l->log->env, &l->task);
+    env_timer_stop(l->log->env, &l->timer);
+    free(l);
+}
+
+static void define_queue(void *data, const struct queue_meta *meta, uint32_t partitions)
+{
+    struct leader *l = data;
+    struct served_queue *q = find_queue(l, meta->id);
+    if (q != NULL)
+        served_queue_configure(q, meta, partitions);
+    else if ((q = served_queue_create(l, meta, partitions)) != NULL)
+        sorted_set_insert(&l->queues, &meta->id, compare_id, q);
+}
+
+static void drop_deleted_queues(struct leader *l)
+{
+    const struct queue_engine_host *host = l->replica->host;
+    const struct queue_state *state;
+    for (uint64_t id = 0; (state = queue_table_from(&l->plan.ahead, id)) != NULL; id++) {
+        id = state->id;
+        if (!host->queue_was_deleted(host->data, id))
+            continue;
+        struct served_queue *q = sorted_set_remove(&l->queues, &id, compare_id);
+        if (q != NULL)
+            served_queue_destroy(q, ERR_UNKNOWN_QUEUE);
+        plan_add(&l->plan, &(struct operation){.type = OPERATION_DROP, .queue_id = id});
+    }
+}
+
+void leader_read_definitions(struct leader *l)
+{
+    const struct queue_engine_host *host = l->replica->host;
+    read_clock(l);
+    drop_deleted_queues(l);
+    host->each_queue(host->data, l->log->id, define_queue, l);
+    leader_wake(l);
+}
+
+/* ---- events ---- */
+
+void leader_receive(struct leader *l, struct queue_peer from, const Flotilla__QueueFrame *frame)
+{
+    struct served_queue *q = find_queue(l, frame->queue_id);
+    struct recipient sender = recipient_of(from, frame);
+    read_clock(l);
+    switch (frame->body_case) {
+    case FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE:
+    case FLOTILLA__QUEUE_FRAME__BODY_PURGE:
+    case FLOTILLA__QUEUE_FRAME__BODY_SCAN:
+        requests_receive(q, &sender, frame);
+        break;
+    default:
+        holders_receive(q, &sender, frame);
+    }
+    leader_wake(l);
+}
+
+void leader_link_reset(struct leader *l, uint32_t node_id)
+{
+    for (size_t i = 0; i < l->queues.count; i++) {
+        holders_link_reset(l->queues.items[i], node_id);
+        requests_link_reset(l->queues.items[i], node_id);
+    }
+    leader_wake(l);
+}
+
+void leader_node_died(struct leader *l, uint32_t node_id, uint64_t live_boot)
+{
+    read_clock(l);
+    for (size_t i = 0; i < l->queues.count; i++)
+        holders_node_died(l->queues.items[i], node_id, live_boot);
+    leader_wake(l);
+}
+
+void leader_each_stats(struct leader *l,
+                       void (*each)(void *data, uint64_t queue_id, const struct queue_stats *stats),
+                       void *data)
+{
+    read_clock(l);
+    for (size_t i = 0; i < l->queues.count; i++) {
+        struct served_queue *q = l->queues.items[i];
+        struct queue_stats stats;
+        served_queue_begin_step(q, STEP_RECORDS_PER_QUEUE);
+        stats_collect(q, &stats);
+        each(data, q->id, &stats);
+        if (queue_state_lowest_cursor(q->state) < l->log->ops->start_offset(l->log))
+            leader_wake(l); /* The log does not report retention. */
+    }
+}
+
+int leader_admit(struct leader *l, uint64_t queue_id, const struct batch_header *header,
+                 const struct slice *batch, struct bytes *verdicts)
+{
+    struct served_queue *q = find_queue(l, queue_id);
+    return q != NULL ? limits_admit(q, header, batch, verdicts) : 0;
+}
+
+void leader_batch_proposed(struct leader *l, const struct batch_header *header, const struct slice *batch,
+                           const struct bytes *verdicts)
+{
+    l->end = batch_next_offset(header);
+    if (l->queues.count == 0)
+        return;
+    record_cache_add(l->records, header, batch);
+    if (l->log->is_private) {
+        if (verdicts != NULL)
+            read_clock(l);
+        limits_batch_proposed(l->queues.items[0], header, batch, verdicts);
+    }
+}
+
+void leader_batch_committed(struct leader *l)
+{
+    record_cache_committed(l->records);
+    leader_wake(l);
+}
+
+void leader_entry_committed(struct leader *l)
+{
+    l->plan.committed++;
+    outbox_flush(&l->outbox);
+    leader_wake(l);
+}
+
+/* ---- the mover's calls ---- */
+
+bool leader_next_departure(struct leader *l, uint64_t queue_id, int64_t offset, struct departure *departure)
+{
+    const struct queue_state *q = queue_table_from(&l->plan.ahead, queue_id);
+    for (; q != NULL; q = queue_table_from(&l->plan.ahead, q->id + 1)) {
+        int64_t from = q->id == queue_id ? offset : 0;
+        const struct range *r = range_set_at(&q->open, from);
+        if (r == NULL || r->state != MESSAGE_MOVING)
+            r = range_set_seek(&q->open, RANGES_MOVING, &(struct range){.first = from});
+        if (r == NULL)
+            continue;
+        *departure = (struct departure){.queue_id = q->id,
+                                        .offset = max_i64(from, r->first),
+                                        .reason = r->reason,
+                                        .target_queue_id = r->target_queue_id,
+                                        .time_ms = r->time_ms,
+                                        .deliveries = r->deliveries,
+                                        .error = r->error != NULL ? r->error : ""};
+        return true;
+    }
+    return false;
+}
+
+void leader_finish_move(struct leader *l, uint64_t queue_id, int64_t offset, enum move_result result)
+{
+    const struct queue_state *q = queue_table_find(&l->plan.ahead, queue_id);
+    const struct range *r = q != NULL ? range_set_at(&q->open, offset) : NULL;
+    if (r == NULL || r->state != MESSAGE_MOVING)
+        return;
+    struct operation op = {OPERATION_SETTLE, queue_id, .settle = {offset, offset + 1, TOTAL_DROPPED}};
+    if (result == MOVE_COMPLETED)
+        op.settle.total = r->reason != 0 ? TOTAL_DEAD_LETTERED : TOTAL_ACKNOWLEDGED;
+    if (result == MOVE_RETURNED) {
+        op.type = OPERATION_PUT;
+        op.range = range_in_state(r, offset, offset + 1, MESSAGE_READY);
+    }
+    plan_add(&l->plan, &op);
+}
+
+void leader_record_move(struct leader *l, const void *operations, size_t size)
+{
+    plan_add_mover_operations(&l->plan, operations, size);
+    if (!l->is_planning)
+        leader_wake(l);
+}
+
+int leader_record_tied(struct leader *l, const void *operations, size_t size, const struct slice *batch)
+{
+    if (l->log->is_private && l->queues.count > 0 && limits_reject_publishes(l->queues.items[0]))
+        return ERR_QUEUE_FULL;
+    /* The log calls `plan` for the batch, and a pass must not enter the mover again. */
+    bool was_planning = l->is_planning;
+    l->is_planning = true;
+    int status = plan_propose_tied(&l->plan, operations, size, batch);
+    l->is_planning = was_planning;
+    if (status == 0 || !was_planning)
+        leader_wake(l);
+    return status;
+}

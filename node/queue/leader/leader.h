@@ -1,0 +1,75 @@
+/* The leader's side of a queue engine. It exists from the moment at which a leading replica has a queue to
+ * the end of that term, and makes all decisions about messages.
+ *
+ * Requests and timers only record their effect and schedule a pass. A pass plans each queue, lets the mover
+ * plan, and proposes the result as one state entry. */
+#ifndef QUEUE_LEADER_LEADER_H
+#define QUEUE_LEADER_LEADER_H
+
+#include "node/queue/leader/outbox.h"
+#include "node/queue/leader/replica.h"
+
+/* Only the files of this folder change the fields. */
+struct leader {
+    struct queue_replica *replica;
+    struct queue_log *log;
+    uint64_t term;
+    int64_t end;       /* The offset after the last proposed record. */
+    int64_t fresh_end; /* The records from here on have not been offered to the consumers yet. */
+    int64_t now_ms;    /* The log's time in the current pass or request. */
+    bool clock_trusted;
+
+    struct queue_plan plan;
+    struct outbox outbox;
+    struct record_cache *records;
+    struct sorted_set queues; /* struct served_queue, by id. */
+
+    struct env_task task;
+    struct env_timer timer;
+    uint64_t wake_in_ns;    /* During a pass: the shortest delay after which a queue needs another. */
+    uint64_t lazy_until_ns; /* When operations that are not urgent must be proposed; 0 if there are none. */
+    bool is_planning;
+};
+
+/* `end` is the offset after the last proposed record. The plan starts from `table`. */
+struct leader *leader_create(struct queue_replica *replica, uint64_t term, int64_t end,
+                             const struct queue_table *table);
+/* Fails the pending requests and detaches the holders. */
+void leader_destroy(struct leader *l);
+
+/* Creates, updates and drops queues according to the host's definitions. */
+void leader_read_definitions(struct leader *l);
+/* Executes a router's frame, except an append, for one of the queues. */
+void leader_receive(struct leader *l, struct queue_peer from, const Flotilla__QueueFrame *frame);
+bool leader_serves(const struct leader *l, uint64_t queue_id);
+void leader_link_reset(struct leader *l, uint32_t node_id);
+void leader_node_died(struct leader *l, uint32_t node_id, uint64_t live_boot);
+void leader_each_stats(struct leader *l,
+                       void (*each)(void *data, uint64_t queue_id, const struct queue_stats *stats),
+                       void *data);
+
+/* Decides about each record of a publish. Leaves `verdicts` empty if it accepts all. Returns 0,
+ * ERR_QUEUE_FULL or ERR_QUEUE_LOADING, as QueueAppend in queue_peer.proto describes. */
+int leader_admit(struct leader *l, uint64_t queue_id, const struct batch_header *header,
+                 const struct slice *batch, struct bytes *verdicts);
+/* `verdicts` are those of leader_admit for this batch, or NULL. */
+void leader_batch_proposed(struct leader *l, const struct batch_header *header, const struct slice *batch,
+                           const struct bytes *verdicts);
+void leader_batch_committed(struct leader *l);
+void leader_entry_committed(struct leader *l);
+
+/* Runs a pass now. */
+void leader_plan(struct leader *l);
+/* Runs a pass at the end of the loop iteration. */
+void leader_wake(struct leader *l);
+/* During a pass, these request another after a delay, or at a time of the log's clock. */
+void leader_wake_in(struct leader *l, uint64_t delay_ns);
+void leader_wake_at(struct leader *l, int64_t time_ms);
+
+/* These implement struct mover_engine. */
+bool leader_next_departure(struct leader *l, uint64_t queue_id, int64_t offset, struct departure *departure);
+void leader_finish_move(struct leader *l, uint64_t queue_id, int64_t offset, enum move_result result);
+void leader_record_move(struct leader *l, const void *operations, size_t size);
+int leader_record_tied(struct leader *l, const void *operations, size_t size, const struct slice *batch);
+
+#endif

@@ -1,0 +1,281 @@
+#include "node/queue/leader/leases.h"
+#include "node/env/sabotage.h"
+#include "node/queue/leader/holders.h"
+
+/* Beyond this limit on the error texts of a queue's waiting dead letters, further ones have no text. */
+enum { ERROR_BYTES_MAX = 2 * 1024 * 1024 };
+enum { DELAY_FROM_SETTINGS = -1 };
+
+/* Returns the size to which the text is truncated, without splitting a UTF-8 sequence. */
+static uint32_t error_size(const char *error)
+{
+    size_t size = strnlen(error, MESSAGE_ERROR_MAX);
+    while (size > 0 && ((unsigned char)error[size] & 0xc0) == 0x80)
+        size--;
+    return (uint32_t)size;
+}
+
+void leases_dead_letter(struct served_queue *q, const struct range *range, enum death_reason reason,
+                        const char *error)
+{
+    if (reason == DEATH_REJECTED || reason == DEATH_DELIVERY_LIMIT)
+        holders_note_outcome(q, range_count(range), true);
+    if (q->settings.dead_letter == DEAD_LETTER_DROP) {
+        PLAN(q, OPERATION_SETTLE, .settle = {range->first, range->end, TOTAL_DROPPED});
+        return;
+    }
+    struct range moving = range_in_state(range, range->first, range->end, MESSAGE_MOVING);
+    moving.holder = range->holder;
+    moving.reason = (uint8_t)reason;
+    moving.time_ms = q->leader->now_ms;
+    if (error != NULL && q->state->open.error_bytes < ERROR_BYTES_MAX) {
+        moving.error = error;
+        moving.error_size = error_size(error);
+    }
+    PLAN(q, OPERATION_PUT, .range = moving);
+}
+
+/* ---- returning messages ---- */
+
+/* `attempt` is 1 for the first back-off. */
+static int64_t backoff_ms(const struct queue_settings *s, uint32_t attempt)
+{
+    int64_t factor =
+        s->backoff == BACKOFF_LINEAR ? attempt : INT64_C(1) << min_i64(max_i64(attempt, 1) - 1, 62);
+    int64_t delay_ms;
+    if (__builtin_mul_overflow(s->backoff_min_ms, factor, &delay_ms))
+        return s->backoff_max_ms;
+    return min_i64(delay_ms, s->backoff_max_ms);
+}
+
+static void put_back(struct served_queue *q, struct range range, int64_t delay_ms)
+{
+    if (delay_ms > 0) {
+        range.state = MESSAGE_DELAYED;
+        range.duration_ms = delay_ms;
+        range.time_ms = time_after(q->leader->now_ms, delay_ms);
+        if (env_sabotaged(q->leader->log->env, SABOTAGE_KEY_FREED_ON_RETRY))
+            range.key_hash = 0;
+        leader_wake_at(q->leader, range.time_ms);
+    }
+    PLAN(q, OPERATION_PUT, .range = range);
+}
+
+/* Each message gets its own jitter, so that messages which failed together are not retried together. */
+static void back_off(struct served_queue *q, struct range range, uint32_t attempt)
+{
+    int64_t delay_ms = backoff_ms(&q->settings, attempt);
+    uint64_t spread_ms = (uint64_t)delay_ms * q->settings.jitter_percent / 100;
+    if (spread_ms == 0) {
+        put_back(q, range, delay_ms);
+        return;
+    }
+    for (int64_t end = range.end; range.first < end; range.first++) {
+        range.end = range.first + 1;
+        put_back(q, range, delay_ms - (int64_t)(env_random(q->leader->log->env) % (spread_ms + 1)));
+        plan_checkpoint(&q->leader->plan);
+    }
+}
+
+/* Makes a ready range available again, after `delay_ms` or the back-off for the event. */
+static void requeue(struct served_queue *q, struct range range, int64_t delay_ms, enum queue_backoff_on event)
+{
+    enum queue_backoff_on on = q->settings.backoff_on;
+    if (delay_ms < 0 && (on == event || on == BACKOFF_ON_ALL))
+        back_off(q, range, event == BACKOFF_ON_FAILED ? range.failures : range.deliveries);
+    else
+        put_back(q, range, delay_ms);
+}
+
+static void fail(struct served_queue *q, struct range range, int64_t delay_ms, const char *error)
+{
+    range.failures += range.failures < UINT32_MAX;
+    if (q->settings.max_attempts != QUEUE_NO_LIMIT && range.failures >= q->settings.max_attempts) {
+        leases_dead_letter(q, &range, DEATH_DELIVERY_LIMIT, error);
+        return;
+    }
+    PLAN(q, OPERATION_COUNT, .count = {TOTAL_RETRIED, (int64_t)range_count(&range)});
+    requeue(q, range, delay_ms, BACKOFF_ON_FAILED);
+}
+
+const struct range *leases_of(const struct served_queue *q, const struct holder_id *holder, int64_t offset)
+{
+    const struct range *r = range_set_seek(&q->state->open, RANGES_BY_HOLDER,
+                                           &(struct range){.holder = *holder, .first = offset});
+    return r != NULL && holder_id_compare(&r->holder, holder) == 0 ? r : NULL;
+}
+
+void leases_revoke(struct served_queue *q, const struct holder_id *holder)
+{
+    const struct range *r;
+    while ((r = leases_of(q, holder, 0)) != NULL) {
+        fail(q, range_in_state(r, r->first, r->end, MESSAGE_READY), 0, "the consumer disconnected");
+        plan_checkpoint(&q->leader->plan);
+    }
+}
+
+/* ---- time ---- */
+
+void leases_inherit(struct served_queue *q)
+{
+    const struct range *r;
+    for (int64_t offset = 0; (r = range_set_from(&q->state->open, offset)) != NULL;) {
+        offset = r->end;
+        int64_t latest_ms = time_after(q->leader->now_ms, r->duration_ms);
+        if (r->duration_ms > 0 && r->time_ms > latest_ms) {
+            struct range range = *r;
+            range.time_ms = latest_ms;
+            PLAN(q, OPERATION_PUT, .range = range);
+            plan_checkpoint(&q->leader->plan);
+        }
+    }
+}
+
+void leases_expire(struct served_queue *q)
+{
+    const struct range *r;
+    while ((r = range_set_first(&q->state->open, RANGES_BY_TIME)) != NULL) {
+        if (r->time_ms > q->leader->now_ms) {
+            leader_wake_at(q->leader, r->time_ms);
+            return;
+        }
+        if (!served_queue_spend(q))
+            return;
+        struct range ready = range_in_state(r, r->first, r->end, MESSAGE_READY);
+        struct holder_id holder = r->holder;
+        if (r->state == MESSAGE_LEASED) {
+            fail(q, ready, DELAY_FROM_SETTINGS, "the lease expired");
+            holders_report_expiry(q, &holder, &ready);
+        } else {
+            ready.holder = holder;
+            PLAN(q, OPERATION_PUT, .range = ready);
+        }
+        plan_checkpoint(&q->leader->plan);
+    }
+}
+
+/* ---- settlements ---- */
+
+bool lease_ranges_are_valid(Flotilla__LeaseRange *const *ranges, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (ranges[i]->first < 0 || ranges[i]->first > INT64_MAX - ranges[i]->count)
+            return false;
+    return true;
+}
+
+bool settlements_are_valid(Flotilla__QueueSettlement *const *settlements, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        const Flotilla__QueueSettlement *s = settlements[i];
+        if (s->outcome < OUTCOME_DONE || s->outcome > OUTCOME_UNSENT ||
+            !lease_ranges_are_valid(s->ranges, s->n_ranges))
+            return false;
+    }
+    return true;
+}
+
+/* One range of a settlement. */
+struct settling {
+    const struct holder_id *holder;
+    int64_t lease_ms;
+    const Flotilla__QueueSettlement *settlement;
+    uint32_t delivery;
+};
+
+static void extend(struct served_queue *q, const struct settling *s, struct range lease)
+{
+    int64_t duration_ms = s->settlement->delay_ms >= 0 ? s->settlement->delay_ms : s->lease_ms;
+    if (s->settlement->delay_ms < 0 && duration_ms == 0)
+        return;
+    lease.duration_ms = duration_ms;
+    lease.time_ms = time_after(q->leader->now_ms, duration_ms);
+    PLAN(q, OPERATION_PUT, .range = lease);
+}
+
+static void end_lease(struct served_queue *q, const struct settling *s, const struct range *lease)
+{
+    struct range range = range_in_state(lease, lease->first, lease->end, MESSAGE_READY);
+    range.holder = *s->holder;
+    switch (s->settlement->outcome) {
+    case OUTCOME_RETRY:
+        fail(q, range, s->settlement->delay_ms, s->settlement->error);
+        break;
+    case OUTCOME_RELEASE:
+        requeue(q, range, s->settlement->delay_ms, BACKOFF_ON_RELEASED);
+        break;
+    case OUTCOME_DEAD:
+        leases_dead_letter(q, &range, DEATH_REJECTED, s->settlement->error);
+        break;
+    default:
+        range.deliveries--;
+        put_back(q, range, 0);
+    }
+}
+
+/* Settles a part of one open range. Returns false if the settlement comes too late. */
+static bool settle_part(struct served_queue *q, const struct settling *s, const struct range *part)
+{
+    uint32_t outcome = s->settlement->outcome;
+    bool is_own = holder_id_compare(&part->holder, s->holder) == 0;
+    bool is_leased = part->state == MESSAGE_LEASED;
+    if (outcome == OUTCOME_DONE) {
+        if (part->state == MESSAGE_MOVING || (is_leased && !is_own) || s->delivery > part->deliveries ||
+            part->deliveries == 0)
+            return false;
+        PLAN(q, OPERATION_SETTLE, .settle = {part->first, part->end, TOTAL_ACKNOWLEDGED});
+        holders_note_outcome(q, range_count(part), false);
+        return true;
+    }
+    if (!is_leased) /* Only the repetition of the settlement that ended the lease succeeds. */
+        return is_own && outcome != OUTCOME_EXTEND &&
+               part->deliveries + (outcome == OUTCOME_UNSENT) == s->delivery;
+    if (!is_own || part->deliveries != s->delivery)
+        return false;
+    if (outcome == OUTCOME_EXTEND)
+        extend(q, s, *part);
+    else
+        end_lease(q, s, part);
+    return true;
+}
+
+static void settle_range(struct served_queue *q, const struct settling *s, int64_t offset, int64_t end,
+                         struct output *result)
+{
+    while (offset < end) {
+        const struct range *r = range_set_from(&q->state->open, offset);
+        int64_t first = offset;
+        bool counts;
+        if (r == NULL || r->first > offset) { /* These messages are settled, perhaps by this settlement. */
+            offset = r != NULL ? min_i64(r->first, end) : end;
+            counts = s->settlement->outcome != OUTCOME_EXTEND;
+        } else {
+            struct range part = *r;
+            part.first = first;
+            part.end = offset = min_i64(r->end, end);
+            counts = settle_part(q, s, &part);
+            plan_checkpoint(&q->leader->plan);
+        }
+        if (!counts && result != NULL)
+            output_add_lost(result, first, offset, s->delivery);
+    }
+}
+
+void leases_settle(struct served_queue *q, const struct holder_id *holder, int64_t lease_ms,
+                   const Flotilla__QueueSettlement *settlement, struct output *result)
+{
+    for (size_t i = 0; i < settlement->n_ranges; i++) {
+        const Flotilla__LeaseRange *r = settlement->ranges[i];
+        struct settling s = {holder, lease_ms, settlement, r->delivery};
+        settle_range(q, &s, r->first, r->first + r->count, result);
+    }
+}
+
+void leases_return_unsent(struct served_queue *q, const struct holder_id *holder,
+                          const struct range_set *unsent)
+{
+    Flotilla__QueueSettlement settlement = FLOTILLA__QUEUE_SETTLEMENT__INIT;
+    settlement.outcome = OUTCOME_UNSENT;
+    for (const struct range *r = range_set_from(unsent, 0); r != NULL; r = range_set_from(unsent, r->end))
+        settle_range(q, &(struct settling){holder, 0, &settlement, r->deliveries}, r->first, r->end, NULL);
+}

@@ -1,0 +1,33 @@
+/* The end of a lease: settlements, deadlines and lost holders, and the back-off or dead letter that follows.
+ */
+#ifndef QUEUE_LEADER_LEASES_H
+#define QUEUE_LEADER_LEASES_H
+
+#include "node/queue/leader/served_queue.h"
+
+/* Limits the waits that a predecessor began to their original duration, because its clock may have been
+ * ahead. */
+void leases_inherit(struct served_queue *q);
+/* Ends the leases and the back-offs whose time has come. */
+void leases_expire(struct served_queue *q);
+
+/* Returns false if a settlement or a range is malformed. */
+bool lease_ranges_are_valid(Flotilla__LeaseRange *const *ranges, size_t count);
+bool settlements_are_valid(Flotilla__QueueSettlement *const *settlements, size_t count);
+/* Executes a valid settlement, and adds the ranges that it does not affect to `result`. `lease_ms` is the
+ * holder's. */
+void leases_settle(struct served_queue *q, const struct holder_id *holder, int64_t lease_ms,
+                   const Flotilla__QueueSettlement *settlement, struct output *result);
+/* Returns the holder's messages to the queue, each with a failure and without a back-off. */
+void leases_revoke(struct served_queue *q, const struct holder_id *holder);
+/* Takes back the holder's leases among `unsent`, without counting their delivery. */
+void leases_return_unsent(struct served_queue *q, const struct holder_id *holder,
+                          const struct range_set *unsent);
+/* Returns the holder's first lease that begins at or after `offset`, or NULL. */
+const struct range *leases_of(const struct served_queue *q, const struct holder_id *holder, int64_t offset);
+
+/* Drops the messages or passes them to the mover, according to `dead-letter`. `error` may be NULL. */
+void leases_dead_letter(struct served_queue *q, const struct range *range, enum death_reason reason,
+                        const char *error);
+
+#endif

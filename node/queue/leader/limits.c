@@ -1,0 +1,317 @@
+#include "node/queue/leader/limits.h"
+#include "node/base/memory.h"
+#include "node/queue/leader/backlog.h"
+#include "node/queue/leader/dispatch.h"
+#include "node/queue/leader/leases.h"
+#include "node/queue/records/recent_ids.h"
+#include "proto/util/units.h"
+#include <stdlib.h>
+
+enum {
+    KEEP_INTERVAL_MS = 1000, /* Time between two moves of the start of the window of duplicate detection. */
+    REJECTED_DEAD_LETTERS_MAX = 4096, /* Per batch. The operations for them must fit into one state entry. */
+};
+
+struct length {
+    int64_t messages, bytes;
+};
+
+struct limits {
+    int64_t counted_end;   /* The backlog below this offset is counted. */
+    struct length backlog; /* Its records without a due time. */
+    struct recent_ids *ids;
+    uint64_t next_keep_ns;
+};
+
+struct limits *limits_create(void)
+{
+    return memory_zalloc(sizeof(struct limits));
+}
+
+void limits_destroy(struct limits *limits)
+{
+    if (limits->ids != NULL)
+        recent_ids_destroy(limits->ids);
+    free(limits);
+}
+
+bool limits_are_set(const struct served_queue *q)
+{
+    return q->settings.max_length != QUEUE_NO_LIMIT || q->settings.max_bytes != QUEUE_NO_LIMIT;
+}
+
+static void on_ids_loaded(void *leader)
+{
+    leader_wake(leader);
+}
+
+void limits_configure(struct served_queue *q)
+{
+    struct limits *limits = q->limits;
+    struct queue_log *log = q->leader->log;
+    int64_t window_ms = q->settings.dedup_window_ms;
+    limits_recount(q);
+    if (window_ms == QUEUE_NO_LIMIT) {
+        if (limits->ids != NULL)
+            recent_ids_destroy(limits->ids);
+        limits->ids = NULL;
+        if (q->state->keep_from != INT64_MAX)
+            PLAN(q, OPERATION_KEEP, .offset = INT64_MAX);
+    } else if (limits->ids != NULL) {
+        recent_ids_set_window(limits->ids, window_ms);
+    } else {
+        limits->ids = recent_ids_create(log, window_ms, on_ids_loaded, q->leader);
+        if (q->state->keep_from == INT64_MAX)
+            PLAN(q, OPERATION_KEEP, .offset = log->ops->start_offset(log));
+    }
+}
+
+/* ---- counting ---- */
+
+static void add(struct length *length, const struct message_facts *facts, int sign)
+{
+    length->messages += sign;
+    length->bytes += sign * (int64_t)facts->body_size;
+}
+
+void limits_recount(struct served_queue *q)
+{
+    q->limits->counted_end = 0;
+    q->limits->backlog = (struct length){0};
+}
+
+void limits_note_taken(struct served_queue *q, int64_t offset, const struct message_facts *facts)
+{
+    if (offset < q->limits->counted_end && facts->due_ms == 0)
+        add(&q->limits->backlog, facts, -1);
+}
+
+/* Counts the indexed backlog without reading it, if all its records count and their sizes do not matter. */
+static void count_from_index(struct served_queue *q)
+{
+    const struct queue_state *s = q->state;
+    struct side_index *index = served_queue_index(q);
+    uint64_t delayed;
+    if (index == NULL || q->filter != NULL || q->settings.max_bytes != QUEUE_NO_LIMIT ||
+        s->skipped.count > 0 || side_index_end(index) < queue_state_highest_cursor(s) ||
+        side_index_count_due(index, (struct due_position){0}, queue_state_lowest_cursor(s), &delayed) != 0 ||
+        delayed > 0)
+        return;
+    q->limits->counted_end = side_index_end(index);
+    q->limits->backlog.messages = q->limits->counted_end - s->passed;
+}
+
+/* Returns true if the whole backlog is counted. */
+static bool count_backlog(struct served_queue *q)
+{
+    struct limits *limits = q->limits;
+    if (limits->counted_end == 0)
+        count_from_index(q);
+    limits->counted_end = max_i64(limits->counted_end, queue_state_lowest_cursor(q->state));
+    for (; limits->counted_end < q->leader->end; limits->counted_end++) {
+        struct cached_record record;
+        if (served_queue_read(q, limits->counted_end, &record) != READ_DONE)
+            return false;
+        if (record.facts.due_ms == 0 && backlog_contains(q, &record))
+            add(&limits->backlog, &record.facts, 1);
+    }
+    return true;
+}
+
+static struct length ready_length(const struct served_queue *q)
+{
+    const struct range_set *open = &q->state->open;
+    return (struct length){q->limits->backlog.messages + (int64_t)open->messages_in[MESSAGE_READY],
+                           q->limits->backlog.bytes + (int64_t)open->ready_bytes};
+}
+
+static bool exceeds(const struct served_queue *q, struct length length)
+{
+    const struct queue_settings *s = &q->settings;
+    return (s->max_length != QUEUE_NO_LIMIT && length.messages > s->max_length) ||
+           (s->max_bytes != QUEUE_NO_LIMIT && length.bytes > s->max_bytes);
+}
+
+/* ---- enforcing ---- */
+
+static void drop_head(struct served_queue *q)
+{
+    struct run run;
+    while (exceeds(q, ready_length(q)) && backlog_find_oldest(q, &run)) {
+        struct length rest = ready_length(q);
+        do {
+            rest.messages--;
+            rest.bytes -= run.range.body_size;
+            run_add(q, &run);
+        } while (exceeds(q, rest) && run_find_more(q, &run));
+        run_take(q, &run);
+        leases_dead_letter(q, &run.range, DEATH_MAXLEN, NULL);
+        leader_wake_in(q->leader, 0); /* The queue has a new head, which may expire. */
+    }
+}
+
+static void move_dedup_window(struct served_queue *q)
+{
+    struct limits *limits = q->limits;
+    uint64_t now_ns = env_now_ns(q->leader->log->env);
+    if (q->state->keep_from < q->leader->end && now_ns >= limits->next_keep_ns) {
+        limits->next_keep_ns = now_ns + KEEP_INTERVAL_MS * NS_PER_MS;
+        int64_t offset = min_i64(recent_ids_first_offset(limits->ids), q->leader->end);
+        if (offset > q->state->keep_from && q->leader->clock_trusted)
+            PLAN(q, OPERATION_KEEP, .offset = offset);
+    }
+    if (q->state->keep_from < q->leader->end)
+        leader_wake_in(q->leader, limits->next_keep_ns - now_ns);
+}
+
+void limits_enforce(struct served_queue *q)
+{
+    if (q->limits->ids != NULL)
+        move_dedup_window(q);
+    if (!limits_are_set(q))
+        return;
+    unsigned reads = q->reads_left;
+    bool is_counted = count_backlog(q);
+    /* A partial count is too low, so it never drops too much. */
+    if (q->settings.overflow == OVERFLOW_DROP_HEAD) {
+        served_queue_begin_step(q, reads);
+        drop_head(q);
+    }
+    q->is_waiting |= !is_counted;
+}
+
+/* ---- publishes ---- */
+
+static bool screens_length(const struct served_queue *q)
+{
+    return limits_are_set(q) && q->settings.overflow != OVERFLOW_DROP_HEAD;
+}
+
+bool limits_reject_publishes(const struct served_queue *q)
+{
+    if (!screens_length(q))
+        return false;
+    struct length length = ready_length(q);
+    return q->limits->counted_end < q->leader->end ||
+           exceeds(q, (struct length){length.messages + 1, length.bytes + 1});
+}
+
+/* Returns the facts of each record, which the caller frees, or NULL if the batch is compressed or malformed.
+ */
+static struct message_facts *facts_of_batch(const struct batch_header *header, const struct slice *batch)
+{
+    struct batch_reader reader;
+    if (batch_codec_of(header) != BATCH_NONE || batch_reader_init(&reader, batch->data, batch->size, 0) != 0)
+        return NULL;
+    struct bytes facts = {0};
+    struct record record;
+    while (batch_reader_next(&reader, &record) == 1)
+        message_facts_of(&record, (struct message_facts *)bytes_extend(&facts, sizeof(struct message_facts)));
+    batch_reader_close(&reader);
+    if (facts.size == (size_t)header->record_count * sizeof(struct message_facts))
+        return (struct message_facts *)facts.data;
+    bytes_close(&facts);
+    return NULL;
+}
+
+/* Marks the duplicates, and returns their number or an error. */
+static int64_t find_duplicates(struct served_queue *q, const struct batch_header *header,
+                               const struct slice *batch, unsigned char *verdicts)
+{
+    bool *is_duplicate = memory_zalloc((size_t)header->record_count * sizeof(*is_duplicate));
+    int status = recent_ids_check(q->limits->ids, header, batch, is_duplicate);
+    int64_t count = 0;
+    for (int32_t i = 0; status == 0 && i < header->record_count; i++)
+        if (is_duplicate[i]) {
+            verdicts[i] = FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE;
+            count++;
+        }
+    free(is_duplicate);
+    return status != 0 ? status : count;
+}
+
+/* Marks the records that do not fit, and returns their number or an error. */
+static int64_t find_overflow(struct served_queue *q, const struct batch_header *header,
+                             const struct slice *batch, unsigned char *verdicts)
+{
+    if (q->limits->counted_end < q->leader->end)
+        return ERR_QUEUE_LOADING;
+    struct message_facts *facts = facts_of_batch(header, batch);
+    if (facts == NULL)
+        return ERR_INVALID_ARGUMENT;
+    struct length length = ready_length(q);
+    /* A message that a waiting consumer takes immediately is never ready. */
+    uint64_t demand = length.messages == 0 && served_queue_capacity(q) > 0 ? dispatch_demand(q) : 0;
+    int64_t count = 0;
+    for (int32_t i = 0; i < header->record_count; i++) {
+        if (verdicts[i] != FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED || facts[i].due_ms != 0)
+            continue;
+        if (demand > 0) {
+            demand--;
+            continue;
+        }
+        add(&length, &facts[i], 1);
+        if (exceeds(q, length)) {
+            add(&length, &facts[i], -1);
+            verdicts[i] = FLOTILLA__APPEND_VERDICT__VERDICT_FULL;
+            count++;
+        }
+    }
+    free(facts);
+    return count;
+}
+
+static bool can_dead_letter(const struct served_queue *q, int64_t count)
+{
+    return count <= REJECTED_DEAD_LETTERS_MAX && (uint64_t)count <= served_queue_capacity(q) &&
+           q->state->skipped.count + (uint64_t)count <= SKIPPED_RANGES_MAX;
+}
+
+int limits_admit(struct served_queue *q, const struct batch_header *header, const struct slice *batch,
+                 struct bytes *verdicts)
+{
+    if (q->limits->ids == NULL && !screens_length(q))
+        return 0;
+    if (batch_codec_of(header) != BATCH_NONE)
+        return ERR_INVALID_ARGUMENT;
+    size_t size = (size_t)header->record_count;
+    unsigned char *each =
+        memset(bytes_extend(verdicts, size), FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED, size);
+    int64_t duplicates = q->limits->ids != NULL ? find_duplicates(q, header, batch, each) : 0;
+    bool is_dead_lettering =
+        q->settings.overflow == OVERFLOW_REJECT_PUBLISH_DLX && q->settings.dead_letter != DEAD_LETTER_DROP;
+    /* The records to dead-letter must be stored, so they are screened when the batch has no more duplicates.
+     */
+    bool screens = duplicates >= 0 && screens_length(q) && !(is_dead_lettering && duplicates > 0);
+    int64_t overflow = screens ? find_overflow(q, header, batch, each) : 0;
+    if (duplicates < 0 || overflow < 0 || duplicates + overflow == 0) {
+        bytes_clear(verdicts);
+        return (int)min_i64(duplicates, overflow);
+    }
+    return duplicates == 0 && is_dead_lettering && can_dead_letter(q, overflow) ? 0 : ERR_QUEUE_FULL;
+}
+
+void limits_batch_proposed(struct served_queue *q, const struct batch_header *header,
+                           const struct slice *batch, const struct bytes *verdicts)
+{
+    struct limits *limits = q->limits;
+    if (limits->ids != NULL)
+        recent_ids_add(limits->ids, header, batch);
+    /* The next batch can be admitted before the next pass, so this one is counted here. */
+    if (!screens_length(q) || limits->counted_end != header->base_offset)
+        return;
+    struct message_facts *facts = facts_of_batch(header, batch);
+    for (int32_t i = 0; facts != NULL && i < header->record_count; i++) {
+        int64_t offset = limits->counted_end;
+        if (verdicts != NULL && verdicts->data[i] == FLOTILLA__APPEND_VERDICT__VERDICT_FULL) {
+            struct range range = served_queue_new_range(q, offset, &facts[i]);
+            backlog_skip(q, offset, &facts[i]);
+            leases_dead_letter(q, &range, DEATH_MAXLEN, NULL);
+            plan_checkpoint(&q->leader->plan);
+        } else if (facts[i].due_ms == 0) {
+            add(&limits->backlog, &facts[i], 1);
+        }
+        limits->counted_end++;
+    }
+    free(facts);
+}

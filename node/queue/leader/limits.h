@@ -1,0 +1,33 @@
+/* The settings that keep messages out of a queue: `max-length`, `max-bytes`, `overflow` and `dedup-window`.
+ *
+ * A length limit applies to the ready messages. The table counts those in open ranges. The leader counts
+ * those of the backlog itself, by reading each record once, because only the record shows its size, whether
+ * it is delayed, and whether it matches the filter. */
+#ifndef QUEUE_LEADER_LIMITS_H
+#define QUEUE_LEADER_LIMITS_H
+
+#include "node/queue/leader/served_queue.h"
+
+struct limits *limits_create(void);
+void limits_destroy(struct limits *limits);
+void limits_configure(struct served_queue *q);
+/* Returns true if the queue has a length limit. */
+bool limits_are_set(const struct served_queue *q);
+
+/* Counts new records, drops the head if the queue is too long, and moves the window of duplicate detection.
+ */
+void limits_enforce(struct served_queue *q);
+/* Reports that a record has left the backlog. */
+void limits_note_taken(struct served_queue *q, int64_t offset, const struct message_facts *facts);
+/* Reports that an unknown part of the backlog is gone. */
+void limits_recount(struct served_queue *q);
+
+/* These work like leader_admit and leader_batch_proposed, for the queue of a private log. */
+int limits_admit(struct served_queue *q, const struct batch_header *header, const struct slice *batch,
+                 struct bytes *verdicts);
+void limits_batch_proposed(struct served_queue *q, const struct batch_header *header,
+                           const struct slice *batch, const struct bytes *verdicts);
+/* Returns true if the queue is full and its `overflow` rejects messages. */
+bool limits_reject_publishes(const struct served_queue *q);
+
+#endif

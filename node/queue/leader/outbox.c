@@ -1,0 +1,232 @@
+#include "node/queue/leader/outbox.h"
+#include "node/base/memory.h"
+#include "node/env/sabotage.h"
+#include <stdlib.h>
+
+enum { FRAME_TARGET_BYTES = 1024 * 1024, FRAME_RUNS_MAX = 1024 };
+
+/* Views a `struct bytes` as an array. */
+#define COUNT_OF(bytes, type) ((bytes).size / sizeof(type))
+#define LAST_OF(bytes, type)  ((bytes).size > 0 ? (type *)((bytes).data + (bytes).size) - 1 : NULL)
+
+void recipient_send(const struct recipient *to, const struct queue_engine_host *host, uint64_t log_id,
+                    Flotilla__QueueFrame *frame, const struct slice *payload, unsigned payload_count)
+{
+    frame->log_id = log_id;
+    frame->term = to->term;
+    frame->queue_id = to->queue_id;
+    frame->request_id = to->request_id;
+    frame->holder = to->holder;
+    frame->attachment = to->attachment;
+    host->send(host->data, to->peer, frame, payload, payload_count);
+}
+
+struct output *output_create(const struct recipient *to, Flotilla__QueueFrame__BodyCase kind)
+{
+    struct output *o = memory_alloc(sizeof(*o));
+    *o = (struct output){.to = *to, .kind = kind, .result = FLOTILLA__QUEUE_RESULT__INIT};
+    return o;
+}
+
+void output_destroy(struct output *o)
+{
+    if (o == NULL)
+        return;
+    for (size_t i = 0; i < COUNT_OF(o->slices, struct slice); i++)
+        slice_unref((struct slice *)o->slices.data + i);
+    bytes_close(&o->ranges);
+    bytes_close(&o->runs);
+    bytes_close(&o->slices);
+    free(o->message);
+    free(o->stats);
+    free(o);
+}
+
+void output_add_lost(struct output *o, int64_t first, int64_t end, uint32_t delivery)
+{
+    Flotilla__LeaseRange range = FLOTILLA__LEASE_RANGE__INIT;
+    range.first = first;
+    range.count = (uint32_t)(end - first);
+    range.delivery = delivery;
+    bytes_append(&o->ranges, &range, sizeof(range));
+}
+
+static bool continues_run(const Flotilla__RecordRun *last, const Flotilla__RecordRun *next)
+{
+    return last->first + last->count == next->first && last->deliveries == next->deliveries &&
+           last->failures == next->failures && last->state == next->state && last->due_ms == next->due_ms;
+}
+
+void output_add_record(struct output *o, const struct cached_record *record, const struct range *range)
+{
+    Flotilla__RecordRun run = FLOTILLA__RECORD_RUN__INIT;
+    run.first = record->run.first_offset;
+    run.count = 1;
+    run.size = (uint32_t)record->encoded.size;
+    run.base_timestamp_ms = record->run.base_timestamp_ms;
+    run.is_log_append_time = record->run.is_log_append_time;
+    run.deliveries = range->deliveries;
+    run.failures = range->failures;
+    if (o->kind == FLOTILLA__QUEUE_FRAME__BODY_RESULT) {
+        run.state = range->state;
+        run.due_ms = range->state == MESSAGE_DELAYED ? range->time_ms : 0;
+    }
+    o->payload_bytes += run.size;
+
+    /* Records of different batches are never adjacent in memory, because a header lies between them. */
+    Flotilla__RecordRun *last = LAST_OF(o->runs, Flotilla__RecordRun);
+    struct slice *tail = LAST_OF(o->slices, struct slice);
+    if (last != NULL && continues_run(last, &run) && tail->owner == record->encoded.owner &&
+        tail->data + tail->size == record->encoded.data) {
+        last->count++;
+        last->size += run.size;
+        tail->size += run.size;
+        return;
+    }
+    struct slice reference = slice_ref(record->encoded);
+    bytes_append(&o->runs, &run, sizeof(run));
+    bytes_append(&o->slices, &reference, sizeof(reference));
+}
+
+bool output_is_full(const struct output *o)
+{
+    return o->payload_bytes >= FRAME_TARGET_BYTES || COUNT_OF(o->runs, Flotilla__RecordRun) >= FRAME_RUNS_MAX;
+}
+
+/* Returns the array of pointers that protobuf-c needs for a repeated field. The caller frees it. */
+static void *pointers_to(const struct bytes *array, size_t item_size)
+{
+    if (array->size == 0)
+        return NULL;
+    void **pointers = memory_alloc(array->size / item_size * sizeof(*pointers));
+    for (size_t i = 0; i < array->size / item_size; i++)
+        pointers[i] = array->data + i * item_size;
+    return pointers;
+}
+
+static void encode_stats(struct queue_stats *stats, Flotilla__QueueStats *out)
+{
+    out->ready = stats->ready;
+    out->in_flight = stats->in_flight;
+    out->delayed = stats->delayed;
+    out->moving = stats->moving;
+    out->is_estimate = stats->is_estimate;
+    out->oldest_age_ms = stats->oldest_age_ms;
+    out->consumers = stats->consumers;
+    out->acknowledged = stats->acknowledged;
+    out->retried = stats->retried;
+    out->dead_lettered = stats->dead_lettered;
+    out->expired = stats->expired;
+    out->dropped = stats->dropped;
+    out->purged = stats->purged;
+    out->lost = stats->lost;
+    out->is_state_full = stats->is_state_full;
+    out->hot_key = stats->hot_key;
+}
+
+static void send_and_destroy(struct outbox *box, struct output *o)
+{
+    Flotilla__QueueResult *result = &o->result;
+    result->n_lost = COUNT_OF(o->ranges, Flotilla__LeaseRange);
+    result->lost = pointers_to(&o->ranges, sizeof(Flotilla__LeaseRange));
+    result->n_runs = COUNT_OF(o->runs, Flotilla__RecordRun);
+    result->runs = pointers_to(&o->runs, sizeof(Flotilla__RecordRun));
+
+    Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
+    Flotilla__QueueStats stats = FLOTILLA__QUEUE_STATS__INIT;
+    Flotilla__QueueDeliver deliver = FLOTILLA__QUEUE_DELIVER__INIT;
+    Flotilla__QueueLeasesLost lost = FLOTILLA__QUEUE_LEASES_LOST__INIT;
+    Flotilla__QueueAvailable available = FLOTILLA__QUEUE_AVAILABLE__INIT;
+    Flotilla__QueueDetached detached = FLOTILLA__QUEUE_DETACHED__INIT;
+    frame.body_case = o->kind;
+    switch (o->kind) {
+    case FLOTILLA__QUEUE_FRAME__BODY_DELIVER:
+        deliver.n_runs = result->n_runs;
+        deliver.runs = result->runs;
+        deliver.is_repeated = o->is_repeated;
+        frame.deliver = &deliver;
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_LEASES_LOST:
+        lost.n_ranges = result->n_lost;
+        lost.ranges = result->lost;
+        frame.leases_lost = &lost;
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_AVAILABLE:
+        frame.available = &available;
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_DETACHED:
+        detached.error = result->error;
+        frame.detached = &detached;
+        break;
+    default:
+        if (o->message != NULL)
+            result->message = o->message;
+        if (o->stats != NULL) {
+            encode_stats(o->stats, &stats);
+            result->stats = &stats;
+        }
+        frame.result = result;
+    }
+    recipient_send(&o->to, box->host, box->log->id, &frame, (struct slice *)o->slices.data,
+                   (unsigned)COUNT_OF(o->slices, struct slice));
+    free(result->lost);
+    free(result->runs);
+    output_destroy(o);
+}
+
+void outbox_init(struct outbox *box, struct queue_plan *plan, struct queue_log *log,
+                 const struct queue_engine_host *host)
+{
+    *box = (struct outbox){.plan = plan, .log = log, .host = host};
+    list_init(&box->outputs);
+}
+
+static struct output *oldest_output(const struct outbox *box)
+{
+    return LIST_ITEM(list_first(&box->outputs), struct output, node);
+}
+
+void outbox_close(struct outbox *box)
+{
+    while (!list_empty(&box->outputs)) {
+        struct output *o = oldest_output(box);
+        list_remove(&o->node);
+        if (o->kind == FLOTILLA__QUEUE_FRAME__BODY_RESULT ||
+            o->kind == FLOTILLA__QUEUE_FRAME__BODY_DETACHED) {
+            struct output *failure = output_create(&o->to, o->kind);
+            failure->result.error =
+                o->kind == FLOTILLA__QUEUE_FRAME__BODY_RESULT ? ERR_OUTCOME_UNKNOWN : o->result.error;
+            send_and_destroy(box, failure);
+        }
+        output_destroy(o);
+    }
+}
+
+void outbox_push(struct outbox *box, struct output *o)
+{
+    o->entry = plan_position(box->plan);
+    if (o->kind == FLOTILLA__QUEUE_FRAME__BODY_DELIVER &&
+        env_sabotaged(box->log->env, SABOTAGE_LEASE_UNCOMMITTED))
+        o->entry = 0;
+    box->payload_bytes += o->payload_bytes;
+    box->plan->is_urgent = true;
+    list_push(&box->outputs, &o->node);
+}
+
+void outbox_push_result(struct outbox *box, const struct recipient *to, int error, const char *message)
+{
+    struct output *o = output_create(to, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
+    o->result.error = error;
+    o->message = message != NULL ? memory_strdup(message) : NULL;
+    outbox_push(box, o);
+}
+
+void outbox_flush(struct outbox *box)
+{
+    while (!list_empty(&box->outputs) && oldest_output(box)->entry <= box->plan->committed) {
+        struct output *o = oldest_output(box);
+        list_remove(&o->node);
+        box->payload_bytes -= o->payload_bytes;
+        send_and_destroy(box, o);
+    }
+}

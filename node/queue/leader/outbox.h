@@ -1,0 +1,68 @@
+/* The frames that the leader sends to routers. Each waits for the commit of the operations that preceded it,
+ * so a router never learns of a state that an election can undo. The frames leave in order. */
+#ifndef QUEUE_LEADER_OUTBOX_H
+#define QUEUE_LEADER_OUTBOX_H
+
+#include "node/queue/engine.h"
+#include "node/queue/leader/plan.h"
+#include "node/queue/records/record_cache.h"
+
+/* The recipient of a frame, and the fields that the frame repeats. */
+struct recipient {
+    struct queue_peer peer;
+    uint64_t term, queue_id, request_id, holder;
+    uint32_t attachment;
+};
+
+static inline struct recipient recipient_of(struct queue_peer from, const Flotilla__QueueFrame *f)
+{
+    return (struct recipient){from, f->term, f->queue_id, f->request_id, f->holder, f->attachment};
+}
+
+/* Sets the frame's common fields and sends it immediately. */
+void recipient_send(const struct recipient *to, const struct queue_engine_host *host, uint64_t log_id,
+                    Flotilla__QueueFrame *frame, const struct slice *payload, unsigned payload_count);
+
+struct output {
+    struct recipient to;
+    Flotilla__QueueFrame__BodyCase kind;
+    Flotilla__QueueResult result; /* Its scalar fields. `result.error` also serves a `detached` frame. */
+    char *message;                /* Owned; may be NULL. */
+    struct queue_stats *stats;    /* Owned; may be NULL. */
+    bool is_repeated;
+    size_t payload_bytes; /* Read-only. */
+
+    struct bytes ranges, runs, slices; /* This field and the following ones are private. */
+    struct list node;
+    uint64_t entry;
+};
+
+struct output *output_create(const struct recipient *to, Flotilla__QueueFrame__BodyCase kind);
+void output_destroy(struct output *o); /* Accepts NULL. */
+void output_add_lost(struct output *o, int64_t first, int64_t end, uint32_t delivery);
+/* Adds a reference to the record. A scan also reports the range's state and time. */
+void output_add_record(struct output *o, const struct cached_record *record, const struct range *range);
+/* Returns true if the frame should take no further record. */
+bool output_is_full(const struct output *o);
+
+struct outbox {
+    size_t payload_bytes; /* Read-only. */
+
+    struct queue_plan *plan; /* This field and the following ones are private. */
+    struct queue_log *log;
+    const struct queue_engine_host *host;
+    struct list outputs;
+};
+
+void outbox_init(struct outbox *box, struct queue_plan *plan, struct queue_log *log,
+                 const struct queue_engine_host *host);
+/* Fails the waiting results with ERR_OUTCOME_UNKNOWN, and drops the waiting deliveries. */
+void outbox_close(struct outbox *box);
+/* Takes ownership of the output, and makes the plan urgent. */
+void outbox_push(struct outbox *box, struct output *o);
+/* Pushes a result that has only an error, which may be 0, and a message, which may be NULL. */
+void outbox_push_result(struct outbox *box, const struct recipient *to, int error, const char *message);
+/* Sends the frames whose entries are committed. */
+void outbox_flush(struct outbox *box);
+
+#endif

@@ -1,0 +1,43 @@
+/* The leader's plan: the table `ahead`, which includes the uncommitted operations, and the state entries that
+ * carry those operations to the log. An operation takes effect in `ahead` when it is added, and there is no
+ * undo. An entry that the log rejects is therefore kept, and proposed again before any later one.
+ *
+ * The entries of a term are numbered from 1. */
+#ifndef QUEUE_LEADER_PLAN_H
+#define QUEUE_LEADER_PLAN_H
+
+#include "node/queue/log/queue_log.h"
+#include "node/queue/table/table.h"
+
+struct queue_plan {
+    struct queue_table ahead; /* Read-only. */
+    uint64_t committed;       /* Public: number of the last committed entry. */
+    bool is_urgent;           /* Public: set by every operation, and cleared by plan_propose. */
+
+    struct queue_log *log; /* This field and the following ones are private. */
+    struct bytes table_operations, mover_operations;
+    uint64_t sealed;
+    struct list unproposed;
+};
+
+/* Starts with a copy of `committed`. */
+void plan_init(struct queue_plan *p, struct queue_log *log, const struct queue_table *committed);
+void plan_close(struct queue_plan *p);
+
+void plan_add(struct queue_plan *p, const struct operation *op);
+void plan_add_mover_operations(struct queue_plan *p, const void *operations, size_t size);
+/* Marks a point at which the state is consistent, so that a large entry can end here. At most 768 KiB may be
+ * added between two such points. */
+void plan_checkpoint(struct queue_plan *p);
+/* Returns the number of the entry whose commit covers all operations so far. */
+uint64_t plan_position(const struct queue_plan *p);
+/* Returns true if there are operations that the log has not accepted yet. */
+bool plan_is_pending(const struct queue_plan *p);
+/* Proposes the entries that are complete. Returns 0 or the log's error. */
+int plan_propose_sealed(struct queue_plan *p);
+/* Proposes all operations. Returns 0 or the log's error. */
+int plan_propose(struct queue_plan *p);
+/* Proposes all operations, and then those of the mover tied to `batch`. These are not kept after an error. */
+int plan_propose_tied(struct queue_plan *p, const void *operations, size_t size, const struct slice *batch);
+
+#endif

@@ -1,0 +1,21 @@
+/* The state that an engine (engine.h) has on every replica. The engine owns it and its leader reads it. */
+#ifndef QUEUE_LEADER_REPLICA_H
+#define QUEUE_LEADER_REPLICA_H
+
+#include "node/queue/move/mover.h"
+#include "node/queue/table/table.h"
+
+struct queue_replica {
+    struct queue_log *log;
+    const struct queue_engine_host *host;
+    struct queue_table committed;
+    struct mover *mover;      /* NULL until the log has a queue. */
+    struct side_index *index; /* NULL while the committed table is empty, and shortly afterwards. */
+    int64_t index_start;      /* The index covers no record below it. */
+
+    /* The routers' appends are numbered from 1, in the order of their arrival. */
+    uint64_t appends_received;
+    uint64_t appends_completed; /* All appends up to this one are committed or have failed. */
+};
+
+#endif

@@ -1,0 +1,160 @@
+#include "node/queue/leader/scan.h"
+#include "node/base/memory.h"
+#include "node/queue/leader/backlog.h"
+#include "node/queue/records/selector.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    STEP_BYTES = 4 * 1024 * 1024, /* Limit on the records that one step examines. */
+    REDRIVE_WINDOW = 8192,        /* A redrive waits while this many messages are moving. */
+};
+
+struct scan {
+    Flotilla__ScanAction action;
+    int64_t from_offset, end_offset;
+    uint64_t max_messages;
+    uint64_t target_queue_id;
+    struct selector *selector; /* May be NULL. */
+    char dead_queue[];
+};
+
+int scan_create(const Flotilla__QueueScan *request, struct scan **scan, char *message, size_t message_size)
+{
+    bool is_redrive = request->action == FLOTILLA__SCAN_ACTION__SCAN_REDRIVE;
+    if ((unsigned)request->action > FLOTILLA__SCAN_ACTION__SCAN_REDRIVE || request->from_offset < 0 ||
+        request->end_offset < 0 || (is_redrive && request->target_queue_id == 0) ||
+        strlen(request->dead_queue) > QUEUE_NAME_MAX) {
+        snprintf(message, message_size, "the scan has an invalid action, offset or queue");
+        return ERR_INVALID_ARGUMENT;
+    }
+    struct selector *selector = NULL;
+    int status = *request->selector != '\0'
+                     ? selector_compile(request->selector, &selector, message, message_size)
+                     : 0;
+    if (status != 0)
+        return status;
+    size_t name_size = strlen(request->dead_queue) + 1;
+    struct scan *s = *scan = memory_alloc(sizeof(*s) + name_size);
+    s->action = request->action;
+    s->from_offset = request->from_offset;
+    s->end_offset = request->end_offset;
+    s->max_messages = request->max_messages > 0 ? request->max_messages : UINT64_MAX;
+    s->target_queue_id = request->target_queue_id;
+    s->selector = selector;
+    memcpy(s->dead_queue, request->dead_queue, name_size);
+    return 0;
+}
+
+void scan_destroy(struct scan *scan)
+{
+    if (scan != NULL)
+        selector_destroy(scan->selector);
+    free(scan);
+}
+
+static bool is_selected(struct served_queue *q, const struct scan *scan, const struct cached_record *cached)
+{
+    size_t name_size = strlen(scan->dead_queue);
+    if (scan->selector == NULL && name_size == 0)
+        return true;
+    struct record record;
+    record_cache_decode(q->leader->records, cached, &record);
+    if (name_size > 0) {
+        const struct record_header *h = message_header(&record, HEADER_DEAD_QUEUE);
+        if (h == NULL || h->value_size != name_size || memcmp(h->value, scan->dead_queue, name_size) != 0)
+            return false;
+    }
+    return scan->selector == NULL || selector_matches(scan->selector, &record);
+}
+
+/* Returns the first offset from `offset` on that can hold an unsettled message. */
+static int64_t next_candidate(const struct served_queue *q, int64_t offset)
+{
+    offset = max_i64(offset, q->leader->log->ops->start_offset(q->leader->log));
+    int64_t backlog = queue_state_backlog_offset(q->state);
+    if (offset >= backlog)
+        return offset;
+    const struct range *r = range_set_from(&q->state->open, offset);
+    return r != NULL ? min_i64(max_i64(r->first, offset), backlog) : backlog;
+}
+
+/* Discards or redrives one message. Returns 0, ERR_QUEUE_STATE_FULL, or ERR_OVERLOADED if the mover must
+ * catch up first. */
+static int remove_message(struct served_queue *q, const struct scan *scan, const struct range *message,
+                          const struct message_facts *facts, bool is_open)
+{
+    bool is_redrive = scan->action == FLOTILLA__SCAN_ACTION__SCAN_REDRIVE;
+    if (is_redrive && q->state->open.messages_in[MESSAGE_MOVING] >= REDRIVE_WINDOW)
+        return ERR_OVERLOADED;
+    if (!is_open) {
+        if (q->state->skipped.count >= SKIPPED_RANGES_MAX || (is_redrive && served_queue_capacity(q) == 0))
+            return ERR_QUEUE_STATE_FULL;
+        backlog_skip(q, message->first, facts);
+    }
+    if (is_redrive) {
+        struct range moving = range_in_state(message, message->first, message->end, MESSAGE_MOVING);
+        moving.target_queue_id = scan->target_queue_id;
+        moving.time_ms = q->leader->now_ms;
+        PLAN(q, OPERATION_PUT, .range = moving);
+    } else {
+        PLAN(q, OPERATION_SETTLE, .settle = {message->first, message->end, TOTAL_PURGED});
+    }
+    return 0;
+}
+
+/* Returns 0, or the error of remove_message. */
+static int visit(struct served_queue *q, const struct scan *scan, const struct cached_record *record,
+                 struct output *result)
+{
+    int64_t offset = record->run.first_offset;
+    const struct range *open = range_set_at(&q->state->open, offset);
+    if ((open == NULL && !backlog_contains(q, record)) || !is_selected(q, scan, record))
+        return 0;
+    struct range message = open != NULL ? *open : served_queue_new_range(q, offset, &record->facts);
+    message.first = offset;
+    message.end = offset + 1;
+    if (open == NULL && record->facts.due_ms > q->leader->now_ms) {
+        message.state = MESSAGE_DELAYED;
+        message.time_ms = record->facts.due_ms;
+    }
+    if (scan->action == FLOTILLA__SCAN_ACTION__SCAN_LIST) {
+        output_add_record(result, record, &message);
+    } else if (scan->action != FLOTILLA__SCAN_ACTION__SCAN_COUNT) {
+        if (message.state == MESSAGE_LEASED || message.state == MESSAGE_MOVING)
+            return 0;
+        int status = remove_message(q, scan, &message, &record->facts, open != NULL);
+        if (status != 0)
+            return status;
+    }
+    result->result.count++;
+    return 0;
+}
+
+struct output *scan_step(struct served_queue *q, const struct scan *scan, const struct recipient *from)
+{
+    int64_t committed_end = q->leader->log->ops->high_watermark(q->leader->log);
+    int64_t end = scan->end_offset > 0 ? min_i64(scan->end_offset, committed_end) : committed_end;
+    int64_t first = next_candidate(q, scan->from_offset), offset = first;
+    struct output *o = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
+    size_t examined_bytes = 0;
+    int status = 0;
+    while (offset < end && o->result.count < scan->max_messages && !output_is_full(o) &&
+           examined_bytes < STEP_BYTES) {
+        struct cached_record record;
+        if (served_queue_read(q, offset, &record) != READ_DONE || (status = visit(q, scan, &record, o)) != 0)
+            break;
+        examined_bytes += record.encoded.size;
+        offset = next_candidate(q, offset + 1);
+    }
+    if (offset == first && offset < end) {
+        if (status != ERR_QUEUE_STATE_FULL) {
+            output_destroy(o);
+            return NULL;
+        }
+        o->result.error = status;
+    }
+    o->result.end_offset = scan->end_offset > 0 ? scan->end_offset : end;
+    o->result.next_offset = offset < end ? offset : o->result.end_offset;
+    return o;
+}

@@ -1,0 +1,16 @@
+/* One step of a scan (QueueScan in proto/queue_peer.proto): lists, counts, discards or redrives the unsettled
+ * messages that a selector matches. */
+#ifndef QUEUE_LEADER_SCAN_H
+#define QUEUE_LEADER_SCAN_H
+
+#include "node/queue/leader/served_queue.h"
+
+struct scan;
+
+/* Returns 0, or ERR_INVALID_ARGUMENT or ERR_INVALID_SELECTOR with a `message`. */
+int scan_create(const Flotilla__QueueScan *request, struct scan **scan, char *message, size_t message_size);
+void scan_destroy(struct scan *scan); /* Accepts NULL. */
+/* Returns the result, or NULL if the scan must wait before it can visit its first message. */
+struct output *scan_step(struct served_queue *q, const struct scan *scan, const struct recipient *from);
+
+#endif

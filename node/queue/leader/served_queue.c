@@ -1,0 +1,208 @@
+#include "node/queue/leader/served_queue.h"
+#include "node/base/memory.h"
+#include "node/queue/leader/backlog.h"
+#include "node/queue/leader/dispatch.h"
+#include "node/queue/leader/holders.h"
+#include "node/queue/leader/leases.h"
+#include "node/queue/leader/limits.h"
+#include "node/queue/leader/requests.h"
+#include "node/queue/leader/timer.h"
+#include "node/queue/records/selector.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
+#include <stdlib.h>
+
+static const struct queue_state *create_state(struct leader *l, const struct queue_meta *meta)
+{
+    bool from_start = l->log->is_private || meta->settings.start == QUEUE_START_EARLIEST;
+    int64_t offset = from_start ? l->log->ops->start_offset(l->log) : l->end;
+    plan_add(&l->plan,
+             &(struct operation){OPERATION_CREATE, meta->id, .create = {meta->settings.priorities, offset}});
+    return queue_table_find(&l->plan.ahead, meta->id);
+}
+
+static void apply_settings(struct served_queue *q, const struct queue_meta *meta)
+{
+    q->changed = meta->changed;
+    q->settings = meta->settings;
+    q->settings.topic = q->settings.filter = q->settings.dead_letter_queue = NULL;
+    q->settings.dead_letter_exchange = q->settings.dead_letter_routing_key = NULL;
+    served_queue_set_flag(q, QUEUE_HOLDS_LOG, q->settings.hold || q->leader->log->is_private);
+    limits_configure(q);
+    holders_configure(q);
+}
+
+struct served_queue *served_queue_create(struct leader *l, const struct queue_meta *meta, uint32_t partitions)
+{
+    struct selector *filter = NULL;
+    char message[160], quoted[200];
+    const char *text = meta->settings.filter;
+    if (text != NULL && *text != '\0' && selector_compile(text, &filter, message, sizeof(message)) != 0) {
+        LOG(l->replica->host->logger, LOG_ERROR, "cannot serve a queue whose filter is invalid",
+            "partition=%s queue_id=%" PRIu64 " error=%s", l->log->name, meta->id,
+            logger_quote(quoted, sizeof(quoted), message));
+        return NULL;
+    }
+    const struct queue_state *state = queue_table_find(&l->plan.ahead, meta->id);
+    if (state == NULL)
+        state = create_state(l, meta);
+
+    struct served_queue *q = memory_zalloc(sizeof(*q) + state->levels * sizeof(q->heads[0]));
+    q->leader = l;
+    q->id = meta->id;
+    q->state = state;
+    q->filter = filter;
+    q->partitions = partitions > 0 ? partitions : 1;
+    q->last_pass_ms = l->now_ms;
+    q->corrupt_offset = q->oldest_open.offset = -1;
+    for (unsigned level = 0; level < state->levels; level++)
+        q->heads[level].ready.offset = q->heads[level].cursor.offset = -1;
+    list_init(&q->requests);
+    q->limits = limits_create();
+    q->holders = holders_create(q);
+    timer_start(q);
+    leases_inherit(q);
+    apply_settings(q, meta);
+    return q;
+}
+
+void served_queue_configure(struct served_queue *q, const struct queue_meta *meta, uint32_t partitions)
+{
+    q->partitions = partitions > 0 ? partitions : 1;
+    if (meta->changed != q->changed)
+        apply_settings(q, meta);
+}
+
+void served_queue_destroy(struct served_queue *q, int error)
+{
+    requests_fail(q, error);
+    holders_destroy(q, error);
+    limits_destroy(q->limits);
+    selector_destroy(q->filter);
+    free(q);
+}
+
+void served_queue_set_flag(struct served_queue *q, enum queue_flag flag, bool value)
+{
+    unsigned flags = value ? q->state->flags | flag : q->state->flags & ~(unsigned)flag;
+    if (flags != q->state->flags)
+        PLAN(q, OPERATION_FLAGS, .flags = flags);
+}
+
+void served_queue_begin_step(struct served_queue *q, unsigned records)
+{
+    q->reads_left = records;
+    q->is_waiting = false;
+}
+
+/* Returns true if the step has more to do. */
+static bool run_step(struct served_queue *q, unsigned records, void (*step)(struct served_queue *q))
+{
+    served_queue_begin_step(q, records);
+    step(q);
+    plan_checkpoint(&q->leader->plan);
+    return q->is_waiting;
+}
+
+/* Consumers come before expiry and the length limit, so that a message which can be delivered immediately is
+ * never subject to them. */
+void served_queue_plan(struct served_queue *q, unsigned records)
+{
+    holders_end_grace(q);
+    bool is_waiting = run_step(q, records, backlog_note_losses);
+    is_waiting |= run_step(q, records, leases_expire);
+    is_waiting |= run_step(q, records, timer_advance);
+    q->is_dispatching = run_step(q, records, dispatch_messages);
+    is_waiting |= run_step(q, records, backlog_expire);
+    is_waiting |= run_step(q, records, limits_enforce);
+    /* The cursors may have deferred records that are due already. */
+    if (timer_has_work(q)) {
+        leader_wake_in(q->leader, 0);
+        is_waiting = true;
+    }
+    served_queue_begin_step(q, records);
+    dispatch_finish_polls(q, is_waiting || q->is_dispatching);
+    requests_plan(q, is_waiting, records);
+    holders_check_unused(q);
+    if (!q->is_dispatching)
+        q->last_pass_ms = q->leader->now_ms;
+}
+
+/* ---- records ---- */
+
+bool served_queue_spend(struct served_queue *q)
+{
+    if (q->reads_left > 0) {
+        q->reads_left--;
+        return true;
+    }
+    q->is_waiting = true;
+    leader_wake_in(q->leader, 0);
+    return false;
+}
+
+enum read_result served_queue_read(struct served_queue *q, int64_t offset, struct cached_record *record)
+{
+    struct leader *l = q->leader;
+    if (!served_queue_spend(q))
+        return READ_LATER;
+    int status = record_cache_get(l->records, offset, record);
+    if (status == 0)
+        return READ_DONE;
+    if (status == ERR_OFFSET_OUT_OF_RANGE && offset < l->log->ops->start_offset(l->log))
+        return READ_DELETED;
+    q->is_waiting = true;
+    if (status != RECORD_LOADING) {
+        /* The queue waits instead of skipping the record, because another replica may have an intact copy. */
+        leader_wake_in(l, NS_PER_S);
+        if (q->corrupt_offset != offset)
+            LOG(l->replica->host->logger, LOG_ERROR, "a queue cannot read a record",
+                "partition=%s queue_id=%" PRIu64 " offset=%" PRId64 " error=\"%s\"", l->log->name, q->id,
+                offset, error_text(status));
+        q->corrupt_offset = offset;
+    }
+    return READ_LATER;
+}
+
+bool served_queue_matches(struct served_queue *q, const struct cached_record *record)
+{
+    if (q->filter == NULL)
+        return true;
+    struct record decoded;
+    record_cache_decode(q->leader->records, record, &decoded);
+    return selector_matches(q->filter, &decoded);
+}
+
+unsigned served_queue_level(const struct served_queue *q, int16_t priority)
+{
+    unsigned level = priority == MESSAGE_NO_PRIORITY ? q->settings.default_priority : (unsigned)priority;
+    return level < q->state->levels ? level : q->state->levels - 1;
+}
+
+struct range served_queue_new_range(const struct served_queue *q, int64_t offset,
+                                    const struct message_facts *facts)
+{
+    return (struct range){.first = offset,
+                          .end = offset + 1,
+                          .state = MESSAGE_READY,
+                          .level = (uint8_t)served_queue_level(q, facts->priority),
+                          .body_size = q->settings.max_bytes != QUEUE_NO_LIMIT ? facts->body_size : 0,
+                          .key_hash = q->settings.ordered_by_key ? facts->key_hash : 0};
+}
+
+struct side_index *served_queue_index(const struct served_queue *q)
+{
+    const struct queue_replica *replica = q->leader->replica;
+    int64_t needed =
+        max_i64(queue_state_backlog_offset(q->state), replica->log->ops->start_offset(replica->log));
+    return replica->index_start <= needed ? replica->index : NULL;
+}
+
+uint64_t served_queue_capacity(const struct served_queue *q)
+{
+    uint64_t open = q->state->open.messages;
+    uint64_t limit = OPEN_MESSAGES_MAX;
+    if (open >= OPEN_MESSAGES_ASSURED && queue_table_size_bytes(&q->leader->plan.ahead) >= TABLE_BYTES_MAX)
+        limit = OPEN_MESSAGES_ASSURED;
+    return open < limit ? limit - open : 0;
+}

@@ -1,0 +1,123 @@
+/* One queue on the leader: its settings, and the local state that a successor rebuilds or does without.
+ *
+ * A pass plans a queue in steps. Each step reads a limited number of records, and stops if a record must be
+ * loaded first. It then sets `is_waiting`, and continues in a later pass. */
+#ifndef QUEUE_LEADER_SERVED_QUEUE_H
+#define QUEUE_LEADER_SERVED_QUEUE_H
+
+#include "node/queue/leader/leader.h"
+
+/* The limits on replicated state. A range is at least one message, so settlements cannot exceed them. */
+enum {
+    OPEN_MESSAGES_MAX = 65536,
+    OPEN_MESSAGES_ASSURED = 1024, /* A queue may open this many, whatever the size of the table. */
+    SKIPPED_RANGES_MAX = 32768,
+    TABLE_BYTES_MAX = 4 * 1024 * 1024,
+};
+
+struct holders;
+struct limits;
+struct recent_ids;
+struct selector;
+
+/* The facts about a message at the head that the leader needs without its record. */
+struct head {
+    int64_t offset;   /* -1 if the other fields are not set. */
+    int64_t since_ms; /* The later of its timestamp and its due time. */
+    int64_t ttl_ms;   /* The message's own. */
+};
+
+/* Deferred records that the side index may not contain yet. The timer must not pass them. */
+struct unindexed {
+    int64_t end; /* They are below this offset; 0 if there are none. */
+    struct due_position earliest;
+};
+
+struct served_queue {
+    struct leader *leader;
+    uint64_t id;
+    const struct queue_state *state; /* In the table `ahead`. */
+    struct queue_settings settings;  /* Without its strings. */
+    struct selector *filter;         /* May be NULL. */
+    uint64_t changed;                /* As in struct queue_meta. */
+    uint32_t partitions;
+
+    unsigned reads_left; /* In the current step. */
+    bool is_waiting;
+    bool is_dispatching;  /* The last pass may have left messages that a holder has credit for. */
+    int64_t last_pass_ms; /* The log's time in the last pass that did not. */
+    int64_t corrupt_offset;
+
+    struct {
+        struct unindexed older, newer; /* The newer group grows while the index catches up with the older. */
+        int64_t indexed_end;           /* The index must cover the earlier groups, which end here. */
+    } timer;
+    struct holders *holders;
+    struct limits *limits;
+    struct list requests;
+    size_t request_count;
+
+    struct head oldest_open;
+    struct level_heads {
+        struct head ready, cursor;
+    } heads[]; /* For each level. */
+};
+
+static inline int64_t min_i64(int64_t a, int64_t b)
+{
+    return a < b ? a : b;
+}
+static inline int64_t max_i64(int64_t a, int64_t b)
+{
+    return a > b ? a : b;
+}
+/* Saturates. The duration must not be negative. */
+static inline int64_t time_after(int64_t time_ms, int64_t duration_ms)
+{
+    return time_ms > INT64_MAX - duration_ms ? INT64_MAX : time_ms + duration_ms;
+}
+
+/* Returns a part of `r` in another state, with only the fields that all states have. */
+static inline struct range range_in_state(const struct range *r, int64_t first, int64_t end,
+                                          enum message_state state)
+{
+    return (struct range){.first = first,
+                          .end = end,
+                          .state = state,
+                          .level = r->level,
+                          .deliveries = r->deliveries,
+                          .failures = r->failures,
+                          .body_size = r->body_size,
+                          .key_hash = r->key_hash};
+}
+
+/* Adds an operation to the plan. This invalidates pointers to the queue's ranges. */
+#define PLAN(q, type, ...) plan_add(&(q)->leader->plan, &(struct operation){type, (q)->id, __VA_ARGS__})
+
+/* Creates the queue in the table if it is not there. Returns NULL if this node cannot compile the filter. */
+struct served_queue *served_queue_create(struct leader *l, const struct queue_meta *meta,
+                                         uint32_t partitions);
+void served_queue_configure(struct served_queue *q, const struct queue_meta *meta, uint32_t partitions);
+/* Reports `error` to the holders and the pending requests. */
+void served_queue_destroy(struct served_queue *q, int error);
+/* Runs the steps of a pass, each of which may read `records` records. */
+void served_queue_plan(struct served_queue *q, unsigned records);
+void served_queue_begin_step(struct served_queue *q, unsigned records);
+
+/* Counts one unit of work. Returns false, and schedules another pass, if the step has reached its limit. */
+bool served_queue_spend(struct served_queue *q);
+enum read_result { READ_DONE, READ_LATER, READ_DELETED };
+enum read_result served_queue_read(struct served_queue *q, int64_t offset, struct cached_record *record);
+bool served_queue_matches(struct served_queue *q, const struct cached_record *record);
+unsigned served_queue_level(const struct served_queue *q, int16_t priority);
+/* Returns the state in which the queue takes up the record. */
+struct range served_queue_new_range(const struct served_queue *q, int64_t offset,
+                                    const struct message_facts *facts);
+/* Returns the side index, or NULL if it does not reach back to the queue's backlog yet. */
+struct side_index *served_queue_index(const struct served_queue *q);
+
+/* Returns the number of further messages that the queue may open. */
+uint64_t served_queue_capacity(const struct served_queue *q);
+void served_queue_set_flag(struct served_queue *q, enum queue_flag flag, bool value);
+
+#endif

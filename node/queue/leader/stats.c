@@ -1,0 +1,91 @@
+#include "node/queue/leader/stats.h"
+#include "node/queue/leader/backlog.h"
+#include "node/queue/leader/holders.h"
+#include "node/queue/leader/timer.h"
+
+static uint64_t count_ready(const struct served_queue *q, uint64_t delayed_backlog)
+{
+    const struct queue_state *s = q->state;
+    return queue_state_backlog(s, q->leader->end) - delayed_backlog + s->open.messages_in[MESSAGE_READY];
+}
+
+uint64_t stats_ready(struct served_queue *q)
+{
+    return count_ready(q, timer_count_delayed(q));
+}
+
+/* Returns the time since which the oldest message is ready or in flight, or INT64_MAX. */
+static int64_t oldest_since_ms(struct served_queue *q)
+{
+    const struct queue_state *s = q->state;
+    int64_t since_ms = INT64_MAX;
+    for (unsigned level = 0; level < s->levels; level++)
+        if (q->heads[level].cursor.offset == s->next[level])
+            since_ms = min_i64(since_ms, q->heads[level].cursor.since_ms);
+    if (s->open.messages_in[MESSAGE_READY] + s->open.messages_in[MESSAGE_LEASED] == 0)
+        return since_ms;
+    const struct range *r = range_set_from(&s->open, 0);
+    while (r->state != MESSAGE_READY && r->state != MESSAGE_LEASED)
+        r = range_set_from(&s->open, r->end);
+    struct cached_record record;
+    if (q->oldest_open.offset != r->first && served_queue_read(q, r->first, &record) == READ_DONE)
+        q->oldest_open = head_of(&record);
+    return q->oldest_open.offset == r->first ? min_i64(since_ms, q->oldest_open.since_ms) : since_ms;
+}
+
+/* Returns the last range of the key that has the most, or NULL. */
+static const struct range *find_hot_range(const struct range_set *open)
+{
+    const struct range *hottest = NULL, *previous = NULL;
+    uint64_t most = 0, count = 0;
+    for (const struct range *r = range_set_first(open, RANGES_BY_KEY); r != NULL;
+         previous = r, r = range_set_next(open, RANGES_BY_KEY, r)) {
+        count = previous != NULL && previous->key_hash == r->key_hash ? count + 1 : 1;
+        if (count > most) {
+            most = count;
+            hottest = r;
+        }
+    }
+    return hottest;
+}
+
+/* Bytes that are not printable ASCII become dots. */
+static void name_hot_key(struct served_queue *q, char *name, size_t size)
+{
+    const struct range *r = find_hot_range(&q->state->open);
+    struct cached_record cached;
+    if (r == NULL || served_queue_read(q, r->first, &cached) != READ_DONE)
+        return;
+    struct record record;
+    record_cache_decode(q->leader->records, &cached, &record);
+    for (size_t i = 0; i < record.key_size && i + 1 < size; i++)
+        name[i] = record.key[i] >= ' ' && record.key[i] <= '~' ? (char)record.key[i] : '.';
+}
+
+void stats_collect(struct served_queue *q, struct queue_stats *stats)
+{
+    const struct queue_state *s = q->state;
+    uint64_t delayed_backlog = timer_count_delayed(q);
+    int64_t since_ms = oldest_since_ms(q);
+    *stats = (struct queue_stats){
+        .ready = count_ready(q, delayed_backlog),
+        .in_flight = s->open.messages_in[MESSAGE_LEASED],
+        .delayed = delayed_backlog + s->open.messages_in[MESSAGE_DELAYED],
+        .moving = s->open.messages_in[MESSAGE_MOVING],
+        .is_estimate = q->filter != NULL && s->passed<q->leader->end, .oldest_age_ms = since_ms> 0 &&
+                               since_ms < q->leader->now_ms
+                           ? (uint64_t)(q->leader->now_ms - since_ms)
+                           : 0,
+        .consumers = q->holders->consumers,
+        .acknowledged = s->totals[TOTAL_ACKNOWLEDGED],
+        .retried = s->totals[TOTAL_RETRIED],
+        .dead_lettered = s->totals[TOTAL_DEAD_LETTERED],
+        .expired = s->totals[TOTAL_EXPIRED],
+        .dropped = s->totals[TOTAL_DROPPED],
+        .purged = s->totals[TOTAL_PURGED],
+        .lost = s->totals[TOTAL_LOST],
+        .is_state_full = served_queue_capacity(q) == 0,
+    };
+    if (stats->is_state_full)
+        name_hot_key(q, stats->hot_key, sizeof(stats->hot_key));
+}

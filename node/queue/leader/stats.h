@@ -1,0 +1,11 @@
+/* The counts of a queue, from the state that includes the uncommitted entries. Both functions set
+ * `is_waiting` if a read that is still pending may change the result. */
+#ifndef QUEUE_LEADER_STATS_H
+#define QUEUE_LEADER_STATS_H
+
+#include "node/queue/leader/served_queue.h"
+
+uint64_t stats_ready(struct served_queue *q);
+void stats_collect(struct served_queue *q, struct queue_stats *stats);
+
+#endif

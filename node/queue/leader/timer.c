@@ -1,0 +1,172 @@
+#include "node/queue/leader/timer.h"
+#include "node/env/sabotage.h"
+#include "node/queue/leader/limits.h"
+
+/* The timer stops while a queue has this many ready messages in open ranges. */
+enum { READY_WINDOW = 1024 };
+
+static const struct due_position LAST_POSITION = {INT64_MAX, INT64_MAX};
+
+static struct due_position earlier(struct due_position a, struct due_position b)
+{
+    return due_position_before(a, b) ? a : b;
+}
+
+void deferred_records_add(struct deferred_records *records, struct due_position position)
+{
+    if (records->count++ == 0) {
+        records->first = position.offset;
+        records->earliest = records->latest = position;
+    }
+    records->end = position.offset + 1;
+    records->earliest = earlier(records->earliest, position);
+    if (due_position_before(records->latest, position))
+        records->latest = position;
+}
+
+void timer_start(struct served_queue *q)
+{
+    q->timer.older = q->timer.newer = (struct unindexed){0, LAST_POSITION};
+    if (q->state->span_count > 0)
+        q->timer.indexed_end = queue_state_highest_cursor(q->state);
+}
+
+/* A queue with order by key keeps a range for each delayed message instead, which blocks the key. */
+bool timer_defers(const struct served_queue *q, int64_t offset, const struct message_facts *facts)
+{
+    return facts->due_ms > 0 && !q->settings.ordered_by_key &&
+           due_position_before(q->state->timer, (struct due_position){facts->due_ms, offset});
+}
+
+void timer_defer(struct served_queue *q, const struct deferred_records *records)
+{
+    if (records->count == 0)
+        return;
+    PLAN(q, OPERATION_DEFER,
+         .defer = {records->first, records->latest.due_ms, records->latest.offset, records->count});
+    q->timer.newer.end = max_i64(q->timer.newer.end, records->end);
+    q->timer.newer.earliest = earlier(q->timer.newer.earliest, records->earliest);
+}
+
+bool timer_has_work(const struct served_queue *q)
+{
+    struct side_index *index =
+        q->timer.newer.end > 0 && q->state->span_count > 0 ? served_queue_index(q) : NULL;
+    return index != NULL && side_index_end(index) >= max_i64(q->timer.newer.end, q->timer.older.end);
+}
+
+/* Returns the earliest position that the index may lack. */
+static struct due_position update_unindexed(struct served_queue *q, int64_t index_end)
+{
+    for (int group = 0; group < 2 && q->timer.older.end <= index_end; group++) {
+        q->timer.indexed_end = max_i64(q->timer.indexed_end, q->timer.older.end);
+        q->timer.older = q->timer.newer;
+        q->timer.newer = (struct unindexed){0, LAST_POSITION};
+    }
+    return earlier(q->timer.older.earliest, q->timer.newer.earliest);
+}
+
+static bool is_due(const struct served_queue *q, struct due_position position)
+{
+    return position.due_ms <= q->leader->now_ms ||
+           env_sabotaged(q->leader->log->env, SABOTAGE_DELIVERED_EARLY);
+}
+
+/* Takes up the record if a cursor has deferred it, and counts it. Returns false if the step must wait. */
+static bool take_up(struct served_queue *q, const struct due_entry *entry, int64_t *count)
+{
+    const struct queue_state *s = q->state;
+    int64_t offset = entry->position.offset;
+    struct cached_record record = {.facts.priority = entry->priority};
+    if (offset < max_i64(s->floor, q->leader->log->ops->start_offset(q->leader->log)) ||
+        offset >= s->next[served_queue_level(q, entry->priority)])
+        return true;
+    if (q->filter != NULL || q->settings.max_bytes != QUEUE_NO_LIMIT) {
+        enum read_result result = served_queue_read(q, offset, &record);
+        if (result != READ_DONE)
+            return result == READ_DELETED;
+        if (!served_queue_matches(q, &record))
+            return true;
+    }
+    ++*count;
+    if (range_set_at(&s->skipped, offset) != NULL) {
+        PLAN(q, OPERATION_UNSKIP, .unskip = {offset, offset + 1});
+        return true;
+    }
+    struct range range = served_queue_new_range(q, offset, &record.facts);
+    range.time_ms = entry->position.due_ms;
+    PLAN(q, OPERATION_PUT, .range = range);
+    return true;
+}
+
+/* A length limit and priorities need to see all due messages. */
+static bool needs_more(const struct served_queue *q)
+{
+    bool needs_all = limits_are_set(q) || q->state->levels > 1;
+    uint64_t window = needs_all ? OPEN_MESSAGES_MAX / 2 : READY_WINDOW;
+    return q->state->open.messages_in[MESSAGE_READY] < window && served_queue_capacity(q) > 0;
+}
+
+void timer_advance(struct served_queue *q)
+{
+    const struct queue_state *s = q->state;
+    if (s->span_count == 0)
+        return;
+    struct side_index *index = served_queue_index(q);
+    int64_t index_end = index != NULL ? side_index_end(index) : -1;
+    struct due_position unindexed = update_unindexed(q, index_end);
+    if (index_end < q->timer.indexed_end) {
+        q->is_waiting = true;
+        return;
+    }
+    struct due_position at = s->timer, last = s->spans[s->span_count - 1].last;
+    int64_t count = 0;
+    while (due_position_before(at, last) && needs_more(q) && served_queue_spend(q)) {
+        struct due_entry entry;
+        int status = side_index_next_due(index, at, &entry);
+        if (status == SIDE_INDEX_LOADING) {
+            q->is_waiting = true;
+            break;
+        }
+        /* The last deferred record is missing if it is not indexed yet, or retention has deleted it. */
+        bool is_missing = status != 0 || due_position_before(last, entry.position);
+        struct due_position next = is_missing ? last : entry.position;
+        if (!due_position_before(next, unindexed)) {
+            q->is_waiting = is_due(q, unindexed);
+            break;
+        }
+        if (!is_due(q, next)) {
+            leader_wake_at(q->leader, next.due_ms);
+            break;
+        }
+        if (!is_missing && !take_up(q, &entry, &count))
+            break;
+        at = next;
+    }
+    if (due_position_before(s->timer, at))
+        PLAN(q, OPERATION_TIMER, .timer = {at.due_ms, at.offset, count});
+}
+
+uint64_t timer_count_delayed(struct served_queue *q)
+{
+    const struct queue_state *s = q->state;
+    struct leader *l = q->leader;
+    uint64_t backlog = queue_state_backlog(s, l->end);
+    if (backlog == 0 || q->settings.ordered_by_key)
+        return 0;
+    struct side_index *index = served_queue_index(q);
+    struct due_position now = {l->now_ms, INT64_MAX};
+    struct due_position after = due_position_before(s->timer, now) ? now : s->timer;
+    uint64_t count = 0;
+    if (index == NULL || side_index_count_due(index, after, queue_state_backlog_offset(s), &count) != 0) {
+        q->is_waiting = true;
+        return s->deferred < backlog ? s->deferred : backlog;
+    }
+    if (side_index_end(index) < l->log->ops->high_watermark(l->log))
+        q->is_waiting = true;
+    struct range probe = {.time_ms = l->now_ms, .first = INT64_MAX};
+    for (const struct range *r = range_set_seek(&s->skipped, RANGES_BY_TIME, &probe); r != NULL;
+         r = range_set_next(&s->skipped, RANGES_BY_TIME, r))
+        count -= range_count(r) < count ? range_count(r) : count;
+    return count < backlog ? count : backlog;
+}

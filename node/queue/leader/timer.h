@@ -1,0 +1,29 @@
+/* Delayed messages. A cursor passes a record with a due time and keeps no state for it. The queue's timer, a
+ * position in the side index's order of due times, takes the record up when it is due. */
+#ifndef QUEUE_LEADER_TIMER_H
+#define QUEUE_LEADER_TIMER_H
+
+#include "node/queue/leader/served_queue.h"
+
+/* Records that a cursor leaves to the timer. A zeroed struct has none. */
+struct deferred_records {
+    int64_t count;
+    int64_t first, end;
+    struct due_position earliest, latest;
+};
+/* The offsets must increase. */
+void deferred_records_add(struct deferred_records *records, struct due_position position);
+
+void timer_start(struct served_queue *q);
+/* Returns true if the timer has yet to reach the record. */
+bool timer_defers(const struct served_queue *q, int64_t offset, const struct message_facts *facts);
+void timer_defer(struct served_queue *q, const struct deferred_records *records);
+/* Turns the due records into ready ranges, as far as the queue needs them. */
+void timer_advance(struct served_queue *q);
+/* Returns true if records were deferred since timer_advance, and it need not wait for the index to see them.
+ */
+bool timer_has_work(const struct served_queue *q);
+/* Counts the records that are not taken up and not due. Sets `is_waiting` if the count may be too low. */
+uint64_t timer_count_delayed(struct served_queue *q);
+
+#endif

@@ -1,0 +1,63 @@
+/* The operations that change a queue table (table.h), and their encoding in state entries and snapshots
+ * (docs/reference/disk-format.md). All functions are pure. */
+#ifndef QUEUE_TABLE_OPERATION_H
+#define QUEUE_TABLE_OPERATION_H
+
+#include "node/queue/table/range_set.h"
+
+/* The values are stored and must not change. */
+enum operation_type {
+    OPERATION_CREATE = 1, /* Adds a queue that starts at an offset. */
+    OPERATION_DROP,
+    OPERATION_FLAGS,   /* Replaces the queue's flags. */
+    OPERATION_ADVANCE, /* Moves the cursor of a level, which passes `count` records of that level. */
+    OPERATION_DEFER, /* Leaves `count` passed records, from `first` on and due by a position, to the timer. */
+    OPERATION_TIMER, /* Moves the timer, which passes `count` deferred records. */
+    OPERATION_PUT,   /* Opens a range or replaces its state. */
+    OPERATION_SETTLE, /* Removes the open ranges between two offsets, and adds the distance to a total. */
+    OPERATION_SKIP,   /* Marks a range as taken up before a cursor has reached it. */
+    OPERATION_UNSKIP, /* Removes that mark, because a cursor has passed the range. */
+    OPERATION_COUNT,  /* Adds to a total. */
+    OPERATION_PURGE,  /* Settles everything below an offset that is neither leased nor moving. */
+    OPERATION_KEEP,   /* Sets the start of the window for duplicate detection. */
+    OPERATION_TYPES,
+};
+
+/* No number is negative. */
+struct operation {
+    enum operation_type type;
+    uint64_t queue_id;
+    union {
+        struct {
+            int64_t levels, offset;
+        } create;
+        int64_t flags;
+        struct {
+            int64_t level, next, count;
+        } advance;
+        struct {
+            int64_t first, due_ms, due_offset, count;
+        } defer;
+        struct {
+            int64_t due_ms, due_offset, count;
+        } timer;
+        struct {
+            int64_t first, end, total;
+        } settle;
+        struct {
+            int64_t first, end;
+        } unskip;
+        struct {
+            int64_t total, count;
+        } count;
+        int64_t offset;       /* PURGE and KEEP. */
+        int64_t arguments[4]; /* Private: the encoding's view of the members above. */
+        struct range range;   /* PUT and SKIP. */
+    };
+};
+
+void operation_encode(const struct operation *op, struct bytes *out);
+/* Reads one operation. An error text points into the reader's bytes. Returns 0 or ERR_CORRUPT. */
+int operation_decode(struct reader *r, struct operation *op);
+
+#endif

@@ -1,0 +1,269 @@
+/* Each order is a treap (Seidel and Aragon, "Randomized Search Trees", 1996). A node's weight is a keyed
+ * hash, so a client cannot unbalance a tree by choosing which messages to settle. */
+#include "node/queue/table/range_set.h"
+#include "node/base/hash.h"
+#include "node/base/memory.h"
+#include <stdlib.h>
+
+enum { LEFT, RIGHT };
+
+struct range_node {
+    struct range range;
+    unsigned weight;
+    /* The orders from RANGES_BY_HOLDER on exclude each other, so they share their links. */
+    struct range_node *links[RANGES_BY_HOLDER + 1][2];
+};
+
+#define COMPARE(a, b) (((a) > (b)) - ((a) < (b)))
+
+int holder_id_compare(const struct holder_id *a, const struct holder_id *b)
+{
+    if (a->node_id != b->node_id)
+        return COMPARE(a->node_id, b->node_id);
+    return a->boot != b->boot ? COMPARE(a->boot, b->boot) : COMPARE(a->number, b->number);
+}
+
+static int compare(enum range_order order, const struct range *a, const struct range *b)
+{
+    int result = 0;
+    if (order == RANGES_BY_KEY)
+        result = COMPARE(a->key_hash, b->key_hash);
+    else if (order == RANGES_BY_HOLDER)
+        result = holder_id_compare(&a->holder, &b->holder);
+    else if (order == RANGES_READY && a->level != b->level)
+        result = COMPARE(a->level, b->level);
+    else if (order == RANGES_READY || order == RANGES_BY_TIME)
+        result = COMPARE(a->time_ms, b->time_ms);
+    return result != 0 ? result : COMPARE(a->first, b->first);
+}
+
+/* ---- the trees ---- */
+
+static struct range_node **child(struct range_node *node, enum range_order order, int side)
+{
+    return &node->links[order < RANGES_BY_HOLDER ? order : RANGES_BY_HOLDER][side];
+}
+
+static int side_of(enum range_order order, const struct range_node *node, const struct range_node *parent)
+{
+    return compare(order, &node->range, &parent->range) < 0 ? LEFT : RIGHT;
+}
+
+static void tree_insert(struct range_set *set, enum range_order order, struct range_node *node)
+{
+    struct range_node **link = &set->roots[order];
+    while (*link != NULL && (*link)->weight >= node->weight)
+        link = child(*link, order, side_of(order, node, *link));
+    struct range_node *rest = *link;
+    *link = node;
+    struct range_node **ends[2] = {child(node, order, LEFT), child(node, order, RIGHT)};
+    while (rest != NULL) {
+        int side = side_of(order, rest, node);
+        *ends[side] = rest;
+        ends[side] = child(rest, order, !side);
+        rest = *ends[side];
+    }
+    *ends[LEFT] = *ends[RIGHT] = NULL;
+}
+
+/* Has no effect if the node is not in the tree. */
+static void tree_remove(struct range_set *set, enum range_order order, struct range_node *node)
+{
+    struct range_node **link = &set->roots[order];
+    while (*link != NULL && *link != node)
+        link = child(*link, order, side_of(order, node, *link));
+    if (*link == NULL)
+        return;
+    struct range_node *parts[2] = {*child(node, order, LEFT), *child(node, order, RIGHT)};
+    while (parts[LEFT] != NULL && parts[RIGHT] != NULL) {
+        int side = parts[LEFT]->weight >= parts[RIGHT]->weight ? LEFT : RIGHT;
+        *link = parts[side];
+        link = child(parts[side], order, !side);
+        parts[side] = *link;
+    }
+    *link = parts[LEFT] != NULL ? parts[LEFT] : parts[RIGHT];
+}
+
+/* Returns the first node for which the comparison with `probe` gives at least `least`. */
+static struct range_node *tree_seek(const struct range_set *set, enum range_order order,
+                                    const struct range *probe, int least)
+{
+    struct range_node *found = NULL;
+    for (struct range_node *node = set->roots[order]; node != NULL;) {
+        bool qualifies = compare(order, &node->range, probe) >= least;
+        if (qualifies)
+            found = node;
+        node = *child(node, order, qualifies ? LEFT : RIGHT);
+    }
+    return found;
+}
+
+static struct range_node *node_from(const struct range_set *set, int64_t offset)
+{
+    struct range_node *found = NULL;
+    for (struct range_node *node = set->roots[RANGES_BY_OFFSET]; node != NULL;) {
+        bool qualifies = node->range.end > offset;
+        if (qualifies)
+            found = node;
+        node = *child(node, RANGES_BY_OFFSET, qualifies ? LEFT : RIGHT);
+    }
+    return found;
+}
+
+static const struct range *range_of(const struct range_node *node)
+{
+    return node != NULL ? &node->range : NULL;
+}
+
+/* ---- searches ---- */
+
+const struct range *range_set_from(const struct range_set *set, int64_t offset)
+{
+    return range_of(node_from(set, offset));
+}
+
+const struct range *range_set_at(const struct range_set *set, int64_t offset)
+{
+    const struct range *r = range_set_from(set, offset);
+    return r != NULL && r->first <= offset ? r : NULL;
+}
+
+const struct range *range_set_seek(const struct range_set *set, enum range_order order,
+                                   const struct range *probe)
+{
+    return range_of(tree_seek(set, order, probe, 0));
+}
+
+const struct range *range_set_first(const struct range_set *set, enum range_order order)
+{
+    struct range_node *node = set->roots[order];
+    while (node != NULL && *child(node, order, LEFT) != NULL)
+        node = *child(node, order, LEFT);
+    return range_of(node);
+}
+
+const struct range *range_set_next(const struct range_set *set, enum range_order order,
+                                   const struct range *range)
+{
+    return range_of(tree_seek(set, order, range, 1));
+}
+
+bool range_set_blocks_key(const struct range_set *set, uint64_t key_hash, int64_t offset)
+{
+    if (key_hash == 0)
+        return false;
+    const struct range *oldest = range_set_seek(set, RANGES_BY_KEY, &(struct range){.key_hash = key_hash});
+    return oldest != NULL && oldest->key_hash == key_hash && oldest->first < offset;
+}
+
+/* ---- changes ---- */
+
+static bool belongs(const struct range_set *set, enum range_order order, const struct range *r)
+{
+    switch (order) {
+    case RANGES_BY_KEY:
+        return r->key_hash != 0;
+    case RANGES_BY_TIME:
+        return r->state == MESSAGE_DELAYED || (r->state == MESSAGE_LEASED && r->time_ms != 0);
+    case RANGES_BY_HOLDER:
+        return r->state == MESSAGE_LEASED;
+    case RANGES_READY:
+        return r->state == MESSAGE_READY && !range_set_blocks_key(set, r->key_hash, r->first);
+    case RANGES_MOVING:
+        return r->state == MESSAGE_MOVING;
+    default:
+        return true;
+    }
+}
+
+/* Blocks or unblocks the next range of the same key, after `r` has been added or removed. */
+static void update_successor(struct range_set *set, const struct range *r)
+{
+    struct range_node *next = r->key_hash != 0 ? tree_seek(set, RANGES_BY_KEY, r, 1) : NULL;
+    if (next == NULL || next->range.key_hash != r->key_hash || next->range.state != MESSAGE_READY)
+        return;
+    tree_remove(set, RANGES_READY, next);
+    if (belongs(set, RANGES_READY, &next->range))
+        tree_insert(set, RANGES_READY, next);
+}
+
+/* `sign` is 1 or -1. */
+static void account(struct range_set *set, const struct range *r, int sign)
+{
+    uint64_t messages = (uint64_t)sign * range_count(r);
+    set->count += (uint64_t)sign;
+    set->messages += messages;
+    set->messages_in[r->state] += messages;
+    set->error_bytes += (uint64_t)sign * r->error_size;
+    if (r->state == MESSAGE_READY)
+        set->ready_bytes += messages * r->body_size;
+}
+
+/* Adds the part [first, end) with the fields of `r`. The error text is stored behind the node. */
+static void add(struct range_set *set, const struct range *r, int64_t first, int64_t end)
+{
+    struct range_node *node = memory_alloc(sizeof(*node) + r->error_size + 1);
+    node->range = *r;
+    node->range.first = first;
+    node->range.end = end;
+    node->range.error = NULL;
+    if (r->error_size > 0) {
+        char *text = memcpy(node + 1, r->error, r->error_size);
+        text[r->error_size] = '\0';
+        node->range.error = text;
+    }
+    node->weight = hash_bytes(&first, sizeof(first));
+    for (enum range_order order = 0; order < RANGE_ORDERS; order++)
+        if (belongs(set, order, &node->range))
+            tree_insert(set, order, node);
+    account(set, &node->range, 1);
+    update_successor(set, &node->range);
+}
+
+static void detach(struct range_set *set, struct range_node *node)
+{
+    for (enum range_order order = 0; order < RANGE_ORDERS; order++)
+        if (belongs(set, order, &node->range))
+            tree_remove(set, order, node);
+    account(set, &node->range, -1);
+    update_successor(set, &node->range);
+}
+
+void range_set_remove(struct range_set *set, int64_t first, int64_t end)
+{
+    struct range_node *node;
+    while (first < end && (node = node_from(set, first)) != NULL && node->range.first < end) {
+        detach(set, node);
+        if (node->range.first < first)
+            add(set, &node->range, node->range.first, first);
+        if (node->range.end > end)
+            add(set, &node->range, end, node->range.end);
+        free(node);
+    }
+}
+
+void range_set_clear(struct range_set *set)
+{
+    range_set_remove(set, 0, INT64_MAX);
+}
+
+/* Messages with the same key stay apart, because only the first of them can be ready for a lease. */
+static bool can_merge(const struct range *a, const struct range *b)
+{
+    return a->state == b->state && a->level == b->level && a->reason == b->reason &&
+           a->deliveries == b->deliveries && a->failures == b->failures && a->body_size == b->body_size &&
+           a->key_hash == 0 && b->key_hash == 0 && a->time_ms == b->time_ms &&
+           a->duration_ms == b->duration_ms && holder_id_compare(&a->holder, &b->holder) == 0 &&
+           a->target_queue_id == b->target_queue_id && a->error_size == b->error_size &&
+           (a->error_size == 0 || memcmp(a->error, b->error, a->error_size) == 0);
+}
+
+void range_set_put(struct range_set *set, const struct range *range)
+{
+    const struct range *before = range_set_at(set, range->first - 1);
+    const struct range *after = range_set_at(set, range->end);
+    int64_t first = before != NULL && can_merge(before, range) ? before->first : range->first;
+    int64_t end = after != NULL && can_merge(after, range) ? after->end : range->end;
+    range_set_remove(set, first, end);
+    add(set, range, first, end);
+}

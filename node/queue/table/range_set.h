@@ -1,0 +1,87 @@
+/* A set of disjoint offset ranges, each with the state that its messages share. Adjacent ranges with equal
+ * fields are always merged, so the set depends only on its contents and not on its history.
+ *
+ * A zeroed struct is an empty set. A returned range is valid until the set changes. Searches and changes take
+ * logarithmic time per range. */
+#ifndef QUEUE_TABLE_RANGE_SET_H
+#define QUEUE_TABLE_RANGE_SET_H
+
+#include "proto/queue/message.h"
+
+/* Identifies the owner of a lease. A node id of 0 means none. */
+struct holder_id {
+    uint32_t node_id;
+    uint64_t boot;
+    uint64_t number;
+};
+int holder_id_compare(const struct holder_id *a, const struct holder_id *b);
+
+/* A field that does not apply to the state is 0. */
+struct range {
+    int64_t first, end; /* `end` is exclusive. */
+    enum message_state state;
+    uint8_t level;  /* The priority level. */
+    uint8_t reason; /* Moving: an enum death_reason, or 0 for a redrive. */
+    uint32_t deliveries, failures;
+    uint32_t body_size; /* Of each message. Only queues with `max-bytes` record it. */
+    uint64_t key_hash;  /* Only queues with order by key record it. */
+    /* Leased: the deadline. Delayed: the end of the wait. Moving: the time of the departure. Ready: the due
+     * time of a delayed message that has not been delivered yet. */
+    int64_t time_ms;
+    int64_t duration_ms; /* The original length of the lease or the back-off. */
+    /* Leased: the holder. Otherwise the holder whose settlement ended the last lease, which distinguishes the
+     * repetition of that settlement from a late one. */
+    struct holder_id holder;
+    uint64_t target_queue_id; /* Moving: the target of a redrive. */
+    const char *error; /* Moving: the consumer's error text, or NULL. Not zero-terminated in operations. */
+    uint32_t error_size;
+};
+
+static inline uint64_t range_count(const struct range *r)
+{
+    return (uint64_t)(r->end - r->first);
+}
+
+/* Each order contains some of the ranges. The offset breaks ties. */
+enum range_order {
+    RANGES_BY_OFFSET, /* All ranges. */
+    RANGES_BY_KEY,    /* Those with a key hash. */
+    RANGES_BY_TIME,   /* Delayed ones, and leases with a deadline. */
+    RANGES_BY_HOLDER, /* Leased ones. */
+    RANGES_READY,     /* Ready ones that no earlier range of their key blocks, by level and time. */
+    RANGES_MOVING,
+    RANGE_ORDERS,
+};
+
+struct range_set {
+    struct range_node *roots[RANGE_ORDERS]; /* Private. The other fields are read-only. */
+    uint64_t count;                         /* Number of ranges. */
+    uint64_t messages;
+    uint64_t messages_in[MESSAGE_MOVING + 1]; /* By state. */
+    uint64_t ready_bytes;                     /* Sum of the recorded body sizes of the ready messages. */
+    uint64_t error_bytes;
+};
+
+void range_set_clear(struct range_set *set);
+/* Copies the range into the set, where it replaces the parts of other ranges that it overlaps. */
+void range_set_put(struct range_set *set, const struct range *range);
+void range_set_remove(struct range_set *set, int64_t first, int64_t end);
+
+/* These functions return NULL if there is no such range. */
+
+/* Returns the first range that ends after `offset`. */
+const struct range *range_set_from(const struct range_set *set, int64_t offset);
+/* Returns the range that contains `offset`. */
+const struct range *range_set_at(const struct range_set *set, int64_t offset);
+/* Returns the first range that does not sort before `probe`. */
+const struct range *range_set_seek(const struct range_set *set, enum range_order order,
+                                   const struct range *probe);
+const struct range *range_set_first(const struct range_set *set, enum range_order order);
+/* Returns the successor of `range`, which may be the copy of a range that has since been removed. */
+const struct range *range_set_next(const struct range_set *set, enum range_order order,
+                                   const struct range *range);
+
+/* Returns true if a range below `offset` has the key hash, and the hash is not 0. */
+bool range_set_blocks_key(const struct range_set *set, uint64_t key_hash, int64_t offset);
+
+#endif

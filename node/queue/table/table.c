@@ -1,0 +1,328 @@
+#include "node/queue/table/table.h"
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include <stdlib.h>
+
+enum { RANGE_BYTES = 48 /* The encoded size of a typical lease, which has the most fields. */ };
+
+static int compare_id(const void *key, const void *item)
+{
+    uint64_t a = *(const uint64_t *)key, b = ((const struct queue_state *)item)->id;
+    return (a > b) - (a < b);
+}
+
+static void destroy_queue(void *item)
+{
+    struct queue_state *q = item;
+    range_set_clear(&q->open);
+    range_set_clear(&q->skipped);
+    free(q->spans);
+    free(q);
+}
+
+void queue_table_clear(struct queue_table *t)
+{
+    sorted_set_clear(&t->queues, destroy_queue);
+}
+
+const struct queue_state *queue_table_find(const struct queue_table *t, uint64_t id)
+{
+    return sorted_set_find(&t->queues, &id, compare_id);
+}
+
+const struct queue_state *queue_table_from(const struct queue_table *t, uint64_t id)
+{
+    size_t i = sorted_set_position(&t->queues, &id, compare_id);
+    return i < t->queues.count ? t->queues.items[i] : NULL;
+}
+
+uint64_t queue_table_size_bytes(const struct queue_table *t)
+{
+    uint64_t size = 0;
+    for (size_t i = 0; i < t->queues.count; i++) {
+        const struct queue_state *q = t->queues.items[i];
+        size += (q->open.count + q->skipped.count) * RANGE_BYTES + q->open.error_bytes;
+    }
+    return size;
+}
+
+int64_t queue_state_lowest_cursor(const struct queue_state *q)
+{
+    int64_t lowest = q->next[0];
+    for (unsigned level = 1; level < q->levels; level++)
+        if (q->next[level] < lowest)
+            lowest = q->next[level];
+    return lowest;
+}
+
+int64_t queue_state_highest_cursor(const struct queue_state *q)
+{
+    int64_t highest = q->next[0];
+    for (unsigned level = 1; level < q->levels; level++)
+        if (q->next[level] > highest)
+            highest = q->next[level];
+    return highest;
+}
+
+int64_t queue_state_backlog_offset(const struct queue_state *q)
+{
+    int64_t cursor = queue_state_lowest_cursor(q);
+    return q->span_count > 0 && q->spans[0].first < cursor ? q->spans[0].first : cursor;
+}
+
+uint64_t queue_state_backlog(const struct queue_state *q, int64_t end)
+{
+    uint64_t count = (end > q->passed ? (uint64_t)(end - q->passed) : 0) + q->deferred;
+    return count > q->skipped.messages ? count - q->skipped.messages : 0;
+}
+
+/* ---- deferred records ---- */
+
+static void remove_spans(struct queue_state *q, unsigned from, unsigned count)
+{
+    if (count == 0)
+        return;
+    q->span_count -= count;
+    memmove(q->spans + from, q->spans + from + count, (q->span_count - from) * sizeof(*q->spans));
+    if (q->span_count == 0) {
+        free(q->spans);
+        q->spans = NULL;
+    }
+}
+
+/* Joins the two neighbours that together cover the fewest offsets. That only holds the log for longer. */
+static void join_shortest_spans(struct queue_state *q)
+{
+    struct deferred_span *s = q->spans;
+    unsigned best = 0;
+    for (unsigned i = 1; i + 2 < q->span_count; i++)
+        if (s[i + 2].first - s[i].first < s[best + 2].first - s[best].first)
+            best = i;
+    s[best].last = s[best + 1].last;
+    remove_spans(q, best + 1, 1);
+}
+
+/* A log loses only its prefix, so a span is redundant if another begins no later and lasts at least as long.
+ */
+static void add_span(struct queue_state *q, struct deferred_span span)
+{
+    for (unsigned i = 0; i < q->span_count && q->spans[i].first <= span.first; i++)
+        if (!due_position_before(q->spans[i].last, span.last))
+            return;
+    unsigned at = 0, redundant = 0;
+    while (at < q->span_count && q->spans[at].first < span.first)
+        at++;
+    while (at + redundant < q->span_count && !due_position_before(span.last, q->spans[at + redundant].last))
+        redundant++;
+    remove_spans(q, at, redundant);
+    if (q->spans == NULL)
+        q->spans = memory_alloc((DEFERRED_SPANS_MAX + 1) * sizeof(*q->spans));
+    memmove(q->spans + at + 1, q->spans + at, (q->span_count - at) * sizeof(*q->spans));
+    q->spans[at] = span;
+    if (++q->span_count > DEFERRED_SPANS_MAX)
+        join_shortest_spans(q);
+}
+
+static int defer(struct queue_state *q, const struct operation *op)
+{
+    struct deferred_span span = {op->defer.first, {op->defer.due_ms, op->defer.due_offset}};
+    if (!due_position_before(q->timer, span.last))
+        return ERR_CORRUPT;
+    add_span(q, span);
+    q->deferred += (uint64_t)op->defer.count;
+    return 0;
+}
+
+static int move_timer(struct queue_state *q, const struct operation *op)
+{
+    struct due_position to = {op->timer.due_ms, op->timer.due_offset};
+    if (due_position_before(to, q->timer) || (uint64_t)op->timer.count > q->deferred)
+        return ERR_CORRUPT;
+    q->timer = to;
+    q->deferred -= (uint64_t)op->timer.count;
+    unsigned ended = 0;
+    while (ended < q->span_count && !due_position_before(to, q->spans[ended].last))
+        ended++;
+    remove_spans(q, 0, ended);
+    if (q->span_count == 0) { /* The timer did not find the rest, because retention has deleted them. */
+        q->totals[TOTAL_LOST] += q->deferred;
+        q->deferred = 0;
+    }
+    return 0;
+}
+
+/* ---- the other operations ---- */
+
+static int create(struct queue_table *t, const struct operation *op)
+{
+    if (op->create.levels < 1 || op->create.levels > MESSAGE_PRIORITY_LEVELS || op->queue_id == UINT64_MAX)
+        return ERR_CORRUPT;
+    struct queue_state *q = memory_zalloc(sizeof(*q) + (size_t)op->create.levels * sizeof(q->next[0]));
+    q->id = op->queue_id;
+    q->flags = QUEUE_HOLDS_LOG;
+    q->floor = q->passed = op->create.offset;
+    q->keep_from = INT64_MAX;
+    q->levels = (unsigned)op->create.levels;
+    for (unsigned level = 0; level < q->levels; level++)
+        q->next[level] = op->create.offset;
+    sorted_set_insert(&t->queues, &q->id, compare_id, q);
+    return 0;
+}
+
+static int advance(struct queue_state *q, const struct operation *op)
+{
+    if (op->advance.level >= q->levels || op->advance.next < q->next[op->advance.level] ||
+        op->advance.count > INT64_MAX - q->passed)
+        return ERR_CORRUPT;
+    q->next[op->advance.level] = op->advance.next;
+    q->passed += op->advance.count;
+    /* A record that is below all cursors, and that none of them has counted, was deleted by retention. */
+    int64_t lowest = queue_state_lowest_cursor(q);
+    if (q->passed < lowest) {
+        q->totals[TOTAL_LOST] += (uint64_t)(lowest - q->passed);
+        q->passed = lowest;
+    }
+    return 0;
+}
+
+static int put(const struct queue_state *q, struct range_set *set, const struct range *r)
+{
+    if (r->first >= r->end || r->state < MESSAGE_READY || r->level >= q->levels)
+        return ERR_CORRUPT;
+    range_set_put(set, r);
+    return 0;
+}
+
+static int purge(struct queue_state *q, int64_t end)
+{
+    if (end < queue_state_highest_cursor(q))
+        return ERR_CORRUPT;
+    q->totals[TOTAL_PURGED] += queue_state_backlog(q, end);
+    const struct range *r;
+    for (int64_t offset = 0; (r = range_set_from(&q->open, offset)) != NULL;) {
+        offset = r->end;
+        if (r->state == MESSAGE_READY || r->state == MESSAGE_DELAYED) {
+            q->totals[TOTAL_PURGED] += range_count(r);
+            range_set_remove(&q->open, r->first, r->end);
+        }
+    }
+    range_set_clear(&q->skipped);
+    remove_spans(q, 0, q->span_count);
+    q->deferred = 0;
+    q->floor = q->passed = end;
+    for (unsigned level = 0; level < q->levels; level++)
+        q->next[level] = end;
+    return 0;
+}
+
+static int add_to_total(struct queue_state *q, int64_t total, int64_t count)
+{
+    if (total >= QUEUE_TOTALS || count < 0)
+        return ERR_CORRUPT;
+    q->totals[total] += (uint64_t)count;
+    return 0;
+}
+
+int queue_table_execute(struct queue_table *t, const struct operation *op)
+{
+    struct queue_state *q = sorted_set_find(&t->queues, &op->queue_id, compare_id);
+    if (q == NULL)
+        return op->type == OPERATION_CREATE ? create(t, op) : ERR_CORRUPT;
+    switch (op->type) {
+    case OPERATION_DROP:
+        destroy_queue(sorted_set_remove(&t->queues, &op->queue_id, compare_id));
+        return 0;
+    case OPERATION_FLAGS:
+        if (op->flags > QUEUE_FLAGS_ALL)
+            return ERR_CORRUPT;
+        q->flags = (unsigned)op->flags;
+        return 0;
+    case OPERATION_ADVANCE:
+        return advance(q, op);
+    case OPERATION_DEFER:
+        return defer(q, op);
+    case OPERATION_TIMER:
+        return move_timer(q, op);
+    case OPERATION_PUT:
+        return put(q, &q->open, &op->range);
+    case OPERATION_SETTLE:
+        if (add_to_total(q, op->settle.total, op->settle.end - op->settle.first) != 0)
+            return ERR_CORRUPT;
+        range_set_remove(&q->open, op->settle.first, op->settle.end);
+        return 0;
+    case OPERATION_SKIP:
+        return put(q, &q->skipped, &op->range);
+    case OPERATION_UNSKIP:
+        range_set_remove(&q->skipped, op->unskip.first, op->unskip.end);
+        return 0;
+    case OPERATION_COUNT:
+        return add_to_total(q, op->count.total, op->count.count);
+    case OPERATION_PURGE:
+        return purge(q, op->offset);
+    case OPERATION_KEEP:
+        q->keep_from = op->offset;
+        return 0;
+    default:
+        return ERR_CORRUPT;
+    }
+}
+
+int queue_table_apply(struct queue_table *t, const void *operations, size_t size,
+                      void (*dropped)(void *data, uint64_t queue_id), void *data)
+{
+    struct reader r;
+    reader_init(&r, operations, size);
+    while (reader_left(&r) > 0) {
+        struct operation op;
+        if (operation_decode(&r, &op) != 0 || queue_table_execute(t, &op) != 0)
+            return ERR_CORRUPT;
+        if (op.type == OPERATION_DROP && dropped != NULL)
+            dropped(data, op.queue_id);
+    }
+    return 0;
+}
+
+/* ---- snapshots ---- */
+
+static void snapshot_ranges(const struct range_set *set, enum operation_type type, uint64_t id,
+                            struct bytes *out)
+{
+    for (const struct range *r = range_set_from(set, 0); r != NULL; r = range_set_from(set, r->end))
+        operation_encode(&(struct operation){type, id, .range = *r}, out);
+}
+
+static void snapshot_queue(const struct queue_state *q, struct bytes *out)
+{
+#define ENCODE(type, ...) operation_encode(&(struct operation){type, q->id, __VA_ARGS__}, out)
+    ENCODE(OPERATION_CREATE, .create = {q->levels, q->floor});
+    ENCODE(OPERATION_FLAGS, .flags = q->flags);
+    ENCODE(OPERATION_KEEP, .offset = q->keep_from);
+    for (unsigned level = 0; level < q->levels; level++)
+        ENCODE(OPERATION_ADVANCE, .advance = {level, q->next[level], level == 0 ? q->passed - q->floor : 0});
+    ENCODE(OPERATION_TIMER, .timer = {q->timer.due_ms, q->timer.offset, 0});
+    for (unsigned i = 0; i < q->span_count; i++) {
+        const struct deferred_span *s = &q->spans[i];
+        ENCODE(OPERATION_DEFER,
+               .defer = {s->first, s->last.due_ms, s->last.offset, i == 0 ? (int64_t)q->deferred : 0});
+    }
+    for (unsigned total = 0; total < QUEUE_TOTALS; total++)
+        ENCODE(OPERATION_COUNT, .count = {total, (int64_t)q->totals[total]});
+#undef ENCODE
+    snapshot_ranges(&q->open, OPERATION_PUT, q->id, out);
+    snapshot_ranges(&q->skipped, OPERATION_SKIP, q->id, out);
+}
+
+void queue_table_snapshot(const struct queue_table *t, struct bytes *out)
+{
+    for (size_t i = 0; i < t->queues.count; i++)
+        snapshot_queue(t->queues.items[i], out);
+}
+
+void queue_table_copy(struct queue_table *to, const struct queue_table *from)
+{
+    struct bytes state = {0};
+    queue_table_snapshot(from, &state);
+    int status = queue_table_apply(to, state.data, state.size, NULL, NULL);
+    ASSERT(status == 0);
+    bytes_close(&state);
+}

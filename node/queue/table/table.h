@@ -1,0 +1,91 @@
+/* The replicated state of the queues of one log (docs/internals/queues.md). It changes only by operations,
+ * whose execution opens no record and reads no clock or setting.
+ *
+ *        floor                              next                      end of the log
+ *   void   |  settled, open or deferred       |  backlog, or skipped        |
+ *
+ * A record is taken up when the cursor of its level has passed it and, if it has a due time, the timer has
+ * too. From then on it is either in an open range or settled. */
+#ifndef QUEUE_TABLE_TABLE_H
+#define QUEUE_TABLE_TABLE_H
+
+#include "node/base/sorted_set.h"
+#include "node/queue/records/side_index.h"
+#include "node/queue/table/operation.h"
+
+/* The values of both enums are stored and must not change. */
+enum queue_flag { QUEUE_HOLDS_LOG = 1, QUEUE_HAD_CONSUMER = 2, QUEUE_FLAGS_ALL = 3 };
+enum queue_total {
+    TOTAL_ACKNOWLEDGED,
+    TOTAL_RETRIED,
+    TOTAL_DEAD_LETTERED,
+    TOTAL_EXPIRED,
+    TOTAL_DROPPED,
+    TOTAL_PURGED,
+    TOTAL_LOST,
+    QUEUE_TOTALS,
+};
+
+enum { DEFERRED_SPANS_MAX = 32 };
+
+/* The log from `first` on holds deferred records until the timer reaches `last`. */
+struct deferred_span {
+    int64_t first;
+    struct due_position last;
+};
+
+/* All fields are read-only. */
+struct queue_state {
+    uint64_t id;
+    unsigned flags;
+    int64_t floor;     /* Records below it are void unless they are open. */
+    int64_t keep_from; /* The log is needed from here on to detect duplicates; INT64_MAX if it is not. */
+    /* The start offset plus the number of records that their own level's cursor has passed. With one level it
+     * equals that cursor. */
+    int64_t passed;
+
+    struct due_position timer;
+    uint64_t deferred;           /* Number of records that a cursor has passed and the timer has not. */
+    struct deferred_span *spans; /* Both fields increase from one span to the next. */
+    unsigned span_count;
+
+    struct range_set open;    /* The messages that are taken up and not settled. */
+    struct range_set skipped; /* Records that were taken up out of order, and that the cursors must skip. */
+    uint64_t totals[QUEUE_TOTALS];
+
+    unsigned levels;
+    int64_t next[]; /* The cursor of each priority level. */
+};
+
+/* A zeroed struct is an empty table. */
+struct queue_table {
+    struct sorted_set queues; /* Read-only: struct queue_state, by id. */
+};
+
+void queue_table_clear(struct queue_table *t);
+/* Returns the queue, which stays in place until it is dropped, or NULL. */
+const struct queue_state *queue_table_find(const struct queue_table *t, uint64_t id);
+/* Returns the first queue with at least this id, or NULL. */
+const struct queue_state *queue_table_from(const struct queue_table *t, uint64_t id);
+
+/* Returns 0, or ERR_CORRUPT without a change if the operation does not fit the state. */
+int queue_table_execute(struct queue_table *t, const struct operation *op);
+/* Executes encoded operations, and calls `dropped`, unless it is NULL, for each queue that they drop. Returns
+ * 0, or ERR_CORRUPT after executing those before the invalid one. */
+int queue_table_apply(struct queue_table *t, const void *operations, size_t size,
+                      void (*dropped)(void *data, uint64_t queue_id), void *data);
+/* Appends the operations that turn an empty table into this one. Equal tables give equal bytes. */
+void queue_table_snapshot(const struct queue_table *t, struct bytes *out);
+/* `to` must be empty. */
+void queue_table_copy(struct queue_table *to, const struct queue_table *from);
+/* Returns an estimate of the size of the snapshot. */
+uint64_t queue_table_size_bytes(const struct queue_table *t);
+
+int64_t queue_state_lowest_cursor(const struct queue_state *q);
+int64_t queue_state_highest_cursor(const struct queue_state *q);
+/* Returns an offset below which all records are taken up or void. */
+int64_t queue_state_backlog_offset(const struct queue_state *q);
+/* Returns the number of records that are not taken up, in a log that ends at `end`. */
+uint64_t queue_state_backlog(const struct queue_state *q, int64_t end);
+
+#endif
