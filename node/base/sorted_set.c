@@ -46,9 +46,14 @@ void *sorted_set_remove(struct sorted_set *set, const void *key, sorted_set_comp
     return item;
 }
 
+void sorted_set_reset(struct sorted_set *set)
+{
+    set->count = 0;
+}
+
 void sorted_set_clear(struct sorted_set *set, void (*destroy)(void *item))
 {
-    for (size_t i = 0; i < set->count; i++)
+    for (size_t i = 0; destroy != NULL && i < set->count; i++)
         destroy(set->items[i]);
     free(set->items);
     *set = (struct sorted_set){0};

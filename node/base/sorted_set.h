@@ -25,7 +25,9 @@ void *sorted_set_find(const struct sorted_set *set, const void *key, sorted_set_
 void sorted_set_insert(struct sorted_set *set, const void *key, sorted_set_compare compare, void *item);
 /* Removes and returns the item that equals `key`. Returns NULL if there is none. */
 void *sorted_set_remove(struct sorted_set *set, const void *key, sorted_set_compare compare);
-/* Passes each item to `destroy` and leaves the set empty. */
+/* Removes all items and keeps the memory. */
+void sorted_set_reset(struct sorted_set *set);
+/* Passes each item to `destroy`, unless that is NULL, and leaves the set empty. */
 void sorted_set_clear(struct sorted_set *set, void (*destroy)(void *item));
 
 #endif

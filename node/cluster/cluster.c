@@ -24,6 +24,7 @@ static void run_steps(struct env_task *task)
         membership_step(c);
         access_state_step(c);
         controller_step(c);
+        queue_changes_step(c);
         requests_step(c);
         operations_step(c);
         ids_step(c);
@@ -139,6 +140,8 @@ static struct cluster *create(const struct cluster_options *options,
     list_init(&c->leadership.transfers);
     reconciler_init(&c->reconciler);
     ids_init(&c->ids);
+    queue_batches_init(&c->queues);
+    catch_up_init(&c->catch_up);
     return c;
 }
 
@@ -247,6 +250,7 @@ static void register_with_rpc(struct cluster *c)
     rpc_add_observer(c->options.rpc, &c->peer_observer);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_CONTROLLER, controller_handle_request, c);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_PREPARE_LEVEL, upgrade_handle_prepare, c);
+    rpc_set_request_handler(c->options.rpc, RPC_REQUEST_AWAIT_VERSION, catch_up_handle_await, c);
 }
 
 static void connect_peers(struct cluster *c)
@@ -296,6 +300,7 @@ static void on_closed(struct env_task *task)
     rpc_remove_observer(&c->peer_observer);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_CONTROLLER, NULL, NULL);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_PREPARE_LEVEL, NULL, NULL);
+    rpc_set_request_handler(c->options.rpc, RPC_REQUEST_AWAIT_VERSION, NULL, NULL);
     destroy(c);
     closed(data);
 }
@@ -331,6 +336,8 @@ void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), vo
     controller_close(c);
     requests_close(c);
     operations_close(c);
+    queue_batches_close(c);
+    catch_up_close(c);
     ids_close(c);
     cluster_metrics_remove(c);
     env_task_cancel(c->env, &c->step_task);

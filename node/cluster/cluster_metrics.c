@@ -112,7 +112,7 @@ static double read_leaderless(void *data)
 {
     const struct cluster *c = data;
     struct leaderless_count count = {.cluster = c};
-    metadata_each_topic(c->metadata_log.metadata, count_leaderless, &count);
+    metadata_each_stored_topic(c->metadata_log.metadata, count_leaderless, &count);
     return count.leaderless;
 }
 

@@ -16,6 +16,7 @@ struct cluster_op {
     uint32_t partitions;
     uint32_t replicas;
     int64_t producer_id;
+    uint64_t queue_id;
     uint32_t still_leads;
     uint32_t previous_feature_level;
     uint32_t feature_level;

@@ -21,6 +21,8 @@ enum {
     /* Timeout of one attempt to reach the controller. It keeps a frozen controller from using up the whole
      * timeout of the request. */
     ATTEMPT_TIMEOUT_MS = 2000,
+    PEER_WAIT_MS = 1000, /* The longest time that a change of definitions waits for a peer to apply it. */
+    QUEUE_CHANGE_BYTES_MAX = 128 << 10, /* Limit on the encoded size of one such change. */
 };
 
 /* The leadership policy's state for one Raft group on this node. */
@@ -137,6 +139,24 @@ struct access_state {
     bool reported_ready;
 };
 
+struct queue_batches {
+    struct list waiting; /* The changes that are not in a batch yet. */
+    size_t waiting_bytes;
+    struct list rejected;      /* The changes that only await their callback. */
+    struct queue_batch *batch; /* The batch in flight, or NULL. */
+    uint64_t sequence;         /* The number of batches so far. */
+    struct cluster_op cleanup; /* Deletes the transient queues of one process. */
+    bool is_cleaning;
+    uint64_t reported_version; /* The version at the last call of queues_changed. */
+};
+
+/* A waiter passes through the lists in this order. */
+struct catch_up {
+    struct list unsent;
+    struct list sent; /* Not empty while a request to the controller is in flight. */
+    struct list applying;
+};
+
 struct readiness {
     bool was_ready;
     bool had_controller;
@@ -187,6 +207,8 @@ struct cluster {
     struct controller controller;
     struct membership membership;
     struct access_state access;
+    struct queue_batches queues;
+    struct catch_up catch_up;
     struct readiness readiness;
     struct cluster_clock clock;
     struct id_range ids;
@@ -240,6 +262,26 @@ void access_state_step(struct cluster *c);
 void access_state_check_ready(struct cluster *c);
 /* Returns true if access control is on, but the operator must raise the level before users can be stored. */
 bool access_state_needs_upgrade(const struct cluster *c);
+
+/* ---- queue_changes.c, queue_batches.c, catch_up.c ---- */
+
+/* Calls queues_changed, and then the two step functions below. */
+void queue_changes_step(struct cluster *c);
+bool queues_are_enabled(const struct cluster *c);
+/* Returns true if the cluster will stay below FEATURE_QUEUES until the operator upgrades it. */
+bool queues_await_upgrade(const struct cluster *c);
+void queue_batches_init(struct queue_batches *q);
+/* Copies the change, and calls `cb` later. */
+void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla__QueueChange *record,
+                       void (*cb)(struct cluster_op *op));
+void queue_batches_step(struct cluster *c);
+void catch_up_init(struct catch_up *u);
+void catch_up_step(struct cluster *c);
+/* Handles RPC_REQUEST_AWAIT_VERSION. `data` is the cluster. */
+void catch_up_handle_await(void *data, struct rpc_call *call, const struct rpc_received *request);
+/* These two must follow requests_close. */
+void queue_batches_close(struct cluster *c);
+void catch_up_close(struct cluster *c);
 
 /* ---- clock.c ---- */
 
@@ -319,6 +361,9 @@ typedef void (*request_done_cb)(void *data, int status, const Flotilla__Controll
  * the timeout expires, and then calls `done`. */
 void request_send(struct cluster *c, const Flotilla__ControllerRequest *request, uint64_t timeout_ms,
                   request_done_cb done, void *data);
+/* Convert the error of a failed request to the one that an operation reports, and that one to a message. */
+int controller_failure(int status);
+const char *controller_failure_text(int error);
 void requests_step(struct cluster *c);
 void requests_close(struct cluster *c);
 

@@ -1,11 +1,18 @@
 /* Changes to virtual hosts, queues, exchanges and bindings. They follow the rules of the administrative
  * operations in cluster.h. A change is copied and takes effect at most once, and the changes of one node take
- * effect in the order of the calls. It completes when every reachable node has applied it. */
+ * effect in the order of the calls. It completes when every reachable node has applied it, or
+ * has failed to do so within a second. Every change fails with ERR_UNSUPPORTED below FEATURE_QUEUES, and with
+ * ERR_TOO_LARGE at a limit. `only_check` is not supported.
+ *
+ * The transient queues of a process are deleted when its node restarts or has been down for
+ * TRANSIENT_OWNER_DOWN_MS. A process that was only cut off then finds that its queues are deleted. */
 #ifndef CLUSTER_QUEUE_CHANGES_H
 #define CLUSTER_QUEUE_CHANGES_H
 
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/metadata_queues.h"
+
+enum { TRANSIENT_OWNER_DOWN_MS = 5000 };
 
 struct queue_spec {
     const char *vhost;
@@ -16,7 +23,8 @@ struct queue_spec {
     struct declaration declaration;
 };
 
-/* Fails with ERR_EXISTS if the name is taken, and with ERR_UNSUPPORTED below FEATURE_QUEUES. */
+/* Fails with ERR_EXISTS if the name is taken. Then, and after a success, op->queue_id is the id of the queue
+ * with that name. It does not wait for the leaders of a private topic. */
 void cluster_create_queue(struct cluster *c, struct cluster_op *op, const struct queue_spec *spec,
                           void (*cb)(struct cluster_op *op));
 /* These two fail with ERR_UNKNOWN_QUEUE. Deleting a queue also deletes its bindings and its private topic. */
@@ -24,6 +32,28 @@ void cluster_alter_queue(struct cluster *c, struct cluster_op *op, uint64_t queu
                          const struct queue_setting *changes, size_t count,
                          void (*cb)(struct cluster_op *op));
 void cluster_delete_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
+                          void (*cb)(struct cluster_op *op));
+
+/* Fails with ERR_EXISTS or ERR_UNKNOWN_VHOST. */
+void cluster_create_exchange(struct cluster *c, struct cluster_op *op, const struct exchange_meta *exchange,
+                             void (*cb)(struct cluster_op *op));
+/* Also deletes the bindings from and to the exchange. Fails with ERR_UNKNOWN_EXCHANGE, with ERR_RESERVED_NAME
+ * for a predefined exchange, and under `if_unused` with ERR_IN_USE if it is the source of a binding. */
+void cluster_delete_exchange(struct cluster *c, struct cluster_op *op, const char *vhost, const char *name,
+                             bool if_unused, void (*cb)(struct cluster_op *op));
+/* Succeeds if the binding exists. Fails with ERR_UNKNOWN_EXCHANGE or ERR_UNKNOWN_QUEUE. */
+void cluster_add_binding(struct cluster *c, struct cluster_op *op, const char *vhost,
+                         const struct binding_meta *binding, void (*cb)(struct cluster_op *op));
+/* Succeeds if the binding does not exist. */
+void cluster_remove_binding(struct cluster *c, struct cluster_op *op, const char *vhost,
+                            const struct binding_meta *binding, void (*cb)(struct cluster_op *op));
+
+/* Fails with ERR_EXISTS. */
+void cluster_create_vhost(struct cluster *c, struct cluster_op *op, const char *vhost,
+                          void (*cb)(struct cluster_op *op));
+/* Fails with ERR_UNKNOWN_VHOST, with ERR_RESERVED_NAME for VHOST_DEFAULT, and with ERR_IN_USE while the
+ * virtual host has queues or exchanges that are not predefined. */
+void cluster_delete_vhost(struct cluster *c, struct cluster_op *op, const char *vhost,
                           void (*cb)(struct cluster_op *op));
 
 /* Completes once this node has applied every change that was committed before the call. Concurrent calls

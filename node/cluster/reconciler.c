@@ -557,7 +557,7 @@ static void mark_topic_wiped(void *data, const struct topic_meta *topic)
 
 void reconciler_mark_all_wiped(struct cluster *c)
 {
-    metadata_each_topic(c->metadata_log.metadata, mark_topic_wiped, c);
+    metadata_each_stored_topic(c->metadata_log.metadata, mark_topic_wiped, c);
 }
 
 /* ---- main loop ---- */

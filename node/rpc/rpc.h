@@ -170,6 +170,7 @@ enum rpc_request_type {
     RPC_REQUEST_CONTROLLER = 1,    /* ControllerRequest, ControllerResponse */
     RPC_REQUEST_WATERMARKS = 2,    /* WatermarksRequest, WatermarksResponse */
     RPC_REQUEST_PREPARE_LEVEL = 3, /* safe at any feature level: PrepareLevelRequest, no response header */
+    RPC_REQUEST_AWAIT_VERSION = 4, /* level 4: AwaitVersionRequest, no response header */
     RPC_REQUEST_TYPE_END
 };
 

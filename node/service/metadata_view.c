@@ -42,7 +42,7 @@ bool view_has_failed(const struct service *s)
 /* Both counters only grow, so their sum changes whenever either one does. */
 uint64_t view_version(const struct service *s)
 {
-    return 1 + s->liveness_changes + metadata_version(view_metadata(s));
+    return 1 + s->liveness_changes + metadata_version_without_queues(view_metadata(s));
 }
 
 uint64_t view_metadata_version(const struct service *s)
@@ -87,7 +87,7 @@ int view_topic_by_name(const struct session *session, enum acl_operation operati
 int view_topic_by_id(const struct session *session, enum acl_operation operation,
                      const uint8_t id[TOPIC_ID_SIZE], const struct topic_meta **topic)
 {
-    const struct topic_meta *found = metadata_topic_by_id(view_metadata(session->service), id);
+    const struct topic_meta *found = metadata_public_topic_by_id(view_metadata(session->service), id);
     int denial = found != NULL ? authorize(session, operation, ACL_TOPIC, found->name) : 0;
     *topic = denial == 0 ? found : NULL;
     return denial;
@@ -109,7 +109,7 @@ const struct topic_meta *view_visible_topic(const struct session *session, const
 const struct topic_meta *view_visible_topic_by_id(const struct session *session,
                                                   const uint8_t id[TOPIC_ID_SIZE])
 {
-    return if_visible(session, metadata_topic_by_id(view_metadata(session->service), id));
+    return if_visible(session, metadata_public_topic_by_id(view_metadata(session->service), id));
 }
 
 static bool locates_coordinators(const struct session *session, const char *name)
@@ -336,7 +336,7 @@ static void count_partition(struct partition_counter *partition_counter,
 static void count_topic(void *data, const struct topic_meta *topic)
 {
     struct partition_counter *partition_counter = data;
-    partition_counter->status->topics++;
+    partition_counter->status->topics += topic->queue_id == 0;
     for (uint32_t i = 0; i < topic->partition_count; i++)
         count_partition(partition_counter, &topic->partitions[i]);
 }
@@ -352,7 +352,7 @@ int view_cluster_status(const struct session *session, struct cluster_status *st
     struct partition_counter partition_counter = {s, status, {nodes, node_count}};
     *status = (struct cluster_status){.uptime_ms = (env_now_ns(s->env) - s->started_ns) / NS_PER_MS};
     if (view_is_loaded(s))
-        metadata_each_topic(metadata, count_topic, &partition_counter);
+        metadata_each_stored_topic(metadata, count_topic, &partition_counter);
     view_problems(s, &status->problems);
     return 0;
 }

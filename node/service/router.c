@@ -50,7 +50,7 @@ static int find_leader(const struct service *s, uint64_t raft_group_id, struct r
 
 static const struct topic_meta *find_topic(const struct service *s, const struct partition_id *id)
 {
-    return metadata_topic_by_id(cluster_metadata(s->cluster), id->topic);
+    return metadata_public_topic_by_id(cluster_metadata(s->cluster), id->topic);
 }
 
 static int authorize_topic(const struct session *session, const struct partition_id *id,

@@ -96,6 +96,12 @@ bool queue_settings_agree(const struct queue_settings *a, const struct queue_set
 void queue_dead_letter_name(const char *queue, const struct queue_settings *settings,
                             char name[QUEUE_NAME_MAX + 1]);
 
+/* Returns true if a transient queue can have these settings. It has one partition and no topic. */
+static inline bool queue_settings_fit_transient(const struct queue_settings *s)
+{
+    return s->topic == NULL && s->partitions == 1 && s->replicas == 0;
+}
+
 /* Returns true if the queue's leader decides about each published record. */
 static inline bool queue_settings_screen_publishes(const struct queue_settings *s)
 {

@@ -42,8 +42,23 @@ int controller_reject(struct controller_request *r, int error, const char *forma
 
 /* ---- proposing ---- */
 
+static bool needs_private_topics(const Flotilla__ChangeQueues *batch)
+{
+    for (size_t i = 0; i < batch->n_changes; i++) {
+        const Flotilla__QueueChange *change = batch->changes[i];
+        if (change->change_case == FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_QUEUE &&
+            change->create_queue->partitions > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool controller_needs_placement(const Flotilla__ControllerRequest *request)
 {
+    if (request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_QUEUES) {
+        return needs_private_topics(request->change_queues);
+    }
     return request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC ||
            request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC;
 }
@@ -90,8 +105,20 @@ static void respond_now(struct controller_request *r)
     finish(r, 0);
 }
 
+static bool propose_queue_changes(struct controller_request *r)
+{
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_QUEUES;
+    command.change_queues = r->request->change_queues;
+    return propose(r, &command);
+}
+
 static bool propose_planned(struct controller_request *r)
 {
+    if (r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_QUEUES) {
+        plan_private_topics(r);
+        return propose_queue_changes(r);
+    }
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     bool is_create = r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC;
     struct plan plan = {0};
@@ -303,6 +330,24 @@ static void serve_change_access(struct controller_request *r)
     (void)propose(r, &command);
 }
 
+static void on_leadership_confirmed(struct read_index_req *read, int status)
+{
+    struct controller_request *r = read->data;
+    if (status == 0) {
+        respond_now(r);
+    } else {
+        finish(r, ERR_NOT_LEADER);
+    }
+}
+
+static void serve_read_version(struct controller_request *r)
+{
+    r->read.data = r;
+    if (raft_group_read_index(r->cluster->metadata_log.group, &r->read, on_leadership_confirmed) != 0) {
+        finish(r, ERR_NOT_LEADER);
+    }
+}
+
 static void serve(struct controller_request *r)
 {
     char reason[sizeof r->message];
@@ -312,10 +357,16 @@ static void serve(struct controller_request *r)
         respond_now(r);
         return;
     }
-    switch (r->request->request_case) {
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC:
-    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC:
+    if (controller_needs_placement(r->request)) {
         enqueue_placement(r);
+        return;
+    }
+    switch (r->request->request_case) {
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_QUEUES:
+        (void)propose_queue_changes(r);
+        break;
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_READ_VERSION:
+        serve_read_version(r);
         break;
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_DELETE_TOPIC:
         serve_delete(r);

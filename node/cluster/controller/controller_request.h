@@ -16,6 +16,7 @@ struct controller_request {
     char message[256];
     char summary[320]; /* Text that is logged once the command is applied. */
     struct metadata_log_proposal proposal;
+    struct read_index_req read;
     controller_response_cb cb;
     void *data;
 };
@@ -49,6 +50,8 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
                              Flotilla__MetadataCommand *command);
 enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
                             Flotilla__MetadataCommand *command);
+/* Adds a private topic, or the reason why there is none, to each change of the request that needs one. */
+void plan_private_topics(struct controller_request *r);
 /* Builds the command that creates an internal topic. Returns 0 or an error. */
 int plan_internal_topic(struct cluster *c, const char *name, uint32_t partitions, uint32_t replicas,
                         struct plan *plan, Flotilla__MetadataCommand *command);

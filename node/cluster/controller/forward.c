@@ -216,6 +216,26 @@ void request_send(struct cluster *c, const Flotilla__ControllerRequest *request,
     cluster_wake(c);
 }
 
+int controller_failure(int status)
+{
+    return status == ERR_UNREACHABLE || status == ERR_NOT_LEADER ? ERR_LEADER_NOT_AVAILABLE : status;
+}
+
+const char *controller_failure_text(int error)
+{
+    switch (error) {
+    case ERR_LEADER_NOT_AVAILABLE:
+        return "no controller responds; check that a majority of the nodes is reachable";
+    case ERR_OVERLOADED:
+        return "the controller has too many queued changes, so this one was not made; try again";
+    case ERR_TIMED_OUT:
+        return "no response from the controller; check that a majority of the nodes is reachable. "
+               "The change may or may not have been made";
+    default:
+        return error_text(error);
+    }
+}
+
 void requests_close(struct cluster *c)
 {
     while (!list_empty(&c->requests)) {

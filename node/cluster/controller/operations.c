@@ -89,7 +89,7 @@ static void count_led(void *data, const struct topic_meta *topic)
 static struct leadership_count leadership_of(const struct cluster *c, uint32_t node_id)
 {
     struct leadership_count count = {.cluster = c, .node_id = node_id};
-    metadata_each_topic(c->metadata_log.metadata, count_led, &count);
+    metadata_each_stored_topic(c->metadata_log.metadata, count_led, &count);
     if (cluster_controller(c) == node_id) {
         count.led++;
         count.immovable += c->peer_count == 1 ? 1 : 0;
@@ -214,34 +214,11 @@ static bool is_done_already(const struct operation *o, int error, bool uncertain
     return uncertain && o->kind == OPERATION_DELETE && error == ERR_UNKNOWN_TOPIC;
 }
 
-static void explain_failure(struct operation *o, int status)
-{
-    switch (status) {
-    case ERR_LEADER_NOT_AVAILABLE:
-    case ERR_UNREACHABLE:
-    case ERR_NOT_LEADER:
-        finish(o, ERR_LEADER_NOT_AVAILABLE,
-               "no controller responds; check that a majority of the nodes is reachable");
-        break;
-    case ERR_OVERLOADED:
-        finish(o, status, "the controller has too many queued changes, so this one was not made; try again");
-        break;
-    case ERR_TIMED_OUT:
-        finish(o, status, "%s",
-               "no response from the controller; check that a majority of the nodes is reachable. "
-               "The change may or may not have been made");
-        break;
-    default:
-        finish(o, status, "%s", error_text(status));
-        break;
-    }
-}
-
 static void on_response(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
 {
     struct operation *o = data;
     if (status != 0) {
-        explain_failure(o, status);
+        finish(o, controller_failure(status), "%s", controller_failure_text(controller_failure(status)));
         return;
     }
     if (response->error != 0 && !is_done_already(o, response->error, uncertain)) {

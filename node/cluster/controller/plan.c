@@ -1,7 +1,8 @@
-/* Converts create-topic and alter-topic requests into metadata commands. It validates each request, with a
+/* Converts the requests that create or alter topics into metadata commands. It validates each request, with a
  * descriptive message for every rejection, and places the new partitions. */
 #include "node/cluster/controller/controller_request.h"
 #include "node/cluster/controller/placement.h"
+#include "node/cluster/metadata/queue_tables.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -14,6 +15,7 @@ struct candidates {
     const struct cluster *cluster;
     struct placement_node *nodes;
     unsigned count;
+    uint64_t next_group_id; /* The first id that neither the metadata nor an earlier placement uses. */
 };
 
 static void add_candidate(void *data, const struct node_meta *node)
@@ -61,10 +63,11 @@ static struct candidates list_candidates(const struct cluster *c)
     const struct metadata *m = c->metadata_log.metadata;
     struct candidates candidates = {
         .cluster = c,
+        .next_group_id = metadata_next_group_id(m),
         .nodes = memory_zalloc((metadata_node_count(m) + 1) * sizeof *candidates.nodes),
     };
     metadata_each_node(m, add_candidate, &candidates);
-    metadata_each_topic(m, count_topic, &candidates);
+    metadata_each_stored_topic(m, count_topic, &candidates);
     return candidates;
 }
 
@@ -73,7 +76,6 @@ static struct candidates list_candidates(const struct cluster *c)
 static int place_partitions(struct candidates *candidates, struct plan *plan, uint32_t first_index,
                             uint32_t count, uint32_t replicas)
 {
-    const struct metadata *m = candidates->cluster->metadata_log.metadata;
     plan->partitions = memory_zalloc(count * sizeof *plan->partitions);
     int rc = placement_assign(candidates->nodes, candidates->count, replicas, plan->partitions, count);
     if (rc != 0) {
@@ -85,7 +87,7 @@ static int place_partitions(struct candidates *candidates, struct plan *plan, ui
         Flotilla__PartitionRecord *record = &plan->records[i];
         flotilla__partition_record__init(record);
         record->index = first_index + i;
-        record->raft_group_id = metadata_next_group_id(m) + i;
+        record->raft_group_id = candidates->next_group_id++;
         record->replicas = plan->partitions[i].replicas;
         record->n_replicas = plan->partitions[i].replica_count;
         plan->record_list[i] = record;
@@ -112,25 +114,36 @@ static int reject_over_capacity(struct controller_request *r, const struct candi
         fullest->id, fullest->replicas, fullest->capacity);
 }
 
-/* Places the partitions of a client's request. Returns 0, or rejects the request and returns the error. */
-static int place_requested(struct controller_request *r, struct plan *plan, uint32_t first_index,
-                           uint32_t count, uint32_t replicas)
+/* Works like list_candidates for a client's request. In a new cluster, that request may precede the creation
+ * of
+ * __consumer_offsets, so this reserves capacity for that topic. */
+static struct candidates list_candidates_for_client(const struct cluster *c)
 {
-    const struct cluster *c = r->cluster;
     struct candidates candidates = list_candidates(c);
-    /* In a new cluster, a client's topic may be created before __consumer_offsets, so reserve capacity for
-     * that topic. */
     if (metadata_topic(c->metadata_log.metadata, OFFSETS_TOPIC) == NULL) {
         for (unsigned i = 0; i < candidates.count; i++) {
             candidates.nodes[i].replicas += c->options.offsets_partitions;
         }
     }
-    int rc = place_partitions(&candidates, plan, first_index, count, replicas);
+    return candidates;
+}
+
+/* The next two functions return 0, or reject the request and return the error. */
+static int place_or_reject(struct controller_request *r, struct candidates *candidates, struct plan *plan,
+                           uint32_t first_index, uint32_t count, uint32_t replicas)
+{
+    int rc = place_partitions(candidates, plan, first_index, count, replicas);
     if (rc == ERR_INVALID_PARTITIONS) {
-        (void)reject_over_capacity(r, &candidates, count, replicas);
-    } else if (rc != 0) {
-        (void)controller_reject(r, rc, "%s", error_text(rc));
+        return reject_over_capacity(r, candidates, count, replicas);
     }
+    return rc == 0 ? 0 : controller_reject(r, rc, "%s", error_text(rc));
+}
+
+static int place_requested(struct controller_request *r, struct plan *plan, uint32_t first_index,
+                           uint32_t count, uint32_t replicas)
+{
+    struct candidates candidates = list_candidates_for_client(r->cluster);
+    int rc = place_or_reject(r, &candidates, plan, first_index, count, replicas);
     free(candidates.nodes);
     return rc;
 }
@@ -210,6 +223,11 @@ static int check_create(struct controller_request *r, const Flotilla__CreateTopi
     if (strcmp(request->name, OFFSETS_TOPIC) == 0) {
         return controller_reject(r, ERR_INVALID_TOPIC,
                                  OFFSETS_TOPIC " is internal: the cluster creates it automatically");
+    }
+    if (strncmp(request->name, PRIVATE_TOPIC_PREFIX, strlen(PRIVATE_TOPIC_PREFIX)) == 0) {
+        return controller_reject(r, ERR_INVALID_TOPIC,
+                                 "names that begin with " PRIVATE_TOPIC_PREFIX
+                                 " are reserved for the storage of queues");
     }
     if (request->id.len != TOPIC_ID_SIZE) {
         return controller_reject(r, ERR_PROTOCOL, "the topic's id has %zu bytes", request->id.len);
@@ -306,6 +324,47 @@ int plan_internal_topic(struct cluster *c, const char *name, uint32_t partitions
     fill_create(plan, name, id, partitions, command);
     plan->topic.internal = true;
     return 0;
+}
+
+/* ---- private topics ---- */
+
+static int place_private_topic(struct controller_request *r, struct candidates *candidates,
+                               Flotilla__CreateQueue *create)
+{
+    const struct cluster *c = r->cluster;
+    uint32_t replicas =
+        create->replicas != 0 ? create->replicas : default_replicas(c, c->options.default_replicas);
+    struct plan plan = {0};
+    if (check_partition_count(r, create->partitions, create->partitions) != 0 ||
+        check_replica_count(r, replicas) != 0) {
+        return r->reply.error;
+    }
+    int rc = place_or_reject(r, candidates, &plan, 0, create->partitions, replicas);
+    if (rc == 0) {
+        Flotilla__TopicRecord topic = FLOTILLA__TOPIC_RECORD__INIT;
+        topic_id_generate(c->env, plan.topic_id);
+        topic.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, plan.topic_id};
+        topic.partitions = plan.record_list;
+        topic.n_partitions = create->partitions;
+        create->topic = definition_copy(&topic.base); /* It is freed with the request. */
+    }
+    plan_free(&plan);
+    return rc;
+}
+
+void plan_private_topics(struct controller_request *r)
+{
+    const Flotilla__ChangeQueues *batch = r->request->change_queues;
+    struct candidates candidates = list_candidates_for_client(r->cluster);
+    for (size_t i = 0; i < batch->n_changes; i++) {
+        Flotilla__QueueChange *change = batch->changes[i];
+        if (change->change_case == FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_QUEUE &&
+            change->create_queue->partitions > 0 && change->create_queue->topic == NULL) {
+            change->create_queue->placement_error = place_private_topic(r, &candidates, change->create_queue);
+        }
+    }
+    r->reply.error = 0; /* A failure affects only its own change. The response keeps the message. */
+    free(candidates.nodes);
 }
 
 /* ---- alter ---- */

@@ -81,6 +81,20 @@ static int check_access(const Flotilla__ChangeAccessPlan *plan, char *reason, si
     return 0;
 }
 
+/* An unknown change would stop the metadata replica of every node. */
+static int check_queues(const Flotilla__ChangeQueues *batch, char *reason, size_t reason_size)
+{
+    bool is_valid = batch->n_changes <= QUEUE_BATCH_CHANGES_MAX;
+    for (size_t i = 0; is_valid && i < batch->n_changes; i++) {
+        is_valid = batch->changes[i]->change_case != FLOTILLA__QUEUE_CHANGE__CHANGE__NOT_SET &&
+                   definition_size(&batch->changes[i]->base) <= QUEUE_CHANGE_BYTES_MAX;
+    }
+    if (!is_valid) {
+        (void)snprintf(reason, reason_size, "the batch has an unknown change or exceeds a limit");
+    }
+    return is_valid ? 0 : ERR_INVALID_ARGUMENT;
+}
+
 int request_check_size(const Flotilla__ControllerRequest *request, char *reason, size_t reason_size)
 {
     switch (request->request_case) {
@@ -92,6 +106,8 @@ int request_check_size(const Flotilla__ControllerRequest *request, char *reason,
         return check_topic_name(request->delete_topic, ERR_UNKNOWN_TOPIC, reason, reason_size);
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_ACCESS:
         return check_access(request->change_access, reason, reason_size);
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_QUEUES:
+        return check_queues(request->change_queues, reason, reason_size);
     default:
         return 0;
     }

@@ -13,6 +13,7 @@ struct metadata *metadata_create(void)
     m->feature_level = FEATURE_BASE;
     m->next_group_id = METADATA_GROUP_ID + 1;
     access_tables_init(&m->access);
+    queue_tables_init(&m->queues);
     return m;
 }
 
@@ -142,8 +143,10 @@ static size_t topic_position(const struct metadata *m, const char *name, bool *f
     return low;
 }
 
-static void topic_destroy(struct topic_entry *topic)
+static void topic_destroy(void *item)
 {
+    struct topic_entry *topic = item;
+    sorted_set_clear(&topic->queues, NULL);
     settings_clear(&topic->meta);
     free(topic->meta.partitions);
     free(topic);
@@ -238,9 +241,18 @@ void tables_add_partitions(struct metadata *m, struct topic_entry *topic,
     m->partition_count += count;
 }
 
-/* Marks the topic as changed by the command or snapshot that is currently being applied. */
-void tables_note_change(const struct metadata *m, struct topic_entry *topic)
+static int compare_change_number(const void *key, const void *item)
 {
+    uint64_t a = *(const uint64_t *)key, b = ((const struct topic_entry *)item)->change_number;
+    return (a > b) - (a < b);
+}
+
+/* Marks the topic as changed by the command or snapshot that is currently being applied. */
+void tables_note_change(struct metadata *m, struct topic_entry *topic)
+{
+    (void)sorted_set_remove(&m->stored_topics, &topic->change_number, compare_change_number);
+    topic->change_number = ++m->last_change_number;
+    sorted_set_insert(&m->stored_topics, &topic->change_number, compare_change_number, topic);
     topic->meta.changed = m->version + 1;
 }
 
@@ -252,7 +264,7 @@ static int check_topic(const struct metadata *m, const Flotilla__TopicRecord *re
         return ERR_INVALID_TOPIC;
     }
     (void)topic_position(m, record->name, &found);
-    if (found) {
+    if (found && record->queue_id == 0) {
         return ERR_TOPIC_EXISTS;
     }
     if (record->id.len != TOPIC_ID_SIZE || memcmp(record->id.data, no_id, TOPIC_ID_SIZE) == 0 ||
@@ -276,6 +288,28 @@ static int read_settings(struct topic_meta *meta, const Flotilla__TopicRecord *r
     return 0;
 }
 
+/* The configuration of a private topic is not stored, because all of them have the same. The queue deletes
+ * its records, and the leader's timestamps decide when they expire. */
+static void configure_private(struct topic_config *config)
+{
+    /* A dead letter or a batch adds headers to a message of the largest size. */
+    enum { OVERHEAD_BYTES = 1 << 20 };
+    config->log_append_time = true;
+    config->retention_ms = config->retention_bytes = -1;
+    config->segment_bytes = 16 << 20;
+    config->max_message_bytes = MESSAGE_BODY_MAX + MESSAGE_HEADER_BYTES_MAX + OVERHEAD_BYTES;
+}
+
+static void index_name(struct metadata *m, struct topic_entry *topic)
+{
+    bool found;
+    size_t at = topic_position(m, topic->meta.name, &found);
+    m->topics = memory_realloc(m->topics, (m->topic_count + 1) * sizeof *m->topics);
+    memmove(m->topics + at + 1, m->topics + at, (m->topic_count - at) * sizeof *m->topics);
+    m->topics[at] = topic;
+    m->topic_count++;
+}
+
 int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record)
 {
     int rc = check_topic(m, record);
@@ -286,6 +320,7 @@ int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record)
     strcpy(topic->meta.name, record->name); /* check_topic has validated the length. */
     memcpy(topic->meta.id, record->id.data, TOPIC_ID_SIZE);
     topic->meta.internal = record->internal;
+    topic->meta.queue_id = record->queue_id;
     topic->meta.inherited_producer_ids = record->inherited_producer_ids;
     topic_config_defaults(&topic->meta.config);
     rc = read_settings(&topic->meta, record);
@@ -293,12 +328,11 @@ int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record)
         topic_destroy(topic);
         return rc;
     }
-    bool found;
-    size_t at = topic_position(m, record->name, &found);
-    m->topics = memory_realloc(m->topics, (m->topic_count + 1) * sizeof *m->topics);
-    memmove(m->topics + at + 1, m->topics + at, (m->topic_count - at) * sizeof *m->topics);
-    m->topics[at] = topic;
-    m->topic_count++;
+    if (record->queue_id == 0) {
+        index_name(m, topic);
+    } else {
+        configure_private(&topic->meta.config);
+    }
     HASH_ADD(by_id, m->topics_by_id, meta.id, TOPIC_ID_SIZE, topic);
     tables_add_partitions(m, topic, record->partitions, record->n_partitions);
     tables_note_change(m, topic);
@@ -307,10 +341,13 @@ int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record)
 
 void tables_remove_topic(struct metadata *m, struct topic_entry *topic)
 {
-    bool found;
-    size_t at = topic_position(m, topic->meta.name, &found);
-    memmove(m->topics + at, m->topics + at + 1, (m->topic_count - at - 1) * sizeof *m->topics);
-    m->topic_count--;
+    if (topic->meta.queue_id == 0) {
+        bool found;
+        size_t at = topic_position(m, topic->meta.name, &found);
+        memmove(m->topics + at, m->topics + at + 1, (m->topic_count - at - 1) * sizeof *m->topics);
+        m->topic_count--;
+    }
+    (void)sorted_set_remove(&m->stored_topics, &topic->change_number, compare_change_number);
     for (uint32_t i = 0; i < topic->meta.partition_count; i++) {
         struct group_entry *group = find_group(m, topic->meta.partitions[i].raft_group_id);
         HASH_DELETE(by_group, m->groups, group);
@@ -334,9 +371,7 @@ void metadata_destroy(struct metadata *m)
         free(group);
     }
     HASH_CLEAR(by_id, m->topics_by_id);
-    for (size_t i = 0; i < m->topic_count; i++) {
-        topic_destroy(m->topics[i]);
-    }
+    sorted_set_clear(&m->stored_topics, topic_destroy);
     for (size_t i = 0; i < m->node_count; i++) {
         node_clear(m->nodes[i]);
         free(m->nodes[i]);
@@ -344,6 +379,7 @@ void metadata_destroy(struct metadata *m)
     free(m->topics);
     free(m->nodes);
     access_tables_close(&m->access);
+    queue_tables_close(&m->queues);
     free(m);
 }
 
@@ -352,6 +388,11 @@ void metadata_destroy(struct metadata *m)
 uint64_t metadata_version(const struct metadata *m)
 {
     return m->version;
+}
+
+uint64_t metadata_version_without_queues(const struct metadata *m)
+{
+    return m->version_without_queues;
 }
 
 uint32_t metadata_feature_level(const struct metadata *m)
@@ -382,6 +423,13 @@ const struct topic_meta *metadata_topic_by_id(const struct metadata *m, const ui
     return topic == NULL ? NULL : &topic->meta;
 }
 
+const struct topic_meta *metadata_public_topic_by_id(const struct metadata *m,
+                                                     const uint8_t id[TOPIC_ID_SIZE])
+{
+    const struct topic_meta *topic = metadata_topic_by_id(m, id);
+    return topic != NULL && topic->queue_id == 0 ? topic : NULL;
+}
+
 const struct topic_meta *metadata_topic_by_group(const struct metadata *m, uint64_t raft_group_id,
                                                  const struct partition_meta **partition)
 {
@@ -401,20 +449,32 @@ bool metadata_group_was_deleted(const struct metadata *m, uint64_t raft_group_id
            !tables_has_group(m, raft_group_id);
 }
 
+static int compare_changed(const void *since, const void *item)
+{
+    return *(const uint64_t *)since >= ((const struct topic_meta *)item)->changed ? 1 : -1;
+}
+
 void metadata_each_changed_topic(const struct metadata *m, uint64_t since,
                                  void (*each)(void *data, const struct topic_meta *t), void *data)
 {
-    for (size_t i = 0; i < m->topic_count; i++) {
-        if (m->topics[i]->meta.changed > since) {
-            each(data, &m->topics[i]->meta);
-        }
+    const struct sorted_set *topics = &m->stored_topics;
+    for (size_t i = sorted_set_position(topics, &since, compare_changed); i < topics->count; i++) {
+        each(data, topics->items[i]);
     }
+}
+
+void metadata_each_stored_topic(const struct metadata *m,
+                                void (*each)(void *data, const struct topic_meta *t), void *data)
+{
+    metadata_each_changed_topic(m, 0, each, data);
 }
 
 void metadata_each_topic(const struct metadata *m, void (*each)(void *data, const struct topic_meta *t),
                          void *data)
 {
-    metadata_each_changed_topic(m, 0, each, data);
+    for (size_t i = 0; i < m->topic_count; i++) {
+        each(data, &m->topics[i]->meta);
+    }
 }
 
 bool metadata_has_deleted_topics(const struct metadata *m, uint64_t since)

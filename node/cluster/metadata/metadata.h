@@ -1,5 +1,5 @@
 /* The cluster metadata: nodes, topics, partitions and topic configuration. Users, ACLs and quotas are
- * declared in metadata_access.h.
+ * declared in metadata_access.h, and queues and exchanges in metadata_queues.h.
  *
  * `struct metadata` is a deterministic state machine that is driven by the commands in the metadata log.
  * Nodes that apply the same commands have identical metadata. This module therefore uses no I/O, clock or
@@ -25,7 +25,8 @@ enum {
     METADATA_GROUP_ID = 0, /* The Raft group id of the metadata log. */
 };
 
-#define OFFSETS_TOPIC "__consumer_offsets"
+#define OFFSETS_TOPIC        "__consumer_offsets"
+#define PRIVATE_TOPIC_PREFIX "__queue." /* The name of a private topic is this prefix and the queue's id. */
 
 struct partition_meta {
     uint32_t index;
@@ -101,14 +102,19 @@ void metadata_swap(struct metadata *a, struct metadata *b);
 
 /* Returns a counter that increases with every applied change. Compare it to detect changes cheaply. */
 uint64_t metadata_version(const struct metadata *m);
+/* Works like metadata_version, but ignores the commands that change only queues, exchanges and bindings,
+ * which can be frequent. Caches of topics, nodes and ACLs use it. It may differ between nodes. */
+uint64_t metadata_version_without_queues(const struct metadata *m);
 /* Returns the cluster's feature level (base/feature_level.h). It starts at 1 and never decreases. */
 uint32_t metadata_feature_level(const struct metadata *m);
 uint64_t metadata_next_group_id(const struct metadata *m);
 int64_t metadata_next_producer_id(const struct metadata *m);
 
 /* These lookups return NULL if there is no match. A returned pointer is valid until the next apply or
- * restore. */
+ * restore. The first two do not find private topics, so they are the ones for clients' requests. */
 const struct topic_meta *metadata_topic(const struct metadata *m, const char *name);
+const struct topic_meta *metadata_public_topic_by_id(const struct metadata *m,
+                                                     const uint8_t id[TOPIC_ID_SIZE]);
 const struct topic_meta *metadata_topic_by_id(const struct metadata *m, const uint8_t id[TOPIC_ID_SIZE]);
 const struct topic_meta *metadata_topic_by_group(const struct metadata *m, uint64_t raft_group_id,
                                                  const struct partition_meta **partition);
@@ -116,19 +122,23 @@ const struct topic_meta *metadata_topic_by_group(const struct metadata *m, uint6
  * reused, so an id that is below the next id and missing from the metadata is deleted permanently. */
 bool metadata_group_was_deleted(const struct metadata *m, uint64_t raft_group_id);
 const struct node_meta *metadata_node(const struct metadata *m, uint32_t id);
-/* Calls `each` for every topic, in name order. metadata_each_node visits the nodes in id order. */
+/* Calls `each` for every topic that is not private, in name order. metadata_each_node visits the nodes in id
+ * order. */
 void metadata_each_topic(const struct metadata *m, void (*each)(void *data, const struct topic_meta *t),
                          void *data);
-/* Calls `each` for every topic that was created or changed after version `since`; 0 selects all topics.
- * metadata_has_deleted_topics returns true if a topic may have been deleted after that version. */
+/* Calls `each` for every topic, including the private ones. */
+void metadata_each_stored_topic(const struct metadata *m,
+                                void (*each)(void *data, const struct topic_meta *t), void *data);
+/* Calls `each` for those of them that were created or changed after version `since`, in the order of the
+ * changes. metadata_has_deleted_topics returns true if a topic may have been deleted after that version. */
 void metadata_each_changed_topic(const struct metadata *m, uint64_t since,
                                  void (*each)(void *data, const struct topic_meta *t), void *data);
 bool metadata_has_deleted_topics(const struct metadata *m, uint64_t since);
 void metadata_each_node(const struct metadata *m, void (*each)(void *data, const struct node_meta *n),
                         void *data);
-size_t metadata_topic_count(const struct metadata *m);
+size_t metadata_topic_count(const struct metadata *m); /* Without the private topics. */
 size_t metadata_node_count(const struct metadata *m);
-size_t metadata_partition_count(const struct metadata *m);
+size_t metadata_partition_count(const struct metadata *m); /* With those of the private topics. */
 
 /* Returns the value that was set for the topic, or NULL if the default applies. */
 const char *topic_setting(const struct topic_meta *topic, const char *name);

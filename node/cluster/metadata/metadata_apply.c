@@ -52,24 +52,12 @@ static int64_t inherited_producer_ids(const struct deleted_topics *deleted, cons
     return deleted->inherited_producer_ids;
 }
 
-static int apply_create_topic(struct metadata *m, const Flotilla__MetadataCommand *message)
+int tables_create_topic(struct metadata *m, const Flotilla__TopicRecord *record)
 {
-    const Flotilla__CreateTopic *command = message->create_topic;
-    const Flotilla__TopicRecord *topic = command->topic;
-    if (topic == NULL) {
-        return ERR_INVALID_ARGUMENT;
-    }
     uint64_t next;
-    int rc = check_new_group_ids(m, topic->partitions, topic->n_partitions, &next);
-    /* If the name is taken, a competing request probably used the Raft group ids too. Report the name
-     * conflict, which is the more useful error. */
-    if (rc != 0 && metadata_topic(m, topic->name) != NULL) {
-        return ERR_TOPIC_EXISTS;
-    }
+    int rc = check_new_group_ids(m, record->partitions, record->n_partitions, &next);
     if (rc == 0) {
-        Flotilla__TopicRecord record = *topic;
-        record.inherited_producer_ids = inherited_producer_ids(&m->deleted_topics, topic->name);
-        rc = tables_add_topic(m, &record);
+        rc = tables_add_topic(m, record);
     }
     if (rc == 0) {
         m->next_group_id = next;
@@ -77,12 +65,32 @@ static int apply_create_topic(struct metadata *m, const Flotilla__MetadataComman
     return rc;
 }
 
+static int apply_create_topic(struct metadata *m, const Flotilla__MetadataCommand *message)
+{
+    const Flotilla__TopicRecord *topic = message->create_topic->topic;
+    if (topic == NULL) {
+        return ERR_INVALID_ARGUMENT;
+    }
+    /* If the name is taken, a competing request probably used the Raft group ids too. Report the name
+     * conflict, which is the more useful error. */
+    if (metadata_topic(m, topic->name) != NULL) {
+        return ERR_TOPIC_EXISTS;
+    }
+    Flotilla__TopicRecord record = *topic;
+    record.inherited_producer_ids = inherited_producer_ids(&m->deleted_topics, topic->name);
+    record.queue_id = 0;
+    return tables_create_topic(m, &record);
+}
+
 static int apply_delete_topic(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__DeleteTopic *command = message->delete_topic;
     struct topic_entry *topic = tables_topic_by_id(m, command->id.data, command->id.len);
-    if (topic == NULL) {
+    if (topic == NULL || topic->meta.queue_id != 0) {
         return ERR_UNKNOWN_TOPIC;
+    }
+    while (topic->queues.count > 0) {
+        tables_remove_queue(m, topic->queues.items[topic->queues.count - 1]);
     }
     remember_deletion(&m->deleted_topics, topic->meta.name, m->next_producer_id);
     tables_remove_topic(m, topic);
@@ -117,7 +125,7 @@ static int apply_alter_topic(struct metadata *m, const Flotilla__MetadataCommand
 {
     const Flotilla__AlterTopic *command = message->alter_topic;
     struct topic_entry *topic = tables_topic_by_id(m, command->id.data, command->id.len);
-    if (topic == NULL) {
+    if (topic == NULL || topic->meta.queue_id != 0) {
         return ERR_UNKNOWN_TOPIC;
     }
     uint64_t next;
@@ -140,6 +148,9 @@ static int apply_alter_topic(struct metadata *m, const Flotilla__MetadataCommand
     if (command->n_add_partitions > 0) {
         tables_add_partitions(m, topic, command->add_partitions, command->n_add_partitions);
         m->next_group_id = next;
+        for (size_t i = 0; i < topic->queues.count; i++) {
+            ((struct queue_meta *)topic->queues.items[i])->changed = ++m->queues.version;
+        }
     }
     tables_note_change(m, topic);
     return 0;
@@ -218,6 +229,7 @@ static const struct command_type {
      * proposed. */
     {FLOTILLA__METADATA_COMMAND__COMMAND_RAISE_FEATURE_LEVEL, FEATURE_BASE, apply_raise_feature_level},
     {FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_ACCESS, FEATURE_ACCESS_CONTROL, access_apply},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_QUEUES, FEATURE_QUEUES, queues_apply},
 };
 
 static const struct command_type *find_type(const Flotilla__MetadataCommand *command)
@@ -247,6 +259,9 @@ int metadata_apply(struct metadata *m, const void *command, size_t size)
     flotilla__metadata_command__free_unpacked(message, NULL);
     if (rc == 0) {
         m->version++;
+        if (type->apply != queues_apply) {
+            m->version_without_queues = m->version;
+        }
     }
     return rc;
 }

@@ -7,7 +7,28 @@
 #include "node/cluster/metadata/metadata.h"
 #include "proto/queue/settings.h"
 
-/* Returns a number that increases when a definition changes, and when a snapshot is restored. */
+/* Limits on the tables. Together they keep the definitions and the private topics in a snapshot below 22 MiB.
+ * Applying a command checks them, so a different value needs a new feature level. */
+enum {
+    VHOSTS_MAX = 1000,
+    QUEUES_MAX = 50000,
+    TOPIC_QUEUES_MAX = 256, /* Limit on the queues that are attached to one topic. */
+    EXCHANGES_MAX = 50000,  /* The predefined exchanges do not count. */
+    BINDINGS_MAX = 200000,
+    BINDING_ARGUMENTS_MAX = 256,
+    DEFINITIONS_BYTES_MAX = 16 << 20, /* Limit on the encoded size of all queues, exchanges and bindings. */
+    QUEUE_BATCH_CHANGES_MAX = 512,    /* Limit on the changes in one command. */
+};
+
+struct definition_counts {
+    size_t vhosts, queues, exchanges, bindings, bytes;
+};
+struct definition_counts metadata_definition_counts(const struct metadata *m);
+/* Returns the results of the last batch of changes from the process with this rpc_session, or NULL. */
+const Flotilla__QueueReceipt *metadata_queue_receipt(const struct metadata *m, uint64_t sender);
+
+/* Returns a number that increases when a definition changes, when the topic of a queue gains partitions, and
+ * when a snapshot is restored. */
 uint64_t metadata_queues_version(const struct metadata *m);
 
 /* ---- virtual hosts ---- */
@@ -59,6 +80,12 @@ bool metadata_queue_was_deleted(const struct metadata *m, uint64_t id);
 /* Calls `each` for every queue, in id order. */
 void metadata_each_queue(const struct metadata *m, void (*each)(void *data, const struct queue_meta *q),
                          void *data);
+/* Calls `each` for the queues of the virtual host, in name order. */
+void metadata_each_queue_of_vhost(const struct metadata *m, const char *vhost,
+                                  void (*each)(void *data, const struct queue_meta *q), void *data);
+/* Calls `each` for every process that owns a transient queue. */
+void metadata_each_queue_process(const struct metadata *m,
+                                 void (*each)(void *data, const struct queue_owner *process), void *data);
 /* Calls `each` for the queues that read the topic, in id order. */
 void metadata_each_queue_of_topic(const struct metadata *m, const uint8_t topic_id[TOPIC_ID_SIZE],
                                   void (*each)(void *data, const struct queue_meta *q), void *data);
@@ -104,6 +131,10 @@ struct binding_meta {
 const struct exchange_meta *metadata_exchange(const struct metadata *m, const char *vhost, const char *name);
 void metadata_each_exchange(const struct metadata *m, const char *vhost,
                             void (*each)(void *data, const struct exchange_meta *e), void *data);
+/* The order of the binding's arguments does not matter. */
+bool metadata_has_binding(const struct metadata *m, const char *vhost, const struct binding_meta *binding);
+/* Returns true if the binding has no x-match argument, or one of all, any, all-with-x and any-with-x. */
+bool binding_has_valid_match(const struct binding_meta *binding);
 /* Calls `each` for the bindings of which the exchange is the source. */
 void metadata_each_binding(const struct metadata *m, const struct exchange_meta *source,
                            void (*each)(void *data, const struct binding_meta *b), void *data);
@@ -120,8 +151,7 @@ struct routing_input {
 
 /* The result of routing, and the memory that routing needs. Start with a zeroed struct, and reuse it. */
 struct routing {
-    const struct queue_meta *
-        *queues; /* Each queue occurs once, in an order that is the same on every node. */
+    const struct queue_meta **queues; /* In id order, each one once. */
     size_t count;
     struct routing_scratch *scratch; /* Private. */
 };

@@ -78,6 +78,7 @@ static void topic_pack_fill(struct topic_pack *pack, struct topic_meta *topic)
     pack->record.name = topic->name;
     pack->record.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, topic->id};
     pack->record.internal = topic->internal;
+    pack->record.queue_id = topic->queue_id;
     pack->record.inherited_producer_ids = topic->inherited_producer_ids;
     fill_partitions(pack, topic);
     fill_config(pack, topic);
@@ -110,20 +111,37 @@ static void fill_deleted(Flotilla__MetadataSnapshot *snapshot, struct deleted_pa
     snapshot->inherited_producer_ids = deleted->inherited_producer_ids;
 }
 
+/* Fills `packs` with the topics in name order, followed by the private topics in the order of their queues.
+ * Returns their number. */
+static size_t fill_topics(const struct metadata *m, struct topic_pack *packs)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < m->topic_count; i++) {
+        topic_pack_fill(&packs[count++], &m->topics[i]->meta);
+    }
+    for (size_t i = 0; i < m->queues.queues.count; i++) {
+        const struct queue_meta *q = m->queues.queues.items[i];
+        if (q->storage == QUEUE_OWN_TOPIC) {
+            topic_pack_fill(&packs[count++], &tables_topic_by_id(m, q->topic_id, TOPIC_ID_SIZE)->meta);
+        }
+    }
+    return count;
+}
+
 void metadata_snapshot(const struct metadata *m, struct bytes *out)
 {
     Flotilla__NodeRecord *nodes = memory_alloc((m->node_count + 1) * sizeof *nodes);
     Flotilla__NodeRecord **node_list = memory_alloc((m->node_count + 1) * sizeof *node_list);
     struct listener_records *listeners = memory_alloc((m->node_count + 1) * sizeof *listeners);
-    struct topic_pack *topics = memory_alloc((m->topic_count + 1) * sizeof *topics);
-    Flotilla__TopicRecord **topic_list = memory_alloc((m->topic_count + 1) * sizeof *topic_list);
+    struct topic_pack *topics = memory_alloc((m->stored_topics.count + 1) * sizeof *topics);
+    Flotilla__TopicRecord **topic_list = memory_alloc((m->stored_topics.count + 1) * sizeof *topic_list);
     for (size_t i = 0; i < m->node_count; i++) {
         fill_node(&nodes[i], m->nodes[i]);
         node_listeners_encode(m->nodes[i], &listeners[i], &nodes[i]);
         node_list[i] = &nodes[i];
     }
-    for (size_t i = 0; i < m->topic_count; i++) {
-        topic_pack_fill(&topics[i], &m->topics[i]->meta);
+    size_t topic_count = fill_topics(m, topics);
+    for (size_t i = 0; i < topic_count; i++) {
         topic_list[i] = &topics[i].record;
     }
     Flotilla__MetadataSnapshot snapshot = FLOTILLA__METADATA_SNAPSHOT__INIT;
@@ -133,7 +151,7 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     snapshot.next_producer_id = m->next_producer_id;
     snapshot.n_nodes = m->node_count;
     snapshot.nodes = node_list;
-    snapshot.n_topics = m->topic_count;
+    snapshot.n_topics = topic_count;
     snapshot.topics = topic_list;
     struct deleted_pack deleted;
     fill_deleted(&snapshot, &deleted, &m->deleted_topics);
@@ -142,10 +160,16 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     if (m->feature_level >= FEATURE_ACCESS_CONTROL) {
         snapshot.access = &access.snapshot;
     }
+    Flotilla__QueuesSnapshot queues;
+    queues_pack_init(&queues, &m->queues);
+    if (m->feature_level >= FEATURE_QUEUES) {
+        snapshot.queues = &queues;
+    }
     size_t size = flotilla__metadata_snapshot__get_packed_size(&snapshot);
     flotilla__metadata_snapshot__pack(&snapshot, bytes_extend(out, size));
+    queues_pack_close(&queues);
     access_pack_close(&access);
-    for (size_t i = 0; i < m->topic_count; i++) {
+    for (size_t i = 0; i < topic_count; i++) {
         topic_pack_free(&topics[i]);
     }
     free(topic_list);
@@ -192,7 +216,7 @@ static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *s
     if (snapshot->next_group_id <= METADATA_GROUP_ID || snapshot->next_producer_id < 0) {
         return ERR_CORRUPT;
     }
-    m->version = snapshot->version;
+    m->version = m->version_without_queues = snapshot->version;
     m->deleted = snapshot->version + 1;
     m->next_group_id = snapshot->next_group_id;
     m->next_producer_id = snapshot->next_producer_id;
@@ -210,6 +234,15 @@ static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *s
     if (snapshot->access != NULL && access_tables_restore(&m->access, snapshot->access) != 0) {
         return ERR_CORRUPT;
     }
+    if (snapshot->queues != NULL && queue_tables_restore(m, snapshot->queues) != 0) {
+        return ERR_CORRUPT;
+    }
+    for (size_t i = 0; i < m->stored_topics.count; i++) {
+        const struct topic_entry *topic = m->stored_topics.items[i];
+        if (topic->meta.queue_id != 0 && topic->queues.count == 0) {
+            return ERR_CORRUPT;
+        }
+    }
     return read_deleted(&m->deleted_topics, snapshot);
 }
 
@@ -220,6 +253,13 @@ void metadata_swap(struct metadata *a, struct metadata *b)
     *b = former;
     uint64_t highest = a->access.version > b->access.version ? a->access.version : b->access.version;
     a->access.version = b->access.version = highest + 1;
+    highest = a->queues.version > b->queues.version ? a->queues.version : b->queues.version;
+    queue_tables_set_version(&a->queues, highest + 1);
+    queue_tables_set_version(&b->queues, highest + 1);
+    /* A restored snapshot may have raised the value beyond the one that replaying the log yields. */
+    if (a->version >= b->version && a->version_without_queues < b->version_without_queues) {
+        a->version_without_queues = b->version_without_queues;
+    }
 }
 
 int metadata_restore(struct metadata *m, const void *data, size_t size)

@@ -6,6 +6,7 @@
 #include "node/base/hash.h"
 #include "node/cluster/metadata/access_tables.h"
 #include "node/cluster/metadata/metadata.h"
+#include "node/cluster/metadata/queue_tables.h"
 
 enum {
     NODE_TEXT_MAX = 255,
@@ -15,6 +16,8 @@ enum {
 
 struct topic_entry {
     struct topic_meta meta;
+    uint64_t change_number;   /* The position in the order of all changes of topics. */
+    struct sorted_set queues; /* The queues that read the topic, by id. */
     UT_hash_handle by_id;
 };
 
@@ -40,6 +43,7 @@ struct deleted_topics {
 
 struct metadata {
     uint64_t version;
+    uint64_t version_without_queues;
     uint32_t feature_level;
     /* The metadata version of the last topic deletion. Restoring a snapshot counts as a deletion. */
     uint64_t deleted;
@@ -48,12 +52,15 @@ struct metadata {
     struct deleted_topics deleted_topics;
     struct node_meta **nodes; /* Sorted by id. */
     size_t node_count;
-    struct topic_entry **topics; /* Sorted by name. */
+    struct topic_entry **topics; /* Sorted by name, without the private topics. */
     size_t topic_count;
+    struct sorted_set stored_topics; /* All topics, by change_number. */
+    uint64_t last_change_number;
     size_t partition_count;
     struct topic_entry *topics_by_id;
     struct group_entry *groups;
     struct access_tables access;
+    struct queue_tables queues;
 };
 
 /* Adds or replaces a node. If `keep_draining` is true, an existing node keeps its draining flag. Returns 0 or
@@ -65,12 +72,15 @@ struct topic_entry *tables_topic_by_id(const struct metadata *m, const void *id,
 /* Validates a new topic and adds it. The caller must check that its Raft group ids are unused. On an error,
  * nothing is changed. */
 int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record);
+/* Works like tables_add_topic, and also checks and claims the Raft group ids. */
+int tables_create_topic(struct metadata *m, const Flotilla__TopicRecord *record);
+/* No queue may read the topic. */
 void tables_remove_topic(struct metadata *m, struct topic_entry *topic);
 /* Validates new partitions: their indexes must be consecutive from `first_index`, their replicas must be
  * distinct known nodes, and all partition and replica limits must hold. Returns 0 or an error. */
 int tables_check_partitions(const struct metadata *m, Flotilla__PartitionRecord *const *records, size_t count,
                             size_t first_index);
-void tables_note_change(const struct metadata *m, struct topic_entry *topic);
+void tables_note_change(struct metadata *m, struct topic_entry *topic);
 void tables_add_partitions(struct metadata *m, struct topic_entry *topic,
                            Flotilla__PartitionRecord *const *records, size_t count);
 bool tables_has_group(const struct metadata *m, uint64_t raft_group_id);

@@ -142,7 +142,7 @@ static bool is_hidden(const struct group_read_req *req, const uint8_t *topic_id)
 {
     const struct service *s = req->base.service;
     const struct topic_meta *topic =
-        authorize_is_enforced(s) ? metadata_topic_by_id(view_metadata(s), topic_id) : NULL;
+        authorize_is_enforced(s) ? metadata_public_topic_by_id(view_metadata(s), topic_id) : NULL;
     return topic != NULL && !authorize_permits(req->base.session, ACL_DESCRIBE, ACL_TOPIC, topic->name);
 }
 
@@ -203,7 +203,7 @@ static bool skip_subscribed(struct group_delete_req *req, const struct coordinat
     coordinator_subscriptions(coordinator, req->base.group, &members);
     for (size_t i = 0; i < req->partitions.count; i++) {
         const struct topic_partition *p = &req->partitions.items[i];
-        const struct topic_meta *topic = metadata_topic_by_id(metadata, p->topic_id);
+        const struct topic_meta *topic = metadata_public_topic_by_id(metadata, p->topic_id);
         bool subscribed = topic != NULL && subscriptions_include(&members.topics, topic->name);
         partition_set_append(subscribed ? &req->skipped : &rest, p->topic_id, p->partition);
     }

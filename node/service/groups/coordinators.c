@@ -65,7 +65,7 @@ static void copy_topics(struct coordinators *c, const struct metadata *m)
     c->view.count = 0;
     metadata_each_topic(m, add_topic, c);
     c->view.items = c->topics;
-    c->version = metadata_version(m);
+    c->version = metadata_version_without_queues(m);
 }
 
 /* Returns the topic list, or NULL until this node has caught up with the metadata. Before that, the list
@@ -78,9 +78,10 @@ static const struct engine_topics *topics(void *data, uint64_t *version)
         return NULL;
     const struct metadata *m = cluster_metadata(cluster);
     /* Missing or outdated ACLs would remove members from their groups. */
-    if (c->view.may_read_group != NULL && (!access_is_ready(c->service) || metadata_version(m) < c->version))
+    if (c->view.may_read_group != NULL &&
+        (!access_is_ready(c->service) || metadata_version_without_queues(m) < c->version))
         return NULL;
-    if (metadata_version(m) > c->version)
+    if (metadata_version_without_queues(m) > c->version)
         copy_topics(c, m);
     *version = c->version;
     return &c->view;
@@ -90,7 +91,7 @@ static bool in_rack(void *data, const struct engine_topic *topic, uint32_t parti
 {
     const struct coordinators *c = data;
     const struct metadata *m = cluster_metadata(c->service->cluster);
-    const struct topic_meta *meta = metadata_topic_by_id(m, topic->id);
+    const struct topic_meta *meta = metadata_public_topic_by_id(m, topic->id);
     if (meta == NULL || partition >= meta->partition_count)
         return false;
     const struct partition_meta *p = &meta->partitions[partition];
@@ -106,14 +107,16 @@ static bool topic_exists(void *data, const uint8_t topic_id[TOPIC_ID_SIZE])
 {
     const struct coordinators *c = data;
     const struct metadata *m = cluster_metadata(c->service->cluster);
-    bool may_be_behind = !cluster_metadata_current(c->service->cluster) || metadata_version(m) < c->version;
-    return may_be_behind || metadata_topic_by_id(m, topic_id) != NULL;
+    bool may_be_behind =
+        !cluster_metadata_current(c->service->cluster) || metadata_version_without_queues(m) < c->version;
+    return may_be_behind || metadata_public_topic_by_id(m, topic_id) != NULL;
 }
 
 static const char *topic_name(void *data, const uint8_t topic_id[TOPIC_ID_SIZE])
 {
     const struct coordinators *c = data;
-    const struct topic_meta *topic = metadata_topic_by_id(cluster_metadata(c->service->cluster), topic_id);
+    const struct topic_meta *topic =
+        metadata_public_topic_by_id(cluster_metadata(c->service->cluster), topic_id);
     return topic != NULL ? topic->name : NULL;
 }
 

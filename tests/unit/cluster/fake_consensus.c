@@ -484,6 +484,20 @@ static void on_transfer(struct env_task *task)
     end_transfer(g, 0);
 }
 
+static void on_read_confirmed(struct env_timer *timer)
+{
+    struct read_index_req *req = container_of(timer, struct read_index_req, timer);
+    req->cb(req, 0);
+}
+
+int raft_group_read_index(struct raft_group *g, struct read_index_req *req,
+                          void (*cb)(struct read_index_req *req, int status))
+{
+    req->cb = cb;
+    env_timer_start(&g->world->env.env, &req->timer, 0, on_read_confirmed);
+    return 0;
+}
+
 int raft_group_transfer(struct raft_group *g, uint32_t node_id, void (*cb)(void *data, int status),
                         void *data)
 {
@@ -507,6 +521,11 @@ int raft_group_transfer(struct raft_group *g, uint32_t node_id, void (*cb)(void 
 static const struct consensus *node_of(const struct rpc *rpc)
 {
     return container_of(rpc, struct consensus, rpc);
+}
+
+uint64_t rpc_session(const struct rpc *rpc)
+{
+    return rpc->restarts << 8 | node_of(rpc)->node_id;
 }
 
 void rpc_add_observer(struct rpc *rpc, struct rpc_observer *observer)
@@ -600,15 +619,16 @@ static void on_forward_arrived(struct env_task *task)
     struct consensus *to = fake_node(f->world, f->to);
     struct bytes request = f->bytes;
     bytes_init(&f->bytes);
-    if (f->world->lose_requests > 0 || to->rpc.handler == NULL) {
+    if (f->world->lose_requests > 0 || to->rpc.handlers[f->type] == NULL) {
         f->world->lose_requests -= f->world->lose_requests > 0 ? 1 : 0;
         f->status = ERR_CONNECTION_LOST;
         env_defer(&f->world->env.env, &f->task, on_forward_responded);
     } else {
         struct rpc_call *call = memory_alloc(sizeof *call);
         *call = (struct rpc_call){f->world, f->ticket};
-        to->rpc.handler(to->rpc.handler_data, call,
-                        &(struct rpc_received){.header = request.data, .header_size = request.size});
+        to->rpc.handlers[f->type](
+            to->rpc.handler_data, call,
+            &(struct rpc_received){.header = request.data, .header_size = request.size});
     }
     bytes_close(&request);
 }
@@ -616,10 +636,7 @@ static void on_forward_arrived(struct env_task *task)
 void rpc_set_request_handler(struct rpc *rpc, enum rpc_request_type type, rpc_request_handler handler,
                              void *data)
 {
-    if (type != RPC_REQUEST_CONTROLLER) {
-        return;
-    }
-    rpc->handler = handler;
+    rpc->handlers[type] = handler;
     rpc->handler_data = data;
 }
 
@@ -637,13 +654,13 @@ int rpc_request_send(struct rpc *rpc, struct rpc_request *req, uint32_t node_id,
                      const struct rpc_body *body, uint64_t timeout_ms, rpc_response_cb cb)
 {
     const struct consensus *c = node_of(rpc);
-    assert_int_equal(type, RPC_REQUEST_CONTROLLER);
     if (!rpc_peer_is_up(&c->rpc, node_id)) {
         return ERR_UNREACHABLE;
     }
     struct fake_forward *f = memory_zalloc(sizeof *f);
     f->world = c->world;
     f->req = req;
+    f->type = type;
     f->from = c->node_id;
     f->to = node_id;
     c->world->next_ticket++;

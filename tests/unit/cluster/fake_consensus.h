@@ -50,8 +50,9 @@ struct fake_entry {
 
 struct rpc {
     struct list observers;
-    rpc_request_handler handler;
+    rpc_request_handler handlers[RPC_REQUEST_TYPE_END];
     void *handler_data;
+    uint64_t restarts; /* A test increases it to give the node a new rpc_session. */
 };
 
 struct consensus {
@@ -72,6 +73,7 @@ struct fake_forward {
     struct list node;
     struct fake_world *world;
     struct rpc_request *req;
+    enum rpc_request_type type;
     uint32_t from;
     uint32_t to;
     uint64_t ticket;

@@ -1,0 +1,144 @@
+/* Waits until this node has applied a version of the metadata: for cluster_catch_up, and for a peer that
+ * completes a batch of changes (queue_batches.c).
+ *
+ * To catch up, the node requests the controller's version, which the controller confirms with ReadIndex. A
+ * call may only use a request that was sent after it, so calls that arrive during a request share the next
+ * one. */
+#include "node/cluster/internal.h"
+#include "node/cluster/queue_changes.h"
+#include "proto/error.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { CATCH_UP_TIMEOUT_MS = 10000 };
+
+struct waiter {
+    struct list node;
+    struct cluster_op *op; /* Either a local operation or a peer's call. */
+    struct rpc_call *call;
+    uint64_t version;
+    uint64_t deadline_ns;
+};
+
+static struct waiter *add_waiter(struct cluster *c, struct list *list, uint64_t timeout_ms)
+{
+    struct waiter *w = memory_zalloc(sizeof *w);
+    w->deadline_ns = env_now_ns(c->env) + timeout_ms * NS_PER_MS;
+    list_push(list, &w->node);
+    cluster_wake(c);
+    return w;
+}
+
+static struct waiter *first_waiter(const struct list *list)
+{
+    return LIST_ITEM(list_first(list), struct waiter, node);
+}
+
+static void complete(struct waiter *w, int status)
+{
+    struct cluster_op *op = w->op;
+    if (op == NULL)
+        rpc_respond(w->call, status, NULL);
+    list_remove(&w->node);
+    free(w);
+    if (op == NULL)
+        return;
+    op->status = status;
+    snprintf(op->message, sizeof op->message, "%s",
+             status == 0
+                 ? ""
+                 : controller_failure_text(status == ERR_TIMED_OUT ? ERR_LEADER_NOT_AVAILABLE : status));
+    op->cb(op);
+}
+
+/* Completes the waiters that are in the list now. A callback may add others. */
+static void complete_all(struct list *list, int status)
+{
+    struct list taken;
+    list_move(list, &taken);
+    while (!list_empty(&taken))
+        complete(first_waiter(&taken), status);
+}
+
+void cluster_catch_up(struct cluster *c, struct cluster_op *op, void (*cb)(struct cluster_op *op))
+{
+    op->cb = cb;
+    add_waiter(c, &c->catch_up.unsent, CATCH_UP_TIMEOUT_MS)->op = op;
+}
+
+void catch_up_handle_await(void *data, struct rpc_call *call, const struct rpc_received *request)
+{
+    struct cluster *c = data;
+    Flotilla__AwaitVersionRequest *body =
+        flotilla__await_version_request__unpack(NULL, request->header_size, request->header);
+    if (body == NULL || c->phase != CLUSTER_RUNNING || c->metadata_log.has_failed) {
+        rpc_respond(call, body == NULL ? ERR_PROTOCOL : ERR_NOT_READY, NULL);
+    } else {
+        struct waiter *w = add_waiter(c, &c->catch_up.applying, PEER_WAIT_MS);
+        w->call = call;
+        w->version = body->version;
+    }
+    flotilla__await_version_request__free_unpacked(body, NULL);
+}
+
+static void on_version(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
+{
+    struct cluster *c = data;
+    (void)uncertain;
+    cluster_wake(c);
+    if (status != 0 || response->error != 0) {
+        complete_all(&c->catch_up.sent, status == ERR_SHUTTING_DOWN ? status : ERR_TIMED_OUT);
+        return;
+    }
+    while (!list_empty(&c->catch_up.sent)) {
+        struct waiter *w = first_waiter(&c->catch_up.sent);
+        w->version = response->version;
+        list_remove(&w->node);
+        list_push(&c->catch_up.applying, &w->node);
+    }
+}
+
+static void request_version(struct cluster *c)
+{
+    struct catch_up *u = &c->catch_up;
+    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
+    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_READ_VERSION;
+    request.read_version = true;
+    list_move(&u->unsent, &u->sent);
+    request_send(c, &request, CATCH_UP_TIMEOUT_MS, on_version, c);
+}
+
+void catch_up_step(struct cluster *c)
+{
+    struct catch_up *u = &c->catch_up;
+    uint64_t now = env_now_ns(c->env), version = metadata_version(c->metadata_log.metadata);
+    /* A callback adds waiters only to `unsent`. */
+    for (struct list *node = list_first(&u->applying), *next; node != &u->applying; node = next) {
+        struct waiter *w = LIST_ITEM(node, struct waiter, node);
+        next = node->next;
+        if (w->version <= version || w->deadline_ns <= now)
+            complete(w, w->version <= version ? 0 : ERR_TIMED_OUT);
+    }
+    while (!list_empty(&u->unsent) && first_waiter(&u->unsent)->deadline_ns <= now)
+        complete(first_waiter(&u->unsent), ERR_TIMED_OUT);
+    if (list_empty(&u->unsent) || !list_empty(&u->sent))
+        return;
+    if (queues_are_enabled(c))
+        request_version(c);
+    else if (queues_await_upgrade(
+                 c)) /* The controller may not know the request, and there are no definitions. */
+        complete_all(&u->unsent, 0);
+}
+
+void catch_up_init(struct catch_up *u)
+{
+    list_init(&u->unsent);
+    list_init(&u->sent);
+    list_init(&u->applying);
+}
+
+void catch_up_close(struct cluster *c)
+{
+    complete_all(&c->catch_up.applying, ERR_SHUTTING_DOWN);
+    complete_all(&c->catch_up.unsent, ERR_SHUTTING_DOWN);
+}

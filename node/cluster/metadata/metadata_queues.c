@@ -1,0 +1,153 @@
+/* Implements the lookups of metadata_queues.h. */
+#include "node/cluster/metadata/metadata_tables.h"
+#include <string.h>
+
+uint64_t metadata_queues_version(const struct metadata *m)
+{
+    return m->queues.version;
+}
+
+struct definition_counts metadata_definition_counts(const struct metadata *m)
+{
+    const struct queue_tables *t = &m->queues;
+    return (struct definition_counts){t->vhosts.count, t->queues.count, t->exchange_count, t->binding_count,
+                                      t->bytes};
+}
+
+const Flotilla__QueueReceipt *metadata_queue_receipt(const struct metadata *m, uint64_t sender)
+{
+    for (size_t i = 0; i < m->queues.receipt_count; i++)
+        if (m->queues.receipts[i]->sender == sender)
+            return m->queues.receipts[i];
+    return NULL;
+}
+
+/* ---- virtual hosts ---- */
+
+bool metadata_has_vhost(const struct metadata *m, const char *vhost)
+{
+    return tables_vhost(&m->queues, vhost) != NULL;
+}
+
+void metadata_each_vhost(const struct metadata *m, void (*each)(void *data, const char *vhost), void *data)
+{
+    for (size_t i = 0; i < m->queues.vhosts.count; i++)
+        each(data, ((const struct vhost_entry *)m->queues.vhosts.items[i])->name);
+}
+
+/* ---- queues ---- */
+
+const struct queue_meta *metadata_queue(const struct metadata *m, const char *vhost, const char *name)
+{
+    const struct queue_entry *q = tables_queue(tables_vhost(&m->queues, vhost), name);
+    return q != NULL ? &q->meta : NULL;
+}
+
+const struct queue_meta *metadata_queue_by_id(const struct metadata *m, uint64_t id)
+{
+    const struct queue_entry *q = tables_queue_by_id(&m->queues, id);
+    return q != NULL ? &q->meta : NULL;
+}
+
+bool metadata_queue_was_deleted(const struct metadata *m, uint64_t id)
+{
+    return id != 0 && id <= m->queues.last_queue_id && metadata_queue_by_id(m, id) == NULL;
+}
+
+static void each_queue(const struct sorted_set *queues, void (*each)(void *data, const struct queue_meta *q),
+                       void *data)
+{
+    for (size_t i = 0; i < queues->count; i++)
+        each(data, queues->items[i]);
+}
+
+void metadata_each_queue(const struct metadata *m, void (*each)(void *data, const struct queue_meta *q),
+                         void *data)
+{
+    each_queue(&m->queues.queues, each, data);
+}
+
+void metadata_each_queue_of_vhost(const struct metadata *m, const char *vhost,
+                                  void (*each)(void *data, const struct queue_meta *q), void *data)
+{
+    const struct vhost_entry *v = tables_vhost(&m->queues, vhost);
+    if (v != NULL)
+        each_queue(&v->queues, each, data);
+}
+
+void metadata_each_queue_of_topic(const struct metadata *m, const uint8_t topic_id[TOPIC_ID_SIZE],
+                                  void (*each)(void *data, const struct queue_meta *q), void *data)
+{
+    const struct topic_entry *topic = tables_topic_by_id(m, topic_id, TOPIC_ID_SIZE);
+    if (topic != NULL)
+        each_queue(&topic->queues, each, data);
+}
+
+void metadata_each_queue_process(const struct metadata *m,
+                                 void (*each)(void *data, const struct queue_owner *process), void *data)
+{
+    for (size_t i = 0; i < m->queues.processes.count; i++)
+        each(data, m->queues.processes.items[i]);
+}
+
+uint32_t queue_partition_count(const struct metadata *m, const struct queue_meta *q)
+{
+    return q->storage == QUEUE_TRANSIENT ? 1 : metadata_topic_by_id(m, q->topic_id)->partition_count;
+}
+
+uint64_t queue_log_id(const struct metadata *m, const struct queue_meta *q, uint32_t partition)
+{
+    if (q->storage == QUEUE_TRANSIENT)
+        return QUEUE_LOG_TRANSIENT | q->id;
+    return metadata_topic_by_id(m, q->topic_id)->partitions[partition].raft_group_id;
+}
+
+bool metadata_queue_log_was_deleted(const struct metadata *m, uint64_t log_id)
+{
+    if ((log_id & QUEUE_LOG_TRANSIENT) != 0)
+        return metadata_queue_was_deleted(m, log_id & ~QUEUE_LOG_TRANSIENT);
+    return metadata_group_was_deleted(m, log_id);
+}
+
+/* ---- exchanges and bindings ---- */
+
+const char *exchange_type_name(enum exchange_type type)
+{
+    static const char *const names[] = {NULL, "direct", "fanout", "topic", "headers"};
+    return (unsigned)type <= EXCHANGE_HEADERS ? names[type] : NULL;
+}
+
+enum exchange_type exchange_type_parse(const char *name)
+{
+    for (enum exchange_type type = EXCHANGE_DIRECT; type <= EXCHANGE_HEADERS; type++)
+        if (strcmp(name, exchange_type_name(type)) == 0)
+            return type;
+    return 0;
+}
+
+const struct exchange_meta *metadata_exchange(const struct metadata *m, const char *vhost, const char *name)
+{
+    const struct exchange_entry *e = tables_exchange(tables_vhost(&m->queues, vhost), name);
+    return e != NULL ? &e->meta : NULL;
+}
+
+void metadata_each_exchange(const struct metadata *m, const char *vhost,
+                            void (*each)(void *data, const struct exchange_meta *e), void *data)
+{
+    const struct vhost_entry *v = tables_vhost(&m->queues, vhost);
+    for (size_t i = 0; v != NULL && i < v->exchanges.count; i++)
+        each(data, v->exchanges.items[i]);
+}
+
+bool metadata_has_binding(const struct metadata *m, const char *vhost, const struct binding_meta *binding)
+{
+    return tables_binding(tables_vhost(&m->queues, vhost), binding) != NULL;
+}
+
+void metadata_each_binding(const struct metadata *m, const struct exchange_meta *source,
+                           void (*each)(void *data, const struct binding_meta *b), void *data)
+{
+    const struct exchange_entry *e = tables_exchange(tables_vhost(&m->queues, source->vhost), source->name);
+    for (size_t i = 0; e != NULL && i < e->bindings.count; i++)
+        each(data, e->bindings.items[i]);
+}

@@ -1,0 +1,270 @@
+/* Applies the ChangeQueues command: a batch of changes from one process. Each change succeeds or fails on its
+ * own, and a failed change has no effect. The results are stored as the sender's receipt. The sender reads
+ * them from its own metadata, so a lost response loses no result, and the receipt's sequence number keeps a
+ * repeated or delayed batch from being applied. */
+#include "node/base/memory.h"
+#include "node/cluster/metadata/metadata_tables.h"
+#include "proto/error.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+static bool has_space(const struct queue_tables *t, const ProtobufCMessage *record)
+{
+    return t->bytes + definition_size(record) <= DEFINITIONS_BYTES_MAX;
+}
+
+/* ---- settings ---- */
+
+/* A queue's explicit settings in name order. The list points to records of others. */
+struct setting_list {
+    Flotilla__QueueSettingRecord *items[QUEUE_SETTINGS_MAX];
+    size_t count;
+};
+
+/* Applies the changes in order. Returns false if the list would exceed its limit. */
+static bool merge_settings(struct setting_list *list, Flotilla__QueueSettingRecord *const *changes,
+                           size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        size_t at = 0;
+        while (at < list->count && strcmp(list->items[at]->name, changes[i]->name) < 0)
+            at++;
+        if (at < list->count && strcmp(list->items[at]->name, changes[i]->name) == 0)
+            memmove(list->items + at, list->items + at + 1, (--list->count - at) * sizeof list->items[0]);
+        if (changes[i]->is_reset)
+            continue;
+        if (list->count == QUEUE_SETTINGS_MAX)
+            return false;
+        memmove(list->items + at + 1, list->items + at, (list->count++ - at) * sizeof list->items[0]);
+        list->items[at] = changes[i];
+    }
+    return true;
+}
+
+/* ---- queues ---- */
+
+static int add_private_topic(struct metadata *m, const Flotilla__CreateQueue *change, uint64_t queue_id)
+{
+    char name[TOPIC_NAME_MAX + 1];
+    if (change->topic == NULL)
+        return change->placement_error == ERR_INVALID_REPLICATION ? ERR_INVALID_REPLICATION
+                                                                  : ERR_INVALID_PARTITIONS;
+    snprintf(name, sizeof name, PRIVATE_TOPIC_PREFIX "%" PRIu64, queue_id);
+    Flotilla__TopicRecord topic = FLOTILLA__TOPIC_RECORD__INIT;
+    topic.name = name;
+    topic.id = change->topic->id;
+    topic.partitions = change->topic->partitions;
+    topic.n_partitions = change->topic->n_partitions;
+    topic.queue_id = queue_id;
+    return tables_create_topic(m, &topic);
+}
+
+static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change, uint64_t *queue_id)
+{
+    struct queue_tables *t = &m->queues;
+    struct setting_list set = {.count = 0};
+    struct queue_settings settings;
+    if (change->queue == NULL || !merge_settings(&set, change->queue->settings, change->queue->n_settings))
+        return ERR_INVALID_ARGUMENT;
+    Flotilla__QueueRecord record = *change->queue;
+    record.id = t->last_queue_id + 1;
+    record.settings = set.items;
+    record.n_settings = set.count;
+    record.topic_id = (ProtobufCBinaryData){0, NULL};
+    int rc = tables_check_queue(t, &record, &settings);
+    if (rc == ERR_EXISTS)
+        *queue_id = metadata_queue(m, record.vhost, record.name)->id;
+    if (rc != 0)
+        return rc;
+    if (t->queues.count >= QUEUES_MAX || !has_space(t, &record.base))
+        return ERR_TOO_LARGE;
+
+    if (settings.topic != NULL) {
+        const struct topic_meta *topic = metadata_topic(m, settings.topic);
+        if (topic == NULL || topic->internal)
+            return topic == NULL ? ERR_UNKNOWN_TOPIC : ERR_INVALID_TOPIC;
+        if (tables_topic_by_id(m, topic->id, TOPIC_ID_SIZE)->queues.count >= TOPIC_QUEUES_MAX)
+            return ERR_TOO_LARGE;
+        record.topic_id = (ProtobufCBinaryData){TOPIC_ID_SIZE, (uint8_t *)topic->id};
+    } else if (record.owner_node_id == 0) {
+        if ((rc = add_private_topic(m, change, record.id)) != 0)
+            return rc;
+        record.topic_id = change->topic->id;
+    }
+    *queue_id = record.id;
+    return tables_add_queue(m, &record);
+}
+
+static int alter_queue(struct queue_tables *t, const Flotilla__AlterQueue *change)
+{
+    struct queue_entry *q = tables_queue_by_id(t, change->id);
+    struct setting_list set = {.count = 0};
+    if (q == NULL)
+        return ERR_UNKNOWN_QUEUE;
+    for (size_t i = 0; i < change->n_settings; i++) {
+        const struct queue_setting_key *key = queue_setting_find(change->settings[i]->name);
+        if (key == NULL || key->is_fixed)
+            return ERR_INVALID_CONFIG;
+    }
+    if (!merge_settings(&set, q->record->settings, q->record->n_settings) ||
+        !merge_settings(&set, change->settings, change->n_settings))
+        return ERR_INVALID_CONFIG;
+    Flotilla__QueueRecord record = *q->record;
+    record.settings = set.items;
+    record.n_settings = set.count;
+    /* The extra space lets the breaker and the operator pause a queue while the tables are full. */
+    if (t->bytes + definition_size(&record.base) >
+        DEFINITIONS_BYTES_MAX + DEFINITIONS_BYTES_MAX / 16 + definition_size(&q->record->base))
+        return ERR_TOO_LARGE;
+    return tables_update_queue(t, q, &record);
+}
+
+static int delete_queue(struct metadata *m, uint64_t id)
+{
+    struct queue_entry *q = tables_queue_by_id(&m->queues, id);
+    if (q == NULL)
+        return ERR_UNKNOWN_QUEUE;
+    tables_remove_queue(m, q);
+    return 0;
+}
+
+static int end_process(struct metadata *m, const Flotilla__EndProcess *change)
+{
+    for (size_t i = m->queues.queues.count; i-- > 0;) {
+        struct queue_entry *q = m->queues.queues.items[i];
+        if (q->meta.storage == QUEUE_TRANSIENT && q->meta.owner.node_id == change->node_id &&
+            q->meta.owner.boot == change->boot)
+            tables_remove_queue(m, q);
+    }
+    return 0;
+}
+
+/* ---- exchanges and bindings ---- */
+
+static int create_exchange(struct queue_tables *t, const Flotilla__ExchangeRecord *record)
+{
+    bool is_new = tables_exchange(tables_vhost(t, record->vhost), record->name) == NULL;
+    if (is_new && (t->exchange_count >= EXCHANGES_MAX || !has_space(t, &record->base)))
+        return ERR_TOO_LARGE;
+    return tables_add_exchange(t, record);
+}
+
+static int delete_exchange(struct queue_tables *t, const Flotilla__DeleteExchange *change)
+{
+    struct exchange_entry *e = tables_exchange(tables_vhost(t, change->vhost), change->name);
+    if (e == NULL || e->record == NULL)
+        return e == NULL ? ERR_UNKNOWN_EXCHANGE : ERR_RESERVED_NAME;
+    if (change->if_unused && e->bindings.count > 0)
+        return ERR_IN_USE;
+    tables_remove_exchange(t, e);
+    return 0;
+}
+
+static int add_binding(struct queue_tables *t, const Flotilla__BindingRecord *record)
+{
+    if (tables_binding_of(t, record) != NULL)
+        return 0;
+    if (t->binding_count >= BINDINGS_MAX || !has_space(t, &record->base))
+        return ERR_TOO_LARGE;
+    return tables_add_binding(t, record);
+}
+
+static int remove_binding(struct queue_tables *t, const Flotilla__BindingRecord *record)
+{
+    struct binding_entry *b = tables_binding_of(t, record);
+    if (b != NULL)
+        tables_remove_binding(t, b);
+    return 0;
+}
+
+/* ---- virtual hosts ---- */
+
+static int create_vhost(struct queue_tables *t, const char *name)
+{
+    return t->vhosts.count >= VHOSTS_MAX && tables_vhost(t, name) == NULL ? ERR_TOO_LARGE
+                                                                          : tables_add_vhost(t, name);
+}
+
+static int delete_vhost(struct queue_tables *t, const char *name)
+{
+    struct vhost_entry *vhost = tables_vhost(t, name);
+    if (vhost == NULL)
+        return ERR_UNKNOWN_VHOST;
+    if (strcmp(name, VHOST_DEFAULT) == 0)
+        return ERR_RESERVED_NAME;
+    if (vhost->queues.count > 0 || vhost->declared_exchanges > 0)
+        return ERR_IN_USE;
+    tables_remove_vhost(t, vhost);
+    return 0;
+}
+
+/* ---- the command ---- */
+
+static int apply_change(struct metadata *m, const Flotilla__QueueChange *change, uint64_t *queue_id)
+{
+    struct queue_tables *t = &m->queues;
+    switch (change->change_case) {
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_QUEUE:
+        return create_queue(m, change->create_queue, queue_id);
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_ALTER_QUEUE:
+        return alter_queue(t, change->alter_queue);
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_DELETE_QUEUE:
+        return delete_queue(m, change->delete_queue);
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_END_PROCESS:
+        return end_process(m, change->end_process);
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_EXCHANGE:
+        return create_exchange(t, change->create_exchange);
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_DELETE_EXCHANGE:
+        return delete_exchange(t, change->delete_exchange);
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_ADD_BINDING:
+        return add_binding(t, change->add_binding);
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_REMOVE_BINDING:
+        return remove_binding(t, change->remove_binding);
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_VHOST:
+        return create_vhost(t, change->create_vhost);
+    default:
+        return delete_vhost(t, change->delete_vhost);
+    }
+}
+
+static void store_receipt(struct queue_tables *t, const Flotilla__QueueReceipt *receipt)
+{
+    size_t at = 0;
+    while (at < t->receipt_count && t->receipts[at]->sender != receipt->sender)
+        at++;
+    if (at == RECEIPTS_MAX)
+        at = 0;
+    if (at < t->receipt_count) {
+        flotilla__queue_receipt__free_unpacked(t->receipts[at], NULL);
+        memmove(t->receipts + at, t->receipts + at + 1, (--t->receipt_count - at) * sizeof t->receipts[0]);
+    }
+    t->receipts[t->receipt_count++] = definition_copy(&receipt->base);
+}
+
+int queues_apply(struct metadata *m, const Flotilla__MetadataCommand *command)
+{
+    const Flotilla__ChangeQueues *batch = command->change_queues;
+    const Flotilla__QueueReceipt *last = metadata_queue_receipt(m, batch->sender);
+    if (batch->n_changes > QUEUE_BATCH_CHANGES_MAX)
+        return ERR_TOO_LARGE;
+    for (size_t i = 0; i < batch->n_changes; i++)
+        if (batch->changes[i]->change_case == FLOTILLA__QUEUE_CHANGE__CHANGE__NOT_SET)
+            return ERR_UNSUPPORTED_VERSION;
+    if (last != NULL && last->sequence >= batch->sequence)
+        return 0;
+
+    int32_t errors[QUEUE_BATCH_CHANGES_MAX];
+    uint64_t queue_ids[QUEUE_BATCH_CHANGES_MAX] = {0};
+    for (size_t i = 0; i < batch->n_changes; i++)
+        errors[i] = apply_change(m, batch->changes[i], &queue_ids[i]);
+    Flotilla__QueueReceipt receipt = FLOTILLA__QUEUE_RECEIPT__INIT;
+    receipt.sender = batch->sender;
+    receipt.sequence = batch->sequence;
+    receipt.n_errors = receipt.n_queue_ids = batch->n_changes;
+    receipt.errors = errors;
+    receipt.queue_ids = queue_ids;
+    store_receipt(&m->queues, &receipt);
+    return 0;
+}

@@ -1,0 +1,355 @@
+/* Finds the queues for a message. The rules are those of AMQP 0-9-1 with RabbitMQ's extensions. */
+#include "node/base/memory.h"
+#include "node/cluster/metadata/metadata_tables.h"
+#include "proto/error.h"
+#include <stdlib.h>
+#include <string.h>
+
+struct routing_scratch {
+    size_t queue_capacity;
+    struct sorted_set reached;             /* The exchanges that the message has reached, by address. */
+    const struct exchange_entry **pending; /* Those of them whose bindings have not been followed yet. */
+    size_t pending_count, pending_capacity;
+    bool has_match; /* A binding of the current exchange has matched. */
+};
+
+/* ---- collecting destinations ---- */
+
+static int compare_ids(const void *left, const void *right)
+{
+    const struct queue_meta *const *a = left, *const *b = right;
+    return ((*a)->id > (*b)->id) - ((*a)->id < (*b)->id);
+}
+
+static void remove_repeats(struct routing *r)
+{
+    if (r->count < 2)
+        return;
+    qsort(r->queues, r->count, sizeof r->queues[0], compare_ids);
+    size_t kept = 1;
+    for (size_t i = 1; i < r->count; i++)
+        if (r->queues[i] != r->queues[kept - 1])
+            r->queues[kept++] = r->queues[i];
+    r->count = kept;
+}
+
+static void add_queue(struct routing *r, const struct queue_entry *q)
+{
+    struct routing_scratch *s = r->scratch;
+    if (r->count == s->queue_capacity) {
+        remove_repeats(r); /* The memory then depends on the number of queues, and not on that of matches. */
+        if (2 * r->count >= s->queue_capacity) {
+            s->queue_capacity = 2 * s->queue_capacity + 8;
+            r->queues = memory_realloc(r->queues, s->queue_capacity * sizeof r->queues[0]);
+        }
+    }
+    r->queues[r->count++] = &q->meta;
+}
+
+static int compare_addresses(const void *a, const void *b)
+{
+    return ((uintptr_t)a > (uintptr_t)b) - ((uintptr_t)a < (uintptr_t)b);
+}
+
+static void add_exchange(struct routing_scratch *s, const struct exchange_entry *e)
+{
+    if (sorted_set_find(&s->reached, e, compare_addresses) != NULL)
+        return;
+    sorted_set_insert(&s->reached, e, compare_addresses, (void *)e);
+    if (s->pending_count == s->pending_capacity) {
+        s->pending_capacity = 2 * s->pending_capacity + 8;
+        s->pending = memory_realloc(s->pending, s->pending_capacity * sizeof s->pending[0]);
+    }
+    s->pending[s->pending_count++] = e;
+}
+
+static void follow(struct routing *r, const struct binding_entry *b)
+{
+    r->scratch->has_match = true;
+    if (b->queue != NULL)
+        add_queue(r, b->queue);
+    else
+        add_exchange(r->scratch, b->exchange);
+}
+
+/* ---- searching by routing key ---- */
+
+/* Adjacent bindings whose routing keys agree in their first `offset` bytes. */
+struct range {
+    void *const *items;
+    size_t count, offset;
+};
+
+struct word {
+    const char *text;
+    size_t size;
+};
+
+/* Returns the number of bindings whose keys continue with less than `word` and the byte `end`, or, with
+ * `is_inclusive`, with at most that. */
+static size_t count_before(struct range range, struct word word, char end, bool is_inclusive)
+{
+    size_t low = 0, high = range.count;
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        const char *rest = ((const struct binding_meta *)range.items[middle])->routing_key + range.offset;
+        int order = strncmp(rest, word.text, word.size);
+        if (order == 0)
+            order = (unsigned char)rest[word.size] - (unsigned char)end;
+        if (order < 0 || (order == 0 && is_inclusive))
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+/* Returns the bindings whose keys continue with `word` and the byte `end`, which is a dot or zero. */
+static struct range narrow(struct range range, struct word word, char end)
+{
+    size_t first = count_before(range, word, end, false);
+    return (struct range){range.items + first, count_before(range, word, end, true) - first,
+                          range.offset + word.size + 1};
+}
+
+static void follow_all(struct routing *r, struct range range)
+{
+    for (size_t i = 0; i < range.count; i++)
+        follow(r, range.items[i]);
+}
+
+/* Topic exchanges.
+ *
+ * The sorted bindings are an implicit trie of words: a node is the range of the patterns that begin with the
+ * same words. The search carries the set of positions in the message's key that those words can reach, as in
+ * the simulation of a nondeterministic automaton (Thompson, 1968). It therefore visits each node at most
+ * once, however many wildcards a pattern has. */
+
+enum { WORDS_MAX = QUEUE_NAME_MAX + 1 };
+
+struct topic_key {
+    size_t count;
+    struct word words[WORDS_MAX];
+    uint8_t first[WORDS_MAX]; /* The index of the first word that equals this one. */
+};
+
+/* Element i is true if the pattern so far can match exactly the first i words of the key. */
+typedef bool positions[WORDS_MAX + 1];
+
+static bool words_equal(struct word a, struct word b)
+{
+    return a.size == b.size && memcmp(a.text, b.text, a.size) == 0;
+}
+
+static bool is_wildcard(struct word word, char wildcard)
+{
+    return word.size == 1 && word.text[0] == wildcard;
+}
+
+/* An empty key has no words. Any other key has one more word than dots. */
+static void split_key(const char *text, struct topic_key *key)
+{
+    key->count = 0;
+    for (bool has_more = text[0] != '\0'; has_more; key->count++) {
+        const struct word word = {text, strcspn(text, ".")};
+        size_t first = 0;
+        key->words[key->count] = word;
+        while (!words_equal(key->words[first], word))
+            first++;
+        key->first[key->count] = (uint8_t)first;
+        has_more = text[word.size] != '\0';
+        text += word.size + 1;
+    }
+}
+
+/* Computes the positions after one more word of a pattern. Returns false if there are none. */
+static bool advance(const struct topic_key *key, const positions before, struct word word, positions after)
+{
+    bool is_hash = is_wildcard(word, '#'), is_star = is_wildcard(word, '*');
+    bool has_any = after[0] = is_hash && before[0];
+    for (size_t i = 1; i <= key->count; i++) {
+        if (is_hash)
+            after[i] = before[i] || after[i - 1];
+        else
+            after[i] = before[i - 1] && (is_star || words_equal(key->words[i - 1], word));
+        has_any = has_any || after[i];
+    }
+    return has_any;
+}
+
+static void search_node(struct routing *r, const struct topic_key *key, struct range node,
+                        const positions at);
+
+static void search_word(struct routing *r, const struct topic_key *key, struct range node, const positions at,
+                        struct word word)
+{
+    const struct range ending = narrow(node, word, '\0'), continuing = narrow(node, word, '.');
+    positions after;
+    if (ending.count + continuing.count == 0 || !advance(key, at, word, after))
+        return;
+    if (after[key->count])
+        follow_all(r, ending);
+    if (continuing.count > 0)
+        search_node(r, key, continuing, after);
+}
+
+/* The depth of the recursion is limited by the number of words in a pattern. */
+static void search_node(struct routing *r, const struct topic_key *key, struct range node, const positions at)
+{
+    bool was_tried[WORDS_MAX] = {false};
+    search_word(r, key, node, at, (struct word){"#", 1});
+    search_word(r, key, node, at, (struct word){"*", 1});
+    for (size_t i = 0; i < key->count; i++) {
+        struct word word = key->words[i];
+        if (!at[i] || was_tried[key->first[i]] || is_wildcard(word, '#') || is_wildcard(word, '*'))
+            continue;
+        was_tried[key->first[i]] = true;
+        search_word(r, key, node, at, word);
+    }
+}
+
+static void match_key(struct routing *r, enum exchange_type type, struct range all, const char *text)
+{
+    const struct word whole = {text, strlen(text)};
+    if (type == EXCHANGE_DIRECT || whole.size == 0)
+        follow_all(r, narrow(all, whole, '\0'));
+    if (type == EXCHANGE_TOPIC && whole.size <= QUEUE_NAME_MAX) {
+        struct topic_key key;
+        split_key(text, &key);
+        search_node(r, &key, all, (positions){true});
+    }
+}
+
+/* ---- headers exchanges ---- */
+
+struct header_match {
+    bool is_valid;
+    bool needs_all;
+    bool includes_x; /* Arguments whose names begin with "x-" are conditions too. */
+};
+
+static struct word name_of(const struct record_header *h)
+{
+    return (struct word){h->key, h->key_size};
+}
+
+static struct word value_of(const struct record_header *h)
+{
+    return (struct word){h->value != NULL ? (const char *)h->value : "", h->value_size};
+}
+
+static bool word_is(struct word word, const char *text)
+{
+    return words_equal(word, (struct word){text, strlen(text)});
+}
+
+static struct header_match header_match_of(const struct binding_meta *b)
+{
+    for (size_t i = 0; i < b->argument_count; i++) {
+        if (!word_is(name_of(&b->arguments[i]), "x-match"))
+            continue;
+        struct word mode = value_of(&b->arguments[i]);
+        bool needs_all = word_is(mode, "all") || word_is(mode, "all-with-x");
+        bool includes_x = word_is(mode, "any-with-x") || word_is(mode, "all-with-x");
+        return (struct header_match){needs_all || includes_x || word_is(mode, "any"), needs_all, includes_x};
+    }
+    return (struct header_match){.is_valid = true, .needs_all = true};
+}
+
+bool binding_has_valid_match(const struct binding_meta *binding)
+{
+    return header_match_of(binding).is_valid;
+}
+
+static bool meets(const struct record *record, const struct record_header *condition)
+{
+    for (size_t i = 0; i < record->header_count; i++) {
+        const struct record_header *h = &record->headers[i];
+        if (words_equal(name_of(h), name_of(condition)) &&
+            (condition->value == NULL || (h->value != NULL && words_equal(value_of(h), value_of(condition)))))
+            return true;
+    }
+    return false;
+}
+
+static bool matches_headers(const struct binding_meta *b, const struct record *record)
+{
+    const struct header_match match = header_match_of(b);
+    for (size_t i = 0; i < b->argument_count; i++) {
+        struct word name = name_of(&b->arguments[i]);
+        bool is_x = name.size >= 2 && memcmp(name.text, "x-", 2) == 0;
+        if (is_x && (!match.includes_x || word_is(name, "x-match")))
+            continue;
+        if (meets(record, &b->arguments[i]) != match.needs_all)
+            return !match.needs_all;
+    }
+    return match.needs_all;
+}
+
+/* ---- exchanges ---- */
+
+static void match_bindings(struct routing *r, const struct exchange_entry *e,
+                           const struct routing_input *input)
+{
+    const struct range all = {e->bindings.items, e->bindings.count, 0};
+    if (e->meta.type == EXCHANGE_FANOUT) {
+        follow_all(r, all);
+    } else if (e->meta.type == EXCHANGE_HEADERS) {
+        for (size_t i = 0; i < all.count; i++)
+            if (matches_headers(all.items[i], input->record))
+                follow(r, all.items[i]);
+    } else {
+        for (size_t i = 0; all.count > 0 && i < input->routing_key_count; i++)
+            match_key(r, e->meta.type, all, input->routing_keys[i]);
+    }
+}
+
+/* Sends the message to an exchange. Returns false if there is none with this name. */
+static bool enter(struct routing *r, const struct vhost_entry *vhost, const char *name,
+                  const struct routing_input *input)
+{
+    if (name[0] != '\0') {
+        const struct exchange_entry *e = tables_exchange(vhost, name);
+        if (e != NULL)
+            add_exchange(r->scratch, e);
+        return e != NULL;
+    }
+    for (size_t i = 0; i < input->routing_key_count; i++) {
+        const struct queue_entry *q = tables_queue(vhost, input->routing_keys[i]);
+        if (q != NULL)
+            add_queue(r, q);
+    }
+    return true;
+}
+
+int metadata_route(const struct metadata *m, const struct routing_input *input, struct routing *routing)
+{
+    const struct vhost_entry *vhost = tables_vhost(&m->queues, input->vhost);
+    if (routing->scratch == NULL)
+        routing->scratch = memory_zalloc(sizeof *routing->scratch);
+    struct routing_scratch *s = routing->scratch;
+    routing->count = 0;
+    sorted_set_reset(&s->reached);
+    if (!enter(routing, vhost, input->exchange, input))
+        return ERR_UNKNOWN_EXCHANGE;
+    while (s->pending_count > 0) {
+        const struct exchange_entry *e = s->pending[--s->pending_count];
+        s->has_match = false;
+        match_bindings(routing, e, input);
+        if (!s->has_match && e->meta.alternate != NULL)
+            (void)enter(routing, vhost, e->meta.alternate, input);
+    }
+    remove_repeats(routing);
+    return 0;
+}
+
+void routing_close(struct routing *routing)
+{
+    if (routing->scratch != NULL) {
+        sorted_set_clear(&routing->scratch->reached, NULL);
+        free(routing->scratch->pending);
+        free(routing->scratch);
+    }
+    free(routing->queues);
+    *routing = (struct routing){0};
+}

@@ -1,0 +1,66 @@
+/* Encodes and decodes the definitions in a metadata snapshot. Decoding validates each record, but does not
+ * apply the limits on the size of the tables, which only restrict changes. */
+#include "node/base/memory.h"
+#include "node/cluster/metadata/metadata_tables.h"
+#include "proto/error.h"
+#include <stdlib.h>
+#include <string.h>
+
+static void pack_vhost(Flotilla__QueuesSnapshot *s, struct vhost_entry *vhost)
+{
+    if (strcmp(vhost->name, VHOST_DEFAULT) != 0)
+        s->vhosts[s->n_vhosts++] = vhost->name;
+    for (size_t i = 0; i < vhost->exchanges.count; i++) {
+        const struct exchange_entry *e = vhost->exchanges.items[i];
+        if (e->record != NULL)
+            s->exchanges[s->n_exchanges++] = e->record;
+        for (size_t k = 0; k < e->bindings.count; k++)
+            s->bindings[s->n_bindings++] = ((const struct binding_entry *)e->bindings.items[k])->record;
+    }
+}
+
+void queues_pack_init(Flotilla__QueuesSnapshot *s, const struct queue_tables *t)
+{
+    flotilla__queues_snapshot__init(s);
+    s->last_queue_id = t->last_queue_id;
+    s->vhosts = memory_alloc(t->vhosts.count * sizeof *s->vhosts);
+    s->queues = memory_alloc((t->queues.count + 1) * sizeof *s->queues);
+    s->exchanges = memory_alloc((t->exchange_count + 1) * sizeof *s->exchanges);
+    s->bindings = memory_alloc((t->binding_count + 1) * sizeof *s->bindings);
+    for (size_t i = 0; i < t->vhosts.count; i++)
+        pack_vhost(s, t->vhosts.items[i]);
+    for (size_t i = 0; i < t->queues.count; i++)
+        s->queues[s->n_queues++] = ((const struct queue_entry *)t->queues.items[i])->record;
+    s->receipts = (Flotilla__QueueReceipt **)t->receipts;
+    s->n_receipts = t->receipt_count;
+}
+
+void queues_pack_close(Flotilla__QueuesSnapshot *s)
+{
+    free(s->vhosts);
+    free(s->queues);
+    free(s->exchanges);
+    free(s->bindings);
+}
+
+int queue_tables_restore(struct metadata *m, const Flotilla__QueuesSnapshot *s)
+{
+    struct queue_tables *t = &m->queues;
+    bool is_valid = s->n_receipts <= RECEIPTS_MAX;
+    for (size_t i = 0; is_valid && i < s->n_vhosts; i++)
+        is_valid = tables_add_vhost(t, s->vhosts[i]) == 0;
+    for (size_t i = 0; is_valid && i < s->n_queues; i++)
+        is_valid = tables_add_queue(m, s->queues[i]) == 0;
+    for (size_t i = 0; is_valid && i < s->n_exchanges; i++)
+        is_valid = tables_add_exchange(t, s->exchanges[i]) == 0;
+    for (size_t i = 0; is_valid && i < s->n_bindings; i++)
+        is_valid = tables_add_binding(t, s->bindings[i]) == 0;
+    for (size_t i = 0; is_valid && i < s->n_receipts; i++) {
+        is_valid = s->receipts[i]->n_errors == s->receipts[i]->n_queue_ids;
+        t->receipts[t->receipt_count++] = definition_copy(&s->receipts[i]->base);
+    }
+    if (!is_valid || s->last_queue_id < t->last_queue_id || s->last_queue_id >= QUEUE_LOG_TRANSIENT / 2)
+        return ERR_CORRUPT;
+    t->last_queue_id = s->last_queue_id;
+    return 0;
+}

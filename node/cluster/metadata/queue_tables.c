@@ -1,0 +1,498 @@
+/* Stores virtual hosts, queues, exchanges and bindings; see queue_tables.h. */
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/cluster/metadata/metadata_tables.h"
+#include "proto/error.h"
+#include <stdlib.h>
+#include <string.h>
+
+#define ORDER(a, b) (((a) > (b)) - ((a) < (b)))
+
+void *definition_copy(const ProtobufCMessage *record)
+{
+    uint8_t *packed = memory_alloc(protobuf_c_message_get_packed_size(record) + 1);
+    size_t size = protobuf_c_message_pack(record, packed);
+    ProtobufCMessage *copy = protobuf_c_message_unpack(record->descriptor, NULL, size, packed);
+    ASSERT(copy != NULL);
+    free(packed);
+    return copy;
+}
+
+size_t definition_size(const ProtobufCMessage *record)
+{
+    enum { FRAMING_BYTES = 4 };
+    return protobuf_c_message_get_packed_size(record) + FRAMING_BYTES;
+}
+
+static void *retain(struct queue_tables *t, const ProtobufCMessage *record)
+{
+    t->bytes += definition_size(record);
+    t->version++;
+    return definition_copy(record);
+}
+
+/* Accounts for a record that the caller is about to free. */
+static void release(struct queue_tables *t, const ProtobufCMessage *record)
+{
+    t->bytes -= definition_size(record);
+    t->version++;
+}
+
+static bool is_name(const char *name)
+{
+    return name[0] != '\0' && strlen(name) <= QUEUE_NAME_MAX;
+}
+
+/* ---- order ---- */
+
+static int compare_vhost(const void *name, const void *item)
+{
+    return strcmp(name, ((const struct vhost_entry *)item)->name);
+}
+
+static int compare_queue_name(const void *name, const void *item)
+{
+    return strcmp(name, ((const struct queue_meta *)item)->name);
+}
+
+static int compare_queue_id(const void *id, const void *item)
+{
+    return ORDER(*(const uint64_t *)id, ((const struct queue_meta *)item)->id);
+}
+
+static int compare_exchange(const void *name, const void *item)
+{
+    return strcmp(name, ((const struct exchange_meta *)item)->name);
+}
+
+static int compare_process(const void *key, const void *item)
+{
+    const struct queue_owner *a = key, *b = item;
+    return a->node_id != b->node_id ? ORDER(a->node_id, b->node_id) : ORDER(a->boot, b->boot);
+}
+
+static int compare_bytes(const void *a, size_t a_size, const void *b, size_t b_size)
+{
+    return a_size != b_size || a_size == 0 ? ORDER(a_size, b_size) : memcmp(a, b, a_size);
+}
+
+static int compare_arguments(const void *left, const void *right)
+{
+    const struct record_header *a = left, *b = right;
+    int order = compare_bytes(a->key, a->key_size, b->key, b->key_size);
+    if (order == 0 && (a->value == NULL || b->value == NULL))
+        return ORDER(a->value != NULL, b->value != NULL);
+    return order != 0 ? order : compare_bytes(a->value, a->value_size, b->value, b->value_size);
+}
+
+/* The routing key comes first, because routing searches for it. */
+static int compare_binding(const void *key, const void *item)
+{
+    const struct binding_meta *a = key, *b = item;
+    int order = strcmp(a->routing_key, b->routing_key);
+    order = order != 0 ? order : ORDER(a->to_exchange, b->to_exchange);
+    order = order != 0 ? order : strcmp(a->destination, b->destination);
+    order = order != 0 ? order : ORDER(a->argument_count, b->argument_count);
+    for (size_t i = 0; order == 0 && i < a->argument_count; i++)
+        order = compare_arguments(&a->arguments[i], &b->arguments[i]);
+    return order;
+}
+
+/* ---- bindings ---- */
+
+/* The caller frees the arguments of the result. */
+static struct binding_meta binding_decode(const Flotilla__BindingRecord *record)
+{
+    struct record_header *arguments = memory_alloc(record->n_arguments * sizeof *arguments + 1);
+    for (size_t i = 0; i < record->n_arguments; i++) {
+        const Flotilla__BindingArgument *a = record->arguments[i];
+        /* An empty field has no data, but a NULL value would match every header. */
+        const unsigned char *value = a->value.len > 0 ? a->value.data : (const unsigned char *)"";
+        arguments[i] = (struct record_header){a->name.len > 0 ? (const char *)a->name.data : "", a->name.len,
+                                              a->has_value ? value : NULL, a->has_value ? a->value.len : 0};
+    }
+    qsort(arguments, record->n_arguments, sizeof *arguments, compare_arguments);
+    return (struct binding_meta){record->source,      record->destination, record->to_exchange,
+                                 record->routing_key, arguments,           record->n_arguments};
+}
+
+struct binding_entry *tables_binding(const struct vhost_entry *vhost, const struct binding_meta *binding)
+{
+    const struct exchange_entry *source = tables_exchange(vhost, binding->source);
+    if (source == NULL)
+        return NULL;
+    struct record_header *sorted = memory_alloc(binding->argument_count * sizeof *sorted + 1);
+    for (size_t i = 0; i < binding->argument_count; i++)
+        sorted[i] = binding->arguments[i];
+    qsort(sorted, binding->argument_count, sizeof *sorted, compare_arguments);
+    struct binding_meta key = *binding;
+    key.arguments = sorted;
+    struct binding_entry *found = sorted_set_find(&source->bindings, &key, compare_binding);
+    free(sorted);
+    return found;
+}
+
+struct binding_entry *tables_binding_of(const struct queue_tables *t, const Flotilla__BindingRecord *record)
+{
+    struct binding_meta key = binding_decode(record);
+    struct binding_entry *found = tables_binding(tables_vhost(t, record->vhost), &key);
+    free((void *)key.arguments);
+    return found;
+}
+
+int tables_add_binding(struct queue_tables *t, const Flotilla__BindingRecord *record)
+{
+    const struct vhost_entry *vhost = tables_vhost(t, record->vhost);
+    struct binding_entry ends = {.source = tables_exchange(vhost, record->source)};
+    if (record->to_exchange)
+        ends.exchange = tables_exchange(vhost, record->destination);
+    else
+        ends.queue = tables_queue(vhost, record->destination);
+    if (ends.source == NULL || (record->to_exchange && ends.exchange == NULL))
+        return ERR_UNKNOWN_EXCHANGE;
+    if (!record->to_exchange && ends.queue == NULL)
+        return ERR_UNKNOWN_QUEUE;
+    if (strlen(record->routing_key) > QUEUE_NAME_MAX || record->n_arguments > BINDING_ARGUMENTS_MAX)
+        return ERR_INVALID_ARGUMENT;
+    if (tables_binding_of(t, record) != NULL)
+        return ERR_EXISTS;
+
+    struct binding_entry *b = memory_dup(&ends, sizeof ends);
+    b->record = retain(t, &record->base);
+    b->meta = binding_decode(b->record);
+    sorted_set_insert(&b->source->bindings, &b->meta, compare_binding, b);
+    list_push(b->queue != NULL ? &b->queue->inbound : &b->exchange->inbound, &b->inbound);
+    t->binding_count++;
+    return 0;
+}
+
+static void binding_destroy(void *item)
+{
+    struct binding_entry *b = item;
+    flotilla__binding_record__free_unpacked(b->record, NULL);
+    free((void *)b->meta.arguments);
+    free(b);
+}
+
+/* Removes the binding. If that ends an auto-delete exchange, adds the exchange to `doomed`. A list replaces
+ * recursion, because a chain of such exchanges can be thousands long. */
+static void unbind(struct queue_tables *t, struct binding_entry *b, struct list *doomed)
+{
+    struct exchange_entry *source = b->source;
+    sorted_set_remove(&source->bindings, &b->meta, compare_binding);
+    list_remove(&b->inbound);
+    t->binding_count--;
+    release(t, &b->record->base);
+    binding_destroy(b);
+    if (source->meta.auto_delete && source->bindings.count == 0 && list_empty(&source->doomed))
+        list_push(doomed, &source->doomed);
+}
+
+static void unbind_inbound(struct queue_tables *t, struct list *inbound, struct list *doomed)
+{
+    while (!list_empty(inbound))
+        unbind(t, LIST_ITEM(list_last(inbound), struct binding_entry, inbound), doomed);
+}
+
+/* ---- exchanges ---- */
+
+struct exchange_entry *tables_exchange(const struct vhost_entry *vhost, const char *name)
+{
+    return vhost != NULL ? sorted_set_find(&vhost->exchanges, name, compare_exchange) : NULL;
+}
+
+static struct exchange_entry *exchange_create(struct vhost_entry *vhost, const char *name,
+                                              enum exchange_type type)
+{
+    struct exchange_entry *e = memory_zalloc(sizeof *e);
+    e->meta = (struct exchange_meta){.vhost = vhost->name, .name = name, .type = type};
+    e->vhost = vhost;
+    list_init(&e->inbound);
+    list_init(&e->doomed);
+    sorted_set_insert(&vhost->exchanges, name, compare_exchange, e);
+    return e;
+}
+
+static void exchange_destroy(void *item)
+{
+    struct exchange_entry *e = item;
+    sorted_set_clear(&e->bindings, binding_destroy);
+    flotilla__exchange_record__free_unpacked(e->record, NULL);
+    free(e);
+}
+
+int tables_add_exchange(struct queue_tables *t, const Flotilla__ExchangeRecord *record)
+{
+    struct vhost_entry *vhost = tables_vhost(t, record->vhost);
+    if (vhost == NULL)
+        return ERR_UNKNOWN_VHOST;
+    if (!is_name(record->name) || exchange_type_name(record->type) == NULL ||
+        strlen(record->alternate) > QUEUE_NAME_MAX)
+        return ERR_INVALID_ARGUMENT;
+    if (tables_exchange(vhost, record->name) != NULL)
+        return ERR_EXISTS;
+
+    Flotilla__ExchangeRecord *copy = retain(t, &record->base);
+    struct exchange_entry *e = exchange_create(vhost, copy->name, copy->type);
+    e->record = copy;
+    e->meta.is_internal = copy->is_internal;
+    e->meta.auto_delete = copy->auto_delete;
+    e->meta.alternate = copy->has_alternate ? copy->alternate : NULL;
+    e->meta.declaration = (struct declaration){copy->declaration.data, copy->declaration.len};
+    vhost->declared_exchanges++;
+    t->exchange_count++;
+    return 0;
+}
+
+static void remove_doomed(struct queue_tables *t, struct list *doomed)
+{
+    while (!list_empty(doomed)) {
+        struct exchange_entry *e = LIST_ITEM(list_first(doomed), struct exchange_entry, doomed);
+        while (e->bindings.count > 0)
+            unbind(t, e->bindings.items[e->bindings.count - 1], doomed);
+        unbind_inbound(t, &e->inbound, doomed);
+        list_remove(&e->doomed);
+        sorted_set_remove(&e->vhost->exchanges, e->meta.name, compare_exchange);
+        e->vhost->declared_exchanges--;
+        t->exchange_count--;
+        release(t, &e->record->base);
+        exchange_destroy(e);
+    }
+}
+
+void tables_remove_exchange(struct queue_tables *t, struct exchange_entry *exchange)
+{
+    struct list doomed;
+    list_init(&doomed);
+    list_push(&doomed, &exchange->doomed);
+    remove_doomed(t, &doomed);
+}
+
+void tables_remove_binding(struct queue_tables *t, struct binding_entry *binding)
+{
+    struct list doomed;
+    list_init(&doomed);
+    unbind(t, binding, &doomed);
+    remove_doomed(t, &doomed);
+}
+
+/* ---- queues ---- */
+
+struct queue_entry *tables_queue(const struct vhost_entry *vhost, const char *name)
+{
+    return vhost != NULL ? sorted_set_find(&vhost->queues, name, compare_queue_name) : NULL;
+}
+
+struct queue_entry *tables_queue_by_id(const struct queue_tables *t, uint64_t id)
+{
+    return sorted_set_find(&t->queues, &id, compare_queue_id);
+}
+
+/* Writes the record's settings to `set`, which has space for QUEUE_SETTINGS_MAX, and parses them. */
+static int parse_settings(const Flotilla__QueueRecord *record, struct queue_setting *set,
+                          struct queue_settings *settings)
+{
+    if (record->n_settings > QUEUE_SETTINGS_MAX)
+        return ERR_INVALID_CONFIG;
+    for (size_t i = 0; i < record->n_settings; i++)
+        set[i] = (struct queue_setting){record->settings[i]->name, record->settings[i]->value};
+    return queue_settings_parse(settings, set, record->n_settings, NULL, 0);
+}
+
+int tables_check_queue(const struct queue_tables *t, const Flotilla__QueueRecord *record,
+                       struct queue_settings *settings)
+{
+    struct queue_setting set[QUEUE_SETTINGS_MAX];
+    const struct vhost_entry *vhost = tables_vhost(t, record->vhost);
+    if (vhost == NULL)
+        return ERR_UNKNOWN_VHOST;
+    if (!is_name(record->name) || (record->owner_node_id == 0 && record->owner_session_id != 0))
+        return ERR_INVALID_ARGUMENT;
+    if (tables_queue(vhost, record->name) != NULL)
+        return ERR_EXISTS;
+    int rc = parse_settings(record, set, settings);
+    return rc == 0 && record->owner_node_id != 0 && !queue_settings_fit_transient(settings)
+               ? ERR_INVALID_CONFIG
+               : rc;
+}
+
+/* Points the queue's public struct to a copy of the record, whose settings are valid. */
+static void adopt_record(struct queue_tables *t, struct queue_entry *q, const Flotilla__QueueRecord *record)
+{
+    struct queue_setting *set = memory_alloc(record->n_settings * sizeof *set + 1);
+    q->record = retain(t, &record->base);
+    int rc = parse_settings(q->record, set, &q->meta.settings);
+    ASSERT(rc == 0);
+    q->meta.name = q->record->name;
+    q->meta.set = set;
+    q->meta.set_count = record->n_settings;
+    q->meta.declaration = (struct declaration){q->record->declaration.data, q->record->declaration.len};
+    q->meta.changed = t->version;
+}
+
+static void add_to_process(struct queue_tables *t, const struct queue_owner *owner)
+{
+    struct process_entry *p = sorted_set_find(&t->processes, owner, compare_process);
+    if (p == NULL) {
+        p = memory_zalloc(sizeof *p);
+        p->owner = (struct queue_owner){.node_id = owner->node_id, .boot = owner->boot};
+        sorted_set_insert(&t->processes, owner, compare_process, p);
+    }
+    p->queue_count++;
+}
+
+static void remove_from_process(struct queue_tables *t, const struct queue_owner *owner)
+{
+    struct process_entry *p = sorted_set_find(&t->processes, owner, compare_process);
+    if (--p->queue_count == 0)
+        free(sorted_set_remove(&t->processes, owner, compare_process));
+}
+
+int tables_add_queue(struct metadata *m, const Flotilla__QueueRecord *record)
+{
+    struct queue_tables *t = &m->queues;
+    struct queue_settings settings;
+    int rc = tables_check_queue(t, record, &settings);
+    if (rc != 0)
+        return rc;
+    if (record->id <= t->last_queue_id || record->id >= QUEUE_LOG_TRANSIENT)
+        return ERR_INVALID_ARGUMENT;
+    struct topic_entry *topic = tables_topic_by_id(m, record->topic_id.data, record->topic_id.len);
+    bool is_transient = record->owner_node_id != 0;
+    if (!is_transient && (topic == NULL || topic->meta.queue_id != (settings.topic != NULL ? 0 : record->id)))
+        return ERR_UNKNOWN_TOPIC;
+
+    struct queue_entry *q = memory_zalloc(sizeof *q);
+    q->vhost = tables_vhost(t, record->vhost);
+    q->meta.id = t->last_queue_id = record->id;
+    q->meta.vhost = q->vhost->name;
+    list_init(&q->inbound);
+    adopt_record(t, q, record);
+    sorted_set_insert(&t->queues, &q->meta.id, compare_queue_id, q);
+    sorted_set_insert(&q->vhost->queues, q->meta.name, compare_queue_name, q);
+    if (is_transient) {
+        q->meta.storage = QUEUE_TRANSIENT;
+        q->meta.owner =
+            (struct queue_owner){record->owner_node_id, record->owner_boot, record->owner_session_id};
+        add_to_process(t, &q->meta.owner);
+    } else {
+        q->meta.storage = settings.topic != NULL ? QUEUE_ATTACHED : QUEUE_OWN_TOPIC;
+        memcpy(q->meta.topic_id, topic->meta.id, TOPIC_ID_SIZE);
+        sorted_set_insert(&topic->queues, &q->meta.id, compare_queue_id, q);
+    }
+    return 0;
+}
+
+int tables_update_queue(struct queue_tables *t, struct queue_entry *queue,
+                        const Flotilla__QueueRecord *record)
+{
+    struct queue_setting set[QUEUE_SETTINGS_MAX];
+    struct queue_settings settings;
+    int rc = parse_settings(record, set, &settings);
+    if (rc != 0)
+        return rc;
+    Flotilla__QueueRecord *former = queue->record; /* `record` may point into it. */
+    release(t, &former->base);
+    free((void *)queue->meta.set);
+    adopt_record(t, queue, record);
+    flotilla__queue_record__free_unpacked(former, NULL);
+    return 0;
+}
+
+static void queue_destroy(void *item)
+{
+    struct queue_entry *q = item;
+    flotilla__queue_record__free_unpacked(q->record, NULL);
+    free((void *)q->meta.set);
+    free(q);
+}
+
+void tables_remove_queue(struct metadata *m, struct queue_entry *queue)
+{
+    struct queue_tables *t = &m->queues;
+    struct list doomed;
+    list_init(&doomed);
+    unbind_inbound(t, &queue->inbound, &doomed);
+    remove_doomed(t, &doomed);
+    sorted_set_remove(&t->queues, &queue->meta.id, compare_queue_id);
+    sorted_set_remove(&queue->vhost->queues, queue->meta.name, compare_queue_name);
+    if (queue->meta.storage == QUEUE_TRANSIENT) {
+        remove_from_process(t, &queue->meta.owner);
+    } else {
+        struct topic_entry *topic = tables_topic_by_id(m, queue->meta.topic_id, TOPIC_ID_SIZE);
+        sorted_set_remove(&topic->queues, &queue->meta.id, compare_queue_id);
+        if (queue->meta.storage == QUEUE_OWN_TOPIC)
+            tables_remove_topic(m, topic);
+    }
+    release(t, &queue->record->base);
+    queue_destroy(queue);
+}
+
+/* ---- virtual hosts ---- */
+
+struct vhost_entry *tables_vhost(const struct queue_tables *t, const char *name)
+{
+    return sorted_set_find(&t->vhosts, name, compare_vhost);
+}
+
+int tables_add_vhost(struct queue_tables *t, const char *name)
+{
+    if (!is_name(name))
+        return ERR_INVALID_ARGUMENT;
+    if (tables_vhost(t, name) != NULL)
+        return ERR_EXISTS;
+    struct vhost_entry *vhost = memory_zalloc(sizeof *vhost + strlen(name) + 1);
+    strcpy(vhost->name, name);
+    sorted_set_insert(&t->vhosts, name, compare_vhost, vhost);
+    exchange_create(vhost, "amq.direct", EXCHANGE_DIRECT);
+    exchange_create(vhost, "amq.fanout", EXCHANGE_FANOUT);
+    exchange_create(vhost, "amq.headers", EXCHANGE_HEADERS);
+    exchange_create(vhost, "amq.match", EXCHANGE_HEADERS);
+    exchange_create(vhost, "amq.topic", EXCHANGE_TOPIC);
+    t->version++;
+    return 0;
+}
+
+static void vhost_destroy(void *item)
+{
+    struct vhost_entry *vhost = item;
+    sorted_set_clear(&vhost->exchanges, exchange_destroy);
+    sorted_set_clear(&vhost->queues, NULL);
+    free(vhost);
+}
+
+void tables_remove_vhost(struct queue_tables *t, struct vhost_entry *vhost)
+{
+    ASSERT(vhost->queues.count == 0 && vhost->declared_exchanges == 0);
+    for (size_t i = 0; i < vhost->exchanges.count; i++) { /* The predefined exchanges may bind each other. */
+        struct exchange_entry *e = vhost->exchanges.items[i];
+        while (e->bindings.count > 0)
+            tables_remove_binding(t, e->bindings.items[e->bindings.count - 1]);
+    }
+    vhost_destroy(sorted_set_remove(&t->vhosts, vhost->name, compare_vhost));
+    t->version++;
+}
+
+/* ---- all tables ---- */
+
+void queue_tables_init(struct queue_tables *t)
+{
+    *t = (struct queue_tables){0};
+    (void)tables_add_vhost(t, VHOST_DEFAULT);
+}
+
+void queue_tables_close(struct queue_tables *t)
+{
+    sorted_set_clear(&t->vhosts, vhost_destroy);
+    sorted_set_clear(&t->queues, queue_destroy);
+    sorted_set_clear(&t->processes, free);
+    for (size_t i = 0; i < t->receipt_count; i++)
+        flotilla__queue_receipt__free_unpacked(t->receipts[i], NULL);
+}
+
+void queue_tables_set_version(struct queue_tables *t, uint64_t version)
+{
+    t->version = version;
+    for (size_t i = 0; i < t->queues.count; i++)
+        ((struct queue_meta *)t->queues.items[i])->changed = version;
+}

@@ -1,0 +1,126 @@
+/* The private data structures behind metadata_queues.h. They are shared by queue_tables.c (storage),
+ * metadata_queues.c (lookups), queue_routing.c, queue_apply.c (the ChangeQueues command) and
+ * queue_snapshot.c.
+ *
+ *     vhost ---> exchanges ---> bindings, sorted by routing key
+ *       |           ^              |
+ *       v           +--------------+ destination; it lists the binding in `inbound`
+ *     queues <---------------------+
+ *
+ * Each entry owns a copy of its protobuf record. The public struct points into the record, and a snapshot
+ * consists of the records. */
+#ifndef CLUSTER_METADATA_QUEUE_TABLES_H
+#define CLUSTER_METADATA_QUEUE_TABLES_H
+
+#include "node/base/list.h"
+#include "node/base/sorted_set.h"
+#include "node/cluster/metadata/metadata_queues.h"
+
+/* The number of processes whose last batch is remembered. It is several times the number of nodes, so only
+ * processes that have exited are evicted. */
+enum { RECEIPTS_MAX = 32 };
+
+struct vhost_entry {
+    struct sorted_set queues, exchanges; /* By name. */
+    size_t declared_exchanges;           /* The number of exchanges that are not predefined. */
+    char name[];
+};
+
+struct queue_entry {
+    struct queue_meta meta;
+    Flotilla__QueueRecord *record;
+    struct vhost_entry *vhost;
+    struct list inbound;
+};
+
+struct exchange_entry {
+    struct exchange_meta meta;
+    Flotilla__ExchangeRecord *record; /* NULL for a predefined exchange. */
+    struct vhost_entry *vhost;
+    struct sorted_set bindings;
+    struct list inbound;
+    struct list doomed; /* Link in the list of exchanges that are about to be deleted. */
+};
+
+struct binding_entry {
+    struct binding_meta meta; /* Its arguments are sorted. */
+    Flotilla__BindingRecord *record;
+    struct exchange_entry *source;
+    struct queue_entry *queue; /* The destination is either a queue or an exchange. */
+    struct exchange_entry *exchange;
+    struct list inbound;
+};
+
+struct process_entry {
+    struct queue_owner owner; /* Without a session. */
+    size_t queue_count;
+};
+
+struct queue_tables {
+    uint64_t version; /* See metadata_queues_version. It is local to the node. */
+    uint64_t last_queue_id;
+    struct sorted_set vhosts;    /* By name. */
+    struct sorted_set queues;    /* By id. */
+    struct sorted_set processes; /* The owners of transient queues, by node and boot. */
+    size_t exchange_count, binding_count;
+    size_t bytes; /* The total size of the records; see DEFINITIONS_BYTES_MAX. */
+    Flotilla__QueueReceipt *receipts[RECEIPTS_MAX]; /* From oldest to newest. */
+    size_t receipt_count;
+};
+
+/* ---- queue_tables.c. The functions that add an entry copy the record, and check it, but not the limits on
+ * the tables. They return 0, or an error without having changed anything. ---- */
+
+void queue_tables_init(struct queue_tables *t);
+void queue_tables_close(struct queue_tables *t);
+/* Sets the version, and marks every queue as changed in it. */
+void queue_tables_set_version(struct queue_tables *t, uint64_t version);
+
+/* Returns a deep copy, which protobuf_c_message_free_unpacked frees. */
+void *definition_copy(const ProtobufCMessage *record);
+/* Returns the size that the record counts against DEFINITIONS_BYTES_MAX. */
+size_t definition_size(const ProtobufCMessage *record);
+
+struct vhost_entry *tables_vhost(const struct queue_tables *t, const char *name);
+int tables_add_vhost(struct queue_tables *t, const char *name);
+void tables_remove_vhost(struct queue_tables *t, struct vhost_entry *vhost); /* It must be empty. */
+
+/* The lookups by name accept a NULL virtual host. */
+struct queue_entry *tables_queue(const struct vhost_entry *vhost, const char *name);
+struct queue_entry *tables_queue_by_id(const struct queue_tables *t, uint64_t id);
+/* Checks everything but the record's id and topic id. `settings` points into the record. */
+int tables_check_queue(const struct queue_tables *t, const Flotilla__QueueRecord *record,
+                       struct queue_settings *settings);
+/* The id must be above those of all other queues, and the queue's topic must exist. */
+int tables_add_queue(struct metadata *m, const Flotilla__QueueRecord *record);
+/* Replaces the queue's record with one that differs only in settings that are not fixed. */
+int tables_update_queue(struct queue_tables *t, struct queue_entry *queue,
+                        const Flotilla__QueueRecord *record);
+/* Also removes the bindings and the private topic. */
+void tables_remove_queue(struct metadata *m, struct queue_entry *queue);
+
+struct exchange_entry *tables_exchange(const struct vhost_entry *vhost, const char *name);
+int tables_add_exchange(struct queue_tables *t, const Flotilla__ExchangeRecord *record);
+void tables_remove_exchange(struct queue_tables *t, struct exchange_entry *exchange);
+
+struct binding_entry *tables_binding(const struct vhost_entry *vhost, const struct binding_meta *binding);
+struct binding_entry *tables_binding_of(const struct queue_tables *t, const Flotilla__BindingRecord *record);
+int tables_add_binding(struct queue_tables *t, const Flotilla__BindingRecord *record);
+/* Like the removal of a queue or an exchange, this also removes the auto-delete exchanges that lose their
+ * last binding. */
+void tables_remove_binding(struct queue_tables *t, struct binding_entry *binding);
+
+/* ---- queue_apply.c ---- */
+
+/* Applies a ChangeQueues command, as described at metadata_apply. */
+int queues_apply(struct metadata *m, const Flotilla__MetadataCommand *command);
+
+/* ---- queue_snapshot.c ---- */
+
+/* Fills `snapshot` with pointers into the tables. queues_pack_close frees its lists. */
+void queues_pack_init(Flotilla__QueuesSnapshot *snapshot, const struct queue_tables *t);
+void queues_pack_close(Flotilla__QueuesSnapshot *snapshot);
+/* Fills empty tables, after the topics have been restored. Returns 0 or ERR_CORRUPT. */
+int queue_tables_restore(struct metadata *m, const Flotilla__QueuesSnapshot *snapshot);
+
+#endif

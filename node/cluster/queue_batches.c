@@ -1,0 +1,296 @@
+/* Sends this node's changes of definitions to the controller. One batch is in flight at a time, and the
+ * changes that arrive meanwhile form the next one. This keeps their order and makes a burst cost few
+ * commands.
+ *
+ * A batch is complete when the controller has committed it, this node has applied it and read its receipt
+ * (metadata/queue_apply.c), and the connected peers have applied it or exceeded PEER_WAIT_MS. */
+#include "node/cluster/internal.h"
+#include "node/cluster/metadata/queue_tables.h"
+#include "proto/error.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    BATCH_BYTES_MAX = 1 << 20,
+    WAITING_BYTES_MAX = 32 << 20, /* Limit on the changes that wait for a batch. */
+    CHANGE_OVERHEAD_BYTES = 256,  /* The memory that a change needs in addition to its encoded size. */
+};
+
+struct change {
+    struct list node;
+    struct cluster_op *op;
+    Flotilla__QueueChange *record; /* NULL if the change was rejected; op->status then holds the error. */
+    size_t bytes;
+    uint64_t deadline_ns;
+};
+
+struct queue_batch {
+    struct cluster *cluster; /* NULL once the batch is complete. The last peer's response then frees it. */
+    struct list changes;
+    size_t count;
+    uint64_t sequence;
+    bool is_committed;
+    uint64_t version; /* A metadata version that includes the batch. */
+    uint64_t deadline_ns;
+    char placement_message[256]; /* The controller's reason if a private topic could not be placed. */
+    struct rpc_request peers[STATIC_NODES_MAX];
+    unsigned awaited_peers;
+};
+
+/* ---- completing ---- */
+
+static struct change *first_change(const struct list *changes)
+{
+    return LIST_ITEM(list_first(changes), struct change, node);
+}
+
+static void explain(const struct cluster *c, struct cluster_op *op, const char *placement_message)
+{
+    const struct metadata *m = c->metadata_log.metadata;
+    const struct definition_counts n = metadata_definition_counts(m);
+    const char *text = op->status != 0 ? controller_failure_text(op->status) : "";
+    if ((op->status == ERR_INVALID_PARTITIONS || op->status == ERR_INVALID_REPLICATION) &&
+        placement_message[0] != '\0')
+        text = placement_message;
+    if (op->status == ERR_TOO_LARGE)
+        snprintf(
+            op->message, sizeof op->message,
+            "a limit is reached: %zu of %d queues (%d per topic), %zu of %d exchanges, %zu of %d bindings, "
+            "%zu of %d virtual hosts, %zu of %d MiB of definitions; delete unused ones",
+            n.queues, QUEUES_MAX, TOPIC_QUEUES_MAX, n.exchanges, EXCHANGES_MAX, n.bindings, BINDINGS_MAX,
+            n.vhosts, VHOSTS_MAX, n.bytes >> 20, DEFINITIONS_BYTES_MAX >> 20);
+    else if (op->status == ERR_UNSUPPORTED)
+        snprintf(op->message, sizeof op->message,
+                 "queues need feature level %d, but the cluster is at level %" PRIu32
+                 ": run flotilla cluster upgrade",
+                 FEATURE_QUEUES, metadata_feature_level(m));
+    else
+        snprintf(op->message, sizeof op->message, "%s", text);
+}
+
+static void complete(struct cluster *c, struct change *change, const char *placement_message)
+{
+    struct cluster_op *op = change->op;
+    if (change->record != NULL)
+        explain(c, op, placement_message);
+    list_remove(&change->node);
+    flotilla__queue_change__free_unpacked(change->record, NULL);
+    free(change);
+    op->cb(op);
+}
+
+static struct change *take_waiting(struct cluster *c)
+{
+    struct change *change = first_change(&c->queues.waiting);
+    list_remove(&change->node);
+    c->queues.waiting_bytes -= change->bytes;
+    return change;
+}
+
+/* Fails the waiting changes whose deadline is at or before `time_ns`. */
+static void fail_waiting(struct cluster *c, uint64_t time_ns, int status)
+{
+    while (!list_empty(&c->queues.waiting) && first_change(&c->queues.waiting)->deadline_ns <= time_ns) {
+        struct change *change = take_waiting(c);
+        change->op->status = status;
+        complete(c, change, "");
+    }
+}
+
+static void complete_rejected(struct cluster *c)
+{
+    struct list rejected; /* A callback may add another one. */
+    list_move(&c->queues.rejected, &rejected);
+    while (!list_empty(&rejected))
+        complete(c, first_change(&rejected), "");
+}
+
+static void set_status(struct queue_batch *b, int status)
+{
+    LIST_FOR_EACH (node, &b->changes)
+        LIST_ITEM(node, struct change, node)->op->status = status;
+}
+
+static void complete_batch(struct queue_batch *b)
+{
+    struct cluster *c = b->cluster;
+    c->queues.batch = NULL;
+    b->cluster = NULL;
+    while (!list_empty(&b->changes))
+        complete(c, first_change(&b->changes), b->placement_message);
+    if (b->awaited_peers == 0)
+        free(b);
+}
+
+/* Stores the results in the operations. Returns false if this node has not applied the batch yet. */
+static bool read_receipt(struct queue_batch *b)
+{
+    const struct cluster *c = b->cluster;
+    const Flotilla__QueueReceipt *receipt =
+        metadata_queue_receipt(c->metadata_log.metadata, rpc_session(c->options.rpc));
+    if (receipt == NULL || receipt->sequence != b->sequence || receipt->n_errors != b->count)
+        return false;
+    size_t i = 0;
+    LIST_FOR_EACH (node, &b->changes) {
+        struct cluster_op *op = LIST_ITEM(node, struct change, node)->op;
+        op->status = receipt->errors[i];
+        op->queue_id = receipt->queue_ids[i++];
+    }
+    return true;
+}
+
+static void check_batch(struct queue_batch *b)
+{
+    struct cluster *c = b->cluster;
+    if (!b->is_committed || b->awaited_peers > 0)
+        return;
+    if (!read_receipt(b)) {
+        if (env_now_ns(c->env) < b->deadline_ns && !c->metadata_log.has_failed)
+            return;
+        set_status(b, ERR_TIMED_OUT);
+    }
+    complete_batch(b);
+}
+
+/* ---- sending ---- */
+
+static void on_peer_applied(struct rpc_request *request, int status, const struct rpc_received *response)
+{
+    struct queue_batch *b = request->data;
+    (void)status; /* A peer that fails to respond catches up before it reports that something is missing. */
+    (void)response;
+    b->awaited_peers--;
+    if (b->cluster != NULL)
+        cluster_wake(b->cluster);
+    else if (b->awaited_peers == 0)
+        free(b);
+}
+
+static void await_peers(struct queue_batch *b)
+{
+    struct cluster *c = b->cluster;
+    Flotilla__AwaitVersionRequest request = FLOTILLA__AWAIT_VERSION_REQUEST__INIT;
+    request.version = b->version;
+    for (unsigned i = 0; i < c->peer_count; i++) {
+        b->peers[i].data = b;
+        if (c->peers[i].id != c->self.id &&
+            rpc_request_send(c->options.rpc, &b->peers[i], c->peers[i].id, RPC_REQUEST_AWAIT_VERSION,
+                             &(struct rpc_body){.header = &request.base}, PEER_WAIT_MS, on_peer_applied) == 0)
+            b->awaited_peers++;
+    }
+}
+
+static void on_response(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
+{
+    struct queue_batch *b = data;
+    struct cluster *c = b->cluster;
+    (void)uncertain;
+    cluster_wake(c);
+    if (status != 0 || response->error != 0) {
+        set_status(b, status != 0 ? controller_failure(status) : response->error);
+        complete_batch(b);
+        return;
+    }
+    snprintf(b->placement_message, sizeof b->placement_message, "%s", response->message);
+    b->is_committed = true;
+    b->version = response->version;
+    await_peers(b);
+}
+
+static void send_batch(struct cluster *c)
+{
+    Flotilla__QueueChange *records[QUEUE_BATCH_CHANGES_MAX];
+    struct queue_batch *b = c->queues.batch = memory_zalloc(sizeof *b);
+    b->cluster = c;
+    b->sequence = ++c->queues.sequence;
+    b->deadline_ns = env_now_ns(c->env) + OPERATION_TIMEOUT_MS * NS_PER_MS;
+    list_init(&b->changes);
+    for (size_t bytes = 0;
+         !list_empty(&c->queues.waiting) && b->count < QUEUE_BATCH_CHANGES_MAX && bytes < BATCH_BYTES_MAX;) {
+        struct change *change = take_waiting(c);
+        list_push(&b->changes, &change->node);
+        records[b->count++] = change->record;
+        bytes += change->bytes;
+    }
+    Flotilla__ChangeQueues batch = FLOTILLA__CHANGE_QUEUES__INIT;
+    batch.sender = rpc_session(c->options.rpc);
+    batch.sequence = b->sequence;
+    batch.changes = records;
+    batch.n_changes = b->count;
+    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
+    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_QUEUES;
+    request.change_queues = &batch;
+    request_send(c, &request, OPERATION_TIMEOUT_MS, on_response, b);
+}
+
+bool queues_are_enabled(const struct cluster *c)
+{
+    return metadata_feature_level(c->metadata_log.metadata) >= FEATURE_QUEUES;
+}
+
+bool queues_await_upgrade(const struct cluster *c)
+{
+    return !queues_are_enabled(c) && metadata_topic(c->metadata_log.metadata, OFFSETS_TOPIC) != NULL &&
+           cluster_metadata_current(c);
+}
+
+void queue_batches_step(struct cluster *c)
+{
+    complete_rejected(c);
+    if (c->queues.batch != NULL)
+        check_batch(c->queues.batch);
+    if (c->queues.batch != NULL || list_empty(&c->queues.waiting))
+        return;
+    fail_waiting(c, env_now_ns(c->env),
+                 cluster_metadata_current(c) ? ERR_OVERLOADED : ERR_LEADER_NOT_AVAILABLE);
+    if (queues_await_upgrade(c))
+        fail_waiting(c, UINT64_MAX, ERR_UNSUPPORTED);
+    else if (queues_are_enabled(c) && !list_empty(&c->queues.waiting))
+        send_batch(c);
+}
+
+void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla__QueueChange *record,
+                       void (*cb)(struct cluster_op *op))
+{
+    struct change *change = memory_zalloc(sizeof *change);
+    size_t size = definition_size(&record->base);
+    change->op = op;
+    op->cb = cb;
+    op->queue_id = 0;
+    op->status = size > QUEUE_CHANGE_BYTES_MAX                  ? ERR_TOO_LARGE
+                 : c->queues.waiting_bytes >= WAITING_BYTES_MAX ? ERR_OVERLOADED
+                                                                : 0;
+    if (op->status == ERR_TOO_LARGE)
+        snprintf(op->message, sizeof op->message, "the definition has %zu bytes, allowed: at most %d", size,
+                 QUEUE_CHANGE_BYTES_MAX);
+    else if (op->status != 0)
+        snprintf(op->message, sizeof op->message, "%s", controller_failure_text(op->status));
+
+    if (op->status != 0) {
+        list_push(&c->queues.rejected, &change->node);
+    } else {
+        change->record = definition_copy(&record->base);
+        change->bytes = size + CHANGE_OVERHEAD_BYTES;
+        change->deadline_ns = env_now_ns(c->env) + OPERATION_TIMEOUT_MS * NS_PER_MS;
+        c->queues.waiting_bytes += change->bytes;
+        list_push(&c->queues.waiting, &change->node);
+    }
+    cluster_wake(c);
+}
+
+void queue_batches_init(struct queue_batches *q)
+{
+    list_init(&q->waiting);
+    list_init(&q->rejected);
+}
+
+void queue_batches_close(struct cluster *c)
+{
+    if (c->queues.batch != NULL) {
+        set_status(c->queues.batch, ERR_SHUTTING_DOWN);
+        complete_batch(c->queues.batch);
+    }
+    complete_rejected(c);
+    fail_waiting(c, UINT64_MAX, ERR_SHUTTING_DOWN);
+}

@@ -1,0 +1,196 @@
+/* Encodes the changes of queue_changes.h, and deletes the transient queues of ended processes.
+ * queue_batches.c sends them. */
+#include "node/cluster/queue_changes.h"
+#include "node/cluster/internal.h"
+#include "proto/error.h"
+#include <stdlib.h>
+
+/* Initializes a QueueChange whose member `field`, with the case suffix FIELD, is `value`. */
+#define CHANGE(FIELD, field, value)                                                                          \
+    (&(Flotilla__QueueChange){.base = PROTOBUF_C_MESSAGE_INIT(&flotilla__queue_change__descriptor),          \
+                              .change_case = FLOTILLA__QUEUE_CHANGE__CHANGE_##FIELD,                         \
+                              .field = (value)})
+
+static ProtobufCBinaryData binary(const void *data, size_t size)
+{
+    return (ProtobufCBinaryData){size, (uint8_t *)data};
+}
+
+/* ---- queues ---- */
+
+/* Returns one allocation that holds the list and its records, which point to the caller's strings. */
+static Flotilla__QueueSettingRecord **encode_settings(const struct queue_setting *settings, size_t count)
+{
+    Flotilla__QueueSettingRecord **list = memory_alloc(count * (sizeof *list + sizeof **list) + 1);
+    for (size_t i = 0; i < count; i++) {
+        list[i] = (Flotilla__QueueSettingRecord *)(list + count) + i;
+        flotilla__queue_setting_record__init(list[i]);
+        list[i]->name = (char *)settings[i].name;
+        list[i]->value = (char *)(settings[i].value != NULL ? settings[i].value : "");
+        list[i]->is_reset = settings[i].value == NULL;
+    }
+    return list;
+}
+
+void cluster_create_queue(struct cluster *c, struct cluster_op *op, const struct queue_spec *spec,
+                          void (*cb)(struct cluster_op *op))
+{
+    Flotilla__QueueRecord record = FLOTILLA__QUEUE_RECORD__INIT;
+    record.vhost = (char *)spec->vhost;
+    record.name = (char *)spec->name;
+    record.settings = encode_settings(spec->settings, spec->setting_count);
+    record.n_settings = spec->setting_count;
+    record.owner_node_id = spec->owner.node_id;
+    record.owner_boot = spec->owner.boot;
+    record.owner_session_id = spec->owner.session_id;
+    record.declaration = binary(spec->declaration.data, spec->declaration.size);
+
+    /* Invalid settings need no placement. Applying the change rejects them. */
+    Flotilla__CreateQueue create = FLOTILLA__CREATE_QUEUE__INIT;
+    struct queue_settings settings;
+    create.queue = &record;
+    if (queue_settings_parse(&settings, spec->settings, spec->setting_count, NULL, 0) == 0 &&
+        settings.topic == NULL && spec->owner.node_id == 0) {
+        create.partitions = settings.partitions;
+        create.replicas = settings.replicas;
+    }
+    queue_batches_add(c, op, CHANGE(CREATE_QUEUE, create_queue, &create), cb);
+    free(record.settings);
+}
+
+void cluster_alter_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
+                         const struct queue_setting *changes, size_t count, void (*cb)(struct cluster_op *op))
+{
+    Flotilla__AlterQueue alter = FLOTILLA__ALTER_QUEUE__INIT;
+    alter.id = queue_id;
+    alter.settings = encode_settings(changes, count);
+    alter.n_settings = count;
+    queue_batches_add(c, op, CHANGE(ALTER_QUEUE, alter_queue, &alter), cb);
+    free(alter.settings);
+}
+
+void cluster_delete_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
+                          void (*cb)(struct cluster_op *op))
+{
+    queue_batches_add(c, op, CHANGE(DELETE_QUEUE, delete_queue, queue_id), cb);
+}
+
+/* ---- the transient queues of processes that have ended ---- */
+
+static void on_process_ended(struct cluster_op *op)
+{
+    struct cluster *c = container_of(op, struct cluster, queues.cleanup);
+    c->queues.is_cleaning = false;
+    cluster_wake(c);
+}
+
+/* A restarted node reports its former process itself, and the controller reports the nodes that are down. */
+static void end_if_gone(void *data, const struct queue_owner *process)
+{
+    static const uint64_t down_ns = TRANSIENT_OWNER_DOWN_MS * NS_PER_MS;
+    struct cluster *c = data;
+    bool is_gone = process->node_id == c->self.id
+                       ? process->boot != rpc_session(c->options.rpc)
+                       : c->metadata_log.is_ready && cluster_node_down_for(c, process->node_id, down_ns);
+    if (!is_gone || c->queues.is_cleaning || !cluster_metadata_current(c))
+        return;
+    Flotilla__EndProcess end = FLOTILLA__END_PROCESS__INIT;
+    end.node_id = process->node_id;
+    end.boot = process->boot;
+    c->queues.is_cleaning = true;
+    queue_batches_add(c, &c->queues.cleanup, CHANGE(END_PROCESS, end_process, &end), on_process_ended);
+}
+
+void queue_changes_step(struct cluster *c)
+{
+    uint64_t version = metadata_queues_version(c->metadata_log.metadata);
+    if (version != c->queues.reported_version) {
+        c->queues.reported_version = version;
+        if (c->options.queues_changed != NULL)
+            c->options.queues_changed(c->options.data);
+    }
+    metadata_each_queue_process(c->metadata_log.metadata, end_if_gone, c);
+    queue_batches_step(c);
+    catch_up_step(c);
+}
+
+/* ---- exchanges and bindings ---- */
+
+void cluster_create_exchange(struct cluster *c, struct cluster_op *op, const struct exchange_meta *exchange,
+                             void (*cb)(struct cluster_op *op))
+{
+    Flotilla__ExchangeRecord record = FLOTILLA__EXCHANGE_RECORD__INIT;
+    record.vhost = (char *)exchange->vhost;
+    record.name = (char *)exchange->name;
+    record.type = exchange->type;
+    record.is_internal = exchange->is_internal;
+    record.auto_delete = exchange->auto_delete;
+    record.has_alternate = exchange->alternate != NULL;
+    record.alternate = (char *)(record.has_alternate ? exchange->alternate : "");
+    record.declaration = binary(exchange->declaration.data, exchange->declaration.size);
+    queue_batches_add(c, op, CHANGE(CREATE_EXCHANGE, create_exchange, &record), cb);
+}
+
+void cluster_delete_exchange(struct cluster *c, struct cluster_op *op, const char *vhost, const char *name,
+                             bool if_unused, void (*cb)(struct cluster_op *op))
+{
+    Flotilla__DeleteExchange body = FLOTILLA__DELETE_EXCHANGE__INIT;
+    body.vhost = (char *)vhost;
+    body.name = (char *)name;
+    body.if_unused = if_unused;
+    queue_batches_add(c, op, CHANGE(DELETE_EXCHANGE, delete_exchange, &body), cb);
+}
+
+/* The caller frees the arguments of the result, which are one allocation. */
+static Flotilla__BindingRecord encode_binding(const char *vhost, const struct binding_meta *binding)
+{
+    Flotilla__BindingRecord record = FLOTILLA__BINDING_RECORD__INIT;
+    size_t count = binding->argument_count;
+    Flotilla__BindingArgument **list = memory_alloc(count * (sizeof *list + sizeof **list) + 1);
+    for (size_t i = 0; i < count; i++) {
+        const struct record_header *argument = &binding->arguments[i];
+        list[i] = (Flotilla__BindingArgument *)(list + count) + i;
+        flotilla__binding_argument__init(list[i]);
+        list[i]->name = binary(argument->key, argument->key_size);
+        list[i]->has_value = argument->value != NULL;
+        list[i]->value = binary(argument->value, list[i]->has_value ? argument->value_size : 0);
+    }
+    record.vhost = (char *)vhost;
+    record.source = (char *)binding->source;
+    record.destination = (char *)binding->destination;
+    record.to_exchange = binding->to_exchange;
+    record.routing_key = (char *)binding->routing_key;
+    record.arguments = list;
+    record.n_arguments = count;
+    return record;
+}
+
+void cluster_add_binding(struct cluster *c, struct cluster_op *op, const char *vhost,
+                         const struct binding_meta *binding, void (*cb)(struct cluster_op *op))
+{
+    Flotilla__BindingRecord record = encode_binding(vhost, binding);
+    queue_batches_add(c, op, CHANGE(ADD_BINDING, add_binding, &record), cb);
+    free(record.arguments);
+}
+
+void cluster_remove_binding(struct cluster *c, struct cluster_op *op, const char *vhost,
+                            const struct binding_meta *binding, void (*cb)(struct cluster_op *op))
+{
+    Flotilla__BindingRecord record = encode_binding(vhost, binding);
+    queue_batches_add(c, op, CHANGE(REMOVE_BINDING, remove_binding, &record), cb);
+    free(record.arguments);
+}
+
+/* ---- virtual hosts ---- */
+
+void cluster_create_vhost(struct cluster *c, struct cluster_op *op, const char *vhost,
+                          void (*cb)(struct cluster_op *op))
+{
+    queue_batches_add(c, op, CHANGE(CREATE_VHOST, create_vhost, (char *)vhost), cb);
+}
+
+void cluster_delete_vhost(struct cluster *c, struct cluster_op *op, const char *vhost,
+                          void (*cb)(struct cluster_op *op))
+{
+    queue_batches_add(c, op, CHANGE(DELETE_VHOST, delete_vhost, (char *)vhost), cb);
+}
