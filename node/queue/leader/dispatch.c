@@ -6,7 +6,7 @@
 #include "proto/util/units.h"
 
 enum {
-    OUTBOX_BYTES_MAX = 32 * 1024 * 1024, /* Limit on the deliveries that wait for a commit. */
+    OUTPUT_BYTES_MAX = 32 * 1024 * 1024, /* Limit on the deliveries that wait for a commit. */
     /* Holders take single messages in turn, unless each of them can get a run of at least this length. */
     RUN_MIN = 16,
     RUN_MAX = 256,
@@ -19,7 +19,7 @@ enum {
 static void end_delivery(struct served_queue *q, struct holder *h)
 {
     if (h->delivery != NULL)
-        outbox_push(&q->leader->outbox, h->delivery);
+        outputs_push(&q->leader->outputs, h->delivery);
     h->delivery = NULL;
     list_remove(&h->delivering);
 }
@@ -34,9 +34,9 @@ static struct output *delivery_for(struct served_queue *q, struct holder *h)
     return h->delivery;
 }
 
-static bool outbox_has_capacity(struct served_queue *q)
+static bool outputs_have_capacity(struct served_queue *q)
 {
-    if (q->leader->outbox.payload_bytes < OUTBOX_BYTES_MAX)
+    if (q->leader->outputs.payload_bytes < OUTPUT_BYTES_MAX)
         return true;
     q->is_waiting = true;
     leader_wake_in(q->leader, RATE_TICK_MS * NS_PER_MS);
@@ -47,7 +47,7 @@ static bool outbox_has_capacity(struct served_queue *q)
 static void resend(struct served_queue *q, struct holder *h)
 {
     const struct range *unsent;
-    while ((unsent = range_set_from(&h->unsent, 0)) != NULL && outbox_has_capacity(q)) {
+    while ((unsent = range_set_from(&h->unsent, 0)) != NULL && outputs_have_capacity(q)) {
         int64_t offset = unsent->first;
         struct cached_record record;
         enum read_result result = served_queue_read(q, offset, &record);
@@ -199,7 +199,7 @@ static void lease_messages(struct served_queue *q)
     struct holders *hs = q->holders;
     uint64_t share = share_per_turn(q), taken = 0;
     struct run run;
-    while (hs->eligible.count > 0 && outbox_has_capacity(q) && find_leasable(q, &run)) {
+    while (hs->eligible.count > 0 && outputs_have_capacity(q) && find_leasable(q, &run)) {
         struct holder *h = hs->eligible.items[0];
         taken += lease_run(q, h, &run, share - taken);
         plan_checkpoint(&q->leader->plan);
@@ -226,7 +226,7 @@ static void announce_messages(struct served_queue *q)
         if (!holder_may_lease(q, h))
             continue;
         struct recipient to = holder_recipient(q, h);
-        outbox_push(&q->leader->outbox, output_create(&to, FLOTILLA__QUEUE_FRAME__BODY_AVAILABLE));
+        outputs_push(&q->leader->outputs, output_create(&to, FLOTILLA__QUEUE_FRAME__BODY_AVAILABLE));
         list_remove(node);
     }
 }

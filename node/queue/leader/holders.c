@@ -113,7 +113,7 @@ void holder_end_poll(struct served_queue *q, struct holder *h, int error, uint64
     struct output *o = output_create(&to, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     o->result.error = error;
     o->result.count = remaining;
-    outbox_push(&q->leader->outbox, o);
+    outputs_push(&q->leader->outputs, o);
     h->poll.is_pending = false;
     list_remove(&h->polling);
     if (error == 0 && h->poll.notify && list_empty(&h->awaiting))
@@ -185,7 +185,7 @@ static void send_detached(struct served_queue *q, const struct recipient *to, in
 {
     struct output *o = output_create(to, FLOTILLA__QUEUE_FRAME__BODY_DETACHED);
     o->result.error = error;
-    outbox_push(&q->leader->outbox, o);
+    outputs_push(&q->leader->outputs, o);
 }
 
 void holders_destroy(struct served_queue *q, int error)
@@ -308,14 +308,14 @@ void holders_report_expiry(struct served_queue *q, const struct holder_id *id, c
     struct recipient to = holder_recipient(q, h);
     struct output *o = output_create(&to, FLOTILLA__QUEUE_FRAME__BODY_LEASES_LOST);
     output_add_lost(o, range->first, range->end, range->deliveries);
-    outbox_push(&q->leader->outbox, o);
+    outputs_push(&q->leader->outputs, o);
 }
 
 /* ---- requests ---- */
 
 static void respond(struct served_queue *q, const struct recipient *to, int error, const char *message)
 {
-    outbox_push_result(&q->leader->outbox, to, error, message);
+    outputs_push_result(&q->leader->outputs, to, error, message);
 }
 
 /* Compares the leases that the router reports with those that the holder has. */
@@ -390,7 +390,7 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
     for (size_t i = 0; i < attach->n_settlements; i++)
         leases_settle(q, id, h->lease_ms, attach->settlements[i], result);
     reconcile(q, h, attach, result);
-    outbox_push(&q->leader->outbox, result);
+    outputs_push(&q->leader->outputs, result);
     choose_active(q);
 }
 
@@ -435,7 +435,7 @@ static void on_settle(struct served_queue *q, const struct holder *h, const stru
         leases_settle(q, id, h != NULL ? h->lease_ms : 0, settle->settlements[i], result);
         is_urgent |= settle->settlements[i]->outcome != OUTCOME_DONE;
     }
-    outbox_push(&q->leader->outbox, result);
+    outputs_push(&q->leader->outputs, result);
     plan->is_urgent = is_urgent;
 }
 

@@ -132,7 +132,7 @@ void leader_plan(struct leader *l)
     }
     if (status != 0)
         leader_wake_in(l, PROPOSE_RETRY_MS * NS_PER_MS);
-    outbox_flush(&l->outbox);
+    outputs_flush(&l->outputs);
     l->is_planning = false;
     if (l->wake_in_ns == UINT64_MAX)
         env_timer_stop(env, &l->timer);
@@ -151,7 +151,7 @@ struct leader *leader_create(struct queue_replica *replica, uint64_t term, int64
     l->term = term;
     l->end = l->fresh_end = end;
     plan_init(&l->plan, l->log, table);
-    outbox_init(&l->outbox, &l->plan, l->log, replica->host);
+    outputs_init(&l->outputs, &l->plan, l->log, replica->host);
     l->records = record_cache_create(l->log, replica->host->records, on_records_loaded, l);
     return l;
 }
@@ -164,7 +164,7 @@ static void destroy_queue(void *q)
 void leader_destroy(struct leader *l)
 {
     sorted_set_clear(&l->queues, destroy_queue);
-    outbox_close(&l->outbox);
+    outputs_close(&l->outputs);
     record_cache_destroy(l->records);
     plan_close(&l->plan);
     env_task_cancel(l->log->env, &l->task);
@@ -288,7 +288,7 @@ void leader_batch_committed(struct leader *l)
 void leader_entry_committed(struct leader *l)
 {
     l->plan.committed++;
-    outbox_flush(&l->outbox);
+    outputs_flush(&l->outputs);
     leader_wake(l);
 }
 

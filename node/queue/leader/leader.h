@@ -6,7 +6,7 @@
 #ifndef QUEUE_LEADER_LEADER_H
 #define QUEUE_LEADER_LEADER_H
 
-#include "node/queue/leader/outbox.h"
+#include "node/queue/leader/outputs.h"
 #include "node/queue/leader/replica.h"
 
 /* Only the files of this folder change the fields. */
@@ -20,7 +20,7 @@ struct leader {
     bool clock_trusted;
 
     struct queue_plan plan;
-    struct outbox outbox;
+    struct outputs outputs;
     struct record_cache *records;
     struct sorted_set queues; /* struct served_queue, by id. */
 

@@ -39,7 +39,7 @@ void requests_receive(struct served_queue *q, const struct recipient *from, cons
     if (status == 0 && frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_SCAN)
         status = scan_create(frame->scan, &scan, message, sizeof(message));
     if (status != 0) {
-        outbox_push_result(&l->outbox, from, status, message);
+        outputs_push_result(&l->outputs, from, status, message);
         return;
     }
     if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE && frame->describe->counts_as_use)
@@ -97,7 +97,7 @@ void requests_plan(struct served_queue *q, bool is_unsettled, unsigned records)
                                     ? purge(q, r)
                                     : scan_step(q, r->scan, &r->from);
         if (result != NULL) {
-            outbox_push(&q->leader->outbox, result);
+            outputs_push(&q->leader->outputs, result);
             plan_checkpoint(&q->leader->plan);
             destroy_request(q, r);
         }
@@ -118,7 +118,7 @@ void requests_fail(struct served_queue *q, int error)
 {
     while (!list_empty(&q->requests)) {
         struct request *r = LIST_ITEM(list_first(&q->requests), struct request, node);
-        outbox_push_result(&q->leader->outbox, &r->from, error, NULL);
+        outputs_push_result(&q->leader->outputs, &r->from, error, NULL);
         destroy_request(q, r);
     }
 }

@@ -1,4 +1,4 @@
-#include "node/queue/leader/outbox.h"
+#include "node/queue/leader/outputs.h"
 #include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include <stdlib.h>
@@ -124,7 +124,7 @@ static void encode_stats(struct queue_stats *stats, Flotilla__QueueStats *out)
     out->hot_key = stats->hot_key;
 }
 
-static void send_and_destroy(struct outbox *box, struct output *o)
+static void send_and_destroy(struct outputs *outputs, struct output *o)
 {
     Flotilla__QueueResult *result = &o->result;
     result->n_lost = COUNT_OF(o->ranges, Flotilla__LeaseRange);
@@ -167,66 +167,66 @@ static void send_and_destroy(struct outbox *box, struct output *o)
         }
         frame.result = result;
     }
-    recipient_send(&o->to, box->host, box->log->id, &frame, (struct slice *)o->slices.data,
+    recipient_send(&o->to, outputs->host, outputs->log->id, &frame, (struct slice *)o->slices.data,
                    (unsigned)COUNT_OF(o->slices, struct slice));
     free(result->lost);
     free(result->runs);
     output_destroy(o);
 }
 
-void outbox_init(struct outbox *box, struct queue_plan *plan, struct queue_log *log,
-                 const struct queue_engine_host *host)
+void outputs_init(struct outputs *outputs, struct queue_plan *plan, struct queue_log *log,
+                  const struct queue_engine_host *host)
 {
-    *box = (struct outbox){.plan = plan, .log = log, .host = host};
-    list_init(&box->outputs);
+    *outputs = (struct outputs){.plan = plan, .log = log, .host = host};
+    list_init(&outputs->waiting);
 }
 
-static struct output *oldest_output(const struct outbox *box)
+static struct output *oldest_output(const struct outputs *outputs)
 {
-    return LIST_ITEM(list_first(&box->outputs), struct output, node);
+    return LIST_ITEM(list_first(&outputs->waiting), struct output, node);
 }
 
-void outbox_close(struct outbox *box)
+void outputs_close(struct outputs *outputs)
 {
-    while (!list_empty(&box->outputs)) {
-        struct output *o = oldest_output(box);
+    while (!list_empty(&outputs->waiting)) {
+        struct output *o = oldest_output(outputs);
         list_remove(&o->node);
         if (o->kind == FLOTILLA__QUEUE_FRAME__BODY_RESULT ||
             o->kind == FLOTILLA__QUEUE_FRAME__BODY_DETACHED) {
             struct output *failure = output_create(&o->to, o->kind);
             failure->result.error =
                 o->kind == FLOTILLA__QUEUE_FRAME__BODY_RESULT ? ERR_OUTCOME_UNKNOWN : o->result.error;
-            send_and_destroy(box, failure);
+            send_and_destroy(outputs, failure);
         }
         output_destroy(o);
     }
 }
 
-void outbox_push(struct outbox *box, struct output *o)
+void outputs_push(struct outputs *outputs, struct output *o)
 {
-    o->entry = plan_position(box->plan);
+    o->entry = plan_position(outputs->plan);
     if (o->kind == FLOTILLA__QUEUE_FRAME__BODY_DELIVER &&
-        env_sabotaged(box->log->env, SABOTAGE_LEASE_UNCOMMITTED))
+        env_sabotaged(outputs->log->env, SABOTAGE_LEASE_UNCOMMITTED))
         o->entry = 0;
-    box->payload_bytes += o->payload_bytes;
-    box->plan->is_urgent = true;
-    list_push(&box->outputs, &o->node);
+    outputs->payload_bytes += o->payload_bytes;
+    outputs->plan->is_urgent = true;
+    list_push(&outputs->waiting, &o->node);
 }
 
-void outbox_push_result(struct outbox *box, const struct recipient *to, int error, const char *message)
+void outputs_push_result(struct outputs *outputs, const struct recipient *to, int error, const char *message)
 {
     struct output *o = output_create(to, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     o->result.error = error;
     o->message = message != NULL ? memory_strdup(message) : NULL;
-    outbox_push(box, o);
+    outputs_push(outputs, o);
 }
 
-void outbox_flush(struct outbox *box)
+void outputs_flush(struct outputs *outputs)
 {
-    while (!list_empty(&box->outputs) && oldest_output(box)->entry <= box->plan->committed) {
-        struct output *o = oldest_output(box);
+    while (!list_empty(&outputs->waiting) && oldest_output(outputs)->entry <= outputs->plan->committed) {
+        struct output *o = oldest_output(outputs);
         list_remove(&o->node);
-        box->payload_bytes -= o->payload_bytes;
-        send_and_destroy(box, o);
+        outputs->payload_bytes -= o->payload_bytes;
+        send_and_destroy(outputs, o);
     }
 }

@@ -1,7 +1,7 @@
 /* The frames that the leader sends to routers. Each waits for the commit of the operations that preceded it,
  * so a router never learns of a state that an election can undo. The frames leave in order. */
-#ifndef QUEUE_LEADER_OUTBOX_H
-#define QUEUE_LEADER_OUTBOX_H
+#ifndef QUEUE_LEADER_OUTPUTS_H
+#define QUEUE_LEADER_OUTPUTS_H
 
 #include "node/queue/engine.h"
 #include "node/queue/leader/plan.h"
@@ -45,24 +45,24 @@ void output_add_record(struct output *o, const struct cached_record *record, con
 /* Returns true if the frame should take no further record. */
 bool output_is_full(const struct output *o);
 
-struct outbox {
+struct outputs {
     size_t payload_bytes; /* Read-only. */
 
     struct queue_plan *plan; /* This field and the following ones are private. */
     struct queue_log *log;
     const struct queue_engine_host *host;
-    struct list outputs;
+    struct list waiting;
 };
 
-void outbox_init(struct outbox *box, struct queue_plan *plan, struct queue_log *log,
-                 const struct queue_engine_host *host);
+void outputs_init(struct outputs *outputs, struct queue_plan *plan, struct queue_log *log,
+                  const struct queue_engine_host *host);
 /* Fails the waiting results with ERR_OUTCOME_UNKNOWN, and drops the waiting deliveries. */
-void outbox_close(struct outbox *box);
+void outputs_close(struct outputs *outputs);
 /* Takes ownership of the output, and makes the plan urgent. */
-void outbox_push(struct outbox *box, struct output *o);
+void outputs_push(struct outputs *outputs, struct output *o);
 /* Pushes a result that has only an error, which may be 0, and a message, which may be NULL. */
-void outbox_push_result(struct outbox *box, const struct recipient *to, int error, const char *message);
+void outputs_push_result(struct outputs *outputs, const struct recipient *to, int error, const char *message);
 /* Sends the frames whose entries are committed. */
-void outbox_flush(struct outbox *box);
+void outputs_flush(struct outputs *outputs);
 
 #endif
