@@ -12,8 +12,8 @@
 struct publisher;
 
 struct publication {
-    const char
-        *exchange; /* Empty for the default exchange, whose routing key is a queue or a reply address. */
+    /* Empty for the default exchange, whose routing key is a queue or a reply address. */
+    const char *exchange;
     const char *routing_key;
     const char *const *hidden_keys; /* Further routing keys that are not stored (BCC). */
     size_t hidden_key_count;
@@ -31,9 +31,10 @@ struct publish_result {
      *   ERR_QUEUE_FULL        at least one queue rejected it
      *   ERR_UNKNOWN_EXCHANGE, ERR_UNKNOWN_VHOST, ERR_TOO_LARGE, a denial
      *   ERR_RESERVED_NAME     the exchange is internal
-     *   ERR_INVALID_ARGUMENT  HEADER_USER is not the session's user, or a queue's settings exclude the
-     * message ERR_READ_ONLY         a disk is full, and the publisher does not wait ERR_TIMED_OUT,
-     * ERR_SHUTTING_DOWN   the outcome is unknown */
+     *   ERR_INVALID_ARGUMENT  HEADER_USER is not the session's user, or a queue excludes the message
+     *   ERR_READ_ONLY         a disk is full, and the publisher does not wait
+     *   ERR_CANCELED          the message was discarded; see stops_at_error
+     *   ERR_TIMED_OUT, ERR_SHUTTING_DOWN   the outcome is unknown */
     int status;
     const char *message; /* Explains an error; never NULL. */
     bool is_duplicate;   /* True if a queue dropped the message because it had its id already. */
@@ -58,7 +59,8 @@ struct publisher_options {
 
 /* The session must remain valid until publisher_destroy. */
 struct publisher *publisher_create(const struct session *session, const struct publisher_options *options);
-/* Ends the callbacks. The messages that were sent are still stored. */
+/* Ends the callbacks. The messages that were sent are still stored, unless a queue has no leader until their
+ * timeout, or for a minute if they have none. */
 void publisher_destroy(struct publisher *p);
 
 /* Copies the message, charges the session's quota, and returns the message's sequence number. */

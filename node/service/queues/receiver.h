@@ -67,7 +67,8 @@ void receiver_pause(struct receiver *r, bool paused);
 
 /* Reports the outcome of a delivery. `delay_ms` is the back-off or the new duration of the lease, and -1
  * selects the queue's setting. `error` may be NULL, and is copied. Returns 0, or ERR_INVALID_ARGUMENT if this
- * receiver has not delivered the message or has settled it already. */
+ * receiver has not delivered the message or has settled it already. An extension fails with ERR_OVERLOADED
+ * while too many settlements wait for a leader. */
 int receiver_settle(struct receiver *r, struct message_ref ref, enum message_outcome outcome,
                     int64_t delay_ms, const char *error);
 
@@ -86,7 +87,9 @@ struct receiver_req {
 };
 typedef void (*receiver_cb)(struct receiver_req *req, int status);
 
-/* Delivers up to `max` messages that are ready now, and then calls back. Only one poll may be pending. */
+/* Delivers up to `max` messages that are ready now, and then calls back. Only one poll may be pending, and a
+ * consumer cannot poll. Fails with the status of `ended`, with ERR_CANCELED, or with ERR_OVERLOADED while
+ * PREFETCH_MAX messages are unsettled. */
 void receiver_poll(struct receiver *r, struct receiver_req *req, uint32_t max, receiver_cb cb);
 /* Calls back when the earlier settlements are committed. `lease_lost` has reported those without an effect.
  */

@@ -1,0 +1,435 @@
+/* Only the result of the oldest batch is acted on, because a later batch can fail merely for following a
+ * rejected one. After any error the appender sends one batch at a time until one succeeds.
+ *
+ * A batch that fails or is abandoned may have been stored by an earlier attempt, and so may the batches
+ * behind it. They therefore keep their sequence numbers. If the dropped batch was not stored, the leader
+ * reports a gap for the next one. That proves that none of the remaining batches is stored, and they start a
+ * new epoch. */
+#include "node/service/queues/router/appender.h"
+
+#include "node/base/memory.h"
+#include "node/env/sabotage.h"
+#include "node/partition/producer_state.h"
+#include <stdlib.h>
+
+enum { BATCH_TARGET_BYTES = 512 * 1024, BATCH_RECORDS_MAX = 4096 };
+/* A leader accepts any sequence number from a producer that may have expired, so a batch could overtake a
+ * rejected one. Batches are pipelined only for this long after a success. */
+#define PIPELINE_NS UINT64_C(1000000000)
+#define SWEEP_NS    UINT64_C(1000000000)
+
+struct req_array {
+    struct append_req **items;
+    size_t count, capacity;
+};
+
+struct outgoing_batch {
+    struct list node;
+    struct appender *appender;
+    struct log_request request;
+    struct req_array reqs; /* One for each record. */
+    /* Messages that were removed because of a repeated id. The original may be a record of this batch, so
+     * they share its outcome. */
+    struct req_array duplicates;
+    size_t blocked_count;         /* The first so many of `reqs` have been reported as blocked. */
+    struct batch_builder builder; /* Holds the records until the batch is sealed. */
+    struct slice sealed;
+    int32_t sequence; /* -1 until one is assigned. */
+    bool waits_for_disk;
+    bool was_sent;
+};
+
+struct appender {
+    struct log_client client;
+    UT_hash_handle hh;
+    struct list batches;
+    struct env_task send;
+    struct env_timer sweep;
+    bool is_screened;
+    uint64_t pipeline_until_ns;
+
+    int64_t producer_id; /* -1 until one is allocated. */
+    int16_t epoch;
+    int32_t next_sequence;
+    struct cluster_op allocation;
+    bool is_allocating;
+    bool is_closed; /* The appender only waits for `allocation`. */
+};
+
+static void on_send(struct env_task *task);
+
+static void send_soon(struct appender *a)
+{
+    env_defer(a->client.router->env, &a->send, on_send);
+}
+
+/* ---- batches ---- */
+
+static void req_array_push(struct req_array *array, struct append_req *req)
+{
+    if (array->count == array->capacity) {
+        array->capacity = array->capacity > 0 ? 2 * array->capacity : 8;
+        array->items = memory_realloc(array->items, array->capacity * sizeof *array->items);
+    }
+    array->items[array->count++] = req;
+}
+
+static void req_array_complete(struct req_array *array, const struct append_outcome *outcome)
+{
+    for (size_t i = 0; i < array->count; i++)
+        array->items[i]->done(array->items[i], outcome);
+    array->count = 0;
+}
+
+static bool req_array_is_abandoned(const struct req_array *array)
+{
+    for (size_t i = 0; i < array->count; i++)
+        if (!array->items[i]->is_abandoned)
+            return false;
+    return true;
+}
+
+static struct outgoing_batch *batch_of(struct list *node)
+{
+    return LIST_ITEM(node, struct outgoing_batch, node);
+}
+
+static void finish_batch(struct outgoing_batch *b, int status, const char *text)
+{
+    req_array_complete(&b->reqs, &(struct append_outcome){status, text, false});
+    req_array_complete(&b->duplicates, &(struct append_outcome){status, text, status == 0});
+    log_client_cancel(&b->appender->client, &b->request);
+    list_remove(&b->node);
+    batch_builder_close(&b->builder);
+    slice_unref(&b->sealed);
+    free(b->reqs.items);
+    free(b->duplicates.items);
+    free(b);
+}
+
+static void add_record(struct outgoing_batch *b, const struct record *record)
+{
+    batch_builder_add(&b->builder, record->timestamp_ms, record->key, record->key_size, record->value,
+                      record->value_size, record->headers, record->header_count);
+}
+
+static void seal(struct outgoing_batch *b, const struct batch_options *options)
+{
+    struct bytes bytes = {0};
+    batch_builder_finish_into(&b->builder, options, &bytes);
+    b->sealed = slice_copy(bytes.data, bytes.size);
+    bytes_close(&bytes);
+    batch_builder_close(&b->builder);
+}
+
+/* Works on a copy, because the link may still refer to the bytes of an earlier attempt. */
+static void seal_again(struct outgoing_batch *b, const struct batch_options *options)
+{
+    struct slice copy = slice_copy(b->sealed.data, b->sealed.size);
+    struct batch_header header;
+    batch_header_decode(copy.data, copy.size, copy.size, &header);
+    header.producer_id = options->producer_id;
+    header.producer_epoch = options->producer_epoch;
+    header.base_sequence = options->base_sequence;
+    batch_seal(copy.data, &header);
+    slice_unref(&b->sealed);
+    b->sealed = copy;
+}
+
+/* ---- sequence numbers ---- */
+
+static void assign_sequence(struct appender *a, struct outgoing_batch *b)
+{
+    b->sequence = a->next_sequence;
+    a->next_sequence = (int32_t)(((size_t)b->sequence + b->reqs.count) & INT32_MAX);
+    struct batch_options options = {
+        .producer_id = a->producer_id, .producer_epoch = a->epoch, .base_sequence = b->sequence};
+    if (b->sealed.owner == NULL)
+        seal(b, &options);
+    else
+        seal_again(b, &options);
+}
+
+/* Ignores the pending results from `first` on, so that those batches are sent again, one at a time. */
+static void stop_pipeline(struct appender *a, struct list *first)
+{
+    for (struct list *node = first; node != &a->batches; node = node->next)
+        log_client_cancel(&a->client, &batch_of(node)->request);
+    a->pipeline_until_ns = 0;
+    send_soon(a);
+}
+
+/* Numbers all batches again from `sequence`. None of them may be stored. */
+static void renumber(struct appender *a, int32_t sequence)
+{
+    a->next_sequence = sequence;
+    LIST_FOR_EACH (node, &a->batches)
+        batch_of(node)->sequence = -1;
+}
+
+static void start_epoch(struct appender *a)
+{
+    if (a->epoch == INT16_MAX)
+        a->producer_id = -1;
+    else
+        a->epoch++;
+    renumber(a, 0);
+}
+
+static void on_allocated(struct cluster_op *op)
+{
+    struct appender *a = container_of(op, struct appender, allocation);
+    a->is_allocating = false;
+    if (a->is_closed) {
+        free(a);
+    } else if (op->status != 0) {
+        log_client_retry(&a->client);
+    } else {
+        a->producer_id = op->producer_id;
+        a->epoch = 0;
+        send_soon(a);
+    }
+}
+
+static void allocate_producer_id(struct appender *a)
+{
+    if (a->is_allocating)
+        return;
+    a->is_allocating = true;
+    a->allocation = (struct cluster_op){0};
+    cluster_new_producer_id(a->client.router->service->cluster, &a->allocation, on_allocated);
+}
+
+/* ---- results ---- */
+
+static const struct append_outcome queue_full = {ERR_QUEUE_FULL, "the queue has reached its length limit",
+                                                 false};
+
+/* Completes the messages that a queue has no room for, and moves the duplicates aside. Returns false if the
+ * result has no verdict for each record, or if it accepts all of them. */
+static bool apply_verdicts(struct outgoing_batch *b, const Flotilla__QueueResult *result)
+{
+    size_t count = b->reqs.count;
+    if (result->verdicts.len != count)
+        return false;
+    const uint8_t *verdicts = result->verdicts.data;
+    if (memchr(verdicts, FLOTILLA__APPEND_VERDICT__VERDICT_FULL, count) != NULL)
+        req_array_complete(&b->duplicates, &queue_full);
+    b->reqs.count = b->blocked_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        struct append_req *req = b->reqs.items[i];
+        if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED)
+            req_array_push(&b->reqs, req);
+        else if (verdicts[i] == FLOTILLA__APPEND_VERDICT__VERDICT_DUPLICATE)
+            req_array_push(&b->duplicates, req);
+        else
+            req->done(req, &queue_full);
+    }
+    return b->reqs.count < count;
+}
+
+static void keep_accepted_records(struct outgoing_batch *b, const uint8_t *verdicts)
+{
+    struct batch_reader reader;
+    struct record record;
+    batch_reader_init(&reader, b->sealed.data, b->sealed.size, b->sealed.size);
+    while (batch_reader_next(&reader, &record) == 1)
+        if (*verdicts++ == FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED)
+            add_record(b, &record);
+    batch_reader_close(&reader);
+    slice_unref(&b->sealed);
+    b->was_sent = false;
+}
+
+/* The leader screens only a batch that is next in sequence, so this rejection is certain. */
+static void handle_screened(struct appender *a, struct outgoing_batch *b, const Flotilla__QueueResult *result)
+{
+    renumber(a, b->sequence);
+    if (!apply_verdicts(b, result))
+        finish_batch(b, ERR_QUEUE_FULL, log_result_text(result));
+    else if (b->reqs.count == 0)
+        finish_batch(b, 0, "");
+    else
+        keep_accepted_records(b, result->verdicts.data);
+}
+
+static void report_blocked(struct appender *a)
+{
+    LIST_FOR_EACH (node, &a->batches) {
+        struct outgoing_batch *b = batch_of(node);
+        for (; b->waits_for_disk && b->blocked_count < b->reqs.count; b->blocked_count++)
+            b->reqs.items[b->blocked_count]->blocked(b->reqs.items[b->blocked_count]);
+    }
+}
+
+static void handle_error(struct appender *a, struct outgoing_batch *b, const Flotilla__QueueResult *result)
+{
+    int status = result->error;
+    bool is_disk_full = status == ERR_READ_ONLY || status == ERR_NO_SPACE;
+    if (status == ERR_OUT_OF_ORDER_SEQUENCE || status == ERR_FENCED_PRODUCER) {
+        start_epoch(a);
+        log_client_retry(&a->client);
+    } else if (status == ERR_QUEUE_FULL) {
+        handle_screened(a, b, result);
+    } else if (is_disk_full && !b->waits_for_disk) {
+        finish_batch(b, ERR_READ_ONLY, log_result_text(result));
+    } else if (log_error_is_temporary(status) || status == ERR_UNKNOWN_QUEUE) {
+        /* After a deletion, appenders_check_logs ends the retries. */
+        if (is_disk_full)
+            report_blocked(a);
+        log_client_retry(&a->client);
+    } else {
+        finish_batch(b, status, log_result_text(result));
+    }
+}
+
+static void on_result(struct log_request *req, const Flotilla__QueueResult *result,
+                      const struct slice *payload)
+{
+    (void)payload;
+    struct outgoing_batch *b = container_of(req, struct outgoing_batch, request);
+    struct appender *a = b->appender;
+    if (&b->node != list_first(&a->batches)) {
+        stop_pipeline(a, &b->node);
+    } else if (result->error != 0 && result->error != ERR_DUPLICATE_SEQUENCE) {
+        stop_pipeline(a, &b->node);
+        handle_error(a, b, result);
+    } else {
+        apply_verdicts(b, result);
+        finish_batch(b, 0, "");
+        a->pipeline_until_ns = env_now_ns(a->client.router->env) + PIPELINE_NS;
+        send_soon(a);
+    }
+}
+
+/* ---- sending ---- */
+
+static void send_batch(struct appender *a, struct outgoing_batch *b)
+{
+    if (b->sequence < 0)
+        assign_sequence(a, b);
+    if (b->was_sent)
+        a->client.router->counters.resends++;
+    b->was_sent = true;
+    Flotilla__QueueAppend append = FLOTILLA__QUEUE_APPEND__INIT;
+    Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
+    frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_APPEND;
+    frame.append = &append;
+    log_client_request(&a->client, &b->request, &frame, &b->sealed, on_result);
+}
+
+static void on_send(struct env_task *task)
+{
+    struct appender *a = container_of(task, struct appender, send);
+    if (list_empty(&a->batches) || !log_client_is_connected(&a->client))
+        return;
+    if (a->producer_id < 0) {
+        allocate_producer_id(a);
+        return;
+    }
+    bool may_pipeline = !a->is_screened && env_now_ns(a->client.router->env) < a->pipeline_until_ns;
+    unsigned window = may_pipeline ? PRODUCER_BATCHES : 1;
+    for (struct list *node = list_first(&a->batches); node != &a->batches && window > 0;
+         node = node->next, window--)
+        if (!log_request_is_pending(&batch_of(node)->request))
+            send_batch(a, batch_of(node));
+}
+
+static void on_connected(struct log_client *c)
+{
+    struct appender *a = container_of(c, struct appender, client);
+    a->pipeline_until_ns = 0;
+    if (env_sabotaged(c->router->env, SABOTAGE_PUBLISH_REPEATED))
+        start_epoch(a);
+    send_soon(a);
+}
+
+/* Drops the batches that have no waiting publisher, so that a log without a leader releases its memory. */
+static void on_sweep(struct env_timer *timer)
+{
+    struct appender *a = container_of(timer, struct appender, sweep);
+    for (struct list *node = list_first(&a->batches), *next; node != &a->batches; node = next) {
+        next = node->next;
+        struct outgoing_batch *b = batch_of(node);
+        if (!req_array_is_abandoned(&b->reqs) || !req_array_is_abandoned(&b->duplicates))
+            continue;
+        if (b->sequence >= 0)
+            stop_pipeline(a, node);
+        finish_batch(b, ERR_TIMED_OUT, error_text(ERR_TIMED_OUT));
+    }
+    if (!list_empty(&a->batches))
+        env_timer_start(a->client.router->env, &a->sweep, SWEEP_NS, on_sweep);
+}
+
+/* ---- appenders ---- */
+
+static struct appender *find_or_create(struct queue_router *r, uint64_t log_id)
+{
+    static const struct log_client_callbacks callbacks = {.connected = on_connected};
+    struct appender *a;
+    HASH_FIND(hh, r->appenders, &log_id, sizeof log_id, a);
+    if (a != NULL)
+        return a;
+    a = memory_zalloc(sizeof *a);
+    a->producer_id = -1;
+    list_init(&a->batches);
+    log_client_open(&a->client, r, log_id, &callbacks);
+    HASH_ADD(hh, r->appenders, client.log_id, sizeof log_id, a);
+    return a;
+}
+
+static bool has_room(const struct outgoing_batch *b, const struct append_target *target, size_t size)
+{
+    size_t total = batch_builder_size(&b->builder) + size;
+    return b->sealed.owner == NULL && b->duplicates.count == 0 && b->reqs.count < BATCH_RECORDS_MAX &&
+           total <= BATCH_TARGET_BYTES && total <= target->max_batch_bytes;
+}
+
+void appender_add(struct queue_router *r, const struct append_target *target, const struct record *record,
+                  size_t size, struct append_req *req)
+{
+    struct appender *a = find_or_create(r, target->log_id);
+    a->is_screened = target->is_screened;
+    struct outgoing_batch *b = list_empty(&a->batches) ? NULL : batch_of(list_last(&a->batches));
+    /* A batch waits for disk space or fails as a whole, so its messages must agree. */
+    if (b == NULL || b->waits_for_disk != req->waits_for_disk || !has_room(b, target, size)) {
+        b = memory_zalloc(sizeof *b);
+        b->appender = a;
+        b->sequence = -1;
+        b->waits_for_disk = req->waits_for_disk;
+        list_push(&a->batches, &b->node);
+        send_soon(a);
+        if (!env_timer_running(&a->sweep))
+            env_timer_start(r->env, &a->sweep, SWEEP_NS, on_sweep);
+    }
+    add_record(b, record);
+    req_array_push(&b->reqs, req);
+}
+
+static void close_appender(struct queue_router *r, struct appender *a, int status)
+{
+    while (!list_empty(&a->batches))
+        finish_batch(batch_of(list_first(&a->batches)), status, error_text(status));
+    HASH_DEL(r->appenders, a);
+    log_client_close(&a->client);
+    env_task_cancel(r->env, &a->send);
+    env_timer_stop(r->env, &a->sweep);
+    a->is_closed = true;
+    if (!a->is_allocating)
+        free(a);
+}
+
+void appenders_check_logs(struct queue_router *r)
+{
+    struct appender *a, *next;
+    HASH_ITER (hh, r->appenders, a, next) {
+        if (metadata_queue_log_was_deleted(router_metadata(r), a->client.log_id))
+            close_appender(r, a, 0);
+    }
+}
+
+void appenders_stop(struct queue_router *r)
+{
+    while (r->appenders != NULL)
+        close_appender(r, r->appenders, ERR_SHUTTING_DOWN);
+}

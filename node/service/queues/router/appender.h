@@ -1,0 +1,42 @@
+/* An appender appends the messages of all of this node's publishers to one queue log, in order and exactly
+ * once. It merges the messages of a loop iteration into one batch, and sends its batches as an idempotent
+ * producer (node/partition/producer_state.h). It exists until its log is deleted, because it owns the
+ * sequence numbers.
+ */
+#ifndef SERVICE_QUEUES_ROUTER_APPENDER_H
+#define SERVICE_QUEUES_ROUTER_APPENDER_H
+
+#include "node/service/queues/router/log_client.h"
+
+struct append_outcome {
+    int status;
+    const char *text; /* Explains an error. */
+    bool is_duplicate;
+};
+
+/* A wait for one message. It may be added to several appenders, and each of them calls `done` once, never
+ * from inside appender_add. The callbacks must not call an appender. */
+struct append_req {
+    void (*done)(struct append_req *req, const struct append_outcome *outcome);
+    void (*blocked)(struct append_req *req); /* Reports that the message waits for disk space. */
+    bool waits_for_disk;
+    bool is_abandoned; /* The owner sets this to allow the appender to give up. */
+};
+
+/* The queue log that a message goes to. */
+struct append_target {
+    uint64_t log_id;
+    size_t max_batch_bytes;
+    bool is_screened; /* See queue_settings_screen_publishes. */
+};
+
+/* Copies the record. `size` is its batch_record_size_bound. */
+void appender_add(struct queue_router *r, const struct append_target *target, const struct record *record,
+                  size_t size, struct append_req *req);
+
+/* Frees the appenders of deleted logs. Their messages succeed, as if the deletion had followed them. */
+void appenders_check_logs(struct queue_router *r);
+/* Fails all messages with ERR_SHUTTING_DOWN, and frees the appenders. */
+void appenders_stop(struct queue_router *r);
+
+#endif

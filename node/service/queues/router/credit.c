@@ -1,0 +1,231 @@
+/* Decides how many messages a consumer asks for, and from which partition.
+ *
+ * Standing credit is the fast way: the leader leases a message in the same commit that stores it, or that
+ * settles an earlier one. But credit at an idle partition would be missing at a busy one. So a consumer whose
+ * prefetch covers several partitions, or several queues through a pool, instead polls the partitions that
+ * have reported work, and a poll leaves no credit behind. */
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/service/queues/router/receiver_internal.h"
+#include <stdlib.h>
+
+enum {
+    NODE_BUFFERED_BYTES_MAX = 64 * 1024 * 1024,
+    WINDOW_MAX_BYTES = 4 * 1024 * 1024,
+    WINDOW_MIN_BYTES = 128 * 1024,
+    WINDOW_OVERLOADED_BYTES = 4 * 1024,
+};
+
+struct prefetch_pool {
+    struct env *env;
+    struct list members; /* The member that has waited longest is first. */
+    struct env_task wake;
+    uint32_t limit;
+    size_t unsettled;
+    size_t reserved; /* Messages that the members have buffered or polled for. */
+};
+
+static size_t smaller(size_t a, size_t b)
+{
+    return a < b ? a : b;
+}
+
+/* Returns the part of `limit` that `used` leaves. */
+static size_t room(size_t limit, size_t used)
+{
+    return used < limit ? limit - used : 0;
+}
+
+/* ---- pools ---- */
+
+static void on_pool_wake(struct env_task *task)
+{
+    struct prefetch_pool *pool = container_of(task, struct prefetch_pool, wake);
+    LIST_FOR_EACH (node, &pool->members)
+        receiver_wake(LIST_ITEM(node, struct receiver, pool_node));
+}
+
+static void pool_room_changed(struct prefetch_pool *pool)
+{
+    if (pool->limit > 0)
+        env_defer(pool->env, &pool->wake, on_pool_wake);
+}
+
+struct prefetch_pool *prefetch_pool_create(struct service *s)
+{
+    struct prefetch_pool *pool = memory_zalloc(sizeof *pool);
+    pool->env = s->env;
+    list_init(&pool->members);
+    return pool;
+}
+
+void prefetch_pool_set_limit(struct prefetch_pool *pool, uint32_t limit)
+{
+    pool->limit = limit;
+    env_defer(pool->env, &pool->wake, on_pool_wake);
+}
+
+void prefetch_pool_destroy(struct prefetch_pool *pool)
+{
+    ASSERT(list_empty(&pool->members));
+    env_task_cancel(pool->env, &pool->wake);
+    free(pool);
+}
+
+static bool has_limited_pool(const struct receiver *r)
+{
+    return r->pool != NULL && r->pool->limit > 0;
+}
+
+static void set_reserved(struct receiver *r, size_t reserved)
+{
+    if (r->pool == NULL)
+        return;
+    if (reserved < r->pool_reserved)
+        pool_room_changed(r->pool);
+    r->pool->reserved = r->pool->reserved - r->pool_reserved + reserved;
+    r->pool_reserved = reserved;
+}
+
+/* ---- unsettled messages ---- */
+
+void credit_open(struct receiver *r)
+{
+    const struct receiver_options *options = &r->options;
+    r->pool = options->is_consumer && !options->settles_on_delivery ? options->pool : NULL;
+    if (r->pool != NULL)
+        list_push(&r->pool->members, &r->pool_node);
+}
+
+void credit_close(struct receiver *r)
+{
+    if (r->pool == NULL)
+        return;
+    set_reserved(r, 0);
+    r->pool->unsettled -= r->unsettled;
+    list_remove(&r->pool_node);
+    pool_room_changed(r->pool);
+    r->pool = NULL;
+}
+
+static size_t prefetch_of(const struct receiver *r)
+{
+    const struct receiver_options *options = &r->options;
+    bool applies = options->is_consumer && !options->settles_on_delivery && options->prefetch > 0;
+    return applies ? smaller(options->prefetch, PREFETCH_MAX) : PREFETCH_MAX;
+}
+
+bool credit_allows_delivery(const struct receiver *r)
+{
+    return r->unsettled < prefetch_of(r) && (!has_limited_pool(r) || r->pool->unsettled < r->pool->limit);
+}
+
+void credit_delivered(struct receiver *r)
+{
+    r->unsettled++;
+    if (r->pool != NULL)
+        r->pool->unsettled++;
+}
+
+void credit_settled(struct receiver *r)
+{
+    r->unsettled--;
+    if (r->pool != NULL) {
+        r->pool->unsettled--;
+        pool_room_changed(r->pool);
+    }
+}
+
+/* ---- asking for messages ---- */
+
+/* The window never closes completely, so that slow consumers cannot stop the others. */
+size_t credit_window_bytes(const struct receiver *r)
+{
+    const struct queue_router *router = r->owner.router;
+    size_t window = smaller(NODE_BUFFERED_BYTES_MAX / router->receiver_count, WINDOW_MAX_BYTES);
+    if (router->buffered_bytes >= NODE_BUFFERED_BYTES_MAX)
+        window = WINDOW_OVERLOADED_BYTES;
+    else if (window < WINDOW_MIN_BYTES)
+        window = WINDOW_MIN_BYTES;
+    size_t quota = session_fetch_limit(r->session);
+    return smaller(window, quota > 0 ? quota : 1);
+}
+
+static void top_up(struct holder *h, size_t messages, size_t bytes)
+{
+    if (!h->is_attached)
+        return;
+    int64_t more_messages = (int64_t)messages - h->credit_messages;
+    int64_t more_bytes = (int64_t)bytes - h->credit_bytes;
+    if (more_messages > 0 || more_bytes > (int64_t)bytes / 4)
+        holder_add_credit(h, more_messages > 0 ? (uint32_t)more_messages : 0,
+                          more_bytes > 0 ? (uint64_t)more_bytes : 0);
+}
+
+static bool can_poll(const struct holder *h)
+{
+    return h->is_attached && h->has_work && !log_request_is_pending(&h->poll);
+}
+
+/* Divides the amounts among the partitions with work. Returns the number of messages that it asked for. */
+static size_t poll_partitions(struct receiver *r, size_t messages, size_t bytes)
+{
+    size_t candidates = 0, asked = 0;
+    for (uint32_t i = 0; i < r->holder_count; i++)
+        candidates += can_poll(r->holders[i]);
+    if (candidates == 0 || bytes == 0)
+        return 0;
+    size_t bytes_each = bytes / r->holder_count + 1;
+    while (candidates > 0 && asked < messages) {
+        struct holder *h = r->holders[r->next_poll++ % r->holder_count];
+        if (!can_poll(h))
+            continue;
+        size_t share = (messages - asked + candidates - 1) / candidates;
+        holder_poll(h, (uint32_t)share, bytes_each, true);
+        asked += share;
+        candidates--;
+    }
+    return asked;
+}
+
+/* Attaching again withdraws standing credit, and drops a pending poll. */
+static void select_mode(struct receiver *r)
+{
+    bool is_standing = r->holder_count == 1 && !has_limited_pool(r);
+    if (is_standing == r->has_standing_credit)
+        return;
+    struct holder *h = r->holders[0];
+    if (r->has_standing_credit || log_request_is_pending(&h->poll))
+        holder_reattach(h);
+    r->has_standing_credit = is_standing;
+}
+
+void credit_replenish(struct receiver *r)
+{
+    bool is_active = r->options.is_consumer && r->is_opened && r->goal == HOLDER_STAY;
+    if (is_active)
+        select_mode(r);
+    size_t reserved = 0, buffered_bytes = 0;
+    for (uint32_t i = 0; i < r->holder_count; i++) {
+        reserved += r->holders[i]->buffered.size + r->holders[i]->polled_messages;
+        buffered_bytes += r->holders[i]->buffered_bytes;
+    }
+    set_reserved(r, reserved);
+    if (!is_active || r->is_paused || env_timer_running(&r->quota_delay))
+        return;
+
+    size_t messages = room(prefetch_of(r), r->unsettled + reserved);
+    size_t bytes = room(credit_window_bytes(r), buffered_bytes);
+    if (r->has_standing_credit) {
+        top_up(r->holders[0], messages, bytes);
+        return;
+    }
+    if (has_limited_pool(r))
+        messages = smaller(messages, room(r->pool->limit, r->pool->unsettled + r->pool->reserved));
+    size_t asked = poll_partitions(r, messages, bytes);
+    if (asked > 0 && r->pool != NULL) {
+        set_reserved(r, reserved + asked);
+        list_remove(&r->pool_node);
+        list_push(&r->pool->members, &r->pool_node);
+    }
+}

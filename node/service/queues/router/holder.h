@@ -1,0 +1,97 @@
+/* A holder is a receiver's part in one partition. It attaches to the partition's leader, buffers the leased
+ * messages, and repeats its settlements until they are committed. The receiver decides when it gets credit.
+ *
+ * A message passes through these sets:
+ *
+ *      leader -> buffered -> held -> (lost) -> settlements -> leader
+ *
+ * A new attachment lists the buffered, held and settled messages, so the leader neither returns them to the
+ * queue nor delivers them again. */
+#ifndef SERVICE_QUEUES_ROUTER_HOLDER_H
+#define SERVICE_QUEUES_ROUTER_HOLDER_H
+
+#include "node/service/queues/receiver.h"
+#include "node/service/queues/router/lease_set.h"
+#include "node/service/queues/router/log_client.h"
+
+/* The state that the holders of one receiver share. The callbacks must not destroy a holder. */
+struct holder_owner {
+    struct queue_router *router;
+    uint64_t queue_id;
+    uint64_t lease_ms;
+    bool is_consumer, is_exclusive;
+    int32_t priority;
+    uint64_t settle_position; /* Counts the holders' requests to settle. */
+
+    void (*changed)(struct holder_owner *owner); /* Reports that holder_advance or a delivery may be due. */
+    void (*lease_lost)(struct holder_owner *owner, struct message_ref ref, int cause);
+    /* Reports that a holder has ended because of an error. */
+    void (*failed)(struct holder_owner *owner, int status, const char *text);
+};
+
+/* The fields are read-only for the receiver, except `was_polled`. */
+struct holder {
+    struct holder_owner *owner;
+    struct log_client client;
+    uint32_t partition;
+    uint64_t id;
+    UT_hash_handle hh;
+
+    uint32_t attachment;
+    struct log_request attach, poll, cancel, detach;
+    bool is_attached;
+    bool was_attached;
+    bool is_canceled; /* The leader has confirmed the cancel, and sends no more messages. */
+    bool is_detached;
+    bool has_ended;
+
+    int64_t credit_messages, credit_bytes; /* Standing credit that is not known to be used. */
+    uint32_t polled_messages;              /* The part of the pending poll that has not arrived. */
+    bool has_work;                         /* A poll may find messages. */
+    bool was_polled;                       /* Set by the result of a poll. */
+    uint64_t remaining;                    /* The ready messages that the last poll left. */
+
+    struct list runs; /* The bytes of the buffered messages. */
+    struct run_reader reader;
+    bool is_reading; /* `reader` is in the first run. */
+    size_t buffered_bytes;
+    struct lease_set buffered;
+    struct lease_set held; /* Delivered and not settled. */
+    struct lease_set lost; /* The same, but the lease has ended. */
+
+    struct list settlements; /* Requests that are not committed yet, oldest first. */
+    size_t settle_count;
+};
+
+struct holder *holder_create(struct holder_owner *owner, uint64_t log_id, uint32_t partition);
+void holder_destroy(struct holder *h);
+/* Stops talking to the leader, and drops the settlements. */
+void holder_end(struct holder *h);
+/* Attaches again, which withdraws the credit and applies the owner's current terms. */
+void holder_reattach(struct holder *h);
+
+/* These two need an attachment. Only one poll may be pending. */
+void holder_add_credit(struct holder *h, uint32_t messages, uint64_t bytes);
+void holder_poll(struct holder *h, uint32_t messages, uint64_t bytes, bool notify);
+
+/* Takes the next buffered message, or returns false. The delivery is valid until the next call of one of
+ * these three functions. */
+bool holder_take(struct holder *h, struct delivery *delivery);
+/* Frees the buffer if all of its messages have been taken. */
+void holder_release_taken(struct holder *h);
+/* Settles the buffered messages with OUTCOME_UNSENT. */
+void holder_return_buffered(struct holder *h);
+/* Works like receiver_settle. */
+int holder_settle(struct holder *h, struct message_ref ref, enum message_outcome outcome, int64_t delay_ms,
+                  const char *error);
+/* Returns true if the settlements up to this value of `settle_position` are committed or dropped. */
+bool holder_has_settled(const struct holder *h, uint64_t position);
+
+enum holder_goal { HOLDER_STAY, HOLDER_CANCEL, HOLDER_LEAVE };
+/* Sends the new settlements, and the next request towards the goal. A holder that has left has ended. */
+void holder_advance(struct holder *h, enum holder_goal goal, bool is_awaited);
+
+/* Passes a frame from an engine to its holder. */
+void holders_dispatch(struct queue_router *r, const Flotilla__QueueFrame *frame, const struct slice *payload);
+
+#endif

@@ -1,0 +1,438 @@
+/* Each call sends one request to the leader of each partition that it concerns, and adds up the results. */
+#include "node/service/queues/inspect.h"
+
+#include "node/base/memory.h"
+#include "node/service/queues/definitions.h"
+#include "node/service/queues/queue_access.h"
+#include "node/service/queues/router/log_client.h"
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+/* An unconditional deletion waits this long for the count of messages. A queue without a leader must still be
+ * deletable. */
+enum { DELETE_COUNT_TIMEOUT_MS = 2000 };
+#define NS_PER_MS UINT64_C(1000000)
+
+enum inspect_kind { INSPECT_DESCRIBE, INSPECT_PURGE, INSPECT_DELETE, INSPECT_SCAN };
+
+struct part {
+    struct inspect_op *op;
+    struct log_client client;
+    struct log_request request;
+    uint32_t partition;
+};
+
+struct inspect_op {
+    struct queue_router *router;
+    struct list node;
+    const struct session *session;
+    struct inspect_req *req;
+    inspect_cb cb;
+    enum inspect_kind kind;
+    uint64_t queue_id;
+    enum acl_operation right;
+    struct access_decision access;
+    bool counts_as_use, if_unused, if_empty;
+    struct scan scan;
+
+    struct part *parts;
+    uint32_t part_count, open_parts;
+    struct env_timer timeout;
+    struct env_task complete;
+    struct definition_req deletion;
+    char *vhost, *name; /* The arguments of `deletion`. */
+    bool is_deleting, is_finished;
+    int status;
+};
+
+/* ---- completion ---- */
+
+static void on_complete(struct env_task *task)
+{
+    struct inspect_op *op = container_of(task, struct inspect_op, complete);
+    struct inspect_req *req = op->req;
+    inspect_cb cb = op->cb;
+    int status = op->status;
+    list_remove(&op->node);
+    free(op->parts);
+    free(op->vhost);
+    free(op->name);
+    free(op);
+    req->op = NULL;
+    cb(req, status);
+}
+
+static void stop_waiting(struct inspect_op *op)
+{
+    env_timer_stop(op->router->env, &op->timeout);
+    for (uint32_t i = 0; i < op->part_count; i++)
+        log_client_close(&op->parts[i].client);
+}
+
+/* Has no effect on a call that is finished, or that waits for its deletion. */
+__attribute__((format(printf, 3, 4))) static void finish(struct inspect_op *op, int status,
+                                                         const char *format, ...)
+{
+    if (op->is_finished || op->is_deleting)
+        return;
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(op->req->message, sizeof op->req->message, format, arguments);
+    va_end(arguments);
+    op->is_finished = true;
+    op->status = status;
+    stop_waiting(op);
+    env_defer(op->router->env, &op->complete, on_complete);
+}
+
+static void succeed(struct inspect_op *op)
+{
+    finish(op, 0, "%s", "");
+}
+
+/* Returns the queue. If there is none, it finishes the call and returns NULL. */
+static const struct queue_meta *find_queue(struct inspect_op *op, uint64_t queue_id)
+{
+    const struct queue_meta *q = metadata_queue_by_id(router_metadata(op->router), queue_id);
+    if (q == NULL)
+        finish(op, ERR_UNKNOWN_QUEUE, "the queue has been deleted");
+    return q;
+}
+
+/* Works like find_queue for the call's queue, and also checks the session's rights. */
+static const struct queue_meta *access_queue(struct inspect_op *op)
+{
+    const struct queue_meta *q = find_queue(op, op->queue_id);
+    if (q == NULL)
+        return NULL;
+    int status = authorize_queue(op->session, &op->access, op->right, q->vhost, q->name);
+    if (status != 0)
+        finish(op, status, "user '%s' may not %s queue '%s' in vhost '%s'", op->session->user,
+               acl_operation_name(op->right), q->name, q->vhost);
+    else if (queue_check_owner(op->session, q) != 0)
+        finish(op, ERR_QUEUE_LOCKED, "queue '%s' in vhost '%s' is exclusive to another connection", q->name,
+               q->vhost);
+    return op->is_finished ? NULL : q;
+}
+
+/* ---- deleting ---- */
+
+static void on_deleted(struct definition_req *deletion, int status)
+{
+    struct inspect_op *op = container_of(deletion, struct inspect_op, deletion);
+    op->is_deleting = false;
+    finish(op, status, "%s", deletion->message);
+}
+
+static void delete_queue(struct inspect_op *op)
+{
+    const struct queue_meta *q = find_queue(op, op->queue_id);
+    if (q == NULL)
+        return;
+    const struct queue_stats *stats = &op->req->stats;
+    if (op->if_unused && stats->consumers > 0) {
+        finish(op, ERR_IN_USE, "queue '%s' in vhost '%s' in use", q->name, q->vhost);
+    } else if (op->if_empty && stats->ready + stats->delayed > 0) {
+        finish(op, ERR_QUEUE_NOT_EMPTY, "queue '%s' in vhost '%s' not empty", q->name, q->vhost);
+    } else {
+        stop_waiting(op);
+        op->req->count = stats->ready;
+        op->is_deleting = true;
+        op->vhost = memory_strdup(q->vhost);
+        op->name = memory_strdup(q->name);
+        queue_delete(op->session, &op->deletion, op->vhost, op->name, on_deleted);
+    }
+}
+
+static bool deletes_unconditionally(const struct inspect_op *op)
+{
+    return op->kind == INSPECT_DELETE && !op->if_unused && !op->if_empty;
+}
+
+/* ---- results ---- */
+
+static void add_stats(struct queue_stats *sum, const Flotilla__QueueStats *part)
+{
+    sum->ready += part->ready;
+    sum->in_flight += part->in_flight;
+    sum->delayed += part->delayed;
+    sum->moving += part->moving;
+    sum->is_estimate |= part->is_estimate != 0;
+    if (part->oldest_age_ms > sum->oldest_age_ms)
+        sum->oldest_age_ms = part->oldest_age_ms;
+    /* Each consumer is attached to every partition. */
+    if (part->consumers > sum->consumers)
+        sum->consumers = part->consumers;
+    sum->acknowledged += part->acknowledged;
+    sum->retried += part->retried;
+    sum->dead_lettered += part->dead_lettered;
+    sum->expired += part->expired;
+    sum->dropped += part->dropped;
+    sum->purged += part->purged;
+    sum->lost += part->lost;
+    sum->is_state_full |= part->is_state_full != 0;
+    if (sum->hot_key[0] == '\0')
+        snprintf(sum->hot_key, sizeof sum->hot_key, "%s", part->hot_key);
+}
+
+static int list_run(struct inspect_op *op, const Flotilla__RecordRun *wire, const unsigned char *bytes)
+{
+    struct record_run run = {wire->first, wire->count, wire->base_timestamp_ms, wire->is_log_append_time};
+    struct scanned_message message = {.ref = {op->scan.cursor.partition, wire->deliveries, 0},
+                                      .failures = wire->failures,
+                                      .state = (enum message_state)wire->state,
+                                      .due_ms = wire->due_ms};
+    struct run_reader reader = {0};
+    run_reader_start(&reader, &run, bytes, wire->size);
+    int status = 0;
+    while (!op->is_finished && (status = run_reader_next(&reader, &message.record)) == 1) {
+        message.ref.offset = message.record.offset;
+        op->scan.each(op->req, &message);
+    }
+    run_reader_close(&reader);
+    return status;
+}
+
+static void list_messages(struct inspect_op *op, const Flotilla__QueueResult *result,
+                          const struct slice *payload)
+{
+    session_charge(op->session, QUOTA_FETCH, payload->size);
+    size_t at = 0;
+    for (size_t i = 0; i < result->n_runs && !op->is_finished; i++) {
+        const Flotilla__RecordRun *run = result->runs[i];
+        if (run->size > payload->size - at || list_run(op, run, payload->data + at) < 0)
+            finish(op, ERR_CORRUPT, "the queue's leader sent a message that cannot be decoded");
+        at += run->size;
+    }
+}
+
+static void finish_scan(struct inspect_op *op, const Flotilla__QueueResult *result,
+                        const struct slice *payload)
+{
+    /* The right to read may have been revoked while the call waited. */
+    const struct queue_meta *q =
+        op->scan.action == SCAN_LIST ? access_queue(op) : find_queue(op, op->queue_id);
+    if (q == NULL)
+        return;
+    struct inspect_req *req = op->req;
+    uint32_t partition = op->scan.cursor.partition;
+    if (result->next_offset < result->end_offset)
+        req->cursor = (struct scan_cursor){partition, result->next_offset, result->end_offset};
+    else
+        req->cursor = (struct scan_cursor){.partition = partition + 1};
+    req->is_complete = req->cursor.partition >= queue_partition_count(router_metadata(op->router), q);
+    if (op->scan.action == SCAN_LIST)
+        list_messages(op, result, payload);
+    succeed(op);
+}
+
+static void on_result(struct log_request *request, const Flotilla__QueueResult *result,
+                      const struct slice *payload)
+{
+    struct part *part = container_of(request, struct part, request);
+    struct inspect_op *op = part->op;
+    if (log_error_is_temporary(result->error) && result->error != ERR_QUEUE_STATE_FULL) {
+        log_client_retry(&part->client);
+        return;
+    }
+    if (result->error != 0) {
+        finish(op, result->error, "%s", log_result_text(result));
+        return;
+    }
+    if (part->partition == 0)
+        op->req->leader_id = part->client.leader.node_id;
+    log_client_close(&part->client);
+    op->req->count += result->count;
+    if (result->stats != NULL)
+        add_stats(&op->req->stats, result->stats);
+    if (--op->open_parts > 0)
+        return;
+    if (op->kind == INSPECT_SCAN)
+        finish_scan(op, result, payload);
+    else if (op->kind == INSPECT_DELETE)
+        delete_queue(op);
+    else
+        succeed(op);
+}
+
+/* ---- requests ---- */
+
+static Flotilla__QueueScan encode_scan(const struct scan *scan)
+{
+    static const Flotilla__ScanAction actions[] = {[SCAN_LIST] = FLOTILLA__SCAN_ACTION__SCAN_LIST,
+                                                   [SCAN_COUNT] = FLOTILLA__SCAN_ACTION__SCAN_COUNT,
+                                                   [SCAN_DISCARD] = FLOTILLA__SCAN_ACTION__SCAN_DISCARD,
+                                                   [SCAN_REDRIVE] = FLOTILLA__SCAN_ACTION__SCAN_REDRIVE};
+    Flotilla__QueueScan wire = FLOTILLA__QUEUE_SCAN__INIT;
+    wire.action = actions[scan->action];
+    wire.from_offset = scan->cursor.offset;
+    wire.end_offset = scan->cursor.end_offset;
+    wire.max_messages = scan->max_messages;
+    wire.target_queue_id = scan->target_queue_id;
+    if (scan->selector != NULL)
+        wire.selector = (char *)scan->selector;
+    if (scan->dead_queue != NULL)
+        wire.dead_queue = (char *)scan->dead_queue;
+    return wire;
+}
+
+static void on_connected(struct log_client *c)
+{
+    struct part *part = container_of(c, struct part, client);
+    const struct inspect_op *op = part->op;
+    Flotilla__QueueDescribe describe = FLOTILLA__QUEUE_DESCRIBE__INIT;
+    Flotilla__QueuePurge purge = FLOTILLA__QUEUE_PURGE__INIT;
+    Flotilla__QueueScan scan = encode_scan(&op->scan);
+    Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
+    frame.queue_id = op->queue_id;
+    if (op->kind == INSPECT_SCAN) {
+        frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_SCAN;
+        frame.scan = &scan;
+    } else if (op->kind == INSPECT_PURGE) {
+        frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_PURGE;
+        frame.purge = &purge;
+    } else {
+        describe.counts_as_use = op->counts_as_use;
+        frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE;
+        frame.describe = &describe;
+    }
+    log_client_request(c, &part->request, &frame, NULL, on_result);
+}
+
+static void on_timeout(struct env_timer *timer)
+{
+    struct inspect_op *op = container_of(timer, struct inspect_op, timeout);
+    if (deletes_unconditionally(op))
+        delete_queue(op);
+    else
+        finish(op, ERR_TIMED_OUT, "the queue's leader did not respond in time; check the cluster's health");
+}
+
+static void ask_leaders(struct inspect_op *op, const struct queue_meta *q, uint32_t first, uint32_t count)
+{
+    static const struct log_client_callbacks callbacks = {.connected = on_connected};
+    struct queue_router *r = op->router;
+    op->parts = memory_zalloc(count * sizeof *op->parts);
+    op->part_count = op->open_parts = count;
+    for (uint32_t i = 0; i < count; i++) {
+        op->parts[i].op = op;
+        op->parts[i].partition = first + i;
+        log_client_open(&op->parts[i].client, r, queue_log_id(router_metadata(r), q, first + i), &callbacks);
+    }
+    uint64_t timeout_ms = deletes_unconditionally(op) ? DELETE_COUNT_TIMEOUT_MS : op->req->timeout_ms;
+    if (timeout_ms > 0)
+        env_timer_start(r->env, &op->timeout, timeout_ms * NS_PER_MS, on_timeout);
+}
+
+static bool may_redrive_to(struct inspect_op *op, uint64_t queue_id)
+{
+    const struct queue_meta *q = find_queue(op, queue_id);
+    if (q == NULL)
+        return false;
+    int status = authorize_queue(op->session, NULL, ACL_WRITE, q->vhost, q->name);
+    if (status == 0 && q->storage == QUEUE_ATTACHED)
+        status = authorize(op->session, ACL_WRITE, ACL_TOPIC,
+                           metadata_topic_by_id(router_metadata(op->router), q->topic_id)->name);
+    if (status != 0)
+        finish(op, status, "user '%s' may not write to %squeue '%s' in vhost '%s'", op->session->user,
+               status == ERR_TOPIC_DENIED ? "the topic of " : "", q->name, q->vhost);
+    return status == 0;
+}
+
+static void start_scan(struct inspect_op *op, const struct queue_meta *q, uint32_t partitions)
+{
+    const struct scan_cursor *cursor = &op->scan.cursor;
+    op->req->cursor = *cursor;
+    if (op->scan.action == SCAN_REDRIVE && !may_redrive_to(op, op->scan.target_queue_id))
+        return;
+    if (cursor->offset < 0 || cursor->end_offset < 0) {
+        finish(op, ERR_INVALID_ARGUMENT, "the offsets of a scan must not be negative");
+    } else if (cursor->partition >= partitions) {
+        op->req->is_complete = true;
+        succeed(op);
+    } else {
+        ask_leaders(op, q, cursor->partition, 1);
+    }
+}
+
+static void start(const struct session *session, struct inspect_req *req, uint64_t queue_id,
+                  const struct inspect_op *arguments, inspect_cb cb)
+{
+    struct inspect_op *op = memory_dup(arguments, sizeof *arguments);
+    op->router = session->service->queue_router;
+    op->session = session;
+    op->req = req;
+    op->cb = cb;
+    op->queue_id = queue_id;
+    *req = (struct inspect_req){.data = req->data, .timeout_ms = req->timeout_ms, .op = op};
+    list_push(&op->router->inspections, &op->node);
+    if (op->router->is_stopped) {
+        finish(op, ERR_SHUTTING_DOWN, "%s", error_text(ERR_SHUTTING_DOWN));
+        return;
+    }
+    const struct queue_meta *q = access_queue(op);
+    if (q == NULL)
+        return;
+    uint32_t partitions = queue_partition_count(router_metadata(op->router), q);
+    if (op->kind == INSPECT_SCAN)
+        start_scan(op, q, partitions);
+    else
+        ask_leaders(op, q, 0, partitions);
+}
+
+/* ---- the interface ---- */
+
+void queue_describe(const struct session *session, struct inspect_req *req, uint64_t queue_id,
+                    bool counts_as_use, inspect_cb cb)
+{
+    struct inspect_op op = {.kind = INSPECT_DESCRIBE, .right = ACL_DESCRIBE, .counts_as_use = counts_as_use};
+    start(session, req, queue_id, &op, cb);
+}
+
+void queue_purge(const struct session *session, struct inspect_req *req, uint64_t queue_id, inspect_cb cb)
+{
+    struct inspect_op op = {.kind = INSPECT_PURGE, .right = ACL_DELETE};
+    start(session, req, queue_id, &op, cb);
+}
+
+void queue_delete_if(const struct session *session, struct inspect_req *req, uint64_t queue_id,
+                     bool if_unused, bool if_empty, inspect_cb cb)
+{
+    struct inspect_op op = {
+        .kind = INSPECT_DELETE, .right = ACL_DELETE, .if_unused = if_unused, .if_empty = if_empty};
+    start(session, req, queue_id, &op, cb);
+}
+
+void queue_scan(const struct session *session, struct inspect_req *req, uint64_t queue_id,
+                const struct scan *scan, inspect_cb cb)
+{
+    struct inspect_op op = {
+        .kind = INSPECT_SCAN, .right = scan->action == SCAN_DISCARD ? ACL_DELETE : ACL_READ, .scan = *scan};
+    start(session, req, queue_id, &op, cb);
+}
+
+void inspect_req_cancel(struct inspect_req *req)
+{
+    struct inspect_op *op = req->op;
+    if (op == NULL)
+        return;
+    if (op->is_deleting)
+        definition_req_cancel(&op->deletion);
+    finish(op, ERR_CANCELED, "%s", error_text(ERR_CANCELED));
+}
+
+void inspections_check_queues(struct queue_router *r)
+{
+    LIST_FOR_EACH (node, &r->inspections) {
+        struct inspect_op *op = LIST_ITEM(node, struct inspect_op, node);
+        find_queue(op, op->queue_id);
+    }
+}
+
+void inspections_stop(struct queue_router *r)
+{
+    LIST_FOR_EACH (node, &r->inspections)
+        finish(LIST_ITEM(node, struct inspect_op, node), ERR_SHUTTING_DOWN, "%s",
+               error_text(ERR_SHUTTING_DOWN));
+}

@@ -1,0 +1,380 @@
+#include "node/service/queues/router/placement.h"
+
+#include "node/base/memory.h"
+#include "node/service/queues/queue_access.h"
+#include "proto/partitioner.h"
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+/* Marks a record that a queue's leader has appended again. A client must not be able to forge it. */
+#define HEADER_CARRIED "flotilla-carried"
+
+/* Messages without a key go to one partition for a loop iteration, or until they fill this many bytes. */
+enum { STICKY_BYTES = 64 * 1024 };
+
+struct placer {
+    struct queue_router *router;
+    struct routing routing;
+    struct bytes headers; /* An array of struct record_header. */
+    struct bytes keys;    /* An array of pointers to the routing keys. */
+    struct bytes cc_text; /* The values of HEADER_CC, each with a terminating zero. */
+    struct bytes targets; /* An array of struct append_target. */
+    char due[24];
+    char error[1024];
+
+    uint32_t sticky;
+    size_t sticky_bytes;
+    uint64_t sticky_ns;
+};
+
+/* The arguments and the progress of one placer_place. */
+struct attempt {
+    struct placer *placer;
+    const struct metadata *metadata;
+    const struct session *session;
+    struct write_rights *rights;
+    const struct publication *publication;
+    struct routing_input input;
+    struct placement *placement;
+};
+
+__attribute__((format(printf, 3, 4))) static int reject(struct attempt *a, int status, const char *format,
+                                                        ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(a->placer->error, sizeof a->placer->error, format, arguments);
+    va_end(arguments);
+    return status;
+}
+
+static bool is_named(const struct record_header *header, const char *name)
+{
+    return header->key_size == strlen(name) && memcmp(header->key, name, header->key_size) == 0;
+}
+
+/* ---- rights ---- */
+
+static struct access_decision *cached_decision(struct write_rights *rights, enum acl_resource resource,
+                                               const char *name)
+{
+    for (unsigned i = 0; i < WRITE_RIGHTS_CACHED && rights->entries[i].name != NULL; i++)
+        if (rights->entries[i].resource == resource && strcmp(rights->entries[i].name, name) == 0)
+            return &rights->entries[i].decision;
+    struct cached_right *entry = &rights->entries[rights->next++ % WRITE_RIGHTS_CACHED];
+    free(entry->name);
+    *entry = (struct cached_right){.resource = resource, .name = memory_strdup(name)};
+    return &entry->decision;
+}
+
+void write_rights_close(struct write_rights *rights)
+{
+    for (unsigned i = 0; i < WRITE_RIGHTS_CACHED; i++)
+        free(rights->entries[i].name);
+}
+
+static int authorize_source(struct attempt *a)
+{
+    const struct routing_input *in = &a->input;
+    if (in->exchange[0] != '\0') {
+        int status = authorize_exchange(a->session, cached_decision(a->rights, ACL_EXCHANGE, in->exchange),
+                                        ACL_WRITE, in->vhost, in->exchange);
+        return status == 0 ? 0
+                           : reject(a, status, "user '%s' may not write to exchange '%s' in vhost '%s'",
+                                    a->session->user, in->exchange, in->vhost);
+    }
+    for (size_t i = 0; i < in->routing_key_count; i++) {
+        const char *queue = in->routing_keys[i];
+        int status = authorize_queue(a->session, cached_decision(a->rights, ACL_QUEUE, queue), ACL_WRITE,
+                                     in->vhost, queue);
+        if (status != 0)
+            return reject(a, status, "user '%s' may not write to queue '%s' in vhost '%s'", a->session->user,
+                          queue, in->vhost);
+    }
+    return 0;
+}
+
+static int authorize_topic(struct attempt *a, const struct queue_meta *q, const struct topic_meta *topic)
+{
+    int status = authorize_again(a->session, cached_decision(a->rights, ACL_TOPIC, topic->name), ACL_WRITE,
+                                 ACL_TOPIC, topic->name);
+    return status == 0 ? 0
+                       : reject(a, status, "user '%s' may not write to topic '%s', which stores queue '%s'",
+                                a->session->user, topic->name, q->name);
+}
+
+/* ---- the message ---- */
+
+static int check_header(struct attempt *a, const struct record_header *h)
+{
+    const char *user = a->session->user;
+    if (is_named(h, HEADER_USER) &&
+        (h->value == NULL || h->value_size != strlen(user) || memcmp(h->value, user, h->value_size) != 0))
+        return reject(a, ERR_INVALID_ARGUMENT, "the message's user id is not the authenticated user '%s'",
+                      user);
+    if (is_named(h, HEADER_CC) &&
+        (h->value == NULL || h->value_size > QUEUE_NAME_MAX || memchr(h->value, 0, h->value_size) != NULL))
+        return reject(a, ERR_INVALID_ARGUMENT, "a CC routing key must be text of at most %d bytes",
+                      QUEUE_NAME_MAX);
+    return 0;
+}
+
+static int check_message(struct attempt *a)
+{
+    const struct publication *pub = a->publication;
+    const struct record *record = &pub->record;
+    if (record->value_size > MESSAGE_BODY_MAX)
+        return reject(a, ERR_TOO_LARGE, "message size %zu is larger than the limit of %d bytes",
+                      record->value_size, MESSAGE_BODY_MAX);
+    if (batch_record_size_bound(record->key_size, 0, record->headers, record->header_count) >
+        MESSAGE_HEADER_BYTES_MAX)
+        return reject(a, ERR_TOO_LARGE, "the message's key and headers exceed the limit of %d bytes",
+                      MESSAGE_HEADER_BYTES_MAX);
+    bool is_too_long = strlen(pub->exchange) > QUEUE_NAME_MAX || strlen(pub->routing_key) > QUEUE_NAME_MAX;
+    for (size_t i = 0; i < pub->hidden_key_count; i++)
+        is_too_long |= strlen(pub->hidden_keys[i]) > QUEUE_NAME_MAX;
+    if (is_too_long)
+        return reject(a, ERR_INVALID_ARGUMENT, "an exchange name or a routing key has at most %d bytes",
+                      QUEUE_NAME_MAX);
+    int status = 0;
+    for (size_t i = 0; i < record->header_count && status == 0; i++)
+        status = check_header(a, &record->headers[i]);
+    return status;
+}
+
+static void add_header(struct placer *p, const char *name, const char *value)
+{
+    struct record_header header = {name, strlen(name), (const unsigned char *)value, strlen(value)};
+    bytes_append(&p->headers, &header, sizeof header);
+}
+
+static bool is_replaced(const struct record_header *h, const struct publication *pub)
+{
+    return is_named(h, HEADER_EXCHANGE) || is_named(h, HEADER_ROUTING_KEY) || is_named(h, HEADER_CARRIED) ||
+           (pub->delay_ms > 0 && is_named(h, HEADER_DUE));
+}
+
+/* Returns true if the only reader of the message is the queue that its routing key names. */
+static bool routing_key_is_implied(const struct attempt *a)
+{
+    return a->input.exchange[0] == '\0' && !a->placement->is_reply && a->input.routing_key_count == 1 &&
+           a->placer->routing.queues[0]->storage != QUEUE_ATTACHED;
+}
+
+static void build_record(struct attempt *a)
+{
+    struct placer *p = a->placer;
+    const struct publication *pub = a->publication;
+    struct record record = pub->record;
+    record.timestamp_ms = cluster_time_ms(p->router->service->cluster);
+    const struct record_header *key = record.key == NULL ? message_header(&record, HEADER_KEY) : NULL;
+    if (key != NULL) {
+        record.key = key->value;
+        record.key_size = key->value_size;
+    }
+
+    bytes_clear(&p->headers);
+    for (size_t i = 0; i < record.header_count; i++)
+        if (!is_replaced(&record.headers[i], pub))
+            bytes_append(&p->headers, &record.headers[i], sizeof record.headers[i]);
+    if (pub->exchange[0] != '\0')
+        add_header(p, HEADER_EXCHANGE, pub->exchange);
+    if (!routing_key_is_implied(a))
+        add_header(p, HEADER_ROUTING_KEY, pub->routing_key);
+    if (pub->delay_ms > 0) {
+        int64_t due_ms;
+        if (__builtin_add_overflow(record.timestamp_ms, pub->delay_ms, &due_ms))
+            due_ms = INT64_MAX;
+        snprintf(p->due, sizeof p->due, "%" PRId64, due_ms);
+        add_header(p, HEADER_DUE, p->due);
+    }
+    record.headers = (const struct record_header *)p->headers.data;
+    record.header_count = p->headers.size / sizeof *record.headers;
+
+    a->placement->record = record;
+    a->placement->size =
+        batch_record_size_bound(record.key_size, record.value_size, record.headers, record.header_count);
+}
+
+/* ---- routing ---- */
+
+static void collect_routing_keys(struct attempt *a)
+{
+    struct placer *p = a->placer;
+    const struct publication *pub = a->publication;
+    bytes_clear(&p->cc_text);
+    for (size_t i = 0; i < pub->record.header_count; i++) {
+        const struct record_header *h = &pub->record.headers[i];
+        if (is_named(h, HEADER_CC)) {
+            bytes_append(&p->cc_text, h->value, h->value_size);
+            bytes_put_u8(&p->cc_text, 0);
+        }
+    }
+    bytes_clear(&p->keys);
+    bytes_append(&p->keys, &pub->routing_key, sizeof pub->routing_key);
+    for (size_t at = 0; at < p->cc_text.size;) {
+        const char *key = (const char *)p->cc_text.data + at;
+        bytes_append(&p->keys, &key, sizeof key);
+        at += strlen(key) + 1;
+    }
+    bytes_append(&p->keys, pub->hidden_keys, pub->hidden_key_count * sizeof *pub->hidden_keys);
+    a->input.routing_keys = (const char *const *)p->keys.data;
+    a->input.routing_key_count = p->keys.size / sizeof *a->input.routing_keys;
+}
+
+static int route(struct attempt *a)
+{
+    const struct routing_input *in = &a->input;
+    const struct exchange_meta *exchange =
+        in->exchange[0] != '\0' ? metadata_exchange(a->metadata, in->vhost, in->exchange) : NULL;
+    if (exchange != NULL && exchange->is_internal)
+        return reject(a, ERR_RESERVED_NAME, "cannot publish to internal exchange '%s' in vhost '%s'",
+                      in->exchange, in->vhost);
+    int status = metadata_route(a->metadata, in, &a->placer->routing);
+    if (status == 0 && a->placer->routing.count > 0)
+        return 0;
+    if (!metadata_has_vhost(a->metadata, in->vhost))
+        return reject(a, ERR_UNKNOWN_VHOST, "no vhost '%s'", in->vhost);
+    if (status != 0)
+        return reject(a, status, "no exchange '%s' in vhost '%s'", in->exchange, in->vhost);
+    if (in->exchange[0] == '\0')
+        return reject(a, ERR_NO_ROUTE, "no queue '%s' in vhost '%s'", in->routing_keys[0], in->vhost);
+    return reject(a, ERR_NO_ROUTE, "no binding of exchange '%s' in vhost '%s' matches routing key '%s'",
+                  in->exchange, in->vhost, in->routing_keys[0]);
+}
+
+/* ---- partitions ---- */
+
+/* The choice is random, because a counter would send a client that alternates between two queues to the same
+ * partitions forever. */
+static uint32_t sticky_partition(struct placer *p, uint32_t partitions)
+{
+    uint64_t now_ns = env_now_ns(p->router->env);
+    if (p->sticky_ns != now_ns || p->sticky_bytes >= STICKY_BYTES) {
+        p->sticky = (uint32_t)env_random(p->router->env);
+        p->sticky_ns = now_ns;
+        p->sticky_bytes = 0;
+    }
+    return p->sticky % partitions;
+}
+
+/* Returns the same partition for all queues that are attached to one topic. */
+static uint32_t choose_partition(struct attempt *a, const struct queue_meta *q)
+{
+    uint32_t partitions = queue_partition_count(a->metadata, q);
+    const struct record *record = &a->placement->record;
+    if (partitions == 1)
+        return 0;
+    if (record->key != NULL)
+        return partition_for_key(record->key, record->key_size, partitions);
+    const struct record_header *id =
+        q->settings.dedup_window_ms != QUEUE_NO_LIMIT ? message_header(record, HEADER_MESSAGE_ID) : NULL;
+    if (id != NULL && id->value_size > 0)
+        return partition_for_key(id->value, id->value_size, partitions);
+    return sticky_partition(a->placer, partitions);
+}
+
+static bool is_delayed(const struct record *record)
+{
+    int64_t due_ms;
+    return message_header_number(message_header(record, HEADER_DUE), &due_ms) &&
+           due_ms > record->timestamp_ms;
+}
+
+static bool has_target(const struct placer *p, uint64_t log_id)
+{
+    const struct append_target *targets = (const struct append_target *)p->targets.data;
+    for (size_t i = p->targets.size / sizeof *targets; i-- > 0;)
+        if (targets[i].log_id == log_id)
+            return true;
+    return false;
+}
+
+static int add_target(struct attempt *a, const struct queue_meta *q)
+{
+    if (q->settings.ordered_by_key && is_delayed(&a->placement->record))
+        return reject(a, ERR_INVALID_ARGUMENT,
+                      "queue '%s' is ordered by key, so it does not accept delayed messages", q->name);
+    struct append_target target = {.log_id = queue_log_id(a->metadata, q, choose_partition(a, q)),
+                                   .max_batch_bytes = BATCH_MAX_SIZE,
+                                   .is_screened = queue_settings_screen_publishes(&q->settings)};
+    if (q->storage == QUEUE_ATTACHED) {
+        if (has_target(a->placer, target.log_id))
+            return 0;
+        const struct topic_meta *topic = metadata_topic_by_id(a->metadata, q->topic_id);
+        int status = authorize_topic(a, q, topic);
+        if (status != 0)
+            return status;
+        target.max_batch_bytes = topic->config.max_message_bytes;
+        if (BATCH_HEADER_SIZE + a->placement->size > target.max_batch_bytes)
+            return reject(a, ERR_TOO_LARGE,
+                          "a message of %zu bytes is over max.message.bytes=%zu of topic '%s', which stores "
+                          "queue '%s'",
+                          BATCH_HEADER_SIZE + a->placement->size, target.max_batch_bytes, topic->name,
+                          q->name);
+    }
+    bytes_append(&a->placer->targets, &target, sizeof target);
+    return 0;
+}
+
+static int place_in_queues(struct attempt *a)
+{
+    struct placer *p = a->placer;
+    collect_routing_keys(a);
+    int status = authorize_source(a);
+    if (status == 0)
+        status = route(a);
+    if (status != 0)
+        return status;
+    build_record(a);
+    bytes_clear(&p->targets);
+    for (size_t i = 0; i < p->routing.count && status == 0; i++)
+        status = add_target(a, p->routing.queues[i]);
+    p->sticky_bytes += a->placement->size;
+    a->placement->targets = (const struct append_target *)p->targets.data;
+    a->placement->target_count = p->targets.size / sizeof(struct append_target);
+    return status;
+}
+
+int placer_place(struct placer *p, const struct session *session, struct write_rights *rights,
+                 const char *vhost, const struct publication *publication, struct placement *placement)
+{
+    *placement = (struct placement){.error = p->error,
+                                    .is_reply = publication->exchange[0] == '\0' &&
+                                                strncmp(publication->routing_key, REPLY_ADDRESS_PREFIX,
+                                                        strlen(REPLY_ADDRESS_PREFIX)) == 0};
+    struct attempt a = {
+        .placer = p,
+        .metadata = router_metadata(p->router),
+        .session = session,
+        .rights = rights,
+        .publication = publication,
+        .input = {.vhost = vhost, .exchange = publication->exchange, .record = &publication->record},
+        .placement = placement};
+    int status = check_message(&a);
+    if (status != 0)
+        return status;
+    if (!placement->is_reply)
+        return place_in_queues(&a);
+    build_record(&a);
+    return 0;
+}
+
+struct placer *placer_create(struct queue_router *r)
+{
+    struct placer *p = memory_zalloc(sizeof *p);
+    p->router = r;
+    return p;
+}
+
+void placer_destroy(struct placer *p)
+{
+    routing_close(&p->routing);
+    bytes_close(&p->headers);
+    bytes_close(&p->keys);
+    bytes_close(&p->cc_text);
+    bytes_close(&p->targets);
+    free(p);
+}

@@ -1,0 +1,43 @@
+/* Placement decides what becomes of one published message: it checks the message and the publisher's rights,
+ * builds the record to store, and selects the queue logs. It changes nothing, so a message that fails a check
+ * reaches none of its queues. */
+#ifndef SERVICE_QUEUES_ROUTER_PLACEMENT_H
+#define SERVICE_QUEUES_ROUTER_PLACEMENT_H
+
+#include "node/service/access/authorize.h"
+#include "node/service/queues/publisher.h"
+#include "node/service/queues/router/appender.h"
+
+enum { WRITE_RIGHTS_CACHED = 8 };
+
+/* The last decisions about one session's right to write. It starts out zeroed. */
+struct write_rights {
+    struct cached_right {
+        enum acl_resource resource;
+        char *name;
+        struct access_decision decision;
+    } entries[WRITE_RIGHTS_CACHED];
+    unsigned next;
+};
+void write_rights_close(struct write_rights *rights);
+
+/* The pointers are valid until the placer's next use. */
+struct placement {
+    struct record record;
+    size_t size; /* The record's batch_record_size_bound. */
+    bool is_reply;
+    const struct append_target *targets; /* Each log occurs once. */
+    size_t target_count;
+    const char *error;
+};
+
+/* A placer holds the memory that placement reuses. */
+struct placer *placer_create(struct queue_router *r);
+void placer_destroy(struct placer *p);
+
+/* Returns 0, or an error of publish_result with an explanation in `placement->error`. A message that matches
+ * no queue returns ERR_NO_ROUTE. */
+int placer_place(struct placer *p, const struct session *session, struct write_rights *rights,
+                 const char *vhost, const struct publication *publication, struct placement *placement);
+
+#endif

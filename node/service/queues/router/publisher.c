@@ -1,0 +1,462 @@
+/* A message is placed (placement.h), added to the appenders of its queue logs, and reported when all of them
+ * and all earlier messages are done. A message without a route is held until this node has caught up with the
+ * metadata log, and the publisher's later messages are held behind it. */
+#include "node/service/queues/publisher.h"
+
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/cluster/queue_changes.h"
+#include "node/service/queues/router/placement.h"
+#include <stdlib.h>
+
+enum {
+    PUBLISHER_BYTES_MAX = 8 * 1024 * 1024,
+    NODE_PUBLISH_BYTES_MAX = 64 * 1024 * 1024,
+    /* The messages of a destroyed publisher wait this long for a leader, unless they have a timeout. */
+    ORPHAN_TIMEOUT_MS = 60000,
+};
+#define NS_PER_MS UINT64_C(1000000)
+
+struct message {
+    struct append_req append;
+    struct publisher *publisher; /* NULL once the message has been reported. */
+    struct queue_router *router;
+    struct list node;      /* In the publisher's `messages`. */
+    struct list held_node; /* In the publisher's `held`. */
+    uint64_t sequence;
+    uint64_t sent_ns;
+    size_t size;           /* The memory that is charged for the message. */
+    uint32_t open_appends; /* The number of appenders that are not done with it. */
+    int status;
+    char *error;
+    bool is_duplicate;
+    bool is_blocked;
+    struct publication *copy; /* Set if the message is or was held. */
+};
+
+struct publisher {
+    struct queue_router *router;
+    struct list node;
+    const struct session *session;
+    struct session *session_copy; /* Replaces the session of a destroyed publisher that holds messages. */
+    struct publisher_options options;
+    char *vhost;
+    struct write_rights rights;
+    struct env_task report;
+    struct env_timer timeout, quota_delay;
+
+    struct list messages; /* Those that are not reported yet, in order. */
+    uint64_t sent, reported;
+    size_t bytes;
+    size_t blocked_count;
+    struct list full_node; /* In the router's `full_publishers` while publisher_is_full is true. */
+    bool reported_blocked;
+    bool has_failed; /* See stops_at_error. */
+    bool is_destroyed;
+
+    struct list held; /* The messages that are not placed yet, in order. */
+    struct cluster_op catch_up;
+    uint64_t catch_up_sequence; /* The last message that precedes the pending catch-up, or 0. */
+};
+
+static void on_report(struct env_task *task);
+
+static void report_soon(struct publisher *p)
+{
+    env_defer(p->router->env, &p->report, on_report);
+}
+
+/* ---- copies of publications ---- */
+
+static void *copy_to(unsigned char **at, const void *data, size_t size)
+{
+    if (data == NULL)
+        return NULL;
+    void *copy = memcpy(*at, data, size);
+    *at += size;
+    return copy;
+}
+
+static size_t publication_size(const struct publication *pub)
+{
+    const struct record *record = &pub->record;
+    size_t size = sizeof *pub + strlen(pub->exchange) + 1 + strlen(pub->routing_key) + 1 + record->key_size +
+                  record->value_size;
+    for (size_t i = 0; i < record->header_count; i++)
+        size += sizeof record->headers[i] + record->headers[i].key_size + record->headers[i].value_size;
+    for (size_t i = 0; i < pub->hidden_key_count; i++)
+        size += sizeof pub->hidden_keys[i] + strlen(pub->hidden_keys[i]) + 1;
+    return size;
+}
+
+/* Returns a copy in a single allocation. */
+static struct publication *publication_copy(const struct publication *pub)
+{
+    const struct record *record = &pub->record;
+    unsigned char *at = memory_alloc(publication_size(pub));
+    struct publication *copy = copy_to(&at, pub, sizeof *pub);
+    struct record_header *headers = copy_to(&at, record->headers, record->header_count * sizeof *headers);
+    const char **keys = copy_to(&at, pub->hidden_keys, pub->hidden_key_count * sizeof *keys);
+    for (size_t i = 0; i < record->header_count; i++) {
+        headers[i].key = copy_to(&at, headers[i].key, headers[i].key_size);
+        headers[i].value = copy_to(&at, headers[i].value, headers[i].value_size);
+    }
+    for (size_t i = 0; i < pub->hidden_key_count; i++)
+        keys[i] = copy_to(&at, keys[i], strlen(keys[i]) + 1);
+    copy->record.headers = headers;
+    copy->hidden_keys = keys;
+    copy->exchange = copy_to(&at, pub->exchange, strlen(pub->exchange) + 1);
+    copy->routing_key = copy_to(&at, pub->routing_key, strlen(pub->routing_key) + 1);
+    copy->record.key = copy_to(&at, record->key, record->key_size);
+    copy->record.value = copy_to(&at, record->value, record->value_size);
+    return copy;
+}
+
+/* ---- memory limits ---- */
+
+/* A publisher with nothing pending is exempt from the node's limit. Otherwise one queue without a leader
+ * could stop the publishers to all other queues. */
+static bool exceeds_limits(const struct publisher *p)
+{
+    return p->bytes >= PUBLISHER_BYTES_MAX || env_timer_running(&p->quota_delay) ||
+           (p->bytes > 0 && p->router->publish_bytes >= NODE_PUBLISH_BYTES_MAX);
+}
+
+static void charge(struct message *m, size_t bytes)
+{
+    m->size += bytes;
+    m->publisher->bytes += bytes;
+    m->router->publish_bytes += bytes;
+}
+
+static void free_message(struct message *m)
+{
+    struct queue_router *r = m->router;
+    bool was_full = r->publish_bytes >= NODE_PUBLISH_BYTES_MAX;
+    r->publish_bytes -= m->size;
+    if (was_full && r->publish_bytes < NODE_PUBLISH_BYTES_MAX) {
+        LIST_FOR_EACH (node, &r->full_publishers)
+            report_soon(LIST_ITEM(node, struct publisher, full_node));
+    }
+    free(m->error);
+    free(m->copy);
+    free(m);
+}
+
+static void on_quota_delay(struct env_timer *timer)
+{
+    report_soon(container_of(timer, struct publisher, quota_delay));
+}
+
+/* ---- outcomes ---- */
+
+static bool is_done(const struct message *m)
+{
+    return m->open_appends == 0 && list_empty(&m->held_node);
+}
+
+/* The first error of a message is reported. */
+static void set_error(struct message *m, int status, const char *text)
+{
+    if (m->status != 0)
+        return;
+    m->status = status;
+    m->error = memory_strdup(text);
+}
+
+static void on_appended(struct append_req *req, const struct append_outcome *outcome)
+{
+    struct message *m = container_of(req, struct message, append);
+    if (outcome->status != 0)
+        set_error(m, outcome->status, outcome->text);
+    m->is_duplicate |= outcome->is_duplicate;
+    if (--m->open_appends > 0)
+        return;
+    if (m->publisher != NULL)
+        report_soon(m->publisher);
+    else
+        free_message(m);
+}
+
+static void on_blocked(struct append_req *req)
+{
+    struct message *m = container_of(req, struct message, append);
+    if (m->is_blocked || m->publisher == NULL)
+        return;
+    m->is_blocked = true;
+    m->publisher->blocked_count++;
+    report_soon(m->publisher);
+}
+
+static struct publish_result result_of(const struct message *m)
+{
+    struct publish_result result = {.sequence = m->sequence, .message = "", .is_duplicate = m->is_duplicate};
+    if (m->status == ERR_NO_ROUTE && !m->copy->is_mandatory)
+        return result;
+    result.status = m->status;
+    result.message = m->error != NULL ? m->error : "";
+    result.returned = m->status == ERR_NO_ROUTE ? m->copy : NULL;
+    return result;
+}
+
+/* Reports the oldest message. If it has timed out, its appenders free it later. */
+static void report_message(struct publisher *p, struct message *m)
+{
+    struct router_counters *counters = &p->router->counters;
+    ++*(m->status == 0 ? &counters->confirmed
+                       : (m->status == ERR_NO_ROUTE ? &counters->unroutable : &counters->rejected));
+    list_remove(&m->node);
+    list_remove(&m->held_node);
+    p->reported++;
+    p->bytes -= m->size;
+    p->blocked_count -= m->is_blocked;
+    if (!p->is_destroyed) {
+        struct publish_result result = result_of(m);
+        p->options.completed(p->options.data, &result);
+    }
+    m->publisher = NULL;
+    m->append.is_abandoned = true;
+    if (m->open_appends == 0)
+        free_message(m);
+}
+
+static void on_timeout(struct env_timer *timer)
+{
+    report_soon(container_of(timer, struct publisher, timeout));
+}
+
+/* Returns true if the message has timed out. Otherwise, makes sure that the timer fires by its deadline. */
+static bool check_deadline(struct publisher *p, const struct message *m)
+{
+    if (p->options.timeout_ms == 0)
+        return false;
+    uint64_t waited_ms = (env_now_ns(p->router->env) - m->sent_ns) / NS_PER_MS;
+    if (waited_ms >= p->options.timeout_ms)
+        return true;
+    if (!env_timer_running(&p->timeout))
+        env_timer_start(p->router->env, &p->timeout, (p->options.timeout_ms - waited_ms) * NS_PER_MS,
+                        on_timeout);
+    return false;
+}
+
+static void report_messages(struct publisher *p)
+{
+    while (!list_empty(&p->messages)) {
+        struct message *m = LIST_ITEM(list_first(&p->messages), struct message, node);
+        if (!is_done(m)) {
+            if (!check_deadline(p, m))
+                return;
+            set_error(
+                m, ERR_TIMED_OUT,
+                "the message was not confirmed in time and may still be stored; check the cluster's health");
+        }
+        report_message(p, m);
+    }
+}
+
+static void free_publisher(struct publisher *p)
+{
+    struct env *env = p->router->env;
+    env_task_cancel(env, &p->report);
+    env_timer_stop(env, &p->timeout);
+    env_timer_stop(env, &p->quota_delay);
+    list_remove(&p->node);
+    write_rights_close(&p->rights);
+    free(p->session_copy);
+    free(p->vhost);
+    free(p);
+}
+
+static void on_report(struct env_task *task)
+{
+    struct publisher *p = container_of(task, struct publisher, report);
+    report_messages(p);
+    if (!p->is_destroyed && p->reported_blocked != (p->blocked_count > 0)) {
+        p->reported_blocked = p->blocked_count > 0;
+        if (p->options.blocked != NULL)
+            p->options.blocked(p->options.data, p->reported_blocked);
+    }
+    if (publisher_is_full(p) && !exceeds_limits(p)) {
+        list_remove(&p->full_node);
+        p->options.writable(p->options.data);
+    }
+    if (p->is_destroyed && list_empty(&p->messages) && p->catch_up_sequence == 0)
+        free_publisher(p);
+}
+
+/* ---- placing ---- */
+
+static void store(struct message *m, const struct publication *pub, const struct placement *placement)
+{
+    if (placement->is_reply) {
+        replies_send(m->router, pub->routing_key, &placement->record);
+        return;
+    }
+    m->open_appends = (uint32_t)placement->target_count;
+    charge(m, placement->size * placement->target_count);
+    for (size_t i = 0; i < placement->target_count; i++)
+        appender_add(m->router, &placement->targets[i], &placement->record, placement->size, &m->append);
+}
+
+/* What this node knows about the definitions that existed when a message was sent. */
+enum knowledge {
+    MAY_BE_STALE,
+    CUT_OFF, /* The catch-up failed. The known bindings apply, but a missing exchange may still exist. */
+    CAUGHT_UP,
+};
+
+static bool needs_catch_up(int status, enum knowledge knowledge)
+{
+    if (status == ERR_NO_ROUTE)
+        return knowledge == MAY_BE_STALE;
+    return (status == ERR_UNKNOWN_EXCHANGE || status == ERR_UNKNOWN_VHOST) && knowledge != CAUGHT_UP;
+}
+
+/* Stores or fails the message. Returns false, without an effect, if that needs a catch-up first. */
+static bool place(struct publisher *p, struct message *m, const struct publication *pub,
+                  enum knowledge knowledge)
+{
+    if (p->router->is_stopped) {
+        set_error(m, ERR_SHUTTING_DOWN, error_text(ERR_SHUTTING_DOWN));
+        return true;
+    }
+    if (p->has_failed) {
+        set_error(m, ERR_CANCELED, "discarded, because an earlier message has failed");
+        return true;
+    }
+    struct placement placement;
+    int status = placer_place(p->router->placer, p->session, &p->rights, p->vhost, pub, &placement);
+    if (needs_catch_up(status, knowledge))
+        return false;
+    if (status == 0)
+        store(m, pub, &placement);
+    else
+        set_error(m, status, placement.error);
+    p->has_failed = p->options.stops_at_error && status != 0 && status != ERR_NO_ROUTE;
+    return true;
+}
+
+static void on_caught_up(struct cluster_op *op);
+
+static void catch_up(struct publisher *p)
+{
+    if (p->catch_up_sequence != 0)
+        return;
+    p->catch_up_sequence = p->sent;
+    p->catch_up = (struct cluster_op){0};
+    cluster_catch_up(p->router->service->cluster, &p->catch_up, on_caught_up);
+}
+
+/* `knowledge` applies to the messages up to `sequence`. */
+static void place_held(struct publisher *p, uint64_t sequence, enum knowledge knowledge)
+{
+    report_soon(p);
+    while (!list_empty(&p->held)) {
+        struct message *m = LIST_ITEM(list_first(&p->held), struct message, held_node);
+        if (!place(p, m, m->copy, m->sequence <= sequence ? knowledge : MAY_BE_STALE)) {
+            catch_up(p);
+            return;
+        }
+        list_remove(&m->held_node);
+    }
+}
+
+static void on_caught_up(struct cluster_op *op)
+{
+    struct publisher *p = container_of(op, struct publisher, catch_up);
+    uint64_t sequence = p->catch_up_sequence;
+    p->catch_up_sequence = 0;
+    place_held(p, sequence, op->status == 0 ? CAUGHT_UP : CUT_OFF);
+}
+
+static void hold(struct publisher *p, struct message *m, const struct publication *pub)
+{
+    m->copy = publication_copy(pub);
+    charge(m, publication_size(pub));
+    list_push(&p->held, &m->held_node);
+    catch_up(p);
+}
+
+/* ---- the interface ---- */
+
+uint64_t publisher_send(struct publisher *p, const struct publication *publication)
+{
+    struct queue_router *r = p->router;
+    struct message *m = memory_alloc(sizeof *m);
+    *m = (struct message){
+        .append = {.done = on_appended, .blocked = on_blocked, .waits_for_disk = p->options.waits_for_disk},
+        .publisher = p,
+        .router = r,
+        .sequence = ++p->sent,
+        .sent_ns = env_now_ns(r->env)};
+    list_init(&m->held_node);
+    list_push(&p->messages, &m->node);
+    charge(m, sizeof *m);
+    r->counters.published++;
+    if (!list_empty(&p->held) || !place(p, m, publication, MAY_BE_STALE))
+        hold(p, m, publication);
+    if (is_done(m) || check_deadline(p, m))
+        report_soon(p);
+
+    const struct record *record = &publication->record;
+    size_t size =
+        batch_record_size_bound(record->key_size, record->value_size, record->headers, record->header_count);
+    uint32_t delay_ms = r->is_stopped ? 0 : session_charge(p->session, QUOTA_PRODUCE, size);
+    if (delay_ms > 0)
+        env_timer_start(r->env, &p->quota_delay, delay_ms * NS_PER_MS, on_quota_delay);
+    if (!publisher_is_full(p) && exceeds_limits(p))
+        list_push(&r->full_publishers, &p->full_node);
+    return m->sequence;
+}
+
+bool publisher_is_full(const struct publisher *p)
+{
+    return !list_empty(&p->full_node);
+}
+
+uint64_t publisher_pending(const struct publisher *p)
+{
+    return p->sent - p->reported;
+}
+
+struct publisher *publisher_create(const struct session *session, const struct publisher_options *options)
+{
+    struct publisher *p = memory_zalloc(sizeof *p);
+    p->router = session->service->queue_router;
+    p->session = session;
+    p->options = *options;
+    p->options.vhost = p->vhost = memory_strdup(options->vhost);
+    list_init(&p->messages);
+    list_init(&p->held);
+    list_init(&p->full_node);
+    list_push(&p->router->publishers, &p->node);
+    return p;
+}
+
+void publisher_destroy(struct publisher *p)
+{
+    p->is_destroyed = true;
+    list_remove(&p->full_node);
+    if (!list_empty(&p->held))
+        p->session_copy = memory_dup(p->session, sizeof *p->session);
+    p->session = p->session_copy;
+    if (p->options.timeout_ms == 0)
+        p->options.timeout_ms = ORPHAN_TIMEOUT_MS;
+    report_soon(p);
+}
+
+void publishers_stop(struct queue_router *r)
+{
+    LIST_FOR_EACH (node, &r->publishers)
+        place_held(LIST_ITEM(node, struct publisher, node), 0, MAY_BE_STALE);
+}
+
+void publishers_destroy(struct queue_router *r)
+{
+    while (!list_empty(&r->publishers)) {
+        struct publisher *p = LIST_ITEM(list_first(&r->publishers), struct publisher, node);
+        ASSERT(p->is_destroyed && p->catch_up_sequence == 0);
+        report_messages(p);
+        free_publisher(p);
+    }
+}

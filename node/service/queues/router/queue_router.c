@@ -1,0 +1,143 @@
+/* Creates the queue router, and passes the frames of the link and the events of the node to its parts. */
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/queue/host.h"
+#include "node/service/queues/router/appender.h"
+#include "node/service/queues/router/holder.h"
+#include "node/service/queues/router/placement.h"
+#include <stdlib.h>
+
+static void on_frame(void *data, struct queue_peer from, const Flotilla__QueueFrame *frame,
+                     const struct slice *payload)
+{
+    struct queue_router *r = data;
+    switch (frame->body_case) {
+    case FLOTILLA__QUEUE_FRAME__BODY_RESULT:
+        log_clients_receive(r, frame, payload);
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_REPLY:
+        replies_receive(r, from, frame->reply, payload);
+        break;
+    case FLOTILLA__QUEUE_FRAME__BODY_REPLY_RECEIVED:
+        replies_received(r, from.node_id, frame->reply_received->bytes);
+        break;
+    default:
+        holders_dispatch(r, frame, payload);
+    }
+}
+
+static void on_link_reset(void *data, uint32_t node_id)
+{
+    log_clients_link_reset(data, node_id);
+    replies_link_reset(data, node_id);
+}
+
+static void on_access_changed(struct access_observer *observer)
+{
+    receivers_check_access(container_of(observer, struct queue_router, access_observer));
+}
+
+static void check_definitions(struct env_task *task)
+{
+    struct queue_router *r = container_of(task, struct queue_router, definitions_task);
+    appenders_check_logs(r);
+    receivers_check_queues(r);
+    inspections_check_queues(r);
+}
+
+void queue_router_definitions_changed(struct queue_router *r)
+{
+    if (!r->is_stopped)
+        env_defer(r->env, &r->definitions_task, check_definitions);
+}
+
+void queue_router_leader_changed(struct queue_router *r, uint64_t raft_group_id)
+{
+    log_clients_leader_changed(r, raft_group_id);
+}
+
+/* ---- metrics ---- */
+
+static double read_size(void *data)
+{
+    return (double)*(const size_t *)data;
+}
+
+static void add_metrics(struct queue_router *r)
+{
+    struct metrics *m = r->service->metrics;
+    struct router_counters *c = &r->counters;
+    struct metric *next = r->metrics;
+    metrics_add_counter(m, next++, "flotilla_queue_published_total",
+                        "Messages that this node's clients have published", NULL, &c->published);
+    metrics_add_counter(m, next++, "flotilla_queue_publishes_confirmed_total",
+                        "Published messages that all of their queues have committed", NULL, &c->confirmed);
+    metrics_add_counter(m, next++, "flotilla_queue_publishes_rejected_total",
+                        "Published messages that failed or timed out", NULL, &c->rejected);
+    metrics_add_counter(m, next++, "flotilla_queue_publishes_unroutable_total",
+                        "Published messages that matched no queue", NULL, &c->unroutable);
+    metrics_add_counter(m, next++, "flotilla_queue_publish_resends_total",
+                        "Batches that were sent to a queue's leader again", NULL, &c->resends);
+    metrics_add_counter(m, next++, "flotilla_queue_delivered_total",
+                        "Messages that were delivered to this node's clients", NULL, &c->delivered);
+    metrics_add_counter(m, next++, "flotilla_queue_replies_dropped_total",
+                        "Replies whose address was closed, unreachable or overloaded", NULL,
+                        &c->dropped_replies);
+    metrics_add_gauge(m, next++, "flotilla_queue_publish_bytes",
+                      "Memory of published messages that are not committed yet", NULL, read_size,
+                      &r->publish_bytes);
+    metrics_add_gauge(m, next++, "flotilla_queue_buffered_bytes",
+                      "Bytes of leased messages that wait for this node's clients", NULL, read_size,
+                      &r->buffered_bytes);
+    metrics_add_gauge(m, next++, "flotilla_queue_receivers", "Consumers and pollers of queues on this node",
+                      NULL, read_size, &r->receiver_count);
+    ASSERT(next == r->metrics + ROUTER_METRICS);
+}
+
+/* ---- lifecycle ---- */
+
+struct queue_router *queue_router_create(struct service *s)
+{
+    struct queue_router *r = memory_zalloc(sizeof *r);
+    r->service = s;
+    r->env = s->env;
+    r->link = queue_host_link(s->queue_host);
+    r->link_receiver = (struct queue_link_receiver){.data = r, .frame = on_frame, .reset = on_link_reset};
+    r->access_observer.changed = on_access_changed;
+    r->placer = placer_create(r);
+    list_init(&r->publishers);
+    list_init(&r->full_publishers);
+    list_init(&r->receivers);
+    list_init(&r->inspections);
+    queue_link_set_receiver(r->link, QUEUE_LINK_ROUTER, &r->link_receiver);
+    access_add_observer(s, &r->access_observer);
+    add_metrics(r);
+    return r;
+}
+
+void queue_router_stop(struct queue_router *r)
+{
+    if (r->is_stopped)
+        return;
+    r->is_stopped = true;
+    queue_link_set_receiver(r->link, QUEUE_LINK_ROUTER, NULL);
+    access_remove_observer(&r->access_observer);
+    env_task_cancel(r->env, &r->definitions_task);
+    appenders_stop(r);
+    publishers_stop(r);
+    receivers_stop(r);
+    inspections_stop(r);
+}
+
+void queue_router_destroy(struct queue_router *r)
+{
+    queue_router_stop(r);
+    publishers_destroy(r);
+    receivers_destroy(r);
+    replies_destroy(r);
+    placer_destroy(r->placer);
+    ASSERT(r->logs == NULL && list_empty(&r->inspections));
+    for (size_t i = 0; i < ROUTER_METRICS; i++)
+        metrics_remove(&r->metrics[i]);
+    free(r);
+}

@@ -1,0 +1,492 @@
+/* The calls of receiver.h only record what the client wants. A task then does the work once per loop
+ * iteration, so the settlements of an iteration and the credit that they free reach the leader together. Only
+ * that task frees a receiver, so a callback can close it at any time. */
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/env/sabotage.h"
+#include "node/service/queues/queue_access.h"
+#include "node/service/queues/router/receiver_internal.h"
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    RECEIVERS_MAX = 65536,
+    /* A closing receiver waits this long for its leaders. A leader that it does not reach returns its
+     * messages after HOLDER_GRACE_MS. */
+    LEAVE_TIMEOUT_MS = 30000,
+};
+#define NS_PER_MS UINT64_C(1000000)
+
+enum request_kind { REQUEST_FLUSH, REQUEST_CANCEL, REQUEST_CLOSE };
+
+static void on_run(struct env_task *task);
+
+void receiver_wake(struct receiver *r)
+{
+    env_defer(r->owner.router->env, &r->run, on_run);
+}
+
+/* ---- ending ---- */
+
+static void end_holders(struct receiver *r, int leave_status)
+{
+    for (uint32_t i = 0; i < r->holder_count; i++) {
+        if (!r->holders[i]->has_ended)
+            r->leave_status = leave_status;
+        holder_end(r->holders[i]);
+    }
+    receiver_wake(r);
+}
+
+static void on_leave_timeout(struct env_timer *timer)
+{
+    end_holders(container_of(timer, struct receiver, leave_timeout), ERR_TIMED_OUT);
+}
+
+static void leave(struct receiver *r)
+{
+    if (r->goal != HOLDER_LEAVE)
+        env_timer_start(r->owner.router->env, &r->leave_timeout, LEAVE_TIMEOUT_MS * NS_PER_MS,
+                        on_leave_timeout);
+    r->goal = HOLDER_LEAVE;
+    r->owner.is_consumer = false;
+    credit_close(r);
+    receiver_wake(r);
+}
+
+__attribute__((format(printf, 3, 4))) static void end(struct receiver *r, int status, const char *format, ...)
+{
+    if (r->end_status == 0) {
+        char text[1024];
+        va_list arguments;
+        va_start(arguments, format);
+        vsnprintf(text, sizeof text, format, arguments);
+        va_end(arguments);
+        r->end_status = status;
+        r->end_text = memory_strdup(text);
+    }
+    leave(r);
+}
+
+static void free_receiver(struct receiver *r)
+{
+    struct queue_router *router = r->owner.router;
+    env_task_cancel(router->env, &r->run);
+    env_timer_stop(router->env, &r->quota_delay);
+    env_timer_stop(router->env, &r->leave_timeout);
+    for (uint32_t i = 0; i < r->holder_count; i++)
+        holder_destroy(r->holders[i]);
+    list_remove(&r->node);
+    router->receiver_count--;
+    free(r->holders);
+    free(r->end_text);
+    free(r);
+}
+
+/* ---- the holders' events ---- */
+
+static void on_holder_changed(struct holder_owner *owner)
+{
+    receiver_wake(container_of(owner, struct receiver, owner));
+}
+
+static void on_lease_lost(struct holder_owner *owner, struct message_ref ref, int cause)
+{
+    struct receiver *r = container_of(owner, struct receiver, owner);
+    if (!r->is_closed && !r->options.settles_on_delivery && r->options.lease_lost != NULL)
+        r->options.lease_lost(r->options.data, ref, cause);
+}
+
+static void on_holder_failed(struct holder_owner *owner, int status, const char *text)
+{
+    end(container_of(owner, struct receiver, owner), status, "%s", text);
+}
+
+/* ---- deliveries ---- */
+
+static bool wants_delivery(const struct receiver *r)
+{
+    if (r->goal != HOLDER_STAY || !r->is_opened || env_timer_running(&r->quota_delay) ||
+        !credit_allows_delivery(r))
+        return false;
+    return r->poll != NULL ? r->poll->delivered < r->poll->position : r->options.is_consumer && !r->is_paused;
+}
+
+/* Returns the number of bytes that it delivered. */
+static size_t deliver_from(struct receiver *r, struct holder *h)
+{
+    size_t bytes = 0;
+    struct delivery delivery;
+    while (wants_delivery(r) && holder_take(h, &delivery)) {
+        const struct record *record = &delivery.record;
+        bytes += batch_record_size_bound(record->key_size, record->value_size, record->headers,
+                                         record->header_count);
+        r->owner.router->counters.delivered++;
+        if (r->poll != NULL)
+            r->poll->delivered++;
+        if (!r->options.settles_on_delivery)
+            credit_delivered(r);
+        r->options.deliver(r->options.data, &delivery);
+        if (r->options.settles_on_delivery)
+            holder_settle(h, delivery.ref, OUTCOME_DONE, -1, NULL);
+    }
+    holder_release_taken(h);
+    return bytes;
+}
+
+static void on_quota_delay(struct env_timer *timer)
+{
+    receiver_wake(container_of(timer, struct receiver, quota_delay));
+}
+
+static void deliver(struct receiver *r)
+{
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < r->holder_count; i++)
+        bytes += deliver_from(r, r->holders[(r->next_delivery + i) % r->holder_count]);
+    if (bytes == 0 || r->is_closed)
+        return;
+    r->next_delivery++;
+    uint32_t delay_ms = session_charge(r->session, QUOTA_FETCH, bytes);
+    if (delay_ms > 0)
+        env_timer_start(r->owner.router->env, &r->quota_delay, delay_ms * NS_PER_MS, on_quota_delay);
+}
+
+/* ---- polls ---- */
+
+static void complete_poll(struct receiver *r, int status)
+{
+    struct receiver_req *req = r->poll;
+    r->poll = NULL;
+    for (uint32_t i = 0; i < r->holder_count; i++)
+        req->remaining += r->holders[i]->remaining;
+    receiver_wake(r); /* Returns messages that are left in the buffers. */
+    req->cb(req, status);
+}
+
+/* Polls one partition at a time, so that no more messages are leased than the client has asked for. */
+static void advance_poll(struct receiver *r)
+{
+    if (r->goal != HOLDER_STAY) {
+        complete_poll(r, r->end_status != 0 ? r->end_status : ERR_CANCELED);
+        return;
+    }
+    bool is_complete = true;
+    for (uint32_t i = 0; i < r->holder_count; i++) {
+        if (log_request_is_pending(&r->holders[i]->poll))
+            return;
+        is_complete &= r->holders[i]->was_polled && r->holders[i]->buffered.size == 0;
+    }
+    uint32_t delivered = r->poll->delivered;
+    uint32_t wanted = (uint32_t)r->poll->position - delivered;
+    if (wanted > PREFETCH_MAX - r->unsettled)
+        wanted = PREFETCH_MAX - r->unsettled;
+    if (is_complete || wanted == 0) {
+        complete_poll(r, is_complete || delivered > 0 || r->poll->position == 0 ? 0 : ERR_OVERLOADED);
+        return;
+    }
+    for (uint32_t i = 0; i < r->holder_count && wants_delivery(r); i++) {
+        struct holder *h = r->holders[r->next_poll++ % r->holder_count];
+        if (h->is_attached && !h->was_polled) {
+            holder_poll(h, wanted, credit_window_bytes(r), false);
+            return;
+        }
+    }
+    /* Only an empty result has to wait for the quota, or for partitions without a leader. */
+    if (delivered > 0)
+        complete_poll(r, 0);
+}
+
+/* ---- other requests ---- */
+
+static bool holder_has_done(const struct holder *h, const struct receiver_req *req)
+{
+    switch ((enum request_kind)req->kind) {
+    case REQUEST_FLUSH:
+        return holder_has_settled(h, req->position);
+    case REQUEST_CANCEL:
+        return h->is_canceled || h->has_ended;
+    case REQUEST_CLOSE:
+        break;
+    }
+    return h->has_ended;
+}
+
+static bool is_done(const struct receiver *r, const struct receiver_req *req)
+{
+    for (uint32_t i = 0; i < r->holder_count; i++)
+        if (!holder_has_done(r->holders[i], req))
+            return false;
+    return true;
+}
+
+/* The settlements for a deleted queue count as committed. */
+static int status_of(const struct receiver *r, const struct receiver_req *req)
+{
+    if (req->kind == REQUEST_FLUSH && r->end_status != 0 && r->end_status != ERR_UNKNOWN_QUEUE)
+        return r->end_status;
+    return r->leave_status;
+}
+
+/* Requests complete in the order of their calls. */
+static void complete_requests(struct receiver *r)
+{
+    struct list *last = list_last(&r->requests);
+    for (bool was_last = list_empty(&r->requests); !was_last;) {
+        struct receiver_req *req = LIST_ITEM(list_first(&r->requests), struct receiver_req, node);
+        if (!is_done(r, req))
+            return;
+        was_last = &req->node == last;
+        list_remove(&req->node);
+        req->cb(req, status_of(r, req));
+    }
+}
+
+static void add_request(struct receiver *r, struct receiver_req *req, enum request_kind kind, receiver_cb cb)
+{
+    req->kind = (int)kind;
+    req->cb = cb;
+    req->position = r->owner.settle_position;
+    list_push(&r->requests, &req->node);
+    receiver_wake(r);
+}
+
+/* ---- the task ---- */
+
+static void report_state(struct receiver *r)
+{
+    if (r->end_text != NULL && !r->is_closed) {
+        char *text = r->end_text;
+        r->end_text = NULL;
+        r->options.ended(r->options.data, r->end_status, text);
+        free(text);
+    }
+    if (r->is_opened || r->goal != HOLDER_STAY)
+        return;
+    for (uint32_t i = 0; i < r->holder_count; i++)
+        if (!r->holders[i]->was_attached)
+            return;
+    r->is_opened = true;
+    if (r->options.opened != NULL)
+        r->options.opened(r->options.data);
+}
+
+/* Returns true if all holders have ended. */
+static bool advance_holders(struct receiver *r)
+{
+    bool keeps_messages = r->goal == HOLDER_STAY && (r->options.is_consumer || r->poll != NULL);
+    bool is_awaited = !list_empty(&r->requests) || r->goal != HOLDER_STAY;
+    bool have_ended = true;
+    for (uint32_t i = 0; i < r->holder_count; i++) {
+        if (!keeps_messages)
+            holder_return_buffered(r->holders[i]);
+        holder_advance(r->holders[i], r->goal, is_awaited);
+        have_ended &= r->holders[i]->has_ended;
+    }
+    return have_ended;
+}
+
+static void on_run(struct env_task *task)
+{
+    struct receiver *r = container_of(task, struct receiver, run);
+    report_state(r);
+    deliver(r);
+    bool have_ended = advance_holders(r);
+    credit_replenish(r);
+    if (r->poll != NULL)
+        advance_poll(r);
+    complete_requests(r);
+    if (have_ended && r->is_closed && list_empty(&r->requests) && r->poll == NULL)
+        free_receiver(r);
+}
+
+/* ---- the queue's definition ---- */
+
+static uint64_t lease_of(const struct receiver_options *options, const struct queue_settings *settings)
+{
+    int64_t lease_ms = options->lease == LEASE_FIXED ? settings->consumer_timeout_ms : settings->lease_ms;
+    if (options->lease_ms > 0)
+        lease_ms = options->lease_ms;
+    return lease_ms > 0 ? (uint64_t)lease_ms : 0;
+}
+
+/* Applies the lease setting, and adds a holder for each new partition. */
+static void follow_queue(struct receiver *r, const struct queue_meta *q)
+{
+    uint64_t lease_ms = lease_of(&r->options, &q->settings);
+    for (uint32_t i = 0; i < r->holder_count && lease_ms != r->owner.lease_ms; i++)
+        holder_reattach(r->holders[i]);
+    r->owner.lease_ms = lease_ms;
+
+    const struct metadata *m = router_metadata(r->owner.router);
+    uint32_t partitions = queue_partition_count(m, q);
+    if (partitions <= r->holder_count)
+        return;
+    r->holders = memory_realloc(r->holders, partitions * sizeof *r->holders);
+    for (; r->holder_count < partitions; r->holder_count++)
+        r->holders[r->holder_count] =
+            holder_create(&r->owner, queue_log_id(m, q, r->holder_count), r->holder_count);
+    receiver_wake(r);
+}
+
+/* Returns the receiver's queue. If there is none, it ends the receiver and returns NULL. */
+static const struct queue_meta *find_queue(struct receiver *r)
+{
+    const struct queue_meta *q = metadata_queue_by_id(router_metadata(r->owner.router), r->options.queue_id);
+    if (q == NULL) {
+        end(r, ERR_UNKNOWN_QUEUE, "the queue has been deleted");
+        end_holders(r, 0);
+    }
+    return q;
+}
+
+static void check_access(struct receiver *r, const struct queue_meta *q)
+{
+    int status = authorize_queue(r->session, &r->access, ACL_READ, q->vhost, q->name);
+    if (status != 0)
+        end(r, status, "user '%s' may not read queue '%s' in vhost '%s'", r->session->user, q->name,
+            q->vhost);
+    else if (queue_check_owner(r->session, q) != 0)
+        end(r, ERR_QUEUE_LOCKED, "queue '%s' in vhost '%s' is exclusive to another connection", q->name,
+            q->vhost);
+}
+
+void receivers_check_queues(struct queue_router *router)
+{
+    LIST_FOR_EACH (node, &router->receivers) {
+        struct receiver *r = LIST_ITEM(node, struct receiver, node);
+        const struct queue_meta *q = find_queue(r);
+        if (q != NULL && r->goal == HOLDER_STAY)
+            follow_queue(r, q);
+    }
+}
+
+void receivers_check_access(struct queue_router *router)
+{
+    if (env_sabotaged(router->env, SABOTAGE_REVOCATION_IGNORED))
+        return;
+    LIST_FOR_EACH (node, &router->receivers) {
+        struct receiver *r = LIST_ITEM(node, struct receiver, node);
+        const struct queue_meta *q = r->goal != HOLDER_LEAVE ? find_queue(r) : NULL;
+        if (q != NULL)
+            check_access(r, q);
+    }
+}
+
+void receivers_stop(struct queue_router *router)
+{
+    LIST_FOR_EACH (node, &router->receivers) {
+        struct receiver *r = LIST_ITEM(node, struct receiver, node);
+        end(r, ERR_SHUTTING_DOWN, "%s", error_text(ERR_SHUTTING_DOWN));
+        end_holders(r, ERR_SHUTTING_DOWN);
+    }
+}
+
+void receivers_destroy(struct queue_router *router)
+{
+    while (!list_empty(&router->receivers)) {
+        struct receiver *r = LIST_ITEM(list_first(&router->receivers), struct receiver, node);
+        ASSERT(r->is_closed);
+        on_run(&r->run);
+    }
+}
+
+/* ---- the interface ---- */
+
+static void start(struct receiver *r)
+{
+    const struct queue_router *router = r->owner.router;
+    if (router->is_stopped) {
+        end(r, ERR_SHUTTING_DOWN, "%s", error_text(ERR_SHUTTING_DOWN));
+        return;
+    }
+    if (router->receiver_count > RECEIVERS_MAX) {
+        end(r, ERR_OVERLOADED, "this node has reached its limit of %d consumers; connect to another node",
+            RECEIVERS_MAX);
+        return;
+    }
+    const struct queue_meta *q = find_queue(r);
+    if (q != NULL)
+        check_access(r, q);
+    if (r->goal == HOLDER_STAY)
+        follow_queue(r, q);
+}
+
+struct receiver *receiver_open(const struct session *session, const struct receiver_options *options)
+{
+    struct queue_router *router = session->service->queue_router;
+    struct receiver *r = memory_zalloc(sizeof *r);
+    r->owner = (struct holder_owner){.router = router,
+                                     .queue_id = options->queue_id,
+                                     .is_consumer = options->is_consumer,
+                                     .is_exclusive = options->is_exclusive,
+                                     .priority = options->priority,
+                                     .changed = on_holder_changed,
+                                     .lease_lost = on_lease_lost,
+                                     .failed = on_holder_failed};
+    r->session = session;
+    r->options = *options;
+    list_init(&r->requests);
+    list_push(&router->receivers, &r->node);
+    router->receiver_count++;
+    credit_open(r);
+    start(r);
+    return r;
+}
+
+void receiver_pause(struct receiver *r, bool paused)
+{
+    if (r->is_paused && !paused)
+        receiver_wake(r);
+    r->is_paused = paused;
+}
+
+int receiver_settle(struct receiver *r, struct message_ref ref, enum message_outcome outcome,
+                    int64_t delay_ms, const char *error)
+{
+    if (r->goal == HOLDER_LEAVE)
+        return 0;
+    if (ref.partition >= r->holder_count || outcome < OUTCOME_DONE || outcome > OUTCOME_UNSENT ||
+        delay_ms < -1 || r->options.settles_on_delivery)
+        return ERR_INVALID_ARGUMENT;
+    int status = holder_settle(r->holders[ref.partition], ref, outcome, delay_ms, error);
+    if (status == 0 && outcome != OUTCOME_EXTEND)
+        credit_settled(r);
+    receiver_wake(r);
+    return status;
+}
+
+void receiver_poll(struct receiver *r, struct receiver_req *req, uint32_t max, receiver_cb cb)
+{
+    ASSERT(r->poll == NULL && !r->options.is_consumer);
+    req->cb = cb;
+    req->position = max;
+    req->delivered = 0;
+    req->remaining = 0;
+    r->poll = req;
+    for (uint32_t i = 0; i < r->holder_count; i++)
+        r->holders[i]->was_polled = false;
+    receiver_wake(r);
+}
+
+void receiver_flush(struct receiver *r, struct receiver_req *req, receiver_cb cb)
+{
+    add_request(r, req, REQUEST_FLUSH, cb);
+}
+
+void receiver_cancel(struct receiver *r, struct receiver_req *req, receiver_cb cb)
+{
+    if (r->goal == HOLDER_STAY)
+        r->goal = HOLDER_CANCEL;
+    r->owner.is_consumer = false;
+    add_request(r, req, REQUEST_CANCEL, cb);
+}
+
+void receiver_close(struct receiver *r, struct receiver_req *req, receiver_cb cb)
+{
+    r->is_closed = true;
+    leave(r);
+    if (cb != NULL)
+        add_request(r, req, REQUEST_CLOSE, cb);
+}

@@ -1,0 +1,81 @@
+/* The state that the parts of the queue router share. Private to this folder.
+ *
+ *      publisher.c -> placement.c -> appender.c --+
+ *      receiver.c  -> holder.c -------------------+--> log_client.c -> node/queue/link.h
+ *      inspect.c ---------------------------------+
+ */
+#ifndef SERVICE_QUEUES_ROUTER_ROUTER_H
+#define SERVICE_QUEUES_ROUTER_ROUTER_H
+
+#include "node/cluster/cluster.h"
+#include "node/queue/link.h"
+#include "node/service/access/access.h"
+#include "node/service/queues/queue_router.h"
+
+enum { ROUTER_METRICS = 10 };
+
+struct router_counters {
+    uint64_t published, confirmed, rejected, unroutable;
+    uint64_t delivered, resends, dropped_replies;
+};
+
+struct queue_router {
+    struct service *service;
+    struct env *env;
+    struct queue_link *link;
+    struct queue_link_receiver link_receiver;
+    struct access_observer access_observer;
+    struct env_task definitions_task;
+    bool is_stopped;
+    uint64_t last_id; /* The last id of a request or a holder. */
+
+    struct known_log *logs;       /* By log id. */
+    struct log_request *requests; /* By request id. */
+
+    struct list publishers;
+    struct list full_publishers;
+    size_t publish_bytes; /* Memory of the messages that are not stored yet. */
+    struct placer *placer;
+    struct appender *appenders; /* By log id. */
+
+    struct list receivers;
+    size_t receiver_count;
+    struct holder *holders; /* By holder id. */
+    size_t buffered_bytes;  /* Leased messages that no frontend has taken yet. */
+
+    struct list inspections;
+
+    struct reply_address *reply_addresses; /* By token. */
+    struct reply_window *reply_windows;    /* By node id. */
+
+    struct router_counters counters;
+    struct metric metrics[ROUTER_METRICS];
+};
+
+static inline const struct metadata *router_metadata(const struct queue_router *r)
+{
+    return cluster_metadata(r->service->cluster);
+}
+
+/* ---- the events that queue_router.c passes to the other parts ---- */
+
+void publishers_stop(struct queue_router *r);
+void publishers_destroy(struct queue_router *r);
+
+void receivers_check_queues(struct queue_router *r);
+void receivers_check_access(struct queue_router *r);
+void receivers_stop(struct queue_router *r);
+void receivers_destroy(struct queue_router *r);
+
+void inspections_check_queues(struct queue_router *r);
+void inspections_stop(struct queue_router *r);
+
+/* Sends a reply to the connection with this address, or drops it. */
+void replies_send(struct queue_router *r, const char *address, const struct record *record);
+void replies_receive(struct queue_router *r, struct queue_peer from, const Flotilla__QueueReply *reply,
+                     const struct slice *payload);
+void replies_received(struct queue_router *r, uint32_t node_id, uint64_t bytes);
+void replies_link_reset(struct queue_router *r, uint32_t node_id);
+void replies_destroy(struct queue_router *r);
+
+#endif
