@@ -61,7 +61,7 @@ enum batch_control_type {
     BATCH_CONTROL_CHANGE = 2,
     BATCH_CONTROL_START = 3,
     BATCH_CONTROL_EXPIRE_PRODUCERS = 4,
-    BATCH_CONTROL_STATE = 5, /* Requires feature level 4. */
+    BATCH_CONTROL_STATE = 5, /* level 4 */
 };
 
 struct batch_header {
