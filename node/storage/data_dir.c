@@ -54,7 +54,7 @@ static void listing_entry(void *data, const char *name)
     struct listing *l = data;
 
     if (strcmp(name, "lost+found") == 0 || strcmp(name, "lock") == 0 || strcmp(name, "identity.new") == 0 ||
-        strcmp(name, "groups") == 0)
+        strcmp(name, "groups") == 0 || strcmp(name, "reserve") == 0)
         return;
     l->foreign++;
     snprintf(l->example, sizeof(l->example), "%s", name);

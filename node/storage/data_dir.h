@@ -3,6 +3,7 @@
  *    <data>/identity            node id, cluster id and feature level (text with a CRC)
  *    <data>/lock
  *    <data>/journal             and its identical copy, journal.copy
+ *    <data>/reserve             see disk_reserve.h
  *    <data>/groups/<Raft group id, 16 hex digits>/   the segments of one replica */
 #ifndef STORAGE_DATA_DIR_H
 #define STORAGE_DATA_DIR_H

@@ -24,7 +24,11 @@
 #include "node/storage/journal/journal.h"
 
 struct log;
+struct disk_reserve;
 struct flusher;
+
+/* A START command rolls a segment without records only if it is at least this large. */
+enum { LOG_ROLL_MIN_BYTES = 64 * 1024 };
 
 /* ---- flusher (one per node) ---- */
 
@@ -49,7 +53,8 @@ struct log_options {
     struct env *env;
     struct logger *logger;
     struct flusher *flusher;
-    struct journal *journal; /* Records the log's durable index and corruption state. */
+    struct journal *journal;      /* Records the log's durable index and corruption state. */
+    struct disk_reserve *reserve; /* Is charged for appends, and limits preallocation. May be NULL. */
     uint64_t raft_group_id;
     const char *name;       /* Name for log lines, such as "orders/3". Must outlive the log. */
     const char *directory;  /* Copied. The directory is created if it is missing. */
@@ -145,6 +150,10 @@ void log_truncate_suffix(struct log *log, uint64_t index);
 /* Advances the log start offset to `offset`, but not past the entry `limit_index`, and deletes the segments
  * that lie entirely below it. */
 void log_truncate_prefix(struct log *log, int64_t offset, uint64_t limit_index);
+/* Returns the size of the segments that have no record at or above `offset`. The active segment can be
+ * deleted only after a START command at the end offset has rolled it, and counts only if `with_active` is
+ * true. */
+uint64_t log_bytes_below(const struct log *log, int64_t offset, bool with_active);
 /* Returns the log start offset that results from applying the retention limits (-1 for no limit) to entire
  * segments. The result never exceeds `limit_offset`. */
 int64_t log_retention_offset(const struct log *log, int64_t retention_bytes, int64_t oldest_timestamp_ms,

@@ -1,6 +1,7 @@
 /* Appends entries to a log and rolls its segments. */
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include "node/storage/disk_reserve.h"
 #include "node/storage/log/log_internal.h"
 
 /* Larger appends are split into several operations, so a flush can stop at its size limit. */
@@ -29,19 +30,21 @@ void log_start_segment(struct log *log)
     if (old != NULL)
         log_seal_segment(log, old);
     struct segment *s = segment_create(log->options.env, &header);
-    if (old != NULL)
+    /* A segment that is rolled early belongs to a log that is mostly idle, and needs little preallocation. */
+    if (old != NULL && old->end.position > log->options.segment_bytes / 2)
         s->writer.step = old->writer.step;
     log_add_segment(log, s);
     log_push_operation(log, operation_create(OPERATION_CREATE, s, 0));
 }
 
 /* Returns true if the batch moves the log start offset past all existing records. The segment must then be
- * rolled, or the records in an idle partition's last segment would never be deleted. */
+ * rolled, or the records and state entries in an idle partition's last segment would never be deleted. */
 static bool log_batch_deletes_all(const struct log *log, const struct segment *s, const struct slice *batch)
 {
     struct batch_control control;
 
-    return batch->size == BATCH_COMMAND_SIZE && s->end.offset > s->header.base_offset &&
+    return batch->size == BATCH_COMMAND_SIZE &&
+           (s->end.offset > s->header.base_offset || s->end.position >= LOG_ROLL_MIN_BYTES) &&
            batch_control_decode(batch->data, batch->size, &control) == 0 &&
            control.type == BATCH_CONTROL_START && control.offset >= log->end.offset;
 }
@@ -111,6 +114,16 @@ static struct operation *log_write_operation(struct log *log, struct operation *
     return op;
 }
 
+/* Returns the file size up to which the segment may be preallocated. On a nearly full disk, a few logs would
+ * otherwise take the reserve away from all others. */
+static uint64_t log_allocation_limit(const struct log *log, const struct segment *s)
+{
+    if (log->options.reserve == NULL)
+        return log->options.segment_bytes;
+    uint64_t limit = s->end.position + disk_reserve_preallocation_max(log->options.reserve);
+    return limit < log->options.segment_bytes ? limit : log->options.segment_bytes;
+}
+
 /* Adds the batch to the operation, the segment and the tail cache. Takes over the reference in `batch`. */
 static void log_add_batch(struct log *log, struct operation *op, struct slice batch)
 {
@@ -125,7 +138,9 @@ static void log_add_batch(struct log *log, struct operation *op, struct slice ba
     log->end = s->end;
     op->slices[op->n++] = slice_ref(batch);
     op->bytes += batch.size;
-    op->limit = log->options.segment_bytes;
+    if (log->options.reserve != NULL)
+        disk_reserve_charge(log->options.reserve, batch.size);
+    op->limit = log_allocation_limit(log, s);
     op->last_index = before.index;
     op->written_end = s->end.position;
     tail_push(&log->tail, &before, s->end.offset, batch);

@@ -6,7 +6,8 @@
 #include "node/storage/log/flusher.h"
 #include "node/storage/log/tail.h"
 
-enum { LOG_CURSORS = 4 };
+/* Every queue that is attached to a partition reads it at its own position. */
+enum { LOG_CURSORS_MAX = 256 };
 
 /* The position at which a reader is expected to continue. With it, a sequential read need not scan from the
  * nearest index entry. */
@@ -62,7 +63,8 @@ struct log {
     unsigned reads;      /* Number of reads in progress. */
     struct list waiting; /* Queue of struct log_wait, for entries that are not written yet. */
     struct env_task wake_task;
-    struct log_cursor cursors[LOG_CURSORS];
+    struct log_cursor *cursors; /* Grows with the reads from files. */
+    unsigned cursor_count;
     uint64_t cursor_clock;
 
     /* Closing. */

@@ -120,7 +120,7 @@ static int load_segment(struct load *l, struct segment *s)
     return status;
 }
 
-/* Loads entries from the tail cache, because those that are not durable may not be in the file yet. */
+/* Loads entries that are not durable. They may not be in the file yet, and are always in the tail cache. */
 static int load_from_tail(struct load *l)
 {
     int status = 0;
@@ -138,27 +138,36 @@ static int load_from_tail(struct load *l)
     return status;
 }
 
-int log_load(struct log *log, uint64_t from, uint64_t to,
-             int (*each)(void *data, const struct log_entry *entry), void *data)
+static int load_from_files(struct load *l)
 {
-    struct load l = {log, from, to, each, data, to == log_last_index(log) && log->tail.count == 0};
+    struct log *log = l->log;
 
-    if (from > to)
-        return 0;
-    if (from < log_first_index(log) || to > log_last_index(log))
-        return ERR_NOT_FOUND;
-    if (to > log->durable_index)
-        return tail_find(&log->tail, from) != NULL ? load_from_tail(&l) : ERR_NOT_FOUND;
     LIST_FOR_EACH (node, &log->segments) {
         struct segment *s = LIST_ITEM(node, struct segment, node);
-        if (s->end.index <= from || s->header.base_index > to)
+        if (s->end.index <= l->from || s->header.base_index > l->to)
             continue;
-        int status = load_segment(&l, s);
+        int status = load_segment(l, s);
         if (status != 0) {
-            tail_truncate(&log->tail, l.fill_tail ? 0 : log->end.index);
+            tail_truncate(&log->tail, l->fill_tail ? 0 : log->end.index);
             return status;
         }
     }
     log_start_idle_timer(log);
     return 0;
+}
+
+int log_load(struct log *log, uint64_t from, uint64_t to,
+             int (*each)(void *data, const struct log_entry *entry), void *data)
+{
+    const uint64_t durable = log->durable_index;
+    struct load files = {log,  from, to < durable ? to : durable,
+                         each, data, to == log_last_index(log) && log->tail.count == 0};
+    struct load tail = {log, from > durable ? from : durable + 1, to, each, data, false};
+
+    if (from > to)
+        return 0;
+    if (from < log_first_index(log) || to > log_last_index(log))
+        return ERR_NOT_FOUND;
+    int status = files.from <= files.to ? load_from_files(&files) : 0;
+    return status != 0 ? status : load_from_tail(&tail);
 }

@@ -4,6 +4,7 @@
 #include "node/storage/log/log_internal.h"
 #include "node/storage/segment/walker.h"
 #include <stdlib.h>
+#include <string.h>
 
 enum { READ_MIN_BYTES = 4096 };
 
@@ -28,7 +29,7 @@ static bool read_add_slice(struct log_read_req *req, const struct slice *bytes)
 
 static void log_read_tail(struct log *log, struct log_read_req *req, size_t position)
 {
-    for (; position < log->tail.count; position++) {
+    for (; position < log->tail.count && req->next_offset < req->limit_offset; position++) {
         const struct tail_entry *e = tail_at(&log->tail, position);
         if (e->next_offset == e->at.offset)
             continue; /* Skip control batches. */
@@ -41,17 +42,12 @@ static void log_read_tail(struct log *log, struct log_read_req *req, size_t posi
 
 /* ---- reading from a file ---- */
 
-struct read_span {
-    size_t from;
-    size_t size;
-};
-
 struct file_read {
     struct read_plan plan;
     struct log_read_req *req;
     struct buf *buf;
-    unsigned n;
-    struct read_span spans[LOG_READ_MAX_SLICES];
+    /* The result is the range of `size` bytes at `from` in the buffer. */
+    size_t from;
     size_t size;
     bool needs_disk;
     struct log_position stopped; /* Log position after the last batch that was consumed. */
@@ -92,25 +88,22 @@ static int file_read_seek(struct file_read *f, struct log_position *at)
     return found == 1 ? 0 : found == 0 ? ERR_CORRUPT : found;
 }
 
+/* Adds the batch at `at` in the buffer to the result. Returns false if the result is full. A batch that
+ * follows a control batch is moved over it, so that any number of them still yields one slice. [worker] */
 static bool file_read_add(struct file_read *f, const struct batch_header *header, size_t at)
 {
-    struct read_span *last = f->n > 0 ? &f->spans[f->n - 1] : NULL;
-
-    if (f->size > 0 && f->size + header->size > f->req->max_bytes)
+    if (f->size == 0)
+        f->from = at;
+    else if (f->size + header->size > f->req->max_bytes)
         return false;
-    if (last != NULL && last->from + last->size == at) {
-        last->size += header->size;
-    } else {
-        if (f->n == LOG_READ_MAX_SLICES)
-            return false;
-        f->spans[f->n++] = (struct read_span){at, header->size};
-    }
+    if (f->from + f->size != at)
+        memmove(f->buf->data + f->from + f->size, f->buf->data + at, header->size);
     f->size += header->size;
     return true;
 }
 
-/* Adds the batches in the buffer to the result. Sets `need` to the size of the first batch if it is
- * incomplete, and otherwise to 0. Returns 0 or an error. [worker] */
+/* Adds the batches in the buffer to the result. If the buffer ends before the first data batch does, sets
+ * `need` to the size of the incomplete batch, and otherwise to 0. Returns 0 or an error. [worker] */
 static int file_read_take(struct file_read *f, size_t available, size_t *need)
 {
     struct log_position at = f->stopped;
@@ -122,7 +115,7 @@ static int file_read_take(struct file_read *f, size_t available, size_t *need)
         size_t from = (size_t)(at.position - start);
         int result = log_position_advance(&at, f->buf->data + from, available - from,
                                           f->plan.log->max_batch_bytes, true, &header);
-        if (result == LOG_POSITION_NEED_MORE && f->n == 0 && f->stopped.position + available < f->plan.end)
+        if (result == LOG_POSITION_NEED_MORE && f->size == 0 && start + available < f->plan.end)
             *need = header.size;
         if (result != LOG_POSITION_ADVANCED)
             return result == LOG_POSITION_NEED_MORE ? 0 : result;
@@ -161,10 +154,11 @@ static int file_read_fill(struct file_read *f, size_t size)
 /* Reads until the result has a data batch or no more can be returned. [worker] */
 static int file_read_batches(struct file_read *f)
 {
-    size_t need = file_read_size(f->req);
+    const size_t usual = file_read_size(f->req);
+    size_t need = usual;
 
-    while (need > 0 && f->n == 0) {
-        size_t size = file_read_at_most(f, &f->stopped, need);
+    while (need > 0) {
+        size_t size = file_read_at_most(f, &f->stopped, need > usual ? need : usual);
         int status = file_read_fill(f, size);
         if (status != 0)
             return status;
@@ -198,23 +192,35 @@ static void file_read_work(struct env_work *job)
     log_run_read(&f->plan, file_read_segment, f);
 }
 
+/* Returns an unused cursor, a new one or, at the limit, the least recently used one. */
+static struct log_cursor *log_spare_cursor(struct log *log)
+{
+    struct log_cursor *oldest = NULL;
+
+    for (unsigned i = 0; i < log->cursor_count; i++)
+        if (oldest == NULL || log->cursors[i].used < oldest->used)
+            oldest = &log->cursors[i];
+    if (log->cursor_count == LOG_CURSORS_MAX || (oldest != NULL && oldest->segment == NULL))
+        return oldest;
+    log->cursors = memory_realloc(log->cursors, (log->cursor_count + 1) * sizeof(*log->cursors));
+    log->cursors[log->cursor_count] = (struct log_cursor){0};
+    return &log->cursors[log->cursor_count++];
+}
+
 static void log_store_cursor(struct log *log, struct segment *s, const struct log_position *at)
 {
-    struct log_cursor *oldest = &log->cursors[0];
+    struct log_cursor *c = log_spare_cursor(log);
 
-    for (int i = 1; i < LOG_CURSORS; i++)
-        if (log->cursors[i].used < oldest->used)
-            oldest = &log->cursors[i];
-    if (oldest->segment != NULL)
-        segment_unref(oldest->segment);
-    *oldest = (struct log_cursor){segment_ref(s), *at, ++log->cursor_clock};
+    if (c->segment != NULL)
+        segment_unref(c->segment);
+    *c = (struct log_cursor){segment_ref(s), *at, ++log->cursor_clock};
 }
 
 /* Removes the cursor for this offset and returns true if there was one. The read stores a new cursor when it
  * completes. */
 static bool log_take_cursor(struct log *log, const struct segment *s, int64_t offset, struct log_position *at)
 {
-    for (int i = 0; i < LOG_CURSORS; i++) {
+    for (unsigned i = 0; i < log->cursor_count; i++) {
         struct log_cursor *c = &log->cursors[i];
         if (c->segment != s || c->at.offset != offset || c->at.position >= s->written)
             continue;
@@ -230,15 +236,14 @@ static void file_read_deliver(struct file_read *f)
 {
     struct log_read_req *req = f->req;
 
-    for (unsigned i = 0; i < f->n; i++)
-        req->slices[i] = slice_of(f->buf, f->buf->data + f->spans[i].from, f->spans[i].size);
-    req->n = f->n;
     req->size = f->size;
     req->needs_disk = f->needs_disk;
-    if (f->n > 0)
+    if (f->size > 0) {
+        req->slices[req->n++] = slice_of(f->buf, f->buf->data + f->from, f->size);
         req->next_offset = f->stopped.offset;
+    }
     /* After a cache miss, restore the cursor that this read consumed, because the retry needs it. */
-    if ((f->n > 0 || f->needs_disk) && f->plan.generation == f->plan.log->generation)
+    if ((f->size > 0 || f->needs_disk) && f->plan.generation == f->plan.log->generation)
         log_store_cursor(f->plan.log, f->plan.segment, &f->stopped);
 }
 
@@ -296,10 +301,11 @@ static void file_read_start(struct log *log, struct log_read_req *req)
     ASSERT(s != NULL && s->written > 0);
     f->req = req;
     req->private_ = f;
-    if (log_take_cursor(log, s, req->offset, &cursor))
-        log_plan_read(log, &f->plan, s, &cursor);
-    else
-        log_plan_read(log, &f->plan, s, segment_index_by_offset(&s->index, req->offset));
+    const struct log_position *from = segment_index_by_offset(&s->index, req->offset);
+    /* An index entry can be closer than the cursor, if a long run of control batches follows the cursor. */
+    if (log_take_cursor(log, s, req->offset, &cursor) && (from == NULL || cursor.position > from->position))
+        from = &cursor;
+    log_plan_read(log, &f->plan, s, from);
     /* Allocate on the loop, because each worker's malloc arena would retain its peak usage. */
     f->buf = buf_create(file_read_at_most(f, &f->plan.from, file_read_size(req)));
     log_read_begun(log);

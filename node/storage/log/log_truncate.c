@@ -2,14 +2,16 @@
 #include "node/base/assert.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/segment/walker.h"
+#include <stdlib.h>
 
 void log_clear_cursors(struct log *log)
 {
-    for (int i = 0; i < LOG_CURSORS; i++) {
+    for (unsigned i = 0; i < log->cursor_count; i++)
         if (log->cursors[i].segment != NULL)
             segment_unref(log->cursors[i].segment);
-        log->cursors[i] = (struct log_cursor){0};
-    }
+    free(log->cursors);
+    log->cursors = NULL;
+    log->cursor_count = 0;
 }
 
 /* ---- truncating the suffix ---- */
@@ -146,7 +148,7 @@ static int64_t log_offset_after(const struct log *log, uint64_t index)
 {
     if (index >= log_last_index(log))
         return log->end.offset;
-    const struct tail_entry *e = tail_find(&log->tail, index);
+    const struct tail_entry *e = tail_find_or_earlier(&log->tail, index);
     if (e != NULL)
         return e->next_offset;
     const struct segment *s = log_segment_of_index(log, index);
@@ -178,6 +180,19 @@ void log_truncate_prefix(struct log *log, int64_t offset, uint64_t limit_index)
         log_clear_cursors(log);
     }
     log_schedule(log);
+}
+
+uint64_t log_bytes_below(const struct log *log, int64_t offset, bool with_active)
+{
+    uint64_t bytes = 0;
+
+    LIST_FOR_EACH (node, &log->segments) {
+        const struct segment *s = LIST_ITEM(node, struct segment, node);
+        if (s->end.offset > offset || (s == log_active(log) && !with_active))
+            break;
+        bytes += s->end.position;
+    }
+    return bytes;
 }
 
 static bool retention_expired(const struct segment *s, uint64_t size_from_here, int64_t retention_bytes,

@@ -18,7 +18,7 @@ struct tail_entry *tail_at(const struct tail *t, size_t i)
 
 static uint64_t tail_cost(const struct tail_entry *e)
 {
-    return e->bytes.size + sizeof(*e);
+    return e->is_state ? 0 : e->bytes.size + sizeof(*e);
 }
 
 static void tail_pop_oldest(struct tail *t)
@@ -52,21 +52,59 @@ static void tail_grow(struct tail *t)
     t->head = 0;
 }
 
+static bool is_state_entry(const struct slice *batch)
+{
+    struct batch_control control;
+
+    return batch_control_decode(batch->data, batch->size, &control) == 0 &&
+           control.type == BATCH_CONTROL_STATE;
+}
+
+static void tail_note_entry(struct tail *t, const struct tail_entry *e)
+{
+    if (e->is_state && (t->first_state_index == 0 || t->first_state_index > e->at.index))
+        t->first_state_index = e->at.index;
+}
+
 void tail_push(struct tail *t, const struct log_position *at, int64_t next_offset, struct slice bytes)
 {
-    ASSERT(t->count == 0 || tail_at(t, t->count - 1)->at.index + 1 == at->index);
+    ASSERT(t->count == 0 || tail_at(t, t->count - 1)->at.index < at->index);
     if (t->count == t->capacity)
         tail_grow(t);
-    t->count++;
-    *tail_at(t, t->count - 1) = (struct tail_entry){*at, next_offset, bytes};
-    t->bytes += tail_cost(tail_at(t, t->count - 1));
+    struct tail_entry *e = tail_at(t, t->count++);
+    *e = (struct tail_entry){*at, next_offset, bytes, next_offset == at->offset && is_state_entry(&bytes)};
+    t->bytes += tail_cost(e);
+    tail_note_entry(t, e);
+}
+
+/* Returns the number of entries below `index`. */
+static size_t tail_count_below(const struct tail *t, uint64_t index)
+{
+    size_t low = 0;
+    size_t high = t->count;
+
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (tail_at(t, middle)->at.index < index)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+struct tail_entry *tail_find_or_earlier(const struct tail *t, uint64_t index)
+{
+    size_t count = tail_count_below(t, index + 1);
+
+    return count > 0 ? tail_at(t, count - 1) : NULL;
 }
 
 struct tail_entry *tail_find(const struct tail *t, uint64_t index)
 {
-    if (t->count == 0 || index < tail_at(t, 0)->at.index || index - tail_at(t, 0)->at.index >= t->count)
-        return NULL;
-    return tail_at(t, index - tail_at(t, 0)->at.index);
+    struct tail_entry *e = tail_find_or_earlier(t, index);
+
+    return e != NULL && e->at.index == index ? e : NULL;
 }
 
 size_t tail_position_of_offset(const struct tail *t, int64_t offset)
@@ -102,8 +140,28 @@ void tail_drop_through(struct tail *t, uint64_t index)
         tail_pop_oldest(t);
 }
 
+/* Closes the gaps by moving the newer entries. Those are few, because this runs after every flush. */
+static void tail_drop_state_entries(struct tail *t, uint64_t written_index)
+{
+    size_t kept = tail_count_below(t, t->first_state_index);
+
+    t->first_state_index = 0;
+    for (size_t i = kept; i < t->count; i++) {
+        struct tail_entry *e = tail_at(t, i);
+        if (e->at.index <= written_index && e->is_state) {
+            slice_unref(&e->bytes);
+        } else {
+            tail_note_entry(t, e);
+            *tail_at(t, kept++) = *e;
+        }
+    }
+    t->count = kept;
+}
+
 void tail_evict(struct tail *t, uint64_t limit, uint64_t written_index)
 {
+    if (t->first_state_index != 0 && t->first_state_index <= written_index)
+        tail_drop_state_entries(t, written_index);
     while (t->bytes > limit && t->count > 0 && tail_at(t, 0)->at.index <= written_index)
         tail_pop_oldest(t);
 }

@@ -1,6 +1,8 @@
-/* The tail cache: a ring buffer of a log's newest entries, contiguous up to the last index. It holds all
- * entries that are not written yet, and older ones up to the size limit. Reads of these entries need no file
- * access. */
+/* The tail cache: a ring buffer of a log's newest entries, in index order. It holds all entries that are not
+ * written yet, and older ones up to the size limit. Reads of these entries need no file access.
+ *
+ * A state entry leaves the cache as soon as it is written, because no consumer reads it and it would push
+ * records out. There are no other gaps. */
 #ifndef STORAGE_LOG_TAIL_H
 #define STORAGE_LOG_TAIL_H
 
@@ -11,6 +13,7 @@ struct tail_entry {
     struct log_position at; /* Log position before the batch. */
     int64_t next_offset;    /* Equals at.offset for a control batch. */
     struct slice bytes;     /* Holds one reference. */
+    bool is_state;
 };
 
 struct tail {
@@ -18,7 +21,8 @@ struct tail {
     size_t capacity; /* A power of two, or 0. */
     size_t head;
     size_t count;
-    uint64_t bytes; /* Memory used by the batches and their ring entries. */
+    uint64_t first_state_index; /* No cached state entry has a lower index; 0 if none is cached. */
+    uint64_t bytes;             /* Memory used by the batches and their ring entries, except state entries. */
 };
 
 void tail_init(struct tail *t);
@@ -28,6 +32,8 @@ void tail_push(struct tail *t, const struct log_position *at, int64_t next_offse
 struct tail_entry *tail_at(const struct tail *t, size_t i); /* Entry 0 is the oldest. */
 /* Returns the entry with this Raft index, or NULL if it is not cached. */
 struct tail_entry *tail_find(const struct tail *t, uint64_t index);
+/* Returns the newest cached entry up to this Raft index, or NULL. */
+struct tail_entry *tail_find_or_earlier(const struct tail *t, uint64_t index);
 /* Returns the position of the first entry that contains or follows `offset`. Returns t->count if there is
  * none, or if the cache starts after `offset`. */
 size_t tail_position_of_offset(const struct tail *t, int64_t offset);
@@ -35,7 +41,8 @@ size_t tail_position_of_offset(const struct tail *t, int64_t offset);
  * `index`. */
 void tail_truncate(struct tail *t, uint64_t index);
 void tail_drop_through(struct tail *t, uint64_t index);
-/* Drops the oldest entries, none above `written_index`, until at most `limit` bytes are left. */
+/* Drops the state entries, and then the oldest entries until at most `limit` bytes are left. Keeps all
+ * entries above `written_index`. */
 void tail_evict(struct tail *t, uint64_t limit, uint64_t written_index);
 
 #endif

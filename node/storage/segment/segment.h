@@ -71,7 +71,7 @@ int segment_file_create(struct segment *s, const char *directory);
 int segment_file_sync(struct segment *s, const char *directory);
 /* Opens an existing segment file for writing. */
 int segment_file_open(struct segment *s, const char *directory);
-/* Preallocates space up to at least `end`. `limit` is the size at which the segment will be rolled. */
+/* Preallocates space up to at least `end`. No more than necessary is allocated beyond `limit`. */
 int segment_file_reserve(struct segment *s, uint64_t end, uint64_t limit);
 /* Returns how many zeros the caller must write after the records that end at `end`. The first write to
  * preallocated space also updates the file's metadata, which doubles the sync time on a journaling file

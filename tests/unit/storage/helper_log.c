@@ -345,12 +345,41 @@ void fixture_start(struct fixture *f, int64_t start_offset)
     fixture_append(f, &m->entries[m->n - 1].entry, 1);
 }
 
+static void model_add_state(struct model *m, size_t size)
+{
+    static const unsigned char payload[4096];
+    struct bytes encoded;
+
+    assert_true(size <= sizeof(payload));
+    bytes_init(&encoded);
+    batch_control_encode(&encoded, &(struct batch_control){.type = BATCH_CONTROL_STATE,
+                                                           .index = model_last_index(m) + 1,
+                                                           .term = m->term,
+                                                           .next_offset = model_end_offset(m),
+                                                           .payload = payload,
+                                                           .payload_size = size});
+    model_add(m, LOG_DATA, slice_copy(encoded.data, encoded.size), 0, -1);
+    bytes_close(&encoded);
+}
+
+void fixture_state(struct fixture *f, size_t size)
+{
+    struct model *m = &f->model;
+
+    model_add_state(m, size);
+    fixture_append(f, &m->entries[m->n - 1].entry, 1);
+}
+
 static void model_add_random(struct fixture *f)
 {
     struct model *m = &f->model;
 
     if (m->n > 0 && prng_below(&f->prng, 20) == 0) {
         model_add_start(m, (int64_t)prng_below(&f->prng, (uint64_t)model_end_offset(m) + 1));
+        return;
+    }
+    if (m->n > 0 && prng_below(&f->prng, 8) == 0) {
+        model_add_state(m, (size_t)prng_below(&f->prng, 300));
         return;
     }
     if (m->n == 0 || prng_below(&f->prng, 10) == 0) {

@@ -79,6 +79,7 @@ void fixture_data(struct fixture *f, unsigned records, size_t value_size);
 void fixture_data_at(struct fixture *f, unsigned records, size_t value_size, int64_t timestamp_ms);
 void fixture_barrier(struct fixture *f, uint64_t term);
 void fixture_start(struct fixture *f, int64_t start_offset); /* Appends a BATCH_CONTROL_START. */
+void fixture_state(struct fixture *f, size_t size);          /* Appends a state entry of up to 4096 bytes. */
 /* Makes `calls` appends of a few entries each. */
 void fixture_random(struct fixture *f, unsigned calls);
 void fixture_truncate(struct fixture *f, uint64_t index);

@@ -412,7 +412,7 @@ static void test_log_read_respects_offset_limits(void **state)
         /* An offset inside a batch returns the entire batch. Control batches are omitted. */
         assert_int_equal(fixture_read(f, &req, end - 4, end, 100000), 0);
         assert_int_equal(req.size, 2 * f->model.entries[f->model.n - 1].entry.bytes.size);
-        assert_int_equal(req.n, 2);
+        assert_int_equal(req.n, cached == 1 ? 2 : 1); /* A file read closes the gap. */
         assert_int_equal(req.next_offset, end);
         helper_read_close(&req);
         fixture_close(f, true);

@@ -1,0 +1,201 @@
+/* Measures the free disk space, and allocates and releases the reserve file. */
+#include "node/storage/disk_reserve.h"
+#include "node/base/memory.h"
+#include "node/storage/format.h"
+#include "proto/error.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    DISK_PART_MAX = 32, /* The reserve is at most the disk's size divided by this. */
+    FILE_PART = 4,      /* The file holds the reserve divided by this, up to FILE_MAX_BYTES. */
+    FILE_MAX_BYTES = 16 << 20,
+    /* Records resume when the space exceeds the reserve by this part of it, so that they do not stop and
+     * resume with every measurement. */
+    RESUME_PART = 8,
+    PREALLOCATION_PART = 16, /* One file may preallocate the space above the reserve divided by this. */
+};
+static const uint64_t interval_ns = 250 * NS_PER_MS;
+
+struct measurement {
+    uint64_t reserve_bytes;   /* 0 if the disk could not be measured. */
+    uint64_t available_bytes; /* The free space plus the size of the reserve file. */
+};
+
+struct disk_reserve {
+    struct env *env;
+    struct logger *logger;
+    uint64_t configured_bytes;
+    struct measurement current; /* The last measurement, less the bytes charged since it began. */
+    bool was_low;               /* The space was not DISK_SPACE_OK after the last measurement. */
+    uint64_t charged_bytes;     /* Bytes charged since the newest measurement began. */
+    struct env_timer timer;
+    bool is_measuring;
+    void (*closed)(void *data);
+    void *closed_data;
+
+    /* These fields belong to the worker while is_measuring is true. */
+    struct env_work job;
+    struct measurement next;
+    uint64_t file_bytes;
+    char directory[FORMAT_PATH_MAX];
+    char path[FORMAT_PATH_MAX];
+};
+
+static uint64_t smaller(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t resume_bytes(const struct measurement *m)
+{
+    return m->reserve_bytes + m->reserve_bytes / RESUME_PART;
+}
+
+/* ---- the file [worker] ---- */
+
+/* Sets the size of the file. After an error, the next measurement tries again. The file has no content, so it
+ * needs no sync. */
+static void resize_file(struct disk_reserve *r, uint64_t size)
+{
+    struct env_file *file;
+
+    if (env_file_open(r->env, r->path, ENV_WRITE | ENV_CREATE, &file) != 0)
+        return;
+    if ((size > r->file_bytes ? env_file_allocate(file, 0, size) : env_file_truncate(file, size)) == 0)
+        r->file_bytes = size;
+    env_file_close(r->env, file);
+}
+
+static void read_file_size(struct disk_reserve *r)
+{
+    struct env_file *file;
+
+    if (env_file_open(r->env, r->path, ENV_READ, &file) != 0)
+        return;
+    if (env_file_size(file, &r->file_bytes) != 0)
+        r->file_bytes = 0;
+    env_file_close(r->env, file);
+}
+
+static void measure(struct env_work *job)
+{
+    struct disk_reserve *r = container_of(job, struct disk_reserve, job);
+    struct env_disk_usage disk;
+
+    r->next = (struct measurement){0};
+    if (env_disk_usage(r->env, r->directory, &disk) != 0)
+        return;
+    r->next.reserve_bytes = smaller(r->configured_bytes, disk.size_bytes / DISK_PART_MAX);
+    r->next.available_bytes = disk.free_bytes + r->file_bytes;
+    uint64_t size = r->file_bytes;
+    if (disk.free_bytes < r->file_bytes)
+        size = 0;
+    else if (r->next.available_bytes >= resume_bytes(&r->next))
+        size = smaller(r->next.reserve_bytes / FILE_PART, FILE_MAX_BYTES);
+    if (size != r->file_bytes)
+        resize_file(r, size);
+}
+
+/* ---- measurements ---- */
+
+static void on_timer(struct env_timer *timer);
+
+static void adopt_measurement(struct disk_reserve *r)
+{
+    r->current = r->next;
+    r->current.available_bytes -= smaller(r->charged_bytes, r->current.available_bytes);
+    bool is_low = disk_reserve_space(r) != DISK_SPACE_OK;
+    if (is_low && !r->was_low)
+        LOG(r->logger, LOG_ERROR, "disk full: only the reserve is left",
+            "available_bytes=%" PRIu64 " reserve_bytes=%" PRIu64, r->current.available_bytes,
+            r->current.reserve_bytes);
+    else if (!is_low && r->was_low)
+        LOG(r->logger, LOG_INFO, "disk space is available again: the reserve is restored",
+            "available_bytes=%" PRIu64, r->current.available_bytes);
+    r->was_low = is_low;
+    if (r->configured_bytes > 0)
+        env_timer_start(r->env, &r->timer, interval_ns, on_timer);
+}
+
+static void on_measured(struct env_work *job)
+{
+    struct disk_reserve *r = container_of(job, struct disk_reserve, job);
+
+    r->is_measuring = false;
+    if (r->closed != NULL)
+        disk_reserve_close(r, r->closed, r->closed_data);
+    else
+        adopt_measurement(r);
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct disk_reserve *r = container_of(timer, struct disk_reserve, timer);
+
+    r->is_measuring = true;
+    r->charged_bytes = 0;
+    env_work(r->env, &r->job, measure, on_measured);
+}
+
+/* ---- the interface ---- */
+
+struct disk_reserve *disk_reserve_open(struct env *env, struct logger *logger, const char *data_dir,
+                                       uint64_t bytes)
+{
+    struct disk_reserve *r = memory_zalloc(sizeof(*r));
+
+    r->env = env;
+    r->logger = logger;
+    r->configured_bytes = bytes;
+    snprintf(r->directory, sizeof(r->directory), "%s", data_dir);
+    snprintf(r->path, sizeof(r->path), "%s/reserve", data_dir);
+    read_file_size(r);
+    measure(&r->job);
+    adopt_measurement(r);
+    return r;
+}
+
+void disk_reserve_close(struct disk_reserve *r, void (*cb)(void *data), void *data)
+{
+    env_timer_stop(r->env, &r->timer);
+    if (r->is_measuring) {
+        r->closed = cb;
+        r->closed_data = data;
+        return;
+    }
+    free(r);
+    cb(data);
+}
+
+void disk_reserve_charge(struct disk_reserve *r, uint64_t bytes)
+{
+    r->charged_bytes += bytes;
+    r->current.available_bytes -= smaller(bytes, r->current.available_bytes);
+}
+
+enum disk_space disk_reserve_space(const struct disk_reserve *r)
+{
+    const struct measurement *m = &r->current;
+
+    if (m->available_bytes < m->reserve_bytes / 2)
+        return DISK_SPACE_CRITICAL;
+    return m->available_bytes < (r->was_low ? resume_bytes(m) : m->reserve_bytes) ? DISK_SPACE_LOW
+                                                                                  : DISK_SPACE_OK;
+}
+
+uint64_t disk_reserve_bytes(const struct disk_reserve *r)
+{
+    return r->current.reserve_bytes;
+}
+
+uint64_t disk_reserve_preallocation_max(const struct disk_reserve *r)
+{
+    const struct measurement *m = &r->current;
+
+    if (m->reserve_bytes == 0)
+        return UINT32_MAX;
+    return (m->available_bytes - smaller(m->reserve_bytes, m->available_bytes)) / PREALLOCATION_PART;
+}

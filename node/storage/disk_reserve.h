@@ -1,0 +1,40 @@
+/* The reserve of free space on the data directory's disk (docs/decisions/0051). Acknowledgements, snapshots
+ * and deletions are writes too, so records must stop before the disk is full. This module only measures the
+ * space; the partitions reject the records.
+ *
+ * A part of the reserve is allocated as the file <data>/reserve. If another process fills the disk, the node
+ * empties that file, and allocates it again when there is enough space.
+ *
+ * All functions must be called on the event loop. */
+#ifndef STORAGE_DISK_RESERVE_H
+#define STORAGE_DISK_RESERVE_H
+
+#include "node/base/logger.h"
+#include "node/env/env.h"
+
+/* The values are sent in PeerPingResponse. */
+enum disk_space {
+    DISK_SPACE_OK = 0,
+    DISK_SPACE_LOW = 1,      /* Only the reserve is left. */
+    DISK_SPACE_CRITICAL = 2, /* Less than half of the reserve is left. */
+};
+
+struct disk_reserve;
+
+/* Measures the disk and adjusts the file, blocking. After that, a worker does so periodically. The reserve is
+ * `bytes`, but at most 1/32 of the disk; 0 disables it. While the disk cannot be measured, its space counts
+ * as sufficient. */
+struct disk_reserve *disk_reserve_open(struct env *env, struct logger *logger, const char *data_dir,
+                                       uint64_t bytes);
+/* Waits for the worker, frees the reserve and calls `cb`, possibly from inside this call. */
+void disk_reserve_close(struct disk_reserve *r, void (*cb)(void *data), void *data);
+
+/* Counts bytes that are about to be written, so that a fast producer cannot use up the reserve between two
+ * measurements. */
+void disk_reserve_charge(struct disk_reserve *r, uint64_t bytes);
+enum disk_space disk_reserve_space(const struct disk_reserve *r);
+uint64_t disk_reserve_bytes(const struct disk_reserve *r); /* Returns the size that applies to this disk. */
+/* Returns the number of bytes that one file may allocate ahead of its writes. */
+uint64_t disk_reserve_preallocation_max(const struct disk_reserve *r);
+
+#endif
