@@ -6,7 +6,7 @@ enum {
     MIN_SHARE_BYTES = 64 << 10,
     /* A snapshot should cost at most a quarter of the bytes that were appended since the previous one. */
     APPENDED_PER_SNAPSHOT = 4,
-    /* A snapshot is postponed only until memory use reaches this multiple of the budget. */
+    /* A snapshot is postponed only until memory use reaches this multiple of the Raft group's own budget. */
     BUDGETS_MAX = 4,
 };
 
@@ -33,8 +33,8 @@ bool entry_memory_needs_snapshot(const struct libraft *lr)
     uint64_t amortized_bytes = APPENDED_PER_SNAPSHOT * lr->snapshot_bytes;
     if (lr->applied_bytes <= budget / 2)
         return false;
-    return lr->applied_bytes > amortized_bytes || lr->applied_bytes > BUDGETS_MAX * budget ||
-           !has_spare_memory(lr->consensus);
+    return lr->applied_bytes > amortized_bytes ||
+           lr->applied_bytes > BUDGETS_MAX * lr->group->entry_memory_bytes;
 }
 
 void entry_memory_add(struct libraft *lr, size_t size)

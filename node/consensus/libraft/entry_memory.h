@@ -16,7 +16,8 @@ struct libraft;
 /* Returns the number of bytes that the Raft group may currently keep in memory. */
 uint64_t entry_memory_budget(const struct libraft *lr);
 /* Returns true if more than half of the budget has been applied since the last snapshot. The threshold is
- * higher after a large snapshot, as long as the node has spare memory. */
+ * higher after a large snapshot, even if the node is short of memory: a small share would otherwise rewrite
+ * megabytes of state into the journal for every few entries. The excess is proportional to that state. */
 bool entry_memory_needs_snapshot(const struct libraft *lr);
 /* Counts an applied entry of `size` bytes, which stays in memory until a snapshot. */
 void entry_memory_add(struct libraft *lr, size_t size);

@@ -45,7 +45,7 @@ static void test_groups_get_equal_memory_budgets_once_half_of_total_is_used(void
     raft_group_map_close(&consensus.groups_by_id);
 }
 
-/* A large snapshot postpones the next one only while the node has spare memory. */
+/* A large snapshot postpones the next one, also if the node is short of memory. */
 static void test_large_snapshot_postpones_next_snapshot(void **state)
 {
     struct consensus consensus;
@@ -64,8 +64,11 @@ static void test_large_snapshot_postpones_next_snapshot(void **state)
     group.snapshot_bytes = OWN_BYTES;
     assert_false(entry_memory_needs_snapshot(&group));
     consensus.entry_bytes = TOTAL_BYTES / 2 + 1;
+    consensus.groups_by_id.count = 1000;
+    group.applied_bytes = 4 * OWN_BYTES;
+    assert_false(entry_memory_needs_snapshot(&group));
+    group.snapshot_bytes--;
     assert_true(entry_memory_needs_snapshot(&group));
-    consensus.entry_bytes = 0;
     group.snapshot_bytes = 100 * OWN_BYTES;
     group.applied_bytes = 4 * OWN_BYTES;
     assert_false(entry_memory_needs_snapshot(&group));
