@@ -38,9 +38,9 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "{{ $value }} replicas of {{ $labels.instance }} could not start, or their disk failed"}
       - alert: FlotillaDiskFull
-        expr: flotilla_replicas_disk_full > 0
+        expr: flotilla_replicas_disk_full > 0 or flotilla_disk_reserve_in_use > 0
         labels: {severity: critical}
-        annotations: {summary: "{{ $value }} replicas of {{ $labels.instance }} cannot write: its disk is full"}
+        annotations: {summary: "the disk of {{ $labels.instance }} is full, or only its reserve is left"}
       - alert: FlotillaClockSkewed
         expr: flotilla_clock_skewed > 0
         for: 1m

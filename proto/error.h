@@ -57,7 +57,7 @@ enum error_class {
     X(OUT_OF_ORDER_SEQUENCE, -37, FATAL, "producer sequence out of order")                                   \
     X(FENCED_PRODUCER, -38, FENCED, "a newer instance of this producer is active")                           \
     X(FENCED_EPOCH, -39, RETRIABLE, "the leader epoch is older than the partition's")                        \
-    X(READ_ONLY, -40, RETRIABLE, "the partition is read-only: the leader's disk is full")                    \
+    X(READ_ONLY, -40, RETRIABLE, "the partition is read-only: a replica's disk is full")                     \
     X(NOT_ENOUGH_REPLICAS, -41, RETRIABLE, "fewer replicas are reachable than min.insync.replicas requires") \
     X(OVERLOADED, -42, RETRIABLE, "overloaded: too many requests or bytes in flight")                        \
     X(SHUTTING_DOWN, -43, RETRIABLE, "the node is shutting down")                                            \

@@ -176,6 +176,14 @@ static int check_feature_level(struct start *s)
     return ERR_UNSUPPORTED_VERSION;
 }
 
+/* Runs before the journal opens, which may need the space of the reserve file. */
+static int open_disk_reserve(struct start *s)
+{
+    struct node *n = s->node;
+    n->reserve = disk_reserve_open(n->env, n->logger, n->config.data_dir, n->config.disk_reserve_bytes);
+    return 0;
+}
+
 static void count_replica(void *data, uint64_t group_id)
 {
     *(uint64_t *)data += group_id != METADATA_GROUP_ID;
@@ -274,6 +282,7 @@ static int start_consensus(struct start *s)
                                               .logger = n->logger,
                                               .metrics = &n->metrics,
                                               .flusher = n->flusher,
+                                              .reserve = n->reserve,
                                               .throttle = &n->throttle,
                                               .journal = n->journal,
                                               .rpc = n->rpc,
@@ -357,6 +366,7 @@ static int start_cluster(struct start *s)
                                             .consensus = n->consensus,
                                             .data_dir = n->data_dir,
                                             .journal = n->journal,
+                                            .reserve = n->reserve,
                                             .cluster_id = n->config.cluster_id,
                                             .self = &n->self,
                                             .peers = peers,
@@ -433,9 +443,9 @@ int node_start(struct env *env, const struct node_config *config, struct node **
                size_t message_size)
 {
     static int (*const steps[])(struct start * s) = {
-        check_file_limit, open_keyring,    read_initial_users, open_data_dir,  check_feature_level,
-        divide_files,     open_audit_log,  open_oauth,         listen_clients, open_journal,
-        start_rpc,        start_consensus, create_broker,      start_cluster};
+        check_file_limit,  open_keyring, read_initial_users, open_data_dir, check_feature_level,
+        open_disk_reserve, divide_files, open_audit_log,     open_oauth,    listen_clients,
+        open_journal,      start_rpc,    start_consensus,    create_broker, start_cluster};
     struct start s = {create(env, config), message, message_size};
     int rv = config_complete(&s.node->config, message, message_size);
     for (size_t i = 0; rv == 0 && i < sizeof(steps) / sizeof(steps[0]); i++)

@@ -34,6 +34,7 @@ struct node {
     struct journal *journal;
     struct flusher *flusher;
     struct throttle throttle;
+    struct disk_reserve *reserve;
     struct rpc *rpc;
     struct rpc_observer peer_observer;
     struct consensus *consensus;

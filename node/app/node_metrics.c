@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { RESOURCE_GAUGES = 6 };
+enum { RESOURCE_GAUGES = 8 };
 
 struct node_metrics {
     struct metric resources[RESOURCE_GAUGES];
@@ -65,6 +65,18 @@ static double read_disk(const struct node *n, bool free_only)
     return (double)(free_only ? disk.free_bytes : disk.size_bytes);
 }
 
+static double read_disk_reserve(void *data)
+{
+    const struct node *n = data;
+    return (double)disk_reserve_bytes(n->reserve);
+}
+
+static double read_disk_reserve_in_use(void *data)
+{
+    const struct node *n = data;
+    return disk_reserve_space(n->reserve) != DISK_SPACE_OK;
+}
+
 static double read_disk_free(void *data)
 {
     return read_disk(data, true);
@@ -115,6 +127,10 @@ static void add_resources(struct node *n, struct node_metrics *m)
     } gauges[RESOURCE_GAUGES] = {
         {"flotilla_disk_free_bytes", "Free space on the file system of the data directory.", read_disk_free},
         {"flotilla_disk_size_bytes", "Size of the file system of the data directory.", read_disk_size},
+        {"flotilla_disk_reserve_bytes", "Free disk space that is reserved for writes other than records.",
+         read_disk_reserve},
+        {"flotilla_disk_reserve_in_use", "1 if the disk is full except for the reserve.",
+         read_disk_reserve_in_use},
         {"flotilla_open_fds", "Open file descriptors of the process, sockets included.", read_open_fds},
         {"flotilla_max_fds", "Limit on the file descriptors of the process.", read_max_fds},
         {"flotilla_memory_resident_bytes", "Resident memory of the process, without the page cache.",

@@ -10,7 +10,7 @@
 
 enum { DRAIN_CLIENTS_MS = 2000 };
 
-static void on_journal_closed(void *data)
+static void free_node(void *data)
 {
     struct node *n = data;
     void (*stopped)(void *data) = n->stopped;
@@ -34,14 +34,23 @@ static void on_journal_closed(void *data)
     stopped(stopped_data);
 }
 
+static void close_disk_reserve(void *data)
+{
+    struct node *n = data;
+    if (n->reserve != NULL)
+        disk_reserve_close(n->reserve, free_node, n);
+    else
+        free_node(n);
+}
+
 static void close_journal(void *data)
 {
     struct node *n = data;
     n->rpc = NULL;
     if (n->journal != NULL)
-        journal_close(n->journal, on_journal_closed, n);
+        journal_close(n->journal, close_disk_reserve, n);
     else
-        on_journal_closed(n);
+        close_disk_reserve(n);
 }
 
 static void close_audit_log(void *data)

@@ -55,6 +55,7 @@ struct cluster_options {
     struct rpc *rpc;
     struct consensus *consensus;
     struct data_dir *data_dir;
+    const struct disk_reserve *reserve; /* For health reports. May be NULL. */
     struct journal *journal;
     const char *cluster_id;
     const struct node_meta *self;     /* The record that this node publishes in the metadata. */

@@ -50,6 +50,9 @@ static void check_disk(const struct cluster *c, struct problem_list *list)
     if (read_only > 0) {
         problem_add(list, PROBLEM_DISK_FULL, "the disk is full: %u replica%s cannot write", read_only,
                     read_only == 1 ? "" : "s");
+    } else if (c->options.reserve != NULL && disk_reserve_space(c->options.reserve) != DISK_SPACE_OK) {
+        problem_add(list, PROBLEM_DISK_FULL,
+                    "the disk is full: only the reserve for acknowledgements and deletions is left");
     } else if (env_disk_usage(c->env, data_dir_journal_path(c->options.data_dir), &disk) != 0) {
         return;
     } else if (disk.free_bytes < DISK_FULL_BYTES) {

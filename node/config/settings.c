@@ -223,6 +223,10 @@ static const struct setting table[] = {
      "Memory for the sequences of idempotent producers, at 256 bytes per producer and replica; when it is "
      "used "
      "up, new producers get a retriable error."},
+    {"disk-reserve", SETTING_SIZE, FIELD(disk_reserve_bytes), 0, 1024 * GIB, "1GiB", NULL,
+     "Free disk space below which records are rejected, so that acknowledgements, offset commits and "
+     "deletions "
+     "can continue; at most 1/32 of the disk is used, and 0 disables the reserve."},
     {"retention-check", SETTING_DURATION, FIELD(retention_check_ms), 100, DAY, "1min", NULL,
      "Interval at which leaders apply the retention limits and replicas delete the segments below the log "
      "start offset."},

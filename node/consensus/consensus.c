@@ -135,6 +135,16 @@ struct raft_group *consensus_group(const struct consensus *c, uint64_t raft_grou
     return raft_group_map_find(&c->groups_by_id, raft_group_id);
 }
 
+enum disk_space consensus_disk_space(const struct consensus *c, uint32_t node_id)
+{
+    if (node_id == c->options.node_id)
+        return c->options.reserve != NULL ? disk_reserve_space(c->options.reserve) : DISK_SPACE_OK;
+    uint32_t reported = rpc_peer_status(c->rpc, node_id).disk_space;
+    if (reported == DISK_SPACE_OK || !rpc_peer_is_up(c->rpc, node_id))
+        return DISK_SPACE_OK;
+    return reported == DISK_SPACE_LOW ? DISK_SPACE_LOW : DISK_SPACE_CRITICAL;
+}
+
 bool consensus_peer_can_store(const struct consensus *c, uint32_t node_id)
 {
     return rpc_peer_is_up(c->rpc, node_id) && !rpc_peer_status(c->rpc, node_id).disk_is_full;

@@ -19,6 +19,7 @@
 #include "node/env/env.h"
 #include "node/rpc/rpc.h"
 #include "node/storage/data_dir.h"
+#include "node/storage/disk_reserve.h"
 #include "node/storage/journal/journal.h"
 #include "node/storage/log/log.h"
 
@@ -51,7 +52,8 @@ struct consensus_options {
     struct logger *logger;
     struct metrics *metrics;
     struct flusher *flusher;
-    struct throttle *throttle; /* Limits the catch-up rate, and receives the latency of appends. */
+    struct disk_reserve *reserve; /* May be NULL. */
+    struct throttle *throttle;    /* Limits the catch-up rate, and receives the latency of appends. */
     /* The caller opens it, and forwards its durable callback to consensus_journal_durable. */
     struct journal *journal;
     struct rpc *rpc; /* Must stay open until consensus_close has been called. */

@@ -78,6 +78,8 @@ struct consensus {
 struct raft_group *consensus_group(const struct consensus *c, uint64_t raft_group_id);
 /* Returns true if the link to the peer is up and the peer has not reported a full disk. */
 bool consensus_peer_can_store(const struct consensus *c, uint32_t node_id);
+/* Returns the disk space of this node, or the one that a connected peer has last reported. */
+enum disk_space consensus_disk_space(const struct consensus *c, uint32_t node_id);
 
 /* ---- dispatch.c ---- */
 

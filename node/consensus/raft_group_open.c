@@ -231,6 +231,7 @@ static int open_log(struct raft_group *g)
         .logger = o->logger,
         .flusher = o->flusher,
         .journal = o->journal,
+        .reserve = o->reserve,
         .raft_group_id = g->id,
         .name = g->name,
         .directory = g->life.directory,

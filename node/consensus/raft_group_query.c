@@ -97,6 +97,20 @@ bool raft_group_disk_is_full(const struct raft_group *g)
            (log_writable(g->log) == ERR_NO_SPACE || journal_waits_for_space(g->consensus->options.journal));
 }
 
+bool raft_group_lacks_space(const struct raft_group *g, enum disk_space level)
+{
+    const struct consensus *c = g->consensus;
+    unsigned short_of_space = 0, others = 0;
+    for (unsigned i = 0; i < g->replica_count; i++) {
+        uint32_t node_id = g->replicas[i];
+        if (consensus_disk_space(c, node_id) >= level)
+            short_of_space++;
+        else if (node_id == c->options.node_id || consensus_peer_can_store(c, node_id))
+            others++;
+    }
+    return short_of_space > 0 && others <= g->replica_count / 2;
+}
+
 unsigned raft_group_in_sync_count(const struct raft_group *g)
 {
     unsigned n = 0;

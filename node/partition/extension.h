@@ -50,7 +50,8 @@ struct throttle *partition_throttle(const struct partition *p);
 /* Proposes a state entry, which is copied. Returns 0 or an error of raft_group_propose_state. */
 int partition_propose_state(struct partition *p, const void *entry, size_t size);
 /* Proposes a state entry and, at the next index, a valid batch without a producer id, or neither. Returns 0
- * or an error of raft_group_propose. `proposed` runs inside this call. */
+ * or an error of raft_group_propose. `proposed` runs inside this call. The batch may use half of the disk's
+ * reserve. */
 int partition_propose_tied(struct partition *p, const void *entry, size_t size, const struct slice *batch);
 
 #endif

@@ -70,6 +70,9 @@ struct partition {
     bool start_is_proposed;
     /* The offset up to which deletions have been reported in the node's log messages. */
     int64_t retention_logged_offset;
+    bool is_private;             /* The topic belongs to a queue, and keeps only the records that it holds. */
+    struct env_timer trim_timer; /* Runs while a private partition applies entries. */
+    uint64_t trim_checked_index; /* The applied index at the last check of a private partition. */
     int64_t high_watermark;
     /* The high watermark at the time this replica last became the ready leader. */
     int64_t leader_start_offset;
@@ -177,6 +180,8 @@ void retention_stop(struct broker *b);
 /* Trims the log to the partition's start offset. A leader also proposes that offset if it is not committed
  * yet, so that later leaders do not serve records that this one has reported as deleted. */
 void retention_apply_start(struct partition *p);
+/* Schedules a check of a private partition, whose held offset or log start offset may have moved. */
+void retention_note_change(struct partition *p);
 
 /* ---- erase.c ---- */
 

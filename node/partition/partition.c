@@ -91,6 +91,7 @@ static void on_state(void *data, uint64_t index, const void *entry, size_t size)
     struct partition *p = data;
     if (p->extension != NULL)
         p->extension->apply_state(p->extension_state, index, entry, size);
+    retention_note_change(p);
 }
 
 static void on_before_append(void *data)
@@ -113,6 +114,7 @@ static void on_command(void *data, enum batch_control_type type, int64_t offset)
         p->broker->metrics.producers_expired += producer_table_expire(p->producers, offset);
     else if (offset > p->start_offset)
         p->start_offset = offset;
+    retention_note_change(p);
     wake_later(p);
 }
 
@@ -207,6 +209,7 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
         p->state = p->machine->create(p->machine->data, p);
     } else if (b->extension != NULL) {
         p->extension = b->extension;
+        p->is_private = topic->queue_id != 0;
         p->extension_state = p->extension->create(b->extension_data, p, topic);
     }
     return p;
@@ -309,6 +312,7 @@ void partition_close(struct partition *p, void (*closed)(struct partition *p))
     p->closed = closed;
     env_task_cancel(p->broker->env, &p->wake);
     env_timer_stop(p->broker->env, &p->more_wakes);
+    env_timer_stop(p->broker->env, &p->trim_timer);
     if (p->machine != NULL)
         p->machine->leading(p->state, false, 0);
     report_role(p);

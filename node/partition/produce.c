@@ -141,14 +141,8 @@ static bool exceeds_in_flight_limit(const struct broker *b, size_t size)
     return b->in_flight_bytes > 0 && b->in_flight_bytes + size > b->options.produce_bytes;
 }
 
-static int check_admission(const struct partition *p, struct produce_req *req, size_t size)
+static int check_in_sync(const struct partition *p, struct produce_req *req)
 {
-    const struct broker *b = p->broker;
-    if (exceeds_in_flight_limit(b, size))
-        return reject(req, ERR_OVERLOADED, "%zu bytes are in flight on this node, the limit is %llu",
-                      b->in_flight_bytes, (unsigned long long)b->options.produce_bytes);
-    if (req->acks != ACKS_ALL)
-        return 0;
     unsigned in_sync = raft_group_in_sync_count(p->group);
     unsigned replicas;
     raft_group_replicas(p->group, &replicas);
@@ -157,6 +151,19 @@ static int check_admission(const struct partition *p, struct produce_req *req, s
         return reject(req, ERR_NOT_ENOUGH_REPLICAS, "%u replicas are in sync, min.insync.replicas=%u",
                       in_sync, p->config.min_insync_replicas);
     return 0;
+}
+
+static int check_admission(const struct partition *p, struct produce_req *req, size_t size)
+{
+    const struct broker *b = p->broker;
+    if (exceeds_in_flight_limit(b, size))
+        return reject(req, ERR_OVERLOADED, "%zu bytes are in flight on this node, the limit is %llu",
+                      b->in_flight_bytes, (unsigned long long)b->options.produce_bytes);
+    /* Internal topics may use the reserve, because consumers commit their offsets there. */
+    if (p->machine == NULL && raft_group_lacks_space(p->group, DISK_SPACE_LOW))
+        return reject(req, ERR_READ_ONLY,
+                      "too few replicas have free disk space above disk-reserve; consume or delete records");
+    return req->acks == ACKS_ALL ? check_in_sync(p, req) : 0;
 }
 
 /* Completes the request if the batch already has the requested durability; otherwise makes it wait. */
@@ -289,6 +296,8 @@ int partition_propose_tied(struct partition *p, const void *entry, size_t size, 
     status = partition_is_running(p) ? raft_group_check_proposal(p->group, batch->size) : ERR_NOT_LEADER;
     if (status == 0 && exceeds_in_flight_limit(p->broker, batch->size))
         status = ERR_OVERLOADED;
+    if (status == 0 && raft_group_lacks_space(p->group, DISK_SPACE_CRITICAL))
+        status = ERR_READ_ONLY;
     if (status == 0)
         status = partition_propose_state(p, entry, size);
     if (status != 0)

@@ -7,7 +7,11 @@
  * covers.
  *
  * A replica with a full disk cannot store that entry until it deletes something. It therefore applies the
- * limits locally, and proposes the resulting start offset if it is or becomes the leader. */
+ * limits locally, and proposes the resulting start offset if it is or becomes the leader.
+ *
+ * The partition's queues hold the records that they have not settled (partition_extension.held_offset).
+ * Retention by age stops there, but size limits and DeleteRecords do not. A queue's private topic has no
+ * limits, and is trimmed to the held offset instead (docs/decisions/0051). */
 #include "node/partition/internal.h"
 #include "proto/util/units.h"
 
@@ -15,6 +19,18 @@
 #include "node/env/sabotage.h"
 #include "node/partition/compaction.h"
 #include <inttypes.h>
+
+/* Every trim costs a log entry and a snapshot, so a private partition waits until it frees this much. */
+enum { PRIVATE_TRIM_MIN_BYTES = 1 << 20 };
+/* Longer than the journal delays a snapshot, so that each check can complete the previous one's trim. */
+static const uint64_t private_check_ns = 2 * NS_PER_S;
+
+/* Returns the offset below which the partition's queues need no record. */
+static int64_t held_offset(const struct partition *p)
+{
+    int64_t held = p->extension != NULL ? p->extension->held_offset(p->extension_state) : INT64_MAX;
+    return held < p->high_watermark ? held : p->high_watermark;
+}
 
 /* Returns the oldest timestamp to keep, or -1 if nothing may be deleted by age. */
 static int64_t oldest_allowed_ms(const struct partition *p)
@@ -36,16 +52,21 @@ static int64_t wanted_start(const struct partition *p, int64_t oldest_ms)
         return wanted;
     if (env_sabotaged(p->broker->env, SABOTAGE_RETENTION_TOO_EARLY))
         return p->high_watermark;
-    int64_t limit = log_retention_offset(raft_group_log(p->group), p->config.retention_bytes, oldest_ms,
-                                         p->high_watermark);
+    const struct log *log = raft_group_log(p->group);
+    int64_t held = held_offset(p);
+    int64_t limit = log_retention_offset(log, p->config.retention_bytes, oldest_ms, held);
+    if (held < p->high_watermark && p->config.retention_bytes >= 0) {
+        int64_t by_size = log_retention_offset(log, p->config.retention_bytes, -1, p->high_watermark);
+        limit = by_size > limit ? by_size : limit;
+    }
     return limit > wanted ? limit : wanted;
 }
 
+/* Deletes the segments below `to`. Even if the log already starts there, that can free segments that have
+ * only state entries. */
 static void trim(struct partition *p, int64_t to)
 {
     int64_t from = log_start_offset(raft_group_log(p->group));
-    if (to <= from)
-        return;
     int64_t start = raft_group_trim(p->group, to);
     if (start > from)
         LOG(p->broker->options.logger, LOG_DEBUG, "retention moved the log's start",
@@ -61,7 +82,7 @@ static void on_proposed(struct proposal *proposal, int status)
 
 static void propose_start(struct partition *p, int64_t wanted)
 {
-    if (wanted <= p->start_offset || p->start_is_proposed)
+    if (p->start_is_proposed)
         return;
     p->start_is_proposed = raft_group_propose_command(p->group, &p->start_proposal, BATCH_CONTROL_START,
                                                       wanted, on_proposed) == 0;
@@ -70,8 +91,9 @@ static void propose_start(struct partition *p, int64_t wanted)
 void retention_apply_start(struct partition *p)
 {
     int64_t start = partition_start_offset(p);
-    trim(p, start);
-    if (p->machine == NULL && raft_group_is_ready_leader(p->group))
+    if (start > log_start_offset(raft_group_log(p->group)))
+        trim(p, start);
+    if (p->machine == NULL && start > p->start_offset && raft_group_is_ready_leader(p->group))
         propose_start(p, start);
 }
 
@@ -98,17 +120,64 @@ static void apply_limits(struct partition *p)
     }
     if (raft_group_disk_is_full(p->group))
         trim(p, to);
-    else
+    else if (to > p->start_offset)
         propose_start(p, to);
 }
+
+/* ---- private partitions ---- */
+
+/* Returns true if a trim to `offset` frees enough. Freeing the active segment rolls it, which delays appends
+ * by several syncs, so a busy partition leaves it alone unless the disks are short of space. */
+static bool is_worth_trimming(const struct partition *p, int64_t offset, bool is_idle)
+{
+    const struct log *log = raft_group_log(p->group);
+    if (raft_group_lacks_space(p->group, DISK_SPACE_LOW))
+        return log_bytes_below(log, offset, true) >= LOG_ROLL_MIN_BYTES;
+    return log_bytes_below(log, offset, is_idle) >= PRIVATE_TRIM_MIN_BYTES;
+}
+
+static void check_private(struct partition *p)
+{
+    uint64_t applied_index = raft_group_applied_index(p->group);
+    bool is_idle = applied_index == p->trim_checked_index;
+    p->trim_checked_index = applied_index;
+    if (!is_idle)
+        retention_note_change(p);
+    int64_t start = partition_start_offset(p), held = held_offset(p);
+    int64_t to = held > start ? held : start;
+    bool is_full = raft_group_disk_is_full(p->group);
+    trim(p, is_full ? to : start);
+    if (!is_full && raft_group_is_ready_leader(p->group) && is_worth_trimming(p, to, is_idle))
+        propose_start(p, to);
+}
+
+static void on_trim_timer(struct env_timer *timer)
+{
+    struct partition *p = container_of(timer, struct partition, trim_timer);
+    if (partition_is_running(p))
+        check_private(p);
+}
+
+void retention_note_change(struct partition *p)
+{
+    if (p->is_private && p->phase != PARTITION_CLOSING && !env_timer_running(&p->trim_timer))
+        env_timer_start(p->broker->env, &p->trim_timer, private_check_ns, on_trim_timer);
+}
+
+/* ---- the periodic check ---- */
 
 static void partition_retain(struct partition *p)
 {
     retention_apply_start(p);
-    if (p->machine != NULL)
+    if (p->machine != NULL) {
         compaction_run(p->broker->env, p->group);
-    else if (raft_group_disk_is_full(p->group) || raft_group_is_ready_leader(p->group))
-        apply_limits(p);
+    } else if (p->is_private) {
+        check_private(p);
+    } else {
+        trim(p, partition_start_offset(p));
+        if (raft_group_disk_is_full(p->group) || raft_group_is_ready_leader(p->group))
+            apply_limits(p);
+    }
 }
 
 static void retain(void *data, struct partition *p)

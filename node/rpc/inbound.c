@@ -286,8 +286,11 @@ static void on_ping(struct inbound *in, const struct frame *frame)
     Flotilla__PeerPingResponse response = FLOTILLA__PEER_PING_RESPONSE__INIT;
     /* Only periodic pings get the status. Computing it can take time, and a liveness probe must be fast
      * because a client is waiting for it. */
-    if (frame->head.correlation == KEEPALIVE_CORRELATION && rpc->status_source != NULL)
-        response.disk_is_full = rpc->status_source(rpc->status_data).disk_is_full;
+    if (frame->head.correlation == KEEPALIVE_CORRELATION && rpc->status_source != NULL) {
+        struct rpc_node_status status = rpc->status_source(rpc->status_data);
+        response.disk_is_full = status.disk_is_full;
+        response.disk_space = status.disk_space;
+    }
     response.wall_ms = env_wall_ms(rpc->options.env);
     respond(in, frame, &response.base);
 }

@@ -353,6 +353,7 @@ static void on_ping_response(struct rpc_peer *p, const struct frame *frame)
     const Flotilla__PeerPingResponse *r =
         rpc_unpack(p->rpc, &flotilla__peer_ping_response__descriptor, frame);
     p->status.disk_is_full = r != NULL && r->disk_is_full;
+    p->status.disk_space = r != NULL ? r->disk_space : 0;
     if (r != NULL)
         report_clock(p, r->wall_ms);
 }

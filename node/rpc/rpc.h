@@ -108,6 +108,7 @@ void rpc_remove_observer(struct rpc_observer *observer);
 /* The state that a node reports to each peer every 500 ms. This layer only transports it. */
 struct rpc_node_status {
     bool disk_is_full;
+    uint32_t disk_space; /* An enum disk_space (node/storage/disk_reserve.h). */
 };
 /* Sets the function that supplies this node's status. With NULL, the node reports all zeros. */
 void rpc_set_status_source(struct rpc *rpc, struct rpc_node_status (*source)(void *data), void *data);

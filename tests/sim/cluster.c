@@ -62,6 +62,7 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     c->cache_bytes = options->cache_bytes;
     c->shutdown_timeout_ms = 2000;
     c->retention_check_ms = 200;
+    c->disk_reserve_bytes = 256 * 1024; /* The reserve file of a simulated disk takes real memory. */
     c->scrub_interval_ms = 3000;
     c->inflight_bytes = options->inflight_bytes;
     snprintf(c->data_dir, sizeof(c->data_dir), DATA_DIR);

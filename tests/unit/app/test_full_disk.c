@@ -154,10 +154,47 @@ static void test_node_is_not_ready_while_it_lags_because_of_full_disk(void **sta
     local_nodes_close(&cluster);
 }
 
+static void fill_disk_of(uint32_t index)
+{
+    struct env *env = local_nodes_env(&cluster, index % NODES);
+    struct env_file *file;
+    uint64_t free_bytes;
+    sim_disk_capacity(cluster.hosts[index % NODES], 16 << 20);
+    assert_int_equal(env_free_space(env, "/", &free_bytes), 0);
+    assert_int_equal(env_file_open(env, "/filler", ENV_CREATE | ENV_WRITE, &file), 0);
+    assert_int_equal(env_file_allocate(file, 0, free_bytes), 0);
+    env_file_close(env, file);
+    sim_run_for(cluster.sim, 2000 * MS); /* Wait for a measurement and a ping. */
+}
+
+/* Another process fills the disks of both followers to the last byte. The leader has space. */
+static void test_records_stop_when_a_majority_needs_its_reserve_and_other_writes_continue(void **state)
+{
+    struct client c;
+    uint8_t id[16], other_id[16];
+    (void)state;
+    begin_with_follower(&c, id, NULL);
+    const uint32_t first = victim;
+    fill_disk_of(first);
+    assert_true(local_nodes_metric(&cluster, first, "flotilla_disk_reserve_in_use") == 1);
+    assert_int_equal(produce(&c, id, 0, "x", 1, -1, NULL), 0);
+    fill_disk_of(first + 1);
+    assert_int_equal(produce(&c, id, 0, "x", 1, -1, NULL), ERR_READ_ONLY);
+    create_topic(&c, "new", 1, NODES, other_id); /* Its first entries need the released reserve files. */
+
+    sim_disk_capacity(cluster.hosts[first], UINT64_C(1) << 40);
+    sim_run_for(cluster.sim, 2000 * MS);
+    assert_true(local_nodes_metric(&cluster, first, "flotilla_disk_reserve_in_use") == 0);
+    assert_int_equal(produce(&c, id, 0, "x", 1, -1, NULL), 0);
+    client_close(&c);
+    local_nodes_close(&cluster);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_node_restarted_on_full_disk_becomes_ready),
+        cmocka_unit_test(test_records_stop_when_a_majority_needs_its_reserve_and_other_writes_continue),
         cmocka_unit_test(test_controller_with_full_disk_is_replaced),
         cmocka_unit_test(test_catch_up_resumes_when_full_disk_has_space_again),
         cmocka_unit_test(test_node_is_not_ready_while_it_lags_because_of_full_disk)};

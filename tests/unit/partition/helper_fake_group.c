@@ -125,6 +125,16 @@ bool raft_group_disk_is_full(const struct raft_group *g)
     return of_group(g)->disk_is_full;
 }
 
+bool raft_group_lacks_space(const struct raft_group *g, enum disk_space level)
+{
+    return of_group(g)->disk_space >= level;
+}
+
+uint64_t raft_group_applied_index(const struct raft_group *g)
+{
+    return of_group(g)->committed;
+}
+
 size_t raft_group_inflight_bytes(const struct raft_group *group)
 {
     const struct fake_group *g = of_group(group);

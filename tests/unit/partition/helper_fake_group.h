@@ -53,7 +53,9 @@ struct fake_group {
     struct read_index_req *read_index;
 
     bool disk_is_full;
-    int64_t retention_offset; /* The offset that log_retention_offset returns. */
+    enum disk_space disk_space;
+    uint64_t sealed_bytes, active_bytes; /* The sizes from which log_bytes_below computes its result. */
+    int64_t retention_offset;            /* The offset that log_retention_offset returns. */
     int64_t retention_oldest_ms;
     uint64_t configured_segment_bytes;
 

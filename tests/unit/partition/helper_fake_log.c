@@ -32,6 +32,13 @@ int64_t log_retention_offset(const struct log *log, int64_t retention_bytes, int
     return g->retention_offset < limit_offset ? g->retention_offset : limit_offset;
 }
 
+uint64_t log_bytes_below(const struct log *log, int64_t offset, bool with_active)
+{
+    const struct fake_group *g = of_log(log);
+    return (offset > g->start_offset ? g->sealed_bytes : 0) +
+           (with_active && offset >= log_end_offset(log) ? g->active_bytes : 0);
+}
+
 void log_configure(struct log *log, uint64_t segment_bytes, uint64_t segment_ms)
 {
     (void)segment_ms;

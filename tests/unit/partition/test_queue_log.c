@@ -385,6 +385,112 @@ static void test_canceled_read_in_any_state_does_not_call_back(void **state)
     assert_int_equal(reads[0].calls + reads[1].calls + reads[2].calls, 0);
 }
 
+/* ---- retention and the disk's reserve ---- */
+
+/* Runs one timed check of a private partition, and commits its proposal. Returns the log start offset. */
+static int64_t start_after_check(struct world *w)
+{
+    fake_env_advance(&w->f.env, 2000);
+    fixture_run(&w->f);
+    commit_all(&w->f);
+    return w->log->ops->start_offset(w->log);
+}
+
+static void settle_below(struct world *w, int64_t offset)
+{
+    w->held_offset = offset;
+    assert_int_equal(propose(w, "done"), 0);
+    commit_all(&w->f);
+}
+
+static void test_private_log_is_trimmed_to_the_held_offset_only_for_a_gain(void **state)
+{
+    struct world *w = *state;
+    append_committed(&w->f, 10);
+    w->f.group->sealed_bytes = (1 << 20) - 1;
+    settle_below(w, 4);
+    assert_int_equal(start_after_check(w), 0);
+    w->f.group->sealed_bytes++;
+    settle_below(w, 6);
+    assert_int_equal(start_after_check(w), 6);
+    assert_int_equal(w->f.group->start_offset, 6);
+    settle_below(w, INT64_MAX);
+    assert_int_equal(start_after_check(w), 10);
+}
+
+static void test_settled_active_segment_is_freed_when_idle(void **state)
+{
+    struct world *w = *state;
+    append_committed(&w->f, 10);
+    w->f.group->active_bytes = 1 << 20;
+    settle_below(w, 10);
+    assert_int_equal(start_after_check(w), 0);
+    assert_int_equal(start_after_check(w), 10);
+}
+
+static void test_small_active_segment_is_freed_when_space_is_low(void **state)
+{
+    struct world *w = *state;
+    append_committed(&w->f, 10);
+    w->f.group->active_bytes = LOG_ROLL_MIN_BYTES;
+    w->f.group->disk_space = DISK_SPACE_LOW;
+    settle_below(w, 10);
+    assert_int_equal(start_after_check(w), 10);
+}
+
+static void test_private_follower_on_a_full_disk_trims_itself_to_the_held_offset(void **state)
+{
+    struct world *w = *state;
+    append_committed(&w->f, 10);
+    settle_below(w, 7);
+    fake_group_lose(w->f.group, 2, 0);
+    broker_retain(w->f.broker);
+    assert_int_equal(w->f.group->start_offset, 0);
+    w->f.group->disk_is_full = true;
+    broker_retain(w->f.broker);
+    assert_int_equal(w->f.group->start_offset, 7);
+}
+
+static int64_t start_after_retention(struct world *w)
+{
+    broker_replica_callbacks.configure(w->f.broker, &w->f.topic, &w->f.meta);
+    broker_retain(w->f.broker);
+    commit_all(&w->f);
+    return w->log->ops->start_offset(w->log);
+}
+
+static void test_held_offset_stops_retention_by_age_but_no_other_deletion(void **state)
+{
+    struct world *w = *state;
+    append_committed(&w->f, 10);
+    w->f.group->retention_offset = 8;
+    w->f.topic.config.retention_ms = 1;
+    w->held_offset = 2;
+    assert_int_equal(start_after_retention(w), 2);
+    w->held_offset = 3;
+    w->f.group->disk_is_full = true;
+    assert_int_equal(start_after_retention(w), 3);
+    w->f.meta.start_offset = 5;
+    assert_int_equal(start_after_retention(w), 5);
+    w->f.topic.config.retention_bytes = 1;
+    assert_int_equal(start_after_retention(w), 8);
+}
+
+static void test_shrinking_reserve_stops_records_then_tied_batches_but_no_entries(void **state)
+{
+    struct world *w = *state;
+    struct produce rejected;
+    w->f.group->disk_space = DISK_SPACE_LOW;
+    produce_plain(&w->f, &rejected, 1, ACKS_ALL);
+    assert_int_equal(propose_tied(w, "move"), 0);
+    w->f.group->disk_space = DISK_SPACE_CRITICAL;
+    assert_int_equal(propose_tied(w, "move"), ERR_READ_ONLY);
+    assert_int_equal(propose(w, "done"), 0);
+    commit_all(&w->f);
+    assert_response(&rejected, ERR_READ_ONLY, -1);
+    assert_events(w, "proposed(0) move@1 batch@2 done@3 ");
+}
+
 #define SHARED(test)  cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 #define PRIVATE(test) cmocka_unit_test_setup_teardown(test, set_up_private, tear_down)
 
@@ -403,6 +509,12 @@ int main(void)
         SHARED(test_read_on_a_follower_returns_committed_batches),
         SHARED(test_cold_read_is_throttled_only_in_the_background),
         SHARED(test_canceled_read_in_any_state_does_not_call_back),
+        PRIVATE(test_private_log_is_trimmed_to_the_held_offset_only_for_a_gain),
+        PRIVATE(test_settled_active_segment_is_freed_when_idle),
+        PRIVATE(test_small_active_segment_is_freed_when_space_is_low),
+        PRIVATE(test_private_follower_on_a_full_disk_trims_itself_to_the_held_offset),
+        SHARED(test_held_offset_stops_retention_by_age_but_no_other_deletion),
+        PRIVATE(test_shrinking_reserve_stops_records_then_tied_batches_but_no_entries),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

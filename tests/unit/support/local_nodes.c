@@ -51,6 +51,7 @@ static void configure(struct local_nodes *cluster, unsigned index, const uint16_
     c->security.insecure = cluster->sim != NULL; /* Simulated hosts are not on loopback. */
     c->log_level = getenv("LOCAL_NODES_LOG") != NULL ? LOG_DEBUG : LOG_ERROR;
     c->offsets_partitions = 2;
+    c->disk_reserve_bytes = 256 * 1024; /* The reserve file of a simulated disk takes real memory. */
     c->heartbeat_ms = 30;
     c->election_timeout_ms = 200;
     c->shutdown_timeout_ms = 1000;
