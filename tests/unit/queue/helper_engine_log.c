@@ -1,0 +1,406 @@
+#include "tests/unit/queue/helper_engine.h"
+
+#include "node/base/memory.h"
+#include "node/env/env_ops.h"
+#include "node/queue/records/record_cache.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { COMMIT_NS = 100000, READ_NS = 50000, CACHE_BYTES = 1024 * 1024 };
+
+#define FOR_EACH_REPLICA(r, replica)                                                                         \
+    for (struct rig_replica *replica = (r)->replicas; replica < (r)->replicas + RIG_REPLICAS; replica++)
+#define REPORT(replica, event, ...)                                                                          \
+    (replica)->log.listener->event((replica)->log.listener_data, ##__VA_ARGS__)
+
+static struct rig *rig_of(const struct queue_log *log)
+{
+    return container_of(log, struct rig_replica, log)->rig;
+}
+
+/* ---- commits ---- */
+
+static void apply(struct rig_replica *replica, size_t position, const struct rig_entry *entry)
+{
+    if (entry->kind == RIG_STATE)
+        assert_int_equal(REPORT(replica, state_applied, position + 1, entry->bytes.data, entry->bytes.size),
+                         0);
+    if (entry->kind == RIG_BATCH) {
+        replica->high_watermark = batch_next_offset(&entry->header);
+        REPORT(replica, batch_applied, position + 1, &entry->header, &entry->bytes);
+    }
+}
+
+void rig_commit(struct rig *r, size_t count)
+{
+    for (; count > 0 && r->committed < r->entry_count; count--) {
+        struct rig_entry entry = r->entries[r->committed++];
+        FOR_EACH_REPLICA(r, replica)
+        apply(replica, r->committed - 1, &entry);
+        if (entry.req != NULL)
+            entry.req->cb(entry.req, 0);
+        int64_t held = REPORT(r->leader, held_offset);
+        if (r->trims && held > r->start_offset)
+            r->start_offset = held < r->leader->high_watermark ? held : r->leader->high_watermark;
+    }
+}
+
+static void complete_rejected(struct rig *r)
+{
+    while (!list_empty(&r->rejected)) {
+        struct produce_req *req = LIST_ITEM(list_first(&r->rejected), struct produce_req, node);
+        list_remove(&req->node);
+        req->cb(req, req->status);
+    }
+}
+
+static void on_commit_timer(struct env_timer *timer)
+{
+    struct rig *r = container_of(timer, struct rig, commit_timer);
+    complete_rejected(r);
+    if (!r->holds_commits)
+        rig_commit(r, SIZE_MAX);
+}
+
+static void schedule_commit(struct rig *r)
+{
+    if (!env_timer_running(&r->commit_timer))
+        env_timer_start(r->env, &r->commit_timer, COMMIT_NS, on_commit_timer);
+}
+
+static void push_entry(struct rig *r, struct rig_entry entry)
+{
+    if (r->entry_count == r->entry_capacity)
+        r->entries =
+            memory_realloc(r->entries, (r->entry_capacity = 2 * r->entry_count + 16) * sizeof(*r->entries));
+    r->entries[r->entry_count++] = entry;
+    schedule_commit(r);
+}
+
+static void on_plan(struct env_task *task)
+{
+    REPORT(container_of(task, struct rig, plan_task)->leader, plan);
+}
+
+/* ---- the log's operations ---- */
+
+static int op_propose(struct queue_log *log, const void *entry, size_t size)
+{
+    struct rig *r = rig_of(log);
+    assert_ptr_equal(log, &r->leader->log);
+    assert_true(size <= QUEUE_STATE_ENTRY_MAX);
+    if (r->propose_error == 0)
+        push_entry(r, (struct rig_entry){.kind = RIG_STATE, .bytes = slice_copy(entry, size)});
+    return r->propose_error;
+}
+
+static void push_batch(struct rig *r, const struct slice *batch, struct produce_req *req)
+{
+    struct rig_entry entry = {.kind = RIG_BATCH, .bytes = slice_copy(batch->data, batch->size), .req = req};
+    batch_set_log_append_time(entry.bytes.data, entry.bytes.size, rig_now_ms(r));
+    batch_stamp(entry.bytes.data, r->end_offset, (int32_t)r->term);
+    assert_int_equal(batch_header_decode(entry.bytes.data, batch->size, batch->size, &entry.header), 0);
+    r->end_offset = batch_next_offset(&entry.header);
+    push_entry(r, entry);
+    REPORT(r->leader, batch_proposed, &entry.header, &entry.bytes);
+    env_defer(r->env, &r->plan_task, on_plan);
+}
+
+static int op_propose_tied(struct queue_log *log, const void *entry, size_t size, const struct slice *batch)
+{
+    int status = op_propose(log, entry, size);
+    if (status == 0)
+        push_batch(rig_of(log), batch, NULL);
+    return status;
+}
+
+static void op_append(struct queue_log *log, struct produce_req *req, const struct slice *batch,
+                      void (*cb)(struct produce_req *req, int status))
+{
+    struct rig *r = rig_of(log);
+    struct batch_header header;
+    req->cb = cb;
+    req->status = batch_header_decode(batch->data, batch->size, batch->size, &header);
+    if (req->status == 0)
+        req->status = REPORT(r->leader, admit, req, &header, batch);
+    req->base_offset = req->status == 0 ? r->end_offset : -1;
+    if (req->status == 0)
+        push_batch(r, batch, req);
+    else
+        list_push(&r->rejected, &req->node);
+    schedule_commit(r);
+}
+
+struct rig_read {
+    struct env_timer timer;
+    struct rig *rig;
+    struct queue_read *read;
+    int64_t offset;
+    size_t max_bytes;
+};
+
+static void on_read(struct env_timer *timer)
+{
+    struct rig_read job = *container_of(timer, struct rig_read, timer);
+    struct rig *r = job.rig;
+    free(job.read->private_);
+    struct slice slices[64];
+    unsigned count = 0;
+    for (size_t i = 0, size = 0; i < r->committed && count < 64 && (count == 0 || size < job.max_bytes); i++)
+        if (r->entries[i].kind == RIG_BATCH && batch_next_offset(&r->entries[i].header) > job.offset) {
+            slices[count++] = r->entries[i].bytes;
+            size += r->entries[i].bytes.size;
+        }
+    bool is_deleted = job.offset < r->start_offset;
+    job.read->cb(job.read, is_deleted ? ERR_OFFSET_OUT_OF_RANGE : 0, slices, is_deleted ? 0 : count);
+}
+
+static void op_read(struct queue_log *log, struct queue_read *read, int64_t offset, size_t max_bytes,
+                    bool is_background)
+{
+    (void)is_background;
+    assert_true(offset < log->ops->high_watermark(log));
+    struct rig_read *job = read->private_ = memory_alloc(sizeof(*job));
+    *job = (struct rig_read){.rig = rig_of(log), .read = read, .offset = offset, .max_bytes = max_bytes};
+    env_timer_start(log->env, &job->timer, READ_NS, on_read);
+}
+
+static void op_cancel_read(struct queue_log *log, struct queue_read *read)
+{
+    env_timer_stop(log->env, &((struct rig_read *)read->private_)->timer);
+    free(read->private_);
+}
+
+static int64_t op_start_offset(const struct queue_log *log)
+{
+    return rig_of(log)->start_offset;
+}
+
+static int64_t op_high_watermark(const struct queue_log *log)
+{
+    return container_of(log, struct rig_replica, log)->high_watermark;
+}
+
+int64_t rig_now_ms(struct rig *r)
+{
+    return INT64_C(1700000000000) + (int64_t)(sim_now_ns(r->sim) / 1000000) + r->clock_shift_ms;
+}
+
+static int64_t op_time_ms(const struct queue_log *log)
+{
+    return rig_now_ms(rig_of(log));
+}
+
+static bool op_clock_trusted(const struct queue_log *log)
+{
+    return !rig_of(log)->clock_is_untrusted;
+}
+
+static const struct queue_log_ops ops = {op_propose,        op_propose_tied, op_append,
+                                         op_read,           op_cancel_read,  op_start_offset,
+                                         op_high_watermark, op_time_ms,      op_clock_trusted};
+
+/* ---- the host ---- */
+
+static const struct metadata *host_metadata(void *data)
+{
+    return ((struct rig *)data)->metadata;
+}
+
+static void host_each_queue(void *data, uint64_t log_id,
+                            void (*each)(void *each_data, const struct queue_meta *q, uint32_t partitions),
+                            void *each_data)
+{
+    struct rig *r = data;
+    (void)log_id;
+    for (size_t id = 1; id < RIG_QUEUES; id++)
+        if (r->queues[id].state == RIG_DEFINED)
+            each(each_data, &r->queues[id].meta, r->partitions);
+}
+
+static bool host_queue_was_deleted(void *data, uint64_t id)
+{
+    return id < RIG_QUEUES && ((struct rig *)data)->queues[id].state == RIG_DELETED;
+}
+
+static struct queue_log_leader host_leader(void *data, uint64_t log_id)
+{
+    (void)log_id;
+    return (struct queue_log_leader){1, ((struct rig *)data)->term};
+}
+
+static void host_trip_breaker(void *data, uint64_t queue_id)
+{
+    (void)queue_id;
+    ((struct rig *)data)->breaker_trips++;
+}
+
+static void host_delete_unused(void *data, uint64_t queue_id)
+{
+    (void)queue_id;
+    ((struct rig *)data)->deletions++;
+}
+
+static void report_definitions(struct rig *r)
+{
+    FOR_EACH_REPLICA(r, replica)
+    queue_engine_definitions_changed(replica->engine);
+}
+
+void rig_define(struct rig *r, uint64_t queue_id, const char *settings)
+{
+    struct rig_queue *q = &r->queues[queue_id];
+    struct queue_setting set[16];
+    size_t count = 0;
+    char *rest, reason[200];
+    snprintf(q->text, sizeof(q->text), "%s", settings);
+    for (char *item = strtok_r(q->text, ";", &rest); item != NULL; item = strtok_r(NULL, ";", &rest)) {
+        char *value = strchr(item, '=');
+        *value = '\0';
+        set[count++] = (struct queue_setting){item, value + 1};
+    }
+    if (queue_settings_parse(&q->meta.settings, set, count, reason, sizeof(reason)) != 0)
+        fail_msg("%s", reason);
+    q->state = RIG_DEFINED;
+    q->meta.id = queue_id;
+    q->meta.changed++;
+    report_definitions(r);
+}
+
+void rig_delete(struct rig *r, uint64_t queue_id)
+{
+    r->queues[queue_id].state = RIG_DELETED;
+    report_definitions(r);
+}
+
+/* ---- the cluster ---- */
+
+static void depose(struct rig *r)
+{
+    env_task_cancel(r->env, &r->plan_task);
+    if (r->leader != NULL)
+        REPORT(r->leader, leading, false, r->term);
+    complete_rejected(r);
+    for (size_t i = r->committed; i < r->entry_count; i++) {
+        if (r->entries[i].req != NULL)
+            r->entries[i].req->cb(r->entries[i].req, ERR_OUTCOME_UNKNOWN);
+        slice_unref(&r->entries[i].bytes);
+    }
+    r->entry_count = r->committed;
+}
+
+void rig_elect(struct rig *r, unsigned replica)
+{
+    depose(r);
+    r->leader = &r->replicas[replica];
+    r->end_offset = r->leader->high_watermark;
+    push_entry(r, (struct rig_entry){.kind = RIG_BARRIER});
+    r->committed++;
+    REPORT(r->leader, leading, true, ++r->term);
+}
+
+void rig_restart_from_snapshot(struct rig *r, unsigned index)
+{
+    struct rig_replica *replica = &r->replicas[index];
+    assert_ptr_not_equal(replica, r->leader);
+    struct bytes state = {0};
+    REPORT(replica, snapshot, &state);
+    queue_engine_destroy(replica->engine);
+    replica->engine = queue_engine_create(&replica->log, &r->host);
+    assert_int_equal(REPORT(replica, restore, state.data, state.size), 0);
+    bytes_close(&state);
+}
+
+struct rig *rig_start_seeded(const char *settings, uint64_t seed)
+{
+    struct rig *r = memory_zalloc(sizeof(*r));
+    r->sim = sim_create(seed);
+    r->env = sim_host_env(sim_host_create(r->sim, "node"));
+    r->metadata = metadata_create();
+    r->host = (struct queue_engine_host){.data = r,
+                                         .records = record_budget_create(CACHE_BYTES),
+                                         .metadata = host_metadata,
+                                         .each_queue = host_each_queue,
+                                         .queue_was_deleted = host_queue_was_deleted,
+                                         .leader = host_leader,
+                                         .send = rig_record_frame,
+                                         .trip_breaker = host_trip_breaker,
+                                         .delete_unused = host_delete_unused};
+    r->partitions = 1;
+    r->queue_id = 1;
+    list_init(&r->rejected);
+    batch_builder_init(&r->builder);
+    bool is_private = settings != NULL && strstr(settings, "topic=") == NULL;
+    FOR_EACH_REPLICA(r, replica)
+    {
+        replica->rig = r;
+        replica->log =
+            (struct queue_log){.ops = &ops, .env = r->env, .id = 5, .name = "test", .is_private = is_private};
+        replica->engine = queue_engine_create(&replica->log, &r->host);
+    }
+    rig_elect(r, 0);
+    if (settings != NULL)
+        rig_define(r, 1, settings);
+    rig_run(r, 1);
+    return r;
+}
+
+struct rig *rig_start(const char *settings)
+{
+    return rig_start_seeded(settings, 1);
+}
+
+void rig_check_replicas(struct rig *r)
+{
+    struct queue_engine_probe leader = queue_engine_probe(r->leader->engine);
+    uint32_t digest = queue_table_digest(leader.committed);
+    FOR_EACH_REPLICA(r, replica)
+    assert_int_equal(queue_table_digest(queue_engine_probe(replica->engine).committed), digest);
+    if (leader.ahead != NULL && leader.is_at_rest)
+        assert_int_equal(queue_table_digest(leader.ahead), digest);
+}
+
+void rig_stop(struct rig *r)
+{
+    if (r->env->sabotage == 0)
+        rig_check_replicas(r);
+    r->on_delivery = NULL;
+    r->on_frame = NULL;
+    depose(r);
+    FOR_EACH_REPLICA(r, replica)
+    queue_engine_destroy(replica->engine);
+    env_timer_stop(r->env, &r->commit_timer);
+    sim_run_for(r->sim, 1000000000); /* Lets the jobs of the workers finish. */
+    for (size_t i = 0; i < r->entry_count; i++)
+        slice_unref(&r->entries[i].bytes);
+    if (r->result != NULL)
+        flotilla__queue_frame__free_unpacked(r->result, NULL);
+    free(r->entries);
+    bytes_close(&r->deliveries);
+    batch_builder_close(&r->builder);
+    record_budget_destroy(r->host.records);
+    metadata_destroy(r->metadata);
+    sim_destroy(r->sim);
+    free(r);
+}
+
+void rig_sabotage(struct rig *r, enum sabotage sabotage)
+{
+    r->env->sabotage |= UINT64_C(1) << sabotage;
+}
+
+void rig_run(struct rig *r, uint64_t duration_ms)
+{
+    schedule_commit(r); /* This also starts a loop iteration, which runs the deferred tasks. */
+    sim_run_for(r->sim, duration_ms * 1000000);
+}
+
+int64_t rig_held_offset(struct rig *r, unsigned replica)
+{
+    return REPORT(&r->replicas[replica], held_offset);
+}
+
+const struct queue_state *rig_committed_state(struct rig *r)
+{
+    return queue_table_find(queue_engine_probe(r->leader->engine).committed, r->queue_id);
+}

@@ -1,0 +1,518 @@
+/* Leases, settlements and holders, also across elections. */
+#include "tests/unit/queue/helper_engine.h"
+
+static const struct rig_message PLAIN = {0};
+
+static void test_lease_for_waiting_consumer_commits_with_the_data(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_consume(r, 1, 10);
+    rig_run(r, 1);
+    r->holds_commits = true;
+    rig_publish(r, 3, PLAIN);
+    assert_received(r, 1, "");
+    assert_int_equal(r->entry_count - r->committed, 2);
+    rig_commit(r, 1);
+    assert_received(r, 1, "");
+    rig_commit(r, 1);
+    assert_received(r, 1, "0-2");
+    rig_stop(r);
+}
+
+static void test_credit_limits_messages_and_bytes(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 10, MESSAGE(.body_size = 100));
+    rig_consume(r, 1, 2);
+    assert_received(r, 1, "0-1");
+    rig_attach(r, 2, ATTACH(.is_consumer = true));
+    Flotilla__QueueCredit credit = FLOTILLA__QUEUE_CREDIT__INIT;
+    credit.messages = 100;
+    credit.bytes = 250;
+    rig_send(r, 2,
+             &(Flotilla__QueueFrame){.body_case = FLOTILLA__QUEUE_FRAME__BODY_CREDIT, .credit = &credit},
+             NULL);
+    assert_received(r, 2, "2-4");
+    rig_stop(r);
+}
+
+static void test_done_around_a_stuck_message_leaves_one_range(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 1000, PLAIN);
+    rig_consume(r, 1, 1000);
+    assert_received(r, 1, "0-999");
+    rig_settle(r, 1, OUTCOME_DONE, 0, 5, 1);
+    rig_settle(r, 1, OUTCOME_DONE, 6, 994, 1);
+    const Flotilla__QueueStats *stats = rig_describe(r);
+    assert_int_equal(stats->acknowledged, 999);
+    assert_int_equal(stats->in_flight, 1);
+    assert_int_equal(rig_committed_state(r)->open.count, 1);
+    assert_int_equal(rig_held_offset(r, 2), 5);
+    rig_stop(r);
+}
+
+static void test_done_that_is_not_awaited_shares_an_entry(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 2, PLAIN);
+    rig_consume(r, 1, 2);
+    rig_run(r, 5);
+    size_t entries = r->entry_count;
+    for (int64_t offset = 0; offset < 2; offset++) {
+        rig_settle_with(r, 1, LEASES(offset, 1, 1), SETTLEMENT(.outcome = OUTCOME_DONE), false);
+        rig_run(r, 1);
+    }
+    assert_int_equal(rig_await(r)->error, 0);
+    assert_int_equal(r->entry_count, entries + 1);
+    rig_stop(r);
+}
+
+static void test_single_messages_go_round_robin_and_a_backlog_in_runs(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_consume(r, 1, 1000);
+    rig_consume(r, 2, 1000);
+    rig_publish(r, 4, PLAIN);
+    assert_received(r, 1, "0 2");
+    assert_received(r, 2, "1 3");
+    rig_publish(r, 200, PLAIN);
+    assert_received(r, 1, "4-103");
+    assert_received(r, 2, "104-203");
+    rig_stop(r);
+}
+
+static void test_consumer_with_higher_priority_is_served_first(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_consume(r, 1, 10);
+    rig_attach(r, 2, ATTACH(.is_consumer = true, .priority = 5));
+    rig_credit(r, 2, 3);
+    rig_publish(r, 5, PLAIN);
+    assert_received(r, 2, "0-2");
+    assert_received(r, 1, "3-4");
+    rig_stop(r);
+}
+
+static void test_exclusive_consumer_excludes_others_in_both_orders(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_consume(r, 1, 1);
+    rig_attach(r, 2, ATTACH(.is_consumer = true, .is_exclusive = true));
+    assert_int_equal(rig_await(r)->error, ERR_EXCLUSIVE_CONSUMER);
+    rig_cancel(r, 1);
+    rig_attach(r, 2, ATTACH(.is_consumer = true, .is_exclusive = true));
+    assert_int_equal(rig_await(r)->error, 0);
+    rig_attach(r, 3, ATTACH(.is_consumer = true));
+    assert_int_equal(rig_await(r)->error, ERR_EXCLUSIVE_CONSUMER);
+    rig_stop(r);
+}
+
+static void test_single_active_consumer_waits_for_its_predecessor(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("single-active-consumer=true");
+    rig_consume(r, 1, 2);
+    rig_consume(r, 2, 10);
+    rig_publish(r, 4, PLAIN);
+    assert_received(r, 1, "0-1");
+    rig_cancel(r, 1);
+    assert_received(r, 2, "");
+    rig_settle(r, 1, OUTCOME_DONE, 0, 2, 1);
+    assert_received(r, 2, "2-3");
+    rig_stop(r);
+}
+
+static void test_single_active_consumer_stays_after_an_election(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("single-active-consumer=true");
+    rig_consume(r, 1, 1);
+    rig_publish(r, 2, PLAIN);
+    assert_received(r, 1, "0");
+    rig_elect(r, 1);
+    rig_consume(r, 2, 10);
+    assert_received(r, 2, "");
+    rig_attach(
+        r, 1, ATTACH(.is_consumer = true, .n_held = 1, .held = (Flotilla__LeaseRange *[]){&LEASES(0, 1, 1)}));
+    rig_credit(r, 1, 1);
+    assert_received(r, 1, "1");
+    rig_stop(r);
+}
+
+static void test_retry_backs_off_exponentially_and_then_dead_letters(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("max-attempts=3;backoff-min=100ms;jitter=0");
+    rig_consume(r, 1, 100);
+    rig_publish(r, 1, PLAIN);
+    assert_received(r, 1, "0");
+    rig_settle(r, 1, OUTCOME_RETRY, 0, 1, 1);
+    rig_publish(r, 1, PLAIN);
+    assert_received_after(r, 99, 1, "1");
+    assert_received(r, 1, "0#2");
+    rig_settle(r, 1, OUTCOME_RETRY, 0, 1, 2);
+    assert_received_after(r, 199, 1, "");
+    assert_received(r, 1, "0#3");
+    rig_settle_with(r, 1, LEASES(0, 1, 3), SETTLEMENT(.outcome = OUTCOME_RETRY, .error = (char *)"no route"),
+                    true);
+    assert_int_equal(rig_describe(r)->retried, 2);
+    const struct range *dead = range_set_at(&rig_committed_state(r)->open, 0);
+    assert_int_equal(dead->state, MESSAGE_MOVING);
+    assert_int_equal(dead->reason, DEATH_DELIVERY_LIMIT);
+    assert_int_equal(dead->failures, 3);
+    assert_string_equal(dead->error, "no route");
+    rig_stop(r);
+}
+
+static void test_jitter_spreads_messages_that_failed_together(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("backoff-min=1s;jitter=50");
+    rig_publish(r, 200, PLAIN);
+    rig_consume(r, 1, 200);
+    rig_run(r, 5);
+    rig_settle(r, 1, OUTCOME_RETRY, 0, 200, 1);
+    rig_run(r, 495);
+    assert_int_equal(rig_describe(r)->delayed, 200);
+    rig_run(r, 250);
+    assert_in_range(rig_describe(r)->delayed, 50, 150);
+    rig_run(r, 260);
+    assert_int_equal(rig_describe(r)->ready, 200);
+    rig_stop(r);
+}
+
+static void test_release_counts_a_delivery_and_unsent_does_not(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("max-attempts=1");
+    rig_publish(r, 4, PLAIN);
+    rig_consume(r, 1, 3);
+    assert_received(r, 1, "0-2");
+    rig_settle(r, 1, OUTCOME_UNSENT, 2, 1, 1);
+    rig_settle(r, 1, OUTCOME_RELEASE, 0, 1, 1);
+    rig_consume(r, 2, 10);
+    assert_received(r, 2, "0#2 2-3");
+    rig_stop(r);
+}
+
+static void test_repeated_settlement_is_harmless_and_a_late_one_is_lost(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("backoff-min=50ms;jitter=0");
+    rig_publish(r, 1, PLAIN);
+    rig_consume(r, 1, 1);
+    rig_consume(r, 2, 1);
+    assert_received(r, 1, "0");
+    for (int i = 0; i < 2; i++) {
+        rig_settle(r, 1, OUTCOME_RETRY, 0, 1, 1);
+        assert_int_equal(rig_await(r)->n_lost, 0);
+    }
+    assert_received_after(r, 60, 2, "0#2");
+    assert_int_equal(range_set_at(&rig_committed_state(r)->open, 0)->failures, 1);
+    rig_settle(r, 1, OUTCOME_DONE, 0, 1, 1);
+    assert_int_equal(rig_await(r)->n_lost, 1);
+    rig_stop(r);
+}
+
+static void test_lease_deadline_fails_the_message_and_a_late_done_counts(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 2, PLAIN);
+    rig_attach(r, 1, ATTACH(.is_consumer = true, .lease_ms = 100));
+    rig_credit(r, 1, 2);
+    rig_run(r, 50);
+    rig_settle(r, 1, OUTCOME_EXTEND, 1, 1, 1);
+    rig_run(r, 60);
+    assert_int_equal(r->leases_lost, 1);
+    assert_int_equal(rig_describe(r)->in_flight, 1);
+    rig_run(r, 50);
+    assert_int_equal(rig_describe(r)->delayed, 2);
+    rig_settle(r, 1, OUTCOME_DONE, 0, 2, 1);
+    assert_int_equal(rig_describe(r)->acknowledged, 2);
+    rig_stop(r);
+}
+
+static void test_successor_with_an_earlier_clock_waits_one_lease(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 1, PLAIN);
+    rig_attach(r, 1, ATTACH(.lease_ms = 100));
+    rig_credit(r, 1, 1);
+    rig_run(r, 5);
+    r->clock_shift_ms = -3600000;
+    rig_elect(r, 1);
+    rig_run(r, 95);
+    assert_int_equal(rig_describe(r)->in_flight, 1);
+    rig_run(r, 10);
+    assert_int_equal(rig_describe(r)->in_flight, 0);
+    rig_stop(r);
+}
+
+static void test_detach_and_node_death_return_messages_without_backoff(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 2, PLAIN);
+    rig_consume(r, 1, 2);
+    assert_received(r, 1, "0-1");
+    rig_detach(r, 1);
+    rig_consume(r, 2, 2);
+    assert_received(r, 2, "0-1#2");
+    queue_engine_node_died(r->leader->engine, RIG_ROUTER_NODE, RIG_ROUTER_BOOT);
+    assert_int_equal(rig_describe(r)->in_flight, 2);
+    queue_engine_node_died(r->leader->engine, RIG_ROUTER_NODE, 0);
+    assert_int_equal(rig_describe(r)->ready, 2);
+    assert_int_equal(range_set_at(&rig_committed_state(r)->open, 0)->failures, 2);
+    rig_stop(r);
+}
+
+static void test_attach_after_election_resends_only_missing_leases(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 5, PLAIN);
+    rig_consume(r, 1, 4);
+    assert_received(r, 1, "0-3");
+    rig_restart_from_snapshot(r, 1);
+    rig_elect(r, 1);
+    assert_int_equal(r->detached_error, ERR_NOT_LEADER);
+    Flotilla__QueueSettlement *done = &SETTLEMENT(.outcome = OUTCOME_DONE, .n_ranges = 1,
+                                                  .ranges = (Flotilla__LeaseRange *[]){&LEASES(0, 1, 1)});
+    Flotilla__LeaseRange *held[] = {&LEASES(1, 1, 1), &LEASES(4, 1, 1)};
+    rig_attach(r, 1, ATTACH(.n_held = 2, .held = held, .n_settlements = 1, .settlements = &done));
+    assert_int_equal(rig_await(r)->n_lost, 1);
+    assert_int_equal(rig_await(r)->lost[0]->first, 4);
+    assert_received_after(r, 2 * HOLDER_GRACE_MS, 1, "2-3");
+    assert_int_equal(rig_describe(r)->in_flight, 3);
+    rig_stop(r);
+}
+
+static void test_holder_that_does_not_attach_again_loses_its_leases_after_the_grace(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 1, PLAIN);
+    rig_consume(r, 1, 1);
+    assert_received(r, 1, "0");
+    rig_elect(r, 2);
+    rig_consume(r, 2, 1);
+    assert_received_after(r, HOLDER_GRACE_MS - 5, 2, "");
+    assert_received_after(r, 10, 2, "0#2");
+    queue_engine_link_reset(r->leader->engine, RIG_ROUTER_NODE);
+    rig_consume(r, 3, 1);
+    assert_received_after(r, HOLDER_GRACE_MS - 5, 3, "");
+    assert_received_after(r, 10, 3, "0#3");
+    rig_stop(r);
+}
+
+static void test_uncommitted_lease_is_forgotten_at_an_election(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 1, PLAIN);
+    rig_run(r, 1);
+    r->holds_commits = true;
+    rig_consume(r, 1, 1);
+    assert_received(r, 1, "");
+    r->holds_commits = false;
+    rig_elect(r, 0);
+    rig_consume(r, 2, 1);
+    assert_received(r, 2, "0");
+    rig_stop(r);
+}
+
+static void test_rejected_proposal_is_repeated(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 1, PLAIN);
+    rig_run(r, 1);
+    r->propose_error = ERR_NO_SPACE;
+    rig_consume(r, 1, 1);
+    assert_received_after(r, 100, 1, "");
+    r->propose_error = 0;
+    assert_received_after(r, 100, 1, "0");
+    rig_stop(r);
+}
+
+static void test_poll_reads_the_disk_and_reports_the_rest(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 5, PLAIN);
+    rig_run(r, 1);
+    rig_elect(r, 1);
+    rig_attach(r, 1, ATTACH());
+    rig_poll(r, 1, 2, false);
+    assert_int_equal(rig_await(r)->count, 3);
+    assert_string_equal(rig_received(r, 1), "0-1");
+    rig_poll(r, 1, 10, true);
+    assert_int_equal(rig_await(r)->count, 0);
+    assert_received(r, 1, "2-4");
+    assert_int_equal(r->available, 0);
+    for (int i = 0; i < 2; i++) {
+        rig_publish(r, 1, PLAIN);
+        assert_received(r, 1, "");
+    }
+    assert_int_equal(r->available, 1);
+    rig_stop(r);
+}
+
+static void test_open_messages_stop_at_the_limit_and_return_in_several_entries(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("backoff-min=1h;backoff-max=1h");
+    for (int i = 0; i < 66; i++)
+        rig_publish(r, 1000, PLAIN);
+    rig_consume(r, 1, 70000);
+    assert_received_after(r, 50, 1, "0-65535");
+    assert_true(rig_describe(r)->is_state_full);
+    rig_settle(r, 1, OUTCOME_RETRY, 1, 65535, 1);
+    assert_int_equal(rig_describe(r)->delayed, 65535);
+    rig_settle(r, 1, OUTCOME_DONE, 0, 1, 1);
+    assert_received(r, 1, "65536");
+    rig_stop(r);
+}
+
+static void test_frames_for_another_term_or_queue_are_rejected(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    Flotilla__QueuePurge purge = FLOTILLA__QUEUE_PURGE__INIT;
+    rig_send(r, 0,
+             &(Flotilla__QueueFrame){.base = PROTOBUF_C_MESSAGE_INIT(&flotilla__queue_frame__descriptor),
+                                     .term = 9,
+                                     .body_case = FLOTILLA__QUEUE_FRAME__BODY_PURGE,
+                                     .purge = &purge},
+             NULL);
+    assert_int_equal(rig_await(r)->error, ERR_NOT_LEADER);
+    r->queue_id = 2;
+    rig_publish(r, 1, PLAIN);
+    assert_int_equal(rig_await(r)->error, ERR_QUEUE_LOADING);
+    rig_delete(r, 2);
+    rig_publish(r, 1, PLAIN);
+    assert_int_equal(rig_await(r)->error, ERR_UNKNOWN_QUEUE);
+    rig_stop(r);
+}
+
+static void test_malformed_requests_get_an_error(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_settle(r, 1, 99, 0, 1, 1);
+    assert_int_equal(rig_await(r)->error, ERR_INVALID_ARGUMENT);
+    rig_settle(r, 1, OUTCOME_DONE, INT64_MAX, 5, 1);
+    assert_int_equal(rig_await(r)->error, ERR_INVALID_ARGUMENT);
+    rig_attach(r, 1, ATTACH(.n_held = 1, .held = (Flotilla__LeaseRange *[]){&LEASES(-1, 1, 1)}));
+    assert_int_equal(rig_await(r)->error, ERR_INVALID_ARGUMENT);
+    rig_poll(r, 1, 1, false);
+    assert_int_equal(rig_await(r)->error, ERR_NOT_LEADER);
+    rig_send(r, 1, &(Flotilla__QueueFrame){0}, NULL);
+    assert_int_equal(rig_await(r)->error, ERR_UNSUPPORTED);
+    assert_int_equal(rig_scan(r, SCAN(LIST, .selector = (char *)"a ="))->error, ERR_INVALID_SELECTOR);
+    assert_int_equal(rig_scan(r, SCAN(REDRIVE))->error, ERR_INVALID_ARGUMENT);
+    rig_stop(r);
+}
+
+static void send_move(struct rig *r)
+{
+    Flotilla__QueueMove move = FLOTILLA__QUEUE_MOVE__INIT;
+    move.source_log_id = 1000;
+    move.first_sequence = 1;
+    rig_stage(r, PLAIN);
+    struct slice batch = rig_take_staged(r);
+    rig_send(r, 0, &(Flotilla__QueueFrame){.body_case = FLOTILLA__QUEUE_FRAME__BODY_MOVE, .move = &move},
+             &batch);
+    slice_unref(&batch);
+}
+
+static void test_tied_entry_without_its_batch_has_no_effect(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    r->holds_commits = true;
+    send_move(r);
+    rig_commit(r, 1);
+    r->holds_commits = false;
+    rig_elect(r, 1);
+    rig_publish(r, 1, PLAIN);
+    rig_run(r, 1);
+    rig_elect(r, 2);
+    send_move(r);
+    assert_int_equal(rig_describe(r)->ready, 2);
+    rig_stop(r);
+}
+
+static void test_tied_entry_survives_a_snapshot_before_its_batch(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    r->holds_commits = true;
+    send_move(r);
+    rig_commit(r, 1);
+    rig_restart_from_snapshot(r, 1);
+    r->holds_commits = false;
+    rig_run(r, 1);
+    rig_elect(r, 1);
+    send_move(r);
+    assert_int_equal(rig_describe(r)->ready, 1);
+    assert_int_equal(r->moved.committed_sequence, 1);
+    rig_stop(r);
+}
+
+static void test_idle_queue_runs_no_loop_iteration(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_consume(r, 1, 1);
+    rig_publish(r, 5, PLAIN);
+    rig_run(r, 60000);
+    uint64_t hash = sim_hash(r->sim);
+    sim_run_for(r->sim, UINT64_C(60000000000));
+    assert_int_equal(sim_hash(r->sim), hash);
+    rig_stop(r);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_lease_for_waiting_consumer_commits_with_the_data),
+        cmocka_unit_test(test_credit_limits_messages_and_bytes),
+        cmocka_unit_test(test_done_around_a_stuck_message_leaves_one_range),
+        cmocka_unit_test(test_done_that_is_not_awaited_shares_an_entry),
+        cmocka_unit_test(test_single_messages_go_round_robin_and_a_backlog_in_runs),
+        cmocka_unit_test(test_consumer_with_higher_priority_is_served_first),
+        cmocka_unit_test(test_exclusive_consumer_excludes_others_in_both_orders),
+        cmocka_unit_test(test_single_active_consumer_waits_for_its_predecessor),
+        cmocka_unit_test(test_single_active_consumer_stays_after_an_election),
+        cmocka_unit_test(test_retry_backs_off_exponentially_and_then_dead_letters),
+        cmocka_unit_test(test_jitter_spreads_messages_that_failed_together),
+        cmocka_unit_test(test_release_counts_a_delivery_and_unsent_does_not),
+        cmocka_unit_test(test_repeated_settlement_is_harmless_and_a_late_one_is_lost),
+        cmocka_unit_test(test_lease_deadline_fails_the_message_and_a_late_done_counts),
+        cmocka_unit_test(test_successor_with_an_earlier_clock_waits_one_lease),
+        cmocka_unit_test(test_detach_and_node_death_return_messages_without_backoff),
+        cmocka_unit_test(test_attach_after_election_resends_only_missing_leases),
+        cmocka_unit_test(test_holder_that_does_not_attach_again_loses_its_leases_after_the_grace),
+        cmocka_unit_test(test_uncommitted_lease_is_forgotten_at_an_election),
+        cmocka_unit_test(test_rejected_proposal_is_repeated),
+        cmocka_unit_test(test_poll_reads_the_disk_and_reports_the_rest),
+        cmocka_unit_test(test_open_messages_stop_at_the_limit_and_return_in_several_entries),
+        cmocka_unit_test(test_frames_for_another_term_or_queue_are_rejected),
+        cmocka_unit_test(test_malformed_requests_get_an_error),
+        cmocka_unit_test(test_tied_entry_without_its_batch_has_no_effect),
+        cmocka_unit_test(test_tied_entry_survives_a_snapshot_before_its_batch),
+        cmocka_unit_test(test_idle_queue_runs_no_loop_iteration),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

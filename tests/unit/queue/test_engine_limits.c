@@ -1,0 +1,361 @@
+/* The ways in which messages and queues end without a consumer: expiry, limits, purges, scans and deletion.
+ */
+#include "tests/unit/queue/helper_engine.h"
+
+static const struct rig_message PLAIN = {0};
+
+/* Compares the verdicts of the last append with letters: accepted, full, duplicate. */
+static void assert_verdicts(struct rig *r, int error, const char *expected)
+{
+    const Flotilla__QueueResult *result = rig_await(r);
+    char letters[16] = "";
+    for (size_t i = 0; i < result->verdicts.len; i++)
+        letters[i] = "afd"[result->verdicts.data[i]];
+    assert_int_equal(result->error, error);
+    assert_string_equal(letters, expected);
+}
+
+static void test_ttl_expires_on_time_behind_a_delayed_head(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("ttl=100ms;dead-letter=drop");
+    rig_stage(r, MESSAGE(.due_in_ms = 5000));
+    rig_stage(r, MESSAGE(.ttl = "50"));
+    rig_stage(r, MESSAGE(.ttl = "900"));
+    rig_publish_staged(r);
+    rig_run(r, 49);
+    assert_int_equal(rig_committed_state(r)->totals[TOTAL_EXPIRED], 0);
+    rig_run(r, 2);
+    assert_int_equal(rig_committed_state(r)->totals[TOTAL_EXPIRED], 1);
+    rig_run(r, 50);
+    assert_int_equal(rig_committed_state(r)->totals[TOTAL_EXPIRED], 2);
+    rig_run(r, 4990);
+    assert_int_equal(rig_describe(r)->ready, 1);
+    rig_run(r, 20);
+    assert_int_equal(rig_describe(r)->dropped, 3);
+    rig_stop(r);
+}
+
+static void test_expired_message_behind_the_head_is_not_delivered(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 1, PLAIN);
+    rig_publish(r, 1, MESSAGE(.ttl = "1"));
+    rig_publish(r, 1, PLAIN);
+    rig_run(r, 5);
+    rig_consume(r, 1, 10);
+    assert_received(r, 1, "0 2");
+    assert_int_equal(range_set_at(&rig_committed_state(r)->open, 1)->reason, DEATH_EXPIRED);
+    rig_stop(r);
+}
+
+static void test_ttl_of_zero_delivers_immediately_or_expires(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("ttl=0ms");
+    rig_consume(r, 1, 1);
+    rig_publish(r, 2, PLAIN);
+    assert_received(r, 1, "0");
+    rig_credit(r, 1, 5);
+    rig_settle(r, 1, OUTCOME_RELEASE, 0, 1, 1);
+    assert_received(r, 1, "");
+    assert_int_equal(rig_describe(r)->expired, 2);
+    rig_stop(r);
+}
+
+static void test_nothing_expires_while_the_clock_is_untrusted(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("ttl=10ms");
+    r->clock_is_untrusted = true;
+    rig_publish(r, 1, PLAIN);
+    rig_run(r, 3000);
+    assert_int_equal(rig_describe(r)->ready, 1);
+    assert_in_range(rig_describe(r)->oldest_age_ms, 3000, 3001);
+    r->clock_is_untrusted = false;
+    rig_run(r, 1100);
+    assert_int_equal(rig_committed_state(r)->totals[TOTAL_EXPIRED], 1);
+    rig_stop(r);
+}
+
+static void test_drop_head_counts_only_ready_messages(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("max-length=2;dead-letter=drop");
+    rig_consume(r, 1, 1);
+    rig_publish(r, 1, MESSAGE(.due_in_ms = 60000));
+    rig_publish(r, 5, PLAIN);
+    assert_received(r, 1, "1");
+    assert_int_equal(rig_describe(r)->dropped, 2);
+    rig_elect(r, 1);
+    rig_publish(r, 1, PLAIN);
+    rig_run(r, 5);
+    rig_consume(r, 2, 10);
+    assert_received(r, 2, "5-6");
+    rig_stop(r);
+}
+
+static void test_max_bytes_counts_bodies_of_returned_messages_too(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("max-bytes=250");
+    rig_publish(r, 2, MESSAGE(.body_size = 100));
+    rig_consume(r, 1, 2);
+    assert_received(r, 1, "0-1");
+    rig_publish(r, 5, MESSAGE(.body_size = 30));
+    rig_run(r, 5);
+    rig_elect(r, 1);
+    rig_detach(r, 1);
+    assert_int_equal(rig_describe(r)->ready, 6);
+    assert_int_equal(range_set_at(&rig_committed_state(r)->open, 0)->reason, DEATH_MAXLEN);
+    rig_stop(r);
+}
+
+static void test_lowered_max_length_drops_a_cold_backlog(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("dead-letter=drop");
+    rig_publish(r, 10000, PLAIN);
+    rig_run(r, 5);
+    rig_elect(r, 1);
+    rig_define(r, 1, "max-length=3;dead-letter=drop");
+    assert_int_equal(rig_describe(r)->dropped, 9997);
+    rig_stop(r);
+}
+
+static void test_max_length_of_a_filtered_queue_counts_matches(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("topic=t;filter=color = 'red';max-length=2;dead-letter=drop");
+    for (int i = 0; i < 6; i++)
+        rig_publish(r, 1, MESSAGE(.color = i % 2 == 0 ? "red" : "blue"));
+    rig_run(r, 5);
+    rig_consume(r, 1, 10);
+    assert_received(r, 1, "2 4");
+    rig_stop(r);
+}
+
+static void test_reject_publish_gives_a_verdict_per_record(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("max-length=3;overflow=reject-publish");
+    rig_publish(r, 2, PLAIN);
+    rig_publish(r, 3, PLAIN);
+    assert_verdicts(r, ERR_QUEUE_FULL, "aff");
+    rig_publish(r, 1, PLAIN);
+    assert_verdicts(r, 0, "");
+    rig_consume(r, 1, 5);
+    assert_received(r, 1, "0-2");
+    rig_publish(r, 6, PLAIN);
+    assert_verdicts(r, ERR_QUEUE_FULL, "aaaaaf");
+    rig_stop(r);
+}
+
+static void test_reject_publish_dlx_dead_letters_the_rejected_records(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("max-length=1;overflow=reject-publish-dlx");
+    rig_publish(r, 3, PLAIN);
+    assert_verdicts(r, 0, "aff");
+    assert_int_equal(rig_describe(r)->moving, 2);
+    assert_int_equal(rig_describe(r)->ready, 1);
+    assert_int_equal(range_set_at(&rig_committed_state(r)->open, 2)->reason, DEATH_MAXLEN);
+    rig_consume(r, 1, 10);
+    assert_received(r, 1, "0");
+    assert_int_equal(rig_committed_state(r)->skipped.count, 0);
+    rig_stop(r);
+}
+
+static void test_duplicate_id_is_rejected_within_the_window_also_by_a_successor(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("dedup-window=10s");
+    r->trims = true;
+    rig_consume(r, 1, 10);
+    rig_run(r, 5);
+    rig_publish(r, 1, MESSAGE(.id = "x"));
+    assert_received(r, 1, "0");
+    rig_settle(r, 1, OUTCOME_DONE, 0, 1, 1);
+    rig_run(r, 5000);
+    assert_int_equal(rig_held_offset(r, 1), 0);
+    rig_elect(r, 1);
+    rig_run(r, 5);
+    rig_stage(r, MESSAGE(.id = "y"));
+    rig_publish(r, 1, MESSAGE(.id = "x"));
+    assert_verdicts(r, ERR_QUEUE_FULL, "ad");
+    rig_run(r, 8000);
+    assert_int_equal(rig_held_offset(r, 2), 1);
+    rig_publish(r, 1, MESSAGE(.id = "x"));
+    assert_verdicts(r, 0, "");
+    rig_stop(r);
+}
+
+static void test_purge_removes_all_but_leased_and_moving_messages(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 10, MESSAGE(.due_in_ms = 100));
+    rig_publish(r, 1000, PLAIN);
+    rig_consume(r, 1, 3);
+    assert_received(r, 1, "10-12");
+    rig_settle(r, 1, OUTCOME_RETRY, 10, 1, 1);
+    rig_settle(r, 1, OUTCOME_DEAD, 11, 1, 1);
+    assert_int_equal(rig_purge(r), 1008);
+    rig_credit(r, 1, 100);
+    rig_publish(r, 1, MESSAGE(.due_in_ms = 200));
+    assert_int_equal(rig_describe(r)->delayed, 1);
+    assert_received_after(r, 5000, 1, "1010");
+    rig_stop(r);
+}
+
+static void test_retention_without_hold_counts_lost_messages(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("topic=t;hold=false");
+    rig_publish(r, 2, MESSAGE(.due_in_ms = 100));
+    rig_publish(r, 8, PLAIN);
+    rig_consume(r, 1, 2);
+    assert_received(r, 1, "2-3");
+    rig_settle(r, 1, OUTCOME_RELEASE, 2, 1, 1);
+    assert_int_equal(rig_held_offset(r, 1), INT64_MAX);
+    r->start_offset = 7;
+    rig_credit(r, 1, 10);
+    assert_received_after(r, 200, 1, "7-9");
+    assert_int_equal(rig_describe(r)->lost, 6);
+    assert_int_equal(rig_describe(r)->ready, 0);
+    rig_stop(r);
+}
+
+static void test_scan_lists_each_state_in_steps(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 1, MESSAGE(.due_in_ms = 1000));
+    rig_publish(r, 5000, PLAIN);
+    rig_consume(r, 1, 3);
+    rig_run(r, 5);
+    rig_settle(r, 1, OUTCOME_DONE, 1, 1, 1);
+    rig_settle(r, 1, OUTCOME_DEAD, 2, 1, 1);
+    const Flotilla__QueueResult *result = rig_scan(r, SCAN(LIST, .max_messages = 5));
+    const uint32_t states[] = {MESSAGE_DELAYED, MESSAGE_MOVING, MESSAGE_LEASED, MESSAGE_READY};
+    assert_int_equal(result->n_runs, 4);
+    for (size_t i = 0; i < 4; i++)
+        assert_int_equal(result->runs[i]->state, states[i]);
+    assert_int_equal(result->next_offset, 6);
+    uint64_t count = 0, steps = 0;
+    for (int64_t offset = 0; offset < 5001; offset = result->next_offset, steps++) {
+        result = rig_scan(r, SCAN(COUNT, .from_offset = offset));
+        count += result->count;
+    }
+    assert_int_equal(count, 5000);
+    assert_true(steps > 1);
+    rig_stop(r);
+}
+
+static void test_scan_discards_and_redrives_selected_messages_of_the_backlog(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 1, MESSAGE(.color = "red", .due_in_ms = 100));
+    for (int i = 1; i <= 6; i++)
+        rig_publish(r, 1, MESSAGE(.color = i % 2 == 0 ? "red" : "blue"));
+    assert_int_equal(rig_scan(r, SCAN(DISCARD, .selector = (char *)"color = 'red'"))->count, 4);
+    assert_int_equal(
+        rig_scan(r, SCAN(REDRIVE, .from_offset = 3, .end_offset = 4, .target_queue_id = 2))->count, 1);
+    assert_int_equal(rig_scan(r, SCAN(COUNT, .dead_queue = (char *)"other"))->count, 0);
+    const Flotilla__QueueStats *stats = rig_describe(r);
+    assert_int_equal(stats->ready, 2);
+    assert_int_equal(stats->delayed, 0);
+    assert_int_equal(stats->moving, 1);
+    rig_consume(r, 1, 10);
+    assert_received_after(r, 200, 1, "1 5");
+    assert_int_equal(rig_committed_state(r)->skipped.count, 0);
+    assert_int_equal(rig_describe(r)->lost, 0);
+    rig_stop(r);
+}
+
+static void test_auto_delete_waits_for_a_consumer_and_for_the_grace(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("auto-delete=true");
+    rig_run(r, 10000);
+    rig_consume(r, 1, 1);
+    rig_run(r, 5);
+    rig_elect(r, 1);
+    rig_run(r, HOLDER_GRACE_MS - 100);
+    rig_consume(r, 1, 1);
+    rig_run(r, 1000);
+    assert_int_equal(r->deletions, 0);
+    rig_cancel(r, 1);
+    rig_run(r, 5);
+    assert_int_equal(r->deletions, 1);
+    rig_stop(r);
+}
+
+static void test_expires_restarts_with_each_use(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("expires=1s");
+    rig_attach(r, 1, ATTACH());
+    rig_run(r, 900);
+    rig_poll(r, 1, 1, false);
+    rig_run(r, 900);
+    rig_describe(r);
+    assert_int_equal(r->deletions, 0);
+    rig_run(r, 110);
+    assert_int_equal(r->deletions, 1);
+    rig_stop(r);
+}
+
+static void test_deleted_queue_detaches_its_holders_and_releases_the_log(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("topic=t");
+    rig_publish(r, 2, PLAIN);
+    rig_consume(r, 1, 1);
+    rig_run(r, 5);
+    rig_delete(r, 1);
+    rig_run(r, 5);
+    assert_int_equal(r->detached_error, ERR_UNKNOWN_QUEUE);
+    assert_int_equal(rig_held_offset(r, 1), INT64_MAX);
+    assert_null(rig_committed_state(r));
+    rig_stop(r);
+}
+
+static void test_log_without_queues_has_no_leader_state_and_no_snapshot(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start(NULL);
+    struct bytes snapshot = {0};
+    r->leader->log.listener->snapshot(r->leader->log.listener_data, &snapshot);
+    assert_int_equal(snapshot.size, 0);
+    assert_null(queue_engine_probe(r->leader->engine).ahead);
+    rig_stop(r);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_ttl_expires_on_time_behind_a_delayed_head),
+        cmocka_unit_test(test_expired_message_behind_the_head_is_not_delivered),
+        cmocka_unit_test(test_ttl_of_zero_delivers_immediately_or_expires),
+        cmocka_unit_test(test_nothing_expires_while_the_clock_is_untrusted),
+        cmocka_unit_test(test_drop_head_counts_only_ready_messages),
+        cmocka_unit_test(test_max_bytes_counts_bodies_of_returned_messages_too),
+        cmocka_unit_test(test_lowered_max_length_drops_a_cold_backlog),
+        cmocka_unit_test(test_max_length_of_a_filtered_queue_counts_matches),
+        cmocka_unit_test(test_reject_publish_gives_a_verdict_per_record),
+        cmocka_unit_test(test_reject_publish_dlx_dead_letters_the_rejected_records),
+        cmocka_unit_test(test_duplicate_id_is_rejected_within_the_window_also_by_a_successor),
+        cmocka_unit_test(test_purge_removes_all_but_leased_and_moving_messages),
+        cmocka_unit_test(test_retention_without_hold_counts_lost_messages),
+        cmocka_unit_test(test_scan_lists_each_state_in_steps),
+        cmocka_unit_test(test_scan_discards_and_redrives_selected_messages_of_the_backlog),
+        cmocka_unit_test(test_auto_delete_waits_for_a_consumer_and_for_the_grace),
+        cmocka_unit_test(test_expires_restarts_with_each_use),
+        cmocka_unit_test(test_deleted_queue_detaches_its_holders_and_releases_the_log),
+        cmocka_unit_test(test_log_without_queues_has_no_leader_state_and_no_snapshot),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

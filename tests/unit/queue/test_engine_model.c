@@ -1,0 +1,294 @@
+/* Drives the engines with random publishes, settlements, elections, snapshots and failed proposals, and
+ * compares what a router sees with a model of each message. The log is trimmed to the held offset after every
+ * entry. */
+#include "tests/unit/queue/helper_engine.h"
+
+#include "node/base/memory.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { MESSAGES_MAX = 4096, HOLDERS = 3, STEPS = 600, SEEDS = 40, KEYS = 5 };
+
+struct message {
+    int64_t due_ms;
+    int key; /* -1 if the message is unordered. */
+    bool is_excluded;
+    uint64_t holder;              /* The holder whose router has the lease, or 0. */
+    uint32_t delivery;            /* The highest number seen. */
+    enum message_outcome pending; /* A settlement without a result, or 0. */
+    uint64_t pending_holder, request_id;
+    uint32_t pending_delivery;
+    bool is_ending; /* An acknowledgement or a discard was requested. */
+    bool is_ended;  /* That request has succeeded. */
+};
+
+struct model {
+    struct rig *rig;
+    bool is_ordered, is_filtered;
+    const char *violation;
+    struct message messages[MESSAGES_MAX];
+};
+
+static void check(struct model *m, bool holds, const char *invariant)
+{
+    if (!holds && m->violation == NULL)
+        m->violation = invariant;
+}
+
+static uint64_t draw(struct model *m, uint64_t limit)
+{
+    return sim_random(m->rig->sim, limit);
+}
+
+static void on_delivery(struct rig *r, const struct rig_delivery *d)
+{
+    struct model *m = r->data;
+    if (d->attachment != r->attachments[d->holder])
+        return;
+    struct message *message = &m->messages[d->offset];
+    check(m, !message->is_excluded, "the filter excludes the message");
+    check(m, !message->is_ended, "a settled message is delivered");
+    check(m, message->holder == 0, "a message has two leases");
+    check(m, d->delivery == message->delivery + 1, "the delivery number is not exact");
+    check(m, message->due_ms <= rig_now_ms(r), "a message is delivered early");
+    check(m, d->offset < r->leader->high_watermark, "an uncommitted message is delivered");
+    for (int64_t i = 0; i < d->offset && message->key >= 0; i++)
+        check(m, m->messages[i].key != message->key || m->messages[i].is_ending, "a key is out of order");
+    message->holder = d->holder;
+    message->delivery = d->delivery;
+}
+
+static void on_frame(struct rig *r, const Flotilla__QueueFrame *frame)
+{
+    struct model *m = r->data;
+    if (frame->body_case != FLOTILLA__QUEUE_FRAME__BODY_RESULT || frame->result->error != 0)
+        return;
+    for (int64_t i = 0; i < r->end_offset; i++) {
+        struct message *message = &m->messages[i];
+        if (message->pending != 0 && message->request_id == frame->request_id) {
+            message->is_ended |= message->pending == OUTCOME_DONE;
+            message->pending = 0;
+        }
+    }
+}
+
+/* ---- actions ---- */
+
+static void publish(struct model *m)
+{
+    static const char *const names[KEYS] = {"0", "1", "2", "3", "4"};
+    struct rig *r = m->rig;
+    for (int64_t i = r->end_offset, end = i + 1 + (int64_t)draw(m, 5); i < end; i++) {
+        int key = (int)draw(m, KEYS);
+        int64_t due_in_ms = draw(m, 3) == 0 ? (int64_t)draw(m, 200) - 20 : 0;
+        bool is_red = draw(m, 3) != 0;
+        m->messages[i] = (struct message){.due_ms = rig_now_ms(r) + due_in_ms,
+                                          .key = m->is_ordered ? key : -1,
+                                          .is_excluded = m->is_filtered && !is_red};
+        rig_stage(r, MESSAGE(.key = names[key], .priority = names[draw(m, KEYS)], .due_in_ms = due_in_ms,
+                             .color = is_red ? "red" : "blue", .body_size = draw(m, 4096)));
+    }
+    rig_publish_staged(r);
+}
+
+static void settle(struct model *m, int64_t offset, enum message_outcome outcome)
+{
+    struct message *message = &m->messages[offset];
+    message->pending = outcome;
+    message->pending_holder = message->holder;
+    message->pending_delivery = message->delivery;
+    message->request_id = m->rig->request_id + 1;
+    message->is_ending |= outcome == OUTCOME_DONE;
+    message->delivery -= outcome == OUTCOME_UNSENT;
+    message->holder = 0;
+    rig_settle_with(m->rig, message->pending_holder, LEASES(offset, 1, message->pending_delivery),
+                    SETTLEMENT(.outcome = outcome, .delay_ms = -1), draw(m, 2));
+}
+
+static void settle_some(struct model *m)
+{
+    static const enum message_outcome outcomes[] = {OUTCOME_DONE, OUTCOME_DONE, OUTCOME_RETRY,
+                                                    OUTCOME_RELEASE, OUTCOME_UNSENT};
+    for (int64_t i = 0; i < m->rig->end_offset; i++)
+        if (m->messages[i].holder != 0 && draw(m, 3) == 0)
+            settle(m, i, outcomes[draw(m, 5)]);
+}
+
+static void discard_one(struct model *m)
+{
+    struct rig *r = m->rig;
+    if (r->holds_commits || r->propose_error != 0 || r->leader->high_watermark == 0)
+        return;
+    int64_t offset = (int64_t)draw(m, (uint64_t)r->leader->high_watermark);
+    struct message *message = &m->messages[offset];
+    bool was_ending = message->is_ending;
+    message->is_ending = true;
+    bool is_discarded =
+        rig_scan(r, SCAN(DISCARD, .from_offset = offset, .end_offset = offset + 1))->count == 1;
+    message->is_ending = was_ending || is_discarded;
+    message->is_ended |= is_discarded;
+}
+
+/* Attaches as a router does, with its leases and with the settlements that have no result. */
+static void attach(struct model *m, uint64_t holder)
+{
+    static Flotilla__LeaseRange ranges[MESSAGES_MAX], *range_of[MESSAGES_MAX], *held[MESSAGES_MAX];
+    static Flotilla__QueueSettlement settlements[MESSAGES_MAX], *pending[MESSAGES_MAX];
+    Flotilla__QueueAttach request = ATTACH(.is_consumer = true, .held = held, .settlements = pending);
+    for (int64_t i = 0; i < m->rig->end_offset; i++) {
+        struct message *message = &m->messages[i];
+        range_of[i] = &ranges[i];
+        if (message->holder == holder) {
+            ranges[i] = LEASES(i, 1, message->delivery);
+            held[request.n_held++] = &ranges[i];
+        } else if (message->pending != 0 && message->pending_holder == holder) {
+            ranges[i] = LEASES(i, 1, message->pending_delivery);
+            settlements[i] = SETTLEMENT(.outcome = message->pending, .delay_ms = -1, .n_ranges = 1,
+                                        .ranges = &range_of[i]);
+            pending[request.n_settlements++] = &settlements[i];
+            message->request_id = m->rig->request_id + 1;
+        }
+    }
+    rig_attach(m->rig, holder, request);
+}
+
+static void attach_all(struct model *m)
+{
+    for (uint64_t holder = 1; holder <= HOLDERS; holder++)
+        attach(m, holder);
+}
+
+static void change_leader(struct model *m)
+{
+    struct rig *r = m->rig;
+    unsigned replica = (unsigned)draw(m, RIG_REPLICAS);
+    if (&r->replicas[replica] != r->leader && draw(m, 2) == 0)
+        rig_restart_from_snapshot(r, replica);
+    rig_commit(r, draw(m, 3));
+    rig_elect(r, replica);
+    attach_all(m);
+}
+
+static void step(struct model *m)
+{
+    struct rig *r = m->rig;
+    uint64_t choice = draw(m, 100);
+    if (choice < 25)
+        publish(m);
+    else if (choice < 45)
+        rig_credit(r, 1 + draw(m, HOLDERS), 1 + (uint32_t)draw(m, 10));
+    else if (choice < 65)
+        settle_some(m);
+    else if (choice < 70)
+        r->holds_commits = draw(m, 3) == 0;
+    else if (choice < 73)
+        r->propose_error = draw(m, 4) == 0 ? ERR_NO_SPACE : 0;
+    else if (choice < 77)
+        change_leader(m);
+    else if (choice < 79)
+        attach(m, 1 + draw(m, HOLDERS));
+    else if (choice < 84)
+        discard_one(m);
+    else
+        rig_run(r, draw(m, 30));
+    if (draw(m, 2) == 0)
+        rig_run(r, draw(m, 2));
+}
+
+static bool is_drained(const struct model *m)
+{
+    for (int64_t i = 0; i < m->rig->end_offset; i++)
+        if (!m->messages[i].is_ended && !m->messages[i].is_excluded)
+            return false;
+    return true;
+}
+
+static void drain(struct model *m)
+{
+    struct rig *r = m->rig;
+    r->holds_commits = false;
+    r->propose_error = 0;
+    rig_credit(r, 1, 2 * MESSAGES_MAX);
+    for (int round = 0; round < 1000 && !is_drained(m); round++) {
+        for (int64_t i = 0; i < r->end_offset; i++)
+            if (m->messages[i].holder != 0)
+                settle(m, i, OUTCOME_DONE);
+        rig_run(r, 5);
+    }
+    rig_run(r, 500);
+    check(m, is_drained(m), "the queue does not drain");
+    uint64_t expected = 0;
+    for (int64_t i = 0; i < r->end_offset; i++)
+        expected += !m->messages[i].is_excluded;
+    const Flotilla__QueueStats *s = rig_describe(r);
+    check(m, s->acknowledged + s->purged == expected, "the totals differ from the messages");
+    check(m, s->ready + s->in_flight + s->delayed + s->moving + s->lost == 0,
+          "a drained queue counts messages");
+    check(m, rig_held_offset(r, 0) == r->end_offset, "a drained queue holds the log");
+}
+
+/* Returns the first violated invariant, or NULL. `sabotage` is SABOTAGES for none. */
+static const char *run_model(uint64_t seed, enum sabotage sabotage)
+{
+    static const char *const variants[] = {"", ";order=key", ";priorities=4", ";topic=t;filter=color = 'red'",
+                                           ";priorities=3;max-bytes=1000000000;rate=2000"};
+    const char *variant = variants[seed % 5];
+    char settings[200];
+    snprintf(settings, sizeof(settings), "max-attempts=none;backoff-min=10ms;backoff-max=50ms%s", variant);
+    struct model *m = memory_zalloc(sizeof(*m));
+    struct rig *r = m->rig = rig_start_seeded(settings, seed);
+    m->is_ordered = strstr(variant, "order") != NULL;
+    m->is_filtered = strstr(variant, "filter") != NULL;
+    r->data = m;
+    r->on_delivery = on_delivery;
+    r->on_frame = on_frame;
+    r->trims = true;
+    if (sabotage != SABOTAGES)
+        rig_sabotage(r, sabotage);
+    attach_all(m);
+    for (int i = 0; i < STEPS && m->violation == NULL; i++) {
+        step(m);
+        if (sabotage == SABOTAGES)
+            rig_check_replicas(r);
+    }
+    if (m->violation == NULL)
+        drain(m);
+    const char *violation = m->violation;
+    rig_stop(r);
+    free(m);
+    return violation;
+}
+
+static void test_model_with_random_faults_keeps_the_invariants(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < SEEDS; seed++) {
+        const char *violation = run_model(seed, SABOTAGES);
+        if (violation != NULL)
+            fail_msg("seed %" PRIu64 ": %s", seed, violation);
+    }
+}
+
+static void test_model_with_a_sabotage_finds_a_violation(void **state)
+{
+    (void)state;
+    const enum sabotage sabotages[] = {SABOTAGE_LEASE_UNCOMMITTED, SABOTAGE_OPEN_RANGE_TRIMMED,
+                                       SABOTAGE_KEY_FREED_ON_RETRY, SABOTAGE_DELIVERED_EARLY};
+    for (size_t i = 0; i < sizeof(sabotages) / sizeof(sabotages[0]); i++) {
+        uint64_t seed = 0;
+        while (seed < SEEDS && run_model(seed, sabotages[i]) == NULL)
+            seed++;
+        if (seed == SEEDS)
+            fail_msg("sabotage %zu was not detected", i);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_model_with_random_faults_keeps_the_invariants),
+        cmocka_unit_test(test_model_with_a_sabotage_finds_a_violation),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,272 @@
+/* The choice of the next message: delays, priorities, keys, filters and the rate. */
+#include "tests/unit/queue/helper_engine.h"
+
+static const struct rig_message PLAIN = {0};
+
+static void test_delayed_messages_arrive_in_due_order_without_state(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_consume(r, 1, 10);
+    rig_stage(r, MESSAGE(.due_in_ms = 300));
+    rig_stage(r, MESSAGE(.due_in_ms = 100));
+    rig_stage(r, PLAIN);
+    rig_stage(r, MESSAGE(.due_in_ms = -5));
+    rig_publish_staged(r);
+    assert_received(r, 1, "2-3");
+    rig_settle(r, 1, OUTCOME_DONE, 2, 2, 1);
+    assert_int_equal(rig_describe(r)->delayed, 2);
+    assert_int_equal(rig_committed_state(r)->open.count, 0);
+    assert_received_after(r, 93, 1, "");
+    assert_received(r, 1, "1");
+    assert_int_equal(rig_held_offset(r, 1), 0);
+    assert_received_after(r, 200, 1, "0");
+    rig_settle(r, 1, OUTCOME_DONE, 0, 2, 1);
+    rig_await(r);
+    assert_int_equal(rig_held_offset(r, 1), 4);
+    rig_stop(r);
+}
+
+static void test_overdue_messages_keep_their_due_order(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_stage(r, MESSAGE(.due_in_ms = 30));
+    rig_stage(r, MESSAGE(.due_in_ms = 20));
+    rig_stage(r, MESSAGE(.due_in_ms = 10));
+    rig_publish_staged(r);
+    rig_run(r, 100);
+    rig_consume(r, 1, 10);
+    assert_received(r, 1, "2 1 0");
+    rig_stop(r);
+}
+
+static void test_delayed_count_is_exact_behind_a_backlog(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 3, PLAIN);
+    rig_publish(r, 5000, MESSAGE(.due_in_ms = 1000));
+    assert_int_equal(rig_describe(r)->delayed, 5000);
+    assert_int_equal(rig_describe(r)->ready, 3);
+    rig_run(r, 1000);
+    assert_int_equal(rig_describe(r)->ready, 5003);
+    rig_stop(r);
+}
+
+static void test_delayed_messages_survive_an_election_without_the_index(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 5000, MESSAGE(.due_in_ms = 1000));
+    rig_run(r, 10);
+    rig_restart_from_snapshot(r, 1);
+    rig_elect(r, 1);
+    assert_int_equal(rig_describe(r)->delayed, 5000);
+    rig_run(r, 1000);
+    assert_int_equal(rig_committed_state(r)->open.messages, 1024);
+    rig_consume(r, 1, 10000);
+    assert_received_after(r, 50, 1, "0-4999");
+    rig_stop(r);
+}
+
+static void test_steady_delayed_traffic_does_not_pin_the_log(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_consume(r, 1, 1000);
+    for (int64_t offset = 0; offset < 300; offset++) {
+        rig_publish(r, 1, MESSAGE(.due_in_ms = 995));
+        rig_run(r, 10);
+        if (offset >= 100)
+            rig_settle(r, 1, OUTCOME_DONE, offset - 100, 1, 1);
+    }
+    assert_int_equal(rig_describe(r)->acknowledged, 200);
+    assert_in_range(rig_held_offset(r, 2), 180, 200);
+    rig_stop(r);
+}
+
+static void test_message_behind_the_timer_of_a_fast_clock_waits_for_its_time(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_consume(r, 1, 10);
+    r->clock_shift_ms = 10000;
+    rig_publish(r, 1, MESSAGE(.due_in_ms = 1));
+    assert_received(r, 1, "0");
+    r->clock_shift_ms = 0;
+    rig_publish(r, 1, MESSAGE(.due_in_ms = 100));
+    assert_received_after(r, 99, 1, "");
+    assert_received(r, 1, "1");
+    rig_stop(r);
+}
+
+static void test_higher_priority_is_delivered_first(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("priorities=4;default-priority=1");
+    rig_publish(r, 2, MESSAGE(.priority = "0"));
+    rig_publish(r, 2, PLAIN);
+    rig_publish(r, 1, MESSAGE(.priority = "200"));
+    rig_publish(r, 1, MESSAGE(.priority = "2", .due_in_ms = 2));
+    rig_run(r, 10);
+    rig_consume(r, 1, 3);
+    assert_received(r, 1, "4-5 2");
+    assert_int_equal(rig_describe(r)->ready, 3);
+    rig_settle(r, 1, OUTCOME_RELEASE, 2, 1, 1);
+    rig_publish(r, 1, MESSAGE(.priority = "3"));
+    rig_credit(r, 1, 10);
+    assert_received(r, 1, "6 2#2 3 0-1");
+    assert_int_equal(rig_describe(r)->lost, 0);
+    rig_stop(r);
+}
+
+static void test_key_stays_blocked_during_a_backoff(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("order=key;backoff-min=100ms;jitter=0");
+    rig_publish(r, 2, MESSAGE(.key = "a"));
+    rig_publish(r, 1, MESSAGE(.key = "b"));
+    rig_publish(r, 2, PLAIN);
+    rig_consume(r, 1, 10);
+    assert_received(r, 1, "0 2-4");
+    rig_settle(r, 1, OUTCOME_RETRY, 0, 1, 1);
+    assert_received_after(r, 99, 1, "");
+    assert_received(r, 1, "0#2");
+    rig_settle(r, 1, OUTCOME_DONE, 0, 1, 2);
+    assert_received(r, 1, "1");
+    rig_stop(r);
+}
+
+static void test_delayed_message_blocks_its_key(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("order=key");
+    rig_publish(r, 1, MESSAGE(.key = "a", .due_in_ms = 100));
+    rig_publish(r, 1, MESSAGE(.key = "a"));
+    rig_consume(r, 1, 10);
+    assert_received_after(r, 99, 1, "");
+    assert_received(r, 1, "0");
+    rig_stop(r);
+}
+
+static void test_hot_key_fills_the_state_and_is_named(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("order=key");
+    for (int i = 0; i < 66; i++)
+        rig_publish(r, 1000, MESSAGE(.key = "hot"));
+    rig_publish(r, 1, MESSAGE(.key = "cold"));
+    rig_consume(r, 1, 10);
+    assert_received_after(r, 50, 1, "0");
+    assert_string_equal(rig_describe(r)->hot_key, "hot");
+    rig_settle(r, 1, OUTCOME_DONE, 0, 1, 1);
+    assert_received(r, 1, "1");
+    rig_stop(r);
+}
+
+static void test_filter_passes_other_records_without_consumers(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("topic=t;filter=color = 'red'");
+    rig_publish(r, 10000, MESSAGE(.color = "blue"));
+    rig_publish(r, 1, MESSAGE(.color = "red"));
+    rig_publish(r, 1, MESSAGE(.color = "blue", .due_in_ms = 50));
+    rig_publish(r, 1, MESSAGE(.color = "red", .due_in_ms = 50));
+    assert_true(rig_describe(r)->is_estimate);
+    assert_int_equal(rig_held_offset(r, 1), 10000);
+    rig_consume(r, 1, 10);
+    assert_received_after(r, 100, 1, "10000 10002");
+    assert_false(rig_describe(r)->is_estimate);
+    assert_int_equal(rig_describe(r)->ready + rig_describe(r)->lost, 0);
+    rig_stop(r);
+}
+
+static void test_attached_queues_start_at_either_end_and_are_independent(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("topic=t");
+    rig_publish(r, 2, MESSAGE(.due_in_ms = 50));
+    rig_consume(r, 1, 10);
+    assert_received_after(r, 100, 1, "0-1");
+    rig_define(r, 2, "topic=t;start=earliest");
+    rig_define(r, 3, "topic=t");
+    rig_publish(r, 1, PLAIN);
+    for (r->queue_id = 2; r->queue_id <= 3; r->queue_id++)
+        rig_consume(r, r->queue_id, 10);
+    assert_received(r, 1, "2");
+    assert_received(r, 2, "2 0-1");
+    assert_received(r, 3, "2");
+    rig_stop(r);
+}
+
+static void test_rate_is_split_over_partitions_and_can_change(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("rate=2000");
+    r->partitions = 2;
+    rig_define(r, 1, "rate=2000");
+    rig_publish(r, 20000, PLAIN);
+    rig_consume(r, 1, 20000);
+    rig_run(r, 5000);
+    assert_in_range(rig_describe(r)->in_flight, 4950, 5060);
+    rig_define(r, 1, "rate=6");
+    uint64_t before = rig_describe(r)->in_flight;
+    rig_run(r, 10000);
+    assert_in_range(rig_describe(r)->in_flight - before, 29, 31);
+    rig_stop(r);
+}
+
+static void test_paused_queue_leases_nothing(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("paused=true");
+    rig_publish(r, 1, PLAIN);
+    rig_consume(r, 1, 1);
+    assert_received(r, 1, "");
+    rig_define(r, 1, "");
+    assert_received(r, 1, "0");
+    rig_stop(r);
+}
+
+static void test_breaker_stops_leasing_immediately_and_resume_resets_it(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("breaker=20;breaker-window=10");
+    rig_publish(r, 20, PLAIN);
+    rig_consume(r, 1, 10);
+    assert_received(r, 1, "0-9");
+    rig_settle(r, 1, OUTCOME_DEAD, 0, 2, 1);
+    assert_int_equal(r->breaker_trips, 0);
+    rig_settle(r, 1, OUTCOME_DEAD, 2, 1, 1);
+    rig_credit(r, 1, 3);
+    assert_received(r, 1, "");
+    rig_define(r, 1, "breaker=20;breaker-window=10;paused=breaker");
+    rig_define(r, 1, "breaker=20;breaker-window=10");
+    rig_settle(r, 1, OUTCOME_DEAD, 3, 2, 1);
+    assert_received(r, 1, "10-12");
+    assert_int_equal(r->breaker_trips, 1);
+    rig_stop(r);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_delayed_messages_arrive_in_due_order_without_state),
+        cmocka_unit_test(test_overdue_messages_keep_their_due_order),
+        cmocka_unit_test(test_delayed_count_is_exact_behind_a_backlog),
+        cmocka_unit_test(test_delayed_messages_survive_an_election_without_the_index),
+        cmocka_unit_test(test_steady_delayed_traffic_does_not_pin_the_log),
+        cmocka_unit_test(test_message_behind_the_timer_of_a_fast_clock_waits_for_its_time),
+        cmocka_unit_test(test_higher_priority_is_delivered_first),
+        cmocka_unit_test(test_key_stays_blocked_during_a_backoff),
+        cmocka_unit_test(test_delayed_message_blocks_its_key),
+        cmocka_unit_test(test_hot_key_fills_the_state_and_is_named),
+        cmocka_unit_test(test_filter_passes_other_records_without_consumers),
+        cmocka_unit_test(test_attached_queues_start_at_either_end_and_are_independent),
+        cmocka_unit_test(test_rate_is_split_over_partitions_and_can_change),
+        cmocka_unit_test(test_paused_queue_leases_nothing),
+        cmocka_unit_test(test_breaker_stops_leasing_immediately_and_resume_resets_it),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,181 @@
+/* The replicated table: its range sets against an array, and its decoder against corrupt bytes. */
+#include "node/base/prng.h"
+#include "node/queue/table/state_entry.h"
+#include "node/queue/table/table.h"
+#include "tests/unit/proto/helper_cmocka.h"
+
+enum { OFFSETS = 64 };
+
+static struct range random_range(struct prng *p)
+{
+    struct range r = {.first = (int64_t)prng_below(p, OFFSETS - 8),
+                      .state = (enum message_state)(1 + prng_below(p, 4)),
+                      .deliveries = (uint32_t)prng_below(p, 2)};
+    r.key_hash = prng_below(p, 3) == 0 ? 1 + prng_below(p, 3) : 0;
+    r.end = r.first + 1 + (r.key_hash == 0 ? (int64_t)prng_below(p, 8) : 0);
+    return r;
+}
+
+static bool is_blocked(const struct range *model, int64_t offset)
+{
+    for (int64_t i = 0; i < offset; i++)
+        if (model[i].key_hash != 0 && model[i].key_hash == model[offset].key_hash)
+            return true;
+    return false;
+}
+
+static void assert_set_equals(const struct range_set *set, const struct range *model)
+{
+    uint64_t ranges = 0, messages = 0;
+    const struct range *ready = range_set_first(set, RANGES_READY);
+    for (int64_t i = 0; i < OFFSETS; i++) {
+        const struct range *r = range_set_at(set, i), *m = &model[i];
+        assert_int_equal(r != NULL ? r->state : 0, m->state);
+        if (r == NULL)
+            continue;
+        assert_int_equal(r->deliveries, m->deliveries);
+        messages++;
+        if (i > 0 && m[-1].state == m->state && m[-1].deliveries == m->deliveries &&
+            m[-1].key_hash + m->key_hash == 0)
+            continue;
+        ranges++;
+        if (m->state == MESSAGE_READY && !is_blocked(model, i)) {
+            assert_ptr_equal(ready, r);
+            ready = range_set_next(set, RANGES_READY, ready);
+        }
+    }
+    assert_null(ready);
+    assert_int_equal(set->count, ranges);
+    assert_int_equal(set->messages, messages);
+}
+
+static void test_range_set_after_random_changes_equals_an_array(void **state)
+{
+    (void)state;
+    struct prng p;
+    prng_init(&p, 1);
+    struct range_set set = {0};
+    struct range model[OFFSETS] = {0};
+    for (int step = 0; step < 5000; step++) {
+        struct range r = random_range(&p);
+        bool removes = prng_below(&p, 3) == 0;
+        if (removes)
+            range_set_remove(&set, r.first, r.end);
+        else
+            range_set_put(&set, &r);
+        for (int64_t i = r.first; i < r.end; i++)
+            model[i] = removes ? (struct range){0} : r;
+        assert_set_equals(&set, model);
+    }
+    range_set_clear(&set);
+}
+
+static void execute(struct queue_table *t, struct operation op)
+{
+    assert_int_equal(queue_table_execute(t, &op), 0);
+}
+
+static void fill(struct queue_table *t)
+{
+    execute(t, (struct operation){OPERATION_CREATE, 7, .create = {2, 100}});
+    execute(t, (struct operation){OPERATION_ADVANCE, 7, .advance = {1, 150, 20}});
+    execute(t, (struct operation){OPERATION_DEFER, 7, .defer = {101, 5000, 120, 3}});
+    execute(t, (struct operation){OPERATION_SKIP, 7, .range = {160, 162, MESSAGE_READY}});
+    execute(t,
+            (struct operation){OPERATION_PUT, 7,
+                               .range = {102, 110, MESSAGE_LEASED, .level = 1, .deliveries = 2,
+                                         .time_ms = 9000, .duration_ms = 30, .holder = {3, UINT64_MAX, 4}}});
+    execute(t, (struct operation){
+                   OPERATION_PUT, 7,
+                   .range = {110, 111, MESSAGE_MOVING, .reason = 1, .error = "bad", .error_size = 3}});
+}
+
+static void test_snapshot_restores_every_field(void **state)
+{
+    (void)state;
+    struct queue_table t = {0}, copy = {0};
+    fill(&t);
+    queue_table_copy(&copy, &t);
+    const struct queue_state *q = queue_table_find(&copy, 7);
+    assert_int_equal(queue_state_backlog(q, 200), 100 - 20 + 3 - 2);
+    assert_int_equal(q->next[1], 150);
+    assert_int_equal(q->spans[0].last.offset, 120);
+    assert_int_equal(range_set_at(&q->open, 105)->holder.boot, UINT64_MAX);
+    assert_int_equal(range_set_at(&q->open, 105)->duration_ms, 30);
+    assert_string_equal(range_set_at(&q->open, 110)->error, "bad");
+    queue_table_clear(&t);
+    queue_table_clear(&copy);
+}
+
+static void test_encoding_of_an_entry_is_stable(void **state)
+{
+    (void)state;
+    struct bytes operations = {0}, entry = {0};
+    operation_encode(&(struct operation){OPERATION_ADVANCE, 1, .advance = {0, 10, 10}}, &operations);
+    operation_encode(
+        &(struct operation){OPERATION_PUT, 1,
+                            .range = {0, 10, MESSAGE_LEASED, .deliveries = 1, .holder = {2, 3, 4}}},
+        &operations);
+    state_entry_encode(&(struct state_entry){false, operations.data, operations.size, "m", 1}, &entry);
+    const unsigned char expected[] = {1, 0, 0, 0, 15, 4, 2, 0, 20, 20, 7, 2, 0, 20, 4, 30, 2, 4, 6, 8, 'm'};
+    assert_int_equal(entry.size, sizeof(expected));
+    assert_memory_equal(entry.data, expected, sizeof(expected));
+    bytes_close(&operations);
+    bytes_close(&entry);
+}
+
+static void test_operation_that_does_not_fit_is_corrupt(void **state)
+{
+    (void)state;
+    struct queue_table t = {0};
+    fill(&t);
+    const struct operation invalid[] = {
+        {OPERATION_CREATE, 7, .create = {1, 0}},
+        {OPERATION_CREATE, 8, .create = {33, 0}},
+        {OPERATION_FLAGS, 8, .flags = 0},
+        {OPERATION_ADVANCE, 7, .advance = {2, 200, 0}},
+        {OPERATION_ADVANCE, 7, .advance = {1, 149, 0}},
+        {OPERATION_TIMER, 7, .timer = {1, 1, 4}},
+        {OPERATION_PUT, 7, .range = {5, 5, MESSAGE_READY}},
+        {OPERATION_SETTLE, 7, .settle = {5, 4, 0}},
+        {OPERATION_COUNT, 7, .count = {QUEUE_TOTALS, 1}},
+        {OPERATION_PURGE, 7, .offset = 149},
+    };
+    for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++)
+        assert_int_equal(queue_table_execute(&t, &invalid[i]), ERR_CORRUPT);
+    queue_table_clear(&t);
+}
+
+static void test_mutated_snapshot_is_rejected_or_gives_a_table_that_can_be_copied(void **state)
+{
+    (void)state;
+    struct queue_table t = {0}, copy = {0};
+    struct bytes bytes = {0};
+    fill(&t);
+    queue_table_snapshot(&t, &bytes);
+    unsigned rejected = 0;
+    for (size_t i = 0; i < bytes.size; i++)
+        for (unsigned change = 1; change < 256; change++) {
+            bytes.data[i] ^= (unsigned char)change;
+            queue_table_clear(&t);
+            rejected += queue_table_apply(&t, bytes.data, bytes.size, NULL, NULL) == ERR_CORRUPT;
+            queue_table_copy(&copy, &t);
+            queue_table_clear(&copy);
+            bytes.data[i] ^= (unsigned char)change;
+        }
+    assert_true(rejected > 0);
+    queue_table_clear(&t);
+    bytes_close(&bytes);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_range_set_after_random_changes_equals_an_array),
+        cmocka_unit_test(test_snapshot_restores_every_field),
+        cmocka_unit_test(test_encoding_of_an_entry_is_stable),
+        cmocka_unit_test(test_operation_that_does_not_fit_is_corrupt),
+        cmocka_unit_test(test_mutated_snapshot_is_rejected_or_gives_a_table_that_can_be_copied),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
