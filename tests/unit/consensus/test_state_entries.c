@@ -97,6 +97,35 @@ static void test_state_entries_survive_restart_and_catchup(void **state)
     expect_all_applied(last);
 }
 
+static bool leader_is_trimmed(void *data)
+{
+    (void)data;
+    raft_group_trim(leader(), 0);
+    return log_size_bytes(raft_group_log(leader())) < BATCH;
+}
+
+/* The log then starts at a later index, but still at offset 0. */
+static void test_log_of_only_state_entries_is_trimmed_and_still_serves_a_catchup(void **state)
+{
+    (void)state;
+    unsigned away = cluster_leader(cluster, 0)->id % NODES;
+    simulated_kill(&simulated, away);
+    for (int i = 0; i < 4; i++)
+        commit_state(SEGMENT);
+    assert_int_equal(raft_group_propose_command(leader(), memory_zalloc(sizeof(struct proposal)),
+                                                BATCH_CONTROL_START, 0, on_completed),
+                     0);
+    pending++;
+    assert_true(simulated_run_until(&simulated, 5000, leader_is_trimmed, NULL));
+    simulated_start(&simulated, away);
+    commit_state(8);
+    uint64_t last = log_last_index(raft_group_log(leader()));
+    expect_all_applied(last);
+    simulated_kill_all(&simulated);
+    simulated_start_all(&simulated);
+    expect_all_applied(last);
+}
+
 static void test_state_entry_passes_the_limit_on_bytes_in_flight(void **state)
 {
     (void)state;
@@ -130,6 +159,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_state_entry_takes_no_offset_and_forces_no_snapshot),
         TEST(test_state_entries_survive_restart_and_catchup),
+        TEST(test_log_of_only_state_entries_is_trimmed_and_still_serves_a_catchup),
         TEST(test_state_entry_passes_the_limit_on_bytes_in_flight),
         TEST(test_proposal_before_the_append_shares_its_flush),
     };
