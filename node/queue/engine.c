@@ -368,7 +368,7 @@ static int on_admit(void *data, struct produce_req *req, const struct batch_head
         return 0;
     struct append *a = container_of(req, struct append, req);
     bytes_clear(&a->verdicts);
-    int status = leader_admit(e->leader, a->from.queue_id, header, batch, &a->verdicts);
+    int status = leader_admit(e->leader, header, batch, &a->verdicts);
     if (status == 0 && a->verdicts.size > 0)
         e->screened = a;
     return status;
@@ -461,12 +461,17 @@ static void reject(struct queue_engine *e, struct queue_peer from, const Flotill
     }
 }
 
-/* Returns 0 if this engine serves the frame's queue in the frame's term. */
+/* Returns 0 if this engine can execute the router's frame. */
 static int check_request(struct queue_engine *e, const Flotilla__QueueFrame *frame)
 {
     const struct queue_engine_host *host = e->replica.host;
     if (!e->leads || frame->term != e->term)
         return ERR_NOT_LEADER;
+    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_APPEND) {
+        /* The queue of a private log may screen the records, so its settings must be known. */
+        bool is_known = e->leader != NULL && leader_has_queues(e->leader);
+        return is_known || !e->replica.log->is_private ? 0 : ERR_QUEUE_LOADING;
+    }
     if (e->leader != NULL && leader_serves(e->leader, frame->queue_id))
         return 0;
     return host->queue_was_deleted(host->data, frame->queue_id) ? ERR_UNKNOWN_QUEUE : ERR_QUEUE_LOADING;

@@ -15,7 +15,9 @@ struct queue_stats {
     uint64_t oldest_age_ms; /* Age of the oldest message that is ready or in flight; 0 if there is none. */
     uint32_t consumers;
 
-    /* Totals since the queue was created. They survive a change of leader. */
+    /* Totals since the queue was created. They survive a change of leader. Each settled message is in one of
+     * `acknowledged` (or redriven), `dead_lettered`, `dropped` (a dead letter that no queue received),
+     * `purged` and `lost`. `retried` and `expired` count events. */
     uint64_t acknowledged, retried, dead_lettered, expired, dropped, purged;
     uint64_t lost; /* Deleted from an attached topic before they were settled. */
 

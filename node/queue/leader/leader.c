@@ -28,6 +28,17 @@ static struct served_queue *find_queue(const struct leader *l, uint64_t id)
     return sorted_set_find(&l->queues, &id, compare_id);
 }
 
+/* Returns the queue that owns the log, or NULL. */
+static struct served_queue *private_queue(const struct leader *l)
+{
+    return l->log->is_private && l->queues.count > 0 ? l->queues.items[0] : NULL;
+}
+
+bool leader_has_queues(const struct leader *l)
+{
+    return l->queues.count > 0;
+}
+
 bool leader_serves(const struct leader *l, uint64_t queue_id)
 {
     return find_queue(l, queue_id) != NULL;
@@ -258,10 +269,10 @@ void leader_each_stats(struct leader *l,
     }
 }
 
-int leader_admit(struct leader *l, uint64_t queue_id, const struct batch_header *header,
-                 const struct slice *batch, struct bytes *verdicts)
+int leader_admit(struct leader *l, const struct batch_header *header, const struct slice *batch,
+                 struct bytes *verdicts)
 {
-    struct served_queue *q = find_queue(l, queue_id);
+    struct served_queue *q = private_queue(l);
     return q != NULL ? limits_admit(q, header, batch, verdicts) : 0;
 }
 
@@ -272,11 +283,10 @@ void leader_batch_proposed(struct leader *l, const struct batch_header *header, 
     if (l->queues.count == 0)
         return;
     record_cache_add(l->records, header, batch);
-    if (l->log->is_private) {
-        if (verdicts != NULL)
-            read_clock(l);
-        limits_batch_proposed(l->queues.items[0], header, batch, verdicts);
-    }
+    if (verdicts != NULL)
+        read_clock(l);
+    if (private_queue(l) != NULL)
+        limits_batch_proposed(private_queue(l), header, batch, verdicts);
 }
 
 void leader_batch_committed(struct leader *l)
@@ -341,7 +351,7 @@ void leader_record_move(struct leader *l, const void *operations, size_t size)
 
 int leader_record_tied(struct leader *l, const void *operations, size_t size, const struct slice *batch)
 {
-    if (l->log->is_private && l->queues.count > 0 && limits_reject_publishes(l->queues.items[0]))
+    if (private_queue(l) != NULL && limits_reject_publishes(private_queue(l)))
         return ERR_QUEUE_FULL;
     /* The log calls `plan` for the batch, and a pass must not enter the mover again. */
     bool was_planning = l->is_planning;

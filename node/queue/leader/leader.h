@@ -41,6 +41,7 @@ void leader_destroy(struct leader *l);
 void leader_read_definitions(struct leader *l);
 /* Executes a router's frame, except an append, for one of the queues. */
 void leader_receive(struct leader *l, struct queue_peer from, const Flotilla__QueueFrame *frame);
+bool leader_has_queues(const struct leader *l);
 bool leader_serves(const struct leader *l, uint64_t queue_id);
 void leader_link_reset(struct leader *l, uint32_t node_id);
 void leader_node_died(struct leader *l, uint32_t node_id, uint64_t live_boot);
@@ -50,8 +51,8 @@ void leader_each_stats(struct leader *l,
 
 /* Decides about each record of a publish. Leaves `verdicts` empty if it accepts all. Returns 0,
  * ERR_QUEUE_FULL or ERR_QUEUE_LOADING, as QueueAppend in queue_peer.proto describes. */
-int leader_admit(struct leader *l, uint64_t queue_id, const struct batch_header *header,
-                 const struct slice *batch, struct bytes *verdicts);
+int leader_admit(struct leader *l, const struct batch_header *header, const struct slice *batch,
+                 struct bytes *verdicts);
 /* `verdicts` are those of leader_admit for this batch, or NULL. */
 void leader_batch_proposed(struct leader *l, const struct batch_header *header, const struct slice *batch,
                            const struct bytes *verdicts);

@@ -241,7 +241,10 @@ static int64_t find_overflow(struct served_queue *q, const struct batch_header *
         return ERR_INVALID_ARGUMENT;
     struct length length = ready_length(q);
     /* A message that a waiting consumer takes immediately is never ready. */
-    uint64_t demand = length.messages == 0 && served_queue_capacity(q) > 0 ? dispatch_demand(q) : 0;
+    int64_t demand =
+        min_i64((int64_t)dispatch_demand(q), (int64_t)served_queue_capacity(q)) - length.messages;
+    if (demand >= 0)
+        length = (struct length){0};
     int64_t count = 0;
     for (int32_t i = 0; i < header->record_count; i++) {
         if (verdicts[i] != FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED || facts[i].due_ms != 0)

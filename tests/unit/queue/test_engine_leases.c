@@ -397,10 +397,10 @@ static void test_frames_for_another_term_or_queue_are_rejected(void **state)
              NULL);
     assert_int_equal(rig_await(r)->error, ERR_NOT_LEADER);
     r->queue_id = 2;
-    rig_publish(r, 1, PLAIN);
+    rig_attach(r, 1, ATTACH());
     assert_int_equal(rig_await(r)->error, ERR_QUEUE_LOADING);
     rig_delete(r, 2);
-    rig_publish(r, 1, PLAIN);
+    rig_attach(r, 1, ATTACH());
     assert_int_equal(rig_await(r)->error, ERR_UNKNOWN_QUEUE);
     rig_stop(r);
 }

@@ -152,6 +152,17 @@ static void test_reject_publish_gives_a_verdict_per_record(void **state)
     rig_stop(r);
 }
 
+static void test_reject_publish_accepts_batches_for_a_waiting_consumer(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("max-length=1;overflow=reject-publish");
+    rig_consume(r, 1, 4);
+    rig_publish(r, 2, PLAIN);
+    rig_publish(r, 4, PLAIN);
+    assert_verdicts(r, ERR_QUEUE_FULL, "aaaf");
+    rig_stop(r);
+}
+
 static void test_reject_publish_dlx_dead_letters_the_rejected_records(void **state)
 {
     (void)state;
@@ -346,6 +357,7 @@ int main(void)
         cmocka_unit_test(test_lowered_max_length_drops_a_cold_backlog),
         cmocka_unit_test(test_max_length_of_a_filtered_queue_counts_matches),
         cmocka_unit_test(test_reject_publish_gives_a_verdict_per_record),
+        cmocka_unit_test(test_reject_publish_accepts_batches_for_a_waiting_consumer),
         cmocka_unit_test(test_reject_publish_dlx_dead_letters_the_rejected_records),
         cmocka_unit_test(test_duplicate_id_is_rejected_within_the_window_also_by_a_successor),
         cmocka_unit_test(test_purge_removes_all_but_leased_and_moving_messages),
