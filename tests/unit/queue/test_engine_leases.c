@@ -315,10 +315,12 @@ static void test_holder_that_does_not_attach_again_loses_its_leases_after_the_gr
     rig_stop(r);
 }
 
-static void test_uncommitted_lease_is_forgotten_at_an_election(void **state)
+/* Returns the number of leased messages after the leader has lost a lease with its term, and leads again. */
+static uint64_t lead_again_after_a_lost_lease(bool is_sabotaged)
 {
-    (void)state;
     struct rig *r = rig_start("");
+    if (is_sabotaged)
+        rig_sabotage(r, SABOTAGE_PLAN_KEPT);
     rig_publish(r, 1, PLAIN);
     rig_run(r, 1);
     r->holds_commits = true;
@@ -326,9 +328,16 @@ static void test_uncommitted_lease_is_forgotten_at_an_election(void **state)
     assert_received(r, 1, "");
     r->holds_commits = false;
     rig_elect(r, 0);
-    rig_consume(r, 2, 1);
-    assert_received(r, 2, "0");
+    uint64_t in_flight = rig_describe(r)->in_flight;
     rig_stop(r);
+    return in_flight;
+}
+
+static void test_uncommitted_lease_is_discarded_at_an_election(void **state)
+{
+    (void)state;
+    assert_int_equal(lead_again_after_a_lost_lease(false), 0);
+    assert_int_equal(lead_again_after_a_lost_lease(true), 1);
 }
 
 static void test_rejected_proposal_is_repeated(void **state)
@@ -436,10 +445,12 @@ static void send_move(struct rig *r)
     slice_unref(&batch);
 }
 
-static void test_tied_entry_without_its_batch_has_no_effect(void **state)
+/* Returns the number of messages after a publish, and after a move whose first attempt lost its batch. */
+static uint64_t repeat_move_after_a_lost_batch(bool is_sabotaged)
 {
-    (void)state;
     struct rig *r = rig_start("");
+    if (is_sabotaged)
+        rig_sabotage(r, SABOTAGE_TIED_ENTRY_ALONE);
     r->holds_commits = true;
     send_move(r);
     rig_commit(r, 1);
@@ -449,8 +460,16 @@ static void test_tied_entry_without_its_batch_has_no_effect(void **state)
     rig_run(r, 1);
     rig_elect(r, 2);
     send_move(r);
-    assert_int_equal(rig_describe(r)->ready, 2);
+    uint64_t ready = rig_describe(r)->ready;
     rig_stop(r);
+    return ready;
+}
+
+static void test_tied_entry_without_its_batch_has_no_effect(void **state)
+{
+    (void)state;
+    assert_int_equal(repeat_move_after_a_lost_batch(false), 2);
+    assert_int_equal(repeat_move_after_a_lost_batch(true), 1);
 }
 
 static void test_tied_entry_survives_a_snapshot_before_its_batch(void **state)
@@ -504,7 +523,7 @@ int main(void)
         cmocka_unit_test(test_detach_and_node_death_return_messages_without_backoff),
         cmocka_unit_test(test_attach_after_election_resends_only_missing_leases),
         cmocka_unit_test(test_holder_that_does_not_attach_again_loses_its_leases_after_the_grace),
-        cmocka_unit_test(test_uncommitted_lease_is_forgotten_at_an_election),
+        cmocka_unit_test(test_uncommitted_lease_is_discarded_at_an_election),
         cmocka_unit_test(test_rejected_proposal_is_repeated),
         cmocka_unit_test(test_poll_reads_the_disk_and_reports_the_rest),
         cmocka_unit_test(test_open_messages_stop_at_the_limit_and_return_in_several_entries),
