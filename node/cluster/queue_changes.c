@@ -1,6 +1,7 @@
 /* Encodes the changes of queue_changes.h, and deletes the transient queues of ended processes.
  * queue_batches.c sends them. */
 #include "node/cluster/queue_changes.h"
+#include "node/base/assert.h"
 #include "node/cluster/internal.h"
 #include "proto/error.h"
 #include <stdlib.h>
@@ -75,7 +76,24 @@ void cluster_delete_queue(struct cluster *c, struct cluster_op *op, uint64_t que
     queue_batches_add(c, op, CHANGE(DELETE_QUEUE, delete_queue, queue_id), cb);
 }
 
-/* ---- the transient queues of processes that have ended ---- */
+/* ---- the transient queues of sessions and processes that have ended ---- */
+
+static void end_owner(struct cluster *c, struct cluster_op *op, const struct queue_owner *owner,
+                      void (*cb)(struct cluster_op *op))
+{
+    Flotilla__EndOwner end = FLOTILLA__END_OWNER__INIT;
+    end.node_id = owner->node_id;
+    end.boot = owner->boot;
+    end.session_id = owner->session_id;
+    queue_batches_add(c, op, CHANGE(END_OWNER, end_owner, &end), cb);
+}
+
+void cluster_delete_session_queues(struct cluster *c, struct cluster_op *op, uint64_t session_id,
+                                   void (*cb)(struct cluster_op *op))
+{
+    ASSERT(session_id != 0);
+    end_owner(c, op, &(struct queue_owner){c->self.id, rpc_session(c->options.rpc), session_id}, cb);
+}
 
 static void on_process_ended(struct cluster_op *op)
 {
@@ -94,11 +112,8 @@ static void end_if_gone(void *data, const struct queue_owner *process)
                        : c->metadata_log.is_ready && cluster_node_down_for(c, process->node_id, down_ns);
     if (!is_gone || c->queues.is_cleaning || !cluster_metadata_current(c))
         return;
-    Flotilla__EndProcess end = FLOTILLA__END_PROCESS__INIT;
-    end.node_id = process->node_id;
-    end.boot = process->boot;
     c->queues.is_cleaning = true;
-    queue_batches_add(c, &c->queues.cleanup, CHANGE(END_PROCESS, end_process, &end), on_process_ended);
+    end_owner(c, &c->queues.cleanup, process, on_process_ended);
 }
 
 void queue_changes_step(struct cluster *c)

@@ -33,6 +33,9 @@ void cluster_alter_queue(struct cluster *c, struct cluster_op *op, uint64_t queu
                          void (*cb)(struct cluster_op *op));
 void cluster_delete_queue(struct cluster *c, struct cluster_op *op, uint64_t queue_id,
                           void (*cb)(struct cluster_op *op));
+/* Deletes the queues that are exclusive to a session of this process. */
+void cluster_delete_session_queues(struct cluster *c, struct cluster_op *op, uint64_t session_id,
+                                   void (*cb)(struct cluster_op *op));
 
 /* Fails with ERR_EXISTS or ERR_UNKNOWN_VHOST. */
 void cluster_create_exchange(struct cluster *c, struct cluster_op *op, const struct exchange_meta *exchange,

@@ -5,6 +5,7 @@
 #include "node/partition/partition.h"
 #include "node/service/access/authorize.h"
 #include "node/service/access/login.h"
+#include "node/service/queues/definitions.h"
 
 static void init_quota(struct service *s, enum quota_kind kind, uint64_t bytes_per_s, const char *labels)
 {
@@ -24,6 +25,7 @@ void service_init(struct service *s)
     list_init(&s->access_observers);
     s->authorizer = authorizer_create(s);
     logins_open(s);
+    s->queue_definitions = queue_definitions_create();
     wait_queues_init(&s->waits, s->env);
     metrics_add_counter(s->metrics, &s->waits_metric, "flotilla_requests_delayed_total",
                         "Times that a request was queued to wait for a leader or for capacity.", "",
@@ -60,6 +62,7 @@ void service_close(struct service *s)
     ASSERT(s->fetched_bytes == 0);
     authorizer_destroy(s->authorizer);
     logins_close(s);
+    queue_definitions_destroy(s->queue_definitions);
     wait_queues_close(&s->waits);
     metrics_remove(&s->waits_metric);
     metrics_remove(&s->fetch_waits_metric);

@@ -142,6 +142,11 @@ static int check_rules(const struct check *c, const Flotilla__AclList *list)
         const char *fault = acl_check(&rule);
         if (fault != NULL)
             return reject(c, ERR_INVALID_ARGUMENT, "%s", fault);
+        if (acl_resource_is_scoped(rule.resource) && c->m->feature_level < FEATURE_QUEUES)
+            return reject(
+                c, ERR_UNSUPPORTED,
+                "rules for queues and exchanges need feature level %d: run flotilla cluster upgrade",
+                FEATURE_QUEUES);
     }
     return 0;
 }

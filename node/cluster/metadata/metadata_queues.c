@@ -86,8 +86,12 @@ void metadata_each_queue_of_topic(const struct metadata *m, const uint8_t topic_
 void metadata_each_queue_process(const struct metadata *m,
                                  void (*each)(void *data, const struct queue_owner *process), void *data)
 {
-    for (size_t i = 0; i < m->queues.processes.count; i++)
-        each(data, m->queues.processes.items[i]);
+    const struct queue_tables *t = &m->queues;
+    for (size_t i = 0; i < t->transient.count;) {
+        const struct queue_owner *owner = &((const struct queue_meta *)t->transient.items[i])->owner;
+        each(data, &(struct queue_owner){owner->node_id, owner->boot, 0});
+        i = tables_transient_through(t, (struct queue_owner){owner->node_id, owner->boot, UINT64_MAX});
+    }
 }
 
 uint32_t queue_partition_count(const struct metadata *m, const struct queue_meta *q)

@@ -130,13 +130,17 @@ static int delete_queue(struct metadata *m, uint64_t id)
     return 0;
 }
 
-static int end_process(struct metadata *m, const Flotilla__EndProcess *change)
+static int end_owner(struct metadata *m, const Flotilla__EndOwner *change)
 {
-    for (size_t i = m->queues.queues.count; i-- > 0;) {
-        struct queue_entry *q = m->queues.queues.items[i];
-        if (q->meta.storage == QUEUE_TRANSIENT && q->meta.owner.node_id == change->node_id &&
-            q->meta.owner.boot == change->boot)
-            tables_remove_queue(m, q);
+    const struct queue_owner last = {change->node_id, change->boot,
+                                     change->session_id != 0 ? change->session_id : UINT64_MAX};
+    for (size_t i = tables_transient_through(&m->queues, last); i-- > 0;) {
+        struct queue_entry *q = m->queues.transient.items[i];
+        const struct queue_owner *owner = &q->meta.owner;
+        if (owner->node_id != change->node_id || owner->boot != change->boot ||
+            owner->session_id < change->session_id)
+            break;
+        tables_remove_queue(m, q);
     }
     return 0;
 }
@@ -212,8 +216,8 @@ static int apply_change(struct metadata *m, const Flotilla__QueueChange *change,
         return alter_queue(t, change->alter_queue);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_DELETE_QUEUE:
         return delete_queue(m, change->delete_queue);
-    case FLOTILLA__QUEUE_CHANGE__CHANGE_END_PROCESS:
-        return end_process(m, change->end_process);
+    case FLOTILLA__QUEUE_CHANGE__CHANGE_END_OWNER:
+        return end_owner(m, change->end_owner);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_EXCHANGE:
         return create_exchange(t, change->create_exchange);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_DELETE_EXCHANGE:

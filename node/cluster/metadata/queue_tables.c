@@ -65,10 +65,13 @@ static int compare_exchange(const void *name, const void *item)
     return strcmp(name, ((const struct exchange_meta *)item)->name);
 }
 
-static int compare_process(const void *key, const void *item)
+static int compare_transient(const void *key, const void *item)
 {
-    const struct queue_owner *a = key, *b = item;
-    return a->node_id != b->node_id ? ORDER(a->node_id, b->node_id) : ORDER(a->boot, b->boot);
+    const struct queue_meta *a = key, *b = item;
+    int order = ORDER(a->owner.node_id, b->owner.node_id);
+    order = order != 0 ? order : ORDER(a->owner.boot, b->owner.boot);
+    order = order != 0 ? order : ORDER(a->owner.session_id, b->owner.session_id);
+    return order != 0 ? order : ORDER(a->id, b->id);
 }
 
 static int compare_bytes(const void *a, size_t a_size, const void *b, size_t b_size)
@@ -330,22 +333,10 @@ static void adopt_record(struct queue_tables *t, struct queue_entry *q, const Fl
     q->meta.changed = t->version;
 }
 
-static void add_to_process(struct queue_tables *t, const struct queue_owner *owner)
+size_t tables_transient_through(const struct queue_tables *t, struct queue_owner owner)
 {
-    struct process_entry *p = sorted_set_find(&t->processes, owner, compare_process);
-    if (p == NULL) {
-        p = memory_zalloc(sizeof *p);
-        p->owner = (struct queue_owner){.node_id = owner->node_id, .boot = owner->boot};
-        sorted_set_insert(&t->processes, owner, compare_process, p);
-    }
-    p->queue_count++;
-}
-
-static void remove_from_process(struct queue_tables *t, const struct queue_owner *owner)
-{
-    struct process_entry *p = sorted_set_find(&t->processes, owner, compare_process);
-    if (--p->queue_count == 0)
-        free(sorted_set_remove(&t->processes, owner, compare_process));
+    return sorted_set_position(&t->transient, &(struct queue_meta){.id = UINT64_MAX, .owner = owner},
+                               compare_transient);
 }
 
 int tables_add_queue(struct metadata *m, const Flotilla__QueueRecord *record)
@@ -374,7 +365,7 @@ int tables_add_queue(struct metadata *m, const Flotilla__QueueRecord *record)
         q->meta.storage = QUEUE_TRANSIENT;
         q->meta.owner =
             (struct queue_owner){record->owner_node_id, record->owner_boot, record->owner_session_id};
-        add_to_process(t, &q->meta.owner);
+        sorted_set_insert(&t->transient, &q->meta, compare_transient, q);
     } else {
         q->meta.storage = settings.topic != NULL ? QUEUE_ATTACHED : QUEUE_OWN_TOPIC;
         memcpy(q->meta.topic_id, topic->meta.id, TOPIC_ID_SIZE);
@@ -417,7 +408,7 @@ void tables_remove_queue(struct metadata *m, struct queue_entry *queue)
     sorted_set_remove(&t->queues, &queue->meta.id, compare_queue_id);
     sorted_set_remove(&queue->vhost->queues, queue->meta.name, compare_queue_name);
     if (queue->meta.storage == QUEUE_TRANSIENT) {
-        remove_from_process(t, &queue->meta.owner);
+        sorted_set_remove(&t->transient, &queue->meta, compare_transient);
     } else {
         struct topic_entry *topic = tables_topic_by_id(m, queue->meta.topic_id, TOPIC_ID_SIZE);
         sorted_set_remove(&topic->queues, &queue->meta.id, compare_queue_id);
@@ -485,7 +476,7 @@ void queue_tables_close(struct queue_tables *t)
 {
     sorted_set_clear(&t->vhosts, vhost_destroy);
     sorted_set_clear(&t->queues, queue_destroy);
-    sorted_set_clear(&t->processes, free);
+    sorted_set_clear(&t->transient, NULL);
     for (size_t i = 0; i < t->receipt_count; i++)
         flotilla__queue_receipt__free_unpacked(t->receipts[i], NULL);
 }

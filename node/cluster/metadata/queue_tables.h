@@ -51,17 +51,12 @@ struct binding_entry {
     struct list inbound;
 };
 
-struct process_entry {
-    struct queue_owner owner; /* Without a session. */
-    size_t queue_count;
-};
-
 struct queue_tables {
     uint64_t version; /* See metadata_queues_version. It is local to the node. */
     uint64_t last_queue_id;
     struct sorted_set vhosts;    /* By name. */
     struct sorted_set queues;    /* By id. */
-    struct sorted_set processes; /* The owners of transient queues, by node and boot. */
+    struct sorted_set transient; /* The transient queues, by owner and id. */
     size_t exchange_count, binding_count;
     size_t bytes; /* The total size of the records; see DEFINITIONS_BYTES_MAX. */
     Flotilla__QueueReceipt *receipts[RECEIPTS_MAX]; /* From oldest to newest. */
@@ -88,6 +83,8 @@ void tables_remove_vhost(struct queue_tables *t, struct vhost_entry *vhost); /* 
 /* The lookups by name accept a NULL virtual host. */
 struct queue_entry *tables_queue(const struct vhost_entry *vhost, const char *name);
 struct queue_entry *tables_queue_by_id(const struct queue_tables *t, uint64_t id);
+/* Returns the number of transient queues whose owner sorts before `owner` or equals it. */
+size_t tables_transient_through(const struct queue_tables *t, struct queue_owner owner);
 /* Checks everything but the record's id and topic id. `settings` points into the record. */
 int tables_check_queue(const struct queue_tables *t, const Flotilla__QueueRecord *record,
                        struct queue_settings *settings);

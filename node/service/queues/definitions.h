@@ -13,6 +13,10 @@
 #include "node/cluster/metadata/metadata_queues.h"
 #include "node/service/service.h"
 
+/* The state of this module. The service owns it. */
+struct queue_definitions *queue_definitions_create(void);
+void queue_definitions_destroy(struct queue_definitions *d);
+
 struct definition_req {
     void *data;
     /* Results. */
@@ -30,6 +34,7 @@ void definition_req_cancel(struct definition_req *req);
 
 /* ---- virtual hosts ---- */
 
+/* Succeeds if the virtual host exists. */
 void vhost_create(const struct session *session, struct definition_req *req, const char *vhost,
                   definition_cb cb);
 /* Fails with ERR_IN_USE while the virtual host has queues or exchanges of its own. */
@@ -81,7 +86,8 @@ void queues_end_session(const struct session *session);
  */
 void exchange_declare(const struct session *session, struct definition_req *req,
                       const struct exchange_meta *exchange, definition_cb cb);
-/* Errors: ERR_EXCHANGE_DENIED, ERR_UNKNOWN_EXCHANGE. */
+/* Needs the right to describe, except for the default exchange. Errors: ERR_EXCHANGE_DENIED,
+ * ERR_UNKNOWN_EXCHANGE. */
 void exchange_find(const struct session *session, struct definition_req *req, const char *vhost,
                    const char *name, definition_cb cb);
 /* Errors: ERR_UNKNOWN_EXCHANGE, ERR_RESERVED_NAME, and with `if_unused` ERR_IN_USE. */

@@ -6,11 +6,18 @@
 #include "node/cluster/metadata/metadata_queues.h"
 #include "node/service/access/authorize.h"
 
+/* The names that a node chooses begin with this prefix. No rule can name such a queue in advance, so a
+ * session has every right on one that is exclusive to it. */
+#define GENERATED_QUEUE_PREFIX "amq.gen-"
+
 /* These work like authorize_again, and return 0 or the denial. `last` may be NULL. */
 int authorize_queue(const struct session *session, struct access_decision *last, enum acl_operation operation,
                     const char *vhost, const char *name);
 int authorize_exchange(const struct session *session, struct access_decision *last,
                        enum acl_operation operation, const char *vhost, const char *name);
+/* Works like authorize_permits for ACL_QUEUE or ACL_EXCHANGE. */
+bool permits_in_vhost(const struct session *session, enum acl_operation operation, enum acl_resource resource,
+                      const char *vhost, const char *name);
 /* Returns ERR_QUEUE_LOCKED if the queue is exclusive to another session, otherwise 0. */
 int queue_check_owner(const struct session *session, const struct queue_meta *q);
 

@@ -1,0 +1,224 @@
+/* Runs the calls of definitions.h; see definition_op.h. */
+#include "node/service/queues/definitions/definition_op.h"
+#include "node/base/memory.h"
+#include "proto/error.h"
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Limits the creations of a call whose object is created and deleted by others again and again. */
+enum { CHANGES_MAX = 4 };
+
+const struct metadata *op_metadata(const struct definition_op *op)
+{
+    return cluster_metadata(op->service->cluster);
+}
+
+/* ---- running ---- */
+
+static void finish(struct definition_op *op, int status)
+{
+    struct definition_req *req = op->req;
+    definition_cb cb = op->cb;
+    if (status == 0)
+        req->message[0] = '\0';
+    req->op = NULL;
+    free(op);
+    cb(req, status);
+}
+
+static void on_evaluated(struct env_task *task)
+{
+    struct definition_op *op = container_of(task, struct definition_op, task);
+    finish(op, op->change.status);
+}
+
+void definition_op_start(const struct session *session, struct definition_req *req,
+                         const struct definition_op *call, definition_cb cb)
+{
+    struct definition_op *op = memory_dup(call, sizeof(*call));
+    op->service = session->service;
+    op->session = session;
+    op->req = req;
+    op->cb = cb;
+    op->change.data = op;
+    req->created = false;
+    req->queue_id = 0;
+    req->message[0] = '\0';
+    req->op = op;
+    int status;
+    if (strlen(op->vhost) > QUEUE_NAME_MAX || strlen(op->name) > QUEUE_NAME_MAX) {
+        status = op_fail(op, ERR_INVALID_ARGUMENT, "a name has more than %d bytes; use a shorter one",
+                         QUEUE_NAME_MAX);
+    } else {
+        memmove(req->name, op->name,
+                strlen(op->name) + 1); /* The caller may pass the result of an earlier call. */
+        op->name = req->name;
+        status = op->evaluate(op);
+    }
+    if (status != OP_PENDING) {
+        op->change.status = status;
+        env_defer(op->service->env, &op->task, on_evaluated);
+    }
+}
+
+void definition_req_cancel(struct definition_req *req)
+{
+    if (req->op != NULL)
+        req->op->session = NULL;
+}
+
+static void evaluate_again(struct definition_op *op)
+{
+    int status =
+        op->session != NULL ? op->evaluate(op) : op_fail(op, ERR_CANCELED, "%s", error_text(ERR_CANCELED));
+    if (status != OP_PENDING)
+        finish(op, status);
+}
+
+int op_fail(struct definition_op *op, int error, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(op->req->message, sizeof(op->req->message), format, arguments);
+    va_end(arguments);
+    return error;
+}
+
+static void fail_with_change(struct definition_op *op)
+{
+    const struct cluster_op *change = &op->change;
+    if (op->vhost[0] == '\0')
+        op_fail(op, change->status, "%s '%s': %s", op->kind, op->name, change->message);
+    else
+        op_fail(op, change->status, "%s '%s' in vhost '%s': %s", op->kind, op->name, op->vhost,
+                change->message);
+    finish(op, change->status);
+}
+
+/* ---- missing objects ---- */
+
+static void on_caught_up(struct cluster_op *change)
+{
+    struct definition_op *op = change->data;
+    op->has_caught_up = true;
+    if (change->status != 0)
+        fail_with_change(op);
+    else
+        evaluate_again(op);
+}
+
+int op_confirm(struct definition_op *op, int status)
+{
+    if (op->has_caught_up)
+        return status;
+    cluster_catch_up(op->service->cluster, &op->change, on_caught_up);
+    return OP_PENDING;
+}
+
+int op_missing(struct definition_op *op, int error, const char *name)
+{
+    if (error == ERR_UNKNOWN_VHOST)
+        return op_confirm(op, op_fail(op, error, "no vhost '%s'", name));
+    const char *kind = error == ERR_UNKNOWN_QUEUE ? "queue" : "exchange";
+    return op_confirm(op, op_fail(op, error, "no %s '%s' in vhost '%s'", kind, name, op->vhost));
+}
+
+int op_check_new_name(struct definition_op *op)
+{
+    if (strncmp(op->name, RESERVED_PREFIX, strlen(RESERVED_PREFIX)) != 0)
+        return 0;
+    return op_confirm(op, op_fail(op, ERR_RESERVED_NAME,
+                                  "%s name '%s' contains reserved prefix '" RESERVED_PREFIX "*'", op->kind,
+                                  op->name));
+}
+
+/* ---- rights ---- */
+
+int op_require(struct definition_op *op, enum acl_operation operation, enum acl_resource resource,
+               const char *name)
+{
+    const struct session *session = op->session;
+    int denial = resource == ACL_QUEUE      ? authorize_queue(session, NULL, operation, op->vhost, name)
+                 : resource == ACL_EXCHANGE ? authorize_exchange(session, NULL, operation, op->vhost, name)
+                                            : authorize(session, operation, resource, name);
+    if (denial == 0)
+        return 0;
+    const char *verb = acl_operation_name(operation), *type = acl_resource_name(resource);
+    if (resource == ACL_CLUSTER)
+        return op_fail(op, denial, "user %s lacks the right to %s on the cluster", session->user, verb);
+    if (resource == ACL_TOPIC)
+        return op_fail(op, denial, "user %s lacks the right to %s on topic '%s'", session->user, verb, name);
+    return op_fail(op, denial, "user %s lacks the right to %s on %s '%s' in vhost '%s'", session->user, verb,
+                   type, name, op->vhost);
+}
+
+int op_require_declare(struct definition_op *op, enum acl_resource resource, bool exists)
+{
+    /* Without the right to describe, the result must not depend on whether the object exists. */
+    bool may_describe = permits_in_vhost(op->session, ACL_DESCRIBE, resource, op->vhost, op->name);
+    if (may_describe && exists)
+        return op_require(op, ACL_DESCRIBE, resource, op->name);
+    if (may_describe && !op->has_caught_up &&
+        !permits_in_vhost(op->session, ACL_CREATE, resource, op->vhost, op->name))
+        return op_confirm(op, 0);
+    return op_require(op, ACL_CREATE, resource, op->name);
+}
+
+int op_require_queue_target(struct definition_op *op, const char *queue)
+{
+    const struct queue_meta *q = op_queue(op, queue);
+    int denial = op_require(op, ACL_WRITE, ACL_QUEUE, queue);
+    if (denial != 0 || q == NULL || q->storage != QUEUE_ATTACHED)
+        return denial;
+    return op_require(op, ACL_WRITE, ACL_TOPIC, q->settings.topic);
+}
+
+int op_require_exchange_target(struct definition_op *op, const char *exchange, const char *routing_key)
+{
+    if (exchange[0] != '\0')
+        return op_require(op, ACL_WRITE, ACL_EXCHANGE, exchange);
+    /* Only a rule for all queues of the virtual host covers the name "*". */
+    return op_require_queue_target(op, routing_key != NULL ? routing_key : ACL_WILDCARD);
+}
+
+/* ---- changes ---- */
+
+void op_begin_change(struct definition_op *op, const char *operation, const char *detail)
+{
+    char scoped[ACL_SCOPED_NAME_SIZE];
+    if (op->vhost[0] != '\0')
+        acl_scoped_name(op->vhost, op->name, scoped);
+    op->changes++;
+    op->audit = access_change_begin(op->session, operation, op->kind,
+                                    op->vhost[0] != '\0' ? scoped : op->name, detail);
+}
+
+void op_begin_creation(struct definition_op *op, const char *operation, const char *detail)
+{
+    op->creates = true;
+    op_begin_change(op, operation, detail);
+}
+
+void op_on_changed(struct cluster_op *change)
+{
+    struct definition_op *op = change->data;
+    access_change_end(op->audit, change->status);
+    op->has_caught_up = true;
+    if (change->status == ERR_EXISTS && op->changes < CHANGES_MAX) {
+        evaluate_again(op);
+    } else if (change->status != 0) {
+        fail_with_change(op);
+    } else {
+        op->req->created = op->creates;
+        if (change->queue_id != 0)
+            op->req->queue_id = change->queue_id;
+        finish(op, 0);
+    }
+}
+
+bool declarations_equal(struct declaration a, struct declaration b)
+{
+    return a.size == b.size && (a.size == 0 || memcmp(a.data, b.data, a.size) == 0);
+}

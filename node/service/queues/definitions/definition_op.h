@@ -1,0 +1,97 @@
+/* The steps that all calls of definitions.h share. Internal to the service layer.
+ *
+ * A call is a function that evaluates the request against this node's metadata. It ends in one of three ways:
+ * it returns the result, it waits for the node to catch up and then runs again, or it submits a change. If
+ * the change finds that another one has created the object meanwhile, the function also runs again, so that
+ * two equivalent declarations both succeed. */
+#ifndef SERVICE_QUEUES_DEFINITIONS_DEFINITION_OP_H
+#define SERVICE_QUEUES_DEFINITIONS_DEFINITION_OP_H
+
+#include "node/cluster/queue_changes.h"
+#include "node/service/access/access.h"
+#include "node/service/queues/definitions.h"
+#include "node/service/queues/queue_access.h"
+
+#define RESERVED_PREFIX "amq."
+enum { OP_PENDING = 1 }; /* Unlike a result, it is positive. */
+
+struct definition_op {
+    /* The caller of definition_op_start sets these fields. `kind` is "queue", "exchange" or "vhost". */
+    int (*evaluate)(struct definition_op *op); /* Returns the result or OP_PENDING. */
+    const char *kind, *vhost, *name;
+    union {
+        struct queue_declaration queue;
+        struct exchange_meta exchange;
+        struct binding_meta binding;
+        struct {
+            const struct queue_setting *changes;
+            size_t count;
+        } alter;
+        enum acl_operation operation;
+        bool if_unused;
+    };
+
+    struct service *service;
+    const struct session *session; /* NULL once the call is canceled. */
+    struct definition_req *req;
+    struct cluster_op change;
+
+    /* Private. */
+    definition_cb cb;
+    bool has_caught_up, creates;
+    unsigned changes;
+    struct audited_change *audit;
+    struct env_task task;
+};
+
+/* Copies `call`, and runs its function before returning. */
+void definition_op_start(const struct session *session, struct definition_req *req,
+                         const struct definition_op *call, definition_cb cb);
+const struct metadata *op_metadata(const struct definition_op *op);
+
+/* Writes the request's message and returns `error`. */
+__attribute__((format(printf, 3, 4))) int op_fail(struct definition_op *op, int error, const char *format,
+                                                  ...);
+/* Returns `status`, which depends on something being absent, if the node has caught up during this call.
+ * Otherwise starts to catch up and returns OP_PENDING. */
+int op_confirm(struct definition_op *op, int status);
+/* Works like op_confirm, with a message for ERR_UNKNOWN_QUEUE, ERR_UNKNOWN_EXCHANGE or ERR_UNKNOWN_VHOST. */
+int op_missing(struct definition_op *op, int error, const char *name);
+/* Returns 0 if `name` may be given to a new object, and otherwise works like op_confirm. */
+int op_check_new_name(struct definition_op *op);
+
+/* These return 0, or the denial with a message. Queues and exchanges are in the call's virtual host. */
+int op_require(struct definition_op *op, enum acl_operation operation, enum acl_resource resource,
+               const char *name);
+/* Requires the right to declare the call's object: create, or describe if it exists. May return OP_PENDING.
+ */
+int op_require_declare(struct definition_op *op, enum acl_resource resource, bool exists);
+/* Require the rights to send messages to a queue or an exchange, which need not exist. For the default
+ * exchange, `routing_key` names the queue; NULL stands for any. */
+int op_require_queue_target(struct definition_op *op, const char *queue);
+int op_require_exchange_target(struct definition_op *op, const char *exchange, const char *routing_key);
+
+/* Must precede a call of queue_changes.h with `change` and op_on_changed. `operation` is static, and names
+ * the change in the audit log. */
+void op_begin_change(struct definition_op *op, const char *operation, const char *detail);
+/* Works like op_begin_change for a change that creates the object. */
+void op_begin_creation(struct definition_op *op, const char *operation, const char *detail);
+void op_on_changed(struct cluster_op *change);
+
+/* Returns true if both declarations exist. They then decide whether two definitions are equivalent. */
+static inline bool declarations_are_comparable(struct declaration a, struct declaration b)
+{
+    return a.size > 0 && b.size > 0;
+}
+bool declarations_equal(struct declaration a, struct declaration b);
+
+/* ---- exclusive_queues.c ---- */
+
+/* Records that the session may own exclusive queues. */
+void exclusive_queues_note_owner(const struct session *session);
+/* Returns the queue with this name, or NULL. A queue whose owner on this node has ended counts as deleted. */
+const struct queue_meta *op_queue(const struct definition_op *op, const char *name);
+/* Returns 0, or ERR_QUEUE_LOCKED with a message. */
+int op_check_owner(struct definition_op *op, const struct queue_meta *q);
+
+#endif

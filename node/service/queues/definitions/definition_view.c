@@ -1,0 +1,97 @@
+/* Shows a session the definitions that it may describe; see definitions.h. */
+#include "node/service/metadata_view.h"
+#include "node/service/queues/definitions.h"
+#include "node/service/queues/queue_access.h"
+#include <string.h>
+
+struct listing {
+    const struct session *session;
+    const char *vhost;
+    void *data;
+    union {
+        void (*vhost)(void *data, const char *vhost);
+        void (*queue)(void *data, const struct queue_meta *q);
+        void (*exchange)(void *data, const struct exchange_meta *e);
+        void (*binding)(void *data, const struct binding_meta *b);
+    } each;
+};
+
+static bool is_visible(const struct session *session, enum acl_resource resource, const char *vhost,
+                       const char *name)
+{
+    return permits_in_vhost(session, ACL_DESCRIBE, resource, vhost, name);
+}
+
+const struct queue_meta *view_queue(const struct session *session, uint64_t queue_id)
+{
+    const struct queue_meta *q = metadata_queue_by_id(view_metadata(session->service), queue_id);
+    return q != NULL && is_visible(session, ACL_QUEUE, q->vhost, q->name) ? q : NULL;
+}
+
+const struct exchange_meta *view_exchange(const struct session *session, const char *vhost, const char *name)
+{
+    const struct exchange_meta *e = metadata_exchange(view_metadata(session->service), vhost, name);
+    return e != NULL && is_visible(session, ACL_EXCHANGE, vhost, name) ? e : NULL;
+}
+
+static void list_vhost(void *data, const char *vhost)
+{
+    const struct listing *l = data;
+    if (strcmp(vhost, VHOST_DEFAULT) == 0 || is_visible(l->session, ACL_QUEUE, vhost, ACL_WILDCARD) ||
+        authorize_permits(l->session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME))
+        l->each.vhost(l->data, vhost);
+}
+
+void view_each_vhost(const struct session *session, void (*each)(void *data, const char *vhost), void *data)
+{
+    struct listing l = {session, NULL, data, {.vhost = each}};
+    metadata_each_vhost(view_metadata(session->service), list_vhost, &l);
+}
+
+static void list_queue(void *data, const struct queue_meta *q)
+{
+    const struct listing *l = data;
+    if (is_visible(l->session, ACL_QUEUE, q->vhost, q->name))
+        l->each.queue(l->data, q);
+}
+
+void view_each_queue(const struct session *session, const char *vhost,
+                     void (*each)(void *data, const struct queue_meta *q), void *data)
+{
+    struct listing l = {session, vhost, data, {.queue = each}};
+    metadata_each_queue_of_vhost(view_metadata(session->service), vhost, list_queue, &l);
+}
+
+static void list_exchange(void *data, const struct exchange_meta *e)
+{
+    const struct listing *l = data;
+    if (is_visible(l->session, ACL_EXCHANGE, e->vhost, e->name))
+        l->each.exchange(l->data, e);
+}
+
+void view_each_exchange(const struct session *session, const char *vhost,
+                        void (*each)(void *data, const struct exchange_meta *e), void *data)
+{
+    struct listing l = {session, vhost, data, {.exchange = each}};
+    metadata_each_exchange(view_metadata(session->service), vhost, list_exchange, &l);
+}
+
+static void list_binding(void *data, const struct binding_meta *b)
+{
+    const struct listing *l = data;
+    if (is_visible(l->session, b->to_exchange ? ACL_EXCHANGE : ACL_QUEUE, l->vhost, b->destination))
+        l->each.binding(l->data, b);
+}
+
+static void list_bindings_of(void *data, const struct exchange_meta *source)
+{
+    struct listing *l = data;
+    metadata_each_binding(view_metadata(l->session->service), source, list_binding, l);
+}
+
+void view_each_binding(const struct session *session, const char *vhost,
+                       void (*each)(void *data, const struct binding_meta *b), void *data)
+{
+    struct listing l = {session, vhost, data, {.binding = each}};
+    view_each_exchange(session, vhost, list_bindings_of, &l);
+}

@@ -1,0 +1,202 @@
+/* Declares, finds and deletes exchanges, and adds and removes bindings; see definitions.h. */
+#include "node/service/queues/definitions/definition_op.h"
+#include "proto/error.h"
+#include <stdio.h>
+#include <string.h>
+
+static int reject_default_exchange(struct definition_op *op)
+{
+    return op_fail(op, ERR_RESERVED_NAME, "operation not permitted on the default exchange");
+}
+
+/* ---- exchanges ---- */
+
+/* Returns the name of a property in which the exchanges differ, or NULL if they are equivalent. */
+static const char *find_difference(const struct exchange_meta *a, const struct exchange_meta *b)
+{
+    if (a->type != b->type)
+        return "type";
+    if (a->is_internal != b->is_internal)
+        return "internal";
+    if (a->auto_delete != b->auto_delete)
+        return "auto_delete";
+    if (a->alternate == NULL || b->alternate == NULL ? a->alternate != b->alternate
+                                                     : strcmp(a->alternate, b->alternate) != 0)
+        return "alternate-exchange";
+    if (declarations_are_comparable(a->declaration, b->declaration) &&
+        !declarations_equal(a->declaration, b->declaration))
+        return "flags or arguments";
+    return NULL;
+}
+
+static int create_exchange(struct definition_op *op)
+{
+    const struct exchange_meta *e = &op->exchange;
+    char detail[AUDITED_DETAIL_SIZE];
+    int rc = op_check_new_name(op);
+    if (rc != 0 || (e->alternate != NULL && (rc = op_require_exchange_target(op, e->alternate, NULL)) != 0))
+        return rc;
+    snprintf(detail, sizeof(detail), "type=%s%s%s", exchange_type_name(e->type),
+             e->alternate != NULL ? " alternate=" : "", e->alternate != NULL ? e->alternate : "");
+    op_begin_creation(op, "create-exchange", detail);
+    cluster_create_exchange(op->service->cluster, &op->change, e, op_on_changed);
+    return OP_PENDING;
+}
+
+static int evaluate_declare(struct definition_op *op)
+{
+    const struct exchange_meta *e = &op->exchange,
+                               *existing = metadata_exchange(op_metadata(op), op->vhost, op->name);
+    if (op->name[0] == '\0')
+        return reject_default_exchange(op);
+    int rc = op_require_declare(op, ACL_EXCHANGE, existing != NULL);
+    if (rc != 0)
+        return rc;
+    if (exchange_type_name(e->type) == NULL)
+        return op_fail(op, ERR_INVALID_ARGUMENT,
+                       "the type of exchange '%s' must be direct, fanout, topic or headers", op->name);
+    if (e->alternate != NULL && strlen(e->alternate) > QUEUE_NAME_MAX)
+        return op_fail(op, ERR_INVALID_ARGUMENT, "the name of the alternate exchange has more than %d bytes",
+                       QUEUE_NAME_MAX);
+    if (existing == NULL)
+        return create_exchange(op);
+    const char *difference = find_difference(e, existing);
+    if (difference == NULL)
+        return 0;
+    return op_confirm(op,
+                      op_fail(op, ERR_DEFINITION_DIFFERS, "inequivalent %s for exchange '%s' in vhost '%s'",
+                              difference, op->name, op->vhost));
+}
+
+void exchange_declare(const struct session *session, struct definition_req *req,
+                      const struct exchange_meta *exchange, definition_cb cb)
+{
+    const struct definition_op call = {evaluate_declare, "exchange", exchange->vhost, exchange->name,
+                                       .exchange = *exchange};
+    definition_op_start(session, req, &call, cb);
+}
+
+static int check_exists(struct definition_op *op, const char *name)
+{
+    return metadata_exchange(op_metadata(op), op->vhost, name) != NULL
+               ? 0
+               : op_missing(op, ERR_UNKNOWN_EXCHANGE, name);
+}
+
+static int evaluate_find(struct definition_op *op)
+{
+    if (op->name[0] == '\0')
+        return 0;
+    int rc = op_require(op, ACL_DESCRIBE, ACL_EXCHANGE, op->name);
+    return rc != 0 ? rc : check_exists(op, op->name);
+}
+
+void exchange_find(const struct session *session, struct definition_req *req, const char *vhost,
+                   const char *name, definition_cb cb)
+{
+    const struct definition_op call = {evaluate_find, "exchange", vhost, .name = name};
+    definition_op_start(session, req, &call, cb);
+}
+
+static int evaluate_delete(struct definition_op *op)
+{
+    if (op->name[0] == '\0')
+        return reject_default_exchange(op);
+    if (strncmp(op->name, RESERVED_PREFIX, strlen(RESERVED_PREFIX)) == 0)
+        return op_fail(op, ERR_RESERVED_NAME, "deletion of system exchange '%s' in vhost '%s' not allowed",
+                       op->name, op->vhost);
+    int rc = op_require(op, ACL_DELETE, ACL_EXCHANGE, op->name);
+    if (rc != 0 || (rc = check_exists(op, op->name)) != 0)
+        return rc;
+    op_begin_change(op, "delete-exchange", "");
+    cluster_delete_exchange(op->service->cluster, &op->change, op->vhost, op->name, op->if_unused,
+                            op_on_changed);
+    return OP_PENDING;
+}
+
+void exchange_delete(const struct session *session, struct definition_req *req, const char *vhost,
+                     const char *name, bool if_unused, definition_cb cb)
+{
+    const struct definition_op call = {evaluate_delete, "exchange", vhost, name, .if_unused = if_unused};
+    definition_op_start(session, req, &call, cb);
+}
+
+/* ---- bindings. The call's object is the destination. ---- */
+
+/* Checks the limits, the rights and the owner of the destination. */
+static int check_binding(struct definition_op *op)
+{
+    const struct binding_meta *b = &op->binding;
+    if (b->source[0] == '\0' || (b->to_exchange && b->destination[0] == '\0'))
+        return reject_default_exchange(op);
+    if (strlen(b->source) > QUEUE_NAME_MAX || strlen(b->routing_key) > QUEUE_NAME_MAX ||
+        b->argument_count > BINDING_ARGUMENTS_MAX)
+        return op_fail(op, ERR_INVALID_ARGUMENT,
+                       "a binding has names and a routing key of at most %d bytes, and at most %d arguments",
+                       QUEUE_NAME_MAX, BINDING_ARGUMENTS_MAX);
+    int rc = op_require(op, ACL_READ, ACL_EXCHANGE, b->source);
+    if (rc != 0 || b->to_exchange)
+        return rc != 0 ? rc : op_require_exchange_target(op, op->name, NULL);
+    const struct queue_meta *q = op_queue(op, op->name);
+    rc = op_require_queue_target(op, op->name);
+    return rc != 0 || q == NULL ? rc : op_check_owner(op, q);
+}
+
+static void describe_binding(const struct binding_meta *b, char detail[AUDITED_DETAIL_SIZE])
+{
+    snprintf(detail, AUDITED_DETAIL_SIZE, "source=%s routing_key=%s arguments=%zu", b->source, b->routing_key,
+             b->argument_count);
+}
+
+static int evaluate_add(struct definition_op *op)
+{
+    const struct binding_meta *b = &op->binding;
+    char detail[AUDITED_DETAIL_SIZE];
+    int rc = check_binding(op);
+    if (rc != 0 || (rc = check_exists(op, b->source)) != 0 ||
+        (b->to_exchange && (rc = check_exists(op, op->name)) != 0))
+        return rc;
+    if (!b->to_exchange && op_queue(op, op->name) == NULL)
+        return op_missing(op, ERR_UNKNOWN_QUEUE, op->name);
+    if (metadata_exchange(op_metadata(op), op->vhost, b->source)->type == EXCHANGE_HEADERS &&
+        !binding_has_valid_match(b))
+        return op_fail(op, ERR_INVALID_ARGUMENT,
+                       "invalid x-match for exchange '%s'; allowed: all, any, all-with-x, any-with-x",
+                       b->source);
+    if (metadata_has_binding(op_metadata(op), op->vhost, b))
+        return 0;
+    describe_binding(b, detail);
+    op_begin_creation(op, "bind", detail);
+    cluster_add_binding(op->service->cluster, &op->change, op->vhost, b, op_on_changed);
+    return OP_PENDING;
+}
+
+static int evaluate_remove(struct definition_op *op)
+{
+    char detail[AUDITED_DETAIL_SIZE];
+    int rc = check_binding(op);
+    if (rc != 0)
+        return rc;
+    if (!metadata_has_binding(op_metadata(op), op->vhost, &op->binding))
+        return op_confirm(op, 0);
+    describe_binding(&op->binding, detail);
+    op_begin_change(op, "unbind", detail);
+    cluster_remove_binding(op->service->cluster, &op->change, op->vhost, &op->binding, op_on_changed);
+    return OP_PENDING;
+}
+
+void binding_add(const struct session *session, struct definition_req *req, const char *vhost,
+                 const struct binding_meta *binding, definition_cb cb)
+{
+    const struct definition_op call = {evaluate_add, binding->to_exchange ? "exchange" : "queue", vhost,
+                                       binding->destination, .binding = *binding};
+    definition_op_start(session, req, &call, cb);
+}
+
+void binding_remove(const struct session *session, struct definition_req *req, const char *vhost,
+                    const struct binding_meta *binding, definition_cb cb)
+{
+    const struct definition_op call = {evaluate_remove, binding->to_exchange ? "exchange" : "queue", vhost,
+                                       binding->destination, .binding = *binding};
+    definition_op_start(session, req, &call, cb);
+}

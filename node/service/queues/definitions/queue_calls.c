@@ -1,0 +1,307 @@
+/* Declares, finds, changes and deletes queues; see definitions.h. */
+#include "node/queue/records/selector.h"
+#include "node/service/queues/definitions/definition_op.h"
+#include "proto/error.h"
+#include <stdio.h>
+#include <string.h>
+
+/* ---- settings ---- */
+
+static int fail_for_queue(struct definition_op *op, int error, const char *reason)
+{
+    return op_fail(op, error, "queue '%s' in vhost '%s': %s", op->name, op->vhost, reason);
+}
+
+static int check_count(struct definition_op *op, size_t count)
+{
+    if (count <= QUEUE_SETTINGS_MAX)
+        return 0;
+    return op_fail(op, ERR_INVALID_CONFIG, "%zu settings for queue '%s', allowed: at most %d; name each once",
+                   count, op->name, QUEUE_SETTINGS_MAX);
+}
+
+static int parse_settings(struct definition_op *op, const struct queue_setting *set, size_t count,
+                          struct queue_settings *settings)
+{
+    char reason[256];
+    int rc = queue_settings_parse(settings, set, count, reason, sizeof(reason));
+    if (rc != 0)
+        return fail_for_queue(op, rc, reason);
+    if (settings->dead_letter_queue != NULL && strcmp(settings->dead_letter_queue, op->name) == 0)
+        return fail_for_queue(op, ERR_INVALID_CONFIG, "dead-letter-queue must be another queue");
+    return 0;
+}
+
+static int require_dead_letter_target(struct definition_op *op, const struct queue_settings *settings)
+{
+    char standard[QUEUE_NAME_MAX + 1];
+    if (settings->dead_letter == DEAD_LETTER_EXCHANGE)
+        return op_require_exchange_target(op, settings->dead_letter_exchange,
+                                          settings->dead_letter_routing_key);
+    queue_dead_letter_name(op->name, &(struct queue_settings){0}, standard);
+    if (settings->dead_letter_queue == NULL || strcmp(settings->dead_letter_queue, standard) == 0)
+        return 0;
+    return op_require_queue_target(op, settings->dead_letter_queue);
+}
+
+static void describe_settings(const struct queue_setting *set, size_t count, char detail[AUDITED_DETAIL_SIZE])
+{
+    detail[0] = '\0';
+    for (size_t i = 0, used = 0; i < count && used < AUDITED_DETAIL_SIZE; i++)
+        used += (size_t)snprintf(detail + used, AUDITED_DETAIL_SIZE - used, "%s%s=%s", i > 0 ? " " : "",
+                                 set[i].name, set[i].value != NULL ? set[i].value : "default");
+}
+
+/* Returns the value that was set for the queue, or NULL. */
+static const char *explicit_value(const struct queue_meta *q, const char *name)
+{
+    for (size_t i = 0; i < q->set_count; i++)
+        if (strcmp(q->set[i].name, name) == 0)
+            return q->set[i].value;
+    return NULL;
+}
+
+/* ---- declaring ---- */
+
+static bool is_transient(const struct queue_declaration *d)
+{
+    return d->is_transient || d->is_exclusive;
+}
+
+/* Returns the name of the first of `count` declared settings in which the queue differs, or NULL. */
+static const char *find_difference(const struct queue_meta *q, const struct queue_declaration *d,
+                                   const struct queue_settings *settings, size_t count)
+{
+    for (size_t i = 0; i < count && i < d->setting_count; i++)
+        if (!queue_settings_agree(&q->settings, settings, d->settings[i].name))
+            return d->settings[i].name;
+    return NULL;
+}
+
+static int compare_existing(struct definition_op *op, const struct queue_meta *q,
+                            const struct queue_settings *settings)
+{
+    const struct queue_declaration *d = &op->queue;
+    if (d->must_be_new)
+        return op_fail(op, ERR_EXISTS, "queue '%s' already exists in vhost '%s'", op->name, op->vhost);
+    int rc = op_check_owner(op, q);
+    if (rc != 0)
+        return rc;
+    if (d->is_exclusive != (q->owner.session_id != 0))
+        return op_fail(op, ERR_QUEUE_LOCKED,
+                       "cannot obtain exclusive access to locked queue '%s' in vhost '%s': it was declared "
+                       "%s exclusive use",
+                       op->name, op->vhost, d->is_exclusive ? "without" : "for");
+
+    bool has_declarations = declarations_are_comparable(d->declaration, q->declaration);
+    const char *name =
+        find_difference(q, d, settings, has_declarations ? d->setting_count : d->compared_count);
+    if (has_declarations ? declarations_equal(d->declaration, q->declaration) : name == NULL) {
+        op->req->queue_id = q->id;
+        return 0;
+    }
+    if (name == NULL)
+        return fail_for_queue(op, ERR_DEFINITION_DIFFERS, "it exists with inequivalent flags or arguments");
+    const char *value = explicit_value(q, name);
+    return op_fail(op, ERR_DEFINITION_DIFFERS,
+                   "inequivalent setting '%s' for queue '%s' in vhost '%s': its value is '%s'", name,
+                   op->name, op->vhost, value != NULL ? value : queue_setting_find(name)->default_value);
+}
+
+static int check_attachment(struct definition_op *op, const struct queue_settings *settings)
+{
+    char reason[256];
+    struct selector *selector = NULL;
+    int rc = op_require(op, ACL_READ, ACL_TOPIC, settings->topic);
+    if (rc != 0)
+        return rc;
+    if (settings->filter != NULL &&
+        (rc = selector_compile(settings->filter, &selector, reason, sizeof(reason))) != 0)
+        return fail_for_queue(op, rc, reason);
+    selector_destroy(selector);
+    const struct topic_meta *topic = metadata_topic(op_metadata(op), settings->topic);
+    if (topic == NULL)
+        return op_confirm(op, op_fail(op, ERR_UNKNOWN_TOPIC,
+                                      "no topic '%s' for queue '%s'; create the topic first", settings->topic,
+                                      op->name));
+    return topic->internal ? fail_for_queue(op, ERR_INVALID_CONFIG, "the topic is internal") : 0;
+}
+
+static int check_new_queue(struct definition_op *op, const struct queue_settings *settings)
+{
+    if (is_transient(&op->queue) && !queue_settings_fit_transient(settings))
+        return fail_for_queue(op, ERR_INVALID_CONFIG,
+                              "a transient queue cannot have topic, partitions or replicas");
+    int rc = op->queue.name[0] != '\0' ? op_check_new_name(op) : 0;
+    if (rc == 0)
+        rc = require_dead_letter_target(op, settings);
+    return rc == 0 && settings->topic != NULL ? check_attachment(op, settings) : rc;
+}
+
+static int create_queue(struct definition_op *op)
+{
+    const struct queue_declaration *d = &op->queue;
+    struct service *s = op->service;
+    char detail[AUDITED_DETAIL_SIZE];
+    struct queue_spec spec = {op->vhost, op->name, d->settings, d->setting_count,
+                              .declaration = d->declaration};
+    if (is_transient(d))
+        spec.owner = (struct queue_owner){cluster_self(s->cluster), rpc_session(s->rpc),
+                                          d->is_exclusive ? op->session->id : 0};
+    if (d->is_exclusive)
+        exclusive_queues_note_owner(op->session);
+    describe_settings(d->settings, d->setting_count, detail);
+    op_begin_creation(op, "create-queue", detail);
+    cluster_create_queue(s->cluster, &op->change, &spec, op_on_changed);
+    return OP_PENDING;
+}
+
+static int evaluate_declare(struct definition_op *op)
+{
+    const struct queue_meta *q = op_queue(op, op->name);
+    struct queue_settings settings;
+    int rc = op_require_declare(op, ACL_QUEUE, q != NULL);
+    if (rc != 0 || (rc = check_count(op, op->queue.setting_count)) != 0 ||
+        (rc = parse_settings(op, op->queue.settings, op->queue.setting_count, &settings)) != 0)
+        return rc;
+    if (q != NULL) {
+        /* The queue that is in the way may have been deleted through another node. */
+        rc = compare_existing(op, q, &settings);
+        return rc == 0 ? 0 : op_confirm(op, rc);
+    }
+    rc = check_new_queue(op, &settings);
+    return rc != 0 ? rc : create_queue(op);
+}
+
+/* The name has 132 random bits, so it is unique and cannot be guessed. */
+static void generate_name(struct env *env, char name[QUEUE_NAME_MAX + 1])
+{
+    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    unsigned char random[22];
+    env_random_bytes(env, random, sizeof(random));
+    char *end = stpcpy(name, GENERATED_QUEUE_PREFIX);
+    for (size_t i = 0; i < sizeof(random); i++)
+        *end++ = digits[random[i] % 64];
+    *end = '\0';
+}
+
+void queue_declare(const struct session *session, struct definition_req *req,
+                   const struct queue_declaration *d, definition_cb cb)
+{
+    char generated[QUEUE_NAME_MAX + 1];
+    struct definition_op call = {evaluate_declare, "queue", d->vhost, d->name, .queue = *d};
+    if (d->name[0] == '\0') {
+        generate_name(session->service->env, generated);
+        call.name = generated;
+        call.queue.name = ""; /* The caller's empty string may be req->name. */
+    }
+    definition_op_start(session, req, &call, cb);
+}
+
+/* ---- existing queues ---- */
+
+static int find_queue(struct definition_op *op, enum acl_operation operation, const struct queue_meta **q)
+{
+    int rc = op_require(op, operation, ACL_QUEUE, op->name);
+    *q = op_queue(op, op->name);
+    if (rc != 0)
+        return rc;
+    if (*q == NULL)
+        return op_missing(op, ERR_UNKNOWN_QUEUE, op->name);
+    op->req->queue_id = (*q)->id;
+    return op_check_owner(op, *q);
+}
+
+static int evaluate_find(struct definition_op *op)
+{
+    const struct queue_meta *q;
+    return find_queue(op, op->operation, &q);
+}
+
+void queue_find(const struct session *session, struct definition_req *req, const char *vhost,
+                const char *name, enum acl_operation operation, definition_cb cb)
+{
+    const struct definition_op call = {evaluate_find, "queue", vhost, name, .operation = operation};
+    definition_op_start(session, req, &call, cb);
+}
+
+static bool has_other_dead_letter_target(const struct queue_settings *a, const struct queue_settings *b)
+{
+    return !queue_settings_agree(a, b, "dead-letter-queue") ||
+           !queue_settings_agree(a, b, "dead-letter-exchange") ||
+           !queue_settings_agree(a, b, "dead-letter-routing-key");
+}
+
+static int check_changes(struct definition_op *op, const struct queue_meta *q)
+{
+    struct queue_setting all[2 * QUEUE_SETTINGS_MAX];
+    struct queue_settings settings;
+    int rc = check_count(op, op->alter.count);
+    if (rc != 0)
+        return rc;
+    memcpy(all, q->set, q->set_count * sizeof(all[0]));
+    for (size_t i = 0; i < op->alter.count; i++) {
+        const struct queue_setting_key *key = queue_setting_find(op->alter.changes[i].name);
+        if (key != NULL && key->is_fixed)
+            return op_fail(op, ERR_INVALID_CONFIG,
+                           "the setting %s of queue '%s' is fixed; create a new queue instead", key->name,
+                           op->name);
+        all[q->set_count + i] = op->alter.changes[i];
+    }
+    rc = parse_settings(op, all, q->set_count + op->alter.count, &settings);
+    if (rc != 0 || !has_other_dead_letter_target(&q->settings, &settings))
+        return rc;
+    return require_dead_letter_target(op, &settings);
+}
+
+static bool changes_anything(const struct definition_op *op, const struct queue_meta *q)
+{
+    for (size_t i = 0; i < op->alter.count; i++) {
+        const char *before = explicit_value(q, op->alter.changes[i].name),
+                   *after = op->alter.changes[i].value;
+        if (before == NULL || after == NULL ? before != after : strcmp(before, after) != 0)
+            return true;
+    }
+    return false;
+}
+
+static int evaluate_alter(struct definition_op *op)
+{
+    const struct queue_meta *q;
+    char detail[AUDITED_DETAIL_SIZE];
+    int rc = find_queue(op, ACL_ALTER, &q);
+    if (rc != 0 || (rc = check_changes(op, q)) != 0)
+        return rc;
+    if (!changes_anything(op, q))
+        return op_confirm(op, 0);
+    describe_settings(op->alter.changes, op->alter.count, detail);
+    op_begin_change(op, "alter-queue", detail);
+    cluster_alter_queue(op->service->cluster, &op->change, q->id, op->alter.changes, op->alter.count,
+                        op_on_changed);
+    return OP_PENDING;
+}
+
+void queue_alter(const struct session *session, struct definition_req *req, const char *vhost,
+                 const char *name, const struct queue_setting *changes, size_t count, definition_cb cb)
+{
+    const struct definition_op call = {evaluate_alter, "queue", vhost, name, .alter = {changes, count}};
+    definition_op_start(session, req, &call, cb);
+}
+
+static int evaluate_delete(struct definition_op *op)
+{
+    const struct queue_meta *q;
+    int rc = find_queue(op, ACL_DELETE, &q);
+    if (rc != 0)
+        return rc;
+    op_begin_change(op, "delete-queue", "");
+    cluster_delete_queue(op->service->cluster, &op->change, q->id, op_on_changed);
+    return OP_PENDING;
+}
+
+void queue_delete(const struct session *session, struct definition_req *req, const char *vhost,
+                  const char *name, definition_cb cb)
+{
+    const struct definition_op call = {evaluate_delete, "queue", vhost, .name = name};
+    definition_op_start(session, req, &call, cb);
+}
