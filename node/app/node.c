@@ -3,9 +3,11 @@
 #include "node/app/node_internal.h"
 #include "node/base/memory.h"
 #include "node/config/cluster_id.h"
+#include "node/queue/host.h"
 #include "node/service/access/access.h"
 #include "node/service/groups/coordinators.h"
 #include "node/service/metadata_view.h"
+#include "node/service/queues/queue_router.h"
 #include "node/service/session.h"
 #include "proto/batch.h"
 #include "proto/error.h"
@@ -62,6 +64,8 @@ static void on_leader_changed(void *data, uint64_t group_id, uint32_t node_id, u
     if (n->cluster != NULL)
         cluster_leader_changed(n->cluster, group_id, node_id, term);
     service_leader_changed(&n->service, group_id);
+    if (n->serves_queues)
+        queue_router_leader_changed(n->service.queue_router, group_id);
 }
 
 static void on_peer_changed(void *data, uint32_t node_id, bool up)
@@ -109,6 +113,15 @@ static void on_access_changed(void *data)
     struct node *n = data;
     access_changed(&n->service);
     check_super_users(n);
+}
+
+static void on_queues_changed(void *data)
+{
+    struct node *n = data;
+    if (!n->serves_queues)
+        return;
+    queue_host_definitions_changed(n->service.queue_host);
+    queue_router_definitions_changed(n->service.queue_router);
 }
 
 static void on_cluster_started(void *data, int status, const char *message)
@@ -324,6 +337,21 @@ static int create_broker(struct start *s)
     return 0;
 }
 
+static int create_queue_host(struct start *s)
+{
+    struct node *n = s->node;
+    const struct queue_host_options options = {.env = n->env,
+                                               .logger = n->logger,
+                                               .metrics = &n->metrics,
+                                               .rpc = n->rpc,
+                                               .broker = n->broker,
+                                               .node_id = n->config.node_id,
+                                               .cache_bytes = n->config.queue_cache_bytes,
+                                               .transient_bytes = n->config.queue_transient_bytes};
+    n->service.queue_host = queue_host_create(&options);
+    return 0;
+}
+
 /* Fills the node record that is published to the cluster. The listeners are bound by now, so ports that were
  * configured as 0 are known. */
 static void describe_self(struct node *n)
@@ -381,6 +409,7 @@ static int start_cluster(struct start *s)
                                             .initial_users = n->initial_users.items,
                                             .initial_user_count = n->initial_users.count,
                                             .access_changed = on_access_changed,
+                                            .queues_changed = on_queues_changed,
                                             .data = n};
     int rv = cluster_start(&options, &n->cluster, on_cluster_started);
     if (rv != 0) {
@@ -393,6 +422,9 @@ static int start_cluster(struct start *s)
     rpc_add_observer(n->rpc, &n->peer_observer);
     n->endpoints.service = &n->service;
     broker_set_cluster(n->broker, n->cluster);
+    queue_host_set_cluster(n->service.queue_host, n->cluster);
+    n->service.queue_router = queue_router_create(&n->service);
+    n->serves_queues = true;
     return 0;
 }
 
@@ -443,9 +475,10 @@ int node_start(struct env *env, const struct node_config *config, struct node **
                size_t message_size)
 {
     static int (*const steps[])(struct start * s) = {
-        check_file_limit,  open_keyring, read_initial_users, open_data_dir, check_feature_level,
-        open_disk_reserve, divide_files, open_audit_log,     open_oauth,    listen_clients,
-        open_journal,      start_rpc,    start_consensus,    create_broker, start_cluster};
+        check_file_limit,    open_keyring,      read_initial_users, open_data_dir,
+        check_feature_level, open_disk_reserve, divide_files,       open_audit_log,
+        open_oauth,          listen_clients,    open_journal,       start_rpc,
+        start_consensus,     create_broker,     create_queue_host,  start_cluster};
     struct start s = {create(env, config), message, message_size};
     int rv = config_complete(&s.node->config, message, message_size);
     for (size_t i = 0; rv == 0 && i < sizeof(steps) / sizeof(steps[0]); i++)

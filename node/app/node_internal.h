@@ -53,6 +53,7 @@ struct node {
     char peer_address[ADDRESS_TEXT_SIZE];
 
     bool started;
+    bool serves_queues; /* True while the queue host and the queue router receive events. */
     bool stopping;
     bool clean;
     bool failed;

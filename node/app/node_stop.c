@@ -4,7 +4,9 @@
  *    transfer leaderships -> drain clients -> close replicas and the metadata log
  *      -> close consensus and peer connections -> close the audit log and the journal -> free the node */
 #include "node/app/node_internal.h"
+#include "node/queue/host.h"
 #include "node/service/groups/coordinators.h"
+#include "node/service/queues/queue_router.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -22,8 +24,12 @@ static void free_node(void *data)
         data_dir_close(n->data_dir);
     if (n->server_open) {
         server_close(&n->server);
+        if (n->service.queue_router != NULL)
+            queue_router_destroy(n->service.queue_router);
         service_close(&n->service);
     }
+    if (n->service.queue_host != NULL)
+        queue_host_destroy(n->service.queue_host);
     initial_users_close(&n->initial_users);
     keyring_close(n->keyring);
     metrics_close(&n->metrics);
@@ -95,6 +101,11 @@ static void close_cluster(void *data)
     struct node *n = data;
     n->endpoints.service = NULL;
     consumer_lag_stop(&n->consumer_lag);
+    if (n->serves_queues)
+        queue_router_stop(n->service.queue_router);
+    n->serves_queues = false;
+    if (n->service.queue_host != NULL)
+        queue_host_stop(n->service.queue_host);
     if (n->cluster != NULL)
         cluster_close(n->cluster, n->clean, close_consensus, n);
     else
