@@ -284,11 +284,101 @@ static void test_model_with_a_sabotage_finds_a_violation(void **state)
     }
 }
 
+/* ---- counts under changing limits ---- */
+
+static void define_random_limits(struct model *m, const char *fixed)
+{
+    static const char *const limits[] = {"",
+                                         ";ttl=40ms",
+                                         ";max-length=6",
+                                         ";max-bytes=9000",
+                                         ";max-length=6;ttl=90ms",
+                                         ";max-length=6;overflow=reject-publish-dlx"};
+    char settings[200];
+    snprintf(settings, sizeof(settings), "max-attempts=2;backoff-min=10ms;dead-letter=%s%s%s",
+             draw(m, 2) ? "drop" : "queue", fixed, limits[draw(m, 6)]);
+    rig_define(m->rig, 1, settings);
+}
+
+static void remember_lease(struct rig *r, const struct rig_delivery *d)
+{
+    struct message *message = &((struct model *)r->data)->messages[d->offset];
+    message->holder = d->holder;
+    message->delivery = d->delivery;
+}
+
+static uint64_t count_by_scan(struct rig *r)
+{
+    uint64_t count = 0;
+    for (int64_t offset = 0; offset < r->end_offset; offset = r->result->result->next_offset)
+        count += rig_scan(r, SCAN(COUNT, .from_offset = offset))->count;
+    return count;
+}
+
+static void check_counts(struct model *m)
+{
+    struct rig *r = m->rig;
+    Flotilla__QueueStats s = *rig_describe(r);
+    uint64_t unsettled = s.ready + s.in_flight + s.delayed + s.moving;
+    check(m, unsettled + s.acknowledged + s.dropped + s.purged == (uint64_t)r->end_offset,
+          "a message is not counted exactly once");
+    check(m, s.lost == 0, "a held message is lost");
+    uint64_t scanned = count_by_scan(r);
+    check(m, scanned <= unsettled && scanned + rig_describe(r)->dropped - s.dropped >= unsettled,
+          "a scan and the counts differ");
+    rig_check_replicas(r);
+}
+
+static void step_with_limits(struct model *m, const char *fixed)
+{
+    struct rig *r = m->rig;
+    uint64_t choice = draw(m, 100);
+    if (choice < 35)
+        publish(m);
+    else if (choice < 45)
+        rig_credit(r, 1 + draw(m, HOLDERS), 1 + (uint32_t)draw(m, 5));
+    else if (choice < 60)
+        settle_some(m);
+    else if (choice < 65)
+        define_random_limits(m, fixed);
+    else if (choice < 66)
+        rig_purge(r);
+    else if (choice < 70)
+        change_leader(m);
+    else if (choice < 75)
+        rig_scan(r, SCAN(DISCARD, .selector = (char *)"color = 'blue'", .max_messages = 3));
+    else if (choice < 85)
+        check_counts(m);
+    rig_run(r, draw(m, 8));
+}
+
+static void test_counts_with_changing_limits_cover_every_message_once(void **state)
+{
+    (void)state;
+    static const char *const variants[] = {"", ";order=key", ";priorities=4"};
+    for (uint64_t seed = 0; seed < SEEDS; seed++) {
+        struct model *m = memory_zalloc(sizeof(*m));
+        struct rig *r = m->rig = rig_start_seeded(variants[seed % 3], seed);
+        r->data = m;
+        r->on_delivery = remember_lease;
+        r->on_frame = on_frame;
+        r->trims = true;
+        attach_all(m);
+        for (int i = 0; i < STEPS && m->violation == NULL; i++)
+            step_with_limits(m, variants[seed % 3]);
+        if (m->violation != NULL)
+            fail_msg("seed %" PRIu64 ": %s", seed, m->violation);
+        rig_stop(r);
+        free(m);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_model_with_random_faults_keeps_the_invariants),
         cmocka_unit_test(test_model_with_a_sabotage_finds_a_violation),
+        cmocka_unit_test(test_counts_with_changing_limits_cover_every_message_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
