@@ -1,0 +1,183 @@
+/* Tests that the queue router hides elections and lost connections from its clients. */
+#include "node/queue/engine.h"
+#include "tests/unit/support/router_fixture.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { SEED = 11 };
+
+static struct router_fixture f;
+static struct local_nodes *const cluster = &f.cluster;
+static struct test_publisher *const p = &f.publishers[0];
+static struct test_receiver *const r = &f.receivers[0], *const second = &f.receivers[1];
+
+static int set_up(void **state)
+{
+    router_fixture_open(&f, SEED, false);
+    *state = &f;
+    return 0;
+}
+
+enum { RANDOM_SEEDS = 4 };
+
+/* Publishes for about `ms`, so that a fault finds batches, leases and settlements in flight. */
+static void keep_publishing(unsigned ms)
+{
+    for (unsigned i = 0; i < 4 * ms; i++) {
+        test_publish(p, "q", 1);
+        sim_run_for(cluster->sim, 250000);
+    }
+}
+
+static void expect_exactly_once(void)
+{
+    test_publisher_confirm(p);
+    test_receiver_expect_in_order(r, p->sent);
+    test_receiver_flush(r);
+    struct queue_stats stats = visitor_describe(&f.at[f.follower], f.queue_id);
+    assert_true(stats.acknowledged == p->sent && stats.in_flight == 0 && r->lost == 0);
+}
+
+static void start_traffic(void)
+{
+    router_fixture_declare(&f, "");
+    test_consume(r, &f.at[f.follower], f.queue_id, 20);
+    r->acknowledges = true;
+    keep_publishing(20);
+}
+
+static void test_leader_killed_loses_and_repeats_nothing(void **state)
+{
+    (void)state;
+    start_traffic();
+    local_nodes_kill_node(cluster, f.leader);
+    keep_publishing(100);
+    expect_exactly_once();
+    assert_true(local_nodes_metric(cluster, f.follower, "flotilla_queue_publish_resends_total") > 0);
+}
+
+static void test_leader_stopped_and_restarted_loses_and_repeats_nothing(void **state)
+{
+    (void)state;
+    start_traffic();
+    local_nodes_stop_node(cluster, f.leader, true);
+    keep_publishing(20);
+    local_nodes_start_node(cluster, f.leader);
+    for (unsigned i = 0; i < 100; i++) { /* The preferred replica takes the leadership back. */
+        keep_publishing(2);
+        router_fixture_run(&f, 200);
+    }
+    expect_exactly_once();
+}
+
+static void test_leases_outlive_the_leader(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    test_publish(p, "q", 5);
+    test_receiver_expect(r, 5);
+    test_consume(second, &f.at[f.other_follower], f.queue_id, 0);
+    local_nodes_kill_node(cluster, f.leader);
+    router_fixture_run(&f, 3 * HOLDER_GRACE_MS);
+    test_settle(r, 5, OUTCOME_DONE);
+    expect_exactly_once();
+    assert_int_equal(second->count, 0);
+}
+
+static void test_node_death_returns_its_leases(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    test_consume(second, &f.at[f.other_follower], f.queue_id, 0);
+    test_publish(p, "q", 5);
+    test_receiver_expect(second, 5);
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    local_nodes_kill_node(cluster, f.other_follower);
+    second->receiver = NULL;
+    test_receiver_expect(r, 5);
+    assert_true(r->messages[0].ref.delivery == 2 && r->messages[0].failures == 1);
+}
+
+static void test_long_isolation_is_reported_as_lost_leases(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    test_consume(r, &f.at[f.follower], f.queue_id, 3);
+    test_publish(p, "q", 3);
+    test_receiver_expect(r, 3);
+    test_consume(second, &f.at[f.other_follower], f.queue_id, 0);
+    sim_host_isolate(cluster->hosts[f.follower]);
+    test_receiver_expect(second, 3);
+    sim_heal_all(cluster->sim);
+    AWAIT(r->lost == 3);
+    assert_int_equal(r->lost_cause, ERR_LEASE_LOST);
+    test_settle(r, 3, OUTCOME_RETRY);
+    test_receiver_flush(r);
+    assert_int_equal(visitor_describe(&f.at[f.follower], f.queue_id).in_flight, 3);
+}
+
+/* No fault lasts as long as HOLDER_GRACE_MS, and the client's node keeps running. */
+static void inject_fault(void)
+{
+    struct sim *sim = cluster->sim;
+    struct sim_host *victim = cluster->hosts[sim_random(sim, 2) == 0 ? f.leader : f.other_follower];
+    switch (sim_random(sim, 4)) {
+    case 0:
+        sim_link_reset(victim, cluster->hosts[f.follower]);
+        return;
+    case 1:
+        sim_link_cut(victim, cluster->hosts[f.follower]);
+        keep_publishing(3);
+        sim_link_reset(victim, cluster->hosts[f.follower]);
+        break;
+    case 2:
+        sim_host_isolate(victim);
+        keep_publishing(3);
+        router_fixture_run(&f, sim_random(sim, 2000));
+        break;
+    default:
+        sim_host_freeze(victim);
+        keep_publishing(3);
+        router_fixture_run(&f, sim_random(sim, 2000));
+        sim_host_thaw(victim);
+    }
+    sim_heal_all(sim);
+}
+
+static void test_random_faults_lose_and_repeat_nothing(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= RANDOM_SEEDS; seed++) {
+        print_message("seed %u\n", (unsigned)seed);
+        router_fixture_close(&f);
+        router_fixture_open(&f, seed, false);
+        start_traffic();
+        for (unsigned i = 0; i < 30; i++) {
+            inject_fault();
+            keep_publishing(5);
+            AWAIT(r->count == p->sent);
+            keep_publishing(5);
+        }
+        expect_exactly_once();
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_leader_killed_loses_and_repeats_nothing, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_leader_stopped_and_restarted_loses_and_repeats_nothing, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_leases_outlive_the_leader, set_up, router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_node_death_returns_its_leases, set_up, router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_long_isolation_is_reported_as_lost_leases, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_random_faults_lose_and_repeat_nothing, set_up,
+                                        router_fixture_tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

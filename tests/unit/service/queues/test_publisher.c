@@ -1,0 +1,487 @@
+/* Tests publishers and reply addresses on three simulated nodes. */
+#include "node/service/queues/reply.h"
+#include "proto/partitioner.h"
+#include "tests/unit/support/router_fixture.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+enum { SEED = 11 };
+
+static struct router_fixture f;
+static struct local_nodes *const cluster = &f.cluster;
+static struct test_publisher *const p = &f.publishers[0];
+static struct test_receiver *const r = &f.receivers[0];
+
+static int set_up(void **state)
+{
+    router_fixture_open(&f, SEED, false);
+    *state = &f;
+    return 0;
+}
+
+enum { MIB = 1024 * 1024 };
+
+static struct record_header header(const char *name, const char *value)
+{
+    return (struct record_header){name, strlen(name), (const unsigned char *)value, strlen(value)};
+}
+
+static void publish_with_header(const char *name, const char *value)
+{
+    const struct record_header h = header(name, value);
+    test_publish_one(p,
+                     (struct publication){.routing_key = "q", .record = {.headers = &h, .header_count = 1}});
+}
+
+static void create_test_topic(uint32_t partitions)
+{
+    struct client c;
+    uint8_t id[TOPIC_ID_SIZE];
+    local_nodes_connect(cluster, 0, &c);
+    create_topic(&c, "t", partitions, 3, id);
+    client_close(&c);
+}
+
+static void reopen_publisher(struct publisher_options options)
+{
+    publisher_destroy(p->publisher);
+    test_publisher_open(p, &f.at[f.follower], options);
+}
+
+static uint64_t ready(uint64_t queue_id)
+{
+    return visitor_describe(&f.at[f.follower], queue_id).ready;
+}
+
+static double metric(const char *name)
+{
+    return local_nodes_metric(cluster, f.follower, name);
+}
+
+static void test_publish_on_follower_is_delivered_in_order(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    p->padding = 1000;
+    test_publish(p, "q", 3000);
+    test_publisher_confirm(p);
+    assert_int_equal(ready(f.queue_id), 3000);
+    test_consume(r, &f.at[f.other_follower], f.queue_id, 0);
+    test_receiver_expect_in_order(r, 3000);
+    assert_string_equal(r->last_record, "");
+    assert_true(metric("flotilla_queue_publishes_confirmed_total") == 3000);
+    assert_true(metric("flotilla_queue_publish_bytes") == 0);
+}
+
+static void test_publish_largest_message_is_delivered(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    p->padding = MESSAGE_BODY_MAX - 4;
+    test_publish(p, "q", 1);
+    test_publisher_confirm(p);
+    p->padding++;
+    test_publish(p, "q", 1);
+    assert_int_equal(test_publisher_await(p), ERR_TOO_LARGE);
+    test_consume(r, &f.at[f.other_follower], f.queue_id, 0);
+    test_receiver_expect_in_order(r, 1);
+}
+
+static void test_publish_replaces_reserved_headers(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    visitor_bind(&f.at[0], "amq.direct", "q", "rk");
+    const struct record_header headers[] = {header(HEADER_EXCHANGE, "forged"), header("a", "1"),
+                                            header("flotilla-carried", "7"), header(HEADER_KEY, "k")};
+    test_publish_one(p, (struct publication){.exchange = "amq.direct",
+                                             .routing_key = "rk",
+                                             .record = {.headers = headers, .header_count = 4}});
+    test_consume(r, &f.at[0], f.queue_id, 0);
+    test_receiver_expect(r, 1);
+    assert_string_equal(r->last_record,
+                        "k;a=1;flotilla-key=k;flotilla-exchange=amq.direct;flotilla-routing-key=rk");
+}
+
+static void test_publish_with_cc_and_bcc_reaches_each_queue_once(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    uint64_t copy = visitor_declare(&f.at[0], "copy", ""), blind = visitor_declare(&f.at[0], "blind", "");
+    const struct record_header cc = header(HEADER_CC, "copy");
+    test_publish_one(p, (struct publication){.routing_key = "q",
+                                             .hidden_keys = (const char *[]){"blind", "q"},
+                                             .hidden_key_count = 2,
+                                             .record = {.headers = &cc, .header_count = 1}});
+    test_publisher_confirm(p);
+    assert_true(ready(f.queue_id) == 1 && ready(copy) == 1 && ready(blind) == 1);
+}
+
+static void test_publish_to_fanout_stores_one_copy_per_topic(void **state)
+{
+    (void)state;
+    create_test_topic(2);
+    router_fixture_declare(&f, "");
+    uint64_t a = visitor_declare(&f.at[0], "a", "topic=t"), b = visitor_declare(&f.at[0], "b", "topic=t");
+    uint64_t exclusive = visitor_declare_exclusive(&f.at[f.leader], "x");
+    for (const char *const *name = (const char *[]){"q", "a", "b", "x", NULL}; *name != NULL; name++)
+        visitor_bind(&f.at[f.leader], "amq.fanout", *name, "");
+    for (unsigned i = 0; i < 10; i++)
+        test_publish_one(p, (struct publication){.exchange = "amq.fanout", .routing_key = ""});
+    test_publisher_confirm(p);
+    assert_true(ready(f.queue_id) == 10 && ready(a) == 10 && ready(b) == 10);
+    test_consume(r, &f.at[f.leader], exclusive, 0);
+    test_receiver_expect_in_order(r, 10);
+}
+
+static void test_publish_over_topic_limit_fails_alone(void **state)
+{
+    (void)state;
+    create_test_topic(1);
+    router_fixture_declare(&f, "topic=t");
+    for (unsigned i = 0; i < 5; i++) {
+        p->padding = i == 2 ? 2 * MIB : MIB / 2;
+        test_publish(p, "q", 1);
+    }
+    test_publisher_await(p);
+    for (unsigned i = 0; i < 5; i++)
+        assert_int_equal(p->status[i], i == 2 ? ERR_TOO_LARGE : 0);
+    assert_int_equal(ready(f.queue_id), 4);
+}
+
+static void test_publish_with_key_selects_kafka_partition(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "partitions=4");
+    char keys[16][4];
+    for (unsigned i = 0; i < 16; i++) {
+        snprintf(keys[i], sizeof keys[i], "k%u", i);
+        publish_with_header(HEADER_KEY, keys[i]);
+    }
+    test_consume(r, &f.at[0], f.queue_id, 0);
+    test_receiver_expect(r, 16);
+    for (unsigned i = 0; i < 16; i++) {
+        const char *key = keys[r->messages[i].number];
+        assert_int_equal(r->messages[i].ref.partition, partition_for_key(key, strlen(key), 4));
+    }
+}
+
+static void test_publish_without_route_is_returned_if_mandatory(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    test_publish_one(p, (struct publication){.routing_key = "absent", .is_mandatory = true});
+    test_publish(p, "q", 1);
+    test_publish(p, "absent", 1);
+    test_publish_one(p, (struct publication){.exchange = "absent", .routing_key = "q"});
+    test_publish(p, "q", 1);
+    test_publisher_await(p);
+    const int expected[] = {ERR_NO_ROUTE, 0, 0, ERR_UNKNOWN_EXCHANGE, 0};
+    assert_memory_equal(p->status, expected, sizeof expected);
+    assert_int_equal(ready(f.queue_id), 2);
+    assert_true(metric("flotilla_queue_publishes_unroutable_total") == 2);
+}
+
+static void test_publish_on_stale_node_catches_up_and_keeps_order(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    visitor_declare(&f.at[0], "late", "");
+    sim_host_isolate(cluster->hosts[f.follower]);
+    visitor_bind(&f.at[f.leader], "amq.direct", "q", "rk");
+    test_publish_one(
+        p, (struct publication){.exchange = "amq.direct", .routing_key = "rk", .is_mandatory = true});
+    test_publish(p, "q", 1);
+    router_fixture_run(&f, SETTLE_MS);
+    sim_heal_all(cluster->sim);
+    test_publisher_confirm(p);
+    test_consume(r, &f.at[0], f.queue_id, 0);
+    test_receiver_expect_in_order(r, 2);
+}
+
+static void test_publisher_that_stops_at_error_discards_later_messages(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    reopen_publisher((struct publisher_options){.stops_at_error = true});
+    test_publish(p, "q", 1);
+    publish_with_header(HEADER_USER, "mallory");
+    test_publish(p, "q", 1);
+    test_publisher_await(p);
+    const int expected[] = {0, ERR_INVALID_ARGUMENT, ERR_CANCELED};
+    assert_memory_equal(p->status, expected, sizeof expected);
+    assert_int_equal(ready(f.queue_id), 1);
+}
+
+static void test_publish_with_delay_is_delayed_unless_ordered(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    visitor_declare(&f.at[0], "ordered", "order=key");
+    test_publish_one(p, (struct publication){.routing_key = "q", .delay_ms = 5000});
+    test_publish_one(p, (struct publication){.routing_key = "ordered", .delay_ms = 5000});
+    assert_int_equal(test_publisher_await(p), ERR_INVALID_ARGUMENT);
+    test_consume(r, &f.at[0], f.queue_id, 0);
+    router_fixture_run(&f, 4000);
+    assert_int_equal(r->count, 0);
+    test_receiver_expect_in_order(r, 1);
+}
+
+static void test_publish_to_full_queue_rejects_the_excess(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "max-length=3 overflow=reject-publish");
+    test_publish(p, "q", 5);
+    test_publisher_await(p);
+    test_consume(r, &f.at[0], f.queue_id, 0);
+    test_receiver_expect_in_order(r, 3);
+    test_publish(p, "q", 1);
+    test_publisher_await(p);
+    const int expected[] = {0, 0, 0, ERR_QUEUE_FULL, ERR_QUEUE_FULL, 0};
+    assert_memory_equal(p->status, expected, sizeof expected);
+    test_receiver_expect(r, 4);
+    assert_int_equal(r->messages[3].number, 5);
+}
+
+static void test_publish_to_full_queue_dead_letters_the_excess(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "max-length=2 overflow=reject-publish-dlx dead-letter-queue=dead");
+    uint64_t dead = visitor_declare(&f.at[0], "dead", "");
+    test_publish(p, "q", 3);
+    test_publisher_await(p);
+    const int expected[] = {0, 0, ERR_QUEUE_FULL};
+    assert_memory_equal(p->status, expected, sizeof expected);
+    test_consume(r, &f.at[0], dead, 0);
+    test_receiver_expect(r, 1);
+    assert_int_equal(r->messages[0].number, 2);
+}
+
+static void test_publish_with_repeated_id_is_stored_once(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "dedup-window=1m partitions=3");
+    publish_with_header(HEADER_MESSAGE_ID, "a");
+    publish_with_header(HEADER_MESSAGE_ID, "a");
+    publish_with_header(HEADER_MESSAGE_ID, "b");
+    test_publisher_confirm(p);
+    publish_with_header(HEADER_MESSAGE_ID, "b");
+    test_publisher_confirm(p);
+    const bool expected[] = {false, true, false, true};
+    assert_memory_equal(p->is_duplicate, expected, sizeof expected);
+    assert_int_equal(ready(f.queue_id), 2);
+}
+
+static void test_publish_to_full_transient_queue_recovers(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    uint64_t queue_id = visitor_declare_exclusive(&f.at[f.leader], "x");
+    p->padding = 4 * MIB;
+    do
+        test_publish(p, "x", 3);
+    while (test_publisher_await(p) == 0);
+    assert_int_equal(p->status[p->sent - 1], ERR_QUEUE_FULL);
+    unsigned stored = 0;
+    for (unsigned i = 0; i < p->sent; i++)
+        stored += p->status[i] == 0;
+    test_consume(r, &f.at[f.leader], queue_id, 0);
+    r->acknowledges = true;
+    test_receiver_expect_in_order(r, stored);
+    test_publish(p, "x", 1);
+    assert_int_equal(test_publisher_await(p), 0);
+    test_receiver_expect(r, stored + 1);
+}
+
+static void test_publish_to_deleted_queue_succeeds(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "replicas=1");
+    sim_host_freeze(cluster->hosts[f.leader]);
+    test_publish(p, "q", 2);
+    struct call_outcome outcome = {0};
+    struct inspect_req req = {.data = &outcome};
+    queue_delete_if(&f.at[f.other_follower].session, &req, f.queue_id, false, false, on_inspected);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    test_publisher_confirm(p);
+    sim_host_thaw(cluster->hosts[f.leader]);
+}
+
+static void test_publish_after_timeout_continues_without_duplicates(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "replicas=1");
+    reopen_publisher((struct publisher_options){.timeout_ms = 2000});
+    test_publish(p, "q", 1);
+    test_publisher_confirm(p);
+    local_nodes_stop_node(cluster, f.leader, false);
+    test_publish(p, "q", 1);
+    assert_int_equal(test_publisher_await(p), ERR_TIMED_OUT);
+    AWAIT(metric("flotilla_queue_publish_bytes") == 0);
+    local_nodes_start_node(cluster, f.leader);
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    test_publish(p, "q", 2);
+    assert_int_equal(test_publisher_await(p), 0);
+    test_receiver_expect(r, 3);
+    assert_true(r->messages[1].number == 2 && r->messages[2].number == 3);
+}
+
+static void test_publish_after_lost_batch_starts_new_epoch(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "replicas=1");
+    reopen_publisher((struct publisher_options){.timeout_ms = 500});
+    test_publish(p, "q", 1);
+    test_publisher_confirm(p);
+    sim_link_cut(cluster->hosts[f.follower], cluster->hosts[f.leader]);
+    test_publish(p, "q", 1);
+    assert_int_equal(test_publisher_await(p), ERR_TIMED_OUT);
+    router_fixture_run(&f, 2000);
+    sim_link_reset(cluster->hosts[f.follower], cluster->hosts[f.leader]);
+    sim_heal_all(cluster->sim);
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    test_publish(p, "q", 1);
+    assert_int_equal(test_publisher_await(p), 0);
+    test_receiver_expect(r, 2);
+    assert_int_equal(r->messages[1].number, 2);
+}
+
+static void test_publisher_of_stalled_queue_is_full_and_others_continue(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "replicas=1");
+    uint64_t healthy = visitor_declare_exclusive(&f.at[f.follower], "healthy");
+    local_nodes_stop_node(cluster, f.leader, false);
+    for (unsigned i = 1; i < FIXTURE_PUBLISHERS; i++) {
+        struct test_publisher *stalled = &f.publishers[i];
+        test_publisher_open(stalled, &f.at[f.follower], (struct publisher_options){0});
+        stalled->padding = MIB;
+        while (!publisher_is_full(stalled->publisher))
+            test_publish(stalled, "q", 1);
+    }
+    assert_int_equal(f.publishers[FIXTURE_PUBLISHERS - 1].sent, 1);
+    assert_false(publisher_is_full(p->publisher));
+    test_publish(p, "healthy", 1);
+    test_publisher_confirm(p);
+    assert_true(p->writable_calls == 1 && ready(healthy) == 1);
+
+    local_nodes_start_node(cluster, f.leader);
+    for (unsigned i = 1; i < FIXTURE_PUBLISHERS; i++) {
+        test_publisher_confirm(&f.publishers[i]);
+        assert_int_equal(f.publishers[i].writable_calls, 1);
+    }
+}
+
+static void test_publish_on_full_disk_waits_or_fails(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "replicas=1");
+    struct test_publisher *waiting = &f.publishers[1];
+    test_publisher_open(waiting, &f.at[f.follower], (struct publisher_options){.waits_for_disk = true});
+    sim_disk_capacity(cluster->hosts[f.leader], 1);
+    p->padding = waiting->padding = MIB;
+    do
+        test_publish(p, "q", 1);
+    while (test_publisher_await(p) == 0);
+    assert_int_equal(p->status[p->sent - 1], ERR_READ_ONLY);
+    test_publish(waiting, "q", 2);
+    AWAIT(waiting->is_blocked);
+    sim_disk_capacity(cluster->hosts[f.leader], UINT64_C(1) << 40);
+    test_publisher_confirm(waiting);
+    assert_false(waiting->is_blocked);
+    assert_int_equal(ready(f.queue_id), p->sent - 1 + 2);
+}
+
+static void test_publisher_destroyed_still_stores_its_messages(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    test_publish(p, "absent", 1);
+    test_publish(p, "q", 2);
+    publisher_destroy(p->publisher);
+    p->publisher = NULL;
+    test_consume(r, &f.at[0], f.queue_id, 0);
+    test_receiver_expect(r, 2);
+    assert_int_equal(p->completed, 0);
+}
+
+static void count_reply(void *data, const struct record *reply)
+{
+    unsigned *count = data;
+    assert_int_equal(message_number(reply), (*count)++);
+}
+
+static void test_reply_reaches_address_on_another_node_until_it_closes(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    unsigned count = 0;
+    struct reply_address *address = reply_address_open(&f.at[f.leader].session, count_reply, &count);
+    char name[QUEUE_NAME_MAX + 1];
+    snprintf(name, sizeof name, "%s", reply_address_name(address));
+    p->padding = MIB;
+    for (unsigned i = 0; i < 40; i++) { /* More than may be in flight. */
+        test_publish(p, name, 1);
+        AWAIT(count == p->sent);
+    }
+    reply_address_close(address);
+    test_publish(p, name, 1);
+    test_publish(p, REPLY_ADDRESS_PREFIX "malformed", 1);
+    test_publisher_confirm(p);
+    AWAIT(local_nodes_metric(cluster, f.leader, "flotilla_queue_replies_dropped_total") == 1);
+    assert_true(count == 40 && metric("flotilla_queue_replies_dropped_total") == 1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_publish_on_follower_is_delivered_in_order, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_largest_message_is_delivered, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_replaces_reserved_headers, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_with_cc_and_bcc_reaches_each_queue_once, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_to_fanout_stores_one_copy_per_topic, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_over_topic_limit_fails_alone, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_with_key_selects_kafka_partition, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_without_route_is_returned_if_mandatory, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_on_stale_node_catches_up_and_keeps_order, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publisher_that_stops_at_error_discards_later_messages, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_with_delay_is_delayed_unless_ordered, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_to_full_queue_rejects_the_excess, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_to_full_queue_dead_letters_the_excess, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_with_repeated_id_is_stored_once, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_to_full_transient_queue_recovers, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_to_deleted_queue_succeeds, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_after_timeout_continues_without_duplicates, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_after_lost_batch_starts_new_epoch, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publisher_of_stalled_queue_is_full_and_others_continue, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_on_full_disk_waits_or_fails, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publisher_destroyed_still_stores_its_messages, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_reply_reaches_address_on_another_node_until_it_closes, set_up,
+                                        router_fixture_tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

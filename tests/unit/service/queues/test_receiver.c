@@ -1,0 +1,487 @@
+/* Tests receivers and the calls of inspect.h on three simulated nodes. */
+#include "node/app/node_internal.h"
+#include "node/service/queues/queue_router.h"
+#include "tests/unit/support/router_fixture.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { SEED = 11 };
+
+static struct router_fixture f;
+static struct local_nodes *const cluster = &f.cluster;
+static struct test_publisher *const p = &f.publishers[0];
+static struct test_receiver *const r = &f.receivers[0], *const second = &f.receivers[1];
+
+static int set_up(void **state)
+{
+    router_fixture_open(&f, SEED, false);
+    *state = &f;
+    return 0;
+}
+
+static struct call_outcome outcome;
+
+static void fill_queue(const char *settings, unsigned count)
+{
+    router_fixture_declare(&f, settings);
+    for (unsigned i = 0; i < count; i++) { /* Separate loop iterations spread them over the partitions. */
+        test_publish(p, "q", 1);
+        test_publisher_confirm(p);
+    }
+}
+
+static struct queue_stats stats(void)
+{
+    return visitor_describe(&f.at[f.follower], f.queue_id);
+}
+
+static void open_receiver(struct test_receiver *receiver, struct receiver_options options)
+{
+    if (options.queue_id == 0)
+        options.queue_id = f.queue_id;
+    test_receiver_open(receiver, &f.at[f.follower], options);
+}
+
+static void open_in_pool(struct test_receiver *receiver, uint64_t queue_id, struct prefetch_pool *pool)
+{
+    open_receiver(receiver,
+                  (struct receiver_options){.queue_id = queue_id, .is_consumer = true, .pool = pool});
+}
+
+static void close_pool(struct prefetch_pool *pool)
+{
+    test_receiver_close(r);
+    test_receiver_close(second);
+    prefetch_pool_destroy(pool);
+}
+
+static void test_consumer_gets_no_more_than_its_prefetch(void **state)
+{
+    (void)state;
+    fill_queue("", 10);
+    test_consume(r, &f.at[f.follower], f.queue_id, 3);
+    test_receiver_expect_in_order(r, 3);
+    assert_int_equal(stats().in_flight, 3);
+    test_settle(r, 2, OUTCOME_DONE);
+    test_receiver_expect_in_order(r, 5);
+    test_receiver_flush(r);
+    assert_true(stats().acknowledged == 2 && stats().in_flight == 3 && stats().consumers == 1);
+}
+
+static void test_settle_of_unknown_delivery_is_rejected(void **state)
+{
+    (void)state;
+    fill_queue("", 1);
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    test_receiver_expect(r, 1);
+    const struct message_ref wrong[] = {{1, 1, 0}, {0, 2, 0}, {0, 1, 1}, {0, 1, -1}, {0, 1, INT64_MAX}};
+    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++)
+        assert_int_equal(receiver_settle(r->receiver, wrong[i], OUTCOME_DONE, -1, NULL),
+                         ERR_INVALID_ARGUMENT);
+    test_settle(r, 1, OUTCOME_DONE);
+    assert_int_equal(receiver_settle(r->receiver, r->messages[0].ref, OUTCOME_DONE, -1, NULL),
+                     ERR_INVALID_ARGUMENT);
+}
+
+static void test_settle_with_mixed_outcomes_applies_each(void **state)
+{
+    (void)state;
+    fill_queue("dead-letter=drop", 120);
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    test_receiver_expect(r, 120);
+    for (unsigned i = 0; i < 40; i++) {
+        test_settle(r, 1, OUTCOME_DONE);
+        test_settle(r, 1, OUTCOME_RETRY);
+        test_settle(r, 1, OUTCOME_DEAD);
+    }
+    test_receiver_expect(r, 160);
+    for (unsigned i = 120; i < 160; i++)
+        assert_true(r->messages[i].number % 3 == 1 && r->messages[i].failures == 1);
+    assert_true(stats().acknowledged == 40 && stats().dropped == 40 && r->lost == 0);
+}
+
+static void test_consumer_that_settles_on_delivery_drains_the_queue(void **state)
+{
+    (void)state;
+    fill_queue("", 20);
+    open_receiver(r,
+                  (struct receiver_options){.is_consumer = true, .prefetch = 1, .settles_on_delivery = true});
+    test_receiver_expect_in_order(r, 20);
+    assert_int_equal(stats().acknowledged, 20);
+}
+
+static void test_paused_consumer_buffers_a_limited_number_of_bytes(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    receiver_pause(r->receiver, true);
+    p->padding = 100000;
+    test_publish(p, "q", 200);
+    test_publisher_confirm(p);
+    test_receiver_expect(r, 0);
+    assert_in_range(stats().in_flight, 1, 50);
+    receiver_pause(r->receiver, false);
+    test_receiver_expect_in_order(r, 200);
+    assert_true(local_nodes_metric(cluster, f.follower, "flotilla_queue_buffered_bytes") == 0);
+}
+
+static void test_cancel_returns_buffered_messages_and_keeps_delivered_ones(void **state)
+{
+    (void)state;
+    fill_queue("", 2);
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    test_receiver_expect(r, 2);
+    receiver_pause(r->receiver, true);
+    test_publish(p, "q", 3);
+    test_publisher_confirm(p);
+    struct receiver_req req = {.data = &outcome};
+    receiver_cancel(r->receiver, &req, on_receiver_done);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    assert_true(stats().consumers == 0 && stats().in_flight == 2);
+    test_consume(second, &f.at[f.leader], f.queue_id, 0);
+    test_receiver_expect(second, 3);
+    assert_true(second->messages[0].number == 2 && second->messages[0].ref.delivery == 1);
+    test_settle(r, 2, OUTCOME_DONE);
+    test_receiver_flush(r);
+    assert_int_equal(stats().acknowledged, 2);
+}
+
+static void test_close_commits_settlements_and_fails_only_delivered_messages(void **state)
+{
+    (void)state;
+    fill_queue("", 4);
+    test_consume(r, &f.at[f.follower], f.queue_id, 2);
+    test_receiver_expect(r, 2);
+    test_settle(r, 1, OUTCOME_DONE);
+    sim_run_for(cluster->sim, 200000); /* The next message is leased, and has not arrived. */
+    assert_int_equal(r->count, 2);
+    test_receiver_close(r);
+    test_consume(second, &f.at[f.leader], f.queue_id, 0);
+    test_receiver_expect(second, 3);
+    for (unsigned i = 0; i < 3; i++)
+        assert_true(second->messages[i].number == i + 1 && second->messages[i].failures == (i == 0));
+}
+
+static void test_lease_at_deadline_is_reported_unless_extended(void **state)
+{
+    (void)state;
+    fill_queue("lease=2s", 2);
+    open_receiver(r, (struct receiver_options){.is_consumer = true, .prefetch = 2});
+    test_receiver_expect(r, 2);
+    assert_int_equal(receiver_settle(r->receiver, r->messages[1].ref, OUTCOME_EXTEND, 60000, NULL), 0);
+    router_fixture_run(&f, 5000);
+    assert_true(r->lost == 1 && r->lost_cause == ERR_TIMED_OUT && r->count == 2);
+    test_settle(r, 1, OUTCOME_RETRY);
+    test_receiver_expect(r, 3);
+    assert_true(r->messages[2].number == 0 && r->messages[2].failures == 1);
+}
+
+static void test_buffered_message_with_lost_lease_is_not_delivered(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "lease=1s max-attempts=1 dead-letter=drop");
+    open_receiver(r, (struct receiver_options){.is_consumer = true});
+    receiver_pause(r->receiver, true);
+    test_publish(p, "q", 2);
+    router_fixture_run(&f, 3000);
+    receiver_pause(r->receiver, false);
+    test_receiver_expect(r, 0);
+    assert_true(stats().dropped == 2 && r->lost == 0);
+}
+
+static void test_exclusive_consumer_excludes_others(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "partitions=3");
+    open_receiver(r, (struct receiver_options){.is_consumer = true, .is_exclusive = true});
+    open_receiver(second, (struct receiver_options){.is_consumer = true});
+    assert_true(r->is_opened && !second->is_opened && second->end_status == ERR_EXCLUSIVE_CONSUMER);
+    test_receiver_close(second);
+}
+
+static void test_exclusive_queue_is_locked_for_other_sessions(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    open_receiver(r, (struct receiver_options){.queue_id = visitor_declare_exclusive(&f.at[f.leader], "x")});
+    assert_int_equal(r->end_status, ERR_QUEUE_LOCKED);
+}
+
+static void test_consumer_of_several_partitions_strands_no_credit(void **state)
+{
+    (void)state;
+    fill_queue("partitions=4", 40);
+    test_consume(r, &f.at[f.follower], f.queue_id, 1);
+    for (unsigned i = 1; i <= 40; i++) {
+        AWAIT(r->count == i);
+        assert_int_equal(stats().in_flight, 1);
+        test_settle(r, 1, OUTCOME_DONE);
+    }
+    r->acknowledges = true;
+    test_publish(p, "q", 5);
+    test_receiver_expect(r, 45);
+}
+
+static void on_altered(struct cluster_op *op)
+{
+    outcome = (struct call_outcome){true, op->status};
+}
+
+static void test_consumer_follows_new_partitions_of_its_topic(void **state)
+{
+    (void)state;
+    struct cluster *controller = cluster->nodes[0]->cluster;
+    struct cluster_op op = {0};
+    cluster_create_topic(controller, &op, "t", 1, 3, NULL, 0, 0, on_altered);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    fill_queue("topic=t", 1);
+    test_consume(r, &f.at[f.follower], f.queue_id, 2);
+    r->acknowledges = true;
+    cluster_alter_topic(controller, &op, "t", 3, NULL, 0, 0, on_altered);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    for (unsigned i = 0; i < 30; i++) {
+        test_publish(p, "q", 1);
+        test_publisher_confirm(p);
+    }
+    test_receiver_expect(r, 31);
+    unsigned partitions = 0;
+    for (unsigned i = 0; i < r->count; i++)
+        partitions |= 1u << r->messages[i].ref.partition;
+    assert_int_equal(partitions, 7);
+}
+
+static void test_pool_limits_its_consumers_together(void **state)
+{
+    (void)state;
+    fill_queue("", 10);
+    struct prefetch_pool *pool = prefetch_pool_create(f.at[f.follower].session.service);
+    prefetch_pool_set_limit(pool, 2);
+    open_in_pool(second, visitor_declare(&f.at[0], "idle", ""), pool);
+    open_in_pool(r, f.queue_id, pool);
+    test_receiver_expect(r, 2);
+    assert_int_equal(stats().in_flight, 2);
+    test_publish(p, "idle", 1);
+    test_receiver_expect(second, 0);
+    test_settle(r, 1, OUTCOME_DONE);
+    test_receiver_expect(second, 1); /* It has waited longer. */
+    prefetch_pool_set_limit(pool, 5);
+    test_receiver_expect_in_order(r, 5);
+    prefetch_pool_set_limit(pool, 0);
+    test_receiver_expect_in_order(r, 10);
+    close_pool(pool);
+}
+
+static void test_pool_limit_overrides_standing_credit(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    struct prefetch_pool *pool = prefetch_pool_create(f.at[f.follower].session.service);
+    open_in_pool(r, f.queue_id, pool);
+    open_in_pool(second, f.queue_id, pool);
+    test_publish(p, "q", 10);
+    sim_run_for(cluster->sim, 300000); /* The messages are on their way to the consumers. */
+    prefetch_pool_set_limit(pool, 3);
+    for (unsigned expected = 3; expected <= 10; expected++) {
+        router_fixture_run(&f, SETTLE_MS);
+        assert_int_equal(r->count + second->count, expected);
+        test_settle(r->settled < r->count ? r : second, 1, OUTCOME_DONE);
+    }
+    close_pool(pool);
+}
+
+static void test_poll_finds_each_confirmed_message_and_leases_no_more(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "partitions=3");
+    test_receiver_open(r, &f.at[f.other_follower], (struct receiver_options){.queue_id = f.queue_id});
+    assert_int_equal(test_poll(r, 1).delivered, 0);
+    for (unsigned i = 1; i <= 20; i++) {
+        test_publish(p, "q", 1);
+        test_publisher_confirm(p);
+        assert_int_equal(test_poll(r, 1).delivered, 1);
+    }
+    test_publish(p, "q", 5);
+    test_publisher_confirm(p);
+    struct receiver_req req = test_poll(r, 2);
+    assert_true(req.delivered == 2 && req.remaining == 3);
+    assert_true(stats().in_flight == 22 && stats().consumers == 0);
+    assert_int_equal(test_poll(r, 10).delivered, 3);
+}
+
+static void test_poll_pending_at_close_completes(void **state)
+{
+    (void)state;
+    fill_queue("", 1);
+    open_receiver(r, (struct receiver_options){0});
+    struct receiver_req req = {.data = &outcome};
+    receiver_poll(r->receiver, &req, 1, on_receiver_done);
+    sim_run_for(cluster->sim, 100000);
+    test_receiver_close(r);
+    assert_int_equal(await_call(cluster, &outcome), ERR_CANCELED);
+    test_consume(second, &f.at[0], f.queue_id, 0);
+    test_receiver_expect_in_order(second, 1);
+}
+
+/* ---- inspection ---- */
+
+static int delete_if(bool if_unused, bool if_empty, uint64_t *count)
+{
+    struct inspect_req req = {.data = &outcome};
+    queue_delete_if(&f.at[f.other_follower].session, &req, f.queue_id, if_unused, if_empty, on_inspected);
+    int status = await_call(cluster, &outcome);
+    *count = req.count;
+    return status;
+}
+
+static void test_delete_checks_conditions_and_ends_consumers(void **state)
+{
+    (void)state;
+    uint64_t count;
+    fill_queue("partitions=2", 5);
+    test_consume(r, &f.at[f.follower], f.queue_id, 1);
+    test_receiver_expect(r, 1);
+    assert_int_equal(delete_if(true, false, &count), ERR_IN_USE);
+    assert_int_equal(delete_if(false, true, &count), ERR_QUEUE_NOT_EMPTY);
+    assert_int_equal(delete_if(false, false, &count), 0);
+    assert_int_equal(count, 4);
+    AWAIT(r->end_status == ERR_UNKNOWN_QUEUE);
+    test_settle(r, 1, OUTCOME_DONE);
+    test_receiver_flush(r);
+    test_receiver_close(r);
+    assert_int_equal(delete_if(false, false, &count), ERR_UNKNOWN_QUEUE);
+}
+
+static void test_purge_counts_all_partitions(void **state)
+{
+    (void)state;
+    fill_queue("partitions=3", 12);
+    struct inspect_req req = {.data = &outcome};
+    queue_purge(&f.at[f.follower].session, &req, f.queue_id, on_inspected);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+    assert_true(req.count == 12 && stats().ready == 0 && stats().purged == 12);
+}
+
+static uint32_t listed; /* A bit for each message number. */
+
+static void on_listed(struct inspect_req *req, const struct scanned_message *message)
+{
+    (void)req;
+    assert_int_equal(message->state, MESSAGE_READY);
+    listed ^= 1u << message_number(&message->record);
+}
+
+/* Returns the number of selected messages. */
+static uint64_t scan_all(struct scan scan)
+{
+    uint64_t count = 0;
+    struct inspect_req req = {.data = &outcome};
+    scan.max_messages = 2;
+    while (!req.is_complete) {
+        queue_scan(&f.at[f.follower].session, &req, f.queue_id, &scan, on_inspected);
+        assert_int_equal(await_call(cluster, &outcome), 0);
+        count += req.count;
+        scan.cursor = req.cursor;
+    }
+    return count;
+}
+
+static void test_scan_visits_all_partitions_and_redrives(void **state)
+{
+    (void)state;
+    fill_queue("partitions=3", 12);
+    assert_int_equal(scan_all((struct scan){.action = SCAN_LIST, .each = on_listed}), 12);
+    assert_int_equal(listed, 0xfff);
+    uint64_t target = visitor_declare(&f.at[0], "target", "");
+    assert_int_equal(scan_all((struct scan){.action = SCAN_REDRIVE, .target_queue_id = target}), 12);
+    test_consume(r, &f.at[0], target, 0);
+    test_receiver_expect(r, 12);
+    assert_int_equal(scan_all((struct scan){.action = SCAN_COUNT}), 0);
+}
+
+static void test_describe_without_leader_times_out_or_is_canceled(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "replicas=1");
+    local_nodes_stop_node(cluster, f.leader, false);
+    struct inspect_req req = {.data = &outcome, .timeout_ms = 1000};
+    queue_describe(&f.at[f.follower].session, &req, f.queue_id, false, on_inspected);
+    assert_int_equal(await_call(cluster, &outcome), ERR_TIMED_OUT);
+    queue_describe(&f.at[f.follower].session, &req, f.queue_id, false, on_inspected);
+    inspect_req_cancel(&req);
+    assert_int_equal(await_call(cluster, &outcome), ERR_CANCELED);
+}
+
+static void test_router_stop_completes_all_pending_work(void **state)
+{
+    (void)state;
+    fill_queue("replicas=1", 1);
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    test_receiver_expect(r, 1);
+    local_nodes_stop_node(cluster, f.leader, false);
+    struct call_outcome flushed = {0};
+    struct receiver_req flush = {.data = &flushed};
+    struct inspect_req req = {.data = &outcome};
+    test_settle(r, 1, OUTCOME_DONE);
+    receiver_flush(r->receiver, &flush, on_receiver_done);
+    queue_purge(&f.at[f.follower].session, &req, f.queue_id, on_inspected);
+    test_publish(p, "q", 1);
+    test_publish(p, "absent", 1);
+    queue_router_stop(f.at[f.follower].session.service->queue_router);
+    assert_int_equal(await_call(cluster, &flushed), ERR_SHUTTING_DOWN);
+    assert_int_equal(await_call(cluster, &outcome), ERR_SHUTTING_DOWN);
+    assert_int_equal(test_publisher_await(p), ERR_SHUTTING_DOWN);
+    assert_true(p->status[1] == ERR_SHUTTING_DOWN && r->end_status == ERR_SHUTTING_DOWN);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_consumer_gets_no_more_than_its_prefetch, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_settle_of_unknown_delivery_is_rejected, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_settle_with_mixed_outcomes_applies_each, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_consumer_that_settles_on_delivery_drains_the_queue, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_paused_consumer_buffers_a_limited_number_of_bytes, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_cancel_returns_buffered_messages_and_keeps_delivered_ones,
+                                        set_up, router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_close_commits_settlements_and_fails_only_delivered_messages,
+                                        set_up, router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_lease_at_deadline_is_reported_unless_extended, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_buffered_message_with_lost_lease_is_not_delivered, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_exclusive_consumer_excludes_others, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_exclusive_queue_is_locked_for_other_sessions, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_consumer_of_several_partitions_strands_no_credit, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_consumer_follows_new_partitions_of_its_topic, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_pool_limits_its_consumers_together, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_pool_limit_overrides_standing_credit, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_poll_finds_each_confirmed_message_and_leases_no_more, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_poll_pending_at_close_completes, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_delete_checks_conditions_and_ends_consumers, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_purge_counts_all_partitions, set_up, router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_scan_visits_all_partitions_and_redrives, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_describe_without_leader_times_out_or_is_canceled, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_router_stop_completes_all_pending_work, set_up,
+                                        router_fixture_tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,198 @@
+/* Tests the rights and quotas that the queue router applies. */
+#include "node/service/access/access_admin.h"
+#include "tests/unit/support/access_node.h"
+#include "tests/unit/support/router_fixture.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { SEED = 11 };
+
+static struct router_fixture f;
+static struct local_nodes *const cluster = &f.cluster;
+static struct test_publisher *const p = &f.publishers[0];
+static struct test_receiver *const r = &f.receivers[0], *const second = &f.receivers[1];
+
+static int set_up(void **state)
+{
+    router_fixture_open(&f, SEED, true);
+    *state = &f;
+    return 0;
+}
+
+static struct visitor alice;
+static struct call_outcome outcome;
+
+static void on_changed(struct admin_req *req, int status)
+{
+    (void)req;
+    outcome = (struct call_outcome){true, status};
+}
+
+static void add_rule(struct acl rule)
+{
+    struct admin_req req = {0};
+    admin_create_acls(&f.at[f.follower].session, &req, &rule, 1, on_changed);
+    assert_int_equal(await_call(cluster, &outcome), 0);
+}
+
+static void allow(enum acl_operation operation, enum acl_resource resource, const char *name)
+{
+    add_rule(alice_may(operation, resource, name));
+}
+
+static void deny(enum acl_operation operation, enum acl_resource resource, const char *name)
+{
+    struct acl rule = alice_may(operation, resource, name);
+    rule.permission = ACL_DENY;
+    add_rule(rule);
+}
+
+static void declare_for_alice(const char *settings)
+{
+    router_fixture_declare(&f, settings);
+    visitor_init(&alice, cluster, f.follower, "alice");
+    publisher_destroy(p->publisher);
+    test_publisher_open(p, &alice, (struct publisher_options){0});
+}
+
+static int publish(const char *exchange, const char *routing_key)
+{
+    test_publish_one(p, (struct publication){.exchange = exchange, .routing_key = routing_key});
+    return test_publisher_await(p);
+}
+
+static void test_publish_needs_write_on_exchange_or_queue(void **state)
+{
+    (void)state;
+    declare_for_alice("");
+    visitor_bind(&f.at[0], "amq.direct", "q", "rk");
+    assert_int_equal(publish("", "q"), ERR_QUEUE_DENIED);
+    assert_int_equal(publish("absent", "rk"), ERR_EXCHANGE_DENIED);
+    assert_int_equal(publish("", REPLY_ADDRESS_PREFIX "1.token"), 0);
+    allow(ACL_WRITE, ACL_EXCHANGE, "amq.direct");
+    assert_int_equal(publish("amq.direct", "rk"), 0);
+    allow(ACL_WRITE, ACL_QUEUE, "q");
+    assert_int_equal(publish("", "q"), 0);
+    test_publish_one(p, (struct publication){.routing_key = "q",
+                                             .hidden_keys = (const char *[]){"other"},
+                                             .hidden_key_count = 1});
+    assert_int_equal(test_publisher_await(p), ERR_QUEUE_DENIED);
+    deny(ACL_WRITE, ACL_QUEUE, "q");
+    assert_int_equal(publish("", "q"), ERR_QUEUE_DENIED);
+    assert_int_equal(visitor_describe(&f.at[0], f.queue_id).ready, 2);
+}
+
+static void test_publish_to_attached_queue_needs_write_on_topic(void **state)
+{
+    (void)state;
+    struct client c;
+    uint8_t id[TOPIC_ID_SIZE];
+    local_nodes_connect(cluster, 0, &c);
+    create_topic(&c, "t", 1, 3, id);
+    client_close(&c);
+    declare_for_alice("topic=t");
+    allow(ACL_WRITE, ACL_QUEUE, "q");
+    assert_int_equal(publish("", "q"), ERR_TOPIC_DENIED);
+    allow(ACL_WRITE, ACL_TOPIC, "t");
+    assert_int_equal(publish("", "q"), 0);
+}
+
+static void test_receiver_ends_when_read_is_revoked(void **state)
+{
+    (void)state;
+    declare_for_alice("");
+    test_receiver_open(r, &alice, (struct receiver_options){.queue_id = f.queue_id});
+    assert_int_equal(r->end_status, ERR_QUEUE_DENIED);
+    test_receiver_close(r);
+    allow(ACL_ALL, ACL_QUEUE, "q");
+    test_consume(r, &alice, f.queue_id, 0);
+    assert_int_equal(publish("", "q"), 0);
+    test_receiver_expect(r, 1);
+    deny(ACL_READ, ACL_QUEUE, "q");
+    AWAIT(r->end_status == ERR_QUEUE_DENIED);
+    assert_int_equal(publish("", "q"), 0);
+    test_consume(second, &f.at[0], f.queue_id, 0);
+    test_receiver_expect(second, 2);
+    assert_int_equal(r->count, 1);
+}
+
+static int scan(enum scan_action action, uint64_t target_queue_id)
+{
+    struct inspect_req req = {.data = &outcome};
+    queue_scan(&alice.session, &req, f.queue_id,
+               &(struct scan){.action = action, .max_messages = 1, .target_queue_id = target_queue_id},
+               on_inspected);
+    return await_call(cluster, &outcome);
+}
+
+static int purge(void)
+{
+    struct inspect_req req = {.data = &outcome};
+    queue_purge(&alice.session, &req, f.queue_id, on_inspected);
+    return await_call(cluster, &outcome);
+}
+
+static void test_inspection_needs_the_right_of_its_action(void **state)
+{
+    (void)state;
+    declare_for_alice("");
+    uint64_t target = visitor_declare(&f.at[0], "target", "");
+    assert_int_equal(scan(SCAN_COUNT, 0), ERR_QUEUE_DENIED);
+    allow(ACL_READ, ACL_QUEUE, "q");
+    assert_int_equal(scan(SCAN_COUNT, 0), 0);
+    assert_int_equal(scan(SCAN_DISCARD, 0), ERR_QUEUE_DENIED);
+    assert_int_equal(purge(), ERR_QUEUE_DENIED);
+    assert_int_equal(scan(SCAN_REDRIVE, target), ERR_QUEUE_DENIED);
+    allow(ACL_DELETE, ACL_QUEUE, "q");
+    allow(ACL_WRITE, ACL_QUEUE, "target");
+    assert_int_equal(scan(SCAN_DISCARD, 0), 0);
+    assert_int_equal(purge(), 0);
+    assert_int_equal(scan(SCAN_REDRIVE, target), 0);
+}
+
+enum { QUOTA_BYTES_PER_S = 100000 };
+
+static void test_publisher_over_quota_is_full_for_a_while(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    f.at[f.follower].session.service->quotas[QUOTA_PRODUCE].default_bytes_per_s = QUOTA_BYTES_PER_S;
+    p->padding = 4 * QUOTA_BYTES_PER_S;
+    test_publish(p, "q", 1);
+    test_publisher_confirm(p);
+    assert_true(publisher_is_full(p->publisher));
+    AWAIT(p->writable_calls == 1);
+}
+
+static void test_consumer_over_quota_is_slowed(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    f.at[f.follower].session.service->quotas[QUOTA_FETCH].default_bytes_per_s = QUOTA_BYTES_PER_S;
+    p->padding = QUOTA_BYTES_PER_S / 10;
+    test_publish(p, "q", 100);
+    test_consume(r, &f.at[f.follower], f.queue_id, 0);
+    router_fixture_run(&f, 4000);
+    assert_in_range(r->count, 30, 70);
+    test_receiver_expect_in_order(r, 100);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_publish_needs_write_on_exchange_or_queue, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_to_attached_queue_needs_write_on_topic, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_receiver_ends_when_read_is_revoked, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_inspection_needs_the_right_of_its_action, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publisher_over_quota_is_full_for_a_while, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_consumer_over_quota_is_slowed, set_up, router_fixture_tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
