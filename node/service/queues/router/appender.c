@@ -36,7 +36,8 @@ struct outgoing_batch {
     struct slice sealed;
     int32_t sequence; /* -1 until one is assigned. */
     bool waits_for_disk;
-    bool was_sent;
+    bool is_closed; /* No message may be added. */
+    bool was_sent;  /* Its present records have been sent before. */
 };
 
 struct appender {
@@ -310,7 +311,7 @@ static void send_batch(struct appender *a, struct outgoing_batch *b)
         assign_sequence(a, b);
     if (b->was_sent)
         a->client.router->counters.resends++;
-    b->was_sent = true;
+    b->is_closed = b->was_sent = true;
     Flotilla__QueueAppend append = FLOTILLA__QUEUE_APPEND__INIT;
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_APPEND;
@@ -381,8 +382,8 @@ static struct appender *find_or_create(struct queue_router *r, uint64_t log_id)
 static bool has_room(const struct outgoing_batch *b, const struct append_target *target, size_t size)
 {
     size_t total = batch_builder_size(&b->builder) + size;
-    return b->sealed.owner == NULL && b->duplicates.count == 0 && b->reqs.count < BATCH_RECORDS_MAX &&
-           total <= BATCH_TARGET_BYTES && total <= target->max_batch_bytes;
+    return !b->is_closed && b->reqs.count < BATCH_RECORDS_MAX && total <= BATCH_TARGET_BYTES &&
+           total <= target->max_batch_bytes;
 }
 
 void appender_add(struct queue_router *r, const struct append_target *target, const struct record *record,

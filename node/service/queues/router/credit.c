@@ -19,7 +19,8 @@ enum {
 struct prefetch_pool {
     struct env *env;
     struct list members; /* The member that has waited longest is first. */
-    struct env_task wake;
+    struct env_task task;
+    bool has_more_room; /* A member may be able to deliver a message that it has held back. */
     uint32_t limit;
     size_t unsettled;
     size_t reserved; /* Messages that the members have buffered or polled for. */
@@ -38,18 +39,7 @@ static size_t room(size_t limit, size_t used)
 
 /* ---- pools ---- */
 
-static void on_pool_wake(struct env_task *task)
-{
-    struct prefetch_pool *pool = container_of(task, struct prefetch_pool, wake);
-    LIST_FOR_EACH (node, &pool->members)
-        receiver_wake(LIST_ITEM(node, struct receiver, pool_node));
-}
-
-static void pool_room_changed(struct prefetch_pool *pool)
-{
-    if (pool->limit > 0)
-        env_defer(pool->env, &pool->wake, on_pool_wake);
-}
+static void on_pool_task(struct env_task *task);
 
 struct prefetch_pool *prefetch_pool_create(struct service *s)
 {
@@ -62,13 +52,14 @@ struct prefetch_pool *prefetch_pool_create(struct service *s)
 void prefetch_pool_set_limit(struct prefetch_pool *pool, uint32_t limit)
 {
     pool->limit = limit;
-    env_defer(pool->env, &pool->wake, on_pool_wake);
+    LIST_FOR_EACH (node, &pool->members)
+        receiver_wake(LIST_ITEM(node, struct receiver, pool_node));
 }
 
 void prefetch_pool_destroy(struct prefetch_pool *pool)
 {
     ASSERT(list_empty(&pool->members));
-    env_task_cancel(pool->env, &pool->wake);
+    env_task_cancel(pool->env, &pool->task);
     free(pool);
 }
 
@@ -81,8 +72,6 @@ static void set_reserved(struct receiver *r, size_t reserved)
 {
     if (r->pool == NULL)
         return;
-    if (reserved < r->pool_reserved)
-        pool_room_changed(r->pool);
     r->pool->reserved = r->pool->reserved - r->pool_reserved + reserved;
     r->pool_reserved = reserved;
 }
@@ -104,7 +93,8 @@ void credit_close(struct receiver *r)
     set_reserved(r, 0);
     r->pool->unsettled -= r->unsettled;
     list_remove(&r->pool_node);
-    pool_room_changed(r->pool);
+    r->pool->has_more_room = true;
+    env_defer(r->pool->env, &r->pool->task, on_pool_task);
     r->pool = NULL;
 }
 
@@ -132,7 +122,7 @@ void credit_settled(struct receiver *r)
     r->unsettled--;
     if (r->pool != NULL) {
         r->pool->unsettled--;
-        pool_room_changed(r->pool);
+        r->pool->has_more_room = true;
     }
 }
 
@@ -200,32 +190,65 @@ static void select_mode(struct receiver *r)
     r->has_standing_credit = is_standing;
 }
 
+/* Returns the number of messages that the receiver has buffered or polled for. */
+static size_t count_reserved(const struct receiver *r)
+{
+    size_t reserved = 0;
+    for (uint32_t i = 0; i < r->holder_count; i++)
+        reserved += r->holders[i]->buffered.size + r->holders[i]->polled_messages;
+    return reserved;
+}
+
+/* Asks for at most `limit` messages. Returns the number that it polled for. */
+static size_t ask(struct receiver *r, size_t limit)
+{
+    if (!r->options.is_consumer || !r->is_opened || r->goal != HOLDER_STAY)
+        return 0;
+    select_mode(r);
+    if (r->is_paused || env_timer_running(&r->quota_delay))
+        return 0;
+    size_t messages = smaller(room(prefetch_of(r), r->unsettled + count_reserved(r)), limit);
+    size_t bytes = credit_window_bytes(r);
+    for (uint32_t i = 0; i < r->holder_count; i++)
+        bytes = room(bytes, r->holders[i]->buffered_bytes);
+    if (!r->has_standing_credit)
+        return poll_partitions(r, messages, bytes);
+    top_up(r->holders[0], messages, bytes);
+    return 0;
+}
+
+/* Offers the pool's room to its members in turn. Otherwise the member that settles a message would always
+ * take the room that this frees. */
+static void on_pool_task(struct env_task *task)
+{
+    struct prefetch_pool *pool = container_of(task, struct prefetch_pool, task);
+    struct list served;
+    list_init(&served);
+    for (struct list *node = list_first(&pool->members), *next; node != &pool->members; node = next) {
+        next = node->next;
+        struct receiver *r = LIST_ITEM(node, struct receiver, pool_node);
+        if (pool->has_more_room && r->pool_reserved > 0)
+            receiver_wake(r);
+        size_t asked = pool->limit > 0 ? ask(r, room(pool->limit, pool->unsettled + pool->reserved)) : 0;
+        if (asked > 0) {
+            set_reserved(r, r->pool_reserved + asked);
+            list_remove(node);
+            list_push(&served, node);
+        }
+    }
+    pool->has_more_room = false;
+    while (!list_empty(&served)) {
+        struct list *node = list_first(&served);
+        list_remove(node);
+        list_push(&pool->members, node);
+    }
+}
+
 void credit_replenish(struct receiver *r)
 {
-    bool is_active = r->options.is_consumer && r->is_opened && r->goal == HOLDER_STAY;
-    if (is_active)
-        select_mode(r);
-    size_t reserved = 0, buffered_bytes = 0;
-    for (uint32_t i = 0; i < r->holder_count; i++) {
-        reserved += r->holders[i]->buffered.size + r->holders[i]->polled_messages;
-        buffered_bytes += r->holders[i]->buffered_bytes;
-    }
-    set_reserved(r, reserved);
-    if (!is_active || r->is_paused || env_timer_running(&r->quota_delay))
-        return;
-
-    size_t messages = room(prefetch_of(r), r->unsettled + reserved);
-    size_t bytes = room(credit_window_bytes(r), buffered_bytes);
-    if (r->has_standing_credit) {
-        top_up(r->holders[0], messages, bytes);
-        return;
-    }
     if (has_limited_pool(r))
-        messages = smaller(messages, room(r->pool->limit, r->pool->unsettled + r->pool->reserved));
-    size_t asked = poll_partitions(r, messages, bytes);
-    if (asked > 0 && r->pool != NULL) {
-        set_reserved(r, reserved + asked);
-        list_remove(&r->pool_node);
-        list_push(&r->pool->members, &r->pool_node);
-    }
+        env_defer(r->pool->env, &r->pool->task, on_pool_task);
+    else
+        ask(r, PREFETCH_MAX);
+    set_reserved(r, count_reserved(r));
 }

@@ -289,8 +289,9 @@ static void test_publish_to_full_transient_queue_recovers(void **state)
     for (unsigned i = 0; i < p->sent; i++)
         stored += p->status[i] == 0;
     test_consume(r, &f.at[f.leader], queue_id, 0);
-    r->acknowledges = true;
     test_receiver_expect_in_order(r, stored);
+    test_settle(r, stored, OUTCOME_DONE);
+    test_receiver_flush(r);
     test_publish(p, "x", 1);
     assert_int_equal(test_publisher_await(p), 0);
     test_receiver_expect(r, stored + 1);
@@ -381,8 +382,9 @@ static void test_publish_on_full_disk_waits_or_fails(void **state)
     router_fixture_declare(&f, "replicas=1");
     struct test_publisher *waiting = &f.publishers[1];
     test_publisher_open(waiting, &f.at[f.follower], (struct publisher_options){.waits_for_disk = true});
-    sim_disk_capacity(cluster->hosts[f.leader], 1);
-    p->padding = waiting->padding = MIB;
+    sim_disk_capacity(cluster->hosts[f.leader], 128 * MIB);
+    router_fixture_run(&f, 10000); /* The node measures its disk. */
+    p->padding = waiting->padding = MIB / 4;
     do
         test_publish(p, "q", 1);
     while (test_publisher_await(p) == 0);
