@@ -79,6 +79,15 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(ALTER_QUOTA, 39)                                                                                       \
     X(DESCRIBE_QUOTAS, 40)                                                                                   \
     X(DESCRIBE_SESSION, 41)                                                                                  \
+    X(QUEUE_CHANGE, 42)                                                                                      \
+    X(QUEUE_LIST, 43)                                                                                        \
+    X(QUEUE_STATS, 44)                                                                                       \
+    X(QUEUE_SCAN, 45)                                                                                        \
+    X(QUEUE_SEND, 46)                                                                                        \
+    X(QUEUE_REPLY, 47)                                                                                       \
+    X(QUEUE_RECEIVE, 48)                                                                                     \
+    X(QUEUE_DELIVER, 49)                                                                                     \
+    X(QUEUE_SETTLE, 50)                                                                                      \
     X(PEER_HELLO, 64)                                                                                        \
     X(PEER_RAFT, 65)                                                                                         \
     X(PEER_LEADERS, 66)                                                                                      \

@@ -1,6 +1,7 @@
 /* The table of native request handlers, and the checks that precede them. */
 #include "node/frontend/native/dispatch.h"
 #include "node/base/memory.h"
+#include "proto/client_queues.pb-c.h"
 #include "proto/error.h"
 #include <stdio.h>
 
@@ -48,6 +49,13 @@ static const struct handler handlers[NATIVE_REQUEST_TYPES] = {
     [FRAME_ALTER_QUOTA] = {&flotilla__alter_quota_request__descriptor, native_alter_quota},
     [FRAME_DESCRIBE_QUOTAS] = {&flotilla__describe_quotas_request__descriptor, native_describe_quotas},
     [FRAME_DESCRIBE_SESSION] = {&flotilla__describe_session_request__descriptor, native_describe_session},
+    [FRAME_QUEUE_CHANGE] = {&flotilla__queues__change_request__descriptor, native_queue_change},
+    [FRAME_QUEUE_LIST] = {&flotilla__queues__list_request__descriptor, native_queue_list},
+    [FRAME_QUEUE_STATS] = {&flotilla__queues__stats_request__descriptor, native_queue_stats},
+    [FRAME_QUEUE_SCAN] = {&flotilla__queues__scan_request__descriptor, native_queue_scan},
+    [FRAME_QUEUE_SEND] = {&flotilla__queues__send_request__descriptor, native_queue_send},
+    [FRAME_QUEUE_RECEIVE] = {&flotilla__queues__receive_request__descriptor, native_queue_receive},
+    [FRAME_QUEUE_SETTLE] = {&flotilla__queues__settle_request__descriptor, native_queue_settle},
 };
 
 static const struct handler *find_handler(uint16_t type)

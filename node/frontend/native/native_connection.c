@@ -3,6 +3,8 @@
 #include "node/base/memory.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/groups.h"
+#include "node/frontend/native/queues/receivers.h"
+#include "node/frontend/native/queues/senders.h"
 #include "node/frontend/native/subscription.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
@@ -30,6 +32,8 @@ static void open(struct connection *base)
     quota_gate_init(&c->fetch_gate, base, QUOTA_FETCH, on_fetch_gate_opened);
     list_init(&c->subscriptions);
     list_init(&c->push_waiting);
+    list_init(&c->senders);
+    list_init(&c->receivers);
     member_channel_init(&c->members, &base->session, native_push_assignment);
     env_timer_start(s->env, &base->timer, NATIVE_HELLO_TIMEOUT_MS * NS_PER_MS, on_hello_timeout);
 }
@@ -38,16 +42,17 @@ static void on_keepalive(struct env_timer *timer);
 
 static void schedule_keepalive(struct native_connection *c)
 {
-    bool is_held = quota_gate_holds_requests(&c->produce_gate) || quota_gate_holds_requests(&c->fetch_gate);
+    bool is_held = quota_gate_holds_requests(&c->produce_gate) || quota_gate_holds_requests(&c->fetch_gate) ||
+                   c->pending_sends > 0;
     if (!is_held || c->keepalive_ms == 0 || env_timer_running(&c->keepalive))
         return;
     uint64_t ms = c->keepalive_ms > NATIVE_KEEPALIVE_MIN_MS ? c->keepalive_ms : NATIVE_KEEPALIVE_MIN_MS;
     env_timer_start(c->base.server->env, &c->keepalive, ms * NS_PER_MS, on_keepalive);
 }
 
-/* Sends a keepalive while a quota is delaying requests. Those requests can fill connection-bytes, which stops
- * the node from reading pings. The client would then reconnect and waste its quota on resending the same
- * batches. */
+/* Sends a keepalive while a quota or a queue is delaying requests. Those requests can fill connection-bytes,
+ * which stops the node from reading pings. The client would then reconnect and waste its quota on resending
+ * the same batches. */
 static void on_keepalive(struct env_timer *timer)
 {
     struct native_connection *c = container_of(timer, struct native_connection, keepalive);
@@ -76,6 +81,7 @@ static void send_error(struct connection *base, int error, const char *message)
 static void output_ready(struct connection *base)
 {
     subscription_resume(native_connection_of(base));
+    receivers_resume(native_connection_of(base));
 }
 
 static void end_streams(struct connection *base, int error)
@@ -84,18 +90,24 @@ static void end_streams(struct connection *base, int error)
     quota_gate_expire(&c->produce_gate);
     quota_gate_expire(&c->fetch_gate);
     subscription_end_all(c, error);
+    receivers_end_all(c, error);
     request_end_waits(c);
 }
 
 static void end_waits(struct connection *base)
 {
     subscription_close_all(native_connection_of(base));
+    /* After a failed write, settlements can still arrive. This function runs again when the input ends. */
+    if (base->input_ended || base->input_error != 0)
+        receivers_end_all(native_connection_of(base), ERR_CLOSED);
     request_end_waits(native_connection_of(base));
 }
 
 static void detach(struct connection *base)
 {
     subscription_close_all(native_connection_of(base));
+    receivers_end_all(native_connection_of(base), ERR_CLOSED);
+    senders_close_all(native_connection_of(base));
     member_channel_close(&native_connection_of(base)->members, base->server->service);
     request_detach_all(native_connection_of(base));
     quota_gate_close(&native_connection_of(base)->produce_gate);

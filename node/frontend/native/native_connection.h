@@ -27,13 +27,20 @@ struct native_connection {
     struct quota_gate produce_gate;
     struct quota_gate fetch_gate; /* Delays fetches and subscription pushes. */
     uint32_t keepalive_ms;        /* The interval that the client requested in HELLO, or 0. */
-    struct env_timer keepalive;   /* Sends keepalives while a quota is delaying requests. */
+    struct env_timer keepalive;   /* Sends keepalives while a quota or a queue is delaying requests. */
 
     /* subscription.c owns these fields. */
     struct list subscriptions;
     unsigned subscription_count;
     struct list push_waiting;
     size_t push_reserved;
+
+    /* queues/senders.c and queues/receivers.c own these fields. */
+    struct list senders;
+    unsigned sender_count;
+    unsigned pending_sends; /* QUEUE_SEND requests without a response. */
+    struct list receivers;
+    unsigned receiver_count;
 
     struct member_channel members; /* Receives the assignments of consumer group members. */
 };

@@ -12,7 +12,8 @@ struct native_metrics {
 
 static bool is_request(unsigned type)
 {
-    return type >= FRAME_HELLO && type != FRAME_ERROR && type != FRAME_PUSH && type != FRAME_GROUP_ASSIGNMENT;
+    return type >= FRAME_HELLO && type != FRAME_ERROR && type != FRAME_PUSH &&
+           type != FRAME_GROUP_ASSIGNMENT && type != FRAME_QUEUE_REPLY && type != FRAME_QUEUE_DELIVER;
 }
 
 static void add_metrics(struct native_frontend *f, struct metrics *metrics)

@@ -1,0 +1,19 @@
+/* Handles QUEUE_RECEIVE and QUEUE_SETTLE, and sends QUEUE_DELIVER. The messages that a receiver gets in one
+ * loop iteration travel in one frame. All receivers of a connection pause while its unsent output exceeds
+ * RECEIVERS_WINDOW_BYTES. */
+#ifndef FRONTEND_NATIVE_QUEUES_RECEIVERS_H
+#define FRONTEND_NATIVE_QUEUES_RECEIVERS_H
+
+#include "node/frontend/native/native_connection.h"
+
+enum {
+    RECEIVERS_MAX = 1024, /* Per connection. */
+    RECEIVERS_WINDOW_BYTES = 1024 * 1024,
+};
+
+/* Resumes the receivers that paused because of unsent output. */
+void receivers_resume(struct native_connection *c);
+/* Closes all receivers, and reports `error` to the client if the connection is still open. */
+void receivers_end_all(struct native_connection *c, int error);
+
+#endif

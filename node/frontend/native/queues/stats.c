@@ -1,0 +1,106 @@
+/* Handles QUEUE_STATS, which describes several queues concurrently. */
+#include "node/frontend/native/dispatch.h"
+#include "node/frontend/native/queues/queue_call.h"
+#include "proto/client_queues.pb-c.h"
+#include "proto/queue/wire_limits.h"
+
+struct stats_entry {
+    struct queue_call call;
+    Flotilla__Queues__Stats wire;
+};
+
+struct stats_request {
+    size_t count;
+    size_t pending;
+    struct stats_entry entries[];
+};
+
+static void respond(struct request *r)
+{
+    struct stats_request *state = r->state;
+    Flotilla__Queues__Stats *stats[QUEUE_STATS_MAX_QUEUES];
+    Flotilla__Status status = status_make(0, NULL);
+    Flotilla__Queues__StatsResponse response = FLOTILLA__QUEUES__STATS_RESPONSE__INIT;
+    for (size_t i = 0; i < state->count; i++)
+        stats[i] = &state->entries[i].wire;
+    response.status = &status;
+    response.stats = stats;
+    response.n_stats = state->count;
+    request_respond(r, &response.base);
+}
+
+static void finish_entry(struct request *r, struct stats_entry *entry, int status)
+{
+    struct stats_request *state = r->state;
+    entry->call.pending = CALL_IDLE;
+    entry->wire.error = status;
+    if (--state->pending == 0)
+        respond(r);
+}
+
+static void encode(Flotilla__Queues__Stats *wire, struct queue_stats *stats)
+{
+    wire->ready = stats->ready;
+    wire->in_flight = stats->in_flight;
+    wire->delayed = stats->delayed;
+    wire->moving = stats->moving;
+    wire->is_estimate = stats->is_estimate;
+    wire->oldest_age_ms = stats->oldest_age_ms;
+    wire->consumers = stats->consumers;
+    wire->acknowledged = stats->acknowledged;
+    wire->retried = stats->retried;
+    wire->dead_lettered = stats->dead_lettered;
+    wire->expired = stats->expired;
+    wire->dropped = stats->dropped;
+    wire->purged = stats->purged;
+    wire->lost = stats->lost;
+    wire->is_state_full = stats->is_state_full;
+    wire->hot_key = stats->hot_key;
+}
+
+static void on_described(struct inspect_req *req, int status)
+{
+    struct stats_entry *entry = container_of(req, struct stats_entry, call.inspect);
+    if (status == 0) {
+        entry->wire.leader_id = req->leader_id;
+        encode(&entry->wire, &req->stats);
+    }
+    finish_entry(req->data, entry, status);
+}
+
+static void on_found(struct definition_req *req, int status)
+{
+    struct stats_entry *entry = container_of(req, struct stats_entry, call.definition);
+    struct request *r = req->data;
+    if (status != 0 || r->connection == NULL)
+        finish_entry(r, entry, status);
+    else
+        queue_describe(request_session(r), queue_call_inspect(&entry->call), req->queue_id, false,
+                       on_described);
+}
+
+static void cancel(struct request *r)
+{
+    struct stats_request *state = r->state;
+    for (size_t i = 0; i < state->count; i++)
+        queue_call_cancel(&state->entries[i].call);
+}
+
+void native_queue_stats(struct request *r, const ProtobufCMessage *message)
+{
+    const Flotilla__Queues__StatsRequest *m = (const Flotilla__Queues__StatsRequest *)message;
+    if (m->n_queues == 0 || m->n_queues > QUEUE_STATS_MAX_QUEUES) {
+        request_fail(r, ERR_INVALID_ARGUMENT, "a request for statistics names 1 to 256 queues");
+        return;
+    }
+    struct stats_request *state = request_state(r, sizeof(*state) + m->n_queues * sizeof(state->entries[0]));
+    state->count = state->pending = m->n_queues;
+    r->cancel = cancel;
+    for (size_t i = 0; i < state->count; i++) {
+        struct stats_entry *entry = &state->entries[i];
+        flotilla__queues__stats__init(&entry->wire);
+        queue_call_init(&entry->call, r, m->timeout_ms);
+        queue_find(request_session(r), queue_call_definition(&entry->call), m->vhost, m->queues[i],
+                   ACL_DESCRIBE, on_found);
+    }
+}

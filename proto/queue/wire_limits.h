@@ -1,0 +1,16 @@
+/* Limits of the native protocol's requests for queues (proto/client_queues.proto), which both sides need. */
+#ifndef PROTO_QUEUE_WIRE_LIMITS_H
+#define PROTO_QUEUE_WIRE_LIMITS_H
+
+#include "proto/queue/message.h"
+
+enum {
+    QUEUE_SEND_MAX_MESSAGES = 4096,
+    QUEUE_SEND_MAX_BYTES =
+        MESSAGE_BODY_MAX + 2 * 1024 * 1024, /* The largest message fits, with its headers. */
+    QUEUE_SETTLE_MAX_MESSAGES = 8192,
+    QUEUE_STATS_MAX_QUEUES = 256,
+    QUEUE_SCAN_MAX_MESSAGES = 10000,
+};
+
+#endif
