@@ -33,6 +33,16 @@ int client_check_process(const struct flotilla_client *client, char *error, size
                         "a forked process cannot use its parent's client: create a new client");
 }
 
+int client_check_may_block(const struct flotilla_client *client, char *error, size_t error_size)
+{
+    int rc = client_check_process(client, error, error_size);
+
+    if (rc != 0 || !driver_is_own_thread(client->driver))
+        return rc;
+    return client_error(error, error_size, ERR_INVALID_ARGUMENT,
+                        "blocking calls are not allowed in a callback on the background thread");
+}
+
 uint64_t client_timeout_ns(int timeout_ms)
 {
     return (uint64_t)(timeout_ms >= 0 ? timeout_ms : INT32_MAX) * 1000000;
@@ -49,6 +59,20 @@ uint64_t client_now_ns(void)
 
     clock_gettime(CLOCK_MONOTONIC, &now);
     return (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
+}
+
+uint64_t client_hook_now_ns(void *data)
+{
+    (void)data;
+    return client_now_ns();
+}
+
+int64_t client_wall_clock_ms(void)
+{
+    struct timespec now;
+
+    clock_gettime(CLOCK_REALTIME, &now);
+    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
 /* ---- bootstrap list ---- */
@@ -287,6 +311,7 @@ void flotilla_result_free(const void *result)
 struct request_run {
     const struct client_request *request;
     struct core_call_options call;
+    struct arena *arena;
     struct client_waiter waiter;
 };
 
@@ -300,6 +325,18 @@ static void pack_request(void *data, const uint8_t *topic_id, struct bytes *out)
     }
     size_t size = protobuf_c_message_get_packed_size(request->message);
     protobuf_c_message_pack(request->message, bytes_extend(out, size));
+}
+
+/* The caller is blocked, so the background thread may use its arena. A payload that does not fit is
+ * dropped, which makes the response malformed. */
+static void keep_payload(void *data, const uint8_t *payload, size_t size)
+{
+    const struct request_run *run = data;
+    uint8_t *copy = arena_alloc(run->arena, size);
+
+    *run->request->payload = (ProtobufCBinaryData){0};
+    if (copy != NULL)
+        *run->request->payload = (ProtobufCBinaryData){size, memcpy(copy, payload, size)};
 }
 
 static void on_request_end(void *data, int status, const char *message, const uint8_t *header, size_t size,
@@ -327,20 +364,18 @@ int client_request_run(struct flotilla_client *client, const struct client_reque
                        struct arena *arena, const ProtobufCMessageDescriptor *type, void *response,
                        bool *maybe_applied, char *error, size_t error_size)
 {
-    struct request_run run = {.request = request, .call = request->call};
-    int forked = client_check_process(client, error, error_size);
+    struct request_run run = {.request = request, .call = request->call, .arena = arena};
+    int rc = client_check_may_block(client, error, error_size);
 
-    if (forked != 0)
-        return forked;
-    if (driver_is_own_thread(client->driver))
-        return client_error(error, error_size, ERR_INVALID_ARGUMENT,
-                            "blocking calls are not allowed in a callback on the background thread");
+    if (rc != 0)
+        return rc;
     client_waiter_init(&run.waiter);
     run.call.pack = pack_request;
     run.call.cb = on_request_end;
+    run.call.payload = request->payload != NULL ? keep_payload : NULL;
     run.call.data = &run;
     driver_call(client->driver, start_request, &run);
-    int rc = client_waiter_wait(&run.waiter, error, error_size);
+    rc = client_waiter_wait(&run.waiter, error, error_size);
     if (maybe_applied != NULL)
         *maybe_applied = run.waiter.maybe_applied;
     if (rc == 0 && type != NULL) {

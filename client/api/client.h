@@ -27,11 +27,15 @@ int client_error(char *error, size_t error_size, int status, const char *format,
 int client_check_topic(const char *topic, char *error, size_t error_size);
 /* Returns ERR_UNSUPPORTED if the client was created by the parent of this forked process, otherwise 0. */
 int client_check_process(const struct flotilla_client *client, char *error, size_t error_size);
+/* Works like client_check_process, and returns ERR_INVALID_ARGUMENT on the background thread. */
+int client_check_may_block(const struct flotilla_client *client, char *error, size_t error_size);
 /* Converts a timeout to nanoseconds. A negative timeout becomes INT32_MAX ms, about 25 days. */
 uint64_t client_timeout_ns(int timeout_ms);
 /* Returns the timeout to send in a request: 90% of the call's, so the response can precede its deadline. */
 uint32_t client_node_timeout_ms(int timeout_ms);
 uint64_t client_now_ns(void);
+uint64_t client_hook_now_ns(void *data); /* The same, as a hook for shared state. */
+int64_t client_wall_clock_ms(void);
 
 /* Lets an application thread wait for one result from the background thread. */
 struct client_waiter {
@@ -63,10 +67,11 @@ struct arena *client_result_arena(void *body);
 void *client_result_alloc(void *body, size_t size);
 
 struct client_request {
-    struct core_call_options call; /* client_request_run sets `pack`, `cb` and `data`. */
+    struct core_call_options call; /* client_request_run sets its callbacks and `data`. */
     const ProtobufCMessage *message;
     /* The field of `message` that receives the id of call.topic, or NULL. */
     ProtobufCBinaryData *topic_id;
+    ProtobufCBinaryData *payload; /* If not NULL, receives the response's payload, in the arena. */
 };
 /* Runs a request and waits for it. If `type` is not NULL, unpacks the response into `arena` and stores a
  * pointer to it in `*response`. `maybe_applied` (may be NULL) is set if a failed attempt may have taken

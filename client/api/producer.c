@@ -1,7 +1,6 @@
 /* Implements the public producer, which copies records into the accumulator and manages the core producer. */
 #include "client/api/client.h"
 #include "client/core/producer/accumulator.h"
-#include <time.h>
 
 enum { HEADERS_ON_STACK = 16 };
 
@@ -18,12 +17,6 @@ static void wake(void *data)
     struct flotilla_producer *producer = data;
 
     driver_wake(producer->client->driver, &producer->source);
-}
-
-static uint64_t now_ns(void *data)
-{
-    (void)data;
-    return client_now_ns();
 }
 
 static void on_woken(void *data)
@@ -54,7 +47,7 @@ int flotilla_producer_create(struct flotilla_producer **out, struct flotilla_cli
                              char *error, size_t error_size)
 {
     struct flotilla_producer *producer = calloc(1, sizeof(*producer));
-    struct accumulator_hooks hooks = {.data = producer, .wake = wake, .now_ns = now_ns};
+    struct accumulator_hooks hooks = {.data = producer, .wake = wake, .now_ns = client_hook_now_ns};
 
     *out = NULL;
     int forked = client_check_process(client, error, error_size);
@@ -84,14 +77,6 @@ void flotilla_producer_destroy(struct flotilla_producer *producer)
     accumulator_poll(producer->accumulator, 0);
     accumulator_destroy(producer->accumulator);
     free(producer);
-}
-
-static int64_t wall_clock_ms(void)
-{
-    struct timespec now;
-
-    clock_gettime(CLOCK_REALTIME, &now);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
 }
 
 static int check_record(const char *topic, int64_t timestamp_ms, const struct flotilla_header *headers,
@@ -125,7 +110,7 @@ static int record_fill(struct accumulator_record *record, struct record_header o
                                            headers[i].value_size};
     record->headers = copies;
     if (record->timestamp_ms == FLOTILLA_TIMESTAMP_NOW)
-        record->timestamp_ms = wall_clock_ms();
+        record->timestamp_ms = client_wall_clock_ms();
     return 0;
 }
 

@@ -30,6 +30,8 @@ static void call_end(struct core *core, struct core_call *call, int status, cons
     core_timer_clear(&core->timers, &call->timer);
     core_request_abandon(&call->request);
     TAILQ_REMOVE(&core->calls, call, link);
+    if (frame != NULL && call->options.payload != NULL)
+        call->options.payload(call->options.data, frame->payload, frame->payload_size);
     call->options.cb(call->options.data, status, message, frame != NULL ? frame->header : NULL,
                      frame != NULL ? frame->head.header_length : 0, call->maybe_applied);
     free(call);

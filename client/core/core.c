@@ -60,6 +60,7 @@ struct core *core_create(const struct client_settings *settings, const struct co
     TAILQ_INIT(&core->calls);
     TAILQ_INIT(&core->producers);
     TAILQ_INIT(&core->consumers);
+    TAILQ_INIT(&core->streams);
     core_metadata_init(core);
     core->wake_timer.cb = on_wake_timer;
     core->statistics_timer.cb = on_statistics_timer;
@@ -168,6 +169,7 @@ void core_wake_all(struct core *core)
     core_calls_wake(core);
     core_producers_wake(core);
     core_consumers_wake(core);
+    core_streams_wake(core);
 }
 
 void core_wake_after_denial(struct core *core)

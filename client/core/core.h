@@ -134,6 +134,8 @@ struct core_call_options {
      * `maybe_applied` is true if a failed attempt may have taken effect. It must not call the core. */
     void (*cb)(void *data, int status, const char *message, const uint8_t *header, size_t size,
                bool maybe_applied);
+    /* If not NULL, receives the payload of a successful response, just before `cb`. */
+    void (*payload)(void *data, const uint8_t *payload, size_t size);
     void *data;
 };
 void core_call(struct core *core, const struct core_call_options *options);

@@ -1,5 +1,5 @@
-/* Splits a connection's input into frames and dispatches them to requests, subscriptions and group
- * members. */
+/* Splits a connection's input into frames and dispatches them to requests, subscriptions, group members,
+ * senders and receivers. */
 #include "client/core/connection.h"
 
 enum { INPUT_SIZE = 64 * 1024 };
@@ -80,6 +80,10 @@ static void dispatch(struct core_endpoint *e, const unsigned char *data, const s
         core_consumer_on_push(e, &frame);
     else if (head->type == FRAME_GROUP_ASSIGNMENT && e->state == ENDPOINT_READY)
         core_member_on_assignment(e, &frame);
+    else if (head->type == FRAME_QUEUE_DELIVER && e->state == ENDPOINT_READY)
+        core_receiver_on_deliver(e, &frame);
+    else if (head->type == FRAME_QUEUE_REPLY && e->state == ENDPOINT_READY)
+        core_sender_on_reply(e, &frame);
     else if ((head->flags & FRAME_RESPONSE) != 0)
         dispatch_response(e, &frame);
     else if (head->type != FRAME_PING) /* A keepalive needs no handling: any data restarts the timeout. */

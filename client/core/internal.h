@@ -287,6 +287,7 @@ TAILQ_HEAD(core_work_list, core_work);
 TAILQ_HEAD(core_call_list, core_call);
 TAILQ_HEAD(core_producer_list, core_producer);
 TAILQ_HEAD(core_consumer_list, core_consumer);
+TAILQ_HEAD(core_stream_list, core_stream);
 
 struct core {
     struct client_settings settings;
@@ -305,6 +306,7 @@ struct core {
     struct core_call_list calls;
     struct core_producer_list producers;
     struct core_consumer_list consumers;
+    struct core_stream_list streams; /* The senders and receivers of queues. */
     uint64_t subscriptions_made;
     uint64_t connections_made;
     unsigned rotation;
@@ -315,8 +317,8 @@ struct core {
 
 void core_work_queue(struct core *core, struct core_work *work);
 void core_work_cancel(struct core *core, struct core_work *work);
-/* Queues the work of all calls, producers and consumers. It is called when a connection opens or closes and
- * when metadata arrives. */
+/* Queues the work of all calls, producers, consumers and streams. It is called when a connection opens or
+ * closes and when metadata arrives. */
 void core_wake_all(struct core *core);
 /* Schedules core_wake_all within CORE_DENIAL_MS, for a caller that retries after an access error. */
 void core_wake_after_denial(struct core *core);
@@ -347,6 +349,10 @@ void core_producer_on_topic(struct core *core, struct core_topic *topic);
 void core_consumers_wake(struct core *core);
 /* Handles a PUSH frame. */
 void core_consumer_on_push(struct core_endpoint *e, const struct core_frame *frame);
+void core_streams_wake(struct core *core);
+/* These two functions handle a QUEUE_DELIVER frame and a QUEUE_REPLY frame. */
+void core_receiver_on_deliver(struct core_endpoint *e, const struct core_frame *frame);
+void core_sender_on_reply(struct core_endpoint *e, const struct core_frame *frame);
 /* Handles a GROUP_ASSIGNMENT frame. */
 void core_member_on_assignment(struct core_endpoint *e, const struct core_frame *frame);
 /* Returns true if a group member has an assignment for this topic id that it has not applied yet. */

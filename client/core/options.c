@@ -37,8 +37,8 @@ struct option_values {
 #define GIB     (1024LL * 1024 * 1024)
 #define HOUR_MS 3600000
 
-/* The order, defaults and ranges must match the table in flotilla.h. The choices of `compression` are in the
- * order of enum batch_codec. */
+/* The order, defaults and ranges must match the tables in the public headers. The choices of `compression`
+ * are in the order of enum batch_codec. */
 static const struct option option_table[] = {
     {"client.id", OPTION_TEXT, AT(client_id), "flotilla", 1, 249, NULL},
     {"cluster.id", OPTION_TEXT, AT(cluster_id), "", 0, 64, NULL},
@@ -82,6 +82,10 @@ static const struct option option_table[] = {
     {"grace.ms", OPTION_NUMBER, AT(grace_ms), "1000", 0, HOUR_MS, NULL},
     {"revocation.timeout.ms", OPTION_NUMBER, AT(revocation_timeout_ms), "60000", 100, HOUR_MS, NULL},
     {"max.poll.interval.ms", OPTION_NUMBER, AT(max_poll_interval_ms), "300000", 100, 24 * HOUR_MS, NULL},
+    {"vhost", OPTION_TEXT, AT(vhost), "/", 1, 255, NULL},
+    {"prefetch.messages", OPTION_NUMBER, AT(prefetch_messages), "100", 1, 65535, NULL},
+    {"lease.ms", OPTION_NUMBER, AT(lease_ms), "0", 0, 12 * HOUR_MS, NULL},
+    {"max.messages", OPTION_NUMBER, AT(max_messages), "0", 0, 2000000000, NULL},
 };
 enum { OPTION_COUNT = sizeof(option_table) / sizeof(option_table[0]) };
 

@@ -20,6 +20,7 @@ struct client_settings {
     int64_t connect_timeout_ms;
     int64_t metadata_refresh_ms;
     int64_t auto_create_topics;
+    char vhost[OPTION_TEXT_SIZE];
 
     int64_t acks;
     int64_t idempotence;
@@ -48,6 +49,10 @@ struct client_settings {
     int64_t grace_ms;
     int64_t revocation_timeout_ms;
     int64_t max_poll_interval_ms;
+
+    int64_t prefetch_messages;
+    int64_t lease_ms;
+    int64_t max_messages;
 
     flotilla_log_cb log_cb;
     void *log_data;
