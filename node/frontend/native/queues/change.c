@@ -49,11 +49,17 @@ static struct queue_setting *decode_settings(struct request *r, const Flotilla__
     return settings;
 }
 
+/* A user who may create the queue but not describe it cannot wait for its leaders. */
+static void on_ready(struct inspect_req *req, int status)
+{
+    on_inspected(req, status == ERR_QUEUE_DENIED ? 0 : status);
+}
+
 static void on_declared(struct definition_req *req, int status)
 {
     struct request *r = req->data;
     if (queue_call_may_continue(req, status))
-        queue_describe(request_session(r), queue_call_inspect(r->state), req->queue_id, false, on_inspected);
+        queue_describe(request_session(r), queue_call_inspect(r->state), req->queue_id, false, on_ready);
 }
 
 static void create_queue(struct request *r, struct change *c, const Flotilla__Queues__ChangeRequest *m)
