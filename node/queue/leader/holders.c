@@ -354,8 +354,7 @@ static void become_consumer(struct served_queue *q, struct holder *h, bool is_ex
 /* Returns 0, or the error with which the attach fails. `h` is NULL for a new holder. */
 static int check_attach(const struct holders *hs, const struct holder *h, const Flotilla__QueueAttach *attach)
 {
-    if (!settlements_are_valid(attach->settlements, attach->n_settlements) ||
-        !lease_ranges_are_valid(attach->held, attach->n_held))
+    if (!lease_ranges_are_valid(attach->held, attach->n_held))
         return ERR_INVALID_ARGUMENT;
     if (h == NULL && hs->all.count >= HOLDERS_MAX)
         return ERR_OVERLOADED;
@@ -387,8 +386,6 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
     holders_note_use(q);
 
     struct output *result = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
-    for (size_t i = 0; i < attach->n_settlements; i++)
-        leases_settle(q, id, h->lease_ms, attach->settlements[i], result);
     reconcile(q, h, attach, result);
     outputs_push(&q->leader->outputs, result);
     choose_active(q);

@@ -286,14 +286,12 @@ static void test_attach_after_election_resends_only_missing_leases(void **state)
     rig_restart_from_snapshot(r, 1);
     rig_elect(r, 1);
     assert_int_equal(r->detached_error, ERR_NOT_LEADER);
-    Flotilla__QueueSettlement *done = &SETTLEMENT(.outcome = OUTCOME_DONE, .n_ranges = 1,
-                                                  .ranges = (Flotilla__LeaseRange *[]){&LEASES(0, 1, 1)});
-    Flotilla__LeaseRange *held[] = {&LEASES(1, 1, 1), &LEASES(4, 1, 1)};
-    rig_attach(r, 1, ATTACH(.n_held = 2, .held = held, .n_settlements = 1, .settlements = &done));
+    Flotilla__LeaseRange *held[] = {&LEASES(0, 2, 1), &LEASES(4, 1, 1)};
+    rig_attach(r, 1, ATTACH(.n_held = 2, .held = held));
     assert_int_equal(rig_await(r)->n_lost, 1);
     assert_int_equal(rig_await(r)->lost[0]->first, 4);
     assert_received_after(r, 2 * HOLDER_GRACE_MS, 1, "2-3");
-    assert_int_equal(rig_describe(r)->in_flight, 3);
+    assert_int_equal(rig_describe(r)->in_flight, 4);
     rig_stop(r);
 }
 

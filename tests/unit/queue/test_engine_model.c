@@ -92,18 +92,24 @@ static void publish(struct model *m)
     rig_publish_staged(r);
 }
 
+static void send_settlement(struct model *m, int64_t offset)
+{
+    struct message *message = &m->messages[offset];
+    message->request_id = m->rig->request_id + 1;
+    rig_settle_with(m->rig, message->pending_holder, LEASES(offset, 1, message->pending_delivery),
+                    SETTLEMENT(.outcome = message->pending, .delay_ms = -1), draw(m, 2));
+}
+
 static void settle(struct model *m, int64_t offset, enum message_outcome outcome)
 {
     struct message *message = &m->messages[offset];
     message->pending = outcome;
     message->pending_holder = message->holder;
     message->pending_delivery = message->delivery;
-    message->request_id = m->rig->request_id + 1;
     message->is_ending |= outcome == OUTCOME_DONE;
     message->delivery -= outcome == OUTCOME_UNSENT;
     message->holder = 0;
-    rig_settle_with(m->rig, message->pending_holder, LEASES(offset, 1, message->pending_delivery),
-                    SETTLEMENT(.outcome = outcome, .delay_ms = -1), draw(m, 2));
+    send_settlement(m, offset);
 }
 
 static void settle_some(struct model *m)
@@ -130,27 +136,25 @@ static void discard_one(struct model *m)
     message->is_ended |= is_discarded;
 }
 
-/* Attaches as a router does, with its leases and with the settlements that have no result. */
+/* Attaches as a router does, and repeats the settlements that have no result. */
 static void attach(struct model *m, uint64_t holder)
 {
-    static Flotilla__LeaseRange ranges[MESSAGES_MAX], *range_of[MESSAGES_MAX], *held[MESSAGES_MAX];
-    static Flotilla__QueueSettlement settlements[MESSAGES_MAX], *pending[MESSAGES_MAX];
-    Flotilla__QueueAttach request = ATTACH(.is_consumer = true, .held = held, .settlements = pending);
+    static Flotilla__LeaseRange ranges[MESSAGES_MAX], *held[MESSAGES_MAX];
+    Flotilla__QueueAttach request = ATTACH(.is_consumer = true, .held = held);
     for (int64_t i = 0; i < m->rig->end_offset; i++) {
-        struct message *message = &m->messages[i];
-        range_of[i] = &ranges[i];
-        if (message->holder == holder) {
+        const struct message *message = &m->messages[i];
+        if (message->holder == holder)
             ranges[i] = LEASES(i, 1, message->delivery);
-            held[request.n_held++] = &ranges[i];
-        } else if (message->pending != 0 && message->pending_holder == holder) {
+        else if (message->pending != 0 && message->pending_holder == holder)
             ranges[i] = LEASES(i, 1, message->pending_delivery);
-            settlements[i] = SETTLEMENT(.outcome = message->pending, .delay_ms = -1, .n_ranges = 1,
-                                        .ranges = &range_of[i]);
-            pending[request.n_settlements++] = &settlements[i];
-            message->request_id = m->rig->request_id + 1;
-        }
+        else
+            continue;
+        held[request.n_held++] = &ranges[i];
     }
     rig_attach(m->rig, holder, request);
+    for (int64_t i = 0; i < m->rig->end_offset; i++)
+        if (m->messages[i].pending != 0 && m->messages[i].pending_holder == holder)
+            send_settlement(m, i);
 }
 
 static void attach_all(struct model *m)
