@@ -119,6 +119,13 @@ static void test_long_isolation_is_reported_as_lost_leases(void **state)
     assert_int_equal(visitor_describe(&f.at[f.follower], f.queue_id).in_flight, 3);
 }
 
+static void restart_with_seed(uint64_t seed)
+{
+    print_message("seed %u\n", (unsigned)seed);
+    router_fixture_close(&f);
+    router_fixture_open(&f, seed, false);
+}
+
 /* No fault lasts as long as HOLDER_GRACE_MS, and the client's node keeps running. */
 static void inject_fault(void)
 {
@@ -151,9 +158,7 @@ static void test_random_faults_lose_and_repeat_nothing(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= RANDOM_SEEDS; seed++) {
-        print_message("seed %u\n", (unsigned)seed);
-        router_fixture_close(&f);
-        router_fixture_open(&f, seed, false);
+        restart_with_seed(seed);
         start_traffic();
         for (unsigned i = 0; i < 30; i++) {
             inject_fault();
@@ -162,6 +167,86 @@ static void test_random_faults_lose_and_repeat_nothing(void **state)
             keep_publishing(5);
         }
         expect_exactly_once();
+    }
+}
+
+/* ---- clients that come and go ---- */
+
+static bool is_acknowledged[RECORDED_MAX];
+static unsigned acknowledged;
+
+static void open_at_random(struct test_receiver *receiver, struct prefetch_pool *pool)
+{
+    struct receiver_options options = {.queue_id = f.queue_id, .is_consumer = true, .lease = LEASE_FIXED};
+    options.prefetch = (uint32_t)sim_random(cluster->sim, 8);
+    options.pool = sim_random(cluster->sim, 2) == 0 ? pool : NULL;
+    test_receiver_open(receiver, &f.at[f.follower], options);
+}
+
+static void settle_next(struct test_receiver *receiver, enum message_outcome outcome)
+{
+    unsigned number = receiver->messages[receiver->settled].number;
+    assert_false(is_acknowledged[number]);
+    is_acknowledged[number] = outcome == OUTCOME_DONE;
+    acknowledged += outcome == OUTCOME_DONE;
+    test_settle(receiver, 1, outcome);
+}
+
+static void act_at_random(struct prefetch_pool *pool)
+{
+    static const enum message_outcome outcomes[] = {OUTCOME_DONE, OUTCOME_DONE, OUTCOME_RETRY,
+                                                    OUTCOME_RELEASE};
+    struct sim *sim = cluster->sim;
+    struct test_receiver *receiver = &f.receivers[sim_random(sim, FIXTURE_RECEIVERS)];
+    uint64_t action = sim_random(sim, 100);
+    if (action < 1) {
+        inject_fault();
+    } else if (action < 3) {
+        assert_int_equal(receiver->lost, 0);
+        receiver_close(receiver->receiver, NULL, NULL);
+        open_at_random(receiver, pool);
+    } else if (action < 7) {
+        prefetch_pool_set_limit(pool, (uint32_t)sim_random(sim, 4));
+    } else if (action < 15) {
+        receiver_pause(receiver->receiver, sim_random(sim, 3) == 0);
+    } else if (action < 40) {
+        test_publish(p, "q", 1);
+    } else if (receiver->settled < receiver->count) {
+        settle_next(receiver, outcomes[sim_random(sim, 4)]);
+    }
+    sim_run_for(sim, sim_random(sim, 500000));
+}
+
+static bool drain_step(void)
+{
+    for (struct test_receiver *receiver = f.receivers; receiver < f.receivers + FIXTURE_RECEIVERS;
+         receiver++) {
+        receiver_pause(receiver->receiver, false);
+        while (receiver->settled < receiver->count)
+            settle_next(receiver, OUTCOME_DONE);
+    }
+    return acknowledged == p->sent;
+}
+
+static void test_random_consumers_acknowledge_each_message_once(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= RANDOM_SEEDS; seed++) {
+        restart_with_seed(seed);
+        memset(is_acknowledged, 0, sizeof is_acknowledged);
+        acknowledged = 0;
+        router_fixture_declare(&f, seed % 2 == 0 ? "max-attempts=none" : "max-attempts=none partitions=3");
+        struct prefetch_pool *pool = prefetch_pool_create(f.at[f.follower].session.service);
+        for (unsigned i = 0; i < FIXTURE_RECEIVERS; i++)
+            open_at_random(&f.receivers[i], pool);
+        for (unsigned i = 0; i < 2000; i++)
+            act_at_random(pool);
+        test_publisher_confirm(p);
+        AWAIT(drain_step());
+        for (unsigned i = 0; i < FIXTURE_RECEIVERS; i++)
+            test_receiver_close(&f.receivers[i]);
+        prefetch_pool_destroy(pool);
+        assert_int_equal(visitor_describe(&f.at[f.follower], f.queue_id).acknowledged, p->sent);
     }
 }
 
@@ -177,6 +262,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_long_isolation_is_reported_as_lost_leases, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_random_faults_lose_and_repeat_nothing, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_random_consumers_acknowledge_each_message_once, set_up,
                                         router_fixture_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
