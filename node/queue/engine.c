@@ -274,7 +274,7 @@ static void start_leader(struct queue_engine *e)
     e->leader =
         leader_create(r, e->term, e->end, e->kept_plan.queues.count > 0 ? &e->kept_plan : &r->committed);
     queue_table_clear(&e->kept_plan);
-    mover_start(mover_of(e), e->term, e->leader->records);
+    mover_start(mover_of(e), e->leader->records);
 }
 
 static void stop_leader(struct queue_engine *e)

@@ -77,6 +77,7 @@ struct message_facts {
     uint32_t body_size;
     int16_t priority; /* Clamped to MESSAGE_PRIORITY_LEVELS - 1, or MESSAGE_NO_PRIORITY. */
     bool has_id;      /* True if HEADER_MESSAGE_ID is present and not empty. */
+    bool names_queue; /* True if HEADER_ONLY_QUEUE is present. */
 };
 void message_facts_of(const struct record *record, struct message_facts *facts);
 

@@ -92,7 +92,7 @@ static void count_from_index(struct served_queue *q)
     const struct queue_state *s = q->state;
     struct side_index *index = served_queue_index(q);
     uint64_t delayed;
-    if (index == NULL || q->filter != NULL || q->settings.max_bytes != QUEUE_NO_LIMIT ||
+    if (index == NULL || !q->leader->log->is_private || q->settings.max_bytes != QUEUE_NO_LIMIT ||
         s->skipped.count > 0 || side_index_end(index) < queue_state_highest_cursor(s) ||
         side_index_count_due(index, (struct due_position){0}, queue_state_lowest_cursor(s), &delayed) != 0 ||
         delayed > 0)

@@ -166,11 +166,15 @@ enum read_result served_queue_read(struct served_queue *q, int64_t offset, struc
 
 bool served_queue_matches(struct served_queue *q, const struct cached_record *record)
 {
-    if (q->filter == NULL)
+    if (q->leader->log->is_private || (q->filter == NULL && !record->facts.names_queue))
         return true;
     struct record decoded;
     record_cache_decode(q->leader->records, record, &decoded);
-    return selector_matches(q->filter, &decoded);
+    int64_t only_queue_id;
+    if (record->facts.names_queue &&
+        message_header_number(message_header(&decoded, HEADER_ONLY_QUEUE), &only_queue_id))
+        return (uint64_t)only_queue_id == q->id;
+    return q->filter == NULL || selector_matches(q->filter, &decoded);
 }
 
 unsigned served_queue_level(const struct served_queue *q, int16_t priority)

@@ -108,6 +108,8 @@ void served_queue_begin_step(struct served_queue *q, unsigned records);
 bool served_queue_spend(struct served_queue *q);
 enum read_result { READ_DONE, READ_LATER, READ_DELETED };
 enum read_result served_queue_read(struct served_queue *q, int64_t offset, struct cached_record *record);
+/* Returns false if the filter or HEADER_ONLY_QUEUE excludes the record, which is never so in a private log.
+ */
 bool served_queue_matches(struct served_queue *q, const struct cached_record *record);
 unsigned served_queue_level(const struct served_queue *q, int16_t priority);
 /* Returns the state in which the queue takes up the record. */

@@ -81,7 +81,7 @@ static bool take_up(struct served_queue *q, const struct due_entry *entry, int64
     if (offset < max_i64(s->floor, q->leader->log->ops->start_offset(q->leader->log)) ||
         offset >= s->next[served_queue_level(q, entry->priority)])
         return true;
-    if (q->filter != NULL || q->settings.max_bytes != QUEUE_NO_LIMIT) {
+    if (!q->leader->log->is_private || q->settings.max_bytes != QUEUE_NO_LIMIT) {
         enum read_result result = served_queue_read(q, offset, &record);
         if (result != READ_DONE)
             return result == READ_DELETED;

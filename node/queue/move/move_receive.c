@@ -19,7 +19,6 @@ static void respond(struct mover *m, struct queue_peer to, uint64_t source_log_i
     moved.error = error;
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     frame.log_id = source_log_id;
-    frame.term = m->host->leader(m->host->data, source_log_id).term;
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_MOVED;
     frame.moved = &moved;
     m->host->send(m->host->data, to, &frame, NULL, 0);
@@ -62,8 +61,6 @@ static struct slice without_first(const struct slice *batch, uint64_t count)
 static int store(struct mover *m, const Flotilla__QueueMove *move, const struct slice *batch)
 {
     struct batch_header header;
-    if (m->records == NULL)
-        return ERR_NOT_LEADER;
     if (!is_valid(move, batch, &header))
         return ERR_CORRUPT;
     if (metadata_queue_log_was_deleted(mover_metadata(m), move->source_log_id))

@@ -84,9 +84,8 @@ static void clear_operations(struct mover *m)
     m->operations_applied = 0;
 }
 
-void mover_start(struct mover *m, uint64_t term, struct record_cache *records)
+void mover_start(struct mover *m, struct record_cache *records)
 {
-    (void)term;
     m->records = records;
     move_table_snapshot(&m->committed, &m->operations);
     mover_apply_ahead(m);

@@ -72,12 +72,12 @@ int mover_restore(struct mover *m, const void *state, size_t size);
 
 /* `records` must stay valid until mover_stop. The engine calls mover_plan after the cache has loaded records.
  */
-void mover_start(struct mover *m, uint64_t term, struct record_cache *records);
+void mover_start(struct mover *m, struct record_cache *records);
 void mover_stop(struct mover *m);
 /* Routes new departures, sends committed ones and finishes acknowledged ones. It records at most 256 KiB. The
  * engine calls it while it builds each state entry. */
 void mover_plan(struct mover *m);
-/* Executes a `move` or `moved` frame. Both are valid in any term, and may also be passed to a follower. */
+/* Executes a `move` or `moved` frame. Both are valid in any term. */
 void mover_receive(struct mover *m, struct queue_peer from, const Flotilla__QueueFrame *frame,
                    const struct slice *payload);
 void mover_link_reset(struct mover *m, uint32_t node_id);

@@ -153,7 +153,7 @@ static void add_header(struct placer *p, const char *name, const char *value)
 static bool is_replaced(const struct record_header *h, const struct publication *pub)
 {
     return is_named(h, HEADER_EXCHANGE) || is_named(h, HEADER_ROUTING_KEY) || is_named(h, HEADER_CARRIED) ||
-           (pub->delay_ms > 0 && is_named(h, HEADER_DUE));
+           is_named(h, HEADER_ONLY_QUEUE) || (pub->delay_ms > 0 && is_named(h, HEADER_DUE));
 }
 
 /* Returns true if the only reader of the message is the queue that its routing key names. */

@@ -96,10 +96,11 @@ static void test_publish_replaces_reserved_headers(void **state)
     router_fixture_declare(&f, "");
     visitor_bind(&f.at[0], "amq.direct", "q", "rk");
     const struct record_header headers[] = {header(HEADER_EXCHANGE, "forged"), header("a", "1"),
-                                            header("flotilla-carried", "7"), header(HEADER_KEY, "k")};
+                                            header("flotilla-carried", "7"), header(HEADER_ONLY_QUEUE, "9"),
+                                            header(HEADER_KEY, "k")};
     test_publish_one(p, (struct publication){.exchange = "amq.direct",
                                              .routing_key = "rk",
-                                             .record = {.headers = headers, .header_count = 4}});
+                                             .record = {.headers = headers, .header_count = 5}});
     test_consume(r, &f.at[0], f.queue_id, 0);
     test_receiver_expect(r, 1);
     assert_string_equal(r->last_record,
