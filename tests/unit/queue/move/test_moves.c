@@ -1,0 +1,514 @@
+/* Tests dead-lettering and redrive between real engines. With max-length=0, every message dies on arrival. */
+#include "tests/unit/queue/move/world.h"
+
+#include "node/queue/move/move_table.h"
+#include "proto/partitioner.h"
+#include <stdio.h>
+
+#define FANOUT "dead-letter-exchange=amq.fanout"
+
+static int setup(void **state)
+{
+    *state = world_start(1);
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    world_stop(*state);
+    return 0;
+}
+
+static void create_pair(struct world *w, const char *settings)
+{
+    world_create_queue(w, "q", settings);
+    world_create_queue(w, "q.dead", "");
+}
+
+static void create_bound(struct world *w, const char *exchange, const char *queue, const char *key,
+                         const char *settings)
+{
+    world_create_queue(w, queue, settings);
+    world_bind(w, exchange, queue, key);
+}
+
+static const Flotilla__QueueStats *stats_of(struct world *w, const char *queue)
+{
+    return rig_describe(world_rig(w, queue));
+}
+
+/* Elects a replica that has restarted from its snapshot. */
+static void fail_over(struct world *w, const char *queue)
+{
+    struct rig *r = world_rig(w, queue);
+    unsigned next = (unsigned)(r->leader - r->replicas + 1) % RIG_REPLICAS;
+    rig_restart_from_snapshot(r, next);
+    rig_elect(r, next);
+}
+
+/* ---- routing ---- */
+
+static void test_dead_letter_rejected_arrives_with_reason_and_error(void **state)
+{
+    struct world *w = *state;
+    create_pair(w, "");
+    world_publish(w, "q", 0, 3, false);
+    world_reject(w, "q", "no such user");
+    world_settle(w);
+    assert_string_equal(world_ids(w, "q.dead"), "0-2");
+    assert_string_equal(world_last_header(w, "q.dead", HEADER_DEAD_QUEUE), "q");
+    assert_string_equal(world_last_header(w, "q.dead", HEADER_DEAD_REASON), "rejected");
+    assert_string_equal(world_last_header(w, "q.dead", HEADER_DEAD_ERROR), "no such user");
+    assert_string_equal(world_last_header(w, "q.dead", HEADER_DEAD_DELIVERIES), "1");
+    assert_int_equal(stats_of(w, "q")->dead_lettered, 3);
+    assert_int_equal(stats_of(w, "q.dead")->ready, 3);
+}
+
+static void test_dead_letter_queue_missing_is_requested_and_awaited(void **state)
+{
+    struct world *w = *state;
+    world_create_queue(w, "q", "max-length=0");
+    world_publish(w, "q", 0, 5000, false);
+    world_run(w, 50);
+    assert_true(w->dead_letter_queue_requests > 0);
+    assert_int_equal(world_moving(w, "q"), 5000);
+    world_publish(w, "q", 5000, 10, false);
+    world_create_queue(w, "q.dead", "");
+    world_settle(w);
+    assert_string_equal(world_ids(w, "q.dead"), "0-5009");
+}
+
+static void test_exchange_routes_by_dead_letter_key_or_drops(void **state)
+{
+    struct world *w = *state;
+    world_create_queue(w, "q", "max-length=0;dead-letter-exchange=amq.topic;dead-letter-routing-key=dead.q");
+    create_bound(w, "amq.topic", "tmp", "dead.*", "");
+    create_bound(w, "amq.topic", "other", "other.*", "");
+    world_publish(w, "q", 0, 2, false);
+    world_settle(w);
+    assert_string_equal(world_last_header(w, "tmp", HEADER_EXCHANGE), "amq.topic");
+    assert_string_equal(world_last_header(w, "tmp", HEADER_ROUTING_KEY), "dead.q");
+
+    world_alter_queue(w, "q", "dead-letter-routing-key=nowhere");
+    world_publish(w, "q", 2, 1, false);
+    world_settle(w);
+    world_alter_queue(w, "q", "dead-letter-exchange=absent");
+    world_publish(w, "q", 3, 1, false);
+    world_settle(w);
+    assert_string_equal(world_ids(w, "tmp"), "0-1");
+    assert_string_equal(world_ids(w, "other"), "");
+    assert_int_equal(stats_of(w, "q")->dropped, 2);
+}
+
+static void test_cycle_without_rejection_is_dropped(void **state)
+{
+    struct world *w = *state;
+    world_create_queue(w, "a", "max-length=0;dead-letter-queue=b");
+    world_create_queue(w, "b", "max-length=0;dead-letter-exchange=;dead-letter-routing-key=a");
+    world_publish(w, "a", 0, 1, false);
+    world_settle(w);
+    assert_string_equal(world_ids(w, "a"), "0");
+    assert_string_equal(world_ids(w, "b"), "0");
+    assert_int_equal(stats_of(w, "b")->dropped, 1);
+}
+
+static void test_cycle_with_rejection_returns_to_own_log_and_counts(void **state)
+{
+    struct world *w = *state;
+    world_create_queue(w, "q", "dead-letter-exchange=");
+    world_publish(w, "q", 7, 1, false);
+    for (int i = 0; i < 3; i++) {
+        world_reject(w, "q", "");
+        world_settle(w);
+    }
+    assert_string_equal(world_ids(w, "q"), "7 7 7 7");
+    assert_non_null(strstr(world_last_header(w, "q", HEADER_DEATH), "queue=q&reason=rejected&count=3&"));
+}
+
+static void test_attached_targets_of_one_topic_share_a_copy(void **state)
+{
+    struct world *w = *state;
+    world_create_topic(w, "t");
+    world_create_queue(w, "q", "max-length=0;" FANOUT);
+    create_bound(w, "amq.fanout", "a", "", "topic=t");
+    create_bound(w, "amq.fanout", "b", "", "topic=t");
+    world_publish(w, "q", 0, 2, false);
+    world_settle(w);
+    assert_string_equal(world_ids(w, "a"), "0-1");
+    assert_int_equal(stats_of(w, "a")->ready, 2);
+    assert_int_equal(stats_of(w, "b")->ready, 2);
+}
+
+struct partition_check {
+    uint32_t partition;
+    unsigned count;
+};
+
+static void check_partition(void *data, const struct record *record)
+{
+    struct partition_check *check = data;
+    assert_int_equal(partition_for_key(record->key, record->key_size, 3), check->partition);
+    check->count++;
+}
+
+static void test_target_with_partitions_gets_each_key_where_kafka_puts_it(void **state)
+{
+    struct world *w = *state;
+    world_create_queue(w, "q", "max-length=0");
+    world_create_queue(w, "q.dead", "partitions=3");
+    world_publish(w, "q", 0, 100, true);
+    world_settle(w);
+    struct partition_check check = {0};
+    for (; check.partition < 3; check.partition++)
+        world_each_record(world_log(w, "q.dead", check.partition), check_partition, &check);
+    assert_int_equal(check.count, 100);
+}
+
+/* ---- redrive ---- */
+
+static void test_redrive_keeps_history_and_removes_dead_headers(void **state)
+{
+    struct world *w = *state;
+    create_pair(w, "");
+    world_publish(w, "q", 0, 2, false);
+    world_reject(w, "q", "oops");
+    world_settle(w);
+    assert_int_equal(world_redrive(w, "q.dead", "q"), 2);
+    world_settle(w);
+    assert_string_equal(world_ids(w, "q"), "0-1 0-1");
+    assert_null(world_last_header(w, "q", HEADER_DEAD_ERROR));
+    assert_non_null(world_last_header(w, "q", HEADER_DEATH));
+    assert_int_equal(stats_of(w, "q")->ready, 2);
+    assert_int_equal(stats_of(w, "q.dead")->ready, 0);
+}
+
+static void test_redrive_to_attached_queue_reaches_only_that_queue(void **state)
+{
+    struct world *w = *state;
+    world_create_topic(w, "t");
+    world_create_queue(w, "target", "topic=t;filter=color = 'red'");
+    world_create_queue(w, "other", "topic=t;max-length=5");
+    world_create_queue(w, "dead", "");
+    world_publish(w, "dead", 0, 10, false);
+    world_redrive(w, "dead", "target");
+    world_settle(w);
+    world_publish(w, "other", 10, 1, false);
+    rig_consume(world_rig(w, "target"), 1, 100);
+    assert_received(world_rig(w, "target"), 1, "0-9");
+    rig_consume(world_rig(w, "other"), 2, 100);
+    assert_received(world_rig(w, "other"), 2, "10");
+    assert_int_equal(stats_of(w, "other")->moving, 0);
+}
+
+static void test_dead_letter_within_its_topic_does_not_return_to_its_queue(void **state)
+{
+    struct world *w = *state;
+    world_create_topic(w, "t");
+    world_create_queue(w, "q", "topic=t;max-length=0");
+    world_create_queue(w, "q.dead", "topic=t;filter=color = 'none'");
+    world_publish(w, "q", 0, 1, false);
+    world_settle(w);
+    assert_string_equal(world_ids(w, "q"), "0 0");
+    rig_consume(world_rig(w, "q.dead"), 1, 100);
+    assert_received(world_rig(w, "q.dead"), 1, "1");
+}
+
+static void test_redrive_target_deleted_makes_messages_ready_again(void **state)
+{
+    struct world *w = *state;
+    create_pair(w, "");
+    world_publish(w, "q.dead", 0, 3, false);
+    world_log(w, "q", 0)->has_no_leader = true;
+    world_redrive(w, "q.dead", "q");
+    world_run(w, 10);
+    world_delete_queue(w, "q");
+    world_settle(w);
+    assert_int_equal(stats_of(w, "q.dead")->ready, 3);
+}
+
+/* ---- failures ---- */
+
+static void lose_responses_and_fail_over(struct world *w)
+{
+    create_pair(w, "max-length=0");
+    w->loses_responses = true;
+    world_publish(w, "q", 0, 3, false);
+    world_run(w, 10);
+    world_publish(w, "q", 3, 2, false);
+    fail_over(w, "q");
+    fail_over(w, "q.dead");
+    w->loses_responses = false;
+}
+
+static void test_repeated_batch_with_other_boundaries_is_stored_once(void **state)
+{
+    lose_responses_and_fail_over(*state);
+    world_settle(*state);
+    assert_string_equal(world_ids(*state, "q.dead"), "0-4");
+}
+
+static void test_sabotage_move_repeated_stores_twice(void **state)
+{
+    lose_responses_and_fail_over(*state);
+    rig_sabotage(world_rig(*state, "q.dead"), SABOTAGE_MOVE_REPEATED);
+    world_settle(*state);
+    assert_string_equal(world_ids(*state, "q.dead"), "0-2 0-4");
+}
+
+static void test_assignment_uncommitted_is_not_sent(void **state)
+{
+    struct world *w = *state;
+    create_pair(w, "max-length=0");
+    world_rig(w, "q")->holds_commits = true;
+    world_publish(w, "q", 0, 1, false);
+    world_run(w, 100);
+    assert_int_equal(w->move_frames, 0);
+    world_rig(w, "q")->holds_commits = false;
+    world_settle(w);
+    assert_string_equal(world_ids(w, "q.dead"), "0");
+}
+
+static void test_target_loses_batch_after_tied_entry_gets_it_again(void **state)
+{
+    struct world *w = *state;
+    create_pair(w, "max-length=0");
+    struct rig *target = world_rig(w, "q.dead");
+    target->holds_commits = true;
+    world_publish(w, "q", 0, 2, false);
+    world_run(w, 10);
+    assert_int_equal(world_moving(w, "q"), 2);
+    rig_commit(target, 1);
+    fail_over(w, "q.dead");
+    target->holds_commits = false;
+    world_run(w, 100); /* This is less than the timeout, so the new leader must be the cause. */
+    assert_string_equal(world_ids(w, "q.dead"), "0-1");
+}
+
+static void test_link_reset_repeats_the_frame(void **state)
+{
+    struct world *w = *state;
+    create_pair(w, "max-length=0");
+    w->loss_percent = 100;
+    world_publish(w, "q", 0, 2, false);
+    world_run(w, 100);
+    assert_int_equal(w->move_frames, 1);
+    w->loss_percent = 0;
+    queue_engine_link_reset(world_rig(w, "q")->leader->engine, 1);
+    world_run(w, 10);
+    assert_string_equal(world_ids(w, "q.dead"), "0-1");
+}
+
+static void test_settings_changed_after_routing_do_not_change_the_letter(void **state)
+{
+    struct world *w = *state;
+    world_create_queue(w, "q", "max-length=0;dead-letter-routing-key=old;" FANOUT);
+    create_bound(w, "amq.fanout", "a", "", "");
+    world_log(w, "a", 0)->has_no_leader = true;
+    world_publish(w, "q", 0, 2, false);
+    world_alter_queue(w, "q", "dead-letter-exchange=amq.direct;dead-letter-routing-key=new");
+    fail_over(w, "q");
+    world_log(w, "a", 0)->has_no_leader = false;
+    world_settle(w);
+    assert_string_equal(world_last_header(w, "a", HEADER_EXCHANGE), "amq.fanout");
+    assert_string_equal(world_last_header(w, "a", HEADER_ROUTING_KEY), "old");
+}
+
+static void test_target_full_keeps_messages_moving_until_it_has_capacity(void **state)
+{
+    struct world *w = *state;
+    world_create_queue(w, "q", "max-length=0");
+    world_create_queue(w, "q.dead", "max-length=1;overflow=reject-publish");
+    world_publish(w, "q.dead", 100, 1, false);
+    world_publish(w, "q", 0, 3, false);
+    world_run(w, 3000);
+    assert_int_equal(world_moving(w, "q"), 3);
+    assert_true(w->move_frames < 20);
+    world_alter_queue(w, "q.dead", "max-length=none");
+    world_settle(w);
+    assert_string_equal(world_ids(w, "q.dead"), "100 0-2");
+}
+
+static void test_target_absent_blocks_no_other_target_and_keeps_order(void **state)
+{
+    struct world *w = *state;
+    world_create_topic(w, "t");
+    world_create_queue(w, "q", "topic=t;max-length=0;dead-letter-exchange=;filter=color IS NULL");
+    world_create_queue(w, "absent", "");
+    world_create_queue(w, "present", "");
+    world_log(w, "absent", 0)->has_no_leader = true;
+    struct rig *r = world_rig(w, "q");
+    for (unsigned i = 0; i <= 10000; i++) {
+        char id[16];
+        const char *key = i < 10000 ? "absent" : "present";
+        struct record_header headers[] = {
+            {HEADER_MESSAGE_ID, strlen(HEADER_MESSAGE_ID), (unsigned char *)id,
+             (size_t)snprintf(id, sizeof(id), "%u", i)},
+            {HEADER_ROUTING_KEY, strlen(HEADER_ROUTING_KEY), (const unsigned char *)key, strlen(key)}};
+        batch_builder_add(&r->builder, 1, NULL, 0, "", 0, headers, 2);
+    }
+    rig_publish_staged(r);
+    world_run(w, 1500);
+    assert_string_equal(world_ids(w, "present"), "10000");
+    assert_true(world_snapshot_size(w, "q") < 64 * 1024);
+
+    world_log(w, "absent", 0)->has_no_leader = false;
+    world_settle(w);
+    assert_string_equal(world_ids(w, "absent"), "0-9999");
+}
+
+static void test_target_deleted_routes_again_only_for_that_target(void **state)
+{
+    struct world *w = *state;
+    world_create_queue(w, "q", "max-length=0;" FANOUT);
+    create_bound(w, "amq.fanout", "kept", "", "");
+    create_bound(w, "amq.fanout", "deleted", "", "");
+    world_log(w, "deleted", 0)->has_no_leader = true;
+    world_publish(w, "q", 0, 3, false);
+    world_run(w, 10);
+    create_bound(w, "amq.fanout", "successor", "", "");
+    fail_over(w, "q");
+    world_delete_queue(w, "deleted");
+    world_settle(w);
+    assert_string_equal(world_ids(w, "kept"), "0-2");
+    assert_string_equal(world_ids(w, "successor"), "0-2");
+    assert_int_equal(stats_of(w, "q")->dead_lettered, 3);
+}
+
+static void test_source_queue_dropped_leaves_no_gap(void **state)
+{
+    struct world *w = *state;
+    world_create_topic(w, "t");
+    world_create_queue(w, "a", "topic=t;max-length=0;dead-letter-queue=dead");
+    world_create_queue(w, "b", "topic=t;max-length=0;dead-letter-queue=dead");
+    world_create_queue(w, "dead", "");
+    world_log(w, "dead", 0)->has_no_leader = true;
+    world_publish(w, "a", 0, 2, false);
+    world_publish(w, "a", 2, 2, false);
+    world_delete_queue(w, "a");
+    world_log(w, "dead", 0)->has_no_leader = false;
+    world_settle(w);
+    assert_string_equal(world_ids(w, "dead"), "0-3");
+}
+
+static void test_record_deleted_by_retention_leaves_no_gap(void **state)
+{
+    struct world *w = *state;
+    world_create_topic(w, "t");
+    create_pair(w, "topic=t;max-length=0");
+    world_log(w, "q.dead", 0)->has_no_leader = true;
+    world_publish(w, "q", 0, 2, false);
+    world_publish(w, "q", 2, 2, false);
+    world_rig(w, "q")->start_offset = 2;
+    fail_over(w, "q");
+    world_log(w, "q.dead", 0)->has_no_leader = false;
+    world_settle(w);
+    assert_string_equal(world_ids(w, "q.dead"), "2-3");
+    assert_int_equal(stats_of(w, "q")->dropped, 2);
+}
+
+/* ---- limits ---- */
+
+static void test_deleted_logs_are_removed_from_the_state(void **state)
+{
+    struct world *w = *state;
+    world_create_queue(w, "source", "max-length=0;dead-letter-queue=q");
+    create_pair(w, "max-length=0");
+    world_publish(w, "source", 0, 1, false);
+    world_settle(w);
+    size_t size = world_snapshot_size(w, "q");
+    world_delete_queue(w, "source");
+    world_delete_queue(w, "q.dead");
+    size_t sizes[2];
+    for (int i = 0; i < 2; i++) {
+        rig_run(world_rig(w, "q"), 61000);
+        stats_of(w, "q");
+        world_run(w, 1);
+        sizes[i] = world_snapshot_size(w, "q");
+    }
+    assert_true(sizes[0] < size && sizes[1] < sizes[0]);
+}
+
+static void test_mass_expiry_moves_in_large_batches(void **state)
+{
+    struct world *w = *state;
+    create_pair(w, "ttl=100ms");
+    world_publish(w, "q", 0, 50000, false);
+    world_run(w, 110);
+    world_settle(w);
+    assert_string_equal(world_ids(w, "q.dead"), "0-49999");
+    assert_true(w->move_frames < 200);
+}
+
+static void test_move_frame_malformed_is_rejected(void **state)
+{
+    struct world *w = *state;
+    create_pair(w, "");
+    struct rig *r = world_rig(w, "q.dead");
+    rig_stage(r, MESSAGE(.id = "1"));
+    struct slice batch = rig_take_staged(r);
+    batch.data[batch.size - 1] ^= 1;
+    Flotilla__QueueMove move =
+        PROTOBUF(Flotilla__QueueMove, flotilla__queue_move__descriptor,
+                 .source_log_id = world_rig(w, "q")->leader->log.id, .first_sequence = 1);
+    rig_send(r, 0,
+             &PROTOBUF(Flotilla__QueueFrame, flotilla__queue_frame__descriptor,
+                       .body_case = FLOTILLA__QUEUE_FRAME__BODY_MOVE, .move = &move),
+             &batch);
+    slice_unref(&batch);
+    world_run(w, 5);
+    assert_int_equal(r->moved.error, ERR_CORRUPT);
+    assert_string_equal(world_ids(w, "q.dead"), "");
+}
+
+static void test_operations_truncated_are_corrupt(void **state)
+{
+    (void)state;
+    struct bytes operation = {0};
+    struct leg_assignment legs[] = {{QUEUE_LOG_TRANSIENT | 300, 1, 0}, {4, 1000, 9}};
+    move_put_assign(&operation, (struct move_key){1, 2}, &(struct slice){NULL, (unsigned char *)"x", 2}, legs,
+                    2);
+    struct move_table table;
+    move_table_init(&table);
+    for (size_t size = 1; size <= operation.size; size++) {
+        move_table_clear(&table);
+        assert_int_equal(move_table_apply(&table, operation.data, size),
+                         size < operation.size ? ERR_CORRUPT : 0);
+    }
+    assert_non_null(move_table_target(&table, QUEUE_LOG_TRANSIENT | 300));
+    move_table_clear(&table);
+    bytes_close(&operation);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(test_dead_letter_rejected_arrives_with_reason_and_error),
+        TEST(test_dead_letter_queue_missing_is_requested_and_awaited),
+        TEST(test_exchange_routes_by_dead_letter_key_or_drops),
+        TEST(test_cycle_without_rejection_is_dropped),
+        TEST(test_cycle_with_rejection_returns_to_own_log_and_counts),
+        TEST(test_attached_targets_of_one_topic_share_a_copy),
+        TEST(test_target_with_partitions_gets_each_key_where_kafka_puts_it),
+        TEST(test_redrive_keeps_history_and_removes_dead_headers),
+        TEST(test_redrive_to_attached_queue_reaches_only_that_queue),
+        TEST(test_dead_letter_within_its_topic_does_not_return_to_its_queue),
+        TEST(test_redrive_target_deleted_makes_messages_ready_again),
+        TEST(test_repeated_batch_with_other_boundaries_is_stored_once),
+        TEST(test_sabotage_move_repeated_stores_twice),
+        TEST(test_assignment_uncommitted_is_not_sent),
+        TEST(test_target_loses_batch_after_tied_entry_gets_it_again),
+        TEST(test_link_reset_repeats_the_frame),
+        TEST(test_settings_changed_after_routing_do_not_change_the_letter),
+        TEST(test_target_full_keeps_messages_moving_until_it_has_capacity),
+        TEST(test_target_absent_blocks_no_other_target_and_keeps_order),
+        TEST(test_target_deleted_routes_again_only_for_that_target),
+        TEST(test_source_queue_dropped_leaves_no_gap),
+        TEST(test_record_deleted_by_retention_leaves_no_gap),
+        TEST(test_deleted_logs_are_removed_from_the_state),
+        TEST(test_mass_expiry_moves_in_large_batches),
+        TEST(test_move_frame_malformed_is_rejected),
+        TEST(test_operations_truncated_are_corrupt),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
