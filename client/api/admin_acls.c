@@ -3,8 +3,8 @@
 #include "proto/security/acl.h"
 
 #define SAME(name) ((int)FLOTILLA_##name == (int)name)
-_Static_assert(SAME(ACL_TRANSACTIONAL_ID) && SAME(ACL_PREFIXED) && SAME(ACL_IDEMPOTENT_WRITE) &&
-                   SAME(ACL_ALLOW),
+_Static_assert(SAME(ACL_TRANSACTIONAL_ID) && SAME(ACL_EXCHANGE) && SAME(ACL_PREFIXED) &&
+                   SAME(ACL_IDEMPOTENT_WRITE) && SAME(ACL_ALLOW),
                "the enums of flotilla.h are sent without translation");
 
 static bool is_empty(const char *text)

@@ -866,7 +866,11 @@ enum flotilla_acl_resource {
     FLOTILLA_ACL_TOPIC,
     FLOTILLA_ACL_GROUP,
     FLOTILLA_ACL_CLUSTER, /* Its name is FLOTILLA_ACL_CLUSTER_NAME. */
-    FLOTILLA_ACL_TRANSACTIONAL_ID
+    FLOTILLA_ACL_TRANSACTIONAL_ID,
+    /* The name of a queue or an exchange outside the default virtual host is "@VHOST/NAME"
+     * (docs/reference/permissions.md). */
+    FLOTILLA_ACL_QUEUE = 64,
+    FLOTILLA_ACL_EXCHANGE
 };
 #define FLOTILLA_ACL_CLUSTER_NAME "kafka-cluster"
 enum flotilla_acl_pattern {

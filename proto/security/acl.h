@@ -23,6 +23,7 @@ enum acl_resource {
     ACL_GROUP,
     ACL_CLUSTER,
     ACL_TRANSACTIONAL_ID,
+    ACL_UNSCOPED_ANY = 63, /* Selects the types above; see acl_resource_is_scoped. It has no name. */
     /* Kafka has no such resources. The values leave space for the types that it may add. */
     ACL_QUEUE = 64,
     ACL_EXCHANGE,

@@ -59,6 +59,10 @@ static unsigned operations_of(enum acl_resource resource)
     switch (resource) {
     case ACL_TOPIC:
         return common | configs | OP(READ) | OP(WRITE) | OP(CREATE) | OP(DELETE) | OP(ALTER);
+    case ACL_QUEUE:
+        return common | OP(READ) | OP(WRITE) | OP(CREATE) | OP(DELETE) | OP(ALTER);
+    case ACL_EXCHANGE:
+        return common | OP(READ) | OP(WRITE) | OP(CREATE) | OP(DELETE);
     case ACL_GROUP:
         return common | OP(READ) | OP(DELETE);
     case ACL_CLUSTER:
@@ -68,14 +72,19 @@ static unsigned operations_of(enum acl_resource resource)
     }
 }
 
-/* Returns the operations that --producer and --consumer stand for; they are those of kafka-acls. A producer
- * may create its topic, but works without that right. */
+/* Returns the operations that --producer and --consumer stand for; for Kafka's resources, they are those of
+ * kafka-acls. A client may create its topics, queues and exchanges, but works without that right. */
 static unsigned role_operations(const struct expansion *e, enum acl_resource resource)
 {
     unsigned producer = 0, consumer = 0;
-    if (resource == ACL_TOPIC) {
-        producer = OP(WRITE) | OP(DESCRIBE) | (e->purpose != ACL_TO_EXPLAIN ? OP(CREATE) : 0);
+    unsigned create = e->purpose != ACL_TO_EXPLAIN ? OP(CREATE) : 0;
+    if (resource == ACL_TOPIC || resource == ACL_EXCHANGE) {
+        producer = OP(WRITE) | OP(DESCRIBE) | create;
         consumer = OP(READ) | OP(DESCRIBE);
+    } else if (resource == ACL_QUEUE) {
+        /* Binding the queue to one of the exchanges needs the right to write to it. */
+        producer = OP(WRITE) | OP(DESCRIBE) | create;
+        consumer = OP(READ) | OP(DESCRIBE) | create | (e->options->exchanges.count > 0 ? OP(WRITE) : 0);
     } else if (resource == ACL_GROUP) {
         consumer = OP(READ);
     } else if (resource == ACL_TRANSACTIONAL_ID) {
@@ -100,9 +109,9 @@ static unsigned select_operations(const struct expansion *e, enum acl_resource r
     }
     unsigned meaningless = e->operations & ~operations_of(resource);
     if (meaningless != 0) {
-        cli_error(e->command, "the operation %s does not apply to a %s",
+        cli_error(e->command, "the operation %s does not apply to %s %s",
                   acl_operation_name((enum acl_operation)__builtin_ctz(meaningless)),
-                  acl_resource_name(resource));
+                  resource == ACL_EXCHANGE ? "an" : "a", acl_resource_name(resource));
         return 0;
     }
     return e->operations;
@@ -167,11 +176,40 @@ static bool add_resource(const struct expansion *e, enum acl_resource resource, 
     return operations != 0;
 }
 
+/* Adds the rules for a name in the virtual host. All of its names are selected by their common prefix. */
+static bool add_scoped_name(const struct expansion *e, enum acl_resource resource, const char *name)
+{
+    struct acl_options *o = e->options;
+    bool is_wildcard = strcmp(name, ACL_WILDCARD) == 0;
+    char *scoped = o->scoped_names[o->scoped_count++];
+    acl_scoped_name(o->vhost, is_wildcard ? "" : name, scoped);
+    if (scoped[0] == 0) {
+        cli_error(e->command,
+                  "no rule can select all of the default virtual host and no other; use a prefix, or omit "
+                  "--vhost to select all virtual hosts");
+        return false;
+    }
+    if (strlen(scoped) > ACL_NAME_MAX) {
+        cli_error(e->command,
+                  "with its virtual host, the name \"%s\" exceeds %d bytes; use --prefix with a shorter one",
+                  name, ACL_NAME_MAX);
+        return false;
+    }
+    return add_resource(e, resource, o->prefix || is_wildcard ? ACL_PREFIXED : ACL_LITERAL, scoped);
+}
+
+static bool add_name(const struct expansion *e, enum acl_resource resource, const char *name)
+{
+    if (e->options->vhost != NULL && acl_resource_is_scoped(resource)) {
+        return add_scoped_name(e, resource, name);
+    }
+    return add_resource(e, resource, e->options->prefix ? ACL_PREFIXED : ACL_LITERAL, name);
+}
+
 static bool add_names(const struct expansion *e, enum acl_resource resource, const struct cli_list *names)
 {
     for (size_t i = 0; i < names->count; i++) {
-        if (!check_name(e, resource, names->items[i]) ||
-            !add_resource(e, resource, e->options->prefix ? ACL_PREFIXED : ACL_LITERAL, names->items[i])) {
+        if (!check_name(e, resource, names->items[i]) || !add_name(e, resource, names->items[i])) {
             return false;
         }
     }
@@ -180,9 +218,19 @@ static bool add_names(const struct expansion *e, enum acl_resource resource, con
 
 /* ---- the command line ---- */
 
+static size_t count_scoped(const struct acl_options *o)
+{
+    return o->queues.count + o->exchanges.count;
+}
+
+static size_t count_names(const struct acl_options *o)
+{
+    return o->topics.count + o->groups.count + o->transactional_ids.count + count_scoped(o);
+}
+
 bool acl_options_have_resource(const struct acl_options *o)
 {
-    return o->topics.count + o->groups.count + o->transactional_ids.count > 0 || o->cluster;
+    return count_names(o) > 0 || o->cluster;
 }
 
 /* Returns NULL if the options go together, and otherwise the problem. */
@@ -192,14 +240,20 @@ static const char *check_combination(const struct acl_options *o, enum acl_purpo
     if (has_role && o->operations.count > 0) {
         return "--operation does not go with --producer or --consumer";
     }
-    if (has_role && o->topics.count == 0) {
-        return "--producer and --consumer need --topic";
+    if (has_role && o->topics.count + count_scoped(o) == 0) {
+        return "--producer and --consumer need --topic, --queue or --exchange";
     }
-    if (o->prefix && o->topics.count + o->groups.count + o->transactional_ids.count == 0) {
-        return "--prefix needs --topic, --group or --transactional-id";
+    if (o->vhost != NULL && count_scoped(o) == 0) {
+        return "--vhost needs --queue or --exchange";
+    }
+    if (o->vhost != NULL && (o->vhost[0] == 0 || strlen(o->vhost) > ACL_NAME_MAX)) {
+        return "the name of a virtual host has 1 to 255 bytes";
+    }
+    if (o->prefix && count_names(o) == 0) {
+        return "--prefix needs --topic, --group, --transactional-id, --queue or --exchange";
     }
     if (purpose != ACL_TO_SELECT && !acl_options_have_resource(o)) {
-        return "name a resource with --topic, --group, --transactional-id or --cluster";
+        return "name a resource with --topic, --group, --transactional-id, --queue, --exchange or --cluster";
     }
     if (purpose != ACL_TO_SELECT && !has_role && o->operations.count == 0) {
         return "name an operation, such as --operation read";
@@ -241,8 +295,13 @@ bool acl_options_expand(const struct cli_command *command, struct acl_options *o
     if (!acl_options_have_resource(o)) {
         return add_resource(&e, ACL_RESOURCE_ANY, ACL_PATTERN_ANY, NULL);
     }
+    o->scoped_names = calloc(count_scoped(o) + 1, sizeof(*o->scoped_names));
+    if (o->scoped_names == NULL) {
+        abort();
+    }
     return add_names(&e, ACL_TOPIC, &o->topics) && add_names(&e, ACL_GROUP, &o->groups) &&
            add_names(&e, ACL_TRANSACTIONAL_ID, &o->transactional_ids) &&
+           add_names(&e, ACL_QUEUE, &o->queues) && add_names(&e, ACL_EXCHANGE, &o->exchanges) &&
            (!o->cluster || add_resource(&e, ACL_CLUSTER, ACL_LITERAL, ACL_CLUSTER_NAME));
 }
 
@@ -251,7 +310,10 @@ void acl_options_close(struct acl_options *o)
     cli_list_free(&o->topics);
     cli_list_free(&o->groups);
     cli_list_free(&o->transactional_ids);
+    cli_list_free(&o->queues);
+    cli_list_free(&o->exchanges);
     cli_list_free(&o->operations);
     cli_list_free(&o->hosts);
     free(o->rules);
+    free(o->scoped_names);
 }

@@ -11,7 +11,8 @@ enum { ACL_PRINCIPAL_SIZE = sizeof(ACL_USER_PREFIX) + USER_NAME_MAX };
 /* Starts zeroed. */
 struct acl_options {
     /* Set by cli_parse. */
-    struct cli_list topics, groups, transactional_ids, operations, hosts;
+    struct cli_list topics, groups, transactional_ids, queues, exchanges, operations, hosts;
+    const char *vhost;
     bool cluster, prefix, producer, consumer;
 
     /* Set by acl_options_expand. */
@@ -19,6 +20,8 @@ struct acl_options {
     char principal[ACL_PRINCIPAL_SIZE];
     struct flotilla_acl *rules;
     size_t count;
+    char (*scoped_names)[ACL_SCOPED_NAME_SIZE]; /* Private: storage for the names in `vhost`. */
+    size_t scoped_count;
 };
 
 /* clang-format off */
@@ -27,6 +30,9 @@ struct acl_options {
     {"group", 'g', CLI_LIST, &(o).groups, "NAME", "a consumer group, or '*' for all; repeatable", 0, 0},     \
     {"transactional-id", 0, CLI_LIST, &(o).transactional_ids, "ID",                                          \
      "a transactional id, or '*' for all; repeatable", 0, 0},                                                \
+    {"queue", 0, CLI_LIST, &(o).queues, "NAME", "a queue, or '*' for all; repeatable", 0, 0},                \
+    {"exchange", 0, CLI_LIST, &(o).exchanges, "NAME", "an exchange, or '*' for all; repeatable", 0, 0},      \
+    {"vhost", 0, CLI_TEXT, &(o).vhost, "NAME", "the virtual host of the queues and exchanges", 0, 0},        \
     {"cluster", 0, CLI_FLAG, &(o).cluster, NULL, "the cluster itself", 0, 0},                                \
     {"operation", 'o', CLI_LIST, &(o).operations, "NAME,...",                                                \
      "read, write, create, delete, alter, describe, describe-configs, alter-configs, idempotent-write or all", 0, 0}

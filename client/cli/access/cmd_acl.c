@@ -49,7 +49,7 @@ static int create_rules(const struct cli_command *self, struct cli_session *s, s
     if (status < 0) {
         print_change(s, "added", "added", &set);
     }
-    if (status < 0 && o->consumer && o->groups.count == 0) {
+    if (status < 0 && o->consumer && o->topics.count > 0 && o->queues.count == 0 && o->groups.count == 0) {
         cli_hint("To consume in a group, the user also needs a grant with --group.");
     }
     rule_set_close(&set);
@@ -62,8 +62,12 @@ static int grant(const struct cli_command *self, int argc, char **argv)
     struct acl_options o = {0};
     struct cli_option options[] = {
         {"producer", 0, CLI_FLAG, &o.producer, NULL,
-         "write, describe and create the topics; write and describe the transactional ids", 0, 0},
-        {"consumer", 0, CLI_FLAG, &o.consumer, NULL, "read and describe the topics; read the groups", 0, 0},
+         "write, describe and create the topics, queues and exchanges; write and describe the transactional "
+         "ids",
+         0, 0},
+        {"consumer", 0, CLI_FLAG, &o.consumer, NULL,
+         "read and describe the topics, queues and exchanges; create and bind the queues; read the groups", 0,
+         0},
         ACL_OPTIONS(o),
         ACL_PREFIX_OPTION(o),
         {"host", 0, CLI_LIST, &o.hosts, "ADDRESS", HOST_HELP, 0, 0},
@@ -226,6 +230,7 @@ const struct cli_command cmd_acl_grant = {
     .summary = "Allow a user, or '*' for all users, to perform operations",
     .examples = "  flotilla acl grant checkout --producer --topic order.created\n"
                 "  flotilla acl grant billing --consumer --topic order. --group billing --prefix\n"
+                "  flotilla acl grant mailer --consumer --queue email.welcome --exchange email --vhost shop\n"
                 "  flotilla acl grant monitor --cluster --operation describe --host 10.0.0.7",
     .run = grant,
 };

@@ -11,43 +11,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct unit {
-    const char *name;
-    int64_t factor;
-};
-
-static bool parse_with_units(const char *text, const struct unit *units, size_t count, int64_t *value)
-{
-    char *end;
-    if (!isdigit((unsigned char)text[0])) {
-        return false; /* strtod would also accept " 1", "nan" and "inf". */
-    }
-    errno = 0;
-    double number = strtod(text, &end);
-    if (errno != 0) {
-        return false;
-    }
-    for (size_t i = 0; i < count; i++) {
-        if (strcasecmp(end, units[i].name) == 0) {
-            double result = number * (double)units[i].factor;
-            if (result > 9.0e18) {
-                return false;
-            }
-            *value = (int64_t)result;
-            return true;
-        }
-    }
-    return false;
-}
-
-bool cli_parse_duration(const char *text, int64_t *milliseconds)
-{
-    static const struct unit units[] = {
-        {"", 1}, {"ms", 1}, {"s", 1000}, {"m", 60000}, {"min", 60000}, {"h", 3600000}, {"d", 86400000},
-    };
-    return parse_with_units(text, units, sizeof(units) / sizeof(units[0]), milliseconds);
-}
-
 static bool parse_number(const char *text, int64_t *value)
 {
     char *end;
@@ -116,7 +79,7 @@ static bool parse_in_range(const struct cli_command *command, const struct cli_o
     int64_t value = 0;
     bool ok = option->kind == CLI_NUMBER ? parse_number(text, &value)
               : option->kind == CLI_SIZE ? units_parse_size(text, &value)
-                                         : cli_parse_duration(text, &value);
+                                         : units_parse_duration(text, &value);
     if (!ok) {
         cli_error(command, "--%s takes %s, not \"%s\"", option->name, kind_hint(option->kind), text);
         return false;

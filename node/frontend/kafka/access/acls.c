@@ -14,9 +14,18 @@ static bool read_text(struct request *r, struct kafka_string text, const char **
     return *out != NULL || kafka_string_is_null(text);
 }
 
+/* Kafka's clients cannot represent the rules for queues and exchanges, so they can neither see nor change
+ * them. */
+static enum acl_resource read_resource(int8_t type)
+{
+    if (type == ACL_RESOURCE_ANY)
+        return ACL_UNSCOPED_ANY;
+    return type <= ACL_TRANSACTIONAL_ID ? (enum acl_resource)type : 0;
+}
+
 static bool read_filter(struct request *r, const struct kafka_describe_acls_request *m, struct acl *filter)
 {
-    *filter = (struct acl){.resource = (enum acl_resource)m->resource_type_filter,
+    *filter = (struct acl){.resource = read_resource(m->resource_type_filter),
                            .pattern = (enum acl_pattern)m->pattern_type_filter,
                            .operation = (enum acl_operation)m->operation,
                            .permission = (enum acl_permission)m->permission_type};
@@ -118,7 +127,7 @@ static void add_rule(struct request *r, struct creation *c,
                      struct kafka_create_acls_response_result *result)
 {
     char message[256] = BAD_TEXT;
-    struct acl rule = {.resource = (enum acl_resource)m->resource_type,
+    struct acl rule = {.resource = read_resource(m->resource_type),
                        .pattern = (enum acl_pattern)m->resource_pattern_type,
                        .operation = (enum acl_operation)m->operation,
                        .permission = (enum acl_permission)m->permission_type};
