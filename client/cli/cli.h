@@ -78,9 +78,6 @@ const char *cli_option_default(const struct cli_option *option, char *out, size_
 extern const struct cli_command *const cli_commands[]; /* All sub-commands, terminated by NULL. */
 void cli_list_free(struct cli_list *list);
 
-/* Converts "10s" to 10000. Returns false if the text is not a duration. */
-bool cli_parse_duration(const char *text, int64_t *milliseconds);
-
 /* ---- output ---- */
 
 /* Names such as users, groups and client ids are chosen by others. cli_error, cli_line and cli_table_cell

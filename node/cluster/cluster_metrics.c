@@ -1,5 +1,6 @@
 /* Exports the cluster's metrics to /metrics. Gauges are computed at scrape time. */
 #include "node/cluster/internal.h"
+#include "node/cluster/metadata/metadata_queues.h"
 #include <stdlib.h>
 
 struct gauge_entry {
@@ -80,6 +81,21 @@ static double read_acls(void *data)
 static double read_quotas(void *data)
 {
     return (double)metadata_quota_count(cluster_metadata(data));
+}
+
+static double read_queues(void *data)
+{
+    return (double)metadata_definition_counts(cluster_metadata(data)).queues;
+}
+
+static double read_exchanges(void *data)
+{
+    return (double)metadata_definition_counts(cluster_metadata(data)).exchanges;
+}
+
+static double read_bindings(void *data)
+{
+    return (double)metadata_definition_counts(cluster_metadata(data)).bindings;
 }
 
 static double read_topics(void *data)
@@ -211,6 +227,9 @@ static const struct gauge_entry gauges[] = {
     {"flotilla_users", "Users with SCRAM credentials in the metadata", read_users},
     {"flotilla_acls", "ACLs in the metadata", read_acls},
     {"flotilla_quotas", "Quotas in the metadata", read_quotas},
+    {"flotilla_queues", "Queues in the metadata", read_queues},
+    {"flotilla_exchanges", "Exchanges in the metadata, without the predefined ones", read_exchanges},
+    {"flotilla_bindings", "Bindings in the metadata", read_bindings},
     {"flotilla_topics", "Topics in the metadata", read_topics},
     {"flotilla_partitions", "Partitions in the metadata", read_partitions},
     {"flotilla_partitions_leaderless", "Partitions without a leader, as far as this node knows",

@@ -12,7 +12,7 @@
 enum {
     QUEUE_NO_LIMIT = -1,
     QUEUE_SETTINGS_MAX = 64,        /* Limit on the settings in one declaration or change. */
-    QUEUE_SETTING_VALUE_MAX = 4096, /* Limit in bytes on the longest value, which is that of `filter`. */
+    QUEUE_SETTING_VALUE_MAX = 1024, /* Limit in bytes on the longest value, which is that of `filter`. */
 };
 
 enum queue_start { QUEUE_START_LATEST, QUEUE_START_EARLIEST };

@@ -51,8 +51,10 @@ static const char *kind_hint(enum cli_option_kind kind)
 
 static const char *duration_text(int64_t milliseconds, char *out, size_t size)
 {
-    static const struct unit units[] = {
-        {"d", 86400000}, {"h", 3600000}, {"min", 60000}, {"s", 1000}, {"ms", 1}};
+    static const struct unit {
+        const char *name;
+        int64_t factor;
+    } units[] = {{"d", 86400000}, {"h", 3600000}, {"min", 60000}, {"s", 1000}, {"ms", 1}};
     const struct unit *u = units;
     while (u->factor > 1 && (milliseconds == 0 || milliseconds % u->factor != 0)) {
         u++;

@@ -1,6 +1,7 @@
 /* Parses offsets and times, and resolves them to offsets. */
 #include "client/cli/util/position.h"
 
+#include "proto/util/units.h"
 #include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,7 +22,7 @@ static bool parse_time(const char *text, int64_t *milliseconds)
     int64_t ago = 0;
     /* A relative time needs a unit, because "-5" could be mistaken for a number of records. */
     if (text[0] == '-' && isalpha((unsigned char)text[strlen(text) - 1]) &&
-        cli_parse_duration(text + 1, &ago)) {
+        units_parse_duration(text + 1, &ago)) {
         *milliseconds = cli_wall_ms() - ago;
         return true;
     }

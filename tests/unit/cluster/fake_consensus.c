@@ -76,6 +76,7 @@ void fake_world_init(struct fake_world *w, unsigned nodes)
     w->env.random_state = 42;
     w->node_count = nodes;
     list_init(&w->forwards);
+    w->feature_level = FEATURE_BASE;
     for (unsigned i = 0; i < nodes; i++) {
         w->nodes[i] = (struct consensus){.world = w, .node_id = i + 1, .is_up = true};
         list_init(&w->nodes[i].rpc.observers);
@@ -685,7 +686,7 @@ void rpc_respond(struct rpc_call *call, int status, const struct rpc_body *body)
             assert_false(f->has_response);
             f->has_response = true;
             f->status = status;
-            append_header(&f->bytes, body);
+            append_header(&f->bytes, body != NULL ? body : &(struct rpc_body){0});
             env_defer(&w->env.env, &f->task, on_forward_responded);
             return;
         }
@@ -747,19 +748,17 @@ int data_dir_each_group(struct data_dir *dir, void (*each)(void *data, uint64_t 
 
 void rpc_set_feature_levels(struct rpc *rpc, struct feature_range levels)
 {
-    (void)rpc;
-    assert_int_equal(levels.min, FEATURE_BASE);
+    assert_int_equal(levels.min, node_of(rpc)->world->feature_level);
 }
 
 uint32_t rpc_peer_max_feature_level(const struct rpc *rpc, uint32_t node_id)
 {
-    return rpc_peer_is_up(rpc, node_id) ? FEATURE_BASE : 0;
+    return rpc_peer_is_up(rpc, node_id) ? node_of(rpc)->world->feature_level : 0;
 }
 
 uint32_t data_dir_feature_level(const struct data_dir *dir)
 {
-    (void)dir;
-    return FEATURE_BASE;
+    return ((const struct consensus *)dir)->world->feature_level;
 }
 
 void data_dir_raise_feature_level(struct data_dir *dir, struct data_dir_level_req *req,
@@ -771,8 +770,8 @@ void data_dir_raise_feature_level(struct data_dir *dir, struct data_dir_level_re
 
 bool raft_group_trim_to_size(struct raft_group *g, uint64_t retained_bytes)
 {
-    (void)g, (void)retained_bytes;
-    fail();
+    (void)retained_bytes;
+    assert_true(g->world->feature_level >= FEATURE_METADATA_TRIMMING);
     return false;
 }
 

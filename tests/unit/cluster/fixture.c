@@ -102,6 +102,12 @@ static void on_started(void *data, int status, const char *message)
     (void)snprintf(n->start_message, sizeof n->start_message, "%s", message);
 }
 
+static void on_queues_changed(void *data)
+{
+    struct test_node *n = data;
+    n->queues_version = metadata_queues_version(cluster_metadata(n->cluster));
+}
+
 void start_node_with(struct fixture *f, uint32_t id, const struct cluster_peer *peers, unsigned peer_count)
 {
     struct test_node *n = &f->nodes[id - 1];
@@ -110,7 +116,7 @@ void start_node_with(struct fixture *f, uint32_t id, const struct cluster_peer *
                                    .peer_address = "peer",
                                    .client_host = "host",
                                    .client_port = 9192,
-                                   .feature_levels = {FEATURE_BASE, FEATURE_BASE}};
+                                   .feature_levels = {FEATURE_BASE, f->world.feature_level}};
     const struct cluster_options options = {
         .env = &f->world.env.env,
         .rpc = &consensus->rpc,
@@ -126,6 +132,7 @@ void start_node_with(struct fixture *f, uint32_t id, const struct cluster_peer *
         .offsets_partitions = OFFSETS_PARTITIONS,
         .replicas = &replica_callbacks,
         .replicas_data = n,
+        .queues_changed = on_queues_changed,
         .data = n,
     };
     n->fixture = f;
@@ -166,10 +173,11 @@ bool all_ready(struct fixture *f)
     return true;
 }
 
-int fixture_begin(void **state)
+static int begin_at_level(void **state, uint32_t level)
 {
     struct fixture *f = memory_zalloc(sizeof *f);
     fake_world_init(&f->world, NODES);
+    f->world.feature_level = level;
     for (uint32_t id = 1; id <= NODES; id++) {
         start_node(f, id);
     }
@@ -178,6 +186,20 @@ int fixture_begin(void **state)
     }
     fake_world_elect(&f->world, METADATA_GROUP_ID, 2);
     *state = f;
+    return 0;
+}
+
+int fixture_begin(void **state)
+{
+    return begin_at_level(state, FEATURE_BASE);
+}
+
+int fixture_open_with_queues(void **state)
+{
+    (void)begin_at_level(state, FEATURE_QUEUES);
+    struct fixture *f = *state;
+    RUN_UNTIL(f, all_ready(f));
+    fake_world_run(&f->world, 1000); /* The nodes register again at the new level. */
     return 0;
 }
 
@@ -224,6 +246,14 @@ int create_on(struct fixture *f, uint32_t id, const char *name, uint32_t partiti
     assert_false(o.is_done);
     RUN_UNTIL(f, o.is_done);
     return o.op.status;
+}
+
+int await_operation(struct fixture *f, struct operation *o)
+{
+    assert_false(o->is_done);
+    RUN_UNTIL(f, o->is_done);
+    o->is_done = false;
+    return o->op.status;
 }
 
 const struct topic_meta *topic_on(struct fixture *f, uint32_t id, const char *name)

@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "node/cluster/queue_changes.h"
 #include "tests/unit/cluster/fake_consensus.h"
 
 enum { NODES = 3, OFFSETS_PARTITIONS = 4, STEPS_MAX = 200000 };
@@ -36,6 +37,7 @@ struct test_node {
     int fail_starts; /* Number of upcoming replica starts that fail. */
     uint64_t erased[FAKE_GROUPS_MAX];
     unsigned erased_count;
+    uint64_t queues_version; /* The version at the last call of queues_changed. */
 };
 
 struct fixture {
@@ -66,6 +68,7 @@ bool all_ready(struct fixture *f);
  * waits until all are ready. */
 int fixture_open(void **state);
 int fixture_begin(void **state); /* Like fixture_open, but returns while the metadata is still empty. */
+int fixture_open_with_queues(void **state); /* Like fixture_open, but at FEATURE_QUEUES instead of level 1. */
 int fixture_close(void **state);
 #define WITH_CLUSTER(test) cmocka_unit_test_setup_teardown(test, fixture_open, fixture_close)
 
@@ -77,6 +80,8 @@ struct operation {
 };
 
 void on_done(struct cluster_op *op);
+/* Waits for the operation and returns its status. `o` can then be used again. */
+int await_operation(struct fixture *f, struct operation *o);
 struct cluster *cluster_of(struct fixture *f, uint32_t id);
 /* Creates a topic through node `id`, waits for the operation to finish, and returns its status. */
 int create_on(struct fixture *f, uint32_t id, const char *name, uint32_t partitions, uint32_t replicas);

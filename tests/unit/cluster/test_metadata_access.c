@@ -338,6 +338,20 @@ static void test_level_2_has_neither_tls_listeners_nor_access_snapshot(void **st
     metadata_destroy(m);
 }
 
+/* Binaries of level 3 reject such a rule, so accepting it would make the metadata of the nodes differ. */
+static void test_rule_for_a_queue_is_rejected_below_level_4(void **state)
+{
+    Flotilla__AclRecord record =
+        acl_encode(&(struct acl){ACL_QUEUE, ACL_LITERAL, "q", "User:a", "*", ACL_READ, ACL_ALLOW});
+    Flotilla__AclRecord *list = &record;
+    Flotilla__AclList body = FLOTILLA__ACL_LIST__INIT;
+    body.rules = &list;
+    body.n_rules = 1;
+    assert_int_equal(change(*state, 0, FLOTILLA__CHANGE_ACCESS__CHANGE_CREATE_ACLS, &body), ERR_UNSUPPORTED);
+    raise_level(*state, FEATURE_QUEUES);
+    assert_int_equal(change(*state, 0, FLOTILLA__CHANGE_ACCESS__CHANGE_CREATE_ACLS, &body), 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -349,6 +363,7 @@ int main(void)
         TEST(test_invalid_command_changes_nothing),
         TEST(test_quotas_apply_in_kafkas_order_of_precedence),
         TEST(test_full_tables_reject_additions_and_fit_in_snapshot),
+        TEST(test_rule_for_a_queue_is_rejected_below_level_4),
         TEST(test_acls_with_long_names_are_limited_by_size),
         cmocka_unit_test(test_level_2_has_neither_tls_listeners_nor_access_snapshot),
     };

@@ -1,5 +1,6 @@
 /* Tests the Kafka requests that manage ACLs, SCRAM users and quotas. The node is permissive, so the client
  * needs no login. */
+#include "node/app/node_internal.h"
 #include "node/service/access/access_admin.h"
 #include "proto/kafka/errors.h"
 #include "proto/security/acl.h"
@@ -62,6 +63,43 @@ static void create_acls(struct kafka_client *c)
     for (int32_t i = 0; i < COUNT(rules); i++)
         assert_int_equal(response.results.items[i].error_code,
                          i == 1 ? KAFKA_ERR_INVALID_REQUEST : KAFKA_ERR_NONE);
+}
+
+static void on_rule_created(struct admin_req *req, int status)
+{
+    assert_int_equal(status, 0);
+    *(bool *)req->data = true;
+}
+
+static bool is_set(void *flag)
+{
+    return *(bool *)flag;
+}
+
+static void test_acls_of_queues_are_invisible_to_kafka(void **state)
+{
+    struct kafka_node *n = *state;
+    struct node *node = n->cluster.nodes[0];
+    struct session session;
+    bool is_done = false;
+    struct admin_req req = {.data = &is_done};
+    const struct acl rule = {ACL_QUEUE, ACL_LITERAL, "q", "User:a", "*", ACL_READ, ACL_ALLOW};
+    session_init(&session, &node->service, &node->advertised[0], "127.0.0.1:1");
+    admin_create_acls(&session, &req, &rule, 1, on_rule_created);
+    run_until(n->cluster.env, is_set, &is_done, 20000);
+
+    struct kafka_describe_acls_request filters[] = {any_acl(), any_acl()};
+    filters[1].resource_type_filter = ACL_QUEUE;
+    assert_int_equal(describe_acls(&n->client, filters[0]).resources.count, 0);
+    assert_int_equal(describe_acls(&n->client, filters[1]).error_code, KAFKA_ERR_INVALID_REQUEST);
+    struct kafka_delete_acls_response deleted;
+    CALL(&n->client, DELETE_ACLS, &((struct kafka_delete_acls_request){{filters, COUNT(filters)}}), &deleted);
+    struct kafka_create_acls_request_creation creation = {ACL_EXCHANGE, S("e"),   ACL_LITERAL, S("User:a"),
+                                                          S("*"),       ACL_READ, ACL_ALLOW};
+    struct kafka_create_acls_response created;
+    CALL(&n->client, CREATE_ACLS, &((struct kafka_create_acls_request){{&creation, 1}}), &created);
+    assert_int_equal(created.results.items[0].error_code, KAFKA_ERR_INVALID_REQUEST);
+    assert_int_equal(local_nodes_metric(&n->cluster, 0, "flotilla_acls"), 1);
 }
 
 static void test_acls_are_described_by_resource_and_deleted_by_filter(void **state)
@@ -235,6 +273,7 @@ int main(void)
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, kafka_node_tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_acls_are_described_by_resource_and_deleted_by_filter),
+        TEST(test_acls_of_queues_are_invisible_to_kafka),
         TEST(test_filter_deletes_nothing_with_a_zero_byte_or_an_unknown_value),
         TEST(test_change_is_a_policy_violation_above_a_limit),
         cmocka_unit_test_setup_teardown(test_acl_request_fails_with_access_control_off, kafka_node_set_up,

@@ -1,0 +1,277 @@
+/* Tests exchanges, bindings and routing. */
+#include "proto/error.h"
+#include "tests/unit/cluster/fixture.h"
+#include <stdio.h>
+#include <string.h>
+
+#define HEADER(name, value)                                                                                  \
+    {                                                                                                        \
+        name, sizeof(name) - 1, (const unsigned char *)value, sizeof(value) - 1                              \
+    }
+#define LIST(...)                                                                                            \
+    (const struct record_header[]){__VA_ARGS__},                                                             \
+        sizeof((const struct record_header[]){__VA_ARGS__}) / sizeof(struct record_header)
+
+static struct fixture *f;
+static struct operation o;
+
+static int set_up(void **state)
+{
+    fixture_open_with_queues(state);
+    f = *state;
+    return 0;
+}
+
+static const struct metadata *metadata(void)
+{
+    return cluster_metadata(cluster_of(f, 3));
+}
+
+static void add_exchange(struct exchange_meta e)
+{
+    e.vhost = "/";
+    cluster_create_exchange(cluster_of(f, 1), &o.op, &e, on_done);
+    assert_int_equal(await_operation(f, &o), 0);
+}
+
+/* Adds the binding, and first its queue if that is missing. */
+static void add_binding(struct binding_meta b)
+{
+    if (!b.to_exchange && metadata_queue(metadata(), "/", b.destination) == NULL) {
+        const struct queue_spec spec = {"/", b.destination,
+                                        .owner = {1, rpc_session(&fake_node(&f->world, 1)->rpc), 0}};
+        cluster_create_queue(cluster_of(f, 1), &o.op, &spec, on_done);
+        assert_int_equal(await_operation(f, &o), 0);
+    }
+    cluster_add_binding(cluster_of(f, 1), &o.op, "/", &b, on_done);
+    assert_int_equal(await_operation(f, &o), 0);
+}
+
+static void bind_queue(const char *source, const char *key, const char *queue)
+{
+    add_binding((struct binding_meta){source, queue, .routing_key = key});
+}
+
+static void bind_exchange(const char *source, const char *key, const char *exchange)
+{
+    add_binding((struct binding_meta){source, exchange, true, .routing_key = key});
+}
+
+/* Returns the names of the queues, each followed by a space, or the name of the error. */
+static const char *route_input(struct routing_input input)
+{
+    static char names[8192];
+    struct routing routing = {0};
+    int rc = metadata_route(metadata(), &input, &routing);
+    char *end = stpcpy(names, rc != 0 ? error_name(rc) : "");
+    for (size_t i = 0; i < routing.count; i++)
+        end = stpcpy(stpcpy(end, routing.queues[i]->name), " ");
+    routing_close(&routing);
+    return names;
+}
+
+static const char *route(const char *exchange, const char *key)
+{
+    return route_input((struct routing_input){"/", exchange, &key, 1, &(struct record){0}});
+}
+
+static const char *route_headers(const struct record_header *headers, size_t count)
+{
+    const struct record record = {.headers = headers, .header_count = count};
+    return route_input((struct routing_input){"/", "amq.headers", &(const char *){""}, 1, &record});
+}
+
+static void test_direct_and_fanout_reach_each_queue_once(void **state)
+{
+    static const char *const keys[] = {"k2", "k", "b", "k"};
+    (void)state;
+    bind_queue("amq.direct", "k", "a");
+    bind_queue("amq.direct", "k2", "a");
+    bind_queue("amq.direct", "k2", "b");
+    bind_queue("amq.direct", "#", "c");
+    bind_queue("amq.fanout", "x", "c");
+    bind_queue("amq.fanout", "y", "c");
+    assert_string_equal(route("amq.direct", "k"), "a ");
+    assert_string_equal(route("amq.direct", ""), "");
+    assert_string_equal(route_input((struct routing_input){"/", "amq.direct", keys, 4, NULL}), "a b ");
+    assert_string_equal(route_input((struct routing_input){"/", "", keys, 4, NULL}), "b ");
+    assert_string_equal(route("amq.fanout", "z"), "c ");
+    assert_string_equal(route("missing", "k"), "unknown_exchange");
+}
+
+/* ---- topics ---- */
+
+struct words {
+    const char *items[5];
+    size_t count;
+    char text[32];
+};
+
+/* The definition of a match, with exponential cost. */
+static bool matches(const char *const *pattern, size_t p, const char *const *key, size_t k)
+{
+    if (p > 0 && strcmp(pattern[0], "#") == 0)
+        return matches(pattern + 1, p - 1, key, k) || (k > 0 && matches(pattern, p, key + 1, k - 1));
+    if (p == 0 || k == 0)
+        return p == k;
+    return (strcmp(pattern[0], "*") == 0 || strcmp(pattern[0], key[0]) == 0) &&
+           matches(pattern + 1, p - 1, key + 1, k - 1);
+}
+
+static void random_words(struct words *w)
+{
+    static const char *const choices[] = {"a", "a", "b", "a-", "ab", "\xe4", "", "*", "#", "#", "#a"};
+    struct env *env = &f->world.env.env;
+    char *end = stpcpy(w->text, "");
+    w->count = env_random(env) % 6;
+    for (size_t i = 0; i < w->count; i++) {
+        w->items[i] = choices[env_random(env) % (sizeof choices / sizeof choices[0])];
+        end = stpcpy(stpcpy(end, i > 0 ? "." : ""), w->items[i]);
+    }
+    if (w->text[0] == '\0')
+        w->count = 0;
+}
+
+static void test_topic_routing_agrees_with_the_definition(void **state)
+{
+    enum { PATTERNS = 300, KEYS = 2000 };
+    static struct words patterns[PATTERNS];
+    char name[16], expected[8192];
+    (void)state;
+    for (unsigned i = 0; i < PATTERNS; i++) {
+        random_words(&patterns[i]);
+        snprintf(name, sizeof name, "%u", i);
+        bind_queue("amq.topic", patterns[i].text, name);
+    }
+    for (unsigned k = 0; k < KEYS; k++) {
+        struct words key;
+        char *end = stpcpy(expected, "");
+        random_words(&key);
+        for (unsigned i = 0; i < PATTERNS; i++)
+            if (matches(patterns[i].items, patterns[i].count, key.items, key.count))
+                end += sprintf(end, "%u ", i);
+        assert_string_equal(route("amq.topic", key.text), expected);
+    }
+}
+
+/* A matcher that backtracks would not finish. */
+static void test_topic_pattern_with_many_wildcards_finishes(void **state)
+{
+    char pattern[QUEUE_NAME_MAX + 1] = "", key[QUEUE_NAME_MAX + 1] = "", dots[QUEUE_NAME_MAX + 1] = "";
+    (void)state;
+    for (unsigned i = 0; i < 63; i++) {
+        strcat(pattern, "#.a.");
+        strcat(key, "a.a.");
+    }
+    memset(dots, '.', QUEUE_NAME_MAX);
+    bind_queue("amq.topic", strcat(pattern, "b"), "q");
+    bind_queue("amq.topic", dots, "dots");
+    assert_string_equal(route("amq.topic", strcat(key, "c")), "");
+    key[strlen(key) - 1] = 'b';
+    assert_string_equal(route("amq.topic", key), "q ");
+    assert_string_equal(route("amq.topic", dots), "dots ");
+}
+
+/* ---- headers ---- */
+
+static void test_headers_match_by_mode(void **state)
+{
+    (void)state;
+    add_binding((struct binding_meta){"amq.headers", "all", false, "",
+                                      LIST(HEADER("a", "1"), {"b", 1, NULL, 0}, HEADER("x-c", "3"))});
+    add_binding((struct binding_meta){"amq.headers", "any", false, "",
+                                      LIST(HEADER("x-match", "any"), HEADER("a", ""), HEADER("x-c", "3"))});
+    add_binding(
+        (struct binding_meta){"amq.headers", "allx", false, "",
+                              LIST(HEADER("x-match", "all-with-x"), HEADER("a", "1"), HEADER("x-c", "3"))});
+    add_binding((struct binding_meta){"amq.headers", "anyx", false, "",
+                                      LIST(HEADER("x-match", "any-with-x"), HEADER("x-c", "3"))});
+    assert_string_equal(route_headers(NULL, 0), "");
+    assert_string_equal(route_headers(LIST(HEADER("a", "1"), HEADER("b", "2"))), "all ");
+    assert_string_equal(route_headers(LIST(HEADER("a", ""))), "any ");
+    assert_string_equal(route_headers(LIST(HEADER("a", "1"), HEADER("x-c", "3"))), "allx anyx ");
+    assert_string_equal(route_headers(LIST(HEADER("x-match", "any-with-x"))), "");
+}
+
+static void test_binding_arguments_in_another_order_are_the_same_binding(void **state)
+{
+    const struct binding_meta first = {"amq.headers", "q", false, "",
+                                       LIST(HEADER("a", "1"), HEADER("b", ""))};
+    const struct binding_meta second = {"amq.headers", "q", false, "",
+                                        LIST(HEADER("b", ""), HEADER("a", "1"))};
+    const struct binding_meta other = {"amq.headers", "q", false, "",
+                                       LIST({"b", 1, NULL, 0}, HEADER("a", "1"))};
+    (void)state;
+    add_binding(first);
+    add_binding(second);
+    assert_int_equal(metadata_definition_counts(metadata()).bindings, 1);
+    assert_true(metadata_has_binding(metadata(), "/", &second));
+    assert_false(metadata_has_binding(metadata(), "/", &other));
+    cluster_remove_binding(cluster_of(f, 1), &o.op, "/", &second, on_done);
+    assert_int_equal(await_operation(f, &o), 0);
+    assert_false(metadata_has_binding(metadata(), "/", &first));
+}
+
+/* ---- graphs ---- */
+
+static void test_cycles_and_alternates_are_followed_once(void **state)
+{
+    (void)state;
+    add_exchange((struct exchange_meta){.name = "a", .type = EXCHANGE_DIRECT, .alternate = "b"});
+    add_exchange((struct exchange_meta){.name = "b", .type = EXCHANGE_DIRECT, .alternate = "a"});
+    add_exchange((struct exchange_meta){.name = "c", .type = EXCHANGE_DIRECT, .alternate = ""});
+    add_exchange((struct exchange_meta){.name = "d", .type = EXCHANGE_DIRECT, .alternate = "missing"});
+    bind_queue("a", "both", "qa");
+    bind_queue("b", "both", "qb");
+    bind_queue("b", "only-b", "qb");
+    assert_string_equal(route("a", "both"), "qa ");
+    assert_string_equal(route("a", "only-b"), "qb ");
+    assert_string_equal(route("a", "neither"), "");
+    assert_string_equal(route("c", "qa"), "qa ");
+    assert_string_equal(route("d", "qa"), "");
+    bind_exchange("a", "both", "b");
+    bind_exchange("b", "both", "a");
+    bind_exchange("b", "both", "b");
+    assert_string_equal(route("a", "both"), "qa qb ");
+}
+
+static void test_auto_delete_exchanges_end_with_their_last_binding(void **state)
+{
+    (void)state;
+    add_exchange((struct exchange_meta){.name = "outer", .type = EXCHANGE_FANOUT, .auto_delete = true});
+    add_exchange((struct exchange_meta){.name = "inner", .type = EXCHANGE_FANOUT, .auto_delete = true});
+    add_exchange((struct exchange_meta){.name = "unbound", .type = EXCHANGE_FANOUT, .auto_delete = true});
+    bind_exchange("amq.fanout", "", "outer");
+    bind_exchange("outer", "", "inner");
+    bind_queue("inner", "", "a");
+    bind_queue("inner", "", "b");
+    cluster_delete_exchange(cluster_of(f, 1), &o.op, "/", "inner", true, on_done);
+    assert_int_equal(await_operation(f, &o), ERR_IN_USE);
+    cluster_delete_queue(cluster_of(f, 1), &o.op, metadata_queue(metadata(), "/", "a")->id, on_done);
+    assert_int_equal(await_operation(f, &o), 0);
+    assert_string_equal(route("amq.fanout", ""), "b ");
+    cluster_delete_queue(cluster_of(f, 1), &o.op, metadata_queue(metadata(), "/", "b")->id, on_done);
+    assert_int_equal(await_operation(f, &o), 0);
+    assert_int_equal(metadata_definition_counts(metadata()).exchanges, 1);
+    assert_int_equal(metadata_definition_counts(metadata()).bindings, 0);
+
+    bind_exchange("unbound", "", "unbound");
+    cluster_delete_exchange(cluster_of(f, 1), &o.op, "/", "unbound", false, on_done);
+    assert_int_equal(await_operation(f, &o), 0);
+    assert_int_equal(metadata_definition_counts(metadata()).bytes, 0);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, fixture_close)
+    const struct CMUnitTest tests[] = {
+        TEST(test_direct_and_fanout_reach_each_queue_once),
+        TEST(test_topic_routing_agrees_with_the_definition),
+        TEST(test_topic_pattern_with_many_wildcards_finishes),
+        TEST(test_headers_match_by_mode),
+        TEST(test_binding_arguments_in_another_order_are_the_same_binding),
+        TEST(test_cycles_and_alternates_are_followed_once),
+        TEST(test_auto_delete_exchanges_end_with_their_last_binding),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
