@@ -177,7 +177,7 @@ static void build_record(struct attempt *a)
 
     bytes_clear(&p->headers);
     for (size_t i = 0; i < record.header_count; i++)
-        if (!is_replaced(&record.headers[i], pub))
+        if (&record.headers[i] != key && !is_replaced(&record.headers[i], pub))
             bytes_append(&p->headers, &record.headers[i], sizeof record.headers[i]);
     if (pub->exchange[0] != '\0')
         add_header(p, HEADER_EXCHANGE, pub->exchange);

@@ -103,8 +103,7 @@ static void test_publish_replaces_reserved_headers(void **state)
                                              .record = {.headers = headers, .header_count = 5}});
     test_consume(r, &f.at[0], f.queue_id, 0);
     test_receiver_expect(r, 1);
-    assert_string_equal(r->last_record,
-                        "k;a=1;flotilla-key=k;flotilla-exchange=amq.direct;flotilla-routing-key=rk");
+    assert_string_equal(r->last_record, "k;a=1;flotilla-exchange=amq.direct;flotilla-routing-key=rk");
 }
 
 static void test_publish_with_cc_and_bcc_reaches_each_queue_once(void **state)
