@@ -13,7 +13,7 @@ static void print_overview(FILE *out)
 {
     fprintf(out, "Flotilla: a replicated log cluster.\n\nUsage: flotilla COMMAND [OPTIONS]\n\n");
     for (size_t i = 0; cli_commands[i] != NULL; i++) {
-        fprintf(out, "  %-18s %s\n", cli_commands[i]->name, cli_commands[i]->summary);
+        fprintf(out, "  %-19s %s\n", cli_commands[i]->name, cli_commands[i]->summary);
     }
     fprintf(
         out,
@@ -49,11 +49,24 @@ static bool print_group(const char *prefix)
             if (!any) {
                 printf("Usage: flotilla %s COMMAND\n\n", prefix);
             }
-            printf("  %-18s %s\n", cli_commands[i]->name, cli_commands[i]->summary);
+            printf("  %-19s %s\n", cli_commands[i]->name, cli_commands[i]->summary);
             any = true;
         }
     }
     return any;
+}
+
+/* Works like print_group for the prefix that all of argv forms, such as "queue dead". */
+static bool print_group_of(int argc, char **argv)
+{
+    char prefix[64];
+    snprintf(prefix, sizeof(prefix), "%s%s%s", argv[0], argc > 1 ? " " : "", argc > 1 ? argv[1] : "");
+    return argc <= 2 && print_group(prefix);
+}
+
+static bool is_help(const char *word)
+{
+    return strcmp(word, "help") == 0 || strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0;
 }
 
 /* Suggests the commands that end in `word`, such as "cluster status" for "status". Returns false if there are
@@ -75,6 +88,20 @@ static bool suggest_by_last_word(const char *word)
     return used > 0;
 }
 
+/* Writes the words that were meant as a command: two, or three if the first two name a group of commands. */
+static void join_command_words(char *given, size_t size, int argc, char **argv)
+{
+    bool has_second = argc > 1 && argv[1][0] != '-';
+    size_t used =
+        (size_t)snprintf(given, size, "%s%s%s", argv[0], has_second ? " " : "", has_second ? argv[1] : "");
+    for (size_t i = 0; has_second && argc > 2 && used < size && cli_commands[i] != NULL; i++) {
+        if (strncmp(cli_commands[i]->name, given, used) == 0 && cli_commands[i]->name[used] == ' ') {
+            snprintf(given + used, size - used, " %s", argv[2]);
+            return;
+        }
+    }
+}
+
 static int unknown_command(int argc, char **argv)
 {
     const char *names[128];
@@ -90,8 +117,7 @@ static int unknown_command(int argc, char **argv)
     for (size_t i = 0; cli_commands[i] != NULL && count + 1 < CLI_COUNT(names); i++) {
         names[count++] = cli_commands[i]->name;
     }
-    snprintf(given, sizeof(given), "%s%s%s", argv[0], argc > 1 && argv[1][0] != '-' ? " " : "",
-             argc > 1 && argv[1][0] != '-' ? argv[1] : "");
+    join_command_words(given, sizeof(given), argc, argv);
     names[count++] = "help";
     const char *nearest = nearest_name(given, names, count);
     if (nearest == NULL) {
@@ -129,7 +155,7 @@ static int run_help(int argc, char **argv)
         fputs(cli_connection_help, stdout);
         return CLI_OK;
     }
-    return argc == 1 && print_group(argv[0]) ? CLI_OK : unknown_command(argc, argv);
+    return print_group_of(argc, argv) ? CLI_OK : unknown_command(argc, argv);
 }
 
 static int run(int argc, char **argv)
@@ -137,8 +163,7 @@ static int run(int argc, char **argv)
     if (argc > 2 && strcmp(argv[1], "help") == 0) {
         return run_help(argc - 2, argv + 2);
     }
-    if (argc < 2 || strcmp(argv[1], "help") == 0 || strcmp(argv[1], "--help") == 0 ||
-        strcmp(argv[1], "-h") == 0) {
+    if (argc < 2 || is_help(argv[1])) {
         print_overview(stdout);
         return argc < 2 ? CLI_USAGE : CLI_OK;
     }
@@ -155,11 +180,9 @@ static int run(int argc, char **argv)
     if (command != NULL) {
         return command->run(command, argc - words, argv + words);
     }
-    if (argc == 2 || strcmp(argv[2], "help") == 0 || strcmp(argv[2], "--help") == 0 ||
-        strcmp(argv[2], "-h") == 0) {
-        if (print_group(argv[1])) {
-            return argc == 2 ? CLI_USAGE : CLI_OK;
-        }
+    bool asks_for_help = is_help(argv[argc - 1]);
+    if (print_group_of(argc - (asks_for_help ? 2 : 1), argv + 1)) {
+        return asks_for_help ? CLI_OK : CLI_USAGE;
     }
     return unknown_command(argc - 1, argv + 1);
 }

@@ -11,6 +11,7 @@
 #define HEADER_DEATH       "flotilla-death"
 #define HEADER_FIRST_DEATH "flotilla-first-death" /* The first entry ever written, in the same format. */
 /* These headers describe the latest death. A redrive removes them and keeps the history. */
+#define HEADER_DEAD_PREFIX     "flotilla-dead-"
 #define HEADER_DEAD_QUEUE      "flotilla-dead-queue"
 #define HEADER_DEAD_REASON     "flotilla-dead-reason"
 #define HEADER_DEAD_ERROR      "flotilla-dead-error" /* The consumer's error text, if it gave one. */

@@ -43,6 +43,13 @@ expect 'topic demo' flotilla help ''
 expect 'payments' flotilla consume pay
 expect 'audit:2026' flotilla group describe au
 expect 'grant deny revoke list explain' flotilla acl ''
+flotilla queue create emails >/dev/null
+expect 'dead delete describe' flotilla queue de
+expect '' flotilla queue redr
+expect 'list show redrive purge' flotilla queue dead ''
+expect 'emails' flotilla queue dead redrive ''
+expect '--max-attempts --vhost' flotilla queue create --
+expect 'amq.topic' flotilla exchange bind amq.t
 # Lesson: a name that another client chose must not run as a command in the operator's shell.
 flotilla consume payments --group "\$(touch\${IFS}$directory/ran)" --exit-at-end
 expect 'audit:2026' flotilla group describe ''
@@ -85,6 +92,8 @@ for shell in zsh fish; do
     offers $shell '--dir --lines --follow' '--partitions' 'flotilla local logs 1 --'
     offers $shell 'payments' 'audit' 'flotilla consume '
     offers $shell 'audit.*2026' 'payments' 'flotilla group describe '
+    offers $shell 'dead describe' 'redrive' 'flotilla queue '
+    offers $shell 'list redrive' 'dead' 'flotilla queue dead '
     offers $shell '' 'create topic payments' 'flotilla nonsense '
     echo "$shell completes"
 done

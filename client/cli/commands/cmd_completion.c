@@ -4,9 +4,9 @@
 
 #include <string.h>
 
-/* ---- topic, group, user and context names ---- */
+/* ---- the names of topics, groups, queues and other objects ---- */
 
-/* Prints the shell `case` branches that complete the names of topics, groups, users and contexts. Each branch
+/* Prints the shell `case` branches that complete the names of topics, queues and so on. Each branch
  * consists of these parts, in order:
  * - `open`
  * - the commands whose first argument is such a name, separated by `between`
@@ -19,6 +19,9 @@ static void print_lists(const char *open, const char *between, const char *call,
 {
     static const char *const kinds[][2] = {{"TOPIC", "topic list --timeout 500ms"},
                                            {"GROUP", "group list --timeout 500ms"},
+                                           {"QUEUE", "queue list --no-counts --timeout 500ms"},
+                                           {"EXCHANGE", "exchange list --timeout 500ms"},
+                                           {"VHOST", "vhost list --timeout 500ms"},
                                            {"USER", "user list --timeout 500ms"},
                                            {"CONTEXT", "context list"}};
     for (size_t k = 0; k < CLI_COUNT(kinds); k++) {
@@ -60,8 +63,9 @@ static void print_bash(void)
           "    done\n"
           "  fi\n"
           "  for command in \"${commands[@]}\"; do\n"
-          "    if [[ -z $typed && \" $next \" != *\" ${command%% *} \"* ]]; then next+=\" ${command%% *}\"\n"
-          "    elif [[ -n $typed && $command == \"$typed \"* ]]; then next+=\" ${command#\"$typed \"}\"; fi\n"
+          "    [[ $command == \"${typed:+$typed }\"* ]] || continue\n"
+          "    command=${command#\"${typed:+$typed }\"}\n"
+          "    [[ \" $next \" == *\" ${command%% *} \"* ]] || next+=\" ${command%% *}\"\n"
           "  done\n"
           "  case $typed in\n",
           stdout);
@@ -85,22 +89,22 @@ static void print_line(const char *typed, const char *word, size_t size, const c
     putchar('\n');
 }
 
-/* Prints the rows for all commands. It assumes that a command name has at most two words. */
+/* Prints a row for each word of each command. The commands of a group are adjacent and share the group's row.
+ */
 static void print_table(bool quoted)
 {
     for (size_t i = 0; cli_commands[i] != NULL; i++) {
-        const struct cli_command *c = cli_commands[i];
-        size_t first = strcspn(c->name, " ");
-        char group[32];
-        snprintf(group, sizeof(group), "%.*s", (int)first, c->name);
-        if (c->name[first] == 0) {
-            print_line("", c->name, first, c->summary, quoted);
-            continue;
+        const char *name = cli_commands[i]->name;
+        for (size_t start = 0, end = 0; name[end] != 0; start = end + 1) {
+            end = start + strcspn(name + start, " ");
+            char typed[32];
+            snprintf(typed, sizeof(typed), "%.*s", start > 0 ? (int)start - 1 : 0, name);
+            if (name[end] == 0) {
+                print_line(typed, name + start, end - start, cli_commands[i]->summary, quoted);
+            } else if (i == 0 || strncmp(cli_commands[i - 1]->name, name, end + 1) != 0) {
+                print_line(typed, name + start, end - start, "has sub-commands", quoted);
+            }
         }
-        if (i == 0 || strncmp(cli_commands[i - 1]->name, c->name, first + 1) != 0) {
-            print_line("", c->name, first, "has sub-commands", quoted);
-        }
-        print_line(group, c->name + first + 1, strlen(c->name) - first - 1, c->summary, quoted);
     }
 }
 

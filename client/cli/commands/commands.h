@@ -9,6 +9,15 @@ extern const struct cli_command cmd_topic_create, cmd_topic_list, cmd_topic_desc
 extern const struct cli_command cmd_produce, cmd_consume;
 extern const struct cli_command cmd_group_list, cmd_group_describe, cmd_group_members, cmd_group_reset,
     cmd_group_remove, cmd_group_delete;
+extern const struct cli_command cmd_queue_create, cmd_queue_list, cmd_queue_describe, cmd_queue_alter,
+    cmd_queue_send, cmd_queue_receive, cmd_queue_peek, cmd_queue_work, cmd_queue_pause, cmd_queue_resume,
+    cmd_queue_purge, cmd_queue_delete;
+extern const struct cli_command cmd_queue_dead_list, cmd_queue_dead_show, cmd_queue_dead_redrive,
+    cmd_queue_dead_purge;
+extern const struct cli_command cmd_exchange_create, cmd_exchange_list, cmd_exchange_describe,
+    cmd_exchange_bind, cmd_exchange_unbind, cmd_exchange_publish, cmd_exchange_delete;
+extern const struct cli_command cmd_request, cmd_reply;
+extern const struct cli_command cmd_vhost_create, cmd_vhost_list, cmd_vhost_delete;
 extern const struct cli_command cmd_user_create, cmd_user_list, cmd_user_describe, cmd_user_password,
     cmd_user_delete, cmd_user_whoami, cmd_user_verifier;
 extern const struct cli_command cmd_acl_grant, cmd_acl_deny, cmd_acl_revoke, cmd_acl_list, cmd_acl_explain;

@@ -161,8 +161,15 @@ struct flotilla_client *cli_connect(const struct cli_command *command, struct cl
     if (!cli_resolve(command, target)) {
         return NULL;
     }
-    int status =
-        cli_client_create(&client, cli_bootstrap(target), &target->profile, options, error, sizeof(error));
+    struct flotilla_options *own = options == NULL ? (options = flotilla_options_create()) : NULL;
+    int status = target->vhost != NULL
+                     ? flotilla_options_set(options, "vhost", target->vhost, error, sizeof(error))
+                     : 0;
+    if (status == 0) {
+        status = cli_client_create(&client, cli_bootstrap(target), &target->profile, options, error,
+                                   sizeof(error));
+    }
+    flotilla_options_destroy(own);
     if (status != 0) {
         cli_error(command, "%s", error[0] != 0 ? error : flotilla_error_text(status));
         return NULL;
@@ -194,11 +201,38 @@ void cli_error_with_advice(const struct cli_command *command, const struct cli_t
     case FLOTILLA_ERR_TOPIC_DENIED:
     case FLOTILLA_ERR_GROUP_DENIED:
     case FLOTILLA_ERR_CLUSTER_DENIED:
+    case FLOTILLA_ERR_QUEUE_DENIED:
+    case FLOTILLA_ERR_EXCHANGE_DENIED:
     case FLOTILLA_ERR_TRANSACTIONAL_ID_DENIED:
         cli_error(command, "%s. An administrator can find the reason with `flotilla acl explain`", text);
         break;
     default:
         cli_error(command, "%s", text);
+    }
+}
+
+/* Returns the usual remedy for an error, or NULL. */
+static const char *next_step(int status)
+{
+    switch (status) {
+    case FLOTILLA_ERR_SECURITY_DISABLED:
+        return "Users and ACLs need the setting access-control: permissive or enforce";
+    case FLOTILLA_ERR_UNKNOWN_TOPIC:
+        return "List topics with `flotilla topic list`, or create one with `flotilla topic create`";
+    case FLOTILLA_ERR_UNKNOWN_GROUP:
+        return "List groups with `flotilla group list`";
+    case FLOTILLA_ERR_UNKNOWN_QUEUE:
+        return "List queues with `flotilla queue list`, or create one with `flotilla queue create`";
+    case FLOTILLA_ERR_UNKNOWN_EXCHANGE:
+        return "List exchanges with `flotilla exchange list`, or create one with `flotilla exchange create`";
+    case FLOTILLA_ERR_UNKNOWN_VHOST:
+        return "List virtual hosts with `flotilla vhost list`, or create one with `flotilla vhost create`";
+    case FLOTILLA_ERR_DEFINITION_DIFFERS:
+        return "`flotilla queue alter` changes the settings that are not fixed; otherwise delete it first";
+    case FLOTILLA_ERR_NO_ROUTE:
+        return "See the bindings with `flotilla exchange describe`, or add one with `flotilla exchange bind`";
+    default:
+        return NULL;
     }
 }
 
@@ -218,19 +252,13 @@ int cli_failed(const struct cli_command *command, const struct cli_target *targe
     case FLOTILLA_ERR_TIMED_OUT:
         cli_error(command, "%s", text);
         return CLI_UNREACHABLE;
-    case FLOTILLA_ERR_SECURITY_DISABLED:
-        cli_error(command, "%s. Users and ACLs need the setting access-control: permissive or enforce", text);
-        return CLI_FAILED;
-    case FLOTILLA_ERR_UNKNOWN_TOPIC:
-        cli_error(command,
-                  "%s. List topics with `flotilla topic list`, or create one with `flotilla topic create`",
-                  text);
-        return CLI_FAILED;
-    case FLOTILLA_ERR_UNKNOWN_GROUP:
-        cli_error(command, "%s. List groups with `flotilla group list`", text);
-        return CLI_FAILED;
     default:
-        cli_error_with_advice(command, target, status, text);
+        /* Some messages of the node already name a command. */
+        if (next_step(status) != NULL && strstr(text, "`flotilla ") == NULL) {
+            cli_error(command, "%s. %s", text, next_step(status));
+        } else {
+            cli_error_with_advice(command, target, status, text);
+        }
         return CLI_FAILED;
     }
 }

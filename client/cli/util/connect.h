@@ -14,6 +14,7 @@ struct cli_target {
     int64_t timeout_ms;
     bool json;
     const char *context;
+    const char *vhost; /* Only the commands for queues and exchanges have this option. */
     bool tls;
     const char *ca_file, *server_name, *cert_file, *key_file, *user, *password_file, *token_file, *mechanism;
 

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <time.h>
 
-static bool parse_time(const char *text, int64_t *milliseconds)
+bool position_parse_time(const char *text, int64_t *milliseconds)
 {
     static const char *const formats[] = {"%Y-%m-%dT%H:%M:%S", "%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M",
                                           "%Y-%m-%d"};
@@ -42,7 +42,7 @@ bool position_parse(const struct cli_command *command, const char *option, const
         *start = FLOTILLA_START_END;
         return true;
     }
-    if (parse_time(text, value)) {
+    if (position_parse_time(text, value)) {
         *start = FLOTILLA_START_TIME;
         return true;
     }

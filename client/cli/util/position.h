@@ -5,6 +5,8 @@
 #include "client/cli/cli.h"
 #include "flotilla.h"
 
+/* Parses a UTC time, or a relative time such as "-5m", into ms since the epoch. */
+bool position_parse_time(const char *text, int64_t *milliseconds);
 /* Parses "earliest" (or "beginning"), "latest" (or "end"), an offset, a UTC time, or a relative time such as
  * "-5m". Returns false after printing an error that names `option`. */
 bool position_parse(const struct cli_command *command, const char *option, const char *text,

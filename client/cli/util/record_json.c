@@ -19,7 +19,7 @@ static json_t *base64(const void *data, size_t size)
     return string;
 }
 
-static void set_bytes(json_t *object, const char *name, const void *data, size_t size)
+void record_json_set_bytes(json_t *object, const char *name, const void *data, size_t size)
 {
     char encoded[NAME_SIZE];
     if (data == NULL) {
@@ -35,20 +35,25 @@ static void set_bytes(json_t *object, const char *name, const void *data, size_t
     json_object_set_new(object, encoded, base64(data, size));
 }
 
+json_t *record_json_headers(const struct flotilla_header *headers, size_t count)
+{
+    json_t *array = json_array();
+    for (size_t i = 0; i < count; i++) {
+        json_t *header = json_object();
+        record_json_set_bytes(header, "name", headers[i].key, headers[i].key_size);
+        record_json_set_bytes(header, "value", headers[i].value, headers[i].value_size);
+        json_array_append_new(array, header);
+    }
+    return array;
+}
+
 void record_json_write(FILE *out, const struct flotilla_record *r)
 {
-    json_t *headers = json_array();
-    for (size_t i = 0; i < r->header_count; i++) {
-        json_t *header = json_object();
-        set_bytes(header, "name", r->headers[i].key, r->headers[i].key_size);
-        set_bytes(header, "value", r->headers[i].value, r->headers[i].value_size);
-        json_array_append_new(headers, header);
-    }
     json_t *root = json_pack("{s:s, s:i, s:I, s:I}", "topic", r->topic, "partition", (int)r->partition,
                              "offset", (json_int_t)r->offset, "timestamp", (json_int_t)r->timestamp_ms);
-    set_bytes(root, "key", r->key, r->key_size);
-    set_bytes(root, "value", r->value, r->value_size);
-    json_object_set_new(root, "headers", headers);
+    record_json_set_bytes(root, "key", r->key, r->key_size);
+    record_json_set_bytes(root, "value", r->value, r->value_size);
+    json_object_set_new(root, "headers", record_json_headers(r->headers, r->header_count));
     json_dumpf(root, out, JSON_COMPACT);
     fputc('\n', out);
     json_decref(root);

@@ -10,6 +10,10 @@
 /* Writes a record as one line. A key or value that is not valid UTF-8 is written as "key_base64" or
  * "value_base64". */
 void record_json_write(FILE *out, const struct flotilla_record *record);
+/* Sets the member `name` to the bytes, or `name`_base64 if they are not valid UTF-8. NULL becomes null. */
+void record_json_set_bytes(json_t *object, const char *name, const void *data, size_t size);
+/* Returns an array of objects with the members "name" and "value". */
+json_t *record_json_headers(const struct flotilla_header *headers, size_t count);
 
 struct record_json {
     struct flotilla_record record; /* Its key, value and headers are valid until record_json_close. */

@@ -1,0 +1,239 @@
+/* The commands that change a queue: create, alter, pause, resume, purge and delete. */
+#include "client/cli/commands/commands.h"
+#include "client/cli/queues/session.h"
+
+#include "proto/queue/settings.h"
+#include <ctype.h>
+
+enum { HELP_SIZE = 256, OTHER_OPTIONS_MAX = 16 };
+
+/* The options of a command that has one for each setting. */
+struct setting_options {
+    struct cli_option options[QUEUE_SETTINGS_MAX + OTHER_OPTIONS_MAX];
+    size_t count;
+    const char *values[QUEUE_SETTINGS_MAX]; /* Each points to the key's default until the option is given. */
+    char help[QUEUE_SETTINGS_MAX][HELP_SIZE];
+};
+
+static void add_options(struct setting_options *o, bool includes_fixed, const struct cli_option *others,
+                        size_t other_count)
+{
+    const struct queue_setting_key *key;
+    for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++) {
+        o->values[i] = key->default_value;
+        if (key->is_fixed && !includes_fixed)
+            continue;
+        char allowed[128];
+        queue_setting_allowed(key, allowed, sizeof(allowed));
+        snprintf(o->help[i], HELP_SIZE, "%c%.*s (%s)", tolower(key->help[0]), (int)strlen(key->help) - 2,
+                 key->help + 1, allowed);
+        o->options[o->count++] =
+            (struct cli_option){key->name, 0, CLI_TEXT, &o->values[i], "VALUE", o->help[i], 0, 0};
+    }
+    memcpy(o->options + o->count, others, other_count * sizeof(*others));
+    o->count += other_count;
+}
+
+/* Writes the settings that were given as pairs of name and value, and returns their number. */
+static size_t given_settings(const struct setting_options *o, const char **pairs)
+{
+    size_t count = 0;
+    const struct queue_setting_key *key;
+    for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++) {
+        if (o->values[i] == key->default_value)
+            continue;
+        pairs[2 * count] = key->name;
+        pairs[2 * count++ + 1] = o->values[i];
+    }
+    return count;
+}
+
+static int create(const struct cli_command *self, int argc, char **argv)
+{
+    struct cli_session s = CLI_SESSION;
+    struct cli_option others[] = {QUEUE_TARGET_OPTIONS(s.target)};
+    struct setting_options o = {0};
+    add_options(&o, true, others, CLI_COUNT(others));
+    int status = cli_begin(self, &s, o.options, o.count, argc, argv, 1, 1);
+    if (status >= 0)
+        return status;
+    const char *pairs[2 * QUEUE_SETTINGS_MAX];
+    size_t count = given_settings(&o, pairs);
+    int created = 0;
+    status = cli_end(self, &s,
+                     flotilla_queue_create(s.client, s.rest[0], pairs, count, session_timeout(&s), &created,
+                                           CLI_ERROR(s)));
+    if (status >= 0)
+        return status;
+    session_report(&s, "queue", "created", created);
+    return CLI_OK;
+}
+
+static int change(const struct cli_command *self, struct cli_session *s, const char *const *pairs,
+                  size_t count, const char *verb)
+{
+    int status = cli_open(self, s);
+    if (status < 0)
+        status = cli_end(
+            self, s,
+            flotilla_queue_alter(s->client, s->rest[0], pairs, count, session_timeout(s), CLI_ERROR(*s)));
+    if (status >= 0)
+        return status;
+    session_report(s, "queue", verb, true);
+    return CLI_OK;
+}
+
+/* Returns true after printing an error if an argument is the option of a fixed setting. */
+static bool has_fixed_option(const struct cli_command *self, int argc, char **argv)
+{
+    for (int i = 1; i < argc && strcmp(argv[i], "--") != 0; i++) {
+        char name[64];
+        const struct queue_setting_key *key =
+            sscanf(argv[i], "--%63[^=]", name) == 1 ? queue_setting_find(name) : NULL;
+        if (key != NULL && key->is_fixed) {
+            cli_error(self, "--%s is fixed when a queue is created; create another queue to change it", name);
+            return true;
+        }
+    }
+    return false;
+}
+
+static int alter_settings(const struct cli_command *self, struct cli_session *s,
+                          const struct setting_options *o, const struct cli_list *reset)
+{
+    const char *pairs[2 * QUEUE_SETTINGS_MAX];
+    size_t count = given_settings(o, pairs);
+    if (count + reset->count == 0 || count + reset->count > QUEUE_SETTINGS_MAX) {
+        cli_error(self, "%s",
+                  count + reset->count == 0
+                      ? "nothing to change: give a setting, such as --rate 100, or --reset NAME"
+                      : "too many --reset options");
+        return CLI_USAGE;
+    }
+    for (size_t i = 0; i < reset->count; i++) {
+        pairs[2 * count] = reset->items[i];
+        pairs[2 * count++ + 1] = NULL;
+    }
+    return change(self, s, pairs, count, "altered");
+}
+
+static int alter(const struct cli_command *self, int argc, char **argv)
+{
+    struct cli_session s = CLI_SESSION;
+    struct cli_list reset = {NULL, 0};
+    struct cli_option others[] = {
+        {"reset", 0, CLI_LIST, &reset, "NAME", "reset a setting to its default; repeatable", 0, 0},
+        QUEUE_TARGET_OPTIONS(s.target),
+    };
+    struct setting_options o = {0};
+    add_options(&o, false, others, CLI_COUNT(others));
+    if (has_fixed_option(self, argc, argv))
+        return CLI_USAGE;
+    int status = cli_parse(self, o.options, o.count, argc, argv, &s.rest, 1, &s.rest_count, 1);
+    if (status < 0)
+        status = alter_settings(self, &s, &o, &reset);
+    cli_list_free(&reset);
+    return status;
+}
+
+static int pause_or_resume(const struct cli_command *self, int argc, char **argv)
+{
+    struct cli_session s = CLI_SESSION;
+    struct cli_option options[] = {QUEUE_TARGET_OPTIONS(s.target)};
+    bool pauses = self == &cmd_queue_pause;
+    const char *pair[] = {"paused", pauses ? "true" : NULL};
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
+    return status >= 0 ? status : change(self, &s, pair, 1, pauses ? "paused" : "resumed");
+}
+
+static int purge(const struct cli_command *self, int argc, char **argv)
+{
+    struct cli_session s = CLI_SESSION;
+    struct cli_option options[] = {QUEUE_TARGET_OPTIONS(s.target)};
+    uint64_t count = 0;
+    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
+    if (status < 0)
+        status = cli_end(
+            self, &s, flotilla_queue_purge(s.client, s.rest[0], session_timeout(&s), &count, CLI_ERROR(s)));
+    if (status >= 0)
+        return status;
+    char text[32];
+    if (s.target.json)
+        cli_print_json(
+            json_pack("{s:o, s:I}", "queue", cli_json_text(s.rest[0]), "purged", (json_int_t)count));
+    else
+        cli_line(stdout, "purged %s message%s from %s", cli_count(text, sizeof(text), count), plural(count),
+                 s.rest[0]);
+    return CLI_OK;
+}
+
+static int delete_queue(const struct cli_command *self, int argc, char **argv)
+{
+    struct cli_session s = CLI_SESSION;
+    bool if_unused = false, if_empty = false;
+    struct cli_option options[] = {
+        {"if-unused", 0, CLI_FLAG, &if_unused, NULL, "fail if the queue has consumers", 0, 0},
+        {"if-empty", 0, CLI_FLAG, &if_empty, NULL, "fail if the queue has messages", 0, 0},
+        QUEUE_TARGET_OPTIONS(s.target),
+    };
+    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
+    unsigned conditions = (if_unused ? FLOTILLA_IF_UNUSED : 0u) | (if_empty ? FLOTILLA_IF_EMPTY : 0u);
+    if (status < 0)
+        status = cli_end(
+            self, &s,
+            flotilla_queue_delete(s.client, s.rest[0], conditions, session_timeout(&s), CLI_ERROR(s)));
+    if (status >= 0)
+        return status;
+    session_report(&s, "queue", "deleted", true);
+    return CLI_OK;
+}
+
+const struct cli_command cmd_queue_create = {
+    .name = "queue create",
+    .arguments = "NAME",
+    .summary = "Create a queue, with its own storage or attached to a topic",
+    .examples = "  flotilla queue create emails --max-attempts 5 --backoff-min 10s\n"
+                "  flotilla queue create large-orders --topic order.created --filter 'body.total > 100'",
+    .run = create,
+};
+
+const struct cli_command cmd_queue_alter = {
+    .name = "queue alter",
+    .arguments = "QUEUE",
+    .summary = "Change a queue's settings",
+    .examples = "  flotilla queue alter emails --rate 100\n"
+                "  flotilla queue alter emails --ttl 1h --reset rate",
+    .run = alter,
+};
+
+const struct cli_command cmd_queue_pause = {
+    .name = "queue pause",
+    .arguments = "QUEUE",
+    .summary = "Stop a queue's deliveries; it still accepts messages",
+    .examples = "  flotilla queue pause emails",
+    .run = pause_or_resume,
+};
+
+const struct cli_command cmd_queue_resume = {
+    .name = "queue resume",
+    .arguments = "QUEUE",
+    .summary = "Resume a queue that a user or its breaker has paused",
+    .examples = "  flotilla queue resume emails",
+    .run = pause_or_resume,
+};
+
+const struct cli_command cmd_queue_purge = {
+    .name = "queue purge",
+    .arguments = "QUEUE",
+    .summary = "Remove all messages of a queue that are not in flight",
+    .examples = "  flotilla queue purge emails",
+    .run = purge,
+};
+
+const struct cli_command cmd_queue_delete = {
+    .name = "queue delete",
+    .arguments = "QUEUE",
+    .summary = "Delete a queue and its messages, but not its dead letters",
+    .examples = "  flotilla queue delete emails --if-empty",
+    .run = delete_queue,
+};

@@ -1,0 +1,204 @@
+/* The commands `flotilla queue receive` and `flotilla queue peek`. */
+#include "client/cli/commands/commands.h"
+#include "client/cli/queues/display.h"
+#include "client/cli/queues/scan.h"
+#include "client/cli/util/interrupt.h"
+
+#include "proto/util/units.h"
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+
+enum { PREFETCH = 1000, RECEIVE_STEP_MS = 100 };
+
+/* ---- receive ---- */
+
+enum outcome { ACK, RETRY, RELEASE, REJECT, OUTCOMES };
+static const char *const OUTCOME_NAMES[OUTCOMES] = {"ack", "retry", "release", "reject"};
+
+struct receiving {
+    struct cli_session session;
+    int64_t count;
+    bool follows, is_full;
+    enum outcome outcome;
+    const char *error_text;
+    uint64_t received;
+};
+
+/* Returns false if the output failed. A message is settled only after it has left this process. */
+static bool print_message(const struct receiving *r, const struct flotilla_message *message)
+{
+    if (r->session.target.json) {
+        cli_print_json(display_message_json(message));
+    } else if (r->is_full) {
+        fputs(r->received > 0 ? "\n" : "", stdout);
+        display_message(message);
+    } else {
+        fwrite(message->body, 1, message->body_size, stdout);
+        putchar('\n');
+    }
+    return fflush(stdout) == 0 && !ferror(stdout);
+}
+
+/* A lost lease needs no handling here, because the final flush reports it. */
+static void settle(const struct receiving *r, const struct flotilla_message *message)
+{
+    if (r->outcome == ACK)
+        flotilla_ack(message);
+    else if (r->outcome == RETRY)
+        flotilla_retry(message, FLOTILLA_QUEUE_DEFAULT, r->error_text);
+    else if (r->outcome == RELEASE)
+        flotilla_release(message);
+    else
+        flotilla_reject(message, r->error_text);
+}
+
+/* Works like flotilla_receive, but returns FLOTILLA_ERR_CLOSED at a signal and when the wait is over. */
+static int next_message(struct receiving *r, struct flotilla_receiver *receiver,
+                        const struct flotilla_message **message)
+{
+    uint64_t deadline_ns = cli_now_ns() + (uint64_t)r->session.target.timeout_ms * NS_PER_MS;
+    while (interrupt_count() == 0 && (r->follows || cli_now_ns() < deadline_ns)) {
+        int status = flotilla_receive(receiver, RECEIVE_STEP_MS, message, CLI_ERROR(r->session));
+        if (status != FLOTILLA_ERR_TIMED_OUT)
+            return status;
+    }
+    return FLOTILLA_ERR_CLOSED;
+}
+
+static int receive_messages(struct receiving *r)
+{
+    struct cli_session *s = &r->session;
+    struct flotilla_receiver *receiver = NULL;
+    int status = session_create_receiver(s, PREFETCH, r->count, 0, &receiver);
+    if (status != 0)
+        return status;
+    interrupt_catch("the last settlements", INTERRUPT_RESTARTS_IO);
+    const struct flotilla_message *message;
+    while ((status = next_message(r, receiver, &message)) == 0) {
+        if (!print_message(r, message)) {
+            status = errno == EPIPE ? FLOTILLA_ERR_CLOSED : FLOTILLA_ERR_IO;
+            snprintf(CLI_ERROR(*s), "cannot write to standard output: %s", strerror(errno));
+            flotilla_release(message);
+            break;
+        }
+        settle(r, message);
+        r->received++;
+    }
+    return session_close_receiver(s, receiver, status == FLOTILLA_ERR_CLOSED ? 0 : status);
+}
+
+static bool parse_outcome(const struct cli_command *self, struct receiving *r, const char *name)
+{
+    while (r->outcome < OUTCOMES && strcmp(name, OUTCOME_NAMES[r->outcome]) != 0)
+        r->outcome++;
+    if (r->outcome == OUTCOMES)
+        cli_error(self, "--outcome takes ack, retry, release or reject, not \"%s\"", name);
+    else if (r->error_text != NULL && r->outcome != RETRY && r->outcome != REJECT)
+        cli_error(self, "--error needs --outcome retry or --outcome reject");
+    else
+        return true;
+    return false;
+}
+
+static int receive(const struct cli_command *self, int argc, char **argv)
+{
+    struct receiving r = {.session = CLI_SESSION, .count = -1};
+    struct cli_session *s = &r.session;
+    const char *outcome = OUTCOME_NAMES[ACK];
+    struct cli_option options[] = {
+        {"count", 'n', CLI_NUMBER, &r.count, "N",
+         "stop after N messages (default: 1), or once none has arrived for --timeout; 0 is no limit", 0,
+         2000000000},
+        {"follow", 'f', CLI_FLAG, &r.follows, NULL,
+         "wait for messages without a timeout, and without a default --count", 0, 0},
+        {"outcome", 0, CLI_TEXT, &outcome, "OUTCOME",
+         "ack removes a message, retry counts a failure, release returns it, and reject dead-letters it", 0,
+         0},
+        {"error", 0, CLI_TEXT, &r.error_text, "TEXT", "the error text for retry and reject", 0, 0},
+        {"full", 0, CLI_FLAG, &r.is_full, NULL, "also show each message's headers and history", 0, 0},
+        QUEUE_TARGET_OPTIONS(s->target),
+    };
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s->rest, 1, &s->rest_count, 1);
+    if (r.count < 0)
+        r.count = r.follows ? 0 : 1;
+    if (status < 0)
+        status = parse_outcome(self, &r, outcome) ? session_open_for_messages(self, s) : CLI_USAGE;
+    if (status < 0)
+        status = cli_end(self, s, receive_messages(&r));
+    if (status >= 0)
+        return status;
+    if (r.received > 0 || interrupt_count() > 0 || ferror(stdout))
+        return CLI_OK;
+    char waited[DISPLAY_TEXT_SIZE];
+    cli_error(self, "no message arrived within %s; `flotilla queue describe %s` shows the queue's state",
+              display_age(waited, s->target.timeout_ms), s->rest[0]);
+    return CLI_FAILED;
+}
+
+/* ---- peek ---- */
+
+static void add_row(struct cli_table *table, const struct flotilla_message *message)
+{
+    char text[DISPLAY_TEXT_SIZE];
+    cli_table_cell(table, "%s", display_id(text, message));
+    cli_table_cell(table, "%s", display_state(message));
+    cli_table_cell(table, "%s", display_age(text, cli_wall_ms() - message->timestamp_ms));
+    cli_table_cell(
+        table, "%s",
+        message->state == FLOTILLA_MESSAGE_DELAYED ? display_age(text, message->due_ms - cli_wall_ms()) : "");
+    cli_table_cell(table, "%" PRIu32, message->deliveries);
+    display_preview_cell(table, message->key, message->key_size);
+    display_preview_cell(table, message->body, message->body_size);
+}
+
+static int peek(const struct cli_command *self, int argc, char **argv)
+{
+    static const char *const headings[] = {"ID", "STATE", "AGE", "DUE IN", "DELIVERIES", "KEY", "BODY"};
+    static const bool right[] = {false, false, true, true, true, false, false};
+    struct listing listing = {.limit = 20,
+                              .headings = headings,
+                              .right = right,
+                              .columns = CLI_COUNT(headings),
+                              .add_row = add_row};
+    struct cli_session s = CLI_SESSION;
+    struct selection selection = {0};
+    struct cli_option options[] = {
+        {"count", 'n', CLI_NUMBER, &listing.limit, "N", "show at most N messages; 0 is no limit", 0,
+         INT64_MAX},
+        SELECTION_OPTIONS(selection),
+        {"full", 0, CLI_FLAG, &listing.is_full, NULL, "show complete bodies, with headers and history", 0, 0},
+        QUEUE_TARGET_OPTIONS(s.target),
+    };
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
+    if (status < 0)
+        status = session_open_for_messages(self, &s);
+    if (status >= 0)
+        return status;
+    uint64_t count = 0;
+    selection.queue = s.rest[0];
+    status = cli_end(self, &s, scan_print(&s, &selection, &listing, &count));
+    if (status < 0 && count == 0 && !s.target.json)
+        cli_line(stdout, "%s has no %smessages", s.rest[0],
+                 selection.id != NULL || selection.filter != NULL ? "matching " : "");
+    return status >= 0 ? status : CLI_OK;
+}
+
+const struct cli_command cmd_queue_receive = {
+    .name = "queue receive",
+    .arguments = "QUEUE",
+    .summary = "Take messages from a queue, print them and settle them",
+    .examples = "  flotilla queue receive emails\n"
+                "  flotilla queue receive emails --count 0 --timeout 1s --json\n"
+                "  flotilla queue receive emails --outcome reject --error 'no such user'",
+    .run = receive,
+};
+
+const struct cli_command cmd_queue_peek = {
+    .name = "queue peek",
+    .arguments = "QUEUE",
+    .summary = "Show a queue's messages without taking them",
+    .examples = "  flotilla queue peek emails\n"
+                "  flotilla queue peek emails --filter \"template = 'welcome'\" --full",
+    .run = peek,
+};

@@ -1,0 +1,295 @@
+#include "client/cli/queues/display.h"
+
+#include "client/cli/util/record_json.h"
+#include "proto/queue/death.h"
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <time.h>
+
+enum { PREVIEW_BYTES = 40, LABEL_WIDTH = 14 };
+
+const char *display_age(char out[DISPLAY_TEXT_SIZE], int64_t age_ms)
+{
+    int64_t s = age_ms / 1000;
+    if (s < 1)
+        snprintf(out, DISPLAY_TEXT_SIZE, "%dms", age_ms > 0 ? (int)age_ms : 0);
+    else if (s < 60)
+        snprintf(out, DISPLAY_TEXT_SIZE, "%ds", (int)s);
+    else if (s < 3600)
+        snprintf(out, DISPLAY_TEXT_SIZE, "%dm%02ds", (int)(s / 60), (int)(s % 60));
+    else if (s < 86400)
+        snprintf(out, DISPLAY_TEXT_SIZE, "%dh%02dm", (int)(s / 3600), (int)(s / 60 % 60));
+    else
+        snprintf(out, DISPLAY_TEXT_SIZE, "%" PRId64 "d%02dh", s / 86400, (int)(s / 3600 % 24));
+    return out;
+}
+
+const char *display_time(char out[DISPLAY_TEXT_SIZE], int64_t time_ms)
+{
+    struct tm parts;
+    time_t seconds = time_ms / 1000;
+    if (gmtime_r(&seconds, &parts) == NULL || strftime(out, DISPLAY_TEXT_SIZE, "%FT%TZ", &parts) == 0)
+        snprintf(out, DISPLAY_TEXT_SIZE, "%" PRId64, time_ms);
+    return out;
+}
+
+const char *display_id(char out[DISPLAY_TEXT_SIZE], const struct flotilla_message *message)
+{
+    snprintf(out, DISPLAY_TEXT_SIZE, "%" PRIu32 ":%" PRId64, message->partition, message->offset);
+    return out;
+}
+
+const char *display_state(const struct flotilla_message *message)
+{
+    switch (message->state) {
+    case FLOTILLA_MESSAGE_READY:
+        return "ready";
+    case FLOTILLA_MESSAGE_LEASED:
+        return "in-flight";
+    case FLOTILLA_MESSAGE_DELAYED:
+        return "delayed";
+    case FLOTILLA_MESSAGE_MOVING:
+        return "moving";
+    }
+    return "unknown";
+}
+
+/* Returns a copy of the bytes as a string, in which a zero byte appears like other control characters. */
+static char *text_of(const void *data, size_t size)
+{
+    char *text = malloc(4 * size + 1), *out = text;
+    if (text == NULL)
+        abort();
+    for (size_t i = 0; i < size; i++) {
+        char c = ((const char *)data)[i];
+        out = c != 0 ? mempcpy(out, &c, 1) : stpcpy(out, "\\x00");
+    }
+    *out = 0;
+    return text;
+}
+
+void display_preview_cell(struct cli_table *table, const void *data, size_t size)
+{
+    const unsigned char *bytes = data;
+    size_t shown = 0;
+    while (shown < size && shown < PREVIEW_BYTES && bytes[shown] != '\n')
+        shown++;
+    while (shown > 0 && shown < size && (bytes[shown] & 0xc0) == 0x80) /* Do not split a UTF-8 character. */
+        shown--;
+    char *text = text_of(data, shown);
+    cli_table_cell(table, "%s%s", text, shown < size ? "..." : "");
+    free(text);
+}
+
+void display_header_cell(struct cli_table *table, const struct flotilla_message *message, const char *name)
+{
+    const struct flotilla_header *header = flotilla_message_header(message, name);
+    display_preview_cell(table, header != NULL ? header->value : NULL,
+                         header != NULL ? header->value_size : 0);
+}
+
+void display_field(const char *label, const char *format, ...)
+{
+    char *value;
+    va_list arguments;
+    va_start(arguments, format);
+    if (vasprintf(&value, format, arguments) < 0)
+        abort();
+    va_end(arguments);
+    cli_line(stdout, "%-*s%s", LABEL_WIDTH, label, value);
+    free(value);
+}
+
+/* ---- messages ---- */
+
+static bool starts_with(const struct flotilla_header *header, const char *prefix)
+{
+    return header->key_size >= strlen(prefix) && memcmp(header->key, prefix, strlen(prefix)) == 0;
+}
+
+static bool is_named(const struct flotilla_header *header, const char *name)
+{
+    return header->key_size == strlen(name) && starts_with(header, name);
+}
+
+static bool read_death(const struct flotilla_header *header, struct death *death)
+{
+    return is_named(header, HEADER_DEATH) && death_decode(header->value, header->value_size, death);
+}
+
+/* Prints the bytes line by line, with the label before the first. */
+static void print_lines(const char *label, const void *data, size_t size)
+{
+    char *text = text_of(data, size), *rest = text;
+    do {
+        display_field(label, "%s", strsep(&rest, "\n"));
+        label = "";
+    } while (rest != NULL && rest[0] != 0);
+    free(text);
+}
+
+static void print_header_field(const struct flotilla_message *message, const char *label, const char *name)
+{
+    const struct flotilla_header *header = flotilla_message_header(message, name);
+    if (header != NULL)
+        print_lines(label, header->value, header->value_size);
+}
+
+static void print_history(const struct flotilla_message *message)
+{
+    const char *label = "History";
+    for (size_t i = 0; i < message->header_count; i++) {
+        struct death death;
+        char time[DISPLAY_TEXT_SIZE];
+        if (!read_death(&message->headers[i], &death))
+            continue;
+        display_field(label, "%s in %s, %" PRId64 " time%s, first at %s", death_reason_name(death.reason),
+                      death.queue, death.count, plural((uint64_t)death.count),
+                      display_time(time, death.time_ms));
+        label = "";
+    }
+}
+
+/* Prints the headers that the other fields do not show. */
+static void print_headers(const struct flotilla_message *message)
+{
+    const char *label = "Headers";
+    for (size_t i = 0; i < message->header_count; i++) {
+        const struct flotilla_header *header = &message->headers[i];
+        if (starts_with(header, HEADER_DEAD_PREFIX) || is_named(header, HEADER_DEATH) ||
+            is_named(header, HEADER_FIRST_DEATH))
+            continue;
+        char *name = text_of(header->key, header->key_size),
+             *value = text_of(header->value, header->value_size);
+        display_field(label, "%s=%s", name, value);
+        label = "";
+        free(name);
+        free(value);
+    }
+}
+
+void display_message(const struct flotilla_message *message)
+{
+    char text[DISPLAY_TEXT_SIZE], age[DISPLAY_TEXT_SIZE];
+    display_field("Message", "%s in %s", display_id(text, message), message->queue);
+    if (message->state == FLOTILLA_MESSAGE_DELAYED)
+        display_field("State", "delayed until %s", display_time(text, message->due_ms));
+    else
+        display_field("State", "%s", display_state(message));
+    display_field("Time", "%s (%s ago)", display_time(text, message->timestamp_ms),
+                  display_age(age, cli_wall_ms() - message->timestamp_ms));
+    if (message->deliveries > 0)
+        display_field("Deliveries", "%" PRIu32 " (%" PRIu32 " failed)", message->deliveries,
+                      message->failures);
+    print_header_field(message, "From", HEADER_DEAD_QUEUE);
+    print_header_field(message, "Reason", HEADER_DEAD_REASON);
+    print_header_field(message, "Attempts", HEADER_DEAD_DELIVERIES);
+    print_header_field(message, "Error", HEADER_DEAD_ERROR);
+    print_history(message);
+    if (message->key != NULL)
+        print_lines("Key", message->key, message->key_size);
+    print_headers(message);
+    print_lines("Body", message->body, message->body_size);
+}
+
+static json_t *history_json(const struct flotilla_message *message)
+{
+    json_t *history = json_array();
+    for (size_t i = 0; i < message->header_count; i++) {
+        struct death death;
+        if (!read_death(&message->headers[i], &death))
+            continue;
+        json_t *keys = json_array();
+        for (unsigned k = 0; k < death.routing_key_count; k++)
+            json_array_append_new(keys, cli_json_text(death.routing_keys[k]));
+        json_array_append_new(history,
+                              json_pack("{s:o, s:s, s:I, s:I, s:o, s:o}", "queue", cli_json_text(death.queue),
+                                        "reason", death_reason_name(death.reason), "count",
+                                        (json_int_t)death.count, "time", (json_int_t)death.time_ms,
+                                        "exchange", cli_json_text(death.exchange), "routing_keys", keys));
+    }
+    return history;
+}
+
+static void set_header_member(json_t *object, const char *member, const struct flotilla_message *message,
+                              const char *name)
+{
+    const struct flotilla_header *header = flotilla_message_header(message, name);
+    if (header != NULL)
+        record_json_set_bytes(object, member, header->value, header->value_size);
+}
+
+json_t *display_message_json(const struct flotilla_message *message)
+{
+    char id[DISPLAY_TEXT_SIZE];
+    json_t *root = json_object();
+    if (message->state != 0) /* A reply is in no queue. */
+        json_object_update_new(
+            root, json_pack("{s:o, s:s, s:s, s:I, s:I}", "queue", cli_json_text(message->queue), "id",
+                            display_id(id, message), "state", display_state(message), "deliveries",
+                            (json_int_t)message->deliveries, "failures", (json_int_t)message->failures));
+    json_object_set_new(root, "timestamp", json_integer(message->timestamp_ms));
+    if (message->state == FLOTILLA_MESSAGE_DELAYED)
+        json_object_set_new(root, "due", json_integer(message->due_ms));
+    record_json_set_bytes(root, "key", message->key, message->key_size);
+    record_json_set_bytes(root, "body", message->body, message->body_size);
+    json_object_set_new(root, "headers", record_json_headers(message->headers, message->header_count));
+    set_header_member(root, "dead_queue", message, HEADER_DEAD_QUEUE);
+    set_header_member(root, "reason", message, HEADER_DEAD_REASON);
+    set_header_member(root, "error", message, HEADER_DEAD_ERROR);
+    if (flotilla_message_header(message, HEADER_DEATH) != NULL)
+        json_object_set_new(root, "history", history_json(message));
+    return root;
+}
+
+/* ---- bindings ---- */
+
+static void arguments_cell(struct cli_table *table, const struct flotilla_binding *binding)
+{
+    char *text = NULL;
+    size_t size = 0;
+    FILE *out = open_memstream(&text, &size);
+    if (out == NULL)
+        abort();
+    for (size_t i = 0; i < binding->argument_count; i++) {
+        const struct flotilla_header *argument = &binding->arguments[i];
+        fprintf(out, "%s%.*s", i > 0 ? " " : "", (int)argument->key_size, argument->key);
+        if (argument->value != NULL)
+            fprintf(out, "=%.*s", (int)argument->value_size, (const char *)argument->value);
+    }
+    fclose(out);
+    cli_table_cell(table, "%s", text);
+    free(text);
+}
+
+void display_bindings(const struct flotilla_binding *const *bindings, size_t count)
+{
+    static const char *const headings[] = {"EXCHANGE", "ROUTING KEY", "MATCH", "DESTINATION"};
+    struct cli_table *table = cli_table_create(headings, NULL, CLI_COUNT(headings));
+    for (size_t i = 0; i < count; i++) {
+        const struct flotilla_binding *b = bindings[i];
+        cli_table_cell(table, "%s", b->exchange);
+        cli_table_cell(table, "%s", b->routing_key != NULL ? b->routing_key : "");
+        arguments_cell(table, b);
+        cli_table_cell(table, "%s %s", b->to_exchange ? "exchange" : "queue", b->destination);
+    }
+    cli_table_print(table, stdout);
+    cli_table_destroy(table);
+}
+
+json_t *display_binding_json(const struct flotilla_binding *b)
+{
+    return json_pack("{s:o, s:o, s:b, s:o, s:o}", "exchange", cli_json_text(b->exchange), "destination",
+                     cli_json_text(b->destination), "to_exchange", b->to_exchange, "routing_key",
+                     cli_json_text(b->routing_key != NULL ? b->routing_key : ""), "arguments",
+                     record_json_headers(b->arguments, b->argument_count));
+}
+
+json_t *display_bindings_json(const struct flotilla_binding *const *bindings, size_t count)
+{
+    json_t *array = json_array();
+    for (size_t i = 0; i < count; i++)
+        json_array_append_new(array, display_binding_json(bindings[i]));
+    return array;
+}

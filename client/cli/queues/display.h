@@ -1,0 +1,31 @@
+/* Shows messages and bindings as text and as JSON. */
+#ifndef CLI_QUEUES_DISPLAY_H
+#define CLI_QUEUES_DISPLAY_H
+
+#include "client/cli/queues/session.h"
+
+enum { DISPLAY_TEXT_SIZE = 32 };
+
+/* These functions format into `out` and return it: a duration such as "3m20s", a UTC time, and the id
+ * PARTITION:OFFSET of a message. */
+const char *display_age(char out[DISPLAY_TEXT_SIZE], int64_t age_ms);
+const char *display_time(char out[DISPLAY_TEXT_SIZE], int64_t time_ms);
+const char *display_id(char out[DISPLAY_TEXT_SIZE], const struct flotilla_message *message);
+const char *display_state(const struct flotilla_message *message);
+
+/* Adds a cell with the beginning of the bytes, which may be NULL. */
+void display_preview_cell(struct cli_table *table, const void *data, size_t size);
+void display_header_cell(struct cli_table *table, const struct flotilla_message *message, const char *name);
+/* Prints a line of a description, with the values of consecutive lines aligned. */
+void display_field(const char *label, const char *format, ...) __attribute__((format(printf, 2, 3)));
+
+/* Prints everything about a message: its state, its history as a dead letter, its headers and its body. */
+void display_message(const struct flotilla_message *message);
+/* Returns the same as JSON. Bytes that are not valid UTF-8 are in members whose names end in _base64. */
+json_t *display_message_json(const struct flotilla_message *message);
+
+void display_bindings(const struct flotilla_binding *const *bindings, size_t count);
+json_t *display_binding_json(const struct flotilla_binding *binding);
+json_t *display_bindings_json(const struct flotilla_binding *const *bindings, size_t count);
+
+#endif

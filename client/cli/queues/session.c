@@ -1,0 +1,78 @@
+#include "client/cli/queues/session.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* `queue receive` also uses --timeout as its wait for messages, which may be too short for a request. */
+enum { RECEIVER_TIMEOUT_MIN_MS = 10000 };
+
+static int receiver_timeout(const struct cli_session *s)
+{
+    return session_timeout(s) > RECEIVER_TIMEOUT_MIN_MS ? session_timeout(s) : RECEIVER_TIMEOUT_MIN_MS;
+}
+
+int session_open_for_messages(const struct cli_command *command, struct cli_session *s)
+{
+    s->client = cli_connect(command, &s->target, NULL);
+    return s->client != NULL ? -1 : CLI_USAGE;
+}
+
+int session_create_receiver(struct cli_session *s, int64_t prefetch, int64_t max_messages, int64_t lease_ms,
+                            struct flotilla_receiver **receiver)
+{
+    const struct {
+        const char *name;
+        int64_t value;
+    } numbers[] = {{"prefetch.messages", prefetch}, {"max.messages", max_messages}, {"lease.ms", lease_ms}};
+    struct flotilla_options *options = flotilla_options_create();
+    int status = options != NULL ? 0 : FLOTILLA_ERR_OUT_OF_MEMORY;
+    for (size_t i = 0; status == 0 && i < CLI_COUNT(numbers); i++) {
+        char value[24];
+        snprintf(value, sizeof(value), "%" PRId64, numbers[i].value);
+        status = flotilla_options_set(options, numbers[i].name, value, CLI_ERROR(*s));
+    }
+    if (status == 0)
+        status = flotilla_receiver_create(receiver, s->client, s->rest[0], options, receiver_timeout(s),
+                                          CLI_ERROR(*s));
+    flotilla_options_destroy(options);
+    return status;
+}
+
+int session_close_receiver(struct cli_session *s, struct flotilla_receiver *receiver, int status)
+{
+    if (status == 0)
+        status = flotilla_receiver_flush(receiver, receiver_timeout(s), CLI_ERROR(*s));
+    flotilla_receiver_destroy(receiver);
+    return status;
+}
+
+void session_report(const struct cli_session *s, const char *kind, const char *verb, bool is_done)
+{
+    if (s->target.json)
+        cli_print_json(json_pack("{s:o, s:b}", kind, cli_json_text(s->rest[0]), verb, is_done));
+    else if (is_done)
+        cli_line(stdout, "%s %s", verb, s->rest[0]);
+    else
+        cli_line(stdout, "%s already exists", s->rest[0]);
+}
+
+struct flotilla_header *headers_parse(const struct cli_command *command, const char *option,
+                                      const struct cli_list *list, bool allows_null)
+{
+    struct flotilla_header *headers = calloc(list->count + 1, sizeof(*headers));
+    if (headers == NULL)
+        abort();
+    for (size_t i = 0; i < list->count; i++) {
+        const char *item = list->items[i];
+        size_t size = strcspn(item, "=");
+        const char *value = item[size] == '=' ? item + size + 1 : NULL;
+        if (size == 0 || (value == NULL && !allows_null)) {
+            cli_error(command, "%s takes NAME=VALUE, not \"%s\"", option, item);
+            free(headers);
+            return NULL;
+        }
+        headers[i] = (struct flotilla_header){item, size, value, value != NULL ? strlen(value) : 0};
+    }
+    return headers;
+}

@@ -1,0 +1,46 @@
+/* Helpers that the commands for queues, exchanges and virtual hosts share. */
+#ifndef CLI_QUEUES_SESSION_H
+#define CLI_QUEUES_SESSION_H
+
+#include "client/cli/util/connect.h"
+#include "flotilla_queues.h"
+
+/* clang-format off */
+/* Works like CLI_TARGET_OPTIONS, and adds the virtual host. */
+#define QUEUE_TARGET_OPTIONS(target)                                                                         \
+    {"vhost", 0, CLI_TEXT, &(target).vhost, "VHOST", "the virtual host (default: /)", 0, 0},                 \
+    CLI_TARGET_OPTIONS(target)
+/* clang-format on */
+
+static inline int session_timeout(const struct cli_session *s)
+{
+    return (int)s->target.timeout_ms;
+}
+
+/* Works like cli_open for a command that moves messages or runs for long. Its client does not use the
+ * connections that are reserved for administration. */
+int session_open_for_messages(const struct cli_command *command, struct cli_session *s);
+/* Creates a receiver for the queue s->rest[0]. A `max_messages` or `lease_ms` of 0 selects the default.
+ * Returns 0 or a library error, which is explained in s->error. */
+int session_create_receiver(struct cli_session *s, int64_t prefetch, int64_t max_messages, int64_t lease_ms,
+                            struct flotilla_receiver **receiver);
+/* Waits until the receiver's settlements are committed, and destroys it. Returns `status` unless it is 0,
+ * and otherwise the result of the wait. */
+int session_close_receiver(struct cli_session *s, struct flotilla_receiver *receiver, int status);
+
+/* Prints the result of a change to the definition s->rest[0]: "created orders", or with --json
+ * {"queue":"orders","created":true}. If `is_done` is false, the definition already existed. */
+void session_report(const struct cli_session *s, const char *kind, const char *verb, bool is_done);
+
+/* Splits NAME=VALUE items into an array that points into them, and that the caller frees. An item without '='
+ * has a NULL value if `allows_null` is true. Returns NULL after printing an error that names `option`. */
+struct flotilla_header *headers_parse(const struct cli_command *command, const char *option,
+                                      const struct cli_list *list, bool allows_null);
+
+/* Returns "s" unless the count is 1. */
+static inline const char *plural(uint64_t count)
+{
+    return count == 1 ? "" : "s";
+}
+
+#endif

@@ -1,0 +1,182 @@
+#!/usr/bin/env bash
+# Tests the commands for queues, exchanges, virtual hosts and request-reply against three nodes.
+# shellcheck disable=SC2016  # The commands of `queue work` expand their variables themselves.
+set -euo pipefail
+PATH=$(realpath "$1"):$PATH
+fail() { echo "FAILED: $*" >&2; exit 1; }
+directory=$(mktemp -d)
+trap 'kill $(jobs -p) 2>/dev/null || true; flotilla local destroy --dir "$directory/c" >/dev/null 2>&1; rm -rf "$directory"' EXIT
+cd "$directory"
+
+exits() { # STATUS PATTERN ARGUMENT...: runs flotilla, and matches its output as one line with single spaces.
+    local status=0
+    flotilla "${@:3}" >out 2>&1 || status=$?
+    [ $status = "$1" ] || fail "flotilla ${*:3} exited with $status: $(cat out)"
+    tr -s ' \n' ' ' <out | grep -qE -- "$2" || fail "flotilla ${*:3} did not print \"$2\": $(cat out)"
+}
+prints() { exits 0 "$@"; }
+eventually() { # COMMAND...
+    for _ in $(seq 400); do ("$@") 2>last && return; sleep 0.05; done
+    fail "timed out: $* $(cat last)"
+}
+has() { prints "$2" queue describe "$1" --json; } # QUEUE PATTERN
+finish() { kill -TERM "$1"; wait "$1" || fail "a worker exited with $? after SIGTERM"; }
+
+flotilla local start --dir c ${PORT_BASE:+--port-base "$PORT_BASE"} >/dev/null
+eval "$(flotilla local env --dir c)"
+
+# ---- definitions ----
+
+prints '^created jobs' queue create jobs --max-attempts 2 --backoff-min 1ms --priorities 3 --dedup-window 1m
+prints '"created":false' queue create jobs --max-attempts 2 --json
+exits 1 'max-attempts.*flotilla queue alter' queue create jobs --max-attempts 3
+exits 1 'rate=fast is invalid' queue create other --rate fast
+exits 2 'fixed when a queue is created' queue alter jobs --partitions 2
+exits 2 'nothing to change' queue alter jobs
+prints 'altered jobs' queue alter jobs --rate 1000
+prints 'max-attempts 2 set .* rate 1000 set' queue describe jobs
+prints 'altered' queue alter jobs --reset rate
+has jobs '"rate":"none"'
+exits 1 'flotilla queue create' queue describe absent
+exits 2 'queue dead redrive' queue dead
+exits 2 'did you mean "queue dead list"' queue dead lst jobs
+
+# ---- send, peek and receive ----
+
+prints 'sent 2 messages' queue send jobs one two --key ada --header color=red
+prints 'sent 2 messages' queue send jobs <<<$'three\nfour'
+prints 'sent 1 message' queue send jobs urgent --priority 2 --id u1
+prints 'dropped the duplicate' queue send jobs urgent --id u1
+prints 'sent' queue send jobs later --delay 1h
+prints 'sent' queue send jobs scheduled --at 2999-01-01T00:00:00
+exits 2 'UTC time' queue send jobs x --at noon
+exits 2 'NAME=VALUE' queue send jobs x --header color
+exits 1 'no queue .absent' queue send absent x
+prints 'jobs 5 0 2 0 ' queue list
+prints '0:0 ready [0-9a-z]+ 0 ada one there are more' queue peek jobs --count 1
+prints '^Message 0:1 .* color=red Body two $' queue peek jobs --filter "color = 'red'" --id 0:1 --full
+prints 'delayed until 2999-01-01T00:00:00Z' queue peek jobs --full
+prints '^urgent $' queue receive jobs
+prints '"deliveries":1.*"key":"ada","body":"one"' queue receive jobs --outcome release --json
+prints '^one two three four $' queue receive jobs --count 0 --timeout 1s
+exits 1 'no message arrived' queue receive jobs --timeout 100ms
+exits 1 'jobs' queue delete jobs --if-empty
+prints 'purged 2 messages' queue purge jobs
+
+printf 'a\0\377\nb' >binary
+prints 'sent 1 message' queue send jobs --file binary
+prints '"body_base64":"YQD/CmI="' queue peek jobs --json
+! flotilla queue receive jobs >/dev/full 2>out || fail "receive ignored a full disk"
+prints 'paused jobs' queue pause jobs
+prints 'paused by a user' queue describe jobs
+exits 1 'no message arrived' queue receive jobs --timeout 200ms
+prints 'resumed jobs' queue resume jobs
+prints '1 acknowledged' queue work jobs --count 1 -- cmp - binary
+
+# ---- work and dead letters ----
+
+prints 'has no dead letters' queue dead list jobs
+prints 'sent' queue send jobs good flaky poison --key k --header x-trace=7
+exits 1 'cannot run ./absent' queue work jobs -- ./absent
+prints 'jobs k 7 0 .* 1 acknowledged, 2 failed, 1 rejected' queue work jobs --count 4 -- sh -c '
+    case $(cat) in
+    good) echo "$FLOTILLA_MESSAGE_QUEUE $FLOTILLA_MESSAGE_KEY $FLOTILLA_HEADER_X_TRACE $FLOTILLA_MESSAGE_FAILURES" ;;
+    flaky) seq 1000 >&2; echo "server down" >&2; exit 1 ;;
+    poison) exit 65 ;;
+    esac'
+prints 'sent' queue send jobs stale --ttl 1ms --id s1
+eventually has jobs '"dead_letters":3'
+prints 'rejected 1 k poison exit status 65' queue dead list jobs
+prints 'Reason delivery_limit Attempts 2 Error .* 1000 server down History delivery_limit in jobs, 1 time.* x-trace=7 Body flaky $' \
+    queue dead show jobs --reason delivery_limit
+exits 1 'no matching dead letter 0:99' queue dead show jobs 0:99
+exits 1 'position|expected' queue dead list jobs --filter 'key ='
+exits 2 '--all' queue dead redrive jobs
+prints 'would move 3 dead letters' queue dead redrive jobs --all --dry-run
+prints 'purged 1 dead letter ' queue dead purge jobs --id s1
+prints 'moved 1 dead letter ' queue dead redrive jobs --filter "key = 'k'" --reason rejected
+prints '^poison $' queue receive jobs --outcome reject --error again
+eventually prints '"error":"again","history":.."queue":"jobs","reason":"rejected","count":2' queue dead list jobs --json
+prints '"redriven":2' queue dead redrive jobs --all --rate 20 --json
+prints '^flaky poison $' queue receive jobs --count 2
+has jobs '"dead_letters":0'
+
+# A command outlives its lease, and SIGTERM lets both running commands finish.
+prints 'sent' queue send jobs 1 2
+flotilla queue work jobs --concurrency 2 --lease 2s -- sh -c 'touch started$(cat); until [ -e go ]; do sleep 0.05; done' 2>work.log &
+eventually test -e started1 -a -e started2
+kill -TERM $!
+sleep 3
+touch go
+wait $! || fail "queue work exited with $?: $(cat work.log)"
+grep -q '^2 acknowledged, 0 failed' work.log || fail "$(cat work.log)"
+has jobs '"ready":0,"in_flight":0,"delayed":0.*"retried":1,'
+prints 'sent' queue send jobs hang
+prints 'killed at the time limit' queue work jobs --count 1 --time-limit 100ms -- sleep 600
+
+prints 'created' queue create fragile --breaker 50 --breaker-window 2
+prints 'sent' queue send fragile 1 2
+prints '2 rejected' queue work fragile --count 2 -- sh -c 'exit 65'
+eventually prints 'paused by its breaker' queue describe fragile
+
+# ---- attached queues: a redrive reaches only its own queue ----
+
+flotilla topic create orders --partitions 1 >/dev/null
+prints 'created' queue create large --topic orders --filter 'body.total > 100'
+prints 'created' queue create all --topic orders
+printf '{"total":5}\n{"total":500}\n' | flotilla produce orders
+prints '^."total":500. $' queue receive large --outcome reject
+eventually has large '"dead_letters":1'
+prints 'moved 1' queue dead redrive large --all
+prints '^."total":500. $' queue receive large
+prints '^."total":5. ."total":500. $' queue receive all --count 0 --timeout 1s
+
+# ---- exchanges ----
+
+prints 'created events' exchange create events --type topic
+exits 1 'fanout' exchange create other --type broadcast
+prints 'created' queue create mail --dead-letter-exchange amq.fanout
+prints 'bound mail to events' exchange bind events mail --routing-key 'email.*'
+prints 'bound' exchange bind amq.headers mail --match format=pdf
+prints 'events topic 1' exchange list
+prints 'events email.\* queue mail' exchange describe events
+prints 'amq.headers format=pdf queue mail' queue describe mail
+prints 'published 1 message' exchange publish events hello --routing-key email.welcome
+prints 'published 1 message' exchange publish amq.headers report --header format=pdf
+exits 1 'flotilla exchange bind' exchange publish events lost --routing-key sms
+prints 'published' exchange publish events lost --routing-key sms --allow-unroutable
+
+prints 'created' queue create graveyard
+prints 'bound' exchange bind amq.fanout graveyard
+prints '^hello report $' queue receive mail --count 2 --outcome reject
+eventually prints 'hello .* report' queue dead list mail
+prints 'bound' exchange bind amq.fanout jobs
+exits 1 'several destinations.*--from' queue dead list mail
+prints 'moved 2 dead letters from graveyard to mail' queue dead redrive mail --from graveyard --all
+
+exits 1 'events' exchange delete events --if-unused
+prints 'unbound' exchange unbind events mail --routing-key 'email.*'
+prints 'deleted events' exchange delete events --if-unused
+
+# ---- request-reply ----
+
+prints 'created' queue create upper
+exits 1 'no reply' request upper unheard --timeout 200ms
+flotilla reply upper -- tr a-z A-Z 2>reply.log &
+prints '^HELLO$' request upper hello
+head -c 1000000 /dev/zero | tr '\0' a | flotilla request upper | tr -d -c A | wc -c | grep -qx 1000000 || fail "a large reply"
+prints 'sent' queue send upper plain
+eventually prints 'not a request' queue dead list upper
+finish $!
+
+# ---- virtual hosts ----
+
+prints 'created staging' vhost create staging
+prints '^VHOST / staging $' vhost list
+prints 'created jobs' queue create jobs --vhost staging
+prints '^\[\{"queue":"jobs"[^]]*\] $' queue list --vhost staging --json
+exits 1 'staging' vhost delete staging
+prints 'deleted jobs' queue delete jobs --vhost staging
+prints 'deleted staging' vhost delete staging
+exits 1 'flotilla vhost' queue create jobs --vhost staging
+echo "all passed"
