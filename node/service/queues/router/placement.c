@@ -1,6 +1,7 @@
 #include "node/service/queues/router/placement.h"
 
 #include "node/base/memory.h"
+#include "node/config/config.h"
 #include "node/service/queues/queue_access.h"
 #include "proto/partitioner.h"
 #include <inttypes.h>
@@ -110,7 +111,10 @@ static int authorize_topic(struct attempt *a, const struct queue_meta *q, const 
 static int check_header(struct attempt *a, const struct record_header *h)
 {
     const char *user = a->session->user;
-    if (is_named(h, HEADER_USER) &&
+    /* Without access control there are no users, so a client may call itself by any name. */
+    bool has_users =
+        a->session->is_authenticated || a->session->service->config->security.access_control != ACCESS_OFF;
+    if (has_users && is_named(h, HEADER_USER) &&
         (h->value == NULL || h->value_size != strlen(user) || memcmp(h->value, user, h->value_size) != 0))
         return reject(a, ERR_INVALID_ARGUMENT, "the message's user id is not the authenticated user '%s'",
                       user);

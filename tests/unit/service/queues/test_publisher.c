@@ -206,6 +206,7 @@ static void test_publisher_that_stops_at_error_discards_later_messages(void **st
 {
     (void)state;
     router_fixture_declare(&f, "");
+    session_set_user(&f.at[f.follower].session, "alice");
     reopen_publisher((struct publisher_options){.stops_at_error = true});
     test_publish(p, "q", 1);
     publish_with_header(HEADER_USER, "mallory");
