@@ -1,0 +1,338 @@
+/* The arguments of queue.declare and exchange.declare; see arguments.h. */
+#include "proto/amqp/arguments.h"
+#include "proto/amqp/message.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+#define DELAYED_TYPE "x-delayed-message"
+
+enum { PRIORITY_MAX = 255 };
+
+static bool reject(struct amqp_argument_error *error, const char *name, const char *reason)
+{
+    *error = (struct amqp_argument_error){name, reason};
+    return false;
+}
+
+static void put_flag(struct bytes *declaration, const char *name, bool flag)
+{
+    amqp_put_string_field(declaration, name, flag ? "true" : "false");
+}
+
+/* ---- the known arguments of a queue ---- */
+
+enum syntax { DURATION, POSITIVE_DURATION, COUNT, INTEGER, FLAG, NAME, TEXT, CHOICE };
+
+/* The order is that of a declaration. */
+enum queue_argument {
+    QUEUE_TYPE,
+    MESSAGE_TTL,
+    EXPIRES,
+    MAX_LENGTH,
+    MAX_LENGTH_BYTES,
+    OVERFLOW,
+    DEAD_EXCHANGE,
+    DEAD_ROUTING_KEY,
+    DELIVERY_LIMIT,
+    RETRY_TYPE,
+    RETRY_MIN,
+    RETRY_MAX,
+    MAX_PRIORITY,
+    SINGLE_ACTIVE_CONSUMER,
+    CONSUMER_TIMEOUT,
+    TOPIC,
+    FILTER,
+    ORDER,
+    RATE,
+    QUEUE_ARGUMENTS
+};
+
+static const struct known_argument {
+    const char *name;
+    enum syntax syntax;
+    const char *setting; /* The setting that takes the value unchanged, if there is one. */
+    const char *choices; /* Each is followed by a space. */
+    const char *expected;
+} known[QUEUE_ARGUMENTS] = {
+    [QUEUE_TYPE] = {"x-queue-type", CHOICE, NULL, "classic quorum ", "expected classic or quorum"},
+    [MESSAGE_TTL] = {"x-message-ttl", DURATION, "ttl", NULL, NULL},
+    [EXPIRES] = {"x-expires", POSITIVE_DURATION, "expires", NULL, NULL},
+    [MAX_LENGTH] = {"x-max-length", COUNT, "max-length", NULL, NULL},
+    [MAX_LENGTH_BYTES] = {"x-max-length-bytes", COUNT, "max-bytes", NULL, NULL},
+    [OVERFLOW] = {"x-overflow", CHOICE, "overflow", "drop-head reject-publish reject-publish-dlx ",
+                  "expected drop-head, reject-publish or reject-publish-dlx"},
+    [DEAD_EXCHANGE] = {"x-dead-letter-exchange", NAME, "dead-letter-exchange", NULL, NULL},
+    [DEAD_ROUTING_KEY] = {"x-dead-letter-routing-key", NAME, "dead-letter-routing-key", NULL, NULL},
+    [DELIVERY_LIMIT] = {"x-delivery-limit", INTEGER, NULL, NULL, NULL},
+    [RETRY_TYPE] = {"x-delayed-retry-type", CHOICE, NULL, "disabled all failed returned ",
+                    "expected disabled, all, failed or returned"},
+    [RETRY_MIN] = {"x-delayed-retry-min", DURATION, "backoff-min", NULL, NULL},
+    [RETRY_MAX] = {"x-delayed-retry-max", DURATION, "backoff-max", NULL, NULL},
+    [MAX_PRIORITY] = {"x-max-priority", COUNT, NULL, NULL, NULL},
+    [SINGLE_ACTIVE_CONSUMER] = {"x-single-active-consumer", FLAG, "single-active-consumer", NULL, NULL},
+    [CONSUMER_TIMEOUT] = {"x-consumer-timeout", POSITIVE_DURATION, "consumer-timeout", NULL, NULL},
+    [TOPIC] = {"x-topic", NAME, "topic", NULL, NULL},
+    [FILTER] = {"x-filter", TEXT, "filter", NULL, NULL},
+    [ORDER] = {"x-order", CHOICE, "order", "none key ", "expected none or key"},
+    [RATE] = {"x-rate", COUNT, "rate", NULL, NULL},
+};
+
+struct given {
+    bool is_present;
+    int64_t number;
+    struct amqp_text text; /* The value's text form. */
+    char buffer[AMQP_NUMBER_TEXT_SIZE];
+};
+
+static bool is_choice(const char *choices, struct amqp_text text)
+{
+    for (const char *end; (end = strchr(choices, ' ')) != NULL; choices = end + 1)
+        if (amqp_text_equals(text, (struct amqp_text){choices, (size_t)(end - choices)}))
+            return true;
+    return false;
+}
+
+/* These functions return the reason why the value is invalid, or NULL. */
+
+static const char *check_number(enum syntax syntax, struct amqp_value value, int64_t *number)
+{
+    if (!amqp_value_integer(value, number))
+        return "expected an integer";
+    if (syntax != INTEGER && *number < 0)
+        return "the value is negative";
+    if (syntax == POSITIVE_DURATION && *number == 0)
+        return "the value is zero";
+    bool is_duration = syntax == DURATION || syntax == POSITIVE_DURATION;
+    return is_duration && *number > AMQP_DURATION_MAX_MS ? "the value is above ten years" : NULL;
+}
+
+static const char *check_string(struct amqp_value value, size_t max_size)
+{
+    if (value.type != AMQP_STRING || memchr(value.bytes.data, 0, value.bytes.size) != NULL)
+        return "expected a string";
+    return value.bytes.size > max_size ? "the value is too long" : NULL;
+}
+
+static const char *check_value(const struct known_argument *k, struct amqp_value value, int64_t *number)
+{
+    switch (k->syntax) {
+    case FLAG:
+        return value.type == AMQP_BOOLEAN ? NULL : "expected a boolean";
+    case NAME:
+        return check_string(value, QUEUE_NAME_MAX);
+    case TEXT:
+        return check_string(value, QUEUE_SETTING_VALUE_MAX);
+    case CHOICE:
+        return value.type == AMQP_STRING && is_choice(k->choices, value.bytes) ? NULL : k->expected;
+    default:
+        return check_number(k->syntax, value, number);
+    }
+}
+
+static bool read_arguments(struct amqp_text table, struct given given[QUEUE_ARGUMENTS],
+                           struct amqp_argument_error *error)
+{
+    for (enum queue_argument a = 0; a < QUEUE_ARGUMENTS; a++) {
+        struct amqp_value value;
+        if (!amqp_table_find(table, known[a].name, &value))
+            continue;
+        const char *reason = check_value(&known[a], value, &given[a].number);
+        if (reason != NULL)
+            return reject(error, known[a].name, reason);
+        given[a].is_present = true;
+        given[a].text = amqp_value_to_text(value, given[a].buffer);
+    }
+    if (given[DEAD_ROUTING_KEY].is_present && !given[DEAD_EXCHANGE].is_present)
+        return reject(error, known[DEAD_ROUTING_KEY].name, "it requires x-dead-letter-exchange");
+    if (given[MAX_PRIORITY].number > PRIORITY_MAX)
+        return reject(error, known[MAX_PRIORITY].name, "the value is above 255");
+    return true;
+}
+
+/* ---- settings ---- */
+
+/* The values are zero-terminated and consecutive. link_values sets the pointers once the buffer no longer
+ * moves. */
+static void set_text(struct amqp_queue_plan *plan, const char *name, struct amqp_text value, const char *unit)
+{
+    plan->settings[plan->setting_count++].name = name;
+    bytes_append(&plan->values, value.data, value.size);
+    bytes_append(&plan->values, unit, strlen(unit) + 1);
+}
+
+static void link_values(struct amqp_queue_plan *plan)
+{
+    const char *value = (const char *)plan->values.data;
+    for (size_t i = 0; i < plan->setting_count; i++, value += strlen(value) + 1)
+        plan->settings[i].value = value;
+}
+
+static void set(struct amqp_queue_plan *plan, const char *name, const char *value)
+{
+    set_text(plan, name, amqp_text_of(value), "");
+}
+
+static void set_number(struct amqp_queue_plan *plan, const char *name, int64_t number)
+{
+    char text[AMQP_NUMBER_TEXT_SIZE];
+    snprintf(text, sizeof(text), "%" PRId64, number);
+    set(plan, name, text);
+}
+
+static const char *backoff_on(struct amqp_text type)
+{
+    return amqp_text_is(type, "disabled")   ? "none"
+           : amqp_text_is(type, "failed")   ? "failed"
+           : amqp_text_is(type, "returned") ? "released"
+                                            : "all";
+}
+
+static void set_given(struct amqp_queue_plan *plan, const struct amqp_method *declare,
+                      const struct given given[QUEUE_ARGUMENTS])
+{
+    for (enum queue_argument a = 0; a < QUEUE_ARGUMENTS; a++) {
+        bool is_duration = known[a].syntax == DURATION || known[a].syntax == POSITIVE_DURATION;
+        if (given[a].is_present && known[a].setting != NULL)
+            set_text(plan, known[a].setting, given[a].text, is_duration ? "ms" : "");
+    }
+    if (declare->auto_delete)
+        set(plan, "auto-delete", "true");
+    if (given[DEAD_EXCHANGE].is_present)
+        set(plan, "dead-letter", "exchange");
+    if (given[RETRY_TYPE].is_present)
+        set(plan, "backoff-on", backoff_on(given[RETRY_TYPE].text));
+
+    /* The limit counts redeliveries, and a negative one means none. */
+    int64_t limit = given[DELIVERY_LIMIT].number, max_priority = given[MAX_PRIORITY].number;
+    if (given[DELIVERY_LIMIT].is_present && limit >= 0 && limit < INT32_MAX)
+        set_number(plan, "max-attempts", limit + 1);
+    else if (given[DELIVERY_LIMIT].is_present)
+        set(plan, "max-attempts", "none");
+    if (given[MAX_PRIORITY].is_present)
+        set_number(plan, "priorities",
+                   max_priority < MESSAGE_PRIORITY_LEVELS ? max_priority + 1 : MESSAGE_PRIORITY_LEVELS);
+}
+
+static void set_retry_defaults(struct amqp_queue_plan *plan, const struct given given[QUEUE_ARGUMENTS])
+{
+    bool has_delay = given[RETRY_MIN].is_present || given[RETRY_MAX].is_present;
+    if (!given[RETRY_TYPE].is_present)
+        set(plan, "backoff-on", has_delay ? "all" : "none");
+    if (given[RETRY_TYPE].is_present || has_delay) {
+        set(plan, "backoff", "linear");
+        set(plan, "jitter", "0");
+    }
+    if (given[RETRY_MIN].is_present && !given[RETRY_MAX].is_present)
+        set_text(plan, "backoff-max", given[RETRY_MIN].text, "ms");
+}
+
+static void set_defaults(struct amqp_queue_plan *plan, const struct given given[QUEUE_ARGUMENTS])
+{
+    if (!given[DELIVERY_LIMIT].is_present)
+        set(plan, "max-attempts", "none");
+    if (!given[DEAD_EXCHANGE].is_present)
+        set(plan, "dead-letter", "drop");
+    set_retry_defaults(plan, given);
+    /* A quorum queue of RabbitMQ always has priorities. Order by key excludes them. */
+    if (amqp_text_is(given[QUEUE_TYPE].text, "quorum") && !given[MAX_PRIORITY].is_present &&
+        !amqp_text_is(given[ORDER].text, "key")) {
+        set_number(plan, "priorities", MESSAGE_PRIORITY_LEVELS);
+        set(plan, "default-priority", "4");
+    }
+}
+
+bool amqp_plan_queue(struct amqp_queue_plan *plan, const struct amqp_method *declare,
+                     struct amqp_argument_error *error)
+{
+    struct given given[QUEUE_ARGUMENTS] = {[QUEUE_TYPE].text = amqp_text_of("classic")};
+    if (!read_arguments(declare->arguments, given, error))
+        return false;
+    bool is_durable = declare->durable && !declare->exclusive;
+    bool ends_by_itself = declare->auto_delete || given[EXPIRES].is_present;
+    plan->is_transient = declare->exclusive || (!is_durable && ends_by_itself && !given[TOPIC].is_present);
+
+    set_given(plan, declare, given);
+    plan->given_count = plan->setting_count;
+    set_defaults(plan, given);
+    link_values(plan);
+
+    put_flag(&plan->declaration, "exclusive", declare->exclusive);
+    put_flag(&plan->declaration, "durable", is_durable);
+    put_flag(&plan->declaration, "auto_delete", declare->auto_delete);
+    for (enum queue_argument a = 0; a < QUEUE_ARGUMENTS; a++)
+        if (given[a].text.data != NULL)
+            amqp_put_field(&plan->declaration, amqp_text_of(known[a].name),
+                           (struct amqp_value){AMQP_STRING, given[a].text});
+    return true;
+}
+
+void amqp_queue_plan_close(struct amqp_queue_plan *plan)
+{
+    bytes_close(&plan->declaration);
+    bytes_close(&plan->values);
+}
+
+/* ---- exchanges ---- */
+
+static bool read_name(struct amqp_value value, char name[QUEUE_NAME_MAX + 1])
+{
+    return value.type == AMQP_STRING && amqp_text_to_string(value.bytes, name);
+}
+
+bool amqp_plan_exchange(struct amqp_exchange_plan *plan, const struct amqp_method *declare,
+                        struct amqp_argument_error *error)
+{
+    struct amqp_value value;
+    bool is_delayed = amqp_text_is(declare->type, DELAYED_TYPE);
+    if (!is_delayed)
+        (void)amqp_text_to_string(declare->type,
+                                  plan->type); /* A failure leaves the type empty, which is invalid. */
+    else if (!amqp_table_find(declare->arguments, "x-delayed-type", &value) || !read_name(value, plan->type))
+        return reject(error, "x-delayed-type", "expected direct, fanout, topic or headers");
+    plan->has_alternate = amqp_table_find(declare->arguments, "alternate-exchange", &value);
+    if (plan->has_alternate && !read_name(value, plan->alternate))
+        return reject(error, "alternate-exchange", "expected the name of an exchange");
+
+    amqp_put_string_field(&plan->declaration, "type", is_delayed ? DELAYED_TYPE : plan->type);
+    put_flag(&plan->declaration, "durable", declare->durable);
+    put_flag(&plan->declaration, "auto_delete", declare->auto_delete);
+    put_flag(&plan->declaration, "internal", declare->internal);
+    if (plan->has_alternate)
+        amqp_put_string_field(&plan->declaration, "alternate-exchange", plan->alternate);
+    if (is_delayed)
+        amqp_put_string_field(&plan->declaration, "x-delayed-type", plan->type);
+    return true;
+}
+
+bool amqp_declaration_is_delayed(struct amqp_text declaration)
+{
+    struct amqp_value type;
+    return amqp_table_find(declaration, "type", &type) && amqp_text_is(type.bytes, DELAYED_TYPE);
+}
+
+/* ---- comparing ---- */
+
+static struct amqp_text field_of(struct amqp_text declaration, struct amqp_text name)
+{
+    char string[AMQP_SHORT_STRING_MAX + 1];
+    struct amqp_value value;
+    bool is_found = amqp_text_to_string(name, string) && amqp_table_find(declaration, string, &value);
+    return is_found ? value.bytes : (struct amqp_text){NULL, 0};
+}
+
+bool amqp_declarations_differ(struct amqp_text received, struct amqp_text current, struct amqp_difference *d)
+{
+    const struct amqp_text both[] = {received, current};
+    for (size_t i = 0; i < 2; i++) {
+        struct reader r = amqp_iterate(both[i]);
+        struct amqp_value value;
+        while (amqp_table_next(&r, &d->name, &value)) {
+            d->received = field_of(received, d->name);
+            d->current = field_of(current, d->name);
+            if (d->received.data == NULL || d->current.data == NULL ||
+                !amqp_text_equals(d->received, d->current))
+                return true;
+        }
+    }
+    return false;
+}

@@ -1,0 +1,60 @@
+/* Translates the flags and arguments with which AMQP clients declare queues and exchanges
+ * (docs/reference/amqp.md).
+ *
+ * A declaration is the canonical form of the flags and the known arguments. It is a table of strings in a
+ * fixed order, so two declarations are equivalent exactly if their bytes are equal. The metadata log stores
+ * it, so the order and the text of its fields must not change. */
+#ifndef PROTO_AMQP_ARGUMENTS_H
+#define PROTO_AMQP_ARGUMENTS_H
+
+#include "proto/amqp/method.h"
+#include "proto/queue/settings.h"
+
+enum { AMQP_QUEUE_SETTINGS_MAX = 32 };
+
+struct amqp_argument_error {
+    const char *name;
+    const char *reason;
+};
+
+/* Start with a zeroed struct, and close it whatever the result. */
+struct amqp_queue_plan {
+    /* The first `given_count` settings come from the client's arguments. The others give the queue RabbitMQ's
+     * defaults. */
+    struct queue_setting settings[AMQP_QUEUE_SETTINGS_MAX];
+    size_t setting_count, given_count;
+    bool is_transient;
+    struct bytes declaration;
+
+    struct bytes values; /* Private: the text of the settings' values. */
+};
+
+/* Translates a queue.declare. Returns false if an argument is invalid. */
+bool amqp_plan_queue(struct amqp_queue_plan *plan, const struct amqp_method *declare,
+                     struct amqp_argument_error *error);
+void amqp_queue_plan_close(struct amqp_queue_plan *plan);
+
+/* Start with a zeroed struct, and close `declaration` whatever the result. */
+struct amqp_exchange_plan {
+    char type[QUEUE_NAME_MAX +
+              1]; /* The type that routes: x-delayed-type for a delayed exchange. Not validated. */
+    char alternate[QUEUE_NAME_MAX + 1];
+    bool has_alternate;
+    struct bytes declaration;
+};
+
+/* Translates an exchange.declare. Returns false if an argument is invalid. */
+bool amqp_plan_exchange(struct amqp_exchange_plan *plan, const struct amqp_method *declare,
+                        struct amqp_argument_error *error);
+/* Returns true if the exchange was declared with the type x-delayed-message. */
+bool amqp_declaration_is_delayed(struct amqp_text declaration);
+
+struct amqp_difference {
+    struct amqp_text name;
+    struct amqp_text received, current; /* `data` is NULL if that declaration lacks the argument. */
+};
+/* Finds a flag or an argument in which two declarations differ. Returns false if there is none. */
+bool amqp_declarations_differ(struct amqp_text received, struct amqp_text current,
+                              struct amqp_difference *difference);
+
+#endif
