@@ -2,6 +2,7 @@
 #include "node/app/listeners.h"
 #include "node/app/node_internal.h"
 #include "node/config/security_rules.h"
+#include "node/frontend/amqp/amqp_frontend.h"
 #include "node/frontend/kafka/kafka_connection.h"
 #include "node/frontend/native/native_connection.h"
 #include "proto/error.h"
@@ -12,6 +13,7 @@
 static const struct connection_protocol *const protocols[LISTENER_PROTOCOLS] = {
     [LISTENER_NATIVE] = &native_protocol,
     [LISTENER_KAFKA] = &kafka_protocol,
+    [LISTENER_AMQP] = &amqp_protocol,
 };
 
 /* ---- opening ---- */
@@ -77,8 +79,6 @@ int listeners_open(struct node *n, char *message, size_t message_size)
         struct listener_config *l = &n->listeners.items[i];
         char label[LISTENER_LABEL_SIZE];
         uint16_t port = l->bind.port;
-        if (l->advertised.protocol == LISTENER_AMQP)
-            continue; /* This binary has no frontend for it. */
         int rv = l->advertised.protocol == LISTENER_HTTP
                      ? listen_http(n, l, &port)
                      : server_listen(&n->server, protocols[l->advertised.protocol], l, &port);

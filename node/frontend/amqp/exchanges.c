@@ -1,0 +1,191 @@
+/* Handles the methods that declare and delete exchanges and bindings. */
+#include "node/frontend/amqp/dispatch.h"
+#include "proto/amqp/arguments.h"
+#include "proto/error.h"
+#include <stdlib.h>
+
+/* Returns false if it has failed the call. */
+static bool name_exchange(struct amqp_call *call, struct amqp_text name, char out[QUEUE_NAME_MAX + 1])
+{
+    if (!amqp_call_name(call, name, out))
+        return false;
+    if (out[0] != '\0')
+        return true;
+    amqp_call_fail(call, AMQP_ACCESS_REFUSED, "operation not permitted on the default exchange");
+    return false;
+}
+
+/* ---- exchange.declare ---- */
+
+struct declaring {
+    struct amqp_exchange_plan plan;
+    struct exchange_meta exchange;
+};
+
+static void close_declaring(void *state)
+{
+    bytes_close(&((struct declaring *)state)->plan.declaration);
+}
+
+static void on_declared(struct definition_req *req, int status)
+{
+    struct amqp_call *call = amqp_call_resume(req->data);
+    if (call == NULL)
+        return;
+    if (status == 0) {
+        amqp_call_respond(call, &(struct amqp_method){.kind = AMQP_EXCHANGE_DECLARE_OK});
+    } else if (status == ERR_DEFINITION_DIFFERS) {
+        const struct declaring *d = call->state;
+        const struct exchange_meta *e = view_exchange(amqp_call_session(call), call->vhost, call->exchange);
+        amqp_call_fail_difference(call, "exchange", call->exchange, d->exchange.declaration,
+                                  e != NULL ? e->declaration : (struct declaration){0}, req->message);
+    } else {
+        amqp_call_fail_with(call, status, req->message);
+    }
+}
+
+static void declare_actively(struct amqp_call *call)
+{
+    struct declaring *d = amqp_call_state(call, sizeof(*d), close_declaring);
+    struct amqp_argument_error error;
+    if (!amqp_plan_exchange(&d->plan, &call->method, &error)) {
+        amqp_call_fail(call, AMQP_PRECONDITION_FAILED, "invalid arg '%s' for exchange '%s' in vhost '%s': %s",
+                       error.name, call->exchange, call->vhost, error.reason);
+        return;
+    }
+    d->exchange = (struct exchange_meta){.vhost = call->vhost,
+                                         .name = call->exchange,
+                                         .type = exchange_type_parse(d->plan.type),
+                                         .is_internal = call->method.internal,
+                                         .auto_delete = call->method.auto_delete,
+                                         .alternate = d->plan.has_alternate ? d->plan.alternate : NULL,
+                                         .declaration = {d->plan.declaration.data, d->plan.declaration.size}};
+    if (d->exchange.type == 0)
+        amqp_call_fail(call, AMQP_PRECONDITION_FAILED, "invalid exchange type '%s'", d->plan.type);
+    else
+        exchange_declare(amqp_call_session(call), amqp_call_definition(call), &d->exchange, on_declared);
+}
+
+void amqp_handle_exchange_declare(struct amqp_call *call)
+{
+    if (!name_exchange(call, call->method.exchange, call->exchange))
+        return;
+    if (call->method.passive)
+        exchange_find(amqp_call_session(call), amqp_call_definition(call), call->vhost, call->exchange,
+                      on_declared);
+    else
+        declare_actively(call);
+}
+
+/* ---- exchange.delete ---- */
+
+static void on_deleted(struct definition_req *req, int status)
+{
+    struct amqp_call *call = amqp_call_resume(req->data);
+    if (call == NULL)
+        return;
+    if (status == 0 || status == ERR_UNKNOWN_EXCHANGE)
+        amqp_call_respond(call, &(struct amqp_method){.kind = AMQP_EXCHANGE_DELETE_OK});
+    else if (status == ERR_IN_USE)
+        amqp_call_fail(call, AMQP_PRECONDITION_FAILED, "exchange '%s' in vhost '%s' in use", call->exchange,
+                       call->vhost);
+    else
+        amqp_call_fail_with(call, status, req->message);
+}
+
+void amqp_handle_exchange_delete(struct amqp_call *call)
+{
+    if (name_exchange(call, call->method.exchange, call->exchange))
+        exchange_delete(amqp_call_session(call), amqp_call_definition(call), call->vhost, call->exchange,
+                        call->method.if_unused, on_deleted);
+}
+
+/* ---- bindings ---- */
+
+struct binding {
+    struct binding_meta meta;
+    char destination[QUEUE_NAME_MAX + 1], routing_key[QUEUE_NAME_MAX + 1];
+    struct record_header arguments[BINDING_ARGUMENTS_MAX];
+    char numbers[BINDING_ARGUMENTS_MAX][AMQP_NUMBER_TEXT_SIZE];
+};
+
+/* The arguments take the same text form as the headers of a message, with which a headers exchange compares
+ * them. Returns false if there are too many. */
+static bool convert_arguments(struct binding *b, struct amqp_text table)
+{
+    struct reader r = amqp_iterate(table);
+    struct amqp_text name;
+    struct amqp_value value;
+    b->meta.arguments = b->arguments;
+    for (size_t i = 0; amqp_table_next(&r, &name, &value); b->meta.argument_count = ++i) {
+        if (i == BINDING_ARGUMENTS_MAX)
+            return false;
+        struct amqp_text text =
+            value.type != AMQP_VOID ? amqp_value_to_text(value, b->numbers[i]) : (struct amqp_text){0};
+        b->arguments[i] =
+            (struct record_header){name.data, name.size, (const unsigned char *)text.data, text.size};
+    }
+    return true;
+}
+
+static enum amqp_method_kind binding_response(enum amqp_method_kind kind)
+{
+    return kind == AMQP_QUEUE_BIND      ? AMQP_QUEUE_BIND_OK
+           : kind == AMQP_QUEUE_UNBIND  ? AMQP_QUEUE_UNBIND_OK
+           : kind == AMQP_EXCHANGE_BIND ? AMQP_EXCHANGE_BIND_OK
+                                        : AMQP_EXCHANGE_UNBIND_OK;
+}
+
+static void on_binding_changed(struct definition_req *req, int status)
+{
+    struct amqp_call *call = amqp_call_resume(req->data);
+    if (call == NULL)
+        return;
+    const struct binding *b = call->state;
+    if (status == 0) {
+        amqp_call_respond(call, &(struct amqp_method){.kind = binding_response(call->method.kind)});
+        return;
+    }
+    /* The error must name the exchange that is missing. */
+    if (b->meta.to_exchange && view_exchange(amqp_call_session(call), call->vhost, call->exchange) != NULL)
+        strcpy(call->exchange, b->destination);
+    amqp_call_fail_with(call, status, req->message);
+}
+
+/* Returns false if it has failed the call. */
+static bool describe_binding(struct amqp_call *call, struct binding *b)
+{
+    const struct amqp_method *m = &call->method;
+    b->meta.to_exchange = m->kind == AMQP_EXCHANGE_BIND || m->kind == AMQP_EXCHANGE_UNBIND;
+    if (!name_exchange(call, m->exchange, call->exchange) ||
+        !(b->meta.to_exchange ? name_exchange(call, m->destination, b->destination)
+                              : amqp_call_name_queue(call)))
+        return false;
+    if (!amqp_text_to_string(m->routing_key, b->routing_key)) {
+        amqp_call_fail(call, AMQP_PRECONDITION_FAILED, "a routing key must not contain a zero byte");
+        return false;
+    }
+    if (!convert_arguments(b, m->arguments)) {
+        amqp_call_fail(call, AMQP_PRECONDITION_FAILED, "a binding can have at most %d arguments",
+                       BINDING_ARGUMENTS_MAX);
+        return false;
+    }
+    bool uses_last_queue = !b->meta.to_exchange && m->queue.size == 0;
+    b->meta.source = call->exchange;
+    b->meta.destination = b->meta.to_exchange ? b->destination : call->queue;
+    b->meta.routing_key = uses_last_queue && m->routing_key.size == 0 ? call->queue : b->routing_key;
+    return true;
+}
+
+void amqp_handle_binding(struct amqp_call *call)
+{
+    struct binding *b = amqp_call_state(call, sizeof(*b), NULL);
+    if (!describe_binding(call, b))
+        return;
+    if (call->method.kind == AMQP_QUEUE_BIND || call->method.kind == AMQP_EXCHANGE_BIND)
+        binding_add(amqp_call_session(call), amqp_call_definition(call), call->vhost, &b->meta,
+                    on_binding_changed);
+    else
+        binding_remove(amqp_call_session(call), amqp_call_definition(call), call->vhost, &b->meta,
+                       on_binding_changed);
+}

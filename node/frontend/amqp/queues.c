@@ -1,0 +1,166 @@
+/* Handles queue.declare, queue.purge and queue.delete. */
+#include "node/base/memory.h"
+#include "node/frontend/amqp/dispatch.h"
+#include "node/frontend/amqp/source.h"
+#include "proto/amqp/arguments.h"
+#include "proto/error.h"
+#include <stdlib.h>
+
+/* ---- queue.declare ---- */
+
+/* A queue that deletes itself can do so between its declaration and the count of its messages. */
+enum { DECLARE_ATTEMPTS_MAX = 3 };
+
+struct declaring {
+    struct amqp_queue_plan plan;
+    struct queue_declaration declaration;
+    unsigned attempts;
+};
+
+static void close_declaring(void *state)
+{
+    amqp_queue_plan_close(&((struct declaring *)state)->plan);
+}
+
+static void respond_declared(struct amqp_call *call, uint64_t message_count, uint32_t consumer_count)
+{
+    free(call->channel->last_queue);
+    call->channel->last_queue = memory_strdup(call->queue);
+    amqp_call_respond(call, &(struct amqp_method){.kind = AMQP_QUEUE_DECLARE_OK,
+                                                  .queue = amqp_text_of(call->queue),
+                                                  .message_count = amqp_count(message_count),
+                                                  .consumer_count = consumer_count});
+}
+
+static void on_declared(struct definition_req *req, int status);
+
+static void declare(struct amqp_call *call)
+{
+    struct declaring *d = call->state;
+    d->attempts++;
+    queue_declare(amqp_call_session(call), amqp_call_definition(call), &d->declaration, on_declared);
+}
+
+static void on_counted(struct inspect_req *req, int status)
+{
+    struct amqp_call *call = amqp_call_resume(req->data);
+    if (call == NULL)
+        return;
+    const struct declaring *d = call->state;
+    if (status == 0)
+        respond_declared(call, req->stats.ready, req->stats.consumers);
+    else if (status == ERR_QUEUE_DENIED &&
+             d != NULL) /* The user may create the queue, but not describe it. */
+        respond_declared(call, 0, 0);
+    else if (status == ERR_UNKNOWN_QUEUE && d != NULL && d->attempts < DECLARE_ATTEMPTS_MAX)
+        declare(call);
+    else
+        amqp_call_fail_with(call, status, req->message);
+}
+
+static void fail_difference(struct amqp_call *call, const struct definition_req *req)
+{
+    const struct declaring *d = call->state;
+    const struct queue_meta *q = view_queue(amqp_call_session(call), req->queue_id);
+    amqp_call_fail_difference(call, "queue", call->queue, d->declaration.declaration,
+                              q != NULL ? q->declaration : (struct declaration){0}, req->message);
+}
+
+/* Completes both queue_declare and, for a passive declaration, queue_find. */
+static void on_declared(struct definition_req *req, int status)
+{
+    struct amqp_call *call = amqp_call_resume(req->data);
+    if (call == NULL)
+        return;
+    if (status == ERR_DEFINITION_DIFFERS) {
+        fail_difference(call, req);
+    } else if (status != 0) {
+        amqp_call_fail_with(call, status, req->message);
+    } else {
+        /* Counting also waits for a new queue's leader, so the first publish is not delayed. */
+        strcpy(call->queue, req->name);
+        queue_describe(amqp_call_session(call), amqp_call_inspection(call), req->queue_id, true, on_counted);
+    }
+}
+
+static void declare_actively(struct amqp_call *call)
+{
+    struct declaring *d = amqp_call_state(call, sizeof(*d), close_declaring);
+    struct amqp_argument_error error;
+    if (!amqp_plan_queue(&d->plan, &call->method, &error)) {
+        amqp_call_fail(call, AMQP_PRECONDITION_FAILED, "invalid arg '%s' for queue '%s' in vhost '%s': %s",
+                       error.name, call->queue, call->vhost, error.reason);
+        return;
+    }
+    d->declaration =
+        (struct queue_declaration){.vhost = call->vhost,
+                                   .name = call->queue,
+                                   .settings = d->plan.settings,
+                                   .setting_count = d->plan.setting_count,
+                                   .is_transient = d->plan.is_transient,
+                                   .is_exclusive = call->method.exclusive,
+                                   .declaration = {d->plan.declaration.data, d->plan.declaration.size},
+                                   .compared_count = d->plan.given_count};
+    call->channel->connection->may_own_queues |= call->method.exclusive;
+    declare(call);
+}
+
+void amqp_handle_queue_declare(struct amqp_call *call)
+{
+    const struct amqp_method *m = &call->method;
+    if (m->passive ? !amqp_call_name_queue(call) : !amqp_call_name(call, m->queue, call->queue))
+        return;
+    if (strcmp(call->queue, AMQP_REPLY_QUEUE) == 0 ||
+        strncmp(call->queue, REPLY_ADDRESS_PREFIX, strlen(REPLY_ADDRESS_PREFIX)) == 0)
+        respond_declared(call, 0, 1); /* Clients detect direct reply-to in this way. */
+    else if (m->passive)
+        queue_find(amqp_call_session(call), amqp_call_definition(call), call->vhost, call->queue,
+                   ACL_DESCRIBE, on_declared);
+    else
+        declare_actively(call);
+}
+
+/* ---- queue.purge and queue.delete ---- */
+
+static void complete_removal(struct amqp_call *call, int status, uint64_t count, const char *message)
+{
+    bool is_delete = call->method.kind == AMQP_QUEUE_DELETE;
+    if (status == 0 || (is_delete && status == ERR_UNKNOWN_QUEUE))
+        amqp_call_respond(
+            call, &(struct amqp_method){.kind = is_delete ? AMQP_QUEUE_DELETE_OK : AMQP_QUEUE_PURGE_OK,
+                                        .message_count = status == 0 ? amqp_count(count) : 0});
+    else if (status == ERR_IN_USE || status == ERR_QUEUE_NOT_EMPTY)
+        amqp_call_fail(call, AMQP_PRECONDITION_FAILED, "queue '%s' in vhost '%s' %s", call->queue,
+                       call->vhost, status == ERR_IN_USE ? "in use" : "not empty");
+    else
+        amqp_call_fail_with(call, status, message);
+}
+
+static void on_removed(struct inspect_req *req, int status)
+{
+    struct amqp_call *call = amqp_call_resume(req->data);
+    if (call != NULL)
+        complete_removal(call, status, req->count, req->message);
+}
+
+static void on_found_for_removal(struct definition_req *req, int status)
+{
+    struct amqp_call *call = amqp_call_resume(req->data);
+    if (call == NULL)
+        return;
+    const struct amqp_method *m = &call->method;
+    if (status != 0)
+        complete_removal(call, status, 0, req->message);
+    else if (m->kind == AMQP_QUEUE_PURGE)
+        queue_purge(amqp_call_session(call), amqp_call_inspection(call), req->queue_id, on_removed);
+    else
+        queue_delete_if(amqp_call_session(call), amqp_call_inspection(call), req->queue_id, m->if_unused,
+                        m->if_empty, on_removed);
+}
+
+void amqp_handle_queue_removal(struct amqp_call *call)
+{
+    if (amqp_call_name_queue(call))
+        queue_find(amqp_call_session(call), amqp_call_definition(call), call->vhost, call->queue, ACL_DELETE,
+                   on_found_for_removal);
+}

@@ -1,0 +1,77 @@
+/* Handles basic.ack, basic.nack, basic.reject and basic.recover. */
+#include "node/frontend/amqp/dispatch.h"
+#include "node/frontend/amqp/source.h"
+#include <inttypes.h>
+
+/* As in RabbitMQ 4.3, basic.reject counts against the delivery limit, and basic.nack does not. */
+static enum message_outcome outcome_of(const struct amqp_method *m)
+{
+    if (m->kind == AMQP_BASIC_ACK)
+        return OUTCOME_DONE;
+    if (!m->requeue)
+        return OUTCOME_DEAD;
+    return m->kind == AMQP_BASIC_REJECT ? OUTCOME_RETRY : OUTCOME_RELEASE;
+}
+
+static void plan(struct amqp_transaction *t, struct amqp_delivery *delivery, enum message_outcome outcome)
+{
+    delivery->planned = outcome;
+    if (t->first_tag == 0 || delivery->tag < t->first_tag)
+        t->first_tag = delivery->tag;
+    if (delivery->tag > t->last_tag)
+        t->last_tag = delivery->tag;
+}
+
+/* Skips the deliveries that the open transaction has already settled. */
+static void settle_range(struct amqp_channel *ch, uint64_t first_tag, uint64_t last_tag,
+                         enum message_outcome outcome, bool is_deferred)
+{
+    for (struct amqp_delivery *d = amqp_unacked_from(&ch->unacked, first_tag);
+         d != NULL && d->tag <= last_tag; d = d->tag < last_tag ? amqp_unacked_next(&ch->unacked, d) : NULL) {
+        if (d->planned != 0)
+            continue;
+        if (is_deferred)
+            plan(&ch->transaction, d, outcome);
+        else
+            amqp_source_settle(d, outcome);
+    }
+}
+
+void amqp_handle_settlement(struct amqp_channel *ch, const struct amqp_method *m)
+{
+    uint64_t tag = m->delivery_tag;
+    bool is_all = m->multiple && tag == 0;
+    const struct amqp_delivery *d = amqp_unacked_from(&ch->unacked, tag);
+    if (!is_all && (d == NULL || d->tag != tag || d->planned != 0))
+        amqp_channel_fail(ch, AMQP_PRECONDITION_FAILED, m->kind, "unknown delivery tag %" PRIu64, tag);
+    else
+        settle_range(ch, m->multiple ? 0 : tag, is_all ? UINT64_MAX : tag, outcome_of(m),
+                     ch->mode == AMQP_MODE_TRANSACTION);
+}
+
+void amqp_settle_planned(struct amqp_channel *ch, bool applies)
+{
+    struct amqp_transaction *t = &ch->transaction;
+    for (struct amqp_delivery *d = amqp_unacked_from(&ch->unacked, t->first_tag);
+         d != NULL && d->tag <= t->last_tag; d = amqp_unacked_next(&ch->unacked, d)) {
+        enum message_outcome outcome = d->planned;
+        d->planned = 0;
+        if (applies && outcome != 0)
+            amqp_source_settle(d, outcome);
+    }
+    t->first_tag = t->last_tag = 0;
+}
+
+/* The response does not wait for the commit, so it precedes the redeliveries. */
+void amqp_handle_recover(struct amqp_call *call)
+{
+    if (!call->method.requeue) {
+        amqp_call_fail(call, AMQP_NOT_IMPLEMENTED, "requeue=false");
+        return;
+    }
+    settle_range(call->channel, 0, UINT64_MAX, OUTCOME_RELEASE, false);
+    if (call->method.kind == AMQP_BASIC_RECOVER)
+        amqp_call_respond(call, &(struct amqp_method){.kind = AMQP_BASIC_RECOVER_OK});
+    else
+        amqp_call_end(call);
+}

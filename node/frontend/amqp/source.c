@@ -1,0 +1,139 @@
+/* The life cycle of a channel's sources, and the accounting of their deliveries; see source.h. */
+#include "node/frontend/amqp/source.h"
+#include "node/base/memory.h"
+#include "proto/error.h"
+#include <stdlib.h>
+
+static bool is_paused(const struct amqp_channel *ch)
+{
+    return ch->connection->deliveries_paused || ch->is_closing || ch->error_code != 0;
+}
+
+/* After any other cause the queue delivers the message again, and the late acknowledgement is harmless. */
+static void on_lease_lost(void *data, struct message_ref ref, int cause)
+{
+    const struct amqp_source *source = data;
+    (void)ref;
+    if (cause == ERR_TIMED_OUT)
+        amqp_channel_fail(
+            source->channel, AMQP_PRECONDITION_FAILED, AMQP_NO_METHOD,
+            "delivery acknowledgement on channel %u timed out; see the consumer timeout of queue '%s'",
+            source->channel->number, source->queue);
+}
+
+struct amqp_source *amqp_source_open(struct amqp_call *call, struct receiver_options *options)
+{
+    struct amqp_channel *ch = call->channel;
+    struct amqp_connection *c = ch->connection;
+    if (c->source_count == AMQP_SOURCES_MAX) {
+        amqp_call_fail(call, AMQP_NOT_ALLOWED, "this connection has reached the limit of %d consumers",
+                       AMQP_SOURCES_MAX);
+        return NULL;
+    }
+    struct amqp_source *source = memory_zalloc(sizeof(*source));
+    source->channel = ch;
+    source->queue_id = options->queue_id;
+    source->is_consumer = options->is_consumer;
+    source->no_ack = options->settles_on_delivery;
+    strcpy(source->queue, call->queue);
+    list_push(&ch->sources, &source->node);
+    c->source_count++;
+    c->frontend->consumers += source->is_consumer;
+
+    options->data = source;
+    options->lease = LEASE_FIXED;
+    options->lease_lost = on_lease_lost;
+    source->receiver = receiver_open(amqp_call_session(call), options);
+    if (source->is_consumer && is_paused(ch))
+        receiver_pause(source->receiver, true);
+    return source;
+}
+
+static void mark_retired(struct amqp_source *source)
+{
+    source->channel->connection->frontend->consumers -=
+        source->is_consumer && source->state != AMQP_SOURCE_RETIRED;
+    source->state = AMQP_SOURCE_RETIRED;
+}
+
+static void destroy(struct amqp_source *source)
+{
+    struct amqp_channel *ch = source->channel;
+    mark_retired(source);
+    receiver_close(source->receiver, amqp_channel_wait(ch, NULL), amqp_channel_on_wait);
+    ch->connection->source_count--;
+    list_remove(&source->node);
+    free(source);
+}
+
+void amqp_source_retire(struct amqp_source *source)
+{
+    mark_retired(source);
+    if (source->unacked_count == 0)
+        destroy(source);
+}
+
+uint64_t amqp_source_record(struct amqp_source *source, struct message_ref ref, bool needs_ack)
+{
+    struct amqp_channel *ch = source->channel;
+    uint64_t tag = ++ch->last_delivery_tag;
+    ch->connection->frontend->deliveries++;
+    if (needs_ack) {
+        amqp_unacked_add(&ch->unacked, &(struct amqp_delivery){.tag = tag, .ref = ref, .source = source});
+        source->unacked_count++;
+        ch->connection->unacked_count++;
+        ch->connection->frontend->unacked++;
+    }
+    return tag;
+}
+
+static void count_settled(struct amqp_connection *c, size_t count)
+{
+    bool was_at_limit = c->unacked_count >= AMQP_UNACKED_MAX;
+    c->unacked_count -= count;
+    c->frontend->unacked -= count;
+    if (was_at_limit)
+        amqp_connection_update_flow(c);
+}
+
+void amqp_source_settle(struct amqp_delivery *delivery, enum message_outcome outcome)
+{
+    struct amqp_source *source = delivery->source;
+    /* This fails only if the receiver has ended, and the message is then no longer this client's. */
+    (void)receiver_settle(source->receiver, delivery->ref, outcome, -1, NULL);
+    source->has_unflushed = true;
+    amqp_unacked_remove(&source->channel->unacked, delivery);
+    count_settled(source->channel->connection, 1);
+    if (--source->unacked_count == 0 && source->state == AMQP_SOURCE_RETIRED)
+        destroy(source);
+}
+
+void amqp_sources_update_flow(struct amqp_channel *ch)
+{
+    LIST_FOR_EACH (node, &ch->sources) {
+        const struct amqp_source *source = LIST_ITEM(node, struct amqp_source, node);
+        if (source->is_consumer && source->state != AMQP_SOURCE_RETIRED)
+            receiver_pause(source->receiver, is_paused(ch));
+    }
+}
+
+void amqp_sources_flush(struct amqp_channel *ch)
+{
+    LIST_FOR_EACH (node, &ch->sources) {
+        struct amqp_source *source = LIST_ITEM(node, struct amqp_source, node);
+        if (source->has_unflushed)
+            receiver_flush(source->receiver, amqp_channel_wait(ch, NULL), amqp_channel_on_wait);
+        source->has_unflushed = false;
+    }
+}
+
+void amqp_sources_close(struct amqp_channel *ch)
+{
+    while (!list_empty(&ch->sources))
+        destroy(LIST_ITEM(list_first(&ch->sources), struct amqp_source, node));
+    if (ch->pool != NULL)
+        prefetch_pool_destroy(ch->pool);
+    ch->pool = NULL;
+    count_settled(ch->connection, ch->unacked.count);
+    amqp_unacked_close(&ch->unacked);
+}

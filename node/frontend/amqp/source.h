@@ -1,0 +1,78 @@
+/* A source is a receiver (service/queues/receiver.h) from which a channel gets messages: a consumer, or the
+ * receiver that serves basic.get for one queue. A source that is retired delivers no more, but stays until
+ * its deliveries are settled. Internal to the AMQP frontend. */
+#ifndef FRONTEND_AMQP_SOURCE_H
+#define FRONTEND_AMQP_SOURCE_H
+
+#include "node/frontend/amqp/call.h"
+
+/* The pseudo-queue of direct reply-to. */
+#define AMQP_REPLY_QUEUE "amq.rabbitmq.reply-to"
+
+enum amqp_source_state {
+    AMQP_SOURCE_BUSY, /* The channel's call is opening or polling it. */
+    AMQP_SOURCE_READY,
+    AMQP_SOURCE_RETIRED,
+};
+
+struct amqp_consumer_tag {
+    char data[AMQP_SHORT_STRING_MAX];
+    size_t size;
+};
+
+struct amqp_source {
+    struct amqp_channel *channel;
+    struct list node;
+    struct receiver *receiver;
+    enum amqp_source_state state;
+    uint64_t queue_id;
+    char queue[QUEUE_NAME_MAX + 1];
+    bool is_consumer, no_ack;
+    struct amqp_consumer_tag tag;
+    size_t unacked_count;
+    bool has_unflushed; /* True if a settlement may not have committed yet. */
+};
+
+static inline struct amqp_text amqp_tag_text(const struct amqp_consumer_tag *tag)
+{
+    return (struct amqp_text){tag->data, tag->size};
+}
+
+/* Returns a number of messages as a 32-bit field of a method. */
+static inline uint32_t amqp_count(uint64_t count)
+{
+    return count < UINT32_MAX ? (uint32_t)count : UINT32_MAX;
+}
+
+/* ---- source.c ---- */
+
+/* Opens a busy source for the call's queue. It sets `data`, `lease` and `lease_lost` in the options. At the
+ * limit on sources, it fails the call and returns NULL. */
+struct amqp_source *amqp_source_open(struct amqp_call *call, struct receiver_options *options);
+void amqp_source_retire(struct amqp_source *source); /* May free the source. */
+/* Assigns the next delivery tag, and records the delivery unless it needs no acknowledgement. */
+uint64_t amqp_source_record(struct amqp_source *source, struct message_ref ref, bool needs_ack);
+/* Settles a delivery and removes it from the channel's table. May free its source. */
+void amqp_source_settle(struct amqp_delivery *delivery, enum message_outcome outcome);
+
+/* Pauses or resumes the channel's consumers, according to the state of the channel and its connection. */
+void amqp_sources_update_flow(struct amqp_channel *ch);
+/* Makes the next step of a call wait until the channel's settlements have committed. */
+void amqp_sources_flush(struct amqp_channel *ch);
+/* Closes all sources, which returns their unsettled messages. The next step of a call waits for that. */
+void amqp_sources_close(struct amqp_channel *ch);
+
+/* ---- settle.c ---- */
+
+/* Applies or drops the outcomes that the channel's transaction has planned. */
+void amqp_settle_planned(struct amqp_channel *ch, bool applies);
+
+/* ---- direct_reply.c ---- */
+
+/* Handles a basic.consume of AMQP_REPLY_QUEUE, and ends the call. */
+void amqp_reply_consumer_open(struct amqp_call *call, const struct amqp_consumer_tag *tag);
+void amqp_reply_consumer_close(struct amqp_channel *ch);
+bool amqp_reply_consumer_has_tag(const struct amqp_channel *ch, struct amqp_text tag);
+const char *amqp_reply_consumer_address(const struct amqp_reply_consumer *consumer);
+
+#endif
