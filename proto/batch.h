@@ -259,6 +259,9 @@ int batch_reader_reset(struct batch_reader *r, const void *data, size_t size, si
 int batch_reader_next(struct batch_reader *r, struct record *record);
 void batch_reader_close(struct batch_reader *r);
 
+/* Returns the number of headers in a valid, uncompressed batch, without allocating memory for them. */
+size_t batch_count_headers(const void *data, size_t size);
+
 /* Returns the codec with the given name, such as BATCH_GZIP for "gzip", or -1 for an unknown name. */
 int batch_codec_parse(const char *name);
 const char *batch_codec_name(enum batch_codec codec);

@@ -83,3 +83,15 @@ int batch_reader_next(struct batch_reader *r, struct record *record)
                                                                 : record_create_time(&r->header, &f);
     return 1;
 }
+
+size_t batch_count_headers(const void *data, size_t size)
+{
+    struct reader records;
+    struct record_fields f;
+    size_t count = 0;
+
+    reader_init(&records, (const unsigned char *)data + BATCH_HEADER_SIZE, size - BATCH_HEADER_SIZE);
+    while (reader_left(&records) > 0 && record_read(&records, &f))
+        count += f.header_count;
+    return count;
+}

@@ -8,6 +8,8 @@ enum {
     QUEUE_SEND_MAX_MESSAGES = 4096,
     QUEUE_SEND_MAX_BYTES =
         MESSAGE_BODY_MAX + 2 * 1024 * 1024, /* The largest message fits, with its headers. */
+    /* Over all records of a request. A header takes two bytes on the wire and 32 in memory. */
+    QUEUE_SEND_MAX_HEADERS = 128 * 1024,
     QUEUE_SETTLE_MAX_MESSAGES = 8192,
     QUEUE_STATS_MAX_QUEUES = 256,
     QUEUE_SCAN_MAX_MESSAGES = 10000,

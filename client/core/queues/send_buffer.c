@@ -8,7 +8,8 @@ enum {
     /* With the longest names, the routes of a full batch stay below a node's limit on a frame's header. */
     BATCH_MESSAGES = 1024,
     BATCH_BYTES = 256 * 1024,
-    OWN_HEADERS_MAX = 5, /* Number of headers that the fields of one message can add. */
+    OWN_HEADERS_MAX = 5,  /* Number of headers that the fields of one message can add. */
+    HEADER_OVERHEAD = 10, /* The size that a node counts for the two lengths of a header. */
     NUMBER_SIZE = 24,
     PRIORITY_MAX = 255,
 };
@@ -85,7 +86,7 @@ static size_t header_bytes(const struct send_message *m)
                   (m->correlation != NULL ? m->correlation->value_size : 0);
 
     for (size_t i = 0; i < c->header_count; i++)
-        size += 2 + c->headers[i].key_size + c->headers[i].value_size;
+        size += HEADER_OVERHEAD + c->headers[i].key_size + c->headers[i].value_size;
     return size;
 }
 

@@ -306,6 +306,8 @@ void native_queue_send(struct request *r, const ProtobufCMessage *message)
     int rv = check_batch(r->payload, count, reason, sizeof(reason));
     if (rv != 0)
         request_fail(r, rv, reason);
+    else if (batch_count_headers(r->payload.data, r->payload.size) > QUEUE_SEND_MAX_HEADERS)
+        request_fail(r, ERR_TOO_LARGE, "the messages of one request have too many headers");
     else if (strlen(m->vhost) > QUEUE_NAME_MAX)
         request_fail(r, ERR_UNKNOWN_VHOST, NULL);
     else if (s == NULL && c->sender_count == SENDERS_MAX)
