@@ -551,7 +551,10 @@ static void on_frame(struct broker_session *s, const struct frame_head *head, co
         send_response(s, head, &ping.base);
         break;
     default:
-        s->cut = !broker_group_frame(s, head, data);
+        if (head->type >= FRAME_QUEUE_CHANGE && s->broker->on_queue_frame != NULL)
+            s->broker->on_queue_frame(s, head, data);
+        else
+            s->cut = !broker_group_frame(s, head, data);
     }
 }
 

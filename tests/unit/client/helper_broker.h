@@ -112,6 +112,8 @@ struct broker {
     uint16_t unknown_type;
     bool is_newer;                 /* Adds fields to each message that this client does not know. */
     broker_produce_cb *on_produce; /* NULL accepts all batches. */
+    /* Receives the requests for queues, which the model does not implement. `data` follows the head. */
+    void (*on_queue_frame)(struct broker_session *s, const struct frame_head *head, const uint8_t *data);
     void *data;
     unsigned produce_requests;
     unsigned metadata_requests;

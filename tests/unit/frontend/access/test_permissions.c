@@ -12,6 +12,7 @@
 #include "node/frontend/http/endpoints.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/native/dispatch.h"
+#include "proto/client_queues.pb-c.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include "tests/unit/seed.h"
@@ -27,7 +28,7 @@
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* Most rows set only the first columns. */
 
-enum { RIGHTS_MAX = 2, RULES_MAX = 64, ARENA_BYTES = 1 << 20, NEWEST = 0 };
+enum { RIGHTS_MAX = 2, RULES_MAX = 96, ARENA_BYTES = 1 << 20, NEWEST = 0 };
 
 struct right {
     enum acl_operation operation;
@@ -38,6 +39,8 @@ struct right {
 #define TOPIC(operation)   {ACL_##operation, ACL_TOPIC}
 #define GROUP(operation)   {ACL_##operation, ACL_GROUP}
 #define CLUSTER(operation) {ACL_##operation, ACL_CLUSTER}
+#define QUEUE(operation)   {ACL_##operation, ACL_QUEUE}
+#define EXCHANGE(operation) {ACL_##operation, ACL_EXCHANGE}
 #define LOGIN_ONLY         {{0}}
 /* clang-format on */
 
@@ -57,6 +60,10 @@ struct rule_row {
 #define NATIVE_ACL(p) p "resource=2 " p "pattern=3 " p "name=other " p "principal=User:bob " p "host=* " \
                       p "operation=3 " p "permission=3"
 
+#define BINDING "vhost=/ binding.source=$TOPIC binding.destination=$TOPIC"
+#define SCAN "vhost=/ queue=$TOPIC max_messages=1 timeout_ms=9000 "
+
+/* In the rows for queues, $TOPIC is also the name of a queue and of an exchange. */
 static const struct rule_row native_rows[] = {
     {FRAME_HELLO, NULL, LOGIN_ONLY},
     {FRAME_AUTHENTICATE, NULL, LOGIN_ONLY},
@@ -112,6 +119,33 @@ static const struct rule_row native_rows[] = {
      {CLUSTER(ALTER_CONFIGS)}},
     {FRAME_DESCRIBE_QUOTAS, "", {CLUSTER(DESCRIBE_CONFIGS)}},
     {FRAME_DESCRIBE_SESSION, "", LOGIN_ONLY},
+    {FRAME_QUEUE_CHANGE, "action=1 vhost=/ name=$TOPIC", {QUEUE(CREATE)}, .topic_is_new = true},
+    {FRAME_QUEUE_CHANGE, "action=2 vhost=/ name=$TOPIC settings.name=paused settings.value=true", {QUEUE(ALTER)}},
+    {FRAME_QUEUE_CHANGE, "action=3 vhost=/ name=$TOPIC", {QUEUE(DELETE)}},
+    {FRAME_QUEUE_CHANGE, "action=4 vhost=/ name=$TOPIC", {QUEUE(DELETE)}},
+    {FRAME_QUEUE_CHANGE, "action=4 vhost=/ name=$TOPIC if_empty=1", {QUEUE(DELETE)}},
+    {FRAME_QUEUE_CHANGE, "action=5 vhost=/ exchange.name=$TOPIC exchange.type=topic", {EXCHANGE(CREATE)},
+     .topic_is_new = true},
+    {FRAME_QUEUE_CHANGE, "action=6 vhost=/ name=$TOPIC", {EXCHANGE(DELETE)}},
+    {FRAME_QUEUE_CHANGE, "action=7 " BINDING, {EXCHANGE(READ), QUEUE(WRITE)}},
+    {FRAME_QUEUE_CHANGE, "action=8 " BINDING, {EXCHANGE(READ), QUEUE(WRITE)}},
+    {FRAME_QUEUE_CHANGE, "action=9 vhost=$TOPIC", {CLUSTER(ALTER)}},
+    {FRAME_QUEUE_CHANGE, "action=10 vhost=$TOPIC", {CLUSTER(ALTER)}, .result = ERR_UNKNOWN_VHOST},
+    {FRAME_QUEUE_LIST, "kind=0", LOGIN_ONLY},
+    {FRAME_QUEUE_LIST, "kind=1 vhost=/", {QUEUE(DESCRIBE)}, .reveals = "$TOPIC"},
+    {FRAME_QUEUE_LIST, "kind=1 vhost=/ name=$TOPIC", {QUEUE(DESCRIBE)}},
+    {FRAME_QUEUE_LIST, "kind=2 vhost=/", {EXCHANGE(DESCRIBE)}, .reveals = "$TOPIC"},
+    {FRAME_QUEUE_LIST, "kind=2 vhost=/ name=$TOPIC", {EXCHANGE(DESCRIBE)}},
+    {FRAME_QUEUE_LIST, "kind=3 vhost=/", {EXCHANGE(DESCRIBE), QUEUE(DESCRIBE)}, .reveals = "$TOPIC"},
+    {FRAME_QUEUE_STATS, "vhost=/ queues=$TOPIC", {QUEUE(DESCRIBE)}},
+    {FRAME_QUEUE_SCAN, SCAN "action=0", {QUEUE(READ)}},
+    {FRAME_QUEUE_SCAN, SCAN "action=1", {QUEUE(READ)}},
+    {FRAME_QUEUE_SCAN, SCAN "action=2", {QUEUE(DELETE)}},
+    {FRAME_QUEUE_SCAN, SCAN "action=3 target=$TOPIC", {QUEUE(READ), QUEUE(WRITE)}},
+    {FRAME_QUEUE_SEND, "vhost=/ routes.count=1 routes.routing_key=$TOPIC routes.is_mandatory=1", {QUEUE(WRITE)}},
+    {FRAME_QUEUE_SEND, "vhost=/ routes.count=1 routes.exchange=$TOPIC routes.is_mandatory=1", {EXCHANGE(WRITE)}},
+    {FRAME_QUEUE_RECEIVE, "vhost=/ queue=$TOPIC prefetch=1", {QUEUE(READ)}},
+    {FRAME_QUEUE_SETTLE, "", LOGIN_ONLY, .result = ERR_NOT_FOUND},
 };
 
 #define PRODUCE_FIELDS "acks=-1 timeout_ms=9000 topic_data.name=$TOPIC topic_data.partition_data.records=$BATCH"
@@ -267,7 +301,7 @@ static uint64_t send_request(struct trial *t)
     const ProtobufCMessage *m = native_message_from_text(
         &t->arena, dispatch_request_descriptor((uint16_t)row->type), row->fields, t->variables);
     return client_send(&t->native, (uint16_t)row->type, m, t->batch.data,
-                       row->type == FRAME_PRODUCE ? t->batch.size : 0);
+                       row->type == FRAME_PRODUCE || row->type == FRAME_QUEUE_SEND ? t->batch.size : 0);
 }
 
 static int wait_kafka(struct trial *t, uint64_t correlation)
@@ -277,6 +311,23 @@ static int wait_kafka(struct trial *t, uint64_t correlation)
     kafka_client_wait(&t->kafka, (int32_t)correlation, key, t->version, response);
     bytes_append(&t->response, t->kafka.frame.data + sizeof(int32_t), t->kafka.frame.size - sizeof(int32_t));
     return kafka_response_first_error(key, response);
+}
+
+/* Returns the error of the only message or queue, for the two types that have a result for each. */
+static int item_error(const struct received *r)
+{
+    int error = 0;
+    if (r->head.type == FRAME_QUEUE_SEND) {
+        Flotilla__Queues__SendResponse *m = received_unpack(r, &flotilla__queues__send_response__descriptor);
+        error = m->n_results > 0 ? m->results[0]->error : 0;
+        protobuf_c_message_free_unpacked(&m->base, NULL);
+    } else if (r->head.type == FRAME_QUEUE_STATS) {
+        Flotilla__Queues__StatsResponse *m =
+            received_unpack(r, &flotilla__queues__stats_response__descriptor);
+        error = m->stats[0]->error;
+        protobuf_c_message_free_unpacked(&m->base, NULL);
+    }
+    return error;
 }
 
 static int wait_native(struct trial *t, uint64_t correlation)
@@ -295,7 +346,7 @@ static int wait_native(struct trial *t, uint64_t correlation)
     const Flotilla__Status *status = metadata == NULL         ? ((Flotilla__PingResponse *)m)->status
                                      : metadata->n_topics > 0 ? metadata->topics[0]->status
                                                               : metadata->status;
-    int error = status->error;
+    int error = status->error != 0 ? status->error : item_error(r);
     snprintf(t->error_text, sizeof(t->error_text), "%s", status->message);
     protobuf_c_message_free_unpacked(m, NULL);
     received_free(r);
@@ -347,13 +398,14 @@ static bool implies(struct right granted, struct right needed)
 /* Grants every right that does not include `missing`, and `missing` itself for another name and to bob. */
 static void grant_all_but(const struct trial *t, struct right missing, struct right alternative)
 {
+    static const enum acl_resource resources[] = {ACL_TOPIC, ACL_GROUP,   ACL_CLUSTER, ACL_TRANSACTIONAL_ID,
+                                                  ACL_QUEUE, ACL_EXCHANGE};
     struct acl rules[RULES_MAX];
     size_t count = 0;
-    for (enum acl_resource resource = ACL_TOPIC; resource <= ACL_TRANSACTIONAL_ID; resource++)
-        for (enum acl_operation operation = ACL_READ; operation <= ACL_IDEMPOTENT_WRITE; operation++)
-            if (!implies((struct right){operation, resource}, missing) &&
-                !implies((struct right){operation, resource}, alternative))
-                rules[count++] = rule_for(t, (struct right){operation, resource});
+    for (size_t i = 0; i < COUNT(resources); i++)
+        for (struct right r = {ACL_READ, resources[i]}; r.operation <= ACL_IDEMPOTENT_WRITE; r.operation++)
+            if (!implies(r, missing) && !implies(r, alternative))
+                rules[count++] = rule_for(t, r);
     rules[count] = rule_for(t, missing);
     rules[count++].principal = "User:bob";
     if (missing.resource != ACL_CLUSTER)
@@ -380,8 +432,11 @@ static void check_anonymous(struct trial *t)
 
 static void check_denied(struct trial *t, struct right missing, const char *client)
 {
-    static const int denials[] = {
-        [ACL_TOPIC] = ERR_TOPIC_DENIED, [ACL_GROUP] = ERR_GROUP_DENIED, [ACL_CLUSTER] = ERR_CLUSTER_DENIED};
+    static const int denials[] = {[ACL_TOPIC] = ERR_TOPIC_DENIED,
+                                  [ACL_GROUP] = ERR_GROUP_DENIED,
+                                  [ACL_CLUSTER] = ERR_CLUSTER_DENIED,
+                                  [ACL_QUEUE] = ERR_QUEUE_DENIED,
+                                  [ACL_EXCHANGE] = ERR_EXCHANGE_DENIED};
     int denial = t->is_kafka ? kafka_error_from(denials[missing.resource]) : denials[missing.resource];
     int error = call(t);
     expect(t, error == denial || (error == 0 && t->row->reveals != NULL), client, "it was not denied", error);
@@ -389,8 +444,27 @@ static void check_denied(struct trial *t, struct right missing, const char *clie
         expect(t, !response_has(t, t->row->reveals), client, "the response is not filtered", error);
 }
 
+static bool is_about_queues(const struct trial *t)
+{
+    return !t->is_kafka && t->row->type >= FRAME_QUEUE_CHANGE;
+}
+
+static int change_as_admin(struct trial *t, const char *fields)
+{
+    return client_call_status(&node.admin, FRAME_QUEUE_CHANGE,
+                              native_message_from_text(&t->arena,
+                                                       &flotilla__queues__change_request__descriptor, fields,
+                                                       t->variables));
+}
+
 static void create_resources(struct trial *t)
 {
+    if (is_about_queues(t)) {
+        assert_int_equal(change_as_admin(t, "action=1 vhost=/ name=$TOPIC"), 0);
+        assert_int_equal(change_as_admin(t, "action=5 vhost=/ exchange.name=$TOPIC exchange.type=topic"), 0);
+        assert_int_equal(change_as_admin(t, "action=7 " BINDING), 0);
+        return;
+    }
     create_topic(&node.admin, t->topic, 1, 1, t->id);
     access_node_commit(&node, t->group, t->id);
 }
@@ -407,9 +481,9 @@ static void check_existence_is_hidden(struct trial *t)
     strcpy(text_before, t->error_text);
     create_resources(t);
     check_denied(t, t->row->rights[0], client);
-    /* A native METADATA response contains the version of the metadata, so only its error is compared. */
+    /* These two responses contain the version of the metadata, so only their error is compared. */
     bool is_same =
-        !t->is_kafka && t->row->type == FRAME_METADATA
+        !t->is_kafka && (t->row->type == FRAME_METADATA || t->row->type == FRAME_QUEUE_LIST)
             ? strcmp(text_before, t->error_text) == 0
             : before.size == t->response.size && memcmp(before.data, t->response.data, before.size) == 0;
     expect(t, is_same, client, "the response shows whether the resource exists", 0);
@@ -467,6 +541,10 @@ static void trial_close(struct trial *t)
     Flotilla__DeleteTopicRequest request = FLOTILLA__DELETE_TOPIC_REQUEST__INIT;
     request.name = t->topic;
     (void)client_call_status(&node.admin, FRAME_DELETE_TOPIC, &request.base);
+    if (is_about_queues(t)) {
+        (void)change_as_admin(t, "action=4 vhost=/ name=$TOPIC");
+        (void)change_as_admin(t, "action=6 vhost=/ name=$TOPIC");
+    }
     access_node_delete_rules(&node, NULL);
     bytes_close(&t->batch);
     bytes_close(&t->response);
