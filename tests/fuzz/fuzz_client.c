@@ -3,19 +3,21 @@
  *
  * The input is a script of valid and malformed responses, pushes, raw frames and bytes, disconnects, clock
  * advances and application calls. If its first byte is LOGIN_SCRIPT or above, that byte selects the mechanism
- * with which the client logs in. The client must not crash or leak, every call must complete exactly once,
- * and records passed to the application must lie within the received data. */
+ * with which the client logs in. If it is QUEUE_SCRIPT, the pushes and calls are those of queue_script.h. The
+ * client must not crash or leak, every call must complete exactly once, and records passed to the application
+ * must lie within the received data. */
 #include "client/core/consumer/inbox.h"
 #include "client/core/core.h"
 #include "node/base/assert.h"
 #include "proto/batch.h"
 #include "proto/security/base64.h"
 #include "proto/security/scram.h"
+#include "tests/fuzz/queue_script.h"
 #include <stdlib.h>
 #include <string.h>
 
 enum { PARTITIONS = 4, PENDING_MAX = 64, OPEN_CALLS_MAX = 8, STEPS_MAX = 400, RECORDS = 5 };
-enum { NODE_ID = 1, PORT = 9192, VIEW = 5, LOGIN_SCRIPT = 0xfc };
+enum { NODE_ID = 1, PORT = 9192, VIEW = 5, QUEUE_SCRIPT = 0xfb, LOGIN_SCRIPT = 0xfc };
 #define MS UINT64_C(1000000)
 
 enum step {
@@ -60,6 +62,7 @@ struct scenario {
     struct core *core;
     struct inbox *inbox;
     struct core_consumer *consumer;
+    struct queue_script *queues; /* NULL unless the script uses queues. */
     struct client_settings settings;
     uint64_t now;
     enum { LINK_NONE, LINK_WANTED, LINK_UP, LINK_ENDING } links[CORE_MAX_CONNECTIONS];
@@ -168,6 +171,8 @@ static void note_request(struct scenario *s, const struct frame_head *head, cons
         s->known_view = m->known_view;
         flotilla__metadata_request__free_unpacked(m, NULL);
     }
+    if (s->queues != NULL)
+        queue_script_note_request(s->queues, head, header);
     if (head->type != FRAME_CREDIT && s->pending_count < PENDING_MAX)
         s->pending[s->pending_count++] = (struct pending){head->type, head->correlation};
 }
@@ -235,6 +240,8 @@ static void serve_links(struct scenario *s)
         s->woken = false;
         core_consumer_wake(s->consumer);
     }
+    if (s->queues != NULL)
+        queue_script_wake(s->queues);
     collect(s);
 }
 
@@ -441,7 +448,7 @@ static void push_records(struct scenario *s, uint8_t choice)
 
 static void send_arbitrary_frame(struct scenario *s, struct input *in)
 {
-    uint16_t type = take(in) % 40;
+    uint16_t type = (uint16_t)(take(in) % (s->queues != NULL ? FRAME_PEER_HELLO : 40));
     uint16_t flags = take(in) % 4;
     uint64_t correlation = take(in);
     struct input header = take_some(in), payload = take_some(in);
@@ -548,11 +555,12 @@ static void scenario_open(struct scenario *s, int mechanism)
     core_add_bootstrap(s->core, "node", PORT);
     s->inbox = inbox_create(&hooks);
     s->consumer = core_consumer_create(s->core, &s->settings, s->inbox);
-    join(s, NULL);
 }
 
 static void scenario_close(struct scenario *s)
 {
+    if (s->queues != NULL)
+        queue_script_close(s->queues);
     core_consumer_destroy(s->consumer);
     core_stop(s->core);
     for (uint32_t i = 0; i < CORE_MAX_CONNECTIONS; i++)
@@ -566,12 +574,34 @@ static void scenario_close(struct scenario *s)
     bytes_close(&s->batch);
 }
 
+/* Performs the steps that have another meaning with queues. Returns false for the others. */
+static bool queue_step(struct scenario *s, enum step kind, struct input *in)
+{
+    if (kind == STEP_CALL) {
+        queue_script_send(s->queues, take(in));
+    } else if (kind == STEP_POLL) {
+        queue_script_receive(s->queues, take(in));
+    } else if (kind == STEP_RECORDS || kind == STEP_ASSIGN) {
+        uint8_t choice = take(in);
+        struct input extra = kind == STEP_ASSIGN ? take_some(in) : (struct input){NULL, 0};
+        struct bytes frame = {0};
+        queue_script_push(s->queues, choice, extra.data, extra.size, &frame);
+        deliver_bytes(s, frame.data, frame.size);
+        bytes_close(&frame);
+    } else {
+        return false;
+    }
+    return true;
+}
+
 static void step(struct scenario *s, struct input *in)
 {
     enum step kind = take(in) % STEPS;
     struct pending p;
     struct input some;
     uint64_t ms;
+    if (s->queues != NULL && queue_step(s, kind, in))
+        return;
     switch (kind) {
     case STEP_RESPONSE:
         if (take_pending(s, &p))
@@ -621,6 +651,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     ASSERT(s != NULL);
     scenario_open(s, size > 0 && data[0] >= LOGIN_SCRIPT ? MECHANISM_SCRAM_SHA_256 + take(&in) - LOGIN_SCRIPT
                                                          : MECHANISM_AUTO);
+    if (size > 0 && data[0] == QUEUE_SCRIPT) {
+        take(&in);
+        s->queues = queue_script_open(s->core, &s->now);
+    } else {
+        join(s, NULL);
+    }
     for (int i = 0; i < STEPS_MAX && in.size > 0; i++) {
         step(s, &in);
         serve_links(s);

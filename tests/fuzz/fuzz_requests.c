@@ -8,6 +8,7 @@
 #include "node/base/assert.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/service/access/access.h"
+#include "proto/client_queues.pb-c.h"
 #include "tests/fuzz/request_generator.h"
 #include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
@@ -83,8 +84,9 @@ static void send_native(struct caller *c, uint8_t choice)
     if (descriptor == NULL)
         return;
     ProtobufCMessage *request = generate_native(&c->generator, descriptor);
-    struct kafka_bytes batch =
-        type == FRAME_PRODUCE ? generate_batch(&c->generator) : (struct kafka_bytes){NULL, 0};
+    struct kafka_bytes batch = type == FRAME_PRODUCE || type == FRAME_QUEUE_SEND
+                                   ? generate_batch(&c->generator)
+                                   : (struct kafka_bytes){NULL, 0};
     client_send(&c->native, type, request, batch.data, (size_t)batch.size);
 }
 
@@ -150,6 +152,16 @@ static void fill_topic(struct client *c, const char *name, uint32_t partitions, 
     ASSERT(produce(c, id, 0, name, RECORDS, -1, NULL) == 0);
 }
 
+static void create_queue(struct client *c)
+{
+    Flotilla__Queues__ChangeRequest m = FLOTILLA__QUEUES__CHANGE_REQUEST__INIT;
+    char vhost[] = "/", name[] = FUZZED_TOPIC;
+    m.action = FLOTILLA__QUEUES__ACTION__CREATE_QUEUE;
+    m.vhost = vhost;
+    m.name = name;
+    ASSERT(client_call_status(c, FRAME_QUEUE_CHANGE, &m.base) == 0);
+}
+
 static void set_up(struct scenario *s)
 {
     struct generator generator = {.member_epoch = 0};
@@ -158,6 +170,7 @@ static void set_up(struct scenario *s)
         connect_caller(s, &s->callers[i]);
     fill_topic(&s->callers[0].native, UNRELATED_TOPIC, 1, s->unrelated_topic_id);
     fill_topic(&s->callers[0].native, FUZZED_TOPIC, 2, generator.topic_id);
+    create_queue(&s->callers[0].native);
     for (unsigned i = 0; i < CALLERS; i++) {
         s->callers[i].generator = generator;
         arena_init(&s->callers[i].generator.arena, ARENA_LIMIT);

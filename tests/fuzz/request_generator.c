@@ -74,6 +74,10 @@ static int64_t generate_number(struct generator *g, const char *name, int64_t by
         return 1;
     if (matches(name, "@(mechanism|create)"))
         return 1;
+    if (matches(name, "@(count|deliveries|max_messages|prefetch)"))
+        return 1;
+    if (matches(name, "@(action|kind|mode|outcome)"))
+        return reader_u8(&g->input) % 11; /* Each value of the enumerations for queues. */
     if (matches(name, "iterations"))
         return SCRAM_ITERATIONS_MIN;
     if (matches(name, "*_bytes_per_s"))
@@ -115,11 +119,24 @@ static struct kafka_string generate_text(struct generator *g, const char *type, 
 {
     static const char *const settings[] = {"retention.ms",  "retention.bytes",   "segment.ms",
                                            "segment.bytes", "max.message.bytes", "cleanup.policy"};
+    static const char *const queue_settings[] = {
+        "max-attempts", "max-length", "rate",  "priorities",       "lease", "ttl", "expires",
+        "dedup-window", "paused",     "topic", "dead-letter-queue"};
+    static const char *const queue_values[] = {"1", "100ms", "true", FUZZED_TOPIC};
+    static const char *const exchange_types[] = {"direct", "fanout", "topic", "headers"};
     if (is_unusual(g))
         return unusual_text(g);
     if (matches(name, "@(reset|configuration_keys)") ||
         (matches(name, "name") && matches(type, "*[Cc]onfig*")))
         return kafka_string_of(PICK(g, settings));
+    if (matches(type, "Setting"))
+        return kafka_string_of(matches(name, "name") ? PICK(g, queue_settings) : PICK(g, queue_values));
+    if (matches(type, "Exchange") && matches(name, "type"))
+        return kafka_string_of(PICK(g, exchange_types));
+    if (matches(name, "vhost"))
+        return kafka_string_of("/");
+    if (matches(name, "@(queue?(s)|target|source|destination|routing_key)"))
+        return kafka_string_of(FUZZED_TOPIC);
     if (matches(name, "value"))
         return kafka_string_of(number_text(g));
     if (matches(name, "member_id"))

@@ -6,7 +6,7 @@
 
 #include "proto/kafka/codec.h"
 
-#define FUZZED_TOPIC "orders"
+#define FUZZED_TOPIC "orders" /* Also the name of a queue and of an exchange. */
 /* A topic that no generated request refers to. */
 #define UNRELATED_TOPIC "an-unrelated-topic-name"
 
