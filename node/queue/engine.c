@@ -60,9 +60,7 @@ static void record_move(void *data, const void *operations, size_t size)
 
 static int record_tied(void *data, const void *operations, size_t size, const struct slice *batch)
 {
-    struct queue_engine *e = data;
-    e->screened = NULL;
-    return leader_record_tied(e->leader, operations, size, batch);
+    return leader_record_tied(leader_of(data), operations, size, batch);
 }
 
 static void wake(void *data)

@@ -293,6 +293,7 @@ struct queue_host *queue_host_create(const struct queue_host_options *options)
     host->services = (struct queue_engine_host){.data = host,
                                                 .logger = options->logger,
                                                 .records = record_budget_create(options->cache_bytes),
+                                                .carry = CARRY_LIMITS_DEFAULT,
                                                 .metadata = get_metadata,
                                                 .each_queue = each_queue,
                                                 .queue_was_deleted = queue_was_deleted,

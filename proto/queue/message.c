@@ -152,6 +152,11 @@ static int64_t run_timestamp_ms(const struct record_run *run, const struct recor
     return (int64_t)((uint64_t)run->base_timestamp_ms + delta);
 }
 
+static inline bool read_carried(const struct record_header *last, int64_t *timestamp_ms)
+{
+    return has_name(last, HEADER_CARRIED) && message_header_number(last, timestamp_ms);
+}
+
 int run_reader_next(struct run_reader *r, struct record *record)
 {
     struct record_fields f;
@@ -162,6 +167,9 @@ int run_reader_next(struct run_reader *r, struct record *record)
         return run_reader_fail(r);
     record->offset = (int64_t)((uint64_t)r->run.first_offset + r->index - 1);
     record->timestamp_ms = run_timestamp_ms(&r->run, &f);
+    if (record->header_count > 0 &&
+        read_carried(&record->headers[record->header_count - 1], &record->timestamp_ms))
+        record->header_count--;
     return 1;
 }
 
@@ -178,6 +186,8 @@ int run_reader_next_facts(struct run_reader *r, struct message_facts *facts)
         if (!record_header_read(&f.headers, &header))
             return run_reader_fail(r);
         facts_add_header(facts, &header, &seen);
+        if (i + 1 == f.header_count)
+            read_carried(&header, &facts->timestamp_ms);
     }
     return reader_left(&f.headers) == 0 ? 1 : run_reader_fail(r);
 }

@@ -30,6 +30,9 @@
 /* The original types of the headers that are not reserved, so reserved ones can be added and removed without
  * changing it. The AMQP frontend defines the format. */
 #define HEADER_TYPES "flotilla-types"
+/* The original timestamp of a message that its queue has appended again. It is the last header. A run reader
+ * removes it and restores the timestamp. */
+#define HEADER_CARRIED "flotilla-carried"
 /* The headers of dead letters are in death.h. */
 
 #define VHOST_DEFAULT "/"

@@ -40,14 +40,20 @@ bool backlog_contains(struct served_queue *q, const struct cached_record *record
            range_set_at(&s->skipped, offset) == NULL && served_queue_matches(q, record);
 }
 
-void backlog_skip(struct served_queue *q, int64_t offset, const struct message_facts *facts)
+struct range backlog_skip_range(const struct served_queue *q, int64_t offset,
+                                const struct message_facts *facts)
 {
     struct range range = {.first = offset, .end = offset + 1, .state = MESSAGE_READY};
     if (facts->due_ms > q->leader->now_ms && timer_defers(q, offset, facts)) {
         range.state = MESSAGE_DELAYED; /* The count of delayed messages must leave it out. */
         range.time_ms = facts->due_ms;
     }
-    PLAN(q, OPERATION_SKIP, .range = range);
+    return range;
+}
+
+void backlog_skip(struct served_queue *q, int64_t offset, const struct message_facts *facts)
+{
+    PLAN(q, OPERATION_SKIP, .range = backlog_skip_range(q, offset, facts));
     limits_note_taken(q, offset, facts);
 }
 
@@ -107,6 +113,10 @@ static bool move_cursor(struct served_queue *q, unsigned level, struct cached_re
             (p.offset = skip_other_levels(q, level, p.offset)) >= q->leader->end)
             break;
         enum read_result result = served_queue_read(q, p.offset, record);
+        if (result == READ_UNPARSABLE) { /* No level counts the record, so the table counts it as lost. */
+            p.offset++;
+            continue;
+        }
         if (result == READ_DELETED) {
             q->is_waiting = true;
             leader_wake_in(q->leader, 0);
@@ -168,9 +178,12 @@ static bool find_at_cursor(struct served_queue *q, unsigned level, uint64_t capa
 static bool find_in_range(struct served_queue *q, const struct range *r, struct run *run)
 {
     enum read_result result = served_queue_read(q, r->first, &run->record);
-    if (result == READ_DELETED) {
+    if (result == READ_UNPARSABLE)
+        PLAN(q, OPERATION_SETTLE, .settle = {r->first, r->first + 1, TOTAL_LOST});
+    if (result == READ_DELETED || result == READ_UNPARSABLE) {
         q->is_waiting = true;
         leader_wake_in(q->leader, 0);
+        return false;
     }
     run->range = range_in_state(r, r->first, r->first, MESSAGE_READY);
     run->is_open = true;

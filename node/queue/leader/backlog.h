@@ -35,6 +35,9 @@ void run_take(struct served_queue *q, const struct run *run);
 bool backlog_is_stale(const struct served_queue *q, const struct cached_record *record);
 /* Returns true if the record is for the queue and has not been taken up. */
 bool backlog_contains(struct served_queue *q, const struct cached_record *record);
+/* Returns the range with which OPERATION_SKIP marks such a record. */
+struct range backlog_skip_range(const struct served_queue *q, int64_t offset,
+                                const struct message_facts *facts);
 /* Takes up such a record out of order. The caller must then open or settle it. */
 void backlog_skip(struct served_queue *q, int64_t offset, const struct message_facts *facts);
 

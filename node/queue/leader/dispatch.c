@@ -55,7 +55,7 @@ static void resend(struct served_queue *q, struct holder *h)
             break;
         const struct range *r = range_set_at(&q->state->open, offset);
         if (r != NULL && r->state == MESSAGE_LEASED && holder_id_compare(&r->holder, &h->id) == 0) {
-            if (result == READ_DELETED) {
+            if (result != READ_DONE) {
                 PLAN(q, OPERATION_SETTLE, .settle = {offset, offset + 1, TOTAL_LOST});
             } else {
                 output_add_record(delivery_for(q, h), &record, r);

@@ -76,27 +76,43 @@ void holder_end_turn(struct served_queue *q, struct holder *h)
     holder_update(q, h);
 }
 
-/* Prefers a consumer with leases, so that an election does not change the active consumer. */
+/* Prefers the recorded owner, so that an election does not change the active consumer. */
 static bool takes_precedence(const struct served_queue *q, const struct holder *a, const struct holder *b)
 {
     if (a->priority != b->priority)
         return a->priority > b->priority;
-    bool a_has_leases = leases_of(q, &a->id, 0) != NULL, b_has_leases = leases_of(q, &b->id, 0) != NULL;
-    return a_has_leases != b_has_leases ? a_has_leases : a->arrival < b->arrival;
+    bool a_owns = holder_id_compare(&a->id, &q->state->owner) == 0;
+    bool b_owns = holder_id_compare(&b->id, &q->state->owner) == 0;
+    return a_owns != b_owns ? a_owns : a->arrival < b->arrival;
+}
+
+/* Records the consumer whose place a successor must keep. */
+static void record_owner(struct served_queue *q)
+{
+    const struct holders *hs = q->holders;
+    const struct holder *h = hs->exclusive != NULL ? hs->exclusive : hs->active;
+    struct operation op =
+        queue_owner_operation(q->id, h != NULL ? h->id : (struct holder_id){0}, hs->exclusive != NULL);
+    struct operation recorded = queue_owner_operation(q->id, q->state->owner, q->state->owner_is_exclusive);
+    if (hs->absent_owner == NULL && memcmp(&op.owner, &recorded.owner, sizeof(op.owner)) != 0)
+        plan_add(&q->leader->plan, &op);
 }
 
 static void choose_active(struct served_queue *q)
 {
     struct holders *hs = q->holders;
     struct holder *best = NULL;
-    for (size_t i = 0; q->settings.single_active_consumer && i < hs->all.count; i++) {
+    for (size_t i = 0; q->settings.single_active_consumer && hs->absent_owner == NULL && i < hs->all.count;
+         i++) {
         struct holder *h = hs->all.items[i];
         if (h->is_attached && h->is_consumer && (best == NULL || takes_precedence(q, h, best)))
             best = h;
     }
-    if (best == hs->active)
-        return;
+    bool is_same = best == hs->active;
     hs->active = best;
+    record_owner(q);
+    if (is_same)
+        return;
     hs->active_must_wait = best != NULL;
     for (size_t i = 0; i < hs->all.count; i++)
         holder_update(q, hs->all.items[i]);
@@ -145,19 +161,23 @@ static void disconnect(struct served_queue *q, struct holder *h, int poll_error)
     range_set_clear(&h->unsent);
     list_remove(&h->resending);
     list_remove(&h->in_grace);
+    if (q->holders->absent_owner == h)
+        q->holders->absent_owner = NULL;
 }
 
 static void begin_grace(struct served_queue *q, struct holders *hs, struct holder *h)
 {
     h->grace_until_ns = now_ns(q) + HOLDER_GRACE_MS * NS_PER_MS;
     list_push(&hs->in_grace, &h->in_grace);
+    if (holder_id_compare(&h->id, &q->state->owner) == 0)
+        hs->absent_owner = h;
 }
 
 static void remove_holder(struct served_queue *q, struct holder *h)
 {
     disconnect(q, h, 0);
     leases_revoke(q, &h->id);
-    if (q->holders->active == h)
+    if (q->holders->active == h || holder_id_compare(&h->id, &q->state->owner) == 0)
         choose_active(q);
     free(sorted_set_remove(&q->holders->all, &h->id, compare_id));
 }
@@ -178,6 +198,8 @@ struct holders *holders_create(struct served_queue *q)
     for (const struct range *r = range_set_first(open, RANGES_BY_HOLDER); r != NULL;
          r = range_set_next(open, RANGES_BY_HOLDER, &(struct range){.holder = r->holder, .first = INT64_MAX}))
         begin_grace(q, hs, add_holder(hs, &r->holder));
+    if (q->state->owner.node_id != 0 && hs->absent_owner == NULL)
+        begin_grace(q, hs, add_holder(hs, &q->state->owner));
     return hs;
 }
 
@@ -352,12 +374,18 @@ static void become_consumer(struct served_queue *q, struct holder *h, bool is_ex
 }
 
 /* Returns 0, or the error with which the attach fails. `h` is NULL for a new holder. */
-static int check_attach(const struct holders *hs, const struct holder *h, const Flotilla__QueueAttach *attach)
+static int check_attach(const struct served_queue *q, const struct holder *h,
+                        const Flotilla__QueueAttach *attach)
 {
+    const struct holders *hs = q->holders;
     if (!lease_ranges_are_valid(attach->held, attach->n_held))
         return ERR_INVALID_ARGUMENT;
     if (h == NULL && hs->all.count >= HOLDERS_MAX)
         return ERR_OVERLOADED;
+    /* The router repeats the request, so the result depends on whether the owner returns. */
+    if (attach->is_consumer && hs->absent_owner != NULL && hs->absent_owner != h &&
+        (attach->is_exclusive || q->state->owner_is_exclusive))
+        return ERR_QUEUE_LOADING;
     uint32_t others = hs->consumers - (h != NULL && h->is_consumer);
     if (attach->is_consumer && others > 0 && (attach->is_exclusive || hs->exclusive != NULL))
         return ERR_EXCLUSIVE_CONSUMER;
@@ -368,7 +396,7 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
                       const struct recipient *from, const Flotilla__QueueAttach *attach)
 {
     struct holders *hs = q->holders;
-    int status = check_attach(hs, h, attach);
+    int status = check_attach(q, h, attach);
     if (status != 0) {
         respond(q, from, status, NULL);
         return;
@@ -387,8 +415,8 @@ static void on_attach(struct served_queue *q, struct holder *h, const struct hol
 
     struct output *result = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     reconcile(q, h, attach, result);
-    outputs_push(&q->leader->outputs, result);
     choose_active(q);
+    outputs_push(&q->leader->outputs, result);
 }
 
 static int64_t add_credit(int64_t amount, uint64_t more)
@@ -440,6 +468,8 @@ static void on_settle(struct served_queue *q, const struct holder *h, const stru
 static void on_cancel(struct served_queue *q, struct holder *h)
 {
     stop_serving(q, h, 0);
+    if (q->holders->absent_owner == h)
+        q->holders->absent_owner = NULL;
     leases_return_unsent(q, &h->id, &h->unsent);
     range_set_clear(&h->unsent);
     list_remove(&h->resending);

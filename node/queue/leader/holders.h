@@ -45,8 +45,9 @@ struct holders {
     uint64_t sequence;
     uint32_t consumers; /* Number of attached consumers. */
     struct holder *exclusive;
-    struct holder *active; /* The single active consumer, or NULL. */
-    bool active_must_wait; /* Another holder may still have leases. */
+    struct holder *active;       /* The single active consumer, or NULL. */
+    struct holder *absent_owner; /* The exclusive or active consumer, while it is in its grace period. */
+    bool active_must_wait;       /* Another holder may still have leases. */
 
     double tokens; /* The rate limit's token bucket. */
     uint64_t refilled_ns;

@@ -1,5 +1,6 @@
 #include "node/queue/leader/leader.h"
 #include "node/base/memory.h"
+#include "node/queue/leader/carry.h"
 #include "node/queue/leader/holders.h"
 #include "node/queue/leader/limits.h"
 #include "node/queue/leader/requests.h"
@@ -99,6 +100,7 @@ static void plan_queues(struct leader *l)
         is_complete &= !q->is_dispatching;
         const struct range *oldest = range_set_from(&q->state->open, 0);
         needed = min_i64(needed, queue_state_lowest_cursor(q->state));
+        needed = min_i64(needed, carry_next_offset(q));
         if (oldest != NULL)
             needed = min_i64(needed, oldest->first);
     }
@@ -149,6 +151,19 @@ void leader_plan(struct leader *l)
         env_timer_stop(env, &l->timer);
     else
         env_timer_start(env, &l->timer, l->wake_in_ns, on_timer);
+}
+
+int leader_propose_tied(struct leader *l, const struct state_entry *tied, const struct slice *batch)
+{
+    /* The log calls `plan` for the batch, and a pass must not enter the caller again. */
+    bool was_planning = l->is_planning;
+    l->is_planning = l->is_tying = true;
+    int status = plan_propose_tied(&l->plan, tied, batch);
+    l->is_planning = was_planning;
+    l->is_tying = false;
+    if (status == 0 || !was_planning)
+        leader_wake(l);
+    return status;
 }
 
 /* ---- life cycle and definitions ---- */
@@ -286,7 +301,7 @@ void leader_batch_proposed(struct leader *l, const struct batch_header *header, 
     if (verdicts != NULL)
         read_clock(l);
     if (private_queue(l) != NULL)
-        limits_batch_proposed(private_queue(l), header, batch, verdicts);
+        limits_batch_proposed(private_queue(l), header, batch, l->is_tying ? NULL : verdicts);
 }
 
 void leader_batch_committed(struct leader *l)
@@ -353,12 +368,5 @@ int leader_record_tied(struct leader *l, const void *operations, size_t size, co
 {
     if (private_queue(l) != NULL && limits_reject_publishes(private_queue(l)))
         return ERR_QUEUE_FULL;
-    /* The log calls `plan` for the batch, and a pass must not enter the mover again. */
-    bool was_planning = l->is_planning;
-    l->is_planning = true;
-    int status = plan_propose_tied(&l->plan, operations, size, batch);
-    l->is_planning = was_planning;
-    if (status == 0 || !was_planning)
-        leader_wake(l);
-    return status;
+    return leader_propose_tied(l, &(struct state_entry){true, NULL, 0, operations, size}, batch);
 }

@@ -29,6 +29,7 @@ struct leader {
     uint64_t wake_in_ns;    /* During a pass: the shortest delay after which a queue needs another. */
     uint64_t lazy_until_ns; /* When operations that are not urgent must be proposed; 0 if there are none. */
     bool is_planning;
+    bool is_tying; /* The batch that is being proposed is the leader's own. */
 };
 
 /* `end` is the offset after the last proposed record. The plan starts from `table`. */
@@ -66,6 +67,9 @@ void leader_wake(struct leader *l);
 /* During a pass, these request another after a delay, or at a time of the log's clock. */
 void leader_wake_in(struct leader *l, uint64_t delay_ns);
 void leader_wake_at(struct leader *l, int64_t time_ms);
+
+/* Works like plan_propose_tied. */
+int leader_propose_tied(struct leader *l, const struct state_entry *tied, const struct slice *batch);
 
 /* These implement struct mover_engine. */
 bool leader_next_departure(struct leader *l, uint64_t queue_id, int64_t offset, struct departure *departure);

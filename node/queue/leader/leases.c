@@ -5,6 +5,8 @@
 /* Beyond this limit on the error texts of a queue's waiting dead letters, further ones have no text. */
 enum { ERROR_BYTES_MAX = 2 * 1024 * 1024 };
 enum { DELAY_FROM_SETTINGS = -1 };
+/* In a queue with this many ranges, groups of adjacent messages share their jitter and thus one range. */
+enum { CROWDED_RANGES = 8192, JITTER_GROUP = 64 };
 
 /* Returns the size to which the text is truncated, without splitting a UTF-8 sequence. */
 static uint32_t error_size(const char *error)
@@ -61,6 +63,21 @@ static void put_back(struct served_queue *q, struct range range, int64_t delay_m
     PLAN(q, OPERATION_PUT, .range = range);
 }
 
+/* Gives the range the back-off of the preceding message of its group, if that ends within the same interval.
+ * Returns false otherwise. */
+static bool join_group(struct served_queue *q, struct range range, int64_t min_ms, int64_t max_ms)
+{
+    const struct range *before = range_set_at(&q->state->open, range.first - 1);
+    if (range.first % JITTER_GROUP == 0 || before == NULL || before->state != MESSAGE_DELAYED ||
+        before->time_ms - q->leader->now_ms < min_ms || before->time_ms - q->leader->now_ms > max_ms)
+        return false;
+    range.state = MESSAGE_DELAYED;
+    range.time_ms = before->time_ms;
+    range.duration_ms = before->duration_ms;
+    PLAN(q, OPERATION_PUT, .range = range);
+    return true;
+}
+
 /* Each message gets its own jitter, so that messages which failed together are not retried together. */
 static void back_off(struct served_queue *q, struct range range, uint32_t attempt)
 {
@@ -70,9 +87,11 @@ static void back_off(struct served_queue *q, struct range range, uint32_t attemp
         put_back(q, range, delay_ms);
         return;
     }
-    for (int64_t end = range.end; range.first < end; range.first++) {
-        range.end = range.first + 1;
-        put_back(q, range, delay_ms - (int64_t)(env_random(q->leader->log->env) % (spread_ms + 1)));
+    for (int64_t end = range.end; range.first < end; range.first = range.end) {
+        bool is_crowded = q->state->open.count >= CROWDED_RANGES;
+        range.end = is_crowded ? min_i64(end, (range.first | (JITTER_GROUP - 1)) + 1) : range.first + 1;
+        if (!is_crowded || !join_group(q, range, delay_ms - (int64_t)spread_ms, delay_ms))
+            put_back(q, range, delay_ms - (int64_t)(env_random(q->leader->log->env) % (spread_ms + 1)));
         plan_checkpoint(&q->leader->plan);
     }
 }

@@ -110,9 +110,10 @@ static bool count_backlog(struct served_queue *q)
     limits->counted_end = max_i64(limits->counted_end, queue_state_lowest_cursor(q->state));
     for (; limits->counted_end < q->leader->end; limits->counted_end++) {
         struct cached_record record;
-        if (served_queue_read(q, limits->counted_end, &record) != READ_DONE)
+        enum read_result result = served_queue_read(q, limits->counted_end, &record);
+        if (result != READ_DONE && result != READ_UNPARSABLE)
             return false;
-        if (record.facts.due_ms == 0 && backlog_contains(q, &record))
+        if (result == READ_DONE && record.facts.due_ms == 0 && backlog_contains(q, &record))
             add(&limits->backlog, &record.facts, 1);
     }
     return true;

@@ -1,7 +1,6 @@
 #include "node/queue/leader/plan.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include "node/queue/table/state_entry.h"
 #include <stdlib.h>
 
 enum { ENTRY_TARGET_BYTES = 128 * 1024 };
@@ -110,17 +109,19 @@ int plan_propose(struct queue_plan *p)
     return plan_propose_sealed(p);
 }
 
-int plan_propose_tied(struct queue_plan *p, const void *operations, size_t size, const struct slice *batch)
+int plan_propose_tied(struct queue_plan *p, const struct state_entry *tied, const struct slice *batch)
 {
     int status = plan_propose(p);
     if (status != 0)
         return status;
     struct bytes entry = {0};
-    state_entry_encode(
-        &(struct state_entry){.is_tied = true, .mover_operations = operations, .mover_size = size}, &entry);
+    state_entry_encode(tied, &entry);
     status = p->log->ops->propose_tied(p->log, entry.data, entry.size, batch);
-    if (status == 0)
-        p->sealed++;
     bytes_close(&entry);
-    return status;
+    if (status != 0)
+        return status;
+    p->sealed++;
+    status = queue_table_apply(&p->ahead, tied->table_operations, tied->table_size, NULL, NULL);
+    ASSERT(status == 0);
+    return 0;
 }

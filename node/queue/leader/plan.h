@@ -7,6 +7,7 @@
 #define QUEUE_LEADER_PLAN_H
 
 #include "node/queue/log/queue_log.h"
+#include "node/queue/table/state_entry.h"
 #include "node/queue/table/table.h"
 
 struct queue_plan {
@@ -37,7 +38,8 @@ bool plan_is_pending(const struct queue_plan *p);
 int plan_propose_sealed(struct queue_plan *p);
 /* Proposes all operations. Returns 0 or the log's error. */
 int plan_propose(struct queue_plan *p);
-/* Proposes all operations, and then those of the mover tied to `batch`. These are not kept after an error. */
-int plan_propose_tied(struct queue_plan *p, const void *operations, size_t size, const struct slice *batch);
+/* Proposes all operations, and then the tied entry with its batch. After an error, that entry has no effect
+ * and is not kept. */
+int plan_propose_tied(struct queue_plan *p, const struct state_entry *tied, const struct slice *batch);
 
 #endif

@@ -1,6 +1,7 @@
 #include "node/queue/leader/scan.h"
 #include "node/base/memory.h"
 #include "node/queue/leader/backlog.h"
+#include "node/queue/leader/carry.h"
 #include "node/queue/records/selector.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -139,12 +140,16 @@ struct output *scan_step(struct served_queue *q, const struct scan *scan, const 
     struct output *o = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     size_t examined_bytes = 0;
     int status = 0;
+    carry_postpone(q);
     while (offset < end && o->result.count < scan->max_messages && !output_is_full(o) &&
            examined_bytes < STEP_BYTES) {
         struct cached_record record;
-        if (served_queue_read(q, offset, &record) != READ_DONE || (status = visit(q, scan, &record, o)) != 0)
-            break;
-        examined_bytes += record.encoded.size;
+        enum read_result result = served_queue_read(q, offset, &record);
+        if (result != READ_UNPARSABLE) {
+            if (result != READ_DONE || (status = visit(q, scan, &record, o)) != 0)
+                break;
+            examined_bytes += record.encoded.size;
+        }
         offset = next_candidate(q, offset + 1);
     }
     if (offset == first && offset < end) {

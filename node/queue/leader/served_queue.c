@@ -1,6 +1,7 @@
 #include "node/queue/leader/served_queue.h"
 #include "node/base/memory.h"
 #include "node/queue/leader/backlog.h"
+#include "node/queue/leader/carry.h"
 #include "node/queue/leader/dispatch.h"
 #include "node/queue/leader/holders.h"
 #include "node/queue/leader/leases.h"
@@ -8,7 +9,6 @@
 #include "node/queue/leader/requests.h"
 #include "node/queue/leader/timer.h"
 #include "node/queue/records/selector.h"
-#include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -54,7 +54,7 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     q->filter = filter;
     q->partitions = partitions > 0 ? partitions : 1;
     q->last_pass_ms = l->now_ms;
-    q->corrupt_offset = q->oldest_open.offset = -1;
+    q->unparsable_end = q->oldest_open.offset = -1;
     for (unsigned level = 0; level < state->levels; level++)
         q->heads[level].ready.offset = q->heads[level].cursor.offset = -1;
     list_init(&q->requests);
@@ -123,6 +123,7 @@ void served_queue_plan(struct served_queue *q, unsigned records)
     served_queue_begin_step(q, records);
     dispatch_finish_polls(q, is_waiting || q->is_dispatching);
     requests_plan(q, is_waiting, records);
+    run_step(q, records, carry_plan);
     holders_check_unused(q);
     if (!q->is_dispatching)
         q->last_pass_ms = q->leader->now_ms;
@@ -151,17 +152,15 @@ enum read_result served_queue_read(struct served_queue *q, int64_t offset, struc
         return READ_DONE;
     if (status == ERR_OFFSET_OUT_OF_RANGE && offset < l->log->ops->start_offset(l->log))
         return READ_DELETED;
-    q->is_waiting = true;
-    if (status != RECORD_LOADING) {
-        /* The queue waits instead of skipping the record, because another replica may have an intact copy. */
-        leader_wake_in(l, NS_PER_S);
-        if (q->corrupt_offset != offset)
-            LOG(l->replica->host->logger, LOG_ERROR, "a queue cannot read a record",
-                "partition=%s queue_id=%" PRIu64 " offset=%" PRId64 " error=\"%s\"", l->log->name, q->id,
-                offset, error_text(status));
-        q->corrupt_offset = offset;
+    if (status != ERR_CORRUPT) {
+        q->is_waiting = true;
+        return READ_LATER;
     }
-    return READ_LATER;
+    if (offset > q->unparsable_end)
+        LOG(l->replica->host->logger, LOG_ERROR, "a queue skips records that it cannot parse",
+            "partition=%s queue_id=%" PRIu64 " offset=%" PRId64, l->log->name, q->id, offset);
+    q->unparsable_end = max_i64(q->unparsable_end, offset + 1);
+    return READ_UNPARSABLE;
 }
 
 bool served_queue_matches(struct served_queue *q, const struct cached_record *record)
@@ -204,9 +203,11 @@ struct side_index *served_queue_index(const struct served_queue *q)
 
 uint64_t served_queue_capacity(const struct served_queue *q)
 {
-    uint64_t open = q->state->open.messages;
+    uint64_t open = q->state->open.messages, ranges = q->state->open.count;
     uint64_t limit = OPEN_MESSAGES_MAX;
     if (open >= OPEN_MESSAGES_ASSURED && queue_table_size_bytes(&q->leader->plan.ahead) >= TABLE_BYTES_MAX)
         limit = OPEN_MESSAGES_ASSURED;
-    return open < limit ? limit - open : 0;
+    if (open >= limit || ranges >= OPEN_RANGES_MAX)
+        return 0;
+    return (uint64_t)min_i64((int64_t)(limit - open), (int64_t)(OPEN_RANGES_MAX - ranges));
 }

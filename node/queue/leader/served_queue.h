@@ -7,9 +7,11 @@
 
 #include "node/queue/leader/leader.h"
 
-/* The limits on replicated state. A range is at least one message, so settlements cannot exceed them. */
+/* The limits on replicated state. They stop a queue from opening messages, and never reject a settlement.
+ * Settlements can split the ranges into single messages, so the number of messages has a limit too. */
 enum {
-    OPEN_MESSAGES_MAX = 65536,
+    OPEN_RANGES_MAX = 65536,
+    OPEN_MESSAGES_MAX = MESSAGES_PER_RANGE * OPEN_RANGES_MAX,
     OPEN_MESSAGES_ASSURED = 1024, /* A queue may open this many, whatever the size of the table. */
     SKIPPED_RANGES_MAX = 32768,
     TABLE_BYTES_MAX = 4 * 1024 * 1024,
@@ -33,6 +35,19 @@ struct unindexed {
     struct due_position earliest;
 };
 
+/* Private to carry.c. */
+struct carry {
+    enum { CARRY_IDLE, CARRY_SURVEYING, CARRY_COPYING } phase;
+    int64_t offset;
+    int64_t end;  /* Of the survey. */
+    int64_t goal; /* The end of the longest prefix that is worth freeing, or 0. */
+    uint64_t read_bytes, waiting_bytes;
+    int64_t settled;        /* The estimated number of settled records in the survey. */
+    int64_t futile_settled; /* That number, if the survey has ended without a goal. */
+    uint64_t last_entry;    /* The next step waits for its commit. */
+    uint64_t paused_until_ns;
+};
+
 struct served_queue {
     struct leader *leader;
     uint64_t id;
@@ -44,14 +59,15 @@ struct served_queue {
 
     unsigned reads_left; /* In the current step. */
     bool is_waiting;
-    bool is_dispatching;  /* The last pass may have left messages that a holder has credit for. */
-    int64_t last_pass_ms; /* The log's time in the last pass that did not. */
-    int64_t corrupt_offset;
+    bool is_dispatching;    /* The last pass may have left messages that a holder has credit for. */
+    int64_t last_pass_ms;   /* The log's time in the last pass that did not. */
+    int64_t unparsable_end; /* The offset after the last unparsable record, or -1. */
 
     struct {
         struct unindexed older, newer; /* The newer group grows while the index catches up with the older. */
         int64_t indexed_end;           /* The index must cover the earlier groups, which end here. */
     } timer;
+    struct carry carry;
     struct holders *holders;
     struct limits *limits;
     struct list requests;
@@ -106,7 +122,8 @@ void served_queue_begin_step(struct served_queue *q, unsigned records);
 
 /* Counts one unit of work. Returns false, and schedules another pass, if the step has reached its limit. */
 bool served_queue_spend(struct served_queue *q);
-enum read_result { READ_DONE, READ_LATER, READ_DELETED };
+/* An unparsable record has a valid checksum, so no replica has a better copy. It counts as lost. */
+enum read_result { READ_DONE, READ_LATER, READ_DELETED, READ_UNPARSABLE };
 enum read_result served_queue_read(struct served_queue *q, int64_t offset, struct cached_record *record);
 /* Returns false if the filter or HEADER_ONLY_QUEUE excludes the record, which is never so in a private log.
  */

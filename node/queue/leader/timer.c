@@ -84,7 +84,7 @@ static bool take_up(struct served_queue *q, const struct due_entry *entry, int64
     if (!q->leader->log->is_private || q->settings.max_bytes != QUEUE_NO_LIMIT) {
         enum read_result result = served_queue_read(q, offset, &record);
         if (result != READ_DONE)
-            return result == READ_DELETED;
+            return result != READ_LATER;
         if (!served_queue_matches(q, &record))
             return true;
     }
@@ -103,7 +103,7 @@ static bool take_up(struct served_queue *q, const struct due_entry *entry, int64
 static bool needs_more(const struct served_queue *q)
 {
     bool needs_all = limits_are_set(q) || q->state->levels > 1;
-    uint64_t window = needs_all ? OPEN_MESSAGES_MAX / 2 : READY_WINDOW;
+    uint64_t window = needs_all ? OPEN_RANGES_MAX / 2 : READY_WINDOW;
     return q->state->open.messages_in[MESSAGE_READY] < window && served_queue_capacity(q) > 0;
 }
 

@@ -82,4 +82,7 @@ void mover_receive(struct mover *m, struct queue_peer from, const Flotilla__Queu
                    const struct slice *payload);
 void mover_link_reset(struct mover *m, uint32_t node_id);
 
+/* Finishes a batch in the form of a `move` frame's payload. The caller owns the reference. */
+struct slice move_batch_finish(struct batch_builder *builder);
+
 #endif

@@ -78,8 +78,6 @@ void move_route_stop(struct mover *m);
 
 void move_send_plan(struct mover *m);
 void move_send_handle_response(struct mover *m, const Flotilla__QueueMoved *moved);
-/* Finishes a batch in the form of a `move` frame's payload. The caller owns the reference. */
-struct slice move_batch_finish(struct batch_builder *builder);
 
 /* ---- move_receive.c ---- */
 

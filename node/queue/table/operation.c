@@ -5,7 +5,7 @@
 static const uint8_t argument_counts[OPERATION_TYPES] = {
     [OPERATION_CREATE] = 2, [OPERATION_FLAGS] = 1,  [OPERATION_ADVANCE] = 3, [OPERATION_DEFER] = 4,
     [OPERATION_TIMER] = 3,  [OPERATION_SETTLE] = 3, [OPERATION_UNSKIP] = 2,  [OPERATION_COUNT] = 2,
-    [OPERATION_PURGE] = 1,  [OPERATION_KEEP] = 1,
+    [OPERATION_PURGE] = 1,  [OPERATION_KEEP] = 1,   [OPERATION_CARRY] = 2,   [OPERATION_OWNER] = 4,
 };
 
 /* X(bit in the mask, field, type, highest value). A field is stored only if it is not 0. */
@@ -99,6 +99,6 @@ int operation_decode(struct reader *r, struct operation *op)
     if (has_range(op->type))
         decode_range(r, &op->range);
     for (unsigned i = 0; i < argument_counts[type]; i++)
-        op->arguments[i] = (int64_t)get_number(r, INT64_MAX);
+        op->arguments[i] = (int64_t)get_number(r, type == OPERATION_OWNER ? UINT64_MAX : INT64_MAX);
     return r->failed ? ERR_CORRUPT : 0;
 }

@@ -20,10 +20,12 @@ enum operation_type {
     OPERATION_COUNT,  /* Adds to a total. */
     OPERATION_PURGE,  /* Settles everything below an offset that is neither leased nor moving. */
     OPERATION_KEEP,   /* Sets the start of the window for duplicate detection. */
+    OPERATION_CARRY,  /* Voids everything below an offset, including `count` deferred records. */
+    OPERATION_OWNER,  /* Names the exclusive or the single active consumer. */
     OPERATION_TYPES,
 };
 
-/* No number is negative. */
+/* No number is negative, except that those of an owner are unsigned. */
 struct operation {
     enum operation_type type;
     uint64_t queue_id;
@@ -50,6 +52,12 @@ struct operation {
         struct {
             int64_t total, count;
         } count;
+        struct {
+            int64_t end, count;
+        } carry;
+        struct {
+            int64_t node_id, boot, number, is_exclusive;
+        } owner;
         int64_t offset;       /* PURGE and KEEP. */
         int64_t arguments[4]; /* Private: the encoding's view of the members above. */
         struct range range;   /* PUT and SKIP. */

@@ -41,7 +41,9 @@ uint64_t queue_table_size_bytes(const struct queue_table *t)
     uint64_t size = 0;
     for (size_t i = 0; i < t->queues.count; i++) {
         const struct queue_state *q = t->queues.items[i];
-        size += (q->open.count + q->skipped.count) * RANGE_BYTES + q->open.error_bytes;
+        uint64_t ranges = q->open.messages / MESSAGES_PER_RANGE;
+        ranges = q->open.count > ranges ? q->open.count : ranges;
+        size += (ranges + q->skipped.count) * RANGE_BYTES + q->open.error_bytes;
     }
     return size;
 }
@@ -215,6 +217,31 @@ static int purge(struct queue_state *q, int64_t end)
     return 0;
 }
 
+static int carry(struct queue_state *q, int64_t end, uint64_t deferred)
+{
+    if (end > queue_state_lowest_cursor(q) || deferred > q->deferred)
+        return ERR_CORRUPT;
+    range_set_remove(&q->open, 0, end);
+    range_set_remove(&q->skipped, 0, end);
+    q->floor = end > q->floor ? end : q->floor;
+    q->deferred -= deferred;
+    /* Of the spans that reach back to `end`, the last one makes the others redundant. */
+    unsigned redundant = q->deferred == 0 ? q->span_count : 0;
+    while (redundant + 1 < q->span_count && q->spans[redundant + 1].first <= end)
+        redundant++;
+    remove_spans(q, 0, redundant);
+    if (q->span_count > 0 && q->spans[0].first < end)
+        q->spans[0].first = end;
+    return 0;
+}
+
+struct operation queue_owner_operation(uint64_t queue_id, struct holder_id owner, bool is_exclusive)
+{
+    return (struct operation){
+        OPERATION_OWNER, queue_id,
+        .owner = {owner.node_id, (int64_t)owner.boot, (int64_t)owner.number, is_exclusive}};
+}
+
 static int add_to_total(struct queue_state *q, int64_t total, int64_t count)
 {
     if (total >= QUEUE_TOTALS || count < 0)
@@ -262,6 +289,13 @@ int queue_table_execute(struct queue_table *t, const struct operation *op)
     case OPERATION_KEEP:
         q->keep_from = op->offset;
         return 0;
+    case OPERATION_CARRY:
+        return carry(q, op->carry.end, (uint64_t)op->carry.count);
+    case OPERATION_OWNER:
+        q->owner = (struct holder_id){(uint32_t)op->owner.node_id, (uint64_t)op->owner.boot,
+                                      (uint64_t)op->owner.number};
+        q->owner_is_exclusive = op->owner.is_exclusive != 0;
+        return 0;
     default:
         return ERR_CORRUPT;
     }
@@ -308,6 +342,9 @@ static void snapshot_queue(const struct queue_state *q, struct bytes *out)
     for (unsigned total = 0; total < QUEUE_TOTALS; total++)
         ENCODE(OPERATION_COUNT, .count = {total, (int64_t)q->totals[total]});
 #undef ENCODE
+    struct operation owner = queue_owner_operation(q->id, q->owner, q->owner_is_exclusive);
+    if (q->owner.node_id != 0)
+        operation_encode(&owner, out);
     snapshot_ranges(&q->open, OPERATION_PUT, q->id, out);
     snapshot_ranges(&q->skipped, OPERATION_SKIP, q->id, out);
 }

@@ -26,7 +26,7 @@ enum queue_total {
     QUEUE_TOTALS,
 };
 
-enum { DEFERRED_SPANS_MAX = 32 };
+enum { DEFERRED_SPANS_MAX = 32, MESSAGES_PER_RANGE = 4 };
 
 /* The log from `first` on holds deferred records until the timer reaches `last`. */
 struct deferred_span {
@@ -53,6 +53,9 @@ struct queue_state {
     struct range_set skipped; /* Records that were taken up out of order, and that the cursors must skip. */
     uint64_t totals[QUEUE_TOTALS];
 
+    struct holder_id owner; /* The exclusive or the single active consumer, if there is one. */
+    bool owner_is_exclusive;
+
     unsigned levels;
     int64_t next[]; /* The cursor of each priority level. */
 };
@@ -78,8 +81,11 @@ int queue_table_apply(struct queue_table *t, const void *operations, size_t size
 void queue_table_snapshot(const struct queue_table *t, struct bytes *out);
 /* `to` must be empty. */
 void queue_table_copy(struct queue_table *to, const struct queue_table *from);
-/* Returns an estimate of the size of the snapshot. */
+/* Returns an estimate of the size of the snapshot. Settlements can split the open ranges, so it assumes at
+ * least one range for every MESSAGES_PER_RANGE open messages. */
 uint64_t queue_table_size_bytes(const struct queue_table *t);
+
+struct operation queue_owner_operation(uint64_t queue_id, struct holder_id owner, bool is_exclusive);
 
 int64_t queue_state_lowest_cursor(const struct queue_state *q);
 int64_t queue_state_highest_cursor(const struct queue_state *q);

@@ -38,6 +38,8 @@ struct rig_delivery {
     int64_t offset;
     uint32_t delivery, failures;
     bool is_repeated;
+    int64_t timestamp_ms;
+    size_t header_count;
 };
 
 struct rig {
@@ -102,6 +104,8 @@ void rig_elect(struct rig *r, unsigned replica);
 void rig_restart_from_snapshot(struct rig *r, unsigned replica);
 void rig_check_replicas(struct rig *r);
 int64_t rig_held_offset(struct rig *r, unsigned replica);
+/* Returns the numeric message id of a committed record, or -1. */
+int64_t rig_id_at(struct rig *r, int64_t offset);
 const struct queue_state *rig_committed_state(struct rig *r);
 
 /* ---- the router (helper_engine_router.c). Its requests do not let time pass. ---- */

@@ -319,6 +319,7 @@ struct rig *rig_start_seeded(const char *settings, uint64_t seed)
     r->metadata = metadata_create();
     r->host = (struct queue_engine_host){.data = r,
                                          .records = record_budget_create(CACHE_BYTES),
+                                         .carry = CARRY_LIMITS_DEFAULT,
                                          .metadata = host_metadata,
                                          .each_queue = host_each_queue,
                                          .queue_was_deleted = host_queue_was_deleted,
@@ -398,6 +399,24 @@ void rig_run(struct rig *r, uint64_t duration_ms)
 int64_t rig_held_offset(struct rig *r, unsigned replica)
 {
     return REPORT(&r->replicas[replica], held_offset);
+}
+
+int64_t rig_id_at(struct rig *r, int64_t offset)
+{
+    const struct rig_entry *entry = r->entries;
+    while (entry->kind != RIG_BATCH || batch_next_offset(&entry->header) <= offset)
+        entry++;
+    struct record_run run = record_run_of_batch(&entry->header);
+    struct run_reader reader = {0};
+    struct record record;
+    run_reader_start(&reader, &run, entry->bytes.data + BATCH_HEADER_SIZE,
+                     entry->bytes.size - BATCH_HEADER_SIZE);
+    assert_int_equal(run_reader_skip(&reader, (uint32_t)(offset - run.first_offset)), 0);
+    assert_int_equal(run_reader_next(&reader, &record), 1);
+    int64_t id = -1;
+    message_header_number(message_header(&record, HEADER_MESSAGE_ID), &id);
+    run_reader_close(&reader);
+    return id;
 }
 
 const struct queue_state *rig_committed_state(struct rig *r)

@@ -379,15 +379,93 @@ static void test_open_messages_stop_at_the_limit_and_return_in_several_entries(v
 {
     (void)state;
     struct rig *r = rig_start("backoff-min=1h;backoff-max=1h");
-    for (int i = 0; i < 66; i++)
+    for (int i = 0; i < 263; i++)
+        rig_publish(r, 1000, PLAIN);
+    rig_consume(r, 1, 300000);
+    assert_received_after(r, 500, 1, "0-262143");
+    assert_true(rig_describe(r)->is_state_full);
+    rig_settle(r, 1, OUTCOME_RETRY, 1, 262143, 1);
+    assert_int_equal(rig_describe(r)->delayed, 262143);
+    rig_settle(r, 1, OUTCOME_DONE, 0, 1, 1);
+    assert_received(r, 1, "262144");
+    rig_stop(r);
+}
+
+static void test_many_separate_back_offs_share_ranges_and_stall_nothing(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("backoff-min=1h;backoff-max=1h");
+    for (int i = 0; i < 71; i++)
         rig_publish(r, 1000, PLAIN);
     rig_consume(r, 1, 70000);
-    assert_received_after(r, 50, 1, "0-65535");
-    assert_true(rig_describe(r)->is_state_full);
-    rig_settle(r, 1, OUTCOME_RETRY, 1, 65535, 1);
-    assert_int_equal(rig_describe(r)->delayed, 65535);
+    assert_received_after(r, 500, 1, "0-69999");
+    for (int i = 0; i < 70000; i++)
+        rig_settle(r, 1, OUTCOME_RETRY, i, 1, 1);
+    rig_credit(r, 1, 1000);
+    assert_received_after(r, 500, 1, "70000-70999");
+    assert_true(rig_committed_state(r)->open.count < 10000);
+    rig_stop(r);
+}
+
+static void test_exclusive_consumer_keeps_its_place_for_the_grace_period(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_attach(r, 1, ATTACH(.is_consumer = true, .is_exclusive = true));
+    rig_await(r);
+    rig_restart_from_snapshot(r, 1);
+    rig_elect(r, 1);
+    rig_attach(r, 2, ATTACH(.is_consumer = true));
+    assert_int_equal(rig_await(r)->error, ERR_QUEUE_LOADING);
+    rig_attach(r, 1, ATTACH(.is_consumer = true, .is_exclusive = true));
+    assert_int_equal(rig_await(r)->error, 0);
+    rig_attach(r, 2, ATTACH(.is_consumer = true));
+    assert_int_equal(rig_await(r)->error, ERR_EXCLUSIVE_CONSUMER);
+    rig_elect(r, 2);
+    rig_run(r, HOLDER_GRACE_MS + 1);
+    rig_attach(r, 2, ATTACH(.is_consumer = true));
+    assert_int_equal(rig_await(r)->error, 0);
+    rig_stop(r);
+}
+
+static void test_idle_active_consumer_keeps_its_place_for_the_grace_period(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("single-active-consumer=true");
+    rig_consume(r, 1, 1);
+    rig_run(r, 5);
+    rig_elect(r, 1);
+    rig_consume(r, 2, 10);
+    rig_publish(r, 1, PLAIN);
+    assert_received_after(r, 100, 2, "");
+    rig_consume(r, 1, 1);
+    assert_received(r, 1, "0");
     rig_settle(r, 1, OUTCOME_DONE, 0, 1, 1);
-    assert_received(r, 1, "65536");
+    rig_publish(r, 1, PLAIN);
+    rig_run(r, 5);
+    rig_elect(r, 2);
+    rig_consume(r, 2, 10);
+    assert_received_after(r, HOLDER_GRACE_MS + 5, 2, "1");
+    rig_stop(r);
+}
+
+static void test_unparsable_batch_is_skipped_and_counted_as_lost(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("topic=t");
+    rig_stage(r, PLAIN);
+    rig_stage(r, PLAIN);
+    struct slice batch = rig_take_staged(r);
+    batch.data[BATCH_HEADER_SIZE] = 1; /* The first record's length becomes -1. */
+    struct produce_req req = {0};
+    r->leader->log.ops->append(&r->leader->log, &req, &batch, NULL);
+    r->entries[r->entry_count - 1].req = NULL;
+    slice_unref(&batch);
+    rig_publish(r, 1, PLAIN);
+    rig_consume(r, 1, 10);
+    assert_received(r, 1, "2");
+    assert_int_equal(rig_describe(r)->lost, 2);
+    assert_int_equal(rig_describe(r)->ready, 0);
     rig_stop(r);
 }
 
@@ -525,6 +603,10 @@ int main(void)
         cmocka_unit_test(test_rejected_proposal_is_repeated),
         cmocka_unit_test(test_poll_reads_the_disk_and_reports_the_rest),
         cmocka_unit_test(test_open_messages_stop_at_the_limit_and_return_in_several_entries),
+        cmocka_unit_test(test_many_separate_back_offs_share_ranges_and_stall_nothing),
+        cmocka_unit_test(test_exclusive_consumer_keeps_its_place_for_the_grace_period),
+        cmocka_unit_test(test_idle_active_consumer_keeps_its_place_for_the_grace_period),
+        cmocka_unit_test(test_unparsable_batch_is_skipped_and_counted_as_lost),
         cmocka_unit_test(test_frames_for_another_term_or_queue_are_rejected),
         cmocka_unit_test(test_malformed_requests_get_an_error),
         cmocka_unit_test(test_tied_entry_without_its_batch_has_no_effect),

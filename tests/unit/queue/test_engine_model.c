@@ -1,6 +1,6 @@
 /* Drives the engines with random publishes, settlements, elections, snapshots and failed proposals, and
  * compares what a router sees with a model of each message. The log is trimmed to the held offset after every
- * entry. */
+ * entry, and carries are frequent. A message's id is the offset at which it was published. */
 #include "tests/unit/queue/helper_engine.h"
 
 #include "node/base/memory.h"
@@ -12,8 +12,9 @@ enum { MESSAGES_MAX = 4096, HOLDERS = 3, STEPS = 600, SEEDS = 40, KEYS = 5 };
 
 struct message {
     int64_t due_ms;
-    int key; /* -1 if the message is unordered. */
-    bool is_excluded;
+    int key;                      /* -1 if the message is unordered. */
+    bool is_excluded;             /* The filter excludes the record, or it is a copy, or it does not exist. */
+    int64_t offset;               /* That of the last delivery. */
     uint64_t holder;              /* The holder whose router has the lease, or 0. */
     uint32_t delivery;            /* The highest number seen. */
     enum message_outcome pending; /* A settlement without a result, or 0. */
@@ -27,6 +28,7 @@ struct model {
     struct rig *rig;
     bool is_ordered, is_filtered;
     const char *violation;
+    uint64_t carried; /* Deliveries of copies. */
     struct message messages[MESSAGES_MAX];
 };
 
@@ -41,19 +43,48 @@ static uint64_t draw(struct model *m, uint64_t limit)
     return sim_random(m->rig->sim, limit);
 }
 
+/* Deletes the messages that the log does not have. */
+static void truncate_model(struct model *m)
+{
+    for (int64_t i = m->rig->end_offset; i < MESSAGES_MAX; i++)
+        m->messages[i] = (struct message){.key = -1, .is_excluded = true};
+}
+
+static struct model *create_model(const char *settings, uint64_t seed)
+{
+    struct model *m = memory_zalloc(sizeof(*m));
+    m->rig = rig_start_seeded(settings, seed);
+    m->rig->data = m;
+    m->rig->trims = true;
+    m->rig->host.carry = (struct carry_limits){.min_bytes = 1, .wait_ms = 2};
+    truncate_model(m);
+    return m;
+}
+
+static uint64_t count_messages(const struct model *m)
+{
+    uint64_t count = 0;
+    for (int64_t i = 0; i < m->rig->end_offset; i++)
+        count += !m->messages[i].is_excluded;
+    return count;
+}
+
 static void on_delivery(struct rig *r, const struct rig_delivery *d)
 {
     struct model *m = r->data;
     if (d->attachment != r->attachments[d->holder])
         return;
-    struct message *message = &m->messages[d->offset];
+    int64_t id = rig_id_at(r, d->offset);
+    struct message *message = &m->messages[id];
+    message->offset = d->offset;
+    m->carried += d->offset != id;
     check(m, !message->is_excluded, "the filter excludes the message");
     check(m, !message->is_ended, "a settled message is delivered");
     check(m, message->holder == 0, "a message has two leases");
     check(m, d->delivery == message->delivery + 1, "the delivery number is not exact");
     check(m, message->due_ms <= rig_now_ms(r), "a message is delivered early");
     check(m, d->offset < r->leader->high_watermark, "an uncommitted message is delivered");
-    for (int64_t i = 0; i < d->offset && message->key >= 0; i++)
+    for (int64_t i = 0; i < id && message->key >= 0; i++)
         check(m, m->messages[i].key != message->key || m->messages[i].is_ending, "a key is out of order");
     message->holder = d->holder;
     message->delivery = d->delivery;
@@ -82,34 +113,38 @@ static void publish(struct model *m)
     for (int64_t i = r->end_offset, end = i + 1 + (int64_t)draw(m, 5); i < end; i++) {
         int key = (int)draw(m, KEYS);
         int64_t due_in_ms = draw(m, 3) == 0 ? (int64_t)draw(m, 200) - 20 : 0;
+        due_in_ms *= draw(m, 10) == 0 ? 10 : 1;
+        char id[24];
+        snprintf(id, sizeof(id), "%" PRId64, i);
         bool is_red = draw(m, 3) != 0;
         m->messages[i] = (struct message){.due_ms = rig_now_ms(r) + due_in_ms,
                                           .key = m->is_ordered ? key : -1,
                                           .is_excluded = m->is_filtered && !is_red};
-        rig_stage(r, MESSAGE(.key = names[key], .priority = names[draw(m, KEYS)], .due_in_ms = due_in_ms,
-                             .color = is_red ? "red" : "blue", .body_size = draw(m, 4096)));
+        rig_stage(r, MESSAGE(.id = id, .key = names[key], .priority = names[draw(m, KEYS)],
+                             .due_in_ms = due_in_ms, .color = is_red ? "red" : "blue",
+                             .body_size = draw(m, 4096)));
     }
     rig_publish_staged(r);
 }
 
-static void send_settlement(struct model *m, int64_t offset)
+static void send_settlement(struct model *m, int64_t id)
 {
-    struct message *message = &m->messages[offset];
+    struct message *message = &m->messages[id];
     message->request_id = m->rig->request_id + 1;
-    rig_settle_with(m->rig, message->pending_holder, LEASES(offset, 1, message->pending_delivery),
+    rig_settle_with(m->rig, message->pending_holder, LEASES(message->offset, 1, message->pending_delivery),
                     SETTLEMENT(.outcome = message->pending, .delay_ms = -1), draw(m, 2));
 }
 
-static void settle(struct model *m, int64_t offset, enum message_outcome outcome)
+static void settle(struct model *m, int64_t id, enum message_outcome outcome)
 {
-    struct message *message = &m->messages[offset];
+    struct message *message = &m->messages[id];
     message->pending = outcome;
     message->pending_holder = message->holder;
     message->pending_delivery = message->delivery;
     message->is_ending |= outcome == OUTCOME_DONE;
     message->delivery -= outcome == OUTCOME_UNSENT;
     message->holder = 0;
-    send_settlement(m, offset);
+    send_settlement(m, id);
 }
 
 static void settle_some(struct model *m)
@@ -127,7 +162,7 @@ static void discard_one(struct model *m)
     if (r->holds_commits || r->propose_error != 0 || r->leader->high_watermark == 0)
         return;
     int64_t offset = (int64_t)draw(m, (uint64_t)r->leader->high_watermark);
-    struct message *message = &m->messages[offset];
+    struct message *message = &m->messages[rig_id_at(r, offset)];
     bool was_ending = message->is_ending;
     message->is_ending = true;
     bool is_discarded =
@@ -144,9 +179,9 @@ static void attach(struct model *m, uint64_t holder)
     for (int64_t i = 0; i < m->rig->end_offset; i++) {
         const struct message *message = &m->messages[i];
         if (message->holder == holder)
-            ranges[i] = LEASES(i, 1, message->delivery);
+            ranges[i] = LEASES(message->offset, 1, message->delivery);
         else if (message->pending != 0 && message->pending_holder == holder)
-            ranges[i] = LEASES(i, 1, message->pending_delivery);
+            ranges[i] = LEASES(message->offset, 1, message->pending_delivery);
         else
             continue;
         held[request.n_held++] = &ranges[i];
@@ -171,6 +206,7 @@ static void change_leader(struct model *m)
         rig_restart_from_snapshot(r, replica);
     rig_commit(r, draw(m, 3));
     rig_elect(r, replica);
+    truncate_model(m);
     attach_all(m);
 }
 
@@ -222,32 +258,27 @@ static void drain(struct model *m)
     }
     rig_run(r, 500);
     check(m, is_drained(m), "the queue does not drain");
-    uint64_t expected = 0;
-    for (int64_t i = 0; i < r->end_offset; i++)
-        expected += !m->messages[i].is_excluded;
     const Flotilla__QueueStats *s = rig_describe(r);
-    check(m, s->acknowledged + s->purged == expected, "the totals differ from the messages");
+    check(m, s->acknowledged + s->purged == count_messages(m), "the totals differ from the messages");
     check(m, s->ready + s->in_flight + s->delayed + s->moving + s->lost == 0,
           "a drained queue counts messages");
     check(m, rig_held_offset(r, 0) == r->end_offset, "a drained queue holds the log");
 }
 
 /* Returns the first violated invariant, or NULL. `sabotage` is SABOTAGES for none. */
-static const char *run_model(uint64_t seed, enum sabotage sabotage)
+static const char *run_model(uint64_t seed, enum sabotage sabotage, uint64_t *carried)
 {
     static const char *const variants[] = {"", ";order=key", ";priorities=4", ";topic=t;filter=color = 'red'",
                                            ";priorities=3;max-bytes=1000000000;rate=2000"};
     const char *variant = variants[seed % 5];
     char settings[200];
     snprintf(settings, sizeof(settings), "max-attempts=none;backoff-min=10ms;backoff-max=50ms%s", variant);
-    struct model *m = memory_zalloc(sizeof(*m));
-    struct rig *r = m->rig = rig_start_seeded(settings, seed);
+    struct model *m = create_model(settings, seed);
+    struct rig *r = m->rig;
     m->is_ordered = strstr(variant, "order") != NULL;
     m->is_filtered = strstr(variant, "filter") != NULL;
-    r->data = m;
     r->on_delivery = on_delivery;
     r->on_frame = on_frame;
-    r->trims = true;
     if (sabotage != SABOTAGES)
         rig_sabotage(r, sabotage);
     attach_all(m);
@@ -259,6 +290,7 @@ static const char *run_model(uint64_t seed, enum sabotage sabotage)
     if (m->violation == NULL)
         drain(m);
     const char *violation = m->violation;
+    *carried += m->carried;
     rig_stop(r);
     free(m);
     return violation;
@@ -267,11 +299,14 @@ static const char *run_model(uint64_t seed, enum sabotage sabotage)
 static void test_model_with_random_faults_keeps_the_invariants(void **state)
 {
     (void)state;
+    uint64_t carried = 0;
     for (uint64_t seed = 0; seed < SEEDS; seed++) {
-        const char *violation = run_model(seed, SABOTAGES);
+        const char *violation = run_model(seed, SABOTAGES, &carried);
         if (violation != NULL)
             fail_msg("seed %" PRIu64 ": %s", seed, violation);
     }
+    print_message("%" PRIu64 " deliveries of carried messages\n", carried);
+    assert_true(carried > 0);
 }
 
 static void test_model_with_a_sabotage_finds_a_violation(void **state)
@@ -280,8 +315,8 @@ static void test_model_with_a_sabotage_finds_a_violation(void **state)
     const enum sabotage sabotages[] = {SABOTAGE_LEASE_UNCOMMITTED, SABOTAGE_OPEN_RANGE_TRIMMED,
                                        SABOTAGE_KEY_FREED_ON_RETRY, SABOTAGE_DELIVERED_EARLY};
     for (size_t i = 0; i < sizeof(sabotages) / sizeof(sabotages[0]); i++) {
-        uint64_t seed = 0;
-        while (seed < SEEDS && run_model(seed, sabotages[i]) == NULL)
+        uint64_t seed = 0, carried = 0;
+        while (seed < SEEDS && run_model(seed, sabotages[i], &carried) == NULL)
             seed++;
         if (seed == SEEDS)
             fail_msg("sabotage %zu was not detected", i);
@@ -306,7 +341,8 @@ static void define_random_limits(struct model *m, const char *fixed)
 
 static void remember_lease(struct rig *r, const struct rig_delivery *d)
 {
-    struct message *message = &((struct model *)r->data)->messages[d->offset];
+    struct message *message = &((struct model *)r->data)->messages[rig_id_at(r, d->offset)];
+    message->offset = d->offset;
     message->holder = d->holder;
     message->delivery = d->delivery;
 }
@@ -324,7 +360,7 @@ static void check_counts(struct model *m)
     struct rig *r = m->rig;
     Flotilla__QueueStats s = *rig_describe(r);
     uint64_t unsettled = s.ready + s.in_flight + s.delayed + s.moving;
-    check(m, unsettled + s.acknowledged + s.dropped + s.purged == (uint64_t)r->end_offset,
+    check(m, unsettled + s.acknowledged + s.dropped + s.purged == count_messages(m),
           "a message is not counted exactly once");
     check(m, s.lost == 0, "a held message is lost");
     uint64_t scanned = count_by_scan(r);
@@ -361,12 +397,10 @@ static void test_counts_with_changing_limits_cover_every_message_once(void **sta
     (void)state;
     static const char *const variants[] = {"", ";order=key", ";priorities=4"};
     for (uint64_t seed = 0; seed < SEEDS; seed++) {
-        struct model *m = memory_zalloc(sizeof(*m));
-        struct rig *r = m->rig = rig_start_seeded(variants[seed % 3], seed);
-        r->data = m;
+        struct model *m = create_model(variants[seed % 3], seed);
+        struct rig *r = m->rig;
         r->on_delivery = remember_lease;
         r->on_frame = on_frame;
-        r->trims = true;
         attach_all(m);
         for (int i = 0; i < STEPS && m->violation == NULL; i++)
             step_with_limits(m, variants[seed % 3]);

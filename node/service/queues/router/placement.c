@@ -10,7 +10,6 @@
 #include <stdlib.h>
 
 /* Marks a record that a queue's leader has appended again. A client must not be able to forge it. */
-#define HEADER_CARRIED "flotilla-carried"
 
 /* Messages without a key go to one partition for a loop iteration, or until they fill this many bytes. */
 enum { STICKY_BYTES = 64 * 1024 };

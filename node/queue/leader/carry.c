@@ -1,0 +1,278 @@
+#include "node/queue/leader/carry.h"
+#include "node/base/assert.h"
+#include "node/queue/leader/backlog.h"
+#include "node/queue/leader/limits.h"
+#include "node/queue/leader/timer.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    FREED_PER_COPIED = 4, /* The copies therefore add at most a third to the bytes that clients write. */
+    /* A successful survey ends after this much, so that the steps find its records in the cache. */
+    SURVEY_ENOUGH_BYTES = 8 * 1024 * 1024,
+    FUTILE_BYTES_PER_MS = 256, /* Limit on the average rate at which surveys read without a result. */
+    STEP_BYTES = 1024 * 1024,
+    STEP_MESSAGES = 1024,
+};
+
+static const struct carry_limits *limits_of(const struct served_queue *q)
+{
+    return &q->leader->replica->host->carry;
+}
+
+static void pause_for(struct served_queue *q, uint64_t duration_ms)
+{
+    q->carry.phase = CARRY_IDLE;
+    q->carry.paused_until_ns = env_now_ns(q->leader->log->env) + duration_ms * NS_PER_MS;
+}
+
+void carry_postpone(struct served_queue *q)
+{
+    pause_for(q, (uint64_t)limits_of(q)->wait_ms);
+}
+
+int64_t carry_next_offset(const struct served_queue *q)
+{
+    return q->carry.phase != CARRY_IDLE ? q->carry.offset : INT64_MAX;
+}
+
+/* ---- the messages that can be carried ---- */
+
+static int64_t oldest_live_offset(const struct queue_state *s)
+{
+    const struct range *oldest = range_set_from(&s->open, 0);
+    return min_i64(queue_state_backlog_offset(s), oldest != NULL ? oldest->first : INT64_MAX);
+}
+
+/* Returns the end of the prefix that neither a cursor nor the detection of duplicates needs. */
+static int64_t prefix_end(const struct served_queue *q)
+{
+    const struct queue_log *log = q->leader->log;
+    return min_i64(min_i64(queue_state_lowest_cursor(q->state), q->state->keep_from),
+                   log->ops->high_watermark(log));
+}
+
+/* Returns true if a wait is long enough for a carry. A copy starts behind the backlog, and a cursor should
+ * reach it before it is due. */
+static bool ends_late(const struct served_queue *q, int64_t time_ms)
+{
+    int64_t now_ms = q->leader->now_ms, backlog_age_ms = 0;
+    for (unsigned level = 0; level < q->state->levels; level++)
+        if (q->heads[level].cursor.offset == q->state->next[level])
+            backlog_age_ms = max_i64(backlog_age_ms, now_ms - q->heads[level].cursor.since_ms);
+    return time_ms - now_ms >= time_after(backlog_age_ms, limits_of(q)->wait_ms);
+}
+
+/* Returns true if another message may have the key of `r`. The copy would change places with it. */
+static bool has_follower(const struct served_queue *q, const struct range *r)
+{
+    if (r->key_hash == 0)
+        return false;
+    const struct range *next = range_set_next(&q->state->open, RANGES_BY_KEY, r);
+    return q->state->passed < q->leader->end || (next != NULL && next->key_hash == r->key_hash);
+}
+
+static bool can_carry_range(const struct served_queue *q, const struct range *r)
+{
+    /* A late acknowledgement names the old offset, so a back-off that has just begun stays in place. */
+    bool is_recent =
+        r->duration_ms > 0 && r->time_ms - r->duration_ms > q->leader->now_ms - limits_of(q)->wait_ms;
+    return r->state == MESSAGE_DELAYED && ends_late(q, r->time_ms) && !is_recent && !has_follower(q, r);
+}
+
+enum verdict { SETTLED, WAITING, IMMOVABLE, NOT_LOADED };
+
+static enum verdict examine(struct served_queue *q, int64_t offset, struct cached_record *record)
+{
+    const struct range *open = range_set_at(&q->state->open, offset);
+    if (open != NULL && !can_carry_range(q, open))
+        return IMMOVABLE;
+    enum read_result result = served_queue_read(q, offset, record);
+    if (result != READ_DONE)
+        return result == READ_LATER ? NOT_LOADED : IMMOVABLE;
+    if (open != NULL)
+        return WAITING;
+    if (!backlog_contains(q, record))
+        return SETTLED;
+    return ends_late(q, record->facts.due_ms) ? WAITING : IMMOVABLE;
+}
+
+/* ---- surveys ---- */
+
+/* The counts decide without a read. Ten million delayed messages are thus left alone until at least as many
+ * settled ones lie among them. */
+static void consider_survey(struct served_queue *q)
+{
+    const struct queue_state *s = q->state;
+    struct carry *c = &q->carry;
+    int64_t waiting = (int64_t)(s->deferred + s->open.messages_in[MESSAGE_DELAYED]);
+    if (waiting == 0 || env_now_ns(q->leader->log->env) < c->paused_until_ns)
+        return;
+    int64_t first = oldest_live_offset(s), end = prefix_end(q);
+    const struct range *oldest = range_set_at(&s->open, first);
+    if (end - first < 2 * waiting || end - first - waiting == c->futile_settled ||
+        (oldest != NULL ? !can_carry_range(q, oldest) : !ends_late(q, s->spans[0].last.due_ms)))
+        return;
+    *c = (struct carry){
+        .phase = CARRY_SURVEYING, .offset = first, .end = end, .settled = end - first - waiting};
+}
+
+static void survey(struct served_queue *q)
+{
+    struct carry *c = &q->carry;
+    while (c->offset < c->end && (c->goal == 0 || c->read_bytes < SURVEY_ENOUGH_BYTES)) {
+        struct cached_record record;
+        enum verdict verdict = examine(q, c->offset, &record);
+        if (verdict == NOT_LOADED)
+            return;
+        if (verdict == IMMOVABLE)
+            break;
+        c->offset++;
+        c->read_bytes += record.encoded.size;
+        if (verdict == WAITING)
+            c->waiting_bytes += record.encoded.size;
+        else if (c->read_bytes >= limits_of(q)->min_bytes &&
+                 c->waiting_bytes * FREED_PER_COPIED < c->read_bytes)
+            c->goal = c->offset;
+    }
+    if (c->goal > 0) {
+        c->phase = CARRY_COPYING;
+        return;
+    }
+    c->futile_settled = c->offset == c->end ? c->settled : 0;
+    pause_for(q, (uint64_t)limits_of(q)->wait_ms + c->read_bytes / FUTILE_BYTES_PER_MS);
+}
+
+/* ---- steps ---- */
+
+/* A step is built within one pass, so no message changes its state meanwhile. */
+struct step {
+    struct batch_builder copies;
+    struct bytes operations;
+    struct bytes opened; /* Of struct opened_copy. */
+    int64_t deferred;    /* Number of the voided records that the timer has yet to pass. */
+};
+
+struct opened_copy {
+    int64_t offset;
+    struct message_facts facts;
+};
+
+static void add_record(struct step *step, const struct record *record)
+{
+    char timestamp[24];
+    int size = snprintf(timestamp, sizeof(timestamp), "%" PRId64, record->timestamp_ms);
+    struct record_header mark = {HEADER_CARRIED, strlen(HEADER_CARRIED), (const unsigned char *)timestamp,
+                                 (size_t)size};
+    struct bytes headers = {0};
+    bytes_append(&headers, record->headers, record->header_count * sizeof(mark));
+    bytes_append(&headers, &mark, sizeof(mark));
+    batch_builder_add(&step->copies, record->timestamp_ms, record->key, record->key_size, record->value,
+                      record->value_size, (const struct record_header *)headers.data,
+                      record->header_count + 1);
+    bytes_close(&headers);
+}
+
+/* The copy of a deferred record joins the backlog. That of an open message is opened with the same state. */
+static void add_copy(struct served_queue *q, struct step *step, const struct cached_record *cached)
+{
+    struct opened_copy copy = {q->leader->end + step->copies.count, cached->facts};
+    struct record record;
+    record_cache_decode(q->leader->records, cached, &record);
+    add_record(step, &record);
+    const struct range *open = range_set_at(&q->state->open, record.offset);
+    if (open == NULL)
+        return;
+    struct operation skip = {OPERATION_SKIP, q->id, .range = backlog_skip_range(q, copy.offset, &copy.facts)};
+    struct operation put = {OPERATION_PUT, q->id, .range = *open};
+    put.range.first = copy.offset;
+    put.range.end = copy.offset + 1;
+    operation_encode(&skip, &step->operations);
+    operation_encode(&put, &step->operations);
+    bytes_append(&step->opened, &copy, sizeof(copy));
+}
+
+/* Copies the waiting messages from `carry.offset` on. Returns false if the carry cannot reach its goal. */
+static bool fill_step(struct served_queue *q, struct step *step)
+{
+    struct carry *c = &q->carry;
+    for (; c->offset < c->goal && step->copies.count < STEP_MESSAGES; c->offset++) {
+        struct cached_record record;
+        enum verdict verdict = examine(q, c->offset, &record);
+        if (verdict == NOT_LOADED || verdict == IMMOVABLE)
+            return verdict == NOT_LOADED;
+        if (verdict == WAITING) {
+            if (step->copies.count > 0 &&
+                batch_builder_size(&step->copies) + record.encoded.size > STEP_BYTES)
+                break;
+            add_copy(q, step, &record);
+        }
+        step->deferred += c->offset >= q->state->floor && timer_defers(q, c->offset, &record.facts);
+    }
+    return true;
+}
+
+/* Returns 0 or the log's error, after which nothing has changed. */
+static int propose_step(struct served_queue *q, struct step *step)
+{
+    struct leader *l = q->leader;
+    struct operation op = {OPERATION_CARRY, q->id, .carry = {q->carry.offset, step->deferred}};
+    if (step->copies.count == 0) {
+        plan_add(&l->plan, &op);
+        return 0;
+    }
+    operation_encode(&op, &step->operations);
+    int64_t end = l->end + step->copies.count;
+    struct slice batch = move_batch_finish(&step->copies);
+    int status = leader_propose_tied(
+        l, &(struct state_entry){true, step->operations.data, step->operations.size, NULL, 0}, &batch);
+    slice_unref(&batch);
+    if (status != 0)
+        return status;
+    ASSERT(l->end == end);
+    const struct opened_copy *opened = (const struct opened_copy *)step->opened.data;
+    for (size_t i = 0; i < step->opened.size / sizeof(*opened); i++)
+        limits_note_taken(q, opened[i].offset, &opened[i].facts);
+    return 0;
+}
+
+static void copy(struct served_queue *q)
+{
+    struct carry *c = &q->carry;
+    if (q->leader->plan.committed < c->last_entry)
+        return;
+    int64_t first = c->offset = oldest_live_offset(q->state);
+    c->goal = min_i64(c->goal, prefix_end(q));
+    if (first >= c->goal) {
+        pause_for(q, 0);
+        return;
+    }
+    struct step step = {0};
+    batch_builder_init(&step.copies);
+    bool can_continue = q->state->skipped.count + STEP_MESSAGES <= SKIPPED_RANGES_MAX && fill_step(q, &step);
+    if (c->offset > first) {
+        can_continue &= propose_step(q, &step) == 0;
+        c->last_entry = plan_position(&q->leader->plan);
+    }
+    if (!can_continue)
+        pause_for(q, (uint64_t)limits_of(q)->wait_ms + c->read_bytes / FUTILE_BYTES_PER_MS);
+    batch_builder_close(&step.copies);
+    bytes_close(&step.operations);
+    bytes_close(&step.opened);
+}
+
+void carry_plan(struct served_queue *q)
+{
+    if (!q->leader->log->is_private)
+        return;
+    if (q->carry.phase == CARRY_COPYING)
+        copy(q);
+    if (q->carry.phase == CARRY_IDLE)
+        consider_survey(q);
+    if (q->carry.phase != CARRY_SURVEYING)
+        return;
+    survey(q);
+    if (q->carry.phase == CARRY_COPYING)
+        leader_wake_in(q->leader, 0);
+}

@@ -1,0 +1,255 @@
+/* Tests that waiting messages are appended again, so that the start of a private log can be deleted. */
+#include "tests/unit/queue/helper_engine.h"
+
+enum { SETTLED = 400, BODY = 4096, HOUR_MS = 3600 * 1000, CARRY_MS = 25000 };
+
+static struct rig *start(const char *settings)
+{
+    struct rig *r = rig_start(settings);
+    r->trims = true;
+    rig_consume(r, 1, 1000000);
+    return r;
+}
+
+/* Publishes and acknowledges more than a carry must free. */
+static void add_settled(struct rig *r)
+{
+    int64_t first = r->end_offset;
+    rig_publish(r, SETTLED, MESSAGE(.body_size = BODY));
+    rig_run(r, 5);
+    rig_settle(r, 1, OUTCOME_DONE, first, SETTLED, 1);
+    rig_received(r, 1);
+}
+
+/* Publishes a message, whose first delivery fails with a back-off of an hour. */
+static void add_backed_off(struct rig *r, struct rig_message message)
+{
+    rig_publish(r, 1, message);
+    rig_run(r, 5);
+    rig_settle_with(r, 1, LEASES(r->end_offset - 1, 1, 1),
+                    SETTLEMENT(.outcome = OUTCOME_RETRY, .delay_ms = HOUR_MS), true);
+}
+
+static void assert_counts(struct rig *r, uint64_t ready, uint64_t delayed, uint64_t acknowledged)
+{
+    const Flotilla__QueueStats *s = rig_describe(r);
+    assert_int_equal(s->ready, ready);
+    assert_int_equal(s->delayed, delayed);
+    assert_int_equal(s->acknowledged, acknowledged);
+    assert_int_equal(s->lost + s->purged + s->dropped + s->expired, 0);
+}
+
+static void test_delayed_message_is_carried_once_and_stays_due_at_its_time(void **state)
+{
+    (void)state;
+    struct rig *r = start("priorities=3");
+    int64_t due_ms = rig_now_ms(r) + HOUR_MS;
+    rig_publish(r, 1, MESSAGE(.id = "7", .due_in_ms = HOUR_MS, .priority = "2"));
+    add_settled(r);
+    rig_run(r, CARRY_MS);
+    assert_int_equal(r->start_offset, SETTLED + 1);
+    assert_counts(r, 0, 1, SETTLED);
+    assert_received_after(r, (uint64_t)(due_ms - rig_now_ms(r) - 2), 1, "");
+    assert_received(r, 1, "401");
+    assert_int_equal(rig_id_at(r, 401), 7);
+    assert_int_equal(range_set_at(&rig_committed_state(r)->open, 401)->level, 2);
+    rig_stop(r);
+}
+
+static void test_back_off_carried_twice_keeps_counts_timestamp_and_headers(void **state)
+{
+    (void)state;
+    struct rig *r = start("");
+    int64_t published_ms = rig_now_ms(r);
+    add_backed_off(r, MESSAGE(.id = "7"));
+    for (int i = 1; i <= 2; i++) {
+        add_settled(r);
+        rig_run(r, CARRY_MS);
+        assert_int_equal(r->start_offset, i * (SETTLED + 1));
+    }
+    rig_restart_from_snapshot(r, 1);
+    rig_elect(r, 1);
+    rig_consume(r, 1, 10);
+    assert_counts(r, 0, 1, 2 * SETTLED);
+    rig_run(r, HOUR_MS);
+    const struct rig_delivery *d = (const struct rig_delivery *)r->deliveries.data;
+    assert_int_equal(d->failures, 1);
+    assert_int_equal(d->timestamp_ms, published_ms);
+    assert_int_equal(d->header_count, 1);
+    assert_received(r, 1, "802#2");
+    rig_stop(r);
+}
+
+static void test_carried_message_expires_by_its_original_timestamp(void **state)
+{
+    (void)state;
+    struct rig *r = start("dead-letter=drop");
+    add_backed_off(r, MESSAGE(.ttl = "3599000"));
+    add_settled(r);
+    assert_received_after(r, HOUR_MS + 1000, 1, "");
+    assert_int_equal(r->end_offset, SETTLED + 2);
+    assert_int_equal(rig_describe(r)->expired, 1);
+    rig_stop(r);
+}
+
+static void test_election_at_any_entry_of_a_carry_leaves_each_message_live_once(void **state)
+{
+    (void)state;
+    for (size_t committed = 0; committed <= 3; committed++) {
+        struct rig *r = start("");
+        add_backed_off(r, MESSAGE(.id = "1"));
+        rig_publish(r, 1, MESSAGE(.id = "2", .due_in_ms = 2 * HOUR_MS));
+        add_settled(r);
+        rig_run(r, 5);
+        r->holds_commits = true;
+        rig_run(r, CARRY_MS);
+        assert_int_equal(r->end_offset, SETTLED + 4);
+        rig_commit(r, committed);
+        rig_restart_from_snapshot(r, 1);
+        rig_elect(r, 1);
+        r->holds_commits = false;
+        rig_consume(r, 1, 10);
+        assert_received_after(r, 2 * HOUR_MS, 1, "402#2 403");
+        assert_counts(r, 0, 0, SETTLED);
+        rig_stop(r);
+    }
+}
+
+static void test_rejected_carry_changes_nothing_and_is_repeated(void **state)
+{
+    (void)state;
+    struct rig *r = start("");
+    add_backed_off(r, MESSAGE(0));
+    add_settled(r);
+    rig_run(r, 5);
+    r->propose_error = ERR_READ_ONLY;
+    rig_run(r, CARRY_MS);
+    rig_check_replicas(r);
+    assert_int_equal(r->start_offset, 0);
+    r->propose_error = 0;
+    rig_run(r, CARRY_MS);
+    assert_int_equal(r->start_offset, SETTLED + 1);
+    rig_stop(r);
+}
+
+static void test_carry_of_many_messages_takes_several_steps(void **state)
+{
+    (void)state;
+    struct rig *r = start("");
+    rig_publish(r, 3000, MESSAGE(.due_in_ms = HOUR_MS));
+    for (int i = 0; i < 10; i++)
+        add_settled(r);
+    rig_run(r, CARRY_MS);
+    assert_true(r->start_offset >= 3000 + SETTLED);
+    assert_int_equal(r->end_offset, 2 * 3000 + 10 * SETTLED);
+    assert_counts(r, 0, 3000, 10 * SETTLED);
+    rig_run(r, HOUR_MS);
+    assert_int_equal(r->deliveries.size / sizeof(struct rig_delivery), 3000);
+    rig_stop(r);
+}
+
+static void test_prefix_with_a_quarter_of_waiting_bytes_is_not_carried(void **state)
+{
+    (void)state;
+    struct rig *r = start("");
+    rig_publish(r, SETTLED / 3 + 1, MESSAGE(.due_in_ms = HOUR_MS, .body_size = BODY));
+    add_settled(r);
+    rig_run(r, HOUR_MS / 2);
+    assert_int_equal(r->start_offset, 0);
+    add_settled(r);
+    rig_run(r, CARRY_MS);
+    assert_true(r->start_offset > SETTLED);
+    rig_stop(r);
+}
+
+static void test_leased_message_and_shared_log_are_not_carried(void **state)
+{
+    (void)state;
+    for (int is_shared = 0; is_shared <= 1; is_shared++) {
+        struct rig *r = start(is_shared ? "topic=t" : "");
+        rig_publish(r, 1, MESSAGE(.due_in_ms = HOUR_MS));
+        rig_publish(r, 1, MESSAGE(.due_in_ms = is_shared ? HOUR_MS : 0));
+        add_settled(r);
+        rig_run(r, CARRY_MS);
+        assert_int_equal(r->end_offset, SETTLED + 2);
+        rig_stop(r);
+    }
+}
+
+static void test_message_with_a_follower_of_its_key_is_not_carried(void **state)
+{
+    (void)state;
+    struct rig *r = start("order=key");
+    add_backed_off(r, MESSAGE(.key = "a"));
+    add_settled(r);
+    rig_publish(r, 1, MESSAGE(.key = "a"));
+    assert_received_after(r, HOUR_MS + 1000, 1, "0#2");
+    rig_stop(r);
+}
+
+static void test_carried_message_still_blocks_its_key(void **state)
+{
+    (void)state;
+    struct rig *r = start("order=key");
+    add_backed_off(r, MESSAGE(.key = "a"));
+    add_settled(r);
+    rig_run(r, CARRY_MS);
+    rig_publish(r, 1, MESSAGE(.key = "a"));
+    assert_received_after(r, HOUR_MS, 1, "401#2");
+    rig_settle(r, 1, OUTCOME_DONE, 401, 1, 2);
+    assert_received(r, 1, "402");
+    rig_stop(r);
+}
+
+static void test_carry_neither_shortens_nor_renews_the_window_of_duplicates(void **state)
+{
+    (void)state;
+    struct rig *r = start("dedup-window=60s");
+    rig_run(r, 5);
+    rig_publish(r, 1, MESSAGE(.id = "7", .due_in_ms = HOUR_MS));
+    add_settled(r);
+    rig_run(r, 50000);
+    assert_int_equal(r->start_offset, 0);
+    rig_run(r, CARRY_MS);
+    assert_int_equal(r->start_offset, SETTLED + 1);
+    rig_publish(r, 1, MESSAGE(.id = "7"));
+    assert_received(r, 1, "402");
+    rig_stop(r);
+}
+
+static void test_carried_message_does_not_count_towards_the_length(void **state)
+{
+    (void)state;
+    struct rig *r = start("max-length=1;overflow=reject-publish");
+    rig_run(r, 5);
+    add_backed_off(r, MESSAGE(0));
+    add_settled(r);
+    rig_cancel(r, 1);
+    rig_run(r, CARRY_MS);
+    assert_int_equal(r->start_offset, SETTLED + 1);
+    rig_publish(r, 1, MESSAGE(0));
+    assert_int_equal(rig_await(r)->error, 0);
+    rig_publish(r, 1, MESSAGE(0));
+    assert_int_equal(rig_await(r)->error, ERR_QUEUE_FULL);
+    assert_counts(r, 1, 1, SETTLED);
+    rig_stop(r);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_delayed_message_is_carried_once_and_stays_due_at_its_time),
+        cmocka_unit_test(test_back_off_carried_twice_keeps_counts_timestamp_and_headers),
+        cmocka_unit_test(test_carried_message_expires_by_its_original_timestamp),
+        cmocka_unit_test(test_election_at_any_entry_of_a_carry_leaves_each_message_live_once),
+        cmocka_unit_test(test_rejected_carry_changes_nothing_and_is_repeated),
+        cmocka_unit_test(test_carry_of_many_messages_takes_several_steps),
+        cmocka_unit_test(test_prefix_with_a_quarter_of_waiting_bytes_is_not_carried),
+        cmocka_unit_test(test_leased_message_and_shared_log_are_not_carried),
+        cmocka_unit_test(test_message_with_a_follower_of_its_key_is_not_carried),
+        cmocka_unit_test(test_carried_message_still_blocks_its_key),
+        cmocka_unit_test(test_carry_neither_shortens_nor_renews_the_window_of_duplicates),
+        cmocka_unit_test(test_carried_message_does_not_count_towards_the_length),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
