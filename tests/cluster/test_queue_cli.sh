@@ -111,7 +111,16 @@ touch go
 wait $! || fail "queue work exited with $?: $(cat work.log)"
 grep -q '^2 acknowledged, 0 failed' work.log || fail "$(cat work.log)"
 has jobs '"ready":0,"in_flight":0,"delayed":0.*"retried":1,'
+
 prints 'sent' queue send jobs hang
+flotilla queue work jobs -- sh -c 'echo $$ >pid; exec sleep 600' 2>work.log &
+eventually test -s pid
+kill -TERM $!
+eventually grep -q 'interrupt again' work.log
+kill -TERM $!
+wait $! && status=0 || status=$?
+[ "$status" = 130 ] || fail "queue work exited with $status after a second signal"
+eventually sh -c '! grep -qs "^State:.[RS]" "/proc/$(cat pid)/status"'
 prints 'killed at the time limit' queue work jobs --count 1 --time-limit 100ms -- sleep 600
 
 prints 'created' queue create fragile --breaker 50 --breaker-window 2

@@ -241,7 +241,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
         status = session_open_for_messages(self, s);
     if (status < 0)
         status = cli_end(self, s, serve(&w));
-    return status >= 0 ? status : CLI_OK;
+    return status >= 0 ? status : interrupt_count() > 1 ? CLI_INTERRUPTED : CLI_OK;
 }
 
 #define EXIT_STATUS_HELP                                                                                     \
