@@ -1,9 +1,9 @@
-/* The leases of one receiver: the messages that it holds, and the settlements that it has not sent yet. This
+/* The lease buffer holds the messages of one receiver, and the settlements that it has not sent yet. It
  * is the only part of a receiver that threads share.
  *
- *    node --lease_buffer_add--> prefetched --lease_buffer_take--> held --lease_buffer_settle--> settlements
- * --> node
- *                              \--- stop, long wait or lost lease: OUTCOME_UNSENT ---/
+ *    node --add--> prefetched --take--> held --settle--> settlements --drain--> node
+ *                      |                                     ^
+ *                      +--- stop, long wait, lost lease -----+  as OUTCOME_UNSENT
  *
  * Functions marked [app] run on application threads. Functions marked [io] run on the core's thread. */
 #ifndef CLIENT_CORE_QUEUES_LEASE_BUFFER_H
