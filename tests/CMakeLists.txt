@@ -170,17 +170,18 @@ long_with_sample(groups test_killed_member_is_replaced)
 long_with_sample(kill test_kill_of_all_nodes_loses_nothing)
 long_with_sample(replaced test_wiped_node_catches_up)
 
-# The torture test (./run torture) is built only if librdkafka is installed.
+# The torture test (./run torture) is built only if librdkafka and rabbitmq-c are installed.
 pkg_check_modules(RDKAFKA IMPORTED_TARGET rdkafka)
-if(RDKAFKA_FOUND)
-  add_library(torture_checkers STATIC torture/commits.c torture/kafka_verifier.c torture/pause.c)
+pkg_check_modules(RABBITMQ IMPORTED_TARGET librabbitmq)
+if(RDKAFKA_FOUND AND RABBITMQ_FOUND)
+  add_library(torture_checkers STATIC torture/commits.c torture/kafka_verifier.c torture/pause.c torture/queue_verifier.c)
   target_link_libraries(torture_checkers PUBLIC cli)
   unit_tests(torture torture_checkers)
   add_executable(torture_librdkafka torture/drivers/librdkafka.c)
   target_link_libraries(torture_librdkafka PRIVATE PkgConfig::RDKAFKA Threads::Threads)
   add_executable(torture torture/main.c torture/clients.c torture/disks.c torture/hosts.c torture/kafka_client.c
-                         torture/monitor.c torture/network.c torture/operator.c)
-  target_link_libraries(torture PRIVATE cluster_harness torture_checkers)
+                         torture/monitor.c torture/network.c torture/operator.c torture/amqp_client.c torture/queues.c)
+  target_link_libraries(torture PRIVATE cluster_harness torture_checkers PkgConfig::RABBITMQ)
   add_dependencies(torture flotillad flotilla disk_fault torture_librdkafka)
   set_target_properties(torture torture_librdkafka PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
   add_test(NAME cluster/torture COMMAND torture --open 1)

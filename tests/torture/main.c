@@ -1,19 +1,21 @@
 /* The torture test. It injects up to three concurrent random faults into three real nodes under load from
  * libflotilla and real Kafka clients. It then checks that every acknowledged record was consumed, that
  * committed offsets never decreased, that no client paused for too long, and that all files are intact.
+ * An AMQP client uses queues meanwhile (queues.h).
  *
  *     torture [--java CLASSPATH] [--open] MINUTES [SEED]
  *
  * Unless --open is given, peers and clients use TLS, and each client logs in as an ordinary user whose
  * sessions expire every few seconds.
  *
- * librdkafka always takes part; with_java.sh prepares the class path for the Java client.
+ * librdkafka and rabbitmq-c always take part; with_java.sh prepares the class path for the Java client.
  *
  * If permitted, each node gets a network namespace (hosts.h) and one node gets a small disk that can fill up.
  * The seed determines the faults and their durations, but not the kernel's scheduling, so runs are not
  * exactly reproducible. */
 #include "tests/torture/torture.h"
 
+#include "tests/torture/queues.h"
 #include <inttypes.h>
 #include <sched.h>
 #include <stdlib.h>
@@ -231,15 +233,19 @@ static void begin(struct torture *t)
 static void test_cluster_loses_no_record_under_random_faults(void **state)
 {
     (void)state;
-    static struct torture t; /* Static, because threads still use it after a failed assertion. */
+    /* Static, because threads still use them after a failed assertion. */
+    static struct torture t;
+    static struct queues queues;
     struct deck deck = {.left = 0};
     begin(&t);
+    queues_start(&queues, t.scenario, minutes);
     while (cli_now_ns() - t.began_ns < (uint64_t)minutes * 60 * 1000000000u) {
         play_round(&t, &deck);
         if (random_below(&t, 3) == 0) {
             scenario_wait_settled(t.scenario);
             /* Check for progress now, because the next outage would hide a stalled client. */
             monitor_wait_progress(&t.monitor);
+            queues_wait_progress(&queues);
         }
     }
     log_event(&t, "all faults have ended");
@@ -247,6 +253,7 @@ static void test_cluster_loses_no_record_under_random_faults(void **state)
         print_message("%6u x %s\n", deck.played[i], faults[i]->name);
     }
     scenario_wait_settled(t.scenario);
+    queues_verify(&queues);
     clients_verify(&t);
     disks_scrub(&t);
     check_disks(&t);

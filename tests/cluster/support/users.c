@@ -7,15 +7,14 @@
 
 enum { TIMEOUT_MS = 60000, RANDOM_BYTES = 18 };
 
-static bool allow(struct local_cluster *cluster, struct flotilla_client *admin, const char *user,
-                  enum flotilla_acl_operation operation, enum flotilla_acl_resource resource,
-                  const char *name)
+bool user_allow(struct local_cluster *cluster, struct flotilla_client *admin, const char *user,
+                enum flotilla_acl_operation operation, enum flotilla_acl_resource resource, const char *name)
 {
     char principal[128];
     snprintf(principal, sizeof(principal), "User:%s", user);
     const struct flotilla_acl rule = {.resource = resource,
-                                      .pattern = resource == FLOTILLA_ACL_TOPIC ? FLOTILLA_ACL_PREFIXED
-                                                                                : FLOTILLA_ACL_LITERAL,
+                                      .pattern = resource == FLOTILLA_ACL_GROUP ? FLOTILLA_ACL_LITERAL
+                                                                                : FLOTILLA_ACL_PREFIXED,
                                       .name = name,
                                       .principal = principal,
                                       .host = "*",
@@ -43,11 +42,13 @@ bool user_create(struct local_cluster *cluster, struct flotilla_client *admin, c
     ok = ok &&
          cli_write_private_file(profile->password_file, password, cluster->error, sizeof(cluster->error)) &&
          flotilla_user_create(admin, name, password, FLOTILLA_SCRAM_BOTH, 0, TIMEOUT_MS, cluster->error,
-                              sizeof(cluster->error)) == 0 &&
-         allow(cluster, admin, name, FLOTILLA_ACL_READ, FLOTILLA_ACL_TOPIC, topic_prefix) &&
-         allow(cluster, admin, name, FLOTILLA_ACL_WRITE, FLOTILLA_ACL_TOPIC, topic_prefix);
+                              sizeof(cluster->error)) == 0;
+    if (ok && topic_prefix != NULL) {
+        ok = user_allow(cluster, admin, name, FLOTILLA_ACL_READ, FLOTILLA_ACL_TOPIC, topic_prefix) &&
+             user_allow(cluster, admin, name, FLOTILLA_ACL_WRITE, FLOTILLA_ACL_TOPIC, topic_prefix);
+    }
     for (size_t i = 0; ok && i < group_count; i++) {
-        ok = allow(cluster, admin, name, FLOTILLA_ACL_READ, FLOTILLA_ACL_GROUP, groups[i]);
+        ok = user_allow(cluster, admin, name, FLOTILLA_ACL_READ, FLOTILLA_ACL_GROUP, groups[i]);
     }
     return ok;
 }
