@@ -1,4 +1,4 @@
-/* Example 4: effectively-once processing. A record's effect and its offset are stored in one database
+/* Effectively-once processing. A record's effect and its offset are stored in one database
  * transaction, so a crash cannot apply a record twice. The consumer resumes at the offsets in the database
  * instead of those in the cluster.
  *

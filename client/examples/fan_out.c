@@ -1,83 +1,68 @@
-/* Example 6: fan-out. Four services read the same topic in separate consumer groups, so each service receives
- * every record and none waits for another.
+/* Fan-out: one record of a topic reaches the queues of three services (docs/queues/fan-out.md).
+ * The topic user.registered must exist.
  *
- *     fan_out 127.0.0.1:9192 orders 3000                     stops when each service has read 3000 records */
-#include <flotilla.h>
-#include <pthread.h>
-#include <stdbool.h>
+ *     example_fan_out 127.0.0.1:9192 */
+#include <flotilla_queues.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { SERVICES = 4 };
+enum { TIMEOUT_MS = 30000 };
 
-struct service {
-    const char *name; /* Also the name of the service's consumer group. */
-    const char *topic;
-    struct flotilla_client *client;
-    long goal;
-    long seen;
-    char error[512];
-    pthread_t thread;
-};
-
-static void read_all(struct service *s, struct flotilla_consumer *consumer)
+static void check(int status, const char *error)
 {
-    while (s->seen < s->goal && s->error[0] == '\0') {
-        struct flotilla_batch *batch = flotilla_consumer_poll(consumer, 1000);
-        if (batch != NULL && flotilla_batch_kind(batch) == FLOTILLA_BATCH_ERROR)
-            snprintf(s->error, sizeof(s->error), "%s", flotilla_batch_message(batch));
-        while (batch != NULL && flotilla_batch_next(batch) != NULL)
-            s->seen++;
-        flotilla_batch_release(batch);
+    if (status != 0) {
+        fprintf(stderr, "%s\n", error);
+        exit(1);
     }
 }
 
-static void *run(void *argument)
-{
-    struct service *s = argument;
-    struct flotilla_consumer *consumer = NULL;
-    struct flotilla_options *options = flotilla_options_create();
+enum { SERVICES = 3 };
 
-    flotilla_options_set(options, "group", s->name, NULL, 0);
-    if (flotilla_consumer_create(&consumer, s->client, options, s->error, sizeof(s->error)) == 0 &&
-        flotilla_consumer_join(consumer, &s->topic, 1, NULL, NULL, NULL, s->error, sizeof(s->error)) == 0)
-        read_all(s, consumer);
-    flotilla_consumer_destroy(consumer);
-    flotilla_options_destroy(options);
-    return NULL;
+static void produce(struct flotilla_client *client)
+{
+    struct flotilla_producer *producer;
+    char error[512];
+
+    check(flotilla_producer_create(&producer, client, NULL, NULL, NULL, error, sizeof(error)), error);
+    check(flotilla_produce_sync(producer, "user.registered", FLOTILLA_PARTITION_ANY, FLOTILLA_TIMESTAMP_NOW,
+                                NULL, 0, "ada", 3, NULL, 0, NULL, error, sizeof(error)),
+          error);
+    flotilla_producer_destroy(producer);
+}
+
+static void receive_one(struct flotilla_client *client, const char *queue)
+{
+    struct flotilla_receiver *receiver;
+    const struct flotilla_message *message;
+    char error[512];
+
+    check(flotilla_receiver_create(&receiver, client, queue, NULL, TIMEOUT_MS, error, sizeof(error)), error);
+    check(flotilla_receive(receiver, TIMEOUT_MS, &message, error, sizeof(error)), error);
+    printf("%s received %.*s\n", queue, (int)message->body_size, (const char *)message->body);
+    flotilla_ack(message);
+    flotilla_receiver_destroy(receiver);
 }
 
 int main(int argc, char **argv)
 {
-    static const char *const names[SERVICES] = {"billing", "inventory", "shipping", "email"};
-    struct service services[SERVICES];
-    struct flotilla_client *client; /* All threads share one client. */
-    char error[512];
-    int rc = 0;
-
-    if (argc != 4) {
-        fprintf(stderr, "usage: %s host:port,... topic count\n", argv[0]);
-        return 2;
-    }
     struct flotilla_options *options = flotilla_options_create();
-    bool ok = flotilla_options_from_environment(options, error, sizeof(error)) == 0 &&
-              flotilla_client_create(&client, argv[1], options, error, sizeof(error)) == 0;
+    struct flotilla_client *client;
+    char error[512];
+
+    check(flotilla_options_from_environment(options, error, sizeof(error)), error);
+    check(
+        flotilla_client_create(&client, argc > 1 ? argv[1] : "127.0.0.1:9192", options, error, sizeof(error)),
+        error);
     flotilla_options_destroy(options);
-    if (!ok) {
-        fprintf(stderr, "%s\n", error);
-        return 1;
-    }
-    for (int i = 0; i < SERVICES; i++) {
-        services[i] =
-            (struct service){.name = names[i], .topic = argv[2], .client = client, .goal = atol(argv[3])};
-        pthread_create(&services[i].thread, NULL, run, &services[i]);
-    }
-    for (int i = 0; i < SERVICES; i++) {
-        pthread_join(services[i].thread, NULL);
-        printf("%s: %ld records%s%s\n", services[i].name, services[i].seen,
-               services[i].error[0] != '\0' ? ", " : "", services[i].error);
-        rc |= services[i].error[0] != '\0';
-    }
+
+    const char *const queues[SERVICES] = {"crm", "newsletter", "analytics"};
+    const char *const attached[] = {"topic", "user.registered"};
+    for (int i = 0; i < SERVICES; i++)
+        check(flotilla_queue_create(client, queues[i], attached, 1, TIMEOUT_MS, NULL, error, sizeof(error)),
+              error);
+    produce(client);
+    for (int i = 0; i < SERVICES; i++)
+        receive_one(client, queues[i]);
     flotilla_client_destroy(client);
-    return rc;
+    return 0;
 }

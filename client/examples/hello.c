@@ -1,4 +1,4 @@
-/* Example 1: produces one record and consumes it in a group. Run: flotilla topic create hello; hello */
+/* Produces one record and consumes it in a group. Run: flotilla topic create hello; hello */
 #include <flotilla.h>
 #include <stdio.h>
 

@@ -1,84 +1,81 @@
-/* Example 7: load levelling. Requests arrive in bursts, a slow service processes them at its own rate, and
- * the topic buffers the backlog. The producer never waits for the service.
+/* Load levelling: a queue takes a burst of 400 orders, and delivers 200 per second
+ * (docs/queues/load-levelling.md).
  *
- *     flotilla topic create jobs --partitions 1
- *     levelling 127.0.0.1:9192 5 200                         sends five bursts of 200 records */
-#define _POSIX_C_SOURCE 200809L
-#include <flotilla.h>
+ *     example_levelling 127.0.0.1:9192 */
+#include <flotilla_queues.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
 
-static void pause_ms(long milliseconds)
+enum { TIMEOUT_MS = 30000 };
+
+static void check(int status, const char *error)
 {
-    struct timespec pause = {milliseconds / 1000, (milliseconds % 1000) * 1000000};
-
-    nanosleep(&pause, NULL);
-}
-
-static int burst(struct flotilla_producer *producer, long size)
-{
-    for (long i = 0; i < size; i++)
-        if (flotilla_produce(producer, "jobs", 0, FLOTILLA_TIMESTAMP_NOW, NULL, 0, "job", 3, NULL, 0, NULL) !=
-            0)
-            return 1;
-    return flotilla_producer_flush(producer, 10000);
-}
-
-/* Processes batches, at 1 ms per record, until `limit` records are done or no batch arrives. Returns the
- * number of records. */
-static long work(struct flotilla_consumer *consumer, long limit)
-{
-    long done = 0;
-
-    while (done < limit) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(consumer, 100);
-        if (batch == NULL)
-            break;
-        while (flotilla_batch_next(batch) != NULL) {
-            pause_ms(1);
-            done++;
-        }
-        flotilla_batch_release(batch);
+    if (status != 0) {
+        fprintf(stderr, "%s\n", error);
+        exit(1);
     }
-    return done;
+}
+
+enum { ORDERS = 400 };
+
+static double now_s(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
+}
+
+static void send_burst(struct flotilla_client *client)
+{
+    struct flotilla_outgoing order = {.body = "1 ticket", .body_size = 8};
+    struct flotilla_sender *sender;
+    char error[512];
+
+    check(flotilla_sender_create(&sender, client, NULL, NULL, NULL, error, sizeof(error)), error);
+    for (int i = 0; i < ORDERS; i++)
+        check(flotilla_send_async(sender, "tickets", &order, NULL, error, sizeof(error)), error);
+    check(flotilla_sender_flush(sender, -1, error, sizeof(error)), error);
+    flotilla_sender_destroy(sender);
+}
+
+/* The queue limits the rate, so the receiver needs no timer. */
+static void drain(struct flotilla_client *client)
+{
+    struct flotilla_receiver *receiver;
+    const struct flotilla_message *message;
+    char error[512];
+
+    check(flotilla_receiver_create(&receiver, client, "tickets", NULL, TIMEOUT_MS, error, sizeof(error)),
+          error);
+    for (int i = 0; i < ORDERS; i++) {
+        check(flotilla_receive(receiver, TIMEOUT_MS, &message, error, sizeof(error)), error);
+        flotilla_ack(message);
+    }
+    flotilla_receiver_destroy(receiver);
 }
 
 int main(int argc, char **argv)
 {
     struct flotilla_options *options = flotilla_options_create();
     struct flotilla_client *client;
-    struct flotilla_producer *producer;
-    struct flotilla_consumer *consumer;
-    const char *topic = "jobs";
     char error[512];
-    long sent = 0, done = 0;
 
-    if (argc != 4)
-        return 2;
-    flotilla_options_set(options, "group", "press", NULL, 0);
-    flotilla_options_set(options, "batch.bytes", "1k", NULL, 0);
-    if (flotilla_options_from_environment(options, error, sizeof(error)) != 0 ||
-        flotilla_client_create(&client, argv[1], options, error, sizeof(error)) != 0 ||
-        flotilla_producer_create(&producer, client, options, NULL, NULL, error, sizeof(error)) != 0 ||
-        flotilla_consumer_create(&consumer, client, options, error, sizeof(error)) != 0 ||
-        flotilla_consumer_join(consumer, &topic, 1, NULL, NULL, NULL, error, sizeof(error)) != 0) {
-        fprintf(stderr, "%s\n", error);
-        return 1;
-    }
-    for (long i = 0; i < atol(argv[2]); i++) {
-        if (burst(producer, atol(argv[3])) != 0)
-            return 1;
-        sent += atol(argv[3]);
-        done += work(consumer, atol(argv[3]) / 2);
-        printf("sent %ld, done %ld, waiting %ld\n", sent, done, sent - done);
-    }
-    while (done < sent)
-        done += work(consumer, sent - done);
-    printf("sent %ld, done %ld\n", sent, done);
-    flotilla_consumer_destroy(consumer);
-    flotilla_producer_destroy(producer);
-    flotilla_client_destroy(client);
+    check(flotilla_options_from_environment(options, error, sizeof(error)), error);
+    check(
+        flotilla_client_create(&client, argc > 1 ? argv[1] : "127.0.0.1:9192", options, error, sizeof(error)),
+        error);
     flotilla_options_destroy(options);
+
+    const char *const settings[] = {"rate", "200"};
+    check(flotilla_queue_create(client, "tickets", settings, 1, TIMEOUT_MS, NULL, error, sizeof(error)),
+          error);
+    double start_s = now_s();
+    send_burst(client);
+    double sent_s = now_s();
+    drain(client);
+    printf("sent %d orders in %.2f s, and drained them in %.2f s\n", ORDERS, sent_s - start_s,
+           now_s() - sent_s);
+    flotilla_client_destroy(client);
     return 0;
 }

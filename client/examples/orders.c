@@ -1,4 +1,4 @@
-/* Example 2: keyed records. The order number is the key, so all events of one order go to one partition and
+/* Keyed records. The order number is the key, so all events of one order go to one partition and
  * stay in sequence, while different orders are spread over all partitions. A callback receives the result of
  * each record.
  *

@@ -1,125 +1,81 @@
-/* Example 5: request and reply over two topics. A request carries a correlation id, which the service copies
- * into its reply. Requests wait in the log while the service is down.
+/* Request-reply: one thread is a service that measures texts, and the other calls it
+ * (docs/queues/request-reply.md).
  *
- *     flotilla topic create questions && flotilla topic create answers
- *     request_reply 127.0.0.1:9192 serve 3 &                 replies to three requests
- *     request_reply 127.0.0.1:9192 ask 20 22                 prints 42 */
-#include <flotilla.h>
+ *     example_request_reply 127.0.0.1:9192 */
+#include <flotilla_queues.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
-#include <time.h>
-#include <unistd.h>
 
-static int send_with_id(struct flotilla_producer *producer, const char *topic, const void *id, size_t id_size,
-                        const char *value, char *error, size_t error_size)
+enum { TIMEOUT_MS = 30000 };
+
+static void check(int status, const char *error)
 {
-    struct flotilla_header header = {"correlation-id", 14, id, id_size};
-
-    return flotilla_produce_sync(producer, topic, FLOTILLA_PARTITION_ANY, FLOTILLA_TIMESTAMP_NOW, NULL, 0,
-                                 value, strlen(value), &header, 1, NULL, error, error_size);
+    if (status != 0) {
+        fprintf(stderr, "%s\n", error);
+        exit(1);
+    }
 }
 
-static const struct flotilla_header *id_of(const struct flotilla_record *r)
+/* Serves one request. A real service repeats the middle part. */
+static void *serve(void *client)
 {
-    for (size_t i = 0; i < r->header_count; i++)
-        if (r->headers[i].key_size == 14 && memcmp(r->headers[i].key, "correlation-id", 14) == 0)
-            return &r->headers[i];
+    struct flotilla_receiver *receiver;
+    const struct flotilla_message *request;
+    char body[32];
+    struct flotilla_sender *sender;
+    char error[512];
+
+    check(flotilla_sender_create(&sender, client, NULL, NULL, NULL, error, sizeof(error)), error);
+    check(flotilla_receiver_create(&receiver, client, "length", NULL, TIMEOUT_MS, error, sizeof(error)),
+          error);
+
+    check(flotilla_receive(receiver, TIMEOUT_MS, &request, error, sizeof(error)), error);
+    int size = snprintf(body, sizeof(body), "%zu bytes", request->body_size);
+    struct flotilla_outgoing reply = {.body = body, .body_size = (size_t)size};
+    if (flotilla_reply(sender, request, &reply, error, sizeof(error)) == 0)
+        flotilla_ack(request);
+    else
+        flotilla_reject(request, error);
+
+    flotilla_receiver_destroy(receiver);
+    flotilla_sender_destroy(sender);
     return NULL;
 }
 
-/* Replies to `count` requests. A request counts as processed only after its reply is acknowledged. A failed
- * reply is sent again, which may duplicate it, so the requester must tolerate duplicates. Returns the exit
- * status. */
-static int serve(struct flotilla_producer *producer, struct flotilla_consumer *consumer, long count)
+static void call(struct flotilla_client *client)
 {
-    const char *topic = "questions";
-    char value[64], error[512];
+    /* The request expires when its caller stops waiting. */
+    struct flotilla_outgoing request = {.body = "flotilla", .body_size = 8, .ttl_ms = TIMEOUT_MS};
+    const struct flotilla_message *reply;
+    struct flotilla_sender *sender;
+    char error[512];
 
-    if (flotilla_consumer_join(consumer, &topic, 1, NULL, NULL, NULL, error, sizeof(error)) != 0)
-        return 1;
-    while (count > 0) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(consumer, 1000);
-        const struct flotilla_record *r;
-        while (batch != NULL && count > 0 && (r = flotilla_batch_next(batch)) != NULL) {
-            const struct flotilla_header *id = id_of(r);
-            long a = 0, b = 0;
-            snprintf(value, sizeof(value), "%.*s", (int)r->value_size, (const char *)r->value);
-            if (id == NULL || sscanf(value, "%ld %ld", &a, &b) != 2)
-                continue;
-            snprintf(value, sizeof(value), "%ld", a + b);
-            while (send_with_id(producer, "answers", id->value, id->value_size, value, error,
-                                sizeof(error)) != 0)
-                fprintf(stderr, "%s\n", error);
-            count--;
-        }
-        flotilla_batch_release(batch);
-    }
-    return 0;
-}
-
-/* Sends a request and prints its reply. Reading starts one minute in the past to tolerate clock skew, and
- * replies with other ids are skipped. Returns the exit status. */
-static int ask(struct flotilla_producer *producer, struct flotilla_consumer *consumer, const char *question)
-{
-    char id[64], error[512];
-    int id_size = snprintf(id, sizeof(id), "%ld-%ld", (long)getpid(), (long)time(NULL));
-    int64_t a_minute_ago = ((int64_t)time(NULL) - 60) * 1000;
-    int64_t end = 0;
-
-    if (flotilla_consumer_subscribe(consumer, "answers", FLOTILLA_PARTITION_ALL, FLOTILLA_START_TIME,
-                                    a_minute_ago, error, sizeof(error)) != 0 ||
-        send_with_id(producer, "questions", id, (size_t)id_size, question, error, sizeof(error)) != 0) {
-        fprintf(stderr, "%s\n", error);
-        return 1;
-    }
-    for (int attempts = 0; attempts < 30; attempts++) {
-        struct flotilla_batch *batch = flotilla_consumer_poll(consumer, 1000);
-        const struct flotilla_record *r;
-        while (batch != NULL && (r = flotilla_batch_next(batch)) != NULL) {
-            const struct flotilla_header *header = id_of(r);
-            if (header == NULL || header->value_size != (size_t)id_size ||
-                memcmp(header->value, id, (size_t)id_size) != 0)
-                continue;
-            printf("%.*s\n", (int)r->value_size, (const char *)r->value);
-            end = r->offset + 1;
-        }
-        flotilla_batch_release(batch);
-        if (end > 0)
-            return 0;
-    }
-    fprintf(stderr, "no reply\n");
-    return 1;
+    check(flotilla_sender_create(&sender, client, NULL, NULL, NULL, error, sizeof(error)), error);
+    check(flotilla_request(sender, NULL, "length", &request, TIMEOUT_MS, &reply, error, sizeof(error)),
+          error);
+    printf("reply: %.*s\n", (int)reply->body_size, (const char *)reply->body);
+    flotilla_result_free(reply);
+    flotilla_sender_destroy(sender);
 }
 
 int main(int argc, char **argv)
 {
     struct flotilla_options *options = flotilla_options_create();
     struct flotilla_client *client;
-    struct flotilla_producer *producer;
-    struct flotilla_consumer *consumer;
-    char error[512], question[64];
-    int rc = 2;
+    char error[512];
 
-    if (argc < 4)
-        return rc;
-    flotilla_options_set(options, "group", "adders", NULL, 0);
-    if (flotilla_options_from_environment(options, error, sizeof(error)) != 0 ||
-        flotilla_client_create(&client, argv[1], options, error, sizeof(error)) != 0 ||
-        flotilla_producer_create(&producer, client, NULL, NULL, NULL, error, sizeof(error)) != 0 ||
-        flotilla_consumer_create(&consumer, client, options, error, sizeof(error)) != 0) {
-        fprintf(stderr, "%s\n", error);
-        return 1;
-    }
-    if (strcmp(argv[2], "serve") == 0) {
-        rc = serve(producer, consumer, atol(argv[3]));
-    } else if (argc == 5) {
-        snprintf(question, sizeof(question), "%s %s", argv[3], argv[4]);
-        rc = ask(producer, consumer, question);
-    }
-    flotilla_consumer_destroy(consumer);
-    flotilla_producer_destroy(producer);
-    flotilla_client_destroy(client);
+    check(flotilla_options_from_environment(options, error, sizeof(error)), error);
+    check(
+        flotilla_client_create(&client, argc > 1 ? argv[1] : "127.0.0.1:9192", options, error, sizeof(error)),
+        error);
     flotilla_options_destroy(options);
-    return rc;
+    check(flotilla_queue_create(client, "length", NULL, 0, TIMEOUT_MS, NULL, error, sizeof(error)), error);
+
+    pthread_t service;
+    check(pthread_create(&service, NULL, serve, client), "cannot start a thread");
+    call(client);
+    pthread_join(service, NULL);
+    flotilla_client_destroy(client);
+    return 0;
 }

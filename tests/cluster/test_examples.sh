@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs every program in client/examples against a local cluster, as its header comment describes.
+# Runs the programs for topics in client/examples against a local cluster. test_guides.sh runs those for queues.
 set -euo pipefail
 export PATH=$1:$PATH
 directory=$(mktemp -d)
@@ -16,9 +16,8 @@ prints() {
 
 flotilla local start --nodes 3 --dir "$directory/c" >/dev/null
 eval "$(flotilla local env --dir "$directory/c")"
-for topic in hello questions answers; do flotilla topic create "$topic" >/dev/null; done
+flotilla topic create hello >/dev/null
 flotilla topic create orders --partitions 6 >/dev/null
-flotilla topic create jobs --partitions 1 >/dev/null
 
 prints 'read: hello' example_hello "$FLOTILLA_BOOTSTRAP"
 prints '3000 acknowledged, 0 failed, 0 unknown' example_orders "$FLOTILLA_BOOTSTRAP" 1000
@@ -27,24 +26,17 @@ flotilla consume orders --from beginning --exit-at-end --format '%p %k %s\n' | s
 awk '{ steps[$2] = steps[$2] substr($3, index($3, "step") + 7, 1); places[$2 " " $1]++ }
      END { for (k in steps) if (steps[k] != "cps") exit 1; n = 0; for (k in places) n++; exit n != 1000 }' \
     "$directory/steps" || fail "the steps of an order are not in order"
-prints 'email: 3000 records' example_fan_out "$FLOTILLA_BOOTSTRAP" orders 3000
 
-# Two workers share the partitions. When one stops, the other takes over its partitions.
-example_worker "$FLOTILLA_BOOTSTRAP" pair orders >"$directory/one" 2>"$directory/one.log" & one=$!
-example_worker "$FLOTILLA_BOOTSTRAP" pair 'ord*' >"$directory/two" 2>"$directory/two.log" & two=$!
+# Two members share the partitions. When one stops, the other takes over its partitions.
+example_group_member "$FLOTILLA_BOOTSTRAP" pair orders >"$directory/one" 2>"$directory/one.log" & one=$!
+example_group_member "$FLOTILLA_BOOTSTRAP" pair 'ord*' >"$directory/two" 2>"$directory/two.log" & two=$!
 for ((i = 0; i < 200; i++)); do [ "$(cat "$directory/one" "$directory/two" | wc -l)" -ge 3000 ] && break; sleep 0.1; done
-kill "$one" && wait "$one" || fail "a worker did not exit cleanly: $(cat "$directory/one.log")"
+kill "$one" && wait "$one" || fail "a member did not exit cleanly: $(cat "$directory/one.log")"
 for ((i = 0; i < 100; i++)); do [ "$(grep -c ^reading "$directory/two.log")" -ge 6 ] && break; sleep 0.1; done
-kill "$two" && wait "$two" || fail "a worker did not exit cleanly: $(cat "$directory/two.log")"
-[ "$(sort "$directory/one" "$directory/two" | uniq | wc -l)" -eq 3000 ] || fail "the workers have not processed everything"
-[ "$(cat "$directory/one" "$directory/two" | wc -l)" -eq 3000 ] || fail "the workers have processed records twice"
-flotilla group describe pair | grep -q 'lag 0 records' || fail "the workers have not committed everything"
-
-example_request_reply "$FLOTILLA_BOOTSTRAP" serve 2 & service=$!
-prints '42' example_request_reply "$FLOTILLA_BOOTSTRAP" ask 20 22
-prints '7' example_request_reply "$FLOTILLA_BOOTSTRAP" ask 3 4
-wait "$service" || fail "the service failed"
-prints 'sent 400, done 400' example_levelling "$FLOTILLA_BOOTSTRAP" 4 100
+kill "$two" && wait "$two" || fail "a member did not exit cleanly: $(cat "$directory/two.log")"
+[ "$(sort "$directory/one" "$directory/two" | uniq | wc -l)" -eq 3000 ] || fail "the members have not processed everything"
+[ "$(cat "$directory/one" "$directory/two" | wc -l)" -eq 3000 ] || fail "the members have processed records twice"
+flotilla group describe pair | grep -q 'lag 0 records' || fail "the members have not committed everything"
 
 # After a kill and a restart, each record must have taken effect exactly once. The table's primary key ensures
 # this.

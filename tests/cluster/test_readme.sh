@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# test_readme.sh BUILD_DIR: runs the commands of the README's first cluster and first failover, of docs/tutorial.md, and
+# test_readme.sh BUILD_DIR: runs the commands of the README's quick starts, of docs/tutorial.md, and
 # of the introduction of docs/reference/kafka.md.
 set -euo pipefail
 export PATH=$1:$PATH
@@ -11,18 +11,13 @@ cd "$directory"
 
 fail() { cat out >&2; echo "FAILED: $1" >&2; exit 1; }
 
-# Runs the indented lines of the Markdown on standard input, except for the build, and writes their output to the file
-# `out`. Paths under /tmp are redirected to this test's directory.
-run_commands() {
-    awk '/^    / && !/\.\/run/' | sed "s|/tmp/|$directory/|g" >commands
-    bash -euo pipefail commands >out 2>&1 </dev/null || fail "a command of $1 failed"
-}
+# Runs the commands of the Markdown on standard input, and writes their output to the file `out`.
+run_commands() { "$root/tests/cluster/support/run_markdown.sh" >out 2>&1 || fail "a command of $1 failed"; }
 
-awk '/^## /{ on = /^## First (cluster|failover)$/ } on' "$root/README.md" >readme
+awk '/^## /{ on = /^## First / } on' "$root/README.md" >readme
 # Before the cluster is destroyed, print the partition of every record that has a key.
 sed "/flotilla local destroy/i\\    flotilla consume order.created --exit-at-end --format 'partition %p %k\\\\n'" readme |
     run_commands "the README"
-grep -qx 1000 out || fail "the README's consumer did not read 1000 records"
 [ "$(awk '/^partition . customer/ { print $2 }' out | sort -u | wc -l)" -eq 6 ] ||
     fail "the README's records are not spread over all six partitions"
 [ ! -e demo ] || fail "the README did not destroy its cluster"

@@ -1,8 +1,8 @@
-/* Example 3: a worker in a consumer group. Several workers share the partitions; if one stops or is killed,
+/* A member of a consumer group. Several members share the partitions; if one stops or is killed,
  * the others take over. Offsets are committed automatically, so each record is processed at least
  * once.
  *
- *     worker 127.0.0.1:9192 billing orders 'refunds.*'       (Ctrl-C to stop) */
+ *     group_member 127.0.0.1:9192 billing orders 'refunds.*'       (Ctrl-C to stop) */
 #include <flotilla.h>
 #include <signal.h>
 #include <stdio.h>

@@ -1,0 +1,41 @@
+#!/usr/bin/env bash
+# Runs the indented lines of the Markdown on standard input as one script in the current directory, except for the build
+# and for fenced blocks. Paths under /tmp are redirected to that directory. The output of a line that ends in
+# "# prints: TEXT" must contain TEXT, with any white space between its words. Python programs are skipped without pika.
+set -euo pipefail
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
+
+prints() { # TEXT COMMAND
+    local output attempts=1
+    # A dead letter or a breaker takes effect shortly after the command that caused it.
+    [[ $2 =~ ^flotilla\ queue\ (describe|dead\ list) ]] && attempts=100
+    while ((attempts-- > 0)); do
+        output=$(eval "$2" 2>&1) || break
+        if [[ $(tr -s ' \n' ' ' <<<"$output") == *"$1"* ]]; then
+            echo "$output"
+            return
+        fi
+        sleep 0.1
+    done
+    printf '%s\nFAILED: expected success and "%s" from: %s\n' "$output" "$1" "$2"
+    return 1
+}
+
+has_pika=true
+python3 -c 'import pika' 2>/dev/null || has_pika=false
+script=
+while IFS= read -r line; do
+    [[ $line == '    '* && $line != *./run* ]] || continue
+    line=${line#    }
+    line=${line//\/tmp\//$PWD/}
+    line=${line//client\/examples/$root/client/examples}
+    if [[ $line == python3* ]] && ! $has_pika; then
+        echo "skipped without pika: $line"
+    elif [[ $line == *'# prints: '* ]]; then
+        script+=$(printf 'prints %q %q' "${line#*# prints: }" "${line%%# prints: *}")$'\n'
+    else
+        script+=$line$'\n'
+    fi
+done < <(sed '/^```/,/^```/d')
+trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
+eval "$script" </dev/null
