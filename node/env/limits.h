@@ -15,7 +15,10 @@
     X(INLINE_VALIDATION, "worker_validations")                                                               \
     X(JOURNAL, "journal_compactions")                                                                        \
     X(COMPACTED_LOG, "log_compactions")                                                                      \
-    X(METADATA_LOG, "metadata_log_trims")
+    X(METADATA_LOG, "metadata_log_trims")                                                                    \
+    X(PRIVATE_LOG, "private_log_trims")                                                                      \
+    X(SIDE_RUN, "side_runs_sealed")                                                                          \
+    X(OPEN_MESSAGES, "queue_states_full")
 
 enum scaled_limit {
 #define X(name, text) SCALED_LIMIT_##name,

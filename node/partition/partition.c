@@ -4,6 +4,7 @@
 
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include "node/env/limits.h"
 #include "node/partition/compaction.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -215,6 +216,12 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     return p;
 }
 
+static uint64_t segment_bytes(const struct partition *p)
+{
+    uint64_t usual = p->config.segment_bytes;
+    return p->is_private ? env_limit(p->broker->env, SCALED_LIMIT_PRIVATE_LOG, usual, 16 * 1024) : usual;
+}
+
 void partition_destroy(struct partition *p)
 {
     ASSERT(p->group == NULL && p->references == 0);
@@ -257,7 +264,7 @@ int partition_open(struct partition *p, const struct partition_meta *meta, struc
         .is_blank = start.is_blank,
         .replicas = meta->replicas,
         .replica_count = meta->replica_count,
-        .segment_bytes = p->config.segment_bytes,
+        .segment_bytes = segment_bytes(p),
         .segment_ms = p->config.segment_ms,
         .cache_bytes = b->options.cache_bytes,
         .campaign_immediately = start.campaign_immediately,
@@ -279,7 +286,7 @@ void partition_configure(struct partition *p, const struct topic_config *config)
     if (p->machine != NULL)
         compaction_configure(p->broker->env, &p->config);
     if (partition_is_running(p))
-        log_configure(raft_group_log(p->group), p->config.segment_bytes, p->config.segment_ms);
+        log_configure(raft_group_log(p->group), segment_bytes(p), p->config.segment_ms);
 }
 
 void partition_delete_below(struct partition *p, int64_t offset)

@@ -16,6 +16,7 @@
 #include "proto/util/units.h"
 
 #include "node/base/memory.h"
+#include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/partition/compaction.h"
 #include <inttypes.h>
@@ -133,7 +134,8 @@ static bool is_worth_trimming(const struct partition *p, int64_t offset, bool is
     const struct log *log = raft_group_log(p->group);
     if (raft_group_lacks_space(p->group, DISK_SPACE_LOW))
         return log_bytes_below(log, offset, true) >= LOG_ROLL_MIN_BYTES;
-    return log_bytes_below(log, offset, is_idle) >= PRIVATE_TRIM_MIN_BYTES;
+    return log_bytes_below(log, offset, is_idle) >=
+           env_limit(p->broker->env, SCALED_LIMIT_PRIVATE_LOG, PRIVATE_TRIM_MIN_BYTES, 4096);
 }
 
 static void check_private(struct partition *p)
@@ -147,8 +149,10 @@ static void check_private(struct partition *p)
     int64_t to = held > start ? held : start;
     bool is_full = raft_group_disk_is_full(p->group);
     trim(p, is_full ? to : start);
-    if (!is_full && raft_group_is_ready_leader(p->group) && is_worth_trimming(p, to, is_idle))
+    if (!is_full && raft_group_is_ready_leader(p->group) && is_worth_trimming(p, to, is_idle)) {
+        env_limit_exceeded(p->broker->env, SCALED_LIMIT_PRIVATE_LOG);
         propose_start(p, to);
+    }
 }
 
 static void on_trim_timer(struct env_timer *timer)

@@ -31,6 +31,8 @@ static void add_engine(void *data, struct queue_log *log)
     h->log = log;
     HASH_ADD(hh, host->engines, log_id, sizeof h->log_id, h);
     h->engine = queue_engine_create(log, &host->services);
+    if (host->probe.engine_added != NULL)
+        host->probe.engine_added(host->probe.data, h);
 }
 
 static void remove_engine(void *data, struct queue_log *log)

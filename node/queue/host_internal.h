@@ -56,6 +56,12 @@ struct queue_host {
     uint64_t generation;
     struct host_request *requests; /* Hash table, keyed by queue id and kind. */
     struct host_metrics metrics;
+
+    /* Only the simulator sets this. It learns of each engine before the engine's log reports anything. */
+    struct {
+        void *data;
+        void (*engine_added)(void *data, struct hosted_engine *engine);
+    } probe;
 };
 
 /* ---- host.c ---- */

@@ -120,6 +120,8 @@ static bool start(struct sim_node *n)
     }
     n->logger = node_logger(n->node);
     node_on_fatal(n->node, on_fatal, n);
+    if (n->cluster->observer.started != NULL)
+        n->cluster->observer.started(n->cluster->observer.data, n);
     return true;
 }
 
@@ -222,6 +224,8 @@ void cluster_stop(struct sim_node *n)
     if (n->stopping || n->failed)
         return;
     count(n);
+    if (n->cluster->observer.stopping != NULL)
+        n->cluster->observer.stopping(n->cluster->observer.data, n);
     n->stopping = true;
     node_stop(n->node, true, on_stopped, n);
 }

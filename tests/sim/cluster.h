@@ -44,6 +44,13 @@ struct sim_node {
     uint64_t restart_ns; /* Time at which the node restarts, if it is down. */
 };
 
+/* Both callbacks may be NULL. */
+struct cluster_observer {
+    void *data;
+    void (*started)(void *data, struct sim_node *n);  /* The node's process has not run yet. */
+    void (*stopping)(void *data, struct sim_node *n); /* A graceful stop is about to begin. */
+};
+
 struct sim_cluster {
     struct sim *sim;
     unsigned count;
@@ -51,6 +58,7 @@ struct sim_cluster {
     struct counters *counters;
     uint64_t sabotage;
     unsigned small_limits;
+    struct cluster_observer observer;
 };
 
 struct sim_cluster_options {

@@ -24,6 +24,8 @@ static const char help[] =
     "  --members 0..6     number of native consumer group members\n"
     "  --kafka            add Kafka clients to every run (default: even seeds only)\n"
     "  --no-kafka         add Kafka clients to no run\n"
+    "  --queues           add a queue workload to every run (default: half of the seeds)\n"
+    "  --no-queues        add a queue workload to no run\n"
     "  --secure           enforce access control in every run (default: about a third of the seeds)\n"
     "  --no-secure        enforce access control in no run\n"
     "  --faults LIST      allowed faults: all, none, or comma-separated names (see --faults help)\n"
@@ -121,6 +123,10 @@ static bool parse_switch(struct command *c, const char *name)
     struct suite_options *o = &c->suite;
     if (strcmp(name, "--kafka") == 0 || strcmp(name, "--no-kafka") == 0) {
         o->run.kafka = strcmp(name, "--kafka") == 0 ? RUN_KAFKA_ON : RUN_KAFKA_OFF;
+        return true;
+    }
+    if (strcmp(name, "--queues") == 0 || strcmp(name, "--no-queues") == 0) {
+        o->run.queues = strcmp(name, "--queues") == 0 ? RUN_QUEUES_ON : RUN_QUEUES_OFF;
         return true;
     }
     if (strcmp(name, "--secure") == 0 || strcmp(name, "--no-secure") == 0) {

@@ -14,6 +14,7 @@
 #include "tests/sim/faults/lost_majority.h"
 #include "tests/sim/faults/nemesis.h"
 #include "tests/sim/faults/upgrader.h"
+#include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/security/access_workload.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -28,6 +29,9 @@ enum {
     AUDIT_MS = 20000
 };
 
+static const uint64_t QUEUE_SABOTAGES =
+    (UINT64_C(2) << SABOTAGE_PUBLISH_REPEATED) - (UINT64_C(1) << SABOTAGE_LEASE_UNCOMMITTED);
+
 struct run {
     const struct run_options *options;
     struct counters *counters;
@@ -36,6 +40,7 @@ struct run {
     struct history history;
     struct workload workload;
     struct members members;
+    struct queue_workload *queues; /* NULL if the run has no queues. */
     struct nemesis nemesis;
     enum scenario_kind scenario;
     struct checks checks;
@@ -60,6 +65,7 @@ static bool step(struct run *r)
     access_workload_step(&r->security);
     workload_step(&r->workload);
     members_step(&r->members);
+    queue_workload_step(r->queues);
     checks_step(&r->checks);
     metadata_checks_step(&r->metadata_checks);
     votes_step(&r->votes, r->nemesis.faulty_disk);
@@ -103,6 +109,17 @@ static bool has_kafka_clients(const struct run_options *o)
     return o->sabotage == 0 && o->guards_off == 0 && o->seed % 2 == 0;
 }
 
+/* Returns true if the run has queues. By default, half of the runs without a deliberate bug have them, in a
+ * pattern that is independent of the other choices. */
+static bool has_queues(const struct run_options *o)
+{
+    if (o->queues != RUN_QUEUES_OF_SEED)
+        return o->queues == RUN_QUEUES_ON;
+    if (o->sabotage != 0 || o->guards_off != 0)
+        return (o->sabotage & QUEUE_SABOTAGES) != 0;
+    return o->seed / 4 % 2 == 0;
+}
+
 /* Returns true if access control is enforced. By default, it is in every third run without a deliberate
  * bug, and in every seventh upgrade run. */
 static bool is_secure(const struct run_options *o)
@@ -119,16 +136,19 @@ static uint64_t session_lifetime_ms(struct run *r)
 }
 
 /* Returns the mask of limits to lower. Out of eight runs, three lower a single limit and one lowers all
- * limits. Runs with a deliberate bug use the normal limits. The choice comes from a hash of the seed, because
- * drawing a random number would change the run's other choices. */
+ * limits. Runs with a deliberate bug use the normal limits. In addition, each limit of queues is lowered in
+ * half of their runs. The choice comes from a hash of the seed, because drawing a random number would change
+ * the run's other choices. */
 static unsigned small_limits(const struct run_options *o)
 {
     const uint64_t mixed = o->seed * UINT64_C(0x9E3779B97F4A7C15) >> 32;
+    const unsigned all = (1u << SCALED_LIMITS) - 1, others = (1u << SCALED_LIMIT_PRIVATE_LOG) - 1;
+    const unsigned of_queues = has_queues(o) ? (unsigned)(mixed >> 8) & all & ~others : 0;
     if (o->sabotage != 0 || o->guards_off != 0)
-        return 0;
-    return mixed % 8 == 0  ? (1u << SCALED_LIMITS) - 1
-           : mixed % 8 < 4 ? 1u << (mixed >> 3) % SCALED_LIMITS
-                           : 0;
+        return of_queues;
+    return of_queues | (mixed % 8 == 0  ? all
+                        : mixed % 8 < 4 ? 1u << (mixed >> 3) % SCALED_LIMIT_PRIVATE_LOG
+                                        : 0);
 }
 
 /* Returns the mask of nodes that start with a binary of feature level 1. It is nonzero in every third run. */
@@ -198,6 +218,10 @@ static void set_up(struct run *r, struct run_result *result)
     r->workload.kafka = has_kafka_clients(r->options);
     r->workload.verbose = r->options->verbose;
     members_init(&r->members, &r->workload, member_count(r->options));
+    if (has_queues(r->options)) {
+        r->queues = queue_workload_create(&r->cluster, &r->workload);
+        r->checks.queue_bytes = 1024 * 1024;
+    }
 }
 
 /* In every fourth run, nodes lose power while they bootstrap the cluster. */
@@ -269,6 +293,14 @@ static void await_rights(struct run *r)
     history_fail(&r->history, "no progress: the users have no rights after %d s", START_MS / 1000);
 }
 
+static void await_queues(struct run *r)
+{
+    for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);)
+        if (queue_workload_set_up(r->queues))
+            return;
+    history_fail(&r->history, "no progress: the queues do not exist after %d s", START_MS / 1000);
+}
+
 static void start(struct run *r)
 {
     r->workload.delays_topics = true;
@@ -286,6 +318,9 @@ static void start(struct run *r)
     r->workload.delays_topics = false;
     if (!step_until(r, START_MS, workload_has_topics))
         history_fail(&r->history, "no progress: the initial topics do not exist after %d s", START_MS / 1000);
+    /* A cluster with old binaries gets its queues during the faults, if an upgrade succeeds. */
+    if (r->queues != NULL && (r->workload.is_secure || !r->upgrader.is_upgrade_run))
+        await_queues(r);
 }
 
 /* Crashes a voter whose vote has elected a leader but may not be durable yet. A correct node almost never
@@ -309,6 +344,7 @@ static void run_faults(struct run *r)
     uint64_t end_ms = now_ms(r) + duration_ms;
     workload_start(&r->workload);
     members_start(&r->members);
+    queue_workload_start(r->queues);
     access_workload_start(&r->security);
     nemesis_init(&r->nemesis, &r->cluster, &r->workload, r->options->faults, r->options->profile,
                  r->scenario);
@@ -355,6 +391,7 @@ static void heal(struct run *r)
         ;
     workload_end(&r->workload);
     members_end(&r->members);
+    queue_workload_end(r->queues);
 }
 
 /* Raises the throttle of all nodes for the rest of the run, as an operator would. At the lowest limit
@@ -388,7 +425,8 @@ static void converge(struct run *r)
             continue;
         if (!workload_is_idle(&r->workload))
             snprintf(why, sizeof(why), "clients are still waiting for responses");
-        else if (checks_converged(&r->checks, why, sizeof(why)) &&
+        else if (queue_workload_is_drained(r->queues, why, sizeof(why)) &&
+                 checks_converged(&r->checks, why, sizeof(why)) &&
                  metadata_checks_listeners_published(&r->metadata_checks, why, sizeof(why)) &&
                  workload_kafka_is_idle(&r->workload, why, sizeof(why)) &&
                  members_are_settled(&r->members, why, sizeof(why))) {
@@ -427,6 +465,7 @@ static void audit(struct run *r)
 
 static void lose_majority(struct run *r)
 {
+    queue_workload_stop_checks(r->queues);
     if (r->scenario == SCENARIO_LOST_MAJORITY)
         lost_majority_run(&r->nemesis, &r->checks);
 }

@@ -196,6 +196,14 @@ int suite_sabotage(const struct suite_options *o, unsigned tries, const char *on
         {SABOTAGE_USERS_SEEDED_AGAIN, F(KILL), CALM, NO_SCENARIO, 0},
         {SABOTAGE_QUOTA_IGNORED, F(KILL_CLIENT), CALM, NO_SCENARIO, LONG_MS},
         {SABOTAGE_METADATA_COMMAND_SKIPPED, F(CHURN), CALM, NO_SCENARIO, 0},
+        {SABOTAGE_LEASE_UNCOMMITTED, F(ISOLATE), CALM, NO_SCENARIO, SHORT_MS},
+        {SABOTAGE_PLAN_KEPT, cuts, 0, NO_SCENARIO, LONG_MS},
+        {SABOTAGE_TIED_ENTRY_ALONE, power, SLOW_DISKS, NO_SCENARIO, LONG_MS},
+        {SABOTAGE_OPEN_RANGE_TRIMMED, F(KILL_CLIENT), CALM, NO_SCENARIO, 0},
+        {SABOTAGE_KEY_FREED_ON_RETRY, F(KILL_CLIENT), CALM, NO_SCENARIO, 0},
+        {SABOTAGE_MOVE_REPEATED, F(RESET) | cuts, 0, NO_SCENARIO, 0},
+        {SABOTAGE_DELIVERED_EARLY, F(KILL_CLIENT), CALM, NO_SCENARIO, SHORT_MS},
+        {SABOTAGE_PUBLISH_REPEATED, F(RESET) | cuts, 0, NO_SCENARIO, 0},
     };
     unsigned tested = 0, missed = 0;
     for (size_t i = 0; i < sizeof(tests) / sizeof(tests[0]); i++) {

@@ -1,5 +1,6 @@
 #include "node/queue/leader/served_queue.h"
 #include "node/base/memory.h"
+#include "node/env/limits.h"
 #include "node/queue/leader/backlog.h"
 #include "node/queue/leader/carry.h"
 #include "node/queue/leader/dispatch.h"
@@ -201,13 +202,20 @@ struct side_index *served_queue_index(const struct served_queue *q)
     return replica->index_start <= needed ? replica->index : NULL;
 }
 
+uint64_t open_messages_limit(const struct env *env)
+{
+    return env_limit(env, SCALED_LIMIT_OPEN_MESSAGES, OPEN_MESSAGES_MAX, 32);
+}
+
 uint64_t served_queue_capacity(const struct served_queue *q)
 {
     uint64_t open = q->state->open.messages, ranges = q->state->open.count;
-    uint64_t limit = OPEN_MESSAGES_MAX;
+    uint64_t limit = open_messages_limit(q->leader->log->env);
     if (open >= OPEN_MESSAGES_ASSURED && queue_table_size_bytes(&q->leader->plan.ahead) >= TABLE_BYTES_MAX)
         limit = OPEN_MESSAGES_ASSURED;
-    if (open >= limit || ranges >= OPEN_RANGES_MAX)
+    if (open >= limit || ranges >= OPEN_RANGES_MAX) {
+        env_limit_exceeded(q->leader->log->env, SCALED_LIMIT_OPEN_MESSAGES);
         return 0;
+    }
     return (uint64_t)min_i64((int64_t)(limit - open), (int64_t)(OPEN_RANGES_MAX - ranges));
 }

@@ -135,6 +135,8 @@ struct range served_queue_new_range(const struct served_queue *q, int64_t offset
 /* Returns the side index, or NULL if it does not reach back to the queue's backlog yet. */
 struct side_index *served_queue_index(const struct served_queue *q);
 
+/* Returns OPEN_MESSAGES_MAX, unless the simulator has reduced that limit. */
+uint64_t open_messages_limit(const struct env *env);
 /* Returns the number of further messages that the queue may open. */
 uint64_t served_queue_capacity(const struct served_queue *q);
 void served_queue_set_flag(struct served_queue *q, enum queue_flag flag, bool value);

@@ -3,6 +3,7 @@
 
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include "node/env/limits.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -154,6 +155,7 @@ static void add_batch(struct side_index *index, const struct batch_header *heade
     size_t size = batch_codec_of(header) == BATCH_NONE ? batch->size - BATCH_HEADER_SIZE : 0;
     run_reader_start(&reader, &run, batch->data + BATCH_HEADER_SIZE, size);
     int64_t offset = header->base_offset, end = batch_next_offset(header);
+    size_t entries_max = env_limit(index->log->env, SCALED_LIMIT_SIDE_RUN, SIDE_RUN_ENTRIES_MAX, 4);
     for (; offset <= index->open->end_offset && index->open->end_offset < end; offset++) {
         struct message_facts facts;
         const unsigned char *before = run_reader_position(&reader);
@@ -161,8 +163,10 @@ static void add_batch(struct side_index *index, const struct batch_header *heade
         if (offset < index->open->end_offset)
             continue;
         side_run_add(index->open, is_valid ? &facts : NULL, (size_t)(run_reader_position(&reader) - before));
-        if (side_run_is_full(index->open))
+        if (side_run_is_full(index->open, entries_max)) {
+            env_limit_exceeded(index->log->env, SCALED_LIMIT_SIDE_RUN);
             seal(index);
+        }
         extend(index);
     }
 }

@@ -75,9 +75,10 @@ void side_run_unref(struct side_run *run);
 void side_run_add(struct side_run *run, const struct message_facts *facts, size_t size);
 /* Raises the first offset of a run that is being built, to at most its end. */
 void side_run_trim(struct side_run *run, int64_t offset);
-static inline bool side_run_is_full(const struct side_run *run)
+/* `entries_max` is at most SIDE_RUN_ENTRIES_MAX. */
+static inline bool side_run_is_full(const struct side_run *run, size_t entries_max)
 {
-    return run->list.count + run->newest.count == SIDE_RUN_ENTRIES_MAX ||
+    return run->list.count + run->newest.count == entries_max ||
            (run->mark_count == SIDE_RUN_MARKS_MAX && run->mark_bytes >= SIDE_MARK_BYTES);
 }
 void side_run_seal(struct side_run *run);

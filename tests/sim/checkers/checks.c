@@ -199,7 +199,7 @@ static void check_group_limits(struct checks *c, const struct checked_group *k, 
                                const struct raft_group *g)
 {
     size_t in_flight = raft_group_inflight_bytes(g);
-    if (in_flight > n->config.inflight_bytes && in_flight > LARGEST_BATCH)
+    if (in_flight > n->config.inflight_bytes + c->queue_bytes && in_flight > LARGEST_BATCH)
         history_fail(c->history, "%s: %zu bytes are in flight on node %u, the limit is %" PRIu64, k->name,
                      in_flight, n->id, n->config.inflight_bytes);
 }
@@ -208,10 +208,10 @@ static void check_node_limits(struct checks *c, const struct sim_node *n)
 {
     const struct broker *b = n->node->broker;
     size_t limit, queued = rpc_queued_bytes_max(n->node->rpc, &limit);
-    if (b->in_flight_bytes > n->config.produce_bytes + LARGEST_BATCH)
+    if (b->in_flight_bytes > n->config.produce_bytes + LARGEST_BATCH + c->queue_bytes)
         history_fail(c->history, "%zu bytes are in flight on node %u, the limit is %" PRIu64,
                      b->in_flight_bytes, n->id, n->config.produce_bytes);
-    if (queued > limit + LARGEST_BATCH)
+    if (queued > limit + LARGEST_BATCH + c->queue_bytes)
         history_fail(c->history, "node %u has %zu bytes waiting for a peer, the limit is %zu", n->id, queued,
                      limit);
 }

@@ -20,6 +20,8 @@ enum { CHECKS_RECENT = 64 };
 struct checks {
     struct sim_cluster *cluster;
     struct history *history;
+    /* The bytes by which queues may exceed a memory limit, with a large batch and their state entries. */
+    size_t queue_bytes;
     struct checked_group *groups;
     /* Lookup cache for `groups`, indexed by Raft group id. */
     struct checked_group *recent[CHECKS_RECENT];

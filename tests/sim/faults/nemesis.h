@@ -35,6 +35,7 @@
     X(LOST_WRITE, "lost-write", 2)           /* Sectors revert to zeros. */                                  \
     X(MISDIRECTED, "misdirected-write", 2)   /* Sectors get other sectors' data. */                          \
     X(TRUNCATE_LOG, "truncate-log", 2)       /* A stopped node's log tail is truncated. */                   \
+    X(SIDE_INDEX, "side-index", 2)           /* Files of side indexes are lost or corrupted. */              \
     X(WIPE, "wipe", 2)                       /* A disk is wiped while other nodes crash. */                  \
     X(SWAP, "swap", 1)                       /* Two nodes temporarily swap disks. */                         \
     X(CLOCK, "clock", 1)                     /* A wall clock jumps. */                                       \

@@ -2,6 +2,7 @@
 #include "node/storage/journal/journal_internal.h"
 #include "tests/sim/faults/nemesis_internal.h"
 #include <inttypes.h>
+#include <string.h>
 
 void nemesis_slow_disk(struct nemesis *n, struct sim_node *v)
 {
@@ -52,6 +53,41 @@ void nemesis_break_reads(struct nemesis *n, struct sim_node *v)
         sim_disk_fail_reads(node->host, 5000 + (unsigned)nemesis_draw(n, 50000));
     else
         sim_disk_corrupt_reads(node->host, 5000 + (unsigned)nemesis_draw(n, 50000));
+}
+
+static void add_side_file(void *names, const char *name)
+{
+    const char *suffix = strrchr(name, '.');
+    if (suffix != NULL && strcmp(suffix, ".side") == 0)
+        bytes_append(names, name, strlen(name) + 1);
+}
+
+static void lose_side_files(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
+{
+    struct nemesis *n = data;
+    struct env *env = sim_host_env(node->host);
+    struct bytes names = {0};
+    char directory[64], path[128];
+    (void)p;
+    snprintf(directory, sizeof(directory), "/data/groups/%016" PRIx64, raft_group_id(g));
+    env_dir_list(env, directory, add_side_file, &names);
+    for (size_t at = 0; at < names.size; at += strlen((char *)names.data + at) + 1) {
+        uint64_t kind = nemesis_draw(n, 3);
+        snprintf(path, sizeof(path), "%s/%s", directory, (char *)names.data + at);
+        if (kind == 0 && env_remove(env, path) == 0)
+            counters_add(n->counters, "side_files_removed", 1);
+        if (kind == 1 && sim_disk_flip(node->host, path, nemesis_draw(n, 160)) == 0)
+            counters_add(n->counters, "side_files_corrupted", 1);
+    }
+    bytes_close(&names);
+}
+
+/* A side index is derived from the log, so any number of nodes may lose theirs. */
+void nemesis_lose_side_files(struct nemesis *n, struct sim_node *v)
+{
+    cluster_each_group(v, lose_side_files, n);
+    if (nemesis_draw(n, 3) == 0)
+        cluster_kill(v, nemesis_draw_down_ns(n));
 }
 
 struct choice {

@@ -266,6 +266,7 @@ void nemesis_inject(struct nemesis *n, enum fault f, struct sim_node *v)
         [FAULT_LOST_WRITE] = lose_write,
         [FAULT_MISDIRECTED] = misdirect_write,
         [FAULT_TRUNCATE_LOG] = truncate_log,
+        [FAULT_SIDE_INDEX] = nemesis_lose_side_files,
         [FAULT_WIPE] = nemesis_wipe,
         [FAULT_SWAP] = begin_swap,
         [FAULT_CLOCK] = step_clock,

@@ -35,6 +35,7 @@ void nemesis_fill_disk(struct nemesis *n, struct sim_node *v);
 void nemesis_heal_disk(struct nemesis *n, struct sim_node *v);
 struct sim_node *nemesis_faulty_disk(struct nemesis *n, struct sim_node *v);
 void nemesis_break_syncs(struct nemesis *n, struct sim_node *v);
+void nemesis_lose_side_files(struct nemesis *n, struct sim_node *v);
 void nemesis_break_reads(struct nemesis *n, struct sim_node *v);
 void nemesis_schedule_corruption(struct nemesis *n, struct sim_node *node, enum sim_corruption kind);
 void nemesis_record_truncation_points(struct nemesis *n);

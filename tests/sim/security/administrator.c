@@ -5,7 +5,7 @@
 #include "proto/util/units.h"
 #include <stdio.h>
 
-enum { CALL_MS = 2000, GAP_MAX_MS = 120, CHANGES_PER_TARGET = 16, RULES_MAX = 16, QUOTA_STEPS = 4 };
+enum { CALL_MS = 2000, GAP_MAX_MS = 120, CHANGES_PER_TARGET = 16, RULES_MAX = 24, QUOTA_STEPS = 4 };
 
 void administrator_init(struct administrator *a, struct access_history *history, struct sim_client *client,
                         unsigned replicas)

@@ -1,0 +1,168 @@
+/* Follows the queue definitions in the metadata of all nodes. */
+#include "tests/sim/queues/catalog.h"
+#include "node/base/memory.h"
+#include "node/cluster/cluster.h"
+#include <stdio.h>
+#include <string.h>
+
+const char *sim_exchange_name(enum sim_exchange exchange)
+{
+    static const char *const names[SIM_EXCHANGES] = {"", "xdirect", "xtopic", "xfanout", "xdead"};
+    return names[exchange];
+}
+
+/* ---- queues ---- */
+
+uint64_t catalog_id_limit(const struct catalog *c)
+{
+    return c->definitions.size / sizeof(struct definition *);
+}
+
+struct definition *catalog_find(const struct catalog *c, uint64_t id)
+{
+    return id < catalog_id_limit(c) ? ((struct definition **)c->definitions.data)[id] : NULL;
+}
+
+const struct definition *catalog_first_named(const struct catalog *c, const char *name)
+{
+    for (uint64_t id = 0; id < catalog_id_limit(c); id++)
+        if (catalog_find(c, id) != NULL && strcmp(catalog_find(c, id)->name, name) == 0)
+            return catalog_find(c, id);
+    return NULL;
+}
+
+const struct definition *catalog_any_queue(const struct catalog *c)
+{
+    const struct definition *d = catalog_find(c, sim_random(c->cluster->sim, catalog_id_limit(c) + 1));
+    return d != NULL && !d->is_deleted ? d : NULL;
+}
+
+static struct definition *add_definition(struct catalog *c, const struct queue_meta *q)
+{
+    struct definition *d = memory_zalloc(sizeof(*d)), *none = NULL;
+    char target[QUEUE_NAME_MAX + 1];
+    const char *digit = q->settings.filter != NULL ? strpbrk(q->settings.filter, "0123456789") : NULL;
+    queue_dead_letter_name(q->name, &q->settings, target);
+    *d = (struct definition){.id = q->id,
+                             .storage = q->storage,
+                             .settings = q->settings,
+                             .color = digit != NULL ? *digit - '0' : -1};
+    snprintf(d->name, sizeof(d->name), "%s", q->name);
+    snprintf(d->dead_letter_queue, sizeof(d->dead_letter_queue), "%.*s", SIM_QUEUE_NAME_SIZE - 1, target);
+    while (catalog_id_limit(c) <= q->id)
+        bytes_append(&c->definitions, &none, sizeof(none));
+    return ((struct definition **)c->definitions.data)[q->id] = d;
+}
+
+struct reading {
+    struct catalog *catalog;
+    const struct metadata *metadata;
+};
+
+static void read_queue(void *data, const struct queue_meta *q)
+{
+    const struct reading *r = data;
+    struct definition *d = catalog_find(r->catalog, q->id);
+    if (d == NULL)
+        d = add_definition(r->catalog, q);
+    struct queue_settings *s = &d->settings;
+    if (s->rate != QUEUE_NO_LIMIT && (q->settings.rate == QUEUE_NO_LIMIT || q->settings.rate > s->rate))
+        s->rate = q->settings.rate;
+    if (q->settings.max_length != QUEUE_NO_LIMIT)
+        s->max_length = q->settings.max_length;
+    for (; d->partitions < queue_partition_count(r->metadata, q); d->partitions++)
+        d->log_ids[d->partitions] = queue_log_id(r->metadata, q, d->partitions);
+}
+
+const struct definition *catalog_owner_of_log(const struct catalog *c, uint64_t log_id)
+{
+    for (uint64_t id = 0; id < catalog_id_limit(c); id++) {
+        const struct definition *d = catalog_find(c, id);
+        for (uint32_t i = 0; d != NULL && d->storage != QUEUE_ATTACHED && i < d->partitions; i++)
+            if (d->log_ids[i] == log_id)
+                return d;
+    }
+    return NULL;
+}
+
+/* ---- routes ---- */
+
+void destination_routing_key(const struct destination *to, bool is_binding, char key[SIM_QUEUE_NAME_SIZE])
+{
+    if (to->exchange == BY_NAME)
+        memcpy(key, to->queue, SIM_QUEUE_NAME_SIZE);
+    else
+        snprintf(key, SIM_QUEUE_NAME_SIZE, "k%u.%s", to->key,
+                 is_binding && to->exchange == BY_TOPIC ? "*" : "message");
+}
+
+bool route_matches(const struct route *route, const struct destination *to)
+{
+    if (route->to.exchange != to->exchange)
+        return false;
+    if (to->exchange == BY_NAME)
+        return strcmp(route->to.queue, to->queue) == 0;
+    return to->exchange >= BY_FANOUT || route->to.key == to->key;
+}
+
+const struct route *catalog_add_route(struct catalog *c, const struct destination *to)
+{
+    for (unsigned i = 0; i < c->route_count; i++)
+        if (route_matches(&c->routes[i], to) && strcmp(c->routes[i].to.queue, to->queue) == 0)
+            return NULL;
+    if (c->route_count == ROUTES_MAX)
+        return NULL;
+    c->routes[c->route_count].to = *to;
+    return &c->routes[c->route_count++];
+}
+
+static uint64_t queue_of_route(const struct metadata *m, const struct destination *to)
+{
+    char key[SIM_QUEUE_NAME_SIZE];
+    const struct queue_meta *q = metadata_queue(m, VHOST_DEFAULT, to->queue);
+    destination_routing_key(to, true, key);
+    const struct binding_meta binding = {
+        .source = sim_exchange_name(to->exchange), .destination = to->queue, .routing_key = key};
+    return q != NULL && (to->exchange == BY_NAME || metadata_has_binding(m, VHOST_DEFAULT, &binding)) ? q->id
+                                                                                                      : 0;
+}
+
+const struct definition *catalog_stable_target(const struct catalog *c, const struct route *route,
+                                               const struct sim_node *n, uint64_t since_ns)
+{
+    unsigned first = n != NULL ? n->id - 1 : 0, end = n != NULL ? n->id : c->cluster->count;
+    for (unsigned i = first; i < end; i++)
+        if (route->nodes[i].queue_id != route->nodes[first].queue_id || route->nodes[i].since_ns >= since_ns)
+            return NULL;
+    const struct definition *d = catalog_find(c, route->nodes[first].queue_id);
+    return d != NULL && !d->is_deleted ? d : NULL;
+}
+
+/* ---- reading the nodes ---- */
+
+void catalog_read_node(struct catalog *c, const struct sim_node *n)
+{
+    const struct metadata *m = cluster_metadata(n->node->cluster);
+    unsigned i = n->id - 1;
+    if (c->seen[i].incarnation == n->incarnation && c->seen[i].version == metadata_queues_version(m))
+        return;
+    c->seen[i].incarnation = n->incarnation;
+    c->seen[i].version = metadata_queues_version(m);
+    metadata_each_queue(m, read_queue, &(struct reading){c, m});
+    for (uint64_t id = 0; id < catalog_id_limit(c); id++)
+        if (catalog_find(c, id) != NULL && metadata_queue_was_deleted(m, id))
+            catalog_find(c, id)->is_deleted = true;
+    for (struct route *route = c->routes; route < c->routes + c->route_count; route++) {
+        uint64_t queue_id = queue_of_route(m, &route->to);
+        if (queue_id != route->nodes[i].queue_id)
+            route->nodes[i].since_ns = sim_now_ns(c->cluster->sim);
+        route->nodes[i].queue_id = queue_id;
+    }
+}
+
+void catalog_read_all(struct catalog *c)
+{
+    for (const struct sim_node *n = c->cluster->nodes; n < c->cluster->nodes + c->cluster->count; n++)
+        if (n->node != NULL && !n->stopping && n->node->cluster != NULL)
+            catalog_read_node(c, n);
+}

@@ -1,0 +1,83 @@
+/* The definitions that the queue checkers judge by: every queue that any node has known, and every route that
+ * the workload has requested.
+ *
+ * A route leads from an exchange, or from a queue's name, to one queue. Nodes learn of a change at different
+ * times, so the catalog records since when each node has had each route without interruption. */
+#ifndef SIM_QUEUES_CATALOG_H
+#define SIM_QUEUES_CATALOG_H
+
+#include "node/cluster/metadata/metadata_queues.h"
+#include "tests/sim/checkers/history.h"
+#include "tests/sim/cluster.h"
+
+/* Messages have a header with one of COLORS digits, and a filter selects one of them. */
+#define HEADER_COLOR "color"
+enum { COLORS = 3, ROUTING_KEYS = 4, SIM_QUEUE_NAME_SIZE = 32, ROUTES_MAX = 128 };
+
+enum sim_exchange { BY_NAME, BY_DIRECT, BY_TOPIC, BY_FANOUT, BY_DEAD_LETTERS, SIM_EXCHANGES };
+const char *sim_exchange_name(enum sim_exchange exchange);
+
+struct definition {
+    uint64_t id;
+    char name[SIM_QUEUE_NAME_SIZE];
+    char dead_letter_queue[SIM_QUEUE_NAME_SIZE];
+    enum queue_storage storage;
+    /* The first settings that were seen, without their strings. `rate` and the length limits are changed to
+     * whichever later value allows more. */
+    struct queue_settings settings;
+    int color; /* The color that the filter selects, or -1. */
+    uint32_t partitions;
+    uint64_t log_ids[HISTORY_PARTITIONS];
+    bool is_deleted; /* True once some node has applied the deletion. */
+};
+
+struct destination {
+    enum sim_exchange exchange;
+    unsigned key;                    /* For BY_DIRECT and BY_TOPIC. */
+    char queue[SIM_QUEUE_NAME_SIZE]; /* For BY_NAME, and in a route. */
+};
+
+struct route {
+    struct destination to;
+    struct {
+        uint64_t queue_id; /* 0 while the node does not have the route. */
+        uint64_t since_ns;
+    } nodes[CLUSTER_MAX_NODES];
+};
+
+struct catalog {
+    struct sim_cluster *cluster;
+    struct bytes definitions; /* An array of pointers, indexed by queue id. Unknown ids have NULL. */
+    struct route routes[ROUTES_MAX];
+    unsigned route_count;
+    struct {
+        unsigned incarnation;
+        uint64_t version;
+    } seen[CLUSTER_MAX_NODES];
+};
+
+/* Reads the node's metadata if it has changed. The node must not have closed its metadata log. */
+void catalog_read_node(struct catalog *c, const struct sim_node *n);
+/* Reads the metadata of all nodes that are running and not stopping. */
+void catalog_read_all(struct catalog *c);
+
+uint64_t catalog_id_limit(const struct catalog *c);                    /* All known ids are lower. */
+struct definition *catalog_find(const struct catalog *c, uint64_t id); /* Returns NULL if it is unknown. */
+/* Returns the oldest queue that has had this name, or NULL. A deleted dead-letter queue is created again. */
+const struct definition *catalog_first_named(const struct catalog *c, const char *name);
+/* Returns a random queue that is not deleted, or NULL if the draw finds none. */
+const struct definition *catalog_any_queue(const struct catalog *c);
+/* Returns the queue whose private log this is, or NULL. */
+const struct definition *catalog_owner_of_log(const struct catalog *c, uint64_t log_id);
+
+/* Adds a route before it is requested. Returns NULL if it was added before, or at the limit. A late retry of
+ * a request could otherwise undo a later one. */
+const struct route *catalog_add_route(struct catalog *c, const struct destination *to);
+/* Writes the routing key of a message, or with `is_binding` that of a binding. */
+void destination_routing_key(const struct destination *to, bool is_binding, char key[SIM_QUEUE_NAME_SIZE]);
+bool route_matches(const struct route *route, const struct destination *to);
+/* Returns the route's queue if the node, or with NULL every node, has had the route since `since_ns`. */
+const struct definition *catalog_stable_target(const struct catalog *c, const struct route *route,
+                                               const struct sim_node *n, uint64_t since_ns);
+
+#endif

@@ -1,0 +1,238 @@
+/* Checks each change of a message's fate against its record, its history and the actions of the workload. */
+#include "proto/queue/death.h"
+#include "tests/sim/queues/replay.h"
+#include <inttypes.h>
+#include <string.h>
+
+static void count(const struct queue_model *q, const char *name, bool happened)
+{
+    if (happened)
+        verifier_count(q->log->verifier, name, 1);
+}
+
+static bool was_deleted_by_size(const struct queue_model *q, int64_t offset)
+{
+    return q->log->has_size_limit && offset < q->log->start_offset;
+}
+
+/* ---- leases ---- */
+
+static void check_key(struct queue_model *q, int64_t offset)
+{
+    uint64_t key = replay_record(q->log, offset)->facts.key_hash;
+    for (int64_t earlier = q->unsettled_from; key != 0 && earlier < offset; earlier++)
+        if (replay_record(q->log, earlier)->facts.key_hash == key && replay_is_unsettled(q, earlier))
+            replay_fail(q, offset, "is leased ahead of offset %" PRId64 ", which has the same key", earlier);
+}
+
+static void check_single_consumer(const struct queue_model *q, int64_t offset, const struct holder_id *holder)
+{
+    const struct queue_state *s = queue_table_find(&q->log->table, q->definition->id);
+    const struct range *other = range_set_first(&s->open, RANGES_BY_HOLDER);
+    if (other != NULL && holder_id_compare(&other->holder, holder) != 0)
+        replay_fail(q, offset, "is leased while another consumer holds offset %" PRId64, other->first);
+}
+
+static void begin_lease(struct queue_model *q, int64_t offset, const struct range *lease)
+{
+    const struct message_facts *facts = &replay_record(q->log, offset)->facts;
+    const struct definition *d = q->definition;
+    struct copy *c = replay_copy(q, offset);
+    if (c->fate == MESSAGE_LEASED || c->fate == MESSAGE_MOVING)
+        replay_fail(q, offset, "is leased while it is leased or moving");
+    if (lease->deliveries != c->deliveries + 1)
+        replay_fail(q, offset, "gets delivery %u after delivery %u", lease->deliveries, c->deliveries);
+    if (facts->due_ms > q->log->latest_ms)
+        replay_fail(q, offset, "is leased %" PRId64 " ms before it is due",
+                    facts->due_ms - q->log->latest_ms);
+    if (c->fate == MESSAGE_DELAYED)
+        replay_fail(q, offset, "is leased while it waits");
+    if (d->settings.ordered_by_key)
+        check_key(q, offset);
+    if (d->settings.single_active_consumer)
+        check_single_consumer(q, offset, &lease->holder);
+    c->leases++;
+    c->has_settlement = false;
+    count(q, "queue_leases", true);
+    count(q, "queue_leases_repeated", lease->deliveries > 1);
+    count(q, "queue_leases_delayed", facts->due_ms > 0);
+    count(q, "queue_leases_prioritized", lease->level > 0);
+    count(q, "queue_leases_ordered", lease->key_hash != 0);
+    count(q, "queue_leases_single_active", d->settings.single_active_consumer);
+    count(q, "queue_leases_attached", d->storage == QUEUE_ATTACHED);
+    count(q, "queue_leases_filtered", d->color >= 0);
+    count(q, "queue_leases_transient", d->storage == QUEUE_TRANSIENT);
+    count(q, "queue_leases_partitioned", q->log->is_private && q->log->partition > 0);
+}
+
+static void end_lease(struct queue_model *q, int64_t offset)
+{
+    const struct copy *c = replay_copy(q, offset);
+    if (c->has_settlement)
+        return;
+    if (c->time_ms != 0 && c->time_ms <= q->log->latest_ms)
+        count(q, "queue_leases_expired", true);
+    else if (holders_model_may_revoke(&q->log->holders, q->log->verifier, &c->holder))
+        count(q, "queue_leases_revoked", true);
+    else
+        replay_fail(q, offset, "loses its lease, although holder %" PRIu64 " of node %u is alive",
+                    c->holder.number, c->holder.node_id);
+}
+
+/* ---- dead letters ---- */
+
+static bool may_die(struct queue_model *q, int64_t offset, enum death_reason reason, uint32_t failures)
+{
+    const struct message_facts *f = &replay_record(q->log, offset)->facts;
+    const struct queue_settings *s = &q->definition->settings;
+    int64_t age_ms = q->log->latest_ms - (f->due_ms > f->timestamp_ms ? f->due_ms : f->timestamp_ms);
+    bool is_leased = replay_copy(q, offset)->fate == MESSAGE_LEASED;
+    switch (reason) {
+    case DEATH_REJECTED:
+        return is_leased && replay_copy(q, offset)->is_rejected;
+    case DEATH_DELIVERY_LIMIT:
+        return is_leased && s->max_attempts != QUEUE_NO_LIMIT && failures >= s->max_attempts;
+    case DEATH_EXPIRED:
+        return !is_leased && ((s->ttl_ms != QUEUE_NO_LIMIT && age_ms >= s->ttl_ms) ||
+                              (f->ttl_ms != MESSAGE_NO_TTL && age_ms >= f->ttl_ms));
+    case DEATH_MAXLEN:
+        return !is_leased && (s->max_length != QUEUE_NO_LIMIT || s->max_bytes != QUEUE_NO_LIMIT);
+    }
+    return false;
+}
+
+static void depart(struct queue_model *q, int64_t offset, const struct range *range)
+{
+    static const char *const counters[] = {"queue_redrives", "queue_deaths_rejected", "queue_deaths_expired",
+                                           "queue_deaths_maxlen", "queue_deaths_delivery_limit"};
+    struct copy *c = replay_copy(q, offset);
+    if (c->fate == MESSAGE_MOVING || (range->reason == 0 && c->fate == MESSAGE_LEASED))
+        replay_fail(q, offset, "departs while it is leased or moving");
+    else if (range->reason != 0 && !may_die(q, offset, range->reason, range->failures))
+        replay_fail(q, offset, "is dead-lettered as '%s' without that cause",
+                    death_reason_name(range->reason));
+    c->move = (struct move_facts){q->definition, range->target_queue_id, verifier_now_ns(q->log->verifier)};
+    messages_departed(q->log->verifier, replay_record(q->log, offset)->message, &c->move);
+    count(q, counters[range->reason], true);
+}
+
+static bool may_drop(struct queue_model *q, int64_t offset)
+{
+    uint32_t failures = replay_copy(q, offset)->failures + 1;
+    for (enum death_reason reason = DEATH_REJECTED; reason <= DEATH_DELIVERY_LIMIT; reason++)
+        if (may_die(q, offset, reason, failures))
+            return q->definition->settings.dead_letter == DEAD_LETTER_DROP;
+    return false;
+}
+
+/* ---- changes ---- */
+
+static void put_back(struct queue_model *q, int64_t offset, const struct range *range)
+{
+    const struct copy *c = replay_copy(q, offset);
+    const struct definition *target = catalog_find(&q->log->verifier->catalog, c->move.target_id);
+    if (c->fate == MESSAGE_MOVING && (target == NULL || !target->is_deleted))
+        replay_fail(q, offset, "returns from a move whose target exists");
+    if (c->fate == MESSAGE_DELAYED && range->state == MESSAGE_READY && c->time_ms > q->log->latest_ms)
+        replay_fail(q, offset, "becomes ready %" PRId64 " ms early", c->time_ms - q->log->latest_ms);
+    /* Only a delivery that no application has seen may be taken back. */
+    bool is_unsent = c->fate == MESSAGE_LEASED && range->deliveries + 1 == c->deliveries;
+    if (is_unsent ? c->deliveries < 64 && (c->received >> c->deliveries & 1)
+                  : range->deliveries != c->deliveries)
+        replay_fail(q, offset, "goes from %u to %u deliveries", c->deliveries, range->deliveries);
+    count(q, "queue_leases_unsent", is_unsent);
+    count(q, "queue_backoffs", c->fate == MESSAGE_LEASED && range->state == MESSAGE_DELAYED);
+    count(q, "queue_redrives_returned", c->fate == MESSAGE_MOVING);
+}
+
+void fates_open(struct queue_model *q, int64_t offset, const struct range *range)
+{
+    struct copy *c = replay_copy(q, offset);
+    bool was_leased = c->fate == MESSAGE_LEASED;
+    if (!replay_is_unsettled(q, offset))
+        replay_fail(q, offset, "is opened, but is settled or is not a message of the queue");
+    if (range->failures < c->failures || range->failures > c->failures + was_leased)
+        replay_fail(q, offset, "goes from %u to %u failures", c->failures, range->failures);
+    if (was_leased && range->state != MESSAGE_LEASED)
+        end_lease(q, offset);
+
+    if (range->state == MESSAGE_MOVING)
+        depart(q, offset, range);
+    else if (range->state != MESSAGE_LEASED)
+        put_back(q, offset, range);
+    else if (!was_leased || range->deliveries != c->deliveries ||
+             holder_id_compare(&range->holder, &c->holder) != 0)
+        begin_lease(q, offset, range);
+    else
+        count(q, "queue_leases_extended", true);
+    c->fate = (int)range->state;
+    c->deliveries = range->deliveries;
+    c->failures = range->failures;
+    c->holder = range->holder;
+    c->time_ms = range->time_ms;
+}
+
+void fates_carry(struct queue_model *q, int64_t offset)
+{
+    int64_t from = q->unsettled_from;
+    while (from < offset && !replay_is_unsettled(q, from))
+        from++;
+    struct copy *original = replay_copy(q, from);
+    if (from == offset || replay_record(q->log, from)->message != replay_record(q->log, offset)->message ||
+        (original->fate != FATE_BACKLOG && original->fate != MESSAGE_DELAYED)) {
+        replay_fail(q, offset, "is a carried copy, but not of the oldest waiting message");
+        return;
+    }
+    *replay_copy(q, offset) = *original;
+    original->fate = FATE_SETTLED;
+    count(q, "queue_messages_carried", true);
+}
+
+void fates_allow_purge(struct queue_verifier *v, const char *queue)
+{
+    bytes_append(&v->purged, queue, strlen(queue) + 1);
+}
+
+static bool may_purge(const struct queue_model *q)
+{
+    const struct bytes *names = &q->log->verifier->purged;
+    for (size_t at = 0; at < names->size; at += strlen((const char *)names->data + at) + 1)
+        if (strcmp((const char *)names->data + at, q->definition->name) == 0)
+            return true;
+    return false;
+}
+
+static bool has_cause(struct queue_model *q, int64_t offset, enum queue_total cause)
+{
+    const struct copy *c = replay_copy(q, offset);
+    switch (cause) {
+    case TOTAL_ACKNOWLEDGED:
+        count(q, "queue_acks_late", c->fate != MESSAGE_LEASED);
+        return c->is_acknowledged;
+    case TOTAL_DROPPED:
+        if (c->fate == MESSAGE_LEASED)
+            end_lease(q, offset);
+        count(q, "queue_messages_dropped", true);
+        return may_drop(q, offset);
+    case TOTAL_PURGED:
+        count(q, "queue_messages_purged", true);
+        return c->fate != MESSAGE_LEASED && may_purge(q);
+    case TOTAL_LOST:
+        return was_deleted_by_size(q, offset);
+    default:
+        return false;
+    }
+}
+
+void fates_settle(struct queue_model *q, int64_t offset, enum queue_total cause)
+{
+    struct copy *c = replay_copy(q, offset);
+    if (!replay_is_unsettled(q, offset))
+        replay_fail(q, offset, "is settled twice, or is not a message of the queue");
+    else if (c->fate != MESSAGE_MOVING && !has_cause(q, offset, cause))
+        replay_fail(q, offset, "is settled without a cause, for total %d in state %d", cause, c->fate);
+    else if (c->fate == MESSAGE_MOVING && !was_deleted_by_size(q, offset))
+        messages_move_ended(q->log->verifier, replay_record(q->log, offset)->message, &c->move,
+                            cause == TOTAL_DEAD_LETTERED || cause == TOTAL_ACKNOWLEDGED);
+    c->fate = FATE_SETTLED;
+}

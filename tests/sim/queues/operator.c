@@ -1,0 +1,371 @@
+/* Sends the operator's requests. The checkers read their effects from the nodes' metadata (catalog.h). */
+#include "tests/sim/queues/operator.h"
+#include "node/base/memory.h"
+#include "node/service/queues/definitions.h"
+#include "node/service/queues/inspect.h"
+#include "proto/client_queues.pb-c.h"
+#include "proto/error.h"
+#include "proto/util/units.h"
+#include "tests/sim/queues/replay.h"
+#include "tests/sim/queues/sessions.h"
+#include <stdio.h>
+#include <string.h>
+
+enum { CALL_MS = 1500, GAP_MAX_MS = 300, RETRY_MS = 50, BINDINGS_PER_QUEUE = 2 };
+
+#define TEXT(text) ((char *)(uintptr_t)(text))
+
+static unsigned draw(const struct queue_operator *o, unsigned limit)
+{
+    return (unsigned)sim_random(o->plan->sim, limit);
+}
+
+/* ---- requests ---- */
+
+static void complete(struct queue_operator *o, int status)
+{
+    o->is_busy = false;
+    o->node = NULL;
+    if (status == ERR_INVALID_CONFIG || status == ERR_INVALID_SELECTOR || status == ERR_INVALID_ARGUMENT)
+        VERIFIER_FAIL(o->verifier, "a valid request for %s fails with %s", o->counter, error_name(status));
+    /* A dead-letter queue that was created on demand has the name of a queue of the plan, but not its
+     * settings. */
+    if (status != 0 && status != ERR_TOPIC_EXISTS && status != ERR_DEFINITION_DIFFERS) {
+        o->next_ns = verifier_now_ns(o->verifier) + RETRY_MS * NS_PER_MS;
+        return;
+    }
+    verifier_count(o->verifier, o->counter, 1);
+    if (o->on_success != NULL)
+        o->on_success(o);
+}
+
+static void on_response(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied)
+{
+    (void)header, (void)size, (void)maybe_applied;
+    complete(data, status);
+}
+
+static void begin(struct queue_operator *o, const char *counter, const char *name,
+                  void (*on_success)(struct queue_operator *o))
+{
+    o->is_busy = true;
+    o->counter = counter;
+    o->on_success = on_success;
+    if (o->workload->verbose)
+        fprintf(stderr, "[%7llu ms] operator: %s %s\n",
+                (unsigned long long)(verifier_now_ns(o->verifier) / NS_PER_MS), counter, name);
+}
+
+static void send_request(struct queue_operator *o, uint16_t type, const ProtobufCMessage *message)
+{
+    const struct client_call call = {.target = CORE_ANY,
+                                     .type = type,
+                                     .timeout_ns = CALL_MS * NS_PER_MS,
+                                     .message = message,
+                                     .cb = on_response,
+                                     .data = o};
+    client_call(o->workload->admin, &call);
+}
+
+static Flotilla__Queues__ChangeRequest change_request(Flotilla__Queues__Action action, const char *name)
+{
+    Flotilla__Queues__ChangeRequest m = FLOTILLA__QUEUES__CHANGE_REQUEST__INIT;
+    m.action = action;
+    m.vhost = TEXT(VHOST_DEFAULT);
+    m.name = TEXT(name);
+    m.timeout_ms = CALL_MS;
+    return m;
+}
+
+static void change_queue(struct queue_operator *o, Flotilla__Queues__Action action, const char *name,
+                         const struct queue_setting *settings, size_t count)
+{
+    Flotilla__Queues__ChangeRequest m = change_request(action, name);
+    Flotilla__Queues__Setting all[SLOT_SETTINGS_MAX], *list[SLOT_SETTINGS_MAX];
+    for (size_t i = 0; i < count; i++) {
+        flotilla__queues__setting__init(list[i] = &all[i]);
+        all[i].name = TEXT(settings[i].name);
+        all[i].value = TEXT(settings[i].value);
+        if (o->workload->verbose)
+            fprintf(stderr, "    %s=%s\n", settings[i].name, settings[i].value);
+    }
+    m.settings = list;
+    m.n_settings = count;
+    send_request(o, FRAME_QUEUE_CHANGE, &m.base);
+}
+
+static void change_binding(struct queue_operator *o, Flotilla__Queues__Action action,
+                           const struct destination *to)
+{
+    Flotilla__Queues__ChangeRequest m = change_request(action, "");
+    Flotilla__Queues__Binding binding = FLOTILLA__QUEUES__BINDING__INIT;
+    char key[SIM_QUEUE_NAME_SIZE];
+    destination_routing_key(to, true, key);
+    binding.source = TEXT(sim_exchange_name(to->exchange));
+    binding.destination = TEXT(to->queue);
+    binding.routing_key = key;
+    m.binding = &binding;
+    send_request(o, FRAME_QUEUE_CHANGE, &m.base);
+}
+
+/* ---- creating the plan ---- */
+
+static void on_setup_step(struct queue_operator *o)
+{
+    o->setup_steps++;
+}
+
+static void create_shared_topic(struct queue_operator *o)
+{
+    Flotilla__CreateTopicRequest m = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
+    m.name = TEXT(SHARED_TOPIC);
+    m.partitions = 1 + draw(o, 2);
+    m.replicas = o->workload->replicas;
+    m.timeout_ms = CALL_MS;
+    begin(o, "queue_topics_created", m.name, on_setup_step);
+    send_request(o, FRAME_CREATE_TOPIC, &m.base);
+}
+
+static void create_exchange(struct queue_operator *o, enum sim_exchange which)
+{
+    Flotilla__Queues__ChangeRequest m = change_request(FLOTILLA__QUEUES__ACTION__CREATE_EXCHANGE, "");
+    Flotilla__Queues__Exchange exchange = FLOTILLA__QUEUES__EXCHANGE__INIT;
+    exchange.name = TEXT(sim_exchange_name(which));
+    exchange.type = TEXT(which == BY_DIRECT ? "direct" : which == BY_TOPIC ? "topic" : "fanout");
+    m.exchange = &exchange;
+    begin(o, "queue_exchanges_created", exchange.name, on_setup_step);
+    send_request(o, FRAME_QUEUE_CHANGE, &m.base);
+}
+
+static void on_queue_created(struct queue_operator *o)
+{
+    o->slot->is_created = true;
+    o->bindings_due += BINDINGS_PER_QUEUE;
+}
+
+/* The native protocol cannot declare a transient queue, so the operator calls the service of a node. */
+struct declaration_call {
+    struct queue_operator *caller;
+    struct session session;
+    struct definition_req req;
+    struct slot slot;
+    struct queue_setting settings[SLOT_SETTINGS_MAX];
+    struct queue_declaration declaration;
+};
+
+static void on_declared(struct definition_req *req, int status)
+{
+    complete(container_of(req, struct declaration_call, req)->caller, status);
+}
+
+static void list_settings(const struct slot *s, struct queue_setting *settings)
+{
+    for (unsigned i = 0; i < s->setting_count; i++)
+        settings[i] = (struct queue_setting){s->settings[i].name, s->settings[i].value};
+}
+
+static void declare_transient(struct queue_operator *o)
+{
+    struct sim_node *n = &o->verifier->cluster->nodes[draw(o, o->verifier->cluster->count)];
+    struct declaration_call *c = memory_zalloc(sizeof(*c));
+    if (!sessions_open(n, &c->session)) {
+        complete(o, ERR_UNREACHABLE);
+        return;
+    }
+    o->node = n;
+    o->incarnation = n->incarnation;
+    c->caller = o;
+    c->slot = *o->slot;
+    list_settings(&c->slot, c->settings);
+    c->declaration = (struct queue_declaration){.vhost = VHOST_DEFAULT,
+                                                .name = c->slot.name,
+                                                .settings = c->settings,
+                                                .setting_count = c->slot.setting_count,
+                                                .is_transient = true};
+    queue_declare(&c->session, &c->req, &c->declaration, on_declared);
+}
+
+static void create_queue(struct queue_operator *o, struct slot *s)
+{
+    struct queue_setting settings[SLOT_SETTINGS_MAX];
+    struct destination by_name = {.exchange = BY_NAME};
+    memcpy(by_name.queue, s->name, sizeof(s->name));
+    catalog_add_route(&o->verifier->catalog, &by_name);
+    o->slot = s;
+    begin(o, "queues_created", s->name, on_queue_created);
+    list_settings(s, settings);
+    if (s->kind == SLOT_TRANSIENT)
+        declare_transient(o);
+    else
+        change_queue(o, FLOTILLA__QUEUES__ACTION__CREATE_QUEUE, s->name, settings, s->setting_count);
+}
+
+/* Without faults every node is reachable, and must have the binding when it is confirmed. */
+static void on_bound(struct queue_operator *o)
+{
+    struct catalog *c = &o->verifier->catalog;
+    catalog_read_all(c);
+    if (!o->has_faults && catalog_stable_target(c, o->route, NULL, UINT64_MAX) == NULL)
+        VERIFIER_FAIL(o->verifier, "a binding of queue %s is confirmed before all nodes have it",
+                      o->route->to.queue);
+}
+
+static void add_binding(struct queue_operator *o)
+{
+    const struct slot *s = plan_any_target(o->plan);
+    struct destination to = {.exchange =
+                                 s->is_sink && draw(o, 3) != 0 ? BY_DEAD_LETTERS : BY_DIRECT + draw(o, 3)};
+    to.key = to.exchange < BY_FANOUT ? draw(o, ROUTING_KEYS) : 0;
+    memcpy(to.queue, s->name, sizeof(s->name));
+    if ((o->route = catalog_add_route(&o->verifier->catalog, &to)) == NULL)
+        return;
+    begin(o, "queue_bindings_added", s->name, on_bound);
+    change_binding(o, FLOTILLA__QUEUES__ACTION__BIND, &to);
+}
+
+static bool is_ready(struct queue_operator *o)
+{
+    if (o->node != NULL && (o->node->node == NULL || o->node->incarnation != o->incarnation))
+        complete(o, ERR_UNREACHABLE);
+    return !o->is_busy && verifier_now_ns(o->verifier) >= o->next_ns;
+}
+
+static struct slot *missing_slot(struct queue_operator *o)
+{
+    const struct catalog *c = &o->verifier->catalog;
+    for (struct slot *s = o->plan->slots; s < o->plan->slots + o->plan->count; s++) {
+        const struct definition *first = catalog_first_named(c, s->name);
+        if (first != NULL && first->is_deleted)
+            plan_renew(o->plan, s);
+        if (!s->is_created)
+            return s;
+    }
+    return NULL;
+}
+
+bool operator_set_up(struct queue_operator *o)
+{
+    struct slot *s;
+    if (!is_ready(o))
+        return false;
+    if (o->setup_steps == 0) {
+        create_shared_topic(o);
+    } else if (o->setup_steps < SIM_EXCHANGES) {
+        create_exchange(o, o->setup_steps);
+    } else if ((s = missing_slot(o)) != NULL) {
+        create_queue(o, s);
+    } else if (o->bindings_due > 0) {
+        o->bindings_due--;
+        add_binding(o);
+    } else {
+        return true;
+    }
+    return false;
+}
+
+/* ---- changes ---- */
+
+static void remove_binding(struct queue_operator *o)
+{
+    const struct catalog *c = &o->verifier->catalog;
+    const struct destination *to = &c->routes[draw(o, c->route_count)].to;
+    if (to->exchange == BY_NAME)
+        return;
+    begin(o, "queue_bindings_removed", to->queue, NULL);
+    change_binding(o, FLOTILLA__QUEUES__ACTION__UNBIND, to);
+}
+
+static void alter(struct queue_operator *o, const struct definition *d)
+{
+    char number[16];
+    struct queue_setting change = {"paused", draw(o, 2) == 0 ? "true" : "false"};
+    snprintf(number, sizeof(number), "%u", 5 + draw(o, 50));
+    /* Only a queue that may have dead letters gets a length limit. */
+    if (d->settings.max_length != QUEUE_NO_LIMIT && draw(o, 2) == 0)
+        change = (struct queue_setting){"max-length", draw(o, 3) == 0 ? "none" : number};
+    else if (d->settings.rate != QUEUE_NO_LIMIT && draw(o, 2) == 0)
+        change = (struct queue_setting){"rate", number};
+    begin(o, strcmp(change.value, "true") == 0 ? "queues_paused" : "queues_altered", d->name, NULL);
+    change_queue(o, FLOTILLA__QUEUES__ACTION__ALTER_QUEUE, d->name, &change, 1);
+}
+
+static void scan(struct queue_operator *o, const struct definition *d, enum scan_action action)
+{
+    Flotilla__Queues__ScanRequest m = FLOTILLA__QUEUES__SCAN_REQUEST__INIT;
+    Flotilla__Queues__Cursor cursor = FLOTILLA__QUEUES__CURSOR__INIT;
+    cursor.partition = draw(o, d->partitions);
+    m.vhost = TEXT(VHOST_DEFAULT);
+    m.queue = TEXT(d->name);
+    m.action = action;
+    m.cursor = &cursor;
+    m.selector = TEXT(draw(o, 2) == 0 ? HEADER_COLOR " <> '1'" : "");
+    m.target = action == SCAN_REDRIVE ? plan_any_target(o->plan)->name : TEXT("");
+    m.max_messages = 1 + draw(o, 40);
+    m.timeout_ms = CALL_MS;
+    if (strcmp(m.target, d->name) == 0)
+        return;
+    if (action == SCAN_DISCARD)
+        fates_allow_purge(o->verifier, d->name);
+    begin(o,
+          action == SCAN_REDRIVE   ? "queue_scans_redrive"
+          : action == SCAN_DISCARD ? "queue_scans_discard"
+                                   : "queue_scans_list",
+          d->name, NULL);
+    send_request(o, FRAME_QUEUE_SCAN, &m.base);
+}
+
+static void describe(struct queue_operator *o, const struct definition *d)
+{
+    Flotilla__Queues__StatsRequest m = FLOTILLA__QUEUES__STATS_REQUEST__INIT;
+    char *name = TEXT(d->name);
+    m.vhost = TEXT(VHOST_DEFAULT);
+    m.queues = &name;
+    m.n_queues = 1;
+    m.timeout_ms = CALL_MS;
+    begin(o, "queues_described", d->name, NULL);
+    send_request(o, FRAME_QUEUE_STATS, &m.base);
+}
+
+static void change_at_random(struct queue_operator *o, const struct definition *d)
+{
+    unsigned choice = draw(o, 24);
+    if (choice < 3) {
+        add_binding(o);
+    } else if (choice < 6) {
+        remove_binding(o);
+    } else if (choice < 10) {
+        alter(o, d);
+    } else if (choice < 20) {
+        scan(o, d, choice < 17 ? SCAN_REDRIVE : choice < 19 ? SCAN_DISCARD : SCAN_LIST);
+    } else if (choice < 22) {
+        describe(o, d);
+    } else if (choice == 22) {
+        fates_allow_purge(o->verifier, d->name);
+        begin(o, "queues_purged", d->name, NULL);
+        change_queue(o, FLOTILLA__QUEUES__ACTION__PURGE_QUEUE, d->name, NULL, 0);
+    } else {
+        begin(o, "queues_deleted", d->name, NULL);
+        change_queue(o, FLOTILLA__QUEUES__ACTION__DELETE_QUEUE, d->name, NULL, 0);
+    }
+}
+
+void operator_step(struct queue_operator *o)
+{
+    if (!operator_set_up(o))
+        return;
+    const struct definition *d = catalog_any_queue(&o->verifier->catalog);
+    if (d != NULL)
+        change_at_random(o, d);
+    o->next_ns = verifier_now_ns(o->verifier) + draw(o, GAP_MAX_MS) * NS_PER_MS;
+}
+
+void operator_release(struct queue_operator *o, const char *queue)
+{
+    static const struct queue_setting changes[] = {
+        {"paused", "false"}, {"rate", "none"}, {"breaker", "none"}};
+    if (!is_ready(o))
+        return;
+    begin(o, "queues_altered", queue, NULL);
+    change_queue(o, FLOTILLA__QUEUES__ACTION__ALTER_QUEUE, queue, changes,
+                 sizeof(changes) / sizeof(changes[0]));
+}

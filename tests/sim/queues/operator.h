@@ -1,0 +1,37 @@
+/* The operator creates the exchanges, queues and bindings of the plan. During the faults it changes bindings
+ * and settings, and purges, redrives and deletes queues. It has one request in flight at a time. */
+#ifndef SIM_QUEUES_OPERATOR_H
+#define SIM_QUEUES_OPERATOR_H
+
+#include "tests/sim/clients/workload.h"
+#include "tests/sim/queues/plan.h"
+#include "tests/sim/queues/verifier.h"
+
+struct queue_operator {
+    struct queue_verifier *verifier;
+    struct plan *plan;
+    struct workload *workload;
+    unsigned setup_steps;  /* The number of confirmed steps that precede the queues. */
+    unsigned bindings_due; /* The number of bindings to add before the next other change. */
+    bool has_faults;       /* False until the first fault may have been injected. */
+    uint64_t next_ns;
+
+    /* The request in flight. */
+    bool is_busy;
+    const char *counter;
+    void (*on_success)(struct queue_operator *o);
+    struct slot *slot;
+    const struct route *route;
+    /* A declaration of a transient queue ends with this process. */
+    const struct sim_node *node;
+    unsigned incarnation;
+};
+
+/* Continues to create the plan. Returns true if it is complete. */
+bool operator_set_up(struct queue_operator *o);
+/* Completes the plan, or makes a random change if one is due. */
+void operator_step(struct queue_operator *o);
+/* Resumes a queue and removes its rate limit, unless a request is in flight. */
+void operator_release(struct queue_operator *o, const char *queue);
+
+#endif

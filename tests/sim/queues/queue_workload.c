@@ -1,0 +1,214 @@
+/* Keeps the queue clients running on the machines and nodes that are up. */
+#include "tests/sim/queues/queue_workload.h"
+#include "node/base/memory.h"
+#include "node/cluster/cluster.h"
+#include "proto/util/units.h"
+#include "tests/sim/queues/operator.h"
+#include "tests/sim/queues/publishers.h"
+#include "tests/sim/queues/replay.h"
+#include "tests/sim/queues/taps.h"
+#include "tests/sim/queues/workers.h"
+#include <stdio.h>
+
+enum { LOCAL_PUBLISHERS = 2, REMOTE_PUBLISHERS = 2, WORKERS_PER_MACHINE = 2, STAFFING_MS = 100 };
+
+struct queue_machine {
+    const struct sim_client
+        *neighbor; /* The machine's topic client, which changes when the process restarts. */
+    struct sim_publisher *publisher; /* May be NULL. */
+    struct workers *workers;         /* NULL while the machine is down. */
+};
+
+struct queue_workload {
+    struct workload *workload;
+    struct queue_verifier verifier;
+    struct plan plan;
+    struct queue_operator operator;
+    struct publishing publishing;
+    struct queue_machine machines[WORKLOAD_MACHINES];
+    struct sim_publisher *local[LOCAL_PUBLISHERS]; /* On the first nodes; NULL while there is none. */
+    uint64_t staffing_ns;                          /* When workers are next added. */
+    bool has_started;
+};
+
+/* ---- nodes ---- */
+
+static void on_node_started(void *data, struct sim_node *n)
+{
+    struct queue_workload *q = data;
+    taps_install(&q->verifier, n);
+    if (n->id <= LOCAL_PUBLISHERS)
+        q->local[n->id - 1] = NULL;
+}
+
+static void on_node_stopping(void *data, struct sim_node *n)
+{
+    struct queue_workload *q = data;
+    if (n->id > LOCAL_PUBLISHERS || q->local[n->id - 1] == NULL)
+        return;
+    publishers_close_local(q->local[n->id - 1]);
+    q->local[n->id - 1] = NULL;
+}
+
+struct queue_workload *queue_workload_create(struct sim_cluster *cluster, struct workload *workload)
+{
+    struct queue_workload *q = memory_zalloc(sizeof(*q));
+    q->workload = workload;
+    q->verifier.cluster = q->verifier.catalog.cluster = cluster;
+    q->verifier.history = workload->history;
+    plan_draw(&q->plan, cluster->sim);
+    q->operator=(struct queue_operator){.verifier = &q->verifier, .plan = &q->plan, .workload = workload};
+    q->publishing = (struct publishing){.verifier = &q->verifier, .plan = &q->plan};
+    cluster->observer = (struct cluster_observer){q, on_node_started, on_node_stopping};
+    for (unsigned i = 0; i < cluster->count; i++)
+        on_node_started(q, &cluster->nodes[i]);
+    return q;
+}
+
+/* ---- machines ---- */
+
+static void follow_machine(struct queue_workload *q, unsigned i)
+{
+    /* With the short request timeout of the other clients, few connections would outlast an election. */
+    static const char *const patient[] = {
+        "delivery.timeout.ms", "8000", "request.timeout.ms", "4000", "connect.timeout.ms", "300", NULL};
+    const struct workload_machine *machine = &q->workload->machines[i];
+    struct queue_machine *m = &q->machines[i];
+    if (m->neighbor == machine->client)
+        return;
+    *m = (struct queue_machine){.neighbor = machine->client};
+    if (machine->client == NULL)
+        return;
+    struct sim_client *client =
+        workload_create_client(q->workload, machine->host, i % 2 == 0 ? patient : NULL, ACCOUNT_APPLICATION);
+    m->workers = workers_create(&q->verifier, client);
+    if (q->publishing.has_ended)
+        workers_drain(m->workers);
+    else if (i < REMOTE_PUBLISHERS)
+        m->publisher = publishers_add_remote(&q->publishing, client);
+}
+
+/* Returns the workers of a random machine, or NULL if it is down. */
+static struct workers *any_workers(struct queue_workload *q)
+{
+    return q->machines[sim_random(q->plan.sim, q->workload->machine_count)].workers;
+}
+
+static void add_any_worker(struct queue_workload *q)
+{
+    struct workers *workers = any_workers(q);
+    const struct definition *d = catalog_any_queue(&q->verifier.catalog);
+    if (workers != NULL && d != NULL && workers_count(workers, NULL) < WORKERS_PER_MACHINE)
+        workers_add(workers, d->name,
+                    d->settings.max_attempts != QUEUE_NO_LIMIT && plan_has(&q->plan, d->name));
+}
+
+static bool has_worker(const struct queue_workload *q, const char *queue)
+{
+    for (unsigned i = 0; i < WORKLOAD_MACHINES; i++)
+        if (q->machines[i].workers != NULL && workers_count(q->machines[i].workers, queue) > 0)
+            return true;
+    return false;
+}
+
+/* A queue that has a worker gets no other one, so a receiver that is stuck keeps its queue from draining. */
+static void release_queue(void *data, const struct queue_meta *meta)
+{
+    struct queue_workload *q = data;
+    struct workers *workers = any_workers(q);
+    if (meta->settings.paused != QUEUE_RUNNING || meta->settings.rate != QUEUE_NO_LIMIT)
+        operator_release(&q->operator, meta->name);
+    if (workers != NULL && !has_worker(q, meta->name))
+        workers_add(workers, meta->name, false);
+}
+
+static void add_workers(struct queue_workload *q)
+{
+    if (verifier_now_ns(&q->verifier) < q->staffing_ns)
+        return;
+    q->staffing_ns = verifier_now_ns(&q->verifier) + sim_random(q->plan.sim, STAFFING_MS * NS_PER_MS);
+    const struct sim_node *controller = cluster_controller_node(q->verifier.cluster);
+    if (!q->publishing.has_ended)
+        add_any_worker(q);
+    else if (controller != NULL)
+        metadata_each_queue(cluster_metadata(controller->node->cluster), release_queue, q);
+}
+
+/* ---- phases ---- */
+
+bool queue_workload_set_up(struct queue_workload *q)
+{
+    return q == NULL || operator_set_up(&q->operator);
+}
+
+void queue_workload_start(struct queue_workload *q)
+{
+    if (q != NULL)
+        q->has_started = q->operator.has_faults = true;
+}
+
+void queue_workload_step(struct queue_workload *q)
+{
+    if (q == NULL || q->verifier.is_stopped)
+        return;
+    struct sim_cluster *cluster = q->verifier.cluster;
+    catalog_read_all(&q->verifier.catalog);
+    for (const struct sim_node *n = cluster->nodes; n < cluster->nodes + cluster->count; n++)
+        if (cluster_node_is_up(n) && n->has_run)
+            taps_check_node(n);
+    if (!q->has_started)
+        return;
+    for (unsigned i = 0; i < q->workload->machine_count; i++)
+        follow_machine(q, i);
+    add_workers(q);
+    if (q->publishing.has_ended)
+        return;
+    for (unsigned i = 0; i < LOCAL_PUBLISHERS && i < cluster->count; i++)
+        if (q->local[i] == NULL)
+            q->local[i] = publishers_add_local(&q->publishing, &cluster->nodes[i]);
+    operator_step(&q->operator);
+}
+
+void queue_workload_end(struct queue_workload *q)
+{
+    if (q == NULL)
+        return;
+    q->publishing.has_ended = true;
+    for (unsigned i = 0; i < WORKLOAD_MACHINES; i++)
+        if (q->machines[i].workers != NULL)
+            workers_drain(q->machines[i].workers);
+}
+
+static bool is_publishing(const struct queue_workload *q)
+{
+    for (unsigned i = 0; i < WORKLOAD_MACHINES; i++)
+        if (q->machines[i].publisher != NULL && publishers_pending(q->machines[i].publisher) > 0)
+            return true;
+    for (unsigned i = 0; i < LOCAL_PUBLISHERS; i++)
+        if (q->local[i] != NULL && publishers_pending(q->local[i]) > 0)
+            return true;
+    return false;
+}
+
+bool queue_workload_is_drained(struct queue_workload *q, char *why, size_t why_size)
+{
+    if (q == NULL)
+        return true;
+    if (is_publishing(q)) {
+        snprintf(why, why_size, "a published message has no result");
+        return false;
+    }
+    const struct catalog *c = &q->verifier.catalog;
+    for (uint64_t id = 0; id < catalog_id_limit(c); id++) {
+        const struct definition *d = catalog_find(c, id);
+        if (d != NULL && !d->is_deleted && !progress_queue_is_drained(&q->verifier, d, why, why_size))
+            return false;
+    }
+    return true;
+}
+
+void queue_workload_stop_checks(struct queue_workload *q)
+{
+    if (q != NULL)
+        q->verifier.is_stopped = true;
+}

@@ -1,0 +1,293 @@
+/* Replays the committed entries of a queue log. */
+#include "tests/sim/queues/replay.h"
+#include "node/base/memory.h"
+#include "node/queue/table/state_entry.h"
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    CURSOR_CHECK_INTERVAL = 16 /* In entries. A mistake stays in the table, so a later check finds it. */
+};
+
+static int compare_log(const void *key, const void *item)
+{
+    uint64_t a = *(const uint64_t *)key, b = ((const struct log_model *)item)->id;
+    return (a > b) - (a < b);
+}
+
+static int compare_queue(const void *key, const void *item)
+{
+    uint64_t a = *(const uint64_t *)key, b = ((const struct queue_model *)item)->definition->id;
+    return (a > b) - (a < b);
+}
+
+struct log_model *replay_find(const struct queue_verifier *v, uint64_t log_id)
+{
+    return sorted_set_find(&v->logs, &log_id, compare_log);
+}
+
+void replay_add(struct queue_verifier *v, struct log_model *log)
+{
+    sorted_set_insert(&v->logs, &log->id, compare_log, log);
+}
+
+struct queue_model *replay_queue(const struct log_model *log, uint64_t queue_id)
+{
+    return sorted_set_find(&log->queues, &queue_id, compare_queue);
+}
+
+int64_t replay_end(const struct log_model *log)
+{
+    return (int64_t)(log->records.size / sizeof(struct record_model));
+}
+
+const struct record_model *replay_record(const struct log_model *log, int64_t offset)
+{
+    return (const struct record_model *)log->records.data + offset;
+}
+
+struct copy *replay_copy(struct queue_model *q, int64_t offset)
+{
+    size_t missing = (size_t)replay_end(q->log) * sizeof(struct copy) - q->copies.size;
+    if (missing > 0)
+        memset(bytes_extend(&q->copies, missing), 0, missing);
+    return (struct copy *)q->copies.data + offset;
+}
+
+bool replay_is_unsettled(struct queue_model *q, int64_t offset)
+{
+    const struct record_model *r = replay_record(q->log, offset);
+    const struct definition *d = q->definition;
+    bool belongs = r->only_queue_id != 0 ? r->only_queue_id == d->id : d->color < 0 || d->color == r->color;
+    return offset >= q->unsettled_from && belongs && replay_copy(q, offset)->fate != FATE_SETTLED;
+}
+
+void replay_fail(const struct queue_model *q, int64_t offset, const char *format, ...)
+{
+    char text[256];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    VERIFIER_FAIL(q->log->verifier, "queue %s, log %s, index %" PRIu64 ": offset %" PRId64 " %s",
+                  q->definition->name, q->log->name, q->log->index, offset, text);
+}
+
+/* ---- the whole queue ---- */
+
+/* Advances `unsettled_from`. A size limit deletes records that no cursor has reached. */
+static void pass_settled(struct queue_model *q)
+{
+    const struct log_model *log = q->log;
+    for (; q->unsettled_from < replay_end(log); q->unsettled_from++) {
+        bool is_lost =
+            log->has_size_limit && q->unsettled_from < log->start_offset &&
+            replay_copy(q, q->unsettled_from)->fate == FATE_BACKLOG &&
+            q->unsettled_from < queue_state_lowest_cursor(queue_table_find(&log->table, q->definition->id));
+        if (!is_lost && replay_is_unsettled(q, q->unsettled_from))
+            return;
+        verifier_count(log->verifier, "queue_messages_lost_to_size_limit", is_lost);
+    }
+}
+
+void replay_check_start(struct log_model *log, int64_t offset)
+{
+    if (offset <= log->start_offset)
+        return;
+    log->start_offset = offset;
+    verifier_count(log->verifier, "queue_logs_trimmed", log->is_private);
+    for (size_t i = 0; i < log->queues.count && !log->has_size_limit; i++) {
+        struct queue_model *q = log->queues.items[i];
+        if (q->unsettled_from < offset)
+            replay_fail(q, q->unsettled_from, "is not settled, but a replica starts at %" PRId64, offset);
+    }
+}
+
+static bool is_taken_up(const struct queue_model *q, const struct queue_state *s, int64_t offset)
+{
+    const struct message_facts *facts = &replay_record(q->log, offset)->facts;
+    const struct queue_settings *settings = &q->definition->settings;
+    uint32_t level = facts->priority < 0 ? settings->default_priority : (uint32_t)facts->priority;
+    bool is_deferred = facts->due_ms > 0 && !settings->ordered_by_key &&
+                       due_position_before(s->timer, (struct due_position){facts->due_ms, offset});
+    return offset < s->floor || range_set_at(&s->skipped, offset) != NULL ||
+           (offset < s->next[level < s->levels ? level : s->levels - 1] && !is_deferred);
+}
+
+void replay_check_cursors(struct queue_model *q)
+{
+    const struct log_model *log = q->log;
+    const struct queue_state *s = queue_table_find(&log->table, q->definition->id);
+    int64_t from = q->unsettled_from > log->start_offset ? q->unsettled_from : log->start_offset;
+    int64_t end = s->skipped.count > 0 ? replay_end(log) : queue_state_highest_cursor(s);
+    if (end > replay_end(log)) {
+        replay_fail(q, end, "is a cursor's position, beyond the end of the log");
+        return;
+    }
+    for (int64_t offset = from; offset < end; offset++) {
+        int fate = replay_copy(q, offset)->fate;
+        if (fate != FATE_BACKLOG && !is_taken_up(q, s, offset))
+            replay_fail(q, offset, "is open or settled, but will be taken up again");
+        if (fate == FATE_BACKLOG && replay_is_unsettled(q, offset) && is_taken_up(q, s, offset))
+            replay_fail(q, offset, "was passed, but is neither open nor settled");
+    }
+}
+
+/* ---- state entries ---- */
+
+static void add_queue(struct log_model *log, const struct operation *op)
+{
+    const struct definition *d = catalog_find(&log->verifier->catalog, op->queue_id);
+    if (d == NULL) /* The queue was deleted before the catalog saw it. */
+        return;
+    struct queue_model *q = memory_zalloc(sizeof(*q));
+    *q = (struct queue_model){.log = log, .definition = d, .unsettled_from = op->create.offset};
+    sorted_set_insert(&log->queues, &d->id, compare_queue, q);
+    if (log->is_private && op->create.offset != 0)
+        replay_fail(q, op->create.offset, "is the start of a new private queue");
+}
+
+static bool is_committed(const struct queue_model *q, int64_t end)
+{
+    if (end > replay_end(q->log))
+        replay_fail(q, end - 1, "is named by an operation, but is not in the log");
+    return end <= replay_end(q->log);
+}
+
+static void change_fates(struct queue_model *q, const struct operation *op)
+{
+    if (op->type == OPERATION_PUT && is_committed(q, op->range.end)) {
+        for (int64_t offset = op->range.first; offset < op->range.end; offset++)
+            fates_open(q, offset, &op->range);
+    } else if (op->type == OPERATION_SETTLE && is_committed(q, op->settle.end)) {
+        for (int64_t offset = op->settle.first; offset < op->settle.end; offset++)
+            fates_settle(q, offset, (enum queue_total)op->settle.total);
+    } else if (op->type == OPERATION_CARRY && is_committed(q, op->carry.end)) {
+        for (int64_t offset = q->unsettled_from; offset < op->carry.end; offset++)
+            if (replay_is_unsettled(q, offset))
+                replay_fail(q, offset, "is voided by a carry without a copy");
+    } else if (op->type == OPERATION_PURGE && is_committed(q, op->offset)) {
+        for (int64_t offset = q->unsettled_from; offset < op->offset; offset++) {
+            int fate = replay_copy(q, offset)->fate;
+            if (replay_is_unsettled(q, offset) && fate != MESSAGE_LEASED && fate != MESSAGE_MOVING)
+                fates_settle(q, offset, TOTAL_PURGED);
+        }
+    }
+}
+
+static void execute(struct log_model *log, const struct operation *op)
+{
+    struct queue_verifier *v = log->verifier;
+    struct queue_model *q = replay_queue(log, op->queue_id);
+    if (q != NULL)
+        change_fates(q, op);
+    if (queue_table_execute(&log->table, op) != 0) {
+        VERIFIER_FAIL(v, "log %s, index %" PRIu64 ": operation %d does not fit the committed state",
+                      log->name, log->index, op->type);
+    } else if (op->type == OPERATION_CREATE) {
+        add_queue(log, op);
+    } else if (op->type == OPERATION_DROP && q != NULL) {
+        if (!q->definition->is_deleted)
+            replay_fail(q, 0, "is dropped with a queue that was not deleted");
+        sorted_set_remove(&log->queues, &op->queue_id, compare_queue);
+    }
+}
+
+static void check_queue(struct queue_model *q)
+{
+    const struct log_model *log = q->log;
+    const struct queue_state *s = queue_table_find(&log->table, q->definition->id);
+    pass_settled(q);
+    if (s->open.messages > log->open_limit)
+        replay_fail(q, q->unsettled_from, "is one of %" PRIu64 " open messages", s->open.messages);
+    if (log->index % CURSOR_CHECK_INTERVAL == 0)
+        replay_check_cursors(q);
+}
+
+static void execute_entry(struct log_model *log, const struct state_entry *entry)
+{
+    struct reader r;
+    struct operation op;
+    reader_init(&r, entry->table_operations, entry->table_size);
+    while (reader_left(&r) > 0 && operation_decode(&r, &op) == 0)
+        execute(log, &op);
+    for (size_t i = 0; i < log->queues.count; i++)
+        check_queue(log->queues.items[i]);
+}
+
+static void discard_tied(struct log_model *log)
+{
+    verifier_count(log->verifier, "queue_tied_entries_without_batch", log->tied.size > 0);
+    bytes_clear(&log->tied);
+}
+
+void replay_apply_state(struct log_model *log, uint64_t index, const void *bytes, size_t size)
+{
+    struct state_entry entry;
+    if (index <= log->index)
+        return;
+    log->index = index;
+    discard_tied(log);
+    if (state_entry_decode(bytes, size, &entry) != 0)
+        VERIFIER_FAIL(log->verifier, "log %s, index %" PRIu64 ": malformed state entry", log->name, index);
+    else if (entry.is_tied)
+        bytes_append(&log->tied, bytes, size);
+    else
+        execute_entry(log, &entry);
+}
+
+/* ---- batches ---- */
+
+static void add_record(struct log_model *log, const struct record *record, struct arrival *arrival)
+{
+    struct record_model r = {.message = messages_identify(log->verifier, record->value, record->value_size)};
+    int64_t color = -1, only_queue_id = 0;
+    message_facts_of(record, &r.facts);
+    message_header_number(message_header(record, HEADER_COLOR), &color);
+    message_header_number(message_header(record, HEADER_ONLY_QUEUE), &only_queue_id);
+    r.color = (int)color;
+    r.only_queue_id = (uint64_t)only_queue_id;
+    bool is_carried = message_header_number(message_header(record, HEADER_CARRIED), &r.facts.timestamp_ms);
+    bytes_append(&log->records, &r, sizeof(r));
+    arrival->record = record;
+    if (is_carried && log->queues.count > 0)
+        fates_carry(log->queues.items[0], record->offset);
+    else if (!is_carried && r.message != NULL && (arrival->owner != NULL || !log->is_private))
+        messages_arrived(log->verifier, r.message, arrival);
+}
+
+static const struct definition *owner_of(const struct log_model *log)
+{
+    return log->is_private ? catalog_owner_of_log(&log->verifier->catalog, log->id) : NULL;
+}
+
+void replay_apply_batch(struct log_model *log, uint64_t index, const struct slice *batch)
+{
+    struct batch_reader reader;
+    struct record record;
+    struct state_entry tied;
+    if (index <= log->index)
+        return;
+    if (index != log->index + 1)
+        discard_tied(log);
+    log->index = index;
+    if (batch_reader_init(&reader, batch->data, batch->size, BATCH_MAX_SIZE) != 0 ||
+        reader.header.base_offset != replay_end(log)) {
+        VERIFIER_FAIL(log->verifier, "log %s, index %" PRIu64 ": the batch does not continue the log",
+                      log->name, index);
+        return;
+    }
+    struct arrival arrival = {.log_id = log->id,
+                              .owner = owner_of(log),
+                              .is_move = log->tied.size > 0,
+                              .latest_ms = log->latest_ms};
+    while (batch_reader_next(&reader, &record) == 1)
+        add_record(log, &record, &arrival);
+    batch_reader_close(&reader);
+    if (log->tied.size > 0 && state_entry_decode(log->tied.data, log->tied.size, &tied) == 0)
+        execute_entry(log, &tied);
+    bytes_clear(&log->tied);
+}

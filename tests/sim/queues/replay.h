@@ -1,0 +1,136 @@
+/* The model of a queue log. It replays each committed entry once, when the first replica applies it, and
+ * keeps the fate of every record in every queue. Unlike an engine, it sees the records and forgets nothing.
+ *
+ * - A record is not taken up, open, or settled for a cause that the workload or the settings have given.
+ * - A message has one lease at a time and none once it is settled. Its delivery numbers rise by one.
+ * - Every delivery has a committed lease, and no two deliveries to applications have the same number.
+ * - No message is leased before it is due, ahead of an unsettled message of its key, beyond the rate, or
+ *   while another single active consumer has leases.
+ * - A lease ends only by a settlement, at its deadline, or together with its holder (holders.h).
+ * - A carried message is live exactly once, and keeps its counts.
+ * - The log never starts above an unsettled message, unless it has a size limit. */
+#ifndef SIM_QUEUES_REPLAY_H
+#define SIM_QUEUES_REPLAY_H
+
+#include "node/queue/table/table.h"
+#include "tests/sim/queues/holders.h"
+#include "tests/sim/queues/messages.h"
+
+struct record_model {
+    struct tracked_message *message;
+    struct message_facts facts;
+    uint64_t only_queue_id;
+    int color;
+};
+
+/* The values in between are those of enum message_state. */
+enum { FATE_BACKLOG = 0, FATE_SETTLED = MESSAGE_MOVING + 1 };
+
+/* One record in one queue. */
+struct copy {
+    int fate;
+    uint32_t deliveries, failures;
+    struct holder_id holder;
+    int64_t time_ms; /* As in struct range. */
+    struct move_facts move;
+    uint32_t leases;   /* The number of committed leases. */
+    uint32_t sent;     /* The number of deliveries that leaders have sent, without repetitions. */
+    uint64_t received; /* A bit for each of the first delivery numbers that an application has seen. */
+    bool is_acknowledged, is_rejected; /* By an application. */
+    bool has_settlement;               /* A router has sent one during the current lease. */
+};
+
+struct queue_model {
+    struct log_model *log;
+    const struct definition *definition;
+    int64_t unsettled_from; /* All records below it are settled or are not the queue's. */
+    struct bytes copies;    /* An array of struct copy, indexed by offset. */
+    uint64_t bucket_term;   /* The term that the token bucket belongs to. */
+    uint64_t bucket_ns;
+    double tokens;
+};
+
+struct log_model {
+    struct queue_verifier *verifier;
+    uint64_t id;
+    uint32_t partition;
+    char name[48];
+    bool is_private;
+    bool has_size_limit;
+    uint64_t open_limit; /* Limit on the open messages of a queue. */
+
+    uint64_t index; /* Of the last entry that was replayed. */
+    struct bytes tied;
+    struct bytes records; /* An array of struct record_model, indexed by offset. */
+    struct queue_table table;
+    struct sorted_set queues; /* struct queue_model, by queue id. */
+    struct holder_models holders;
+    struct bytes digests; /* For taps.c: an array of uint32_t. */
+
+    uint64_t term;        /* Of the newest leader. */
+    int64_t latest_ms;    /* The highest time that a leader has read. */
+    int64_t current_ms;   /* The last time that a leader has read. */
+    int64_t start_offset; /* The highest of all replicas. */
+};
+
+/* ---- replay.c: replaying ---- */
+
+struct log_model *replay_find(const struct queue_verifier *v, uint64_t log_id); /* NULL if it is unknown. */
+void replay_add(struct queue_verifier *v, struct log_model *log);
+/* These two ignore an entry that was replayed before. */
+void replay_apply_batch(struct log_model *log, uint64_t index, const struct slice *batch);
+void replay_apply_state(struct log_model *log, uint64_t index, const void *entry, size_t size);
+/* Checks the log start offset of a replica. */
+void replay_check_start(struct log_model *log, int64_t offset);
+/* Compares the cursors and the timer with the fates of the records. */
+void replay_check_cursors(struct queue_model *q);
+
+int64_t replay_end(const struct log_model *log);
+const struct record_model *replay_record(const struct log_model *log, int64_t offset);
+struct queue_model *replay_queue(const struct log_model *log, uint64_t queue_id); /* NULL if it is unknown. */
+/* The offset must be below replay_end. The result is valid until the next batch is replayed. */
+struct copy *replay_copy(struct queue_model *q, int64_t offset);
+/* Returns true if the record belongs to the queue and is not settled. */
+bool replay_is_unsettled(struct queue_model *q, int64_t offset);
+/* Reports a violation that concerns one record of a queue. */
+void replay_fail(const struct queue_model *q, int64_t offset, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+
+/* ---- fates.c: the rules for a change of fate ---- */
+
+void fates_open(struct queue_model *q, int64_t offset, const struct range *range);
+void fates_settle(struct queue_model *q, int64_t offset, enum queue_total cause);
+/* Passes the fate of a waiting message on to its copy at `offset`. */
+void fates_carry(struct queue_model *q, int64_t offset);
+/* Allows the queue with this name to purge and discard messages. */
+void fates_allow_purge(struct queue_verifier *v, const char *queue);
+
+/* ---- deliveries.c: what leaders, routers and applications do with leases ---- */
+
+/* Checks the rate of the leases in a state entry that the leader of `term` has proposed at `now_ns`. */
+void deliveries_proposed(struct log_model *log, uint64_t term, uint64_t now_ns, const void *entry,
+                         size_t size);
+void deliveries_sent(struct log_model *log, const Flotilla__QueueFrame *frame);
+void deliveries_settling(struct log_model *log, uint64_t queue_id,
+                         Flotilla__QueueSettlement *const *settlements, size_t count);
+
+struct receipt {
+    const char *queue;
+    struct message_ref ref;
+    const void *body;
+    size_t body_size;
+};
+/* Checks a message that an application has received. */
+void deliveries_received(struct queue_verifier *v, const struct receipt *receipt);
+/* Records the application's decision, before it passes that to its client. */
+void deliveries_decided(struct queue_verifier *v, const struct receipt *receipt,
+                        enum message_outcome outcome);
+
+/* ---- progress.c ---- */
+
+/* Returns true if the queue has settled all its messages, except those that a wrong clock has scheduled for
+ * the far future. Otherwise `why` describes one. */
+bool progress_queue_is_drained(struct queue_verifier *v, const struct definition *d, char *why,
+                               size_t why_size);
+
+#endif

@@ -1,0 +1,320 @@
+/* Wraps the listener and the operations of each queue log, and the frames of each queue host. */
+#include "tests/sim/queues/taps.h"
+#include "node/base/memory.h"
+#include "node/queue/engine_probe.h"
+#include "node/queue/host_internal.h"
+#include "node/queue/leader/served_queue.h"
+#include "proto/crc32c.h"
+#include "tests/sim/queues/replay.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { DIGEST_INTERVAL = 8 /* In entries. A difference stays in the state, so a later digest shows it. */ };
+
+struct host_tap {
+    struct queue_verifier *verifier;
+    struct sim_node *node;
+    struct queue_host *host;
+    struct queue_engine_host services;   /* The host's own. */
+    struct queue_link_receiver receiver; /* The host's own. */
+};
+
+struct log_tap {
+    struct queue_log_ops ops;
+    struct host_tap *host;
+    struct log_model *model;
+    struct queue_log *log;
+    struct queue_engine *engine;
+    const struct queue_log_ops *log_ops;
+    const struct queue_log_listener *listener;
+    uint64_t term; /* The term in which the replica leads, or 0. */
+};
+
+static bool is_checking(const struct log_tap *t)
+{
+    return !t->host->verifier->is_stopped;
+}
+
+static bool is_newest_leader(const struct log_tap *t)
+{
+    return is_checking(t) && t->term != 0 && t->term == t->model->term;
+}
+
+static void read_definitions(const struct host_tap *h)
+{
+    if (h->host->cluster != NULL)
+        catalog_read_node(&h->verifier->catalog, h->node);
+}
+
+/* ---- replicas ---- */
+
+static void compare_with_other_replicas(const struct log_tap *t, uint64_t index)
+{
+    struct bytes state = {0}, *all = &t->model->digests;
+    t->listener->snapshot(t->engine, &state);
+    uint32_t digest = crc32c(0, state.data, state.size) | 1, unknown = 0;
+    bytes_close(&state);
+    while (all->size <= index / DIGEST_INTERVAL * sizeof(digest))
+        bytes_append(all, &unknown, sizeof(unknown));
+    uint32_t *first = (uint32_t *)all->data + index / DIGEST_INTERVAL;
+    if (*first != unknown && *first != digest)
+        VERIFIER_FAIL(t->host->verifier, "log %s: node %u has a different queue state at index %" PRIu64,
+                      t->model->name, t->host->node->id, index);
+    verifier_count(t->host->verifier, "queue_states_compared", *first != unknown);
+    *first = digest;
+}
+
+static void compare_plan(const struct log_tap *t)
+{
+    struct queue_engine_probe probe = queue_engine_probe(t->engine);
+    if (probe.ahead == NULL || !probe.is_at_rest)
+        return;
+    verifier_count(t->host->verifier, "queue_plans_compared", 1);
+    if (queue_table_digest(probe.ahead) != queue_table_digest(probe.committed))
+        VERIFIER_FAIL(t->host->verifier,
+                      "log %s: the plan of node %u differs from the committed state at rest", t->model->name,
+                      t->host->node->id);
+}
+
+static void after_apply(const struct log_tap *t, uint64_t index)
+{
+    if (!is_checking(t) || index % DIGEST_INTERVAL != 0)
+        return;
+    compare_with_other_replicas(t, index);
+    compare_plan(t);
+}
+
+/* ---- the listener. The model comes first, because the engine sends deliveries while it applies. ---- */
+
+static void on_batch_applied(void *data, uint64_t index, const struct batch_header *header,
+                             const struct slice *batch)
+{
+    const struct log_tap *t = data;
+    read_definitions(t->host);
+    if (is_checking(t))
+        replay_apply_batch(t->model, index, batch);
+    t->listener->batch_applied(t->engine, index, header, batch);
+    after_apply(t, index);
+}
+
+static int on_state_applied(void *data, uint64_t index, const void *entry, size_t size)
+{
+    const struct log_tap *t = data;
+    if (is_checking(t))
+        replay_apply_state(t->model, index, entry, size);
+    int status = t->listener->state_applied(t->engine, index, entry, size);
+    if (status != 0 && is_checking(t))
+        VERIFIER_FAIL(t->host->verifier, "log %s: node %u rejects the state entry at index %" PRIu64,
+                      t->model->name, t->host->node->id, index);
+    after_apply(t, index);
+    return status;
+}
+
+static void on_snapshot(void *data, struct bytes *out)
+{
+    const struct log_tap *t = data;
+    t->listener->snapshot(t->engine, out);
+}
+
+static int on_restore(void *data, const void *state, size_t size)
+{
+    const struct log_tap *t = data;
+    int status = t->listener->restore(t->engine, state, size);
+    if (status != 0)
+        VERIFIER_FAIL(t->host->verifier, "log %s: node %u rejects a snapshot", t->model->name,
+                      t->host->node->id);
+    verifier_count(t->host->verifier, "queue_snapshots_restored", size > 0);
+    return status;
+}
+
+static int64_t on_held_offset(void *data)
+{
+    const struct log_tap *t = data;
+    return t->listener->held_offset(t->engine);
+}
+
+static void on_leading(void *data, bool leads, uint64_t term)
+{
+    struct log_tap *t = data;
+    t->term = leads ? term : 0;
+    if (leads && term > t->model->term) {
+        t->model->term = term;
+        holders_model_detach(&t->model->holders, t->host->verifier, 0);
+    }
+    t->listener->leading(t->engine, leads, term);
+    if (is_checking(t))
+        compare_plan(t);
+}
+
+static int on_admit(void *data, struct produce_req *req, const struct batch_header *header,
+                    const struct slice *batch)
+{
+    const struct log_tap *t = data;
+    t->ops.time_ms(t->log); /* The table of recent ids expires by this time. */
+    return t->listener->admit(t->engine, req, header, batch);
+}
+
+static void on_batch_proposed(void *data, const struct batch_header *header, const struct slice *batch)
+{
+    const struct log_tap *t = data;
+    t->listener->batch_proposed(t->engine, header, batch);
+}
+
+static void on_plan(void *data)
+{
+    const struct log_tap *t = data;
+    t->listener->plan(t->engine);
+}
+
+static const struct queue_log_listener listener = {
+    .batch_applied = on_batch_applied,
+    .state_applied = on_state_applied,
+    .snapshot = on_snapshot,
+    .restore = on_restore,
+    .held_offset = on_held_offset,
+    .leading = on_leading,
+    .admit = on_admit,
+    .batch_proposed = on_batch_proposed,
+    .plan = on_plan,
+};
+
+/* ---- the log's operations ---- */
+
+static int op_propose(struct queue_log *log, const void *entry, size_t size)
+{
+    const struct log_tap *t = log->listener_data;
+    read_definitions(t->host);
+    int status = t->log_ops->propose(log, entry, size);
+    if (status == 0 && is_newest_leader(t))
+        deliveries_proposed(t->model, t->term, env_now_ns(log->env), entry, size);
+    return status;
+}
+
+static int64_t op_start_offset(const struct queue_log *log)
+{
+    const struct log_tap *t = log->listener_data;
+    int64_t offset = t->log_ops->start_offset(log);
+    if (is_checking(t))
+        replay_check_start(t->model, offset);
+    return offset;
+}
+
+static int64_t op_time_ms(const struct queue_log *log)
+{
+    const struct log_tap *t = log->listener_data;
+    int64_t now_ms = t->log_ops->time_ms(log);
+    if (now_ms > t->model->latest_ms)
+        t->model->latest_ms = now_ms;
+    if (is_newest_leader(t))
+        t->model->current_ms = now_ms;
+    return now_ms;
+}
+
+/* ---- frames ---- */
+
+static struct log_tap *tap_of(const struct hosted_engine *e)
+{
+    return e != NULL && e->log->listener == &listener ? e->log->listener_data : NULL;
+}
+
+static void on_frame(void *data, struct queue_peer from, const Flotilla__QueueFrame *frame,
+                     const struct slice *payload)
+{
+    const struct host_tap *h = ((struct queue_host *)data)->probe.data;
+    const struct log_tap *t = tap_of(host_find_engine(h->host, frame->log_id));
+    if (t != NULL && is_newest_leader(t) && frame->term == t->term && frame->holder != 0) {
+        holders_model_request(&t->model->holders, from, frame);
+        if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_SETTLE)
+            deliveries_settling(t->model, frame->queue_id, frame->settle->settlements,
+                                frame->settle->n_settlements);
+    }
+    h->receiver.frame(data, from, frame, payload);
+}
+
+static void on_reset(void *data, uint32_t node_id)
+{
+    const struct host_tap *h = ((struct queue_host *)data)->probe.data;
+    for (const struct hosted_engine *e = h->host->engines; e != NULL; e = e->hh.next)
+        if (tap_of(e) != NULL && is_newest_leader(tap_of(e)))
+            holders_model_detach(&tap_of(e)->model->holders, h->verifier, node_id);
+    h->receiver.reset(data, node_id);
+}
+
+static void send_frame(void *data, struct queue_peer to, const Flotilla__QueueFrame *frame,
+                       const struct slice *payload, unsigned payload_count)
+{
+    const struct host_tap *h = ((struct queue_host *)data)->probe.data;
+    const struct log_tap *t = frame->holder != 0 ? tap_of(host_find_engine(h->host, frame->log_id)) : NULL;
+    if (t != NULL && is_newest_leader(t) && frame->term == t->term)
+        holders_model_response(&t->model->holders, h->verifier, to, frame);
+    if (t != NULL && is_checking(t) && frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_DELIVER)
+        deliveries_sent(t->model, frame);
+    h->services.send(data, to, frame, payload, payload_count);
+}
+
+/* ---- installing ---- */
+
+static struct log_model *model_of(struct queue_verifier *v, const struct queue_log *log)
+{
+    char retained[16];
+    struct log_model *m = replay_find(v, log->id);
+    if (m != NULL)
+        return m;
+    history_topic_name(HISTORY_RETAINED, retained);
+    m = memory_alloc(sizeof(*m));
+    *m = (struct log_model){.verifier = v,
+                            .id = log->id,
+                            .partition = log->partition,
+                            .is_private = log->is_private,
+                            .has_size_limit = strncmp(log->name, retained, strlen(retained)) == 0,
+                            .open_limit = open_messages_limit(log->env)};
+    snprintf(m->name, sizeof(m->name), "%s", log->name);
+    replay_add(v, m);
+    return m;
+}
+
+static void tap_engine(void *data, struct hosted_engine *e)
+{
+    struct host_tap *h = data;
+    struct queue_log *log = e->log;
+    /* The other topics have no queues, and some have a single replica that a fault may wipe. */
+    if (!log->is_private && strncmp(log->name, "topic", strlen("topic")) != 0)
+        return;
+    struct log_tap *t = memory_alloc(sizeof(*t));
+    *t = (struct log_tap){*log->ops,     h, model_of(h->verifier, log), log, e->engine, log->ops,
+                          log->listener, 0};
+    t->ops.propose = op_propose;
+    t->ops.start_offset = op_start_offset;
+    t->ops.time_ms = op_time_ms;
+    log->ops = &t->ops;
+    log->listener = &listener;
+    log->listener_data = t;
+}
+
+void taps_install(struct queue_verifier *v, struct sim_node *n)
+{
+    struct queue_host *host = n->node->service.queue_host;
+    struct host_tap *h = memory_alloc(sizeof(*h));
+    *h = (struct host_tap){v, n, host, host->services, host->receiver};
+    host->probe.data = h;
+    host->probe.engine_added = tap_engine;
+    host->services.carry = (struct carry_limits){.min_bytes = 512, .wait_ms = 50}; /* To fit a short run. */
+    host->services.send = send_frame;
+    host->receiver.frame = on_frame;
+    host->receiver.reset = on_reset;
+    for (struct hosted_engine *e = host->engines; e != NULL; e = e->hh.next)
+        tap_engine(h, e);
+    read_definitions(h);
+}
+
+void taps_check_node(const struct sim_node *n)
+{
+    for (const struct hosted_engine *e = n->node->service.queue_host->engines; e != NULL; e = e->hh.next) {
+        const struct log_tap *t = tap_of(e);
+        if (t == NULL || t->term == 0)
+            continue;
+        op_start_offset(t->log);
+        op_time_ms(t->log);
+    }
+}
