@@ -162,10 +162,21 @@ void backlog_note_losses(struct served_queue *q)
 
 /* ---- runs ---- */
 
-/* The run may take at most `capacity` messages. */
-static bool find_at_cursor(struct served_queue *q, unsigned level, uint64_t capacity, struct run *run)
+enum purpose { TO_LEASE, TO_DEAD_LETTER };
+
+/* Returns the number of records that a run may take at a cursor. Dropping them needs no state. */
+static uint64_t capacity_for(const struct served_queue *q, enum purpose purpose)
 {
-    if (!move_cursor(q, level, &run->record) || capacity == 0)
+    bool drops = purpose == TO_DEAD_LETTER && q->settings.dead_letter == DEAD_LETTER_DROP;
+    return drops ? OPEN_MESSAGES_MAX : served_queue_capacity(q);
+}
+
+static bool find_at_cursor(struct served_queue *q, unsigned level, enum purpose purpose, struct run *run)
+{
+    if (!move_cursor(q, level, &run->record))
+        return false;
+    uint64_t capacity = capacity_for(q, purpose); /* The cursor may have opened ranges on its way. */
+    if (capacity == 0)
         return false;
     int64_t offset = q->state->next[level];
     run->range = served_queue_new_range(q, offset, &run->record.facts);
@@ -198,13 +209,13 @@ static const struct range *first_ready(const struct served_queue *q, unsigned le
     return r != NULL && r->level == level ? r : NULL;
 }
 
-static bool find_by_priority(struct served_queue *q, uint64_t capacity, struct run *run)
+static bool find_by_priority(struct served_queue *q, enum purpose purpose, struct run *run)
 {
     for (unsigned level = q->state->levels; level-- > 0 && !q->is_waiting;) {
         const struct range *ready = first_ready(q, level);
         if (ready != NULL)
             return find_in_range(q, ready, run);
-        if (capacity > 0 && find_at_cursor(q, level, capacity, run))
+        if (capacity_for(q, purpose) > 0 && find_at_cursor(q, level, purpose, run))
             return true;
     }
     return false;
@@ -283,12 +294,6 @@ static void expire_run(struct served_queue *q, struct run *run,
     leases_dead_letter(q, &run->range, DEATH_EXPIRED, NULL);
 }
 
-/* Returns the number of records at a cursor that may be dead-lettered. Dropping them needs no state. */
-static uint64_t dead_letter_capacity(const struct served_queue *q)
-{
-    return q->settings.dead_letter == DEAD_LETTER_DROP ? OPEN_MESSAGES_MAX : served_queue_capacity(q);
-}
-
 /* Returns true if the message at `offset` is known to be alive, and then schedules its expiry. */
 static bool is_known_alive(struct served_queue *q, const struct head *head, int64_t offset)
 {
@@ -322,7 +327,7 @@ static void expire_at_cursor(struct served_queue *q, unsigned level)
         *head = head_of(&run.record);
         if (!has_expired(q, head))
             continue;
-        if (!find_at_cursor(q, level, dead_letter_capacity(q), &run))
+        if (!find_at_cursor(q, level, TO_DEAD_LETTER, &run))
             return;
         expire_run(q, &run, record_has_expired);
     }
@@ -340,7 +345,7 @@ void backlog_expire(struct served_queue *q)
 
 bool backlog_find(struct served_queue *q, struct run *run)
 {
-    while (find_by_priority(q, served_queue_capacity(q), run)) {
+    while (find_by_priority(q, TO_LEASE, run)) {
         if (backlog_is_stale(q, &run->record)) {
             expire_run(q, run, backlog_is_stale);
         } else if (!run->is_open &&
@@ -364,5 +369,5 @@ bool backlog_find_oldest(struct served_queue *q, struct run *run)
             r = range_set_from(open, r->end);
         return find_in_range(q, r, run);
     }
-    return find_by_priority(q, dead_letter_capacity(q), run);
+    return find_by_priority(q, TO_DEAD_LETTER, run);
 }

@@ -1,4 +1,7 @@
 /* The choice of the next message: delays, priorities, keys, filters and the rate. */
+#include "node/env/env_ops.h"
+#include "node/env/limits.h"
+#include "node/queue/leader/served_queue.h"
 #include "tests/unit/queue/helper_engine.h"
 
 static const struct rig_message PLAIN = {0};
@@ -98,6 +101,21 @@ static void test_message_behind_the_timer_of_a_fast_clock_waits_for_its_time(voi
     rig_publish(r, 1, MESSAGE(.due_in_ms = 100));
     assert_received_after(r, 99, 1, "");
     assert_received(r, 1, "1");
+    rig_stop(r);
+}
+
+static void test_waiting_ranges_before_a_lease_count_against_the_open_limit(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("topic=t;order=key");
+    r->env->small_limits = 1u << SCALED_LIMIT_OPEN_MESSAGES;
+    uint64_t limit = open_messages_limit(r->env);
+    rig_consume(r, 1, 100);
+    for (uint64_t i = 0; i < 2 * limit; i++)
+        rig_stage(r, MESSAGE(.due_in_ms = i + 2 < limit ? 1000 : 0));
+    rig_publish_staged(r);
+    rig_run(r, 5);
+    assert_int_equal(rig_committed_state(r)->open.messages, limit);
     rig_stop(r);
 }
 
@@ -258,6 +276,7 @@ int main(void)
         cmocka_unit_test(test_delayed_messages_survive_an_election_without_the_index),
         cmocka_unit_test(test_steady_delayed_traffic_does_not_pin_the_log),
         cmocka_unit_test(test_message_behind_the_timer_of_a_fast_clock_waits_for_its_time),
+        cmocka_unit_test(test_waiting_ranges_before_a_lease_count_against_the_open_limit),
         cmocka_unit_test(test_higher_priority_is_delivered_first),
         cmocka_unit_test(test_key_stays_blocked_during_a_backoff),
         cmocka_unit_test(test_delayed_message_blocks_its_key),
