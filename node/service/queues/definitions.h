@@ -21,7 +21,7 @@ struct definition_req {
     void *data;
     /* Results. */
     bool created;                  /* False if a declaration found an equivalent definition. */
-    uint64_t queue_id;             /* The queue that was declared, found, changed or deleted. */
+    uint64_t queue_id;             /* The queue that the call has created, found or compared. */
     char name[QUEUE_NAME_MAX + 1]; /* Its name. */
     char message[512];             /* Explains an error, and names the object. */
 

@@ -96,10 +96,9 @@ static int compare_existing(struct definition_op *op, const struct queue_meta *q
     bool has_declarations = declarations_are_comparable(d->declaration, q->declaration);
     const char *name =
         find_difference(q, d, settings, has_declarations ? d->setting_count : d->compared_count);
-    if (has_declarations ? declarations_equal(d->declaration, q->declaration) : name == NULL) {
-        op->req->queue_id = q->id;
+    op->req->queue_id = q->id;
+    if (has_declarations ? declarations_equal(d->declaration, q->declaration) : name == NULL)
         return 0;
-    }
     if (name == NULL)
         return fail_for_queue(op, ERR_DEFINITION_DIFFERS, "it exists with inequivalent flags or arguments");
     const char *value = explicit_value(q, name);
