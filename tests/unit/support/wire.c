@@ -49,6 +49,8 @@ static void on_connected(void *data, struct env_stream *stream, int status)
     struct wire *w = data;
     w->connected = true;
     w->status = status;
+    if (status == 0 && w->tls != NULL)
+        stream = w->stream = tls_stream_wrap(w->tls, TLS_CONNECT, stream, NULL, 0);
     if (status == 0)
         env_stream_read_start(stream, w->callbacks, w->data);
 }
@@ -61,7 +63,13 @@ static bool is_connected(void *data)
 void wire_open(struct wire *w, struct env *env, uint16_t port, const struct env_stream_callbacks *callbacks,
                void *data)
 {
-    *w = (struct wire){.env = env, .callbacks = callbacks, .data = data};
+    wire_open_tls(w, env, port, NULL, callbacks, data);
+}
+
+void wire_open_tls(struct wire *w, struct env *env, uint16_t port, struct tls_context *tls,
+                   const struct env_stream_callbacks *callbacks, void *data)
+{
+    *w = (struct wire){.env = env, .callbacks = callbacks, .data = data, .tls = tls};
     assert_int_equal(env_connect(env, "127.0.0.1", port, (uint64_t)5000000000, &w->stream, on_connected, w),
                      0);
     wire_wait(w, is_connected, w);

@@ -3,12 +3,14 @@
 #define UNIT_SUPPORT_WIRE_H
 
 #include "node/env/env.h"
+#include "node/env/tls.h"
 
 struct wire {
     struct env *env;
     struct env_stream *stream;
     const struct env_stream_callbacks *callbacks;
     void *data;
+    struct tls_context *tls;
     bool connected, ended, closed;
     int status; /* Result of the connect, or the error that ended the stream. */
 };
@@ -23,6 +25,9 @@ void wire_wait(struct wire *w, bool (*done)(void *data), void *data);
 /* Connects to `port` on the loopback address and starts reading. The callbacks receive `data`. */
 void wire_open(struct wire *w, struct env *env, uint16_t port, const struct env_stream_callbacks *callbacks,
                void *data);
+/* Like wire_open, with TLS unless `tls` is NULL. */
+void wire_open_tls(struct wire *w, struct env *env, uint16_t port, struct tls_context *tls,
+                   const struct env_stream_callbacks *callbacks, void *data);
 void wire_close(struct wire *w);
 /* Sends `slice` and takes ownership of its reference. Write errors are ignored. */
 void wire_send(struct wire *w, struct slice slice);

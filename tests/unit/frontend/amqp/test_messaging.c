@@ -1,0 +1,502 @@
+/* Tests how AMQP clients declare, route, consume and settle. */
+#include "proto/queue/message.h"
+#include "tests/unit/support/amqp_node.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+static struct amqp_node node;
+static struct amqp_client *const c = &node.client, *const other = &node.other;
+
+static int set_up(void **state)
+{
+    (void)state;
+    amqp_node_open(&node, 1, NULL);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    amqp_node_close(&node);
+    return 0;
+}
+
+#define Q .queue = TEXT("q")
+
+enum { QUIET_MS = 500 };
+
+/* Publishes one message to "q" for each character. */
+static void fill(const char *bodies)
+{
+    for (; *bodies != '\0'; bodies++)
+        amqp_client_publish(c, "", "q", (char[]){*bodies, '\0'});
+}
+
+static void publish_with(const char *exchange, const char *routing_key, const struct amqp_content *content,
+                         const char *body)
+{
+    amqp_client_send_message(
+        c,
+        METHOD(BASIC_PUBLISH, .exchange = amqp_text_of(exchange), .routing_key = amqp_text_of(routing_key)),
+        content, amqp_text_of(body));
+}
+
+static struct amqp_value field(struct amqp_text table, const char *name)
+{
+    struct amqp_value value;
+    assert_true(amqp_table_find(table, name, &value));
+    return value;
+}
+
+static int64_t number(struct amqp_text table, const char *name)
+{
+    int64_t result = 0;
+    assert_true(amqp_value_integer(field(table, name), &result));
+    return result;
+}
+
+static struct amqp_text headers(void)
+{
+    return c->content.properties[AMQP_HEADERS];
+}
+
+static struct amqp_text last_death(void)
+{
+    struct reader r = amqp_iterate(field(headers(), "x-death").bytes);
+    struct amqp_value item;
+    assert_true(amqp_array_next(&r, &item));
+    return item.bytes;
+}
+
+/* ---- definitions ---- */
+
+static void test_declaration_ignores_unknown_arguments_and_passive_flags(void **state)
+{
+    (void)state;
+    amqp_client_declare(c, "q", "x-queue-type=classic x-queue-mode=lazy colour=red");
+    amqp_client_call(c, METHOD(QUEUE_DECLARE, Q, .passive = true, .exclusive = true, .auto_delete = true));
+    assert_amqp_text(amqp_client_call(c, METHOD(QUEUE_DECLARE, .queue = TEXT("pl\r\nain")))->queue, "plain");
+    amqp_client_publish(c, "", "plain", "m");
+    assert_int_equal(amqp_client_call(c, METHOD(QUEUE_PURGE))->message_count, 1);
+}
+
+static void test_removing_what_is_absent_succeeds(void **state)
+{
+    (void)state;
+    amqp_client_call(c, METHOD(QUEUE_DELETE, .queue = TEXT("no")));
+    amqp_client_call(c, METHOD(EXCHANGE_DELETE, .exchange = TEXT("no")));
+    amqp_client_call(c, METHOD(QUEUE_UNBIND, .queue = TEXT("no"), .exchange = TEXT("no")));
+    amqp_client_call(c, METHOD(EXCHANGE_UNBIND, .destination = TEXT("no"), .exchange = TEXT("no")));
+    amqp_client_call(c, METHOD(BASIC_CANCEL, .consumer_tag = TEXT("no")));
+}
+
+static void test_exclusive_and_auto_delete_queues_end_with_their_users(void **state)
+{
+    (void)state;
+    amqp_client_call(c, METHOD(QUEUE_DECLARE, .queue = TEXT("own"), .exclusive = true));
+    amqp_client_call(c, METHOD(QUEUE_DECLARE, .queue = TEXT("auto"), .auto_delete = true));
+    amqp_client_expect_nothing(c, QUIET_MS);
+    amqp_client_consume(c, "auto", "t");
+    amqp_client_call(c, METHOD(CONNECTION_CLOSE));
+    amqp_client_call(other, METHOD(QUEUE_DECLARE, .queue = TEXT("own"), .exclusive = true));
+    amqp_client_expect_nothing(other, QUIET_MS);
+    assert_int_equal(amqp_client_try(other, METHOD(QUEUE_DECLARE, .queue = TEXT("auto"), .passive = true)),
+                     404);
+}
+
+static void test_deleted_queue_cancels_consumers_that_accept_it(void **state)
+{
+    (void)state;
+    amqp_node_reconnect(&node, other, &(struct amqp_client_options){.lacks_capabilities = true});
+    fill("a");
+    amqp_client_consume(c, "q", "t");
+    uint64_t tag = amqp_client_delivery(c, "a");
+    amqp_client_consume(other, "q", "t");
+    amqp_client_call(other, METHOD(QUEUE_DELETE, Q));
+    assert_amqp_text(amqp_client_expect(c, AMQP_BASIC_CANCEL)->consumer_tag, "t");
+    amqp_client_send(c, METHOD(BASIC_ACK, .delivery_tag = tag));
+    amqp_client_expect_nothing(c, QUIET_MS);
+    amqp_client_expect_nothing(other, QUIET_MS);
+}
+
+/* ---- routing and confirms ---- */
+
+static void test_topic_wildcards_match_zero_or_more_words(void **state)
+{
+    (void)state;
+    const struct {
+        const char *pattern, *key;
+        bool matches;
+    } cases[] = {
+        {"a.#", "a", true},    {"#", "", true},     {"#.b.#", "b", true},    {"a.#.c.*", "a.x.c.y.c.z", true},
+        {"*.#.*", "a", false}, {"a.*", "a", false}, {"#.#.c", "a.b.c", true}};
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        amqp_client_bind(c, "q", "amq.topic", cases[i].pattern);
+        amqp_client_publish(c, "amq.topic", cases[i].key, "m");
+        amqp_client_call(c, METHOD(QUEUE_UNBIND, Q, .exchange = TEXT("amq.topic"),
+                                   .routing_key = amqp_text_of(cases[i].pattern)));
+        assert_int_equal(amqp_client_call(c, METHOD(QUEUE_PURGE, Q))->message_count, cases[i].matches);
+    }
+}
+
+static void test_headers_exchange_compares_integers_by_value(void **state)
+{
+    (void)state;
+    amqp_client_call(c, METHOD(QUEUE_BIND, Q, .exchange = TEXT("amq.headers"),
+                               .arguments = amqp_client_table(c, "x-match=all n=7")));
+    publish_with("amq.headers", "", &(struct amqp_content){.properties[AMQP_HEADERS] = TEXT("\1nb\7")}, "a");
+    publish_with("amq.headers", "", &(struct amqp_content){.properties[AMQP_HEADERS] = TEXT("\1nb\6")}, "b");
+    amqp_client_get(c, "q", "a");
+    assert_int_equal(c->method.message_count, 0);
+}
+
+static void test_bcc_routes_and_is_removed(void **state)
+{
+    (void)state;
+    publish_with("", "none",
+                 &(struct amqp_content){.properties[AMQP_HEADERS] = TEXT("\3BCCA\0\0\0\6S\0\0\0\1q")}, "m");
+    amqp_client_get(c, "q", "m");
+    assert_amqp_text(c->method.routing_key, "none");
+    assert_int_equal(headers().size, 0);
+}
+
+static void test_confirms_are_merged_and_follow_returns(void **state)
+{
+    (void)state;
+    amqp_client_declare(c, "small", "x-max-length=0 x-overflow=reject-publish");
+    fill("x");
+    amqp_client_call(c, METHOD(CONFIRM_SELECT));
+    amqp_client_send_message(c, METHOD(BASIC_PUBLISH, .routing_key = TEXT("no"), .mandatory = true), NULL,
+                             amqp_text_of("m"));
+    assert_int_equal(amqp_client_expect(c, AMQP_BASIC_RETURN)->code, 312);
+    assert_int_equal(amqp_client_expect(c, AMQP_BASIC_ACK)->delivery_tag, 1);
+    amqp_client_publish(c, "", "small", "m");
+    assert_int_equal(amqp_client_expect(c, AMQP_BASIC_NACK)->delivery_tag, 2);
+    unsigned acks = 0;
+    fill("0123456789012345678901234567890123456789");
+    for (uint64_t tag = 2; tag < 42; tag = c->method.delivery_tag, acks++) {
+        amqp_client_expect(c, AMQP_BASIC_ACK);
+        assert_int_equal(c->method.multiple, c->method.delivery_tag > tag + 1);
+    }
+    assert_in_range(acks, 1, 39);
+}
+
+static void test_largest_body_crosses_small_frames_intact(void **state)
+{
+    (void)state;
+    char *body = malloc(MESSAGE_BODY_MAX);
+    for (size_t i = 0; i < MESSAGE_BODY_MAX; i++)
+        body[i] = (char)(i % 251);
+    amqp_node_reconnect(&node, other, &(struct amqp_client_options){.frame_max = 4096});
+    amqp_client_consume(other, "q", "t");
+    amqp_client_send_message(c, METHOD(BASIC_PUBLISH, .routing_key = TEXT("q")), NULL,
+                             (struct amqp_text){body, MESSAGE_BODY_MAX});
+    amqp_client_expect(other, AMQP_BASIC_DELIVER);
+    assert_int_equal(other->body.size, MESSAGE_BODY_MAX);
+    assert_true(memcmp(other->body.data, body, MESSAGE_BODY_MAX) == 0);
+    free(body);
+}
+
+static void test_client_that_dies_within_body_stores_only_complete_messages(void **state)
+{
+    (void)state;
+    amqp_client_send(c, METHOD(QUEUE_DECLARE, .queue = TEXT("new"), .no_wait = true));
+    amqp_client_publish(c, "", "new", "m");
+    amqp_client_send(c, METHOD(BASIC_PUBLISH, .routing_key = TEXT("new")));
+    amqp_client_send_header(c, &(struct amqp_content){.body_size = 2});
+    amqp_client_send_frame(c, AMQP_FRAME_BODY, "m", 1);
+    run_loop_for(node.cluster.env, 1);
+    amqp_node_reconnect(&node, c, NULL);
+    amqp_client_expect_nothing(c, QUIET_MS);
+    assert_int_equal(amqp_client_count(c, "new"), 1);
+}
+
+static void test_delayed_exchange_applies_x_delay_and_others_do_not(void **state)
+{
+    (void)state;
+    amqp_client_call(c, METHOD(EXCHANGE_DECLARE, .exchange = TEXT("later"), .type = TEXT("x-delayed-message"),
+                               .arguments = amqp_client_table(c, "x-delayed-type=fanout")));
+    amqp_client_bind(c, "q", "later", "");
+    amqp_client_consume(c, "q", "t");
+    const struct amqp_content content = {.properties[AMQP_HEADERS] = amqp_client_table(c, "x-delay=5000")};
+    publish_with("later", "", &content, "a");
+    publish_with("", "q", &content, "b");
+    amqp_client_delivery(c, "b");
+    amqp_client_expect_nothing(c, 4500);
+    amqp_client_delivery(c, "a");
+}
+
+static void test_direct_reply_reaches_caller(void **state)
+{
+    (void)state;
+    char address[QUEUE_NAME_MAX + 1];
+    assert_int_equal(amqp_client_count(c, "amq.rabbitmq.reply-to"), 0);
+    amqp_client_call(c, METHOD(BASIC_CONSUME, .queue = TEXT("amq.rabbitmq.reply-to"), .no_ack = true));
+    amqp_client_consume(other, "q", "t");
+    publish_with("", "q",
+                 &(struct amqp_content){.properties[AMQP_REPLY_TO] = TEXT("amq.rabbitmq.reply-to"),
+                                        .properties[AMQP_USER_ID] = TEXT("guest")},
+                 "ping");
+    amqp_client_delivery(other, "ping");
+    assert_amqp_text(other->content.properties[AMQP_USER_ID], "guest");
+    assert_true(amqp_text_to_string(other->content.properties[AMQP_REPLY_TO], address));
+    amqp_client_publish(other, "", address, "pong");
+    amqp_client_delivery(c, "pong");
+}
+
+/* ---- consuming ---- */
+
+static void test_requeued_messages_return_to_their_places_without_limit(void **state)
+{
+    (void)state;
+    fill("abc");
+    for (unsigned round = 0; round < 25; round++) {
+        uint64_t a = amqp_client_get(c, "q", "a"), b = amqp_client_get(c, "q", "b");
+        assert_int_equal(c->method.redelivered, round > 0);
+        amqp_client_send(c, METHOD(BASIC_REJECT, .delivery_tag = b, .requeue = true));
+        amqp_client_send(c, METHOD(BASIC_NACK, .delivery_tag = a, .requeue = true));
+    }
+    amqp_client_get(c, "q", "a");
+    assert_int_equal(number(headers(), "x-acquired-count"), 25);
+    assert_int_equal(number(headers(), "x-delivery-count"), 0);
+    amqp_client_get(c, "q", "b");
+    assert_int_equal(number(headers(), "x-delivery-count"), 25);
+}
+
+static void test_cancel_keeps_messages_and_channel_close_returns_them(void **state)
+{
+    (void)state;
+    fill("abc");
+    amqp_client_consume(c, "q", "t");
+    uint64_t a = amqp_client_delivery(c, "a");
+    amqp_client_delivery(c, "b");
+    amqp_client_delivery(c, "c");
+    amqp_client_call(c, METHOD(BASIC_CANCEL, .consumer_tag = TEXT("t")));
+    assert_int_equal(amqp_client_count(c, "q"), 0);
+    amqp_client_send(c, METHOD(BASIC_ACK, .delivery_tag = a));
+    amqp_client_call(c, METHOD(CHANNEL_CLOSE));
+    amqp_client_get(other, "q", "b");
+    amqp_client_get(other, "q", "c");
+    amqp_client_send(other, METHOD(BASIC_ACK, .multiple = true));
+    amqp_client_call(other, METHOD(CONNECTION_CLOSE));
+    amqp_client_open_channel(c, 1);
+    assert_int_equal(amqp_client_count(c, "q"), 0);
+    assert_int_equal(local_nodes_metric(&node.cluster, 0, "flotilla_amqp_unacknowledged"), 0);
+}
+
+static void expect_deliveries(unsigned count)
+{
+    for (unsigned i = 0; i < count; i++)
+        amqp_client_expect(c, AMQP_BASIC_DELIVER);
+    amqp_client_expect_nothing(c, QUIET_MS);
+}
+
+static void test_prefetch_applies_per_consumer_or_per_channel(void **state)
+{
+    (void)state;
+    amqp_client_call(c, METHOD(BASIC_QOS, .prefetch_count = 2));
+    amqp_client_call(c, METHOD(BASIC_QOS, .prefetch_count = 3, .global = true));
+    amqp_client_consume(c, "q", "1");
+    amqp_client_consume(c, "q", "2");
+    fill("abcdefgh");
+    expect_deliveries(3);
+    amqp_client_call(c, METHOD(BASIC_QOS, .global = true));
+    expect_deliveries(1);
+    amqp_client_send(c, METHOD(BASIC_ACK, .delivery_tag = 2, .multiple = true));
+    expect_deliveries(2);
+}
+
+static void test_prefetch_of_celery_applies_to_running_consumers(void **state)
+{
+    (void)state;
+    amqp_node_reconnect(&node, c, &(struct amqp_client_options){.product = "py-amqp"});
+    amqp_client_call(c, METHOD(BASIC_QOS, .prefetch_count = 1));
+    amqp_client_consume(c, "q", "t");
+    fill("abcd");
+    expect_deliveries(1);
+    amqp_client_call(c, METHOD(BASIC_QOS, .prefetch_count = 3));
+    expect_deliveries(2);
+}
+
+static void test_consumer_timeout_closes_channel(void **state)
+{
+    (void)state;
+    amqp_client_declare(c, "timed", "x-consumer-timeout=2000");
+    amqp_client_publish(c, "", "timed", "m");
+    amqp_client_get(c, "timed", "m");
+    amqp_client_expect_nothing(c, 1500);
+    assert_int_equal(amqp_client_result(c), 406);
+    amqp_client_get(c, "timed", "m");
+}
+
+static void test_transaction_defers_and_recover_spares_its_acks(void **state)
+{
+    (void)state;
+    fill("ab");
+    amqp_client_call(c, METHOD(TX_SELECT));
+    uint64_t a = amqp_client_get(c, "q", "a");
+    amqp_client_get(c, "q", "b");
+    amqp_client_send(c, METHOD(BASIC_ACK, .multiple = true));
+    fill("x");
+    amqp_client_call(c, METHOD(TX_ROLLBACK));
+    amqp_client_send(c, METHOD(BASIC_ACK, .delivery_tag = a));
+    fill("c");
+    assert_int_equal(amqp_client_count(c, "q"), 0);
+    amqp_client_call(c, METHOD(BASIC_RECOVER, .requeue = true));
+    assert_int_equal(amqp_client_count(c, "q"), 1);
+    amqp_client_call(c, METHOD(TX_COMMIT));
+    amqp_client_call(c, METHOD(CHANNEL_CLOSE));
+    amqp_client_get(other, "q", "b");
+    amqp_client_get(other, "q", "c");
+    assert_int_equal(other->method.message_count, 0);
+}
+
+/* ---- expiry and dead letters ---- */
+
+static void test_ttl_of_zero_delivers_immediately_or_expires(void **state)
+{
+    (void)state;
+    amqp_client_declare(c, "now", "x-message-ttl=0");
+    amqp_client_publish(c, "", "now", "a");
+    amqp_client_expect_nothing(c, QUIET_MS);
+    amqp_client_consume(c, "now", "t");
+    amqp_client_publish(c, "", "now", "b");
+    amqp_client_delivery(c, "b");
+}
+
+static void test_expiry_is_precise_and_dead_letter_has_history(void **state)
+{
+    (void)state;
+    sim_disk_latency(node.cluster.hosts[0], 1000, 1000);
+    amqp_client_declare(c, "short", "x-dead-letter-exchange= x-dead-letter-routing-key=q");
+    amqp_client_consume(c, "q", "t");
+    publish_with("", "short", &(struct amqp_content){.properties[AMQP_EXPIRATION] = TEXT("30")}, "m");
+    amqp_client_expect_nothing(c, 25);
+    run_loop_for(node.cluster.env, 35); /* This time is simulated. */
+    assert_true(amqp_client_has_frame(c));
+    amqp_client_delivery(c, "m");
+    assert_null(c->content.properties[AMQP_EXPIRATION].data);
+    assert_amqp_text(field(last_death(), "original-expiration").bytes, "30");
+    assert_amqp_text(field(headers(), "x-first-death-reason").bytes, "expired");
+    assert_amqp_text(field(headers(), "x-last-death-queue").bytes, "short");
+}
+
+static void test_retry_loop_counts_deaths_also_after_republishing(void **state)
+{
+    (void)state;
+    amqp_client_declare(c, "work", "x-dead-letter-exchange= x-dead-letter-routing-key=wait");
+    amqp_client_declare(c, "wait", "x-message-ttl=10 x-dead-letter-exchange= x-dead-letter-routing-key=work");
+    amqp_client_consume(c, "work", "t");
+    amqp_client_publish(c, "", "work", "m");
+    uint64_t tag = amqp_client_delivery(c, "m");
+    for (int64_t round = 1; round <= 4; round++) {
+        amqp_client_send(c, METHOD(BASIC_REJECT, .delivery_tag = tag));
+        tag = amqp_client_delivery(c, "m");
+        assert_int_equal(number(last_death(), "count"), round);
+        assert_amqp_text(field(headers(), "x-first-death-reason").bytes, "rejected");
+        if (round == 2) {
+            publish_with("", "work", &c->content, "m");
+            tag = amqp_client_delivery(c, "m");
+        }
+    }
+}
+
+static void test_dead_letter_cycle_without_rejection_ends(void **state)
+{
+    (void)state;
+    amqp_client_declare(c, "one", "x-message-ttl=1 x-dead-letter-exchange= x-dead-letter-routing-key=two");
+    amqp_client_declare(c, "two", "x-message-ttl=1 x-dead-letter-exchange=amq.fanout");
+    amqp_client_bind(c, "one", "amq.fanout", "");
+    amqp_client_bind(c, "q", "amq.fanout", "");
+    amqp_client_publish(c, "", "one", "m");
+    amqp_client_expect_nothing(c, 5000);
+    assert_int_equal(amqp_client_count(c, "q"), 1);
+}
+
+static void test_delivery_limit_allows_that_many_redeliveries(void **state)
+{
+    (void)state;
+    amqp_client_declare(c, "limited",
+                        "x-delivery-limit=2 x-dead-letter-exchange= x-dead-letter-routing-key=q");
+    amqp_client_consume(c, "q", "t");
+    amqp_client_publish(c, "", "limited", "m");
+    for (unsigned i = 0; i < 3; i++)
+        amqp_client_send(
+            c, METHOD(BASIC_REJECT, .delivery_tag = amqp_client_get(c, "limited", "m"), .requeue = true));
+    amqp_client_delivery(c, "m");
+    assert_amqp_text(field(last_death(), "reason").bytes, "delivery_limit");
+}
+
+/* ---- other protocols and other nodes ---- */
+
+static void test_attached_queue_delivers_records_of_topic(void **state)
+{
+    (void)state;
+    struct client native;
+    uint8_t id[16];
+    local_nodes_connect(&node.cluster, 0, &native);
+    create_topic(&native, "events", 1, 1, id);
+    amqp_client_declare(c, "listener", "x-topic=events");
+    assert_int_equal(produce(&native, id, 0, "e", 1, -1, NULL), 0);
+    client_close(&native);
+    amqp_client_get(c, "listener", "e-0");
+    assert_amqp_text(c->method.routing_key, "listener");
+}
+
+static void test_delivery_tags_survive_elections(void **state)
+{
+    (void)state;
+    amqp_node_close(&node);
+    amqp_node_open(&node, 3, NULL);
+    const char *const queues[] = {"q", "r", "s"}; /* Their leaders are on different nodes. */
+    for (unsigned i = 0; i < 3; i++) {
+        amqp_client_declare(c, queues[i], "");
+        amqp_client_consume(c, queues[i], queues[i]);
+        amqp_client_publish(c, "", queues[i], "m");
+        amqp_client_delivery(c, "m");
+    }
+    local_nodes_kill_node(&node.cluster, 1);
+    amqp_client_expect_nothing(c, 10000);
+    amqp_client_send(c, METHOD(BASIC_ACK, .delivery_tag = 3, .multiple = true));
+    amqp_client_call(c, METHOD(CHANNEL_CLOSE));
+    for (unsigned i = 0; i < 3; i++)
+        assert_int_equal(amqp_client_count(other, queues[i]), 0);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_declaration_ignores_unknown_arguments_and_passive_flags),
+        TEST(test_removing_what_is_absent_succeeds),
+        TEST(test_exclusive_and_auto_delete_queues_end_with_their_users),
+        TEST(test_deleted_queue_cancels_consumers_that_accept_it),
+        TEST(test_topic_wildcards_match_zero_or_more_words),
+        TEST(test_headers_exchange_compares_integers_by_value),
+        TEST(test_bcc_routes_and_is_removed),
+        TEST(test_confirms_are_merged_and_follow_returns),
+        TEST(test_largest_body_crosses_small_frames_intact),
+        TEST(test_client_that_dies_within_body_stores_only_complete_messages),
+        TEST(test_delayed_exchange_applies_x_delay_and_others_do_not),
+        TEST(test_direct_reply_reaches_caller),
+        TEST(test_requeued_messages_return_to_their_places_without_limit),
+        TEST(test_cancel_keeps_messages_and_channel_close_returns_them),
+        TEST(test_prefetch_applies_per_consumer_or_per_channel),
+        TEST(test_prefetch_of_celery_applies_to_running_consumers),
+        TEST(test_consumer_timeout_closes_channel),
+        TEST(test_transaction_defers_and_recover_spares_its_acks),
+        TEST(test_ttl_of_zero_delivers_immediately_or_expires),
+        TEST(test_expiry_is_precise_and_dead_letter_has_history),
+        TEST(test_retry_loop_counts_deaths_also_after_republishing),
+        TEST(test_dead_letter_cycle_without_rejection_ends),
+        TEST(test_delivery_limit_allows_that_many_redeliveries),
+        TEST(test_attached_queue_delivers_records_of_topic),
+        TEST(test_delivery_tags_survive_elections),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

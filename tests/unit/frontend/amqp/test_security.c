@@ -1,0 +1,326 @@
+/* Tests the logins of AMQP clients, and the rights that each method needs. */
+#include "node/app/node_internal.h"
+#include "node/frontend/amqp/dispatch.h"
+#include "tests/unit/security/helper_issuer.h"
+#include "tests/unit/support/access_node.h"
+#include "tests/unit/support/amqp_client.h"
+#include "tests/unit/support/certificates.h"
+#include "tests/unit/support/sasl_client.h"
+#include <inttypes.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+static struct access_node node;
+static struct certificate authority, server_certificate, alice_certificate;
+static cjose_jwk_t *issuer;
+static struct tls *tls;
+static struct amqp_client client, *const c = &client;
+
+enum { PLAINTEXT_LISTENER = 1, TLS_LISTENER };
+
+static void write_file(const struct node_config *config, char *path, const char *suffix, const char *text)
+{
+    snprintf(path, CONFIG_PATH_SIZE, "%.900s.%s", config->data_dir, suffix);
+    FILE *file = fopen(path, "w");
+    fputs(text, file);
+    fclose(file);
+}
+
+static void secure(struct node_config *config)
+{
+    struct security_config *s = &config->security;
+    write_file(config, s->tls_cert_file, "crt", server_certificate.pem);
+    write_file(config, s->tls_key_file, "key", server_certificate.key_pem);
+    config->listeners = (struct listener_list){
+        {{.advertised = {"plain", LISTENER_NATIVE}, .security_is_set = true},
+         [PLAINTEXT_LISTENER] = {.advertised = {"plain", LISTENER_AMQP}, .security_is_set = true},
+         [TLS_LISTENER] = {.advertised = {"tls", LISTENER_AMQP, LISTENER_TLS}}},
+        3};
+}
+
+static void secure_with_issuer(struct node_config *config)
+{
+    char keys[ISSUER_TEXT_SIZE], path[CONFIG_PATH_SIZE];
+    secure(config);
+    issuer_key_set(keys, issuer, NULL);
+    write_file(config, path, "jwks", keys);
+    snprintf(config->security.oauth_jwks_url, CONFIG_PATH_SIZE, "file://%.950s", path);
+    strcpy(config->security.oauth_issuer, "issuer");
+    strcpy(config->security.oauth_audience, "flotilla");
+}
+
+/* Only this configuration makes the node request the client's certificate. */
+static void secure_with_client_ca(struct node_config *config)
+{
+    secure(config);
+    write_file(config, config->security.tls_client_ca_file, "ca", authority.pem);
+}
+
+static void permit(struct node_config *config)
+{
+    secure(config);
+    config->security.access_control = ACCESS_PERMISSIVE;
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    certificate_create_authority(&authority, "ca");
+    certificate_create(&server_certificate, &authority,
+                       &(struct certificate_options){.names = "IP:127.0.0.1"});
+    certificate_create(&alice_certificate, &authority, &(struct certificate_options){.subject = "/CN=alice"});
+    issuer = issuer_key("key", 0);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    amqp_client_close(c);
+    tls_destroy(tls);
+    tls = NULL;
+    access_node_close(&node);
+    cjose_jwk_release(issuer);
+    client = (struct amqp_client){0};
+    return 0;
+}
+
+/* Closes the client's previous connection, if it has one. */
+static void connect_to(struct amqp_client *a, unsigned listener)
+{
+    struct node *n = node.cluster.nodes[0];
+    struct tls_options options = certificate_tls_options(&alice_certificate, &authority);
+    struct tls_context *context = NULL;
+    char message[256];
+    if (tls == NULL)
+        tls = tls_create(node.cluster.env);
+    if (a->wire.connected)
+        amqp_client_close(a);
+    if (listener == TLS_LISTENER)
+        assert_int_equal(tls_context_create(tls, &options, &context, message, sizeof(message)), 0);
+    amqp_client_connect(a, node.cluster.env, n->listeners.items[listener].bind.port, context);
+    tls_context_unref(context);
+}
+
+static int log_in(struct amqp_client *a, const char *mechanism, const char *user, const char *password)
+{
+    connect_to(a, TLS_LISTENER);
+    return amqp_client_handshake(
+        a, &(struct amqp_client_options){.mechanism = mechanism,
+                                         .user = user,
+                                         .password = password != NULL ? password : test_password(user)});
+}
+
+static int update_secret(const char *secret)
+{
+    return amqp_client_try(c, METHOD(CONNECTION_UPDATE_SECRET, .secret = amqp_text_of(secret)));
+}
+
+/* Returns true if the node accepts `user` as the user_id of a message. */
+static bool is_user(const char *user)
+{
+    access_node_add_rule(&node, (struct acl){ACL_EXCHANGE, ACL_LITERAL, "amq.fanout", "User:*", ACL_WILDCARD,
+                                             ACL_WRITE, ACL_ALLOW});
+    amqp_client_send_message(c, METHOD(BASIC_PUBLISH, .exchange = TEXT("amq.fanout")),
+                             &(struct amqp_content){.properties[AMQP_USER_ID] = amqp_text_of(user)},
+                             amqp_text_of("m"));
+    return amqp_client_try(c, METHOD(BASIC_QOS)) == 0;
+}
+
+/* ---- logins ---- */
+
+static void test_password_is_checked_at_login_and_at_update(void **state)
+{
+    (void)state;
+    access_node_open(&node, 0, secure);
+    assert_int_equal(log_in(c, "PLAIN", "alice", "wrong"), 403);
+    assert_int_equal(log_in(c, "AMQPLAIN", "guest", "guest"), 403);
+    assert_int_equal(log_in(c, "EXTERNAL", "alice", NULL), 403);
+    assert_int_equal(log_in(c, "AMQPLAIN", "bob", NULL), 0);
+    assert_int_equal(log_in(c, "PLAIN", "alice", NULL), 0);
+    assert_true(is_user("alice"));
+    assert_false(is_user("bob"));
+    assert_int_equal(update_secret(test_password("alice")), 0);
+    assert_int_equal(update_secret("wrong"), 403);
+}
+
+static void test_plaintext_listener_neither_offers_nor_accepts_passwords(void **state)
+{
+    (void)state;
+    access_node_open(&node, 0, secure);
+    connect_to(c, PLAINTEXT_LISTENER);
+    assert_int_equal(
+        amqp_client_handshake(
+            c, &(struct amqp_client_options){.user = "alice", .password = test_password("alice")}),
+        403);
+    connect_to(c, PLAINTEXT_LISTENER);
+    amqp_client_send_bytes(c, AMQP_PROTOCOL_HEADER, AMQP_PROTOCOL_HEADER_SIZE);
+    assert_amqp_text(amqp_client_expect(c, AMQP_CONNECTION_START)->mechanism, "EXTERNAL");
+    assert_int_equal(amqp_client_try(c, METHOD(CONNECTION_OPEN, .vhost = TEXT("/"))), 503);
+}
+
+static void test_permissive_plaintext_client_stays_anonymous(void **state)
+{
+    (void)state;
+    access_node_open(&node, 0, permit);
+    connect_to(c, PLAINTEXT_LISTENER);
+    assert_int_equal(amqp_client_handshake(c, &(struct amqp_client_options){.user = "alice"}), 0);
+    assert_false(is_user("alice"));
+}
+
+static void test_external_logs_in_with_certificate(void **state)
+{
+    (void)state;
+    access_node_open(&node, 0, secure_with_client_ca);
+    connect_to(c, TLS_LISTENER);
+    assert_int_equal(amqp_client_handshake(c, &(struct amqp_client_options){.mechanism = "EXTERNAL"}), 0);
+    assert_true(is_user("CN=alice"));
+}
+
+static const char *token_of(const char *user, int64_t valid_s)
+{
+    static char token[ISSUER_TEXT_SIZE];
+    char claims[256];
+    snprintf(claims, sizeof(claims), "{'iss':'issuer','aud':'flotilla','sub':'%s','exp':%" PRId64 "}", user,
+             env_wall_ms(node.cluster.env) / 1000 + valid_s);
+    return issuer_sign(token, issuer, "{'alg':'ES256','kid':'key'}", claims);
+}
+
+static void test_token_as_password_logs_in_and_is_renewed(void **state)
+{
+    (void)state;
+    access_node_open(&node, 0, secure_with_issuer);
+    assert_int_equal(log_in(c, "PLAIN", "", token_of("billing", -600)), 403);
+    assert_int_equal(log_in(c, "PLAIN", "", token_of("billing", 600)), 0);
+    assert_true(is_user("billing"));
+    assert_int_equal(update_secret(token_of("billing", 1200)), 0);
+    assert_int_equal(update_secret(token_of("admin", 600)), 403);
+}
+
+/* ---- rights ---- */
+
+struct right {
+    enum acl_operation operation;
+    enum acl_resource resource;
+    const char *name;
+};
+
+#define Q .queue = TEXT("q")
+#define X .exchange = TEXT("x")
+#define ON_Q(right)                                                                                          \
+    {                                                                                                        \
+        ACL_##right, ACL_QUEUE, "q"                                                                          \
+    }
+#define ON_X(right)                                                                                          \
+    {                                                                                                        \
+        ACL_##right, ACL_EXCHANGE, "x"                                                                       \
+    }
+
+static const struct row {
+    const struct amqp_method *method;
+    struct right rights[2]; /* Each is necessary, and together they are sufficient. */
+} rows[] = {
+    {METHOD(EXCHANGE_DECLARE, .exchange = TEXT("y"), .type = TEXT("topic")),
+     {{ACL_CREATE, ACL_EXCHANGE, "y"}}},
+    {METHOD(EXCHANGE_DECLARE, X, .passive = true), {ON_X(DESCRIBE)}},
+    {METHOD(EXCHANGE_BIND, X, .destination = TEXT("y")), {ON_X(READ), {ACL_WRITE, ACL_EXCHANGE, "y"}}},
+    {METHOD(EXCHANGE_UNBIND, X, .destination = TEXT("y")), {ON_X(READ), {ACL_WRITE, ACL_EXCHANGE, "y"}}},
+    {METHOD(QUEUE_DECLARE, .queue = TEXT("r")), {{ACL_CREATE, ACL_QUEUE, "r"}}},
+    {METHOD(QUEUE_DECLARE, Q, .passive = true), {ON_Q(DESCRIBE)}},
+    {METHOD(QUEUE_BIND, Q, X), {ON_X(READ), ON_Q(WRITE)}},
+    {METHOD(QUEUE_UNBIND, Q, X), {ON_X(READ), ON_Q(WRITE)}},
+    {METHOD(BASIC_PUBLISH, X), {ON_X(WRITE)}},
+    {METHOD(BASIC_PUBLISH, .routing_key = TEXT("q")), {ON_Q(WRITE)}},
+    {METHOD(BASIC_GET, Q), {ON_Q(READ)}},
+    {METHOD(QUEUE_PURGE, Q), {ON_Q(DELETE)}},
+    {METHOD(BASIC_CONSUME, Q), {ON_Q(READ)}},
+    {METHOD(QUEUE_DELETE, Q), {ON_Q(DELETE)}},
+    {METHOD(EXCHANGE_DELETE, X), {ON_X(DELETE)}},
+};
+
+/* These methods act only on the channel, and on messages that it has received. */
+static const enum amqp_method_kind need_no_right[] = {
+    AMQP_CHANNEL_FLOW,   AMQP_CHANNEL_CLOSE, AMQP_BASIC_QOS,    AMQP_BASIC_CANCEL,  AMQP_BASIC_CANCEL_OK,
+    AMQP_BASIC_ACK,      AMQP_BASIC_NACK,    AMQP_BASIC_REJECT, AMQP_BASIC_RECOVER, AMQP_BASIC_RECOVER_ASYNC,
+    AMQP_CONFIRM_SELECT, AMQP_TX_SELECT,     AMQP_TX_COMMIT,    AMQP_TX_ROLLBACK};
+
+static void check_every_method_is_listed(void)
+{
+    bool is_listed[AMQP_METHOD_KINDS] = {false};
+    for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++)
+        is_listed[rows[i].method->kind] = true;
+    for (size_t i = 0; i < sizeof(need_no_right) / sizeof(need_no_right[0]); i++)
+        is_listed[need_no_right[i]] = true;
+    for (enum amqp_method_kind kind = 0; kind < AMQP_METHOD_KINDS; kind++)
+        if (is_listed[kind] != (amqp_handler_of(kind) != NULL))
+            fail_msg("the table of rights is wrong about %s", amqp_method_info(kind)->name);
+}
+
+/* Runs the row's method with all its rights, except the one with the index `withheld`. */
+static void try_row(const struct row *row, unsigned withheld, int expected)
+{
+    access_node_delete_rules(&node, NULL);
+    for (unsigned i = 0; i < 2 && row->rights[i].name != NULL; i++)
+        if (i != withheld)
+            access_node_add_rule(
+                &node, alice_may(row->rights[i].operation, row->rights[i].resource, row->rights[i].name));
+    bool is_publish = row->method->kind == AMQP_BASIC_PUBLISH;
+    if (is_publish)
+        amqp_client_send_message(c, row->method, NULL, amqp_text_of("m"));
+    int code = amqp_client_try(c, is_publish ? METHOD(BASIC_QOS) : row->method);
+    if (code != expected)
+        fail_msg("%s without right %u: %d %s", amqp_method_info(row->method->kind)->name, withheld, code,
+                 c->error);
+    amqp_client_call(c, METHOD(CHANNEL_CLOSE));
+    amqp_client_open_channel(c, 1);
+}
+
+static void open_as_alice_with_queue(void)
+{
+    access_node_open(&node, 0, secure);
+    assert_int_equal(log_in(c, "PLAIN", LOCAL_NODES_ADMIN, NULL), 0);
+    amqp_client_declare(c, "q", "");
+    amqp_client_call(c, METHOD(EXCHANGE_DECLARE, X, .type = TEXT("fanout")));
+    assert_int_equal(log_in(c, "PLAIN", "alice", NULL), 0);
+}
+
+static void test_each_method_needs_exactly_its_rights(void **state)
+{
+    (void)state;
+    open_as_alice_with_queue();
+    check_every_method_is_listed();
+    for (const struct row *row = rows; row < rows + sizeof(rows) / sizeof(rows[0]); row++) {
+        for (unsigned i = 0; i < 2 && row->rights[i].name != NULL; i++)
+            try_row(row, i, 403);
+        try_row(row, 2, 0);
+    }
+}
+
+static void test_revoked_right_closes_channel_of_consumer(void **state)
+{
+    (void)state;
+    open_as_alice_with_queue();
+    access_node_add_rule(&node, alice_may(ACL_READ, ACL_QUEUE, "q"));
+    amqp_client_consume(c, "q", "t");
+    access_node_delete_rules(&node, NULL);
+    assert_int_equal(amqp_client_result(c), 403);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_password_is_checked_at_login_and_at_update),
+        TEST(test_plaintext_listener_neither_offers_nor_accepts_passwords),
+        TEST(test_permissive_plaintext_client_stays_anonymous),
+        TEST(test_external_logs_in_with_certificate),
+        TEST(test_token_as_password_logs_in_and_is_renewed),
+        TEST(test_each_method_needs_exactly_its_rights),
+        TEST(test_revoked_right_closes_channel_of_consumer),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,108 @@
+/* Tests the translation of the flags and arguments of queue.declare. */
+#include "proto/amqp/arguments.h"
+#include "tests/unit/proto/helper_cmocka.h"
+#include <stdio.h>
+
+#define TEXT(literal)                                                                                        \
+    {                                                                                                        \
+        literal, sizeof(literal) - 1                                                                         \
+    }
+#define DEFAULTS "max-attempts=none dead-letter=drop backoff-on=none"
+
+static struct amqp_queue_plan plan_of(struct amqp_method declare)
+{
+    struct amqp_queue_plan plan = {0};
+    struct amqp_argument_error error;
+    assert_true(amqp_plan_queue(&plan, &declare, &error));
+    return plan;
+}
+
+static void test_arguments_become_valid_settings(void **state)
+{
+    (void)state;
+    static const struct {
+        struct amqp_text arguments;
+        const char *settings; /* A bar follows the settings that the client gave. */
+    } cases[] = {
+        {TEXT("\7unknownV"), " | " DEFAULTS},
+        {TEXT("\x0Dx-message-ttll\0\0\0\1\0\0\0\0"), " ttl=4294967296ms | " DEFAULTS},
+        {TEXT("\x0Ex-max-priorityB\xFF"), " priorities=32 | " DEFAULTS},
+        {TEXT("\x0Ex-max-priorityb\5"), " priorities=6 | " DEFAULTS},
+        {TEXT("\x0Cx-queue-typeS\0\0\0\6quorum"), " | " DEFAULTS " priorities=32 default-priority=4"},
+        {TEXT("\x10x-delivery-limitb\2"), " max-attempts=3 | dead-letter=drop backoff-on=none"},
+        {TEXT("\x10x-delivery-limitb\xFF"), " max-attempts=none | dead-letter=drop backoff-on=none"},
+        {TEXT("\x16x-dead-letter-exchangeS\0\0\0\0"),
+         " dead-letter-exchange= dead-letter=exchange | max-attempts=none backoff-on=none"},
+        {TEXT("\x13x-delayed-retry-minb\x09"
+              "\x14x-delayed-retry-typeS\0\0\0\x08returned"),
+         " backoff-min=9ms backoff-on=released | max-attempts=none dead-letter=drop backoff=linear jitter=0 "
+         "backoff-max=9ms"},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct amqp_queue_plan plan = plan_of((struct amqp_method){.arguments = cases[i].arguments});
+        struct queue_settings settings;
+        char text[512];
+        int used = 0;
+        for (size_t k = 0; k < plan.setting_count; k++)
+            used += sprintf(text + used, "%s %s=%s", k == plan.given_count ? " |" : "", plan.settings[k].name,
+                            plan.settings[k].value);
+        assert_string_equal(text, cases[i].settings);
+        assert_int_equal(
+            queue_settings_parse(&settings, plan.settings, plan.setting_count, text, sizeof(text)), 0);
+        amqp_queue_plan_close(&plan);
+    }
+}
+
+static void test_queue_is_transient_only_if_it_ends_by_itself(void **state)
+{
+    (void)state;
+    static const struct {
+        struct amqp_method declare;
+        bool is_transient;
+    } cases[] = {{{.durable = false}, false},
+                 {{.durable = true, .exclusive = true}, true},
+                 {{.auto_delete = true}, true},
+                 {{.durable = true, .auto_delete = true}, false},
+                 {{.arguments = TEXT("\x09x-expiresb\1")}, true},
+                 {{.auto_delete = true, .arguments = TEXT("\7x-topicS\0\0\0\1t")}, false}};
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct amqp_queue_plan plan = plan_of(cases[i].declare);
+        assert_int_equal(plan.is_transient, cases[i].is_transient);
+        amqp_queue_plan_close(&plan);
+    }
+}
+
+/* The metadata log stores these bytes, so they must not change. */
+static void test_declaration_is_independent_of_order_and_integer_width(void **state)
+{
+    (void)state;
+    static const struct amqp_text expected = TEXT("\x09"
+                                                  "exclusiveS\0\0\0\5false"
+                                                  "\7durableS\0\0\0\5false"
+                                                  "\x0B"
+                                                  "auto_deleteS\0\0\0\5false"
+                                                  "\x0Cx-queue-typeS\0\0\0\7classic"
+                                                  "\x09x-expiresS\0\0\0\0015"
+                                                  "\6x-rateS\0\0\0\0017");
+    static const struct amqp_text tables[] = {TEXT("\x09x-expiresb\5"
+                                                   "\6x-rateb\7"),
+                                              TEXT("\6x-rateI\0\0\0\7"
+                                                   "\1aV"
+                                                   "\x09x-expiress\0\5")};
+    for (size_t i = 0; i < 2; i++) {
+        struct amqp_queue_plan plan = plan_of((struct amqp_method){.arguments = tables[i]});
+        assert_true(amqp_text_equals((struct amqp_text){(char *)plan.declaration.data, plan.declaration.size},
+                                     expected));
+        amqp_queue_plan_close(&plan);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_arguments_become_valid_settings),
+        cmocka_unit_test(test_queue_is_transient_only_if_it_ends_by_itself),
+        cmocka_unit_test(test_declaration_is_independent_of_order_and_integer_width),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
