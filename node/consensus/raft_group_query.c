@@ -108,7 +108,11 @@ bool raft_group_lacks_space(const struct raft_group *g, enum disk_space level)
         else if (node_id == c->options.node_id || consensus_peer_can_store(c, node_id))
             others++;
     }
-    return short_of_space > 0 && others <= g->replica_count / 2;
+    bool is_lacking = short_of_space > 0 && others <= g->replica_count / 2;
+    /* Replicas on equal disks run short together, so the reports that still allow writes must be recent. */
+    if (short_of_space > 0 && !is_lacking)
+        rpc_refresh_status(c->rpc);
+    return is_lacking;
 }
 
 unsigned raft_group_in_sync_count(const struct raft_group *g)

@@ -28,6 +28,7 @@ struct broker {
     struct partition *by_group;
     /* Bytes that produce requests have proposed and that are not committed yet. */
     size_t in_flight_bytes;
+    size_t critical_bytes; /* Tied batches that were proposed during the current DISK_SPACE_CRITICAL. */
     size_t producer_count; /* Total number of entries in the producer tables of all replicas. */
     size_t reading_bytes;  /* Memory held by fetches that have not called back yet. */
     struct list completed; /* Produce requests that are finished and await their callback. */

@@ -287,6 +287,19 @@ int partition_propose_state(struct partition *p, const void *entry, size_t size)
     return status;
 }
 
+/* Returns false if the disks are too full for a tied batch. A few pass at any level, because one message that
+ * cannot be moved or carried keeps its queue from freeing the log behind it. */
+static bool claim_tied_space(struct partition *p, size_t size)
+{
+    enum { CRITICAL_BYTES_MAX = 2 << 20 };
+    if (!raft_group_lacks_space(p->group, DISK_SPACE_CRITICAL))
+        return true;
+    if (p->broker->critical_bytes + size > CRITICAL_BYTES_MAX)
+        return false;
+    p->broker->critical_bytes += size;
+    return true;
+}
+
 int partition_propose_tied(struct partition *p, const void *entry, size_t size, const struct slice *batch)
 {
     struct batch_header header;
@@ -296,7 +309,7 @@ int partition_propose_tied(struct partition *p, const void *entry, size_t size, 
     status = partition_is_running(p) ? raft_group_check_proposal(p->group, batch->size) : ERR_NOT_LEADER;
     if (status == 0 && exceeds_in_flight_limit(p->broker, batch->size))
         status = ERR_OVERLOADED;
-    if (status == 0 && raft_group_lacks_space(p->group, DISK_SPACE_CRITICAL))
+    if (status == 0 && !claim_tied_space(p, batch->size))
         status = ERR_READ_ONLY;
     if (status == 0)
         status = partition_propose_state(p, entry, size);

@@ -184,16 +184,20 @@ static void partition_retain(struct partition *p)
     }
 }
 
-static void retain(void *data, struct partition *p)
+static void retain(void *is_critical, struct partition *p)
 {
-    (void)data;
+    if (p->broker->critical_bytes > 0 && raft_group_lacks_space(p->group, DISK_SPACE_CRITICAL))
+        *(bool *)is_critical = true;
     partition_retain(p);
     producers_expire_idle(p);
 }
 
 void broker_retain(struct broker *b)
 {
-    broker_each_partition(b, retain, NULL);
+    bool is_critical = false;
+    broker_each_partition(b, retain, &is_critical);
+    if (!is_critical)
+        b->critical_bytes = 0;
 }
 
 static void on_timer(struct env_timer *timer)

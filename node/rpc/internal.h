@@ -150,6 +150,7 @@ struct rpc {
     } request_handlers[RPC_REQUEST_TYPE_END];
     struct rpc_node_status (*status_source)(void *data);
     void *status_data;
+    uint64_t next_refresh_ns; /* See rpc_refresh_status. */
 
     struct arena arena; /* Holds the header that was unpacked last. */
     struct log_limit log_limit;

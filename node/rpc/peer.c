@@ -19,6 +19,7 @@ enum {
     UNREACHABLE_LOG_INTERVAL_MS = 30000,
     HANDSHAKE_TIMEOUT_MS = 2000,
     PING_INTERVAL_MS = 500,
+    REFRESH_INTERVAL_MS = 50,
     PING_TIMEOUT_MS = 3000, /* Detects a half-open connection. */
 };
 
@@ -342,6 +343,18 @@ static void send_ping(struct rpc_peer *p)
     p->last_ping_ms = env_now_ms(env_of(p));
     peer_send(p, &(struct rpc_message){.type = FRAME_PEER_PING, .correlation = KEEPALIVE_CORRELATION});
     timer_start(p, PING_INTERVAL_MS);
+}
+
+/* These pings leave the peers' timers alone, which detect half-open connections. */
+void rpc_refresh_status(struct rpc *rpc)
+{
+    uint64_t now_ns = env_now_ns(rpc->options.env);
+    if (now_ns < rpc->next_refresh_ns)
+        return;
+    rpc->next_refresh_ns = now_ns + REFRESH_INTERVAL_MS * NS_PER_MS;
+    LIST_FOR_EACH (node, &rpc->peers)
+        peer_send(LIST_ITEM(node, struct rpc_peer, node),
+                  &(struct rpc_message){.type = FRAME_PEER_PING, .correlation = KEEPALIVE_CORRELATION});
 }
 
 static void on_ping_response(struct rpc_peer *p, const struct frame *frame)

@@ -114,6 +114,8 @@ struct rpc_node_status {
 void rpc_set_status_source(struct rpc *rpc, struct rpc_node_status (*source)(void *data), void *data);
 /* Returns the last status that the peer reported; all zeros before the first report. */
 struct rpc_node_status rpc_peer_status(const struct rpc *rpc, uint32_t node_id);
+/* Asks the peers for their status now. Calls within 50 ms of the last effective one do nothing. */
+void rpc_refresh_status(struct rpc *rpc);
 
 /* A liveness probe. A client may notice that a node has died before this node does. Once a probe completes,
  * rpc_peer_is_up and the observers report as down every peer that exited before the probe began. */

@@ -1,5 +1,6 @@
 /* Tests the queue log of a partition (node/queue/log/partition_log.h) on a fake Raft group. */
 #include "node/base/memory.h"
+#include "node/partition/internal.h"
 #include "node/queue/log/partition_log.h"
 #include "tests/unit/partition/helper_partition.h"
 #include <inttypes.h>
@@ -484,11 +485,17 @@ static void test_shrinking_reserve_stops_records_then_tied_batches_but_no_entrie
     produce_plain(&w->f, &rejected, 1, ACKS_ALL);
     assert_int_equal(propose_tied(w, "move"), 0);
     w->f.group->disk_space = DISK_SPACE_CRITICAL;
+    assert_int_equal(propose_tied(w, "last"), 0);
+    w->f.broker->critical_bytes = 2 << 20;
+    broker_retain(w->f.broker);
     assert_int_equal(propose_tied(w, "move"), ERR_READ_ONLY);
     assert_int_equal(propose(w, "done"), 0);
     commit_all(&w->f);
     assert_response(&rejected, ERR_READ_ONLY, -1);
-    assert_events(w, "proposed(0) move@1 batch@2 done@3 ");
+    assert_events(w, "proposed(0) proposed(2) move@1 batch@2 last@3 batch@4 done@5 ");
+    w->f.group->disk_space = DISK_SPACE_OK;
+    broker_retain(w->f.broker);
+    assert_int_equal(w->f.broker->critical_bytes, 0);
 }
 
 #define SHARED(test)  cmocka_unit_test_setup_teardown(test, set_up, tear_down)
