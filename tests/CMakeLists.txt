@@ -151,6 +151,7 @@ foreach(script ${scripts})
 endforeach()
 set_tests_properties(cluster/instructions PROPERTIES TIMEOUT 600)
 set_tests_properties(cluster/testssl PROPERTIES TIMEOUT 1800 LABELS long)
+set_tests_properties(cluster/queue_limits PROPERTIES TIMEOUT 900 LABELS long)
 set_tests_properties(cluster/operator_mistakes cluster/revocation PROPERTIES LABELS long)
 set_tests_properties(cluster/cli cluster/disk_snapshot cluster/instructions cluster/namespaces cluster/overload
                      cluster/init cluster/secure_running cluster/users_and_acls PROPERTIES LABELS long)
