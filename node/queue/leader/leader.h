@@ -7,7 +7,7 @@
 #define QUEUE_LEADER_LEADER_H
 
 #include "node/queue/leader/outputs.h"
-#include "node/queue/leader/replica.h"
+#include "node/queue/replica.h"
 
 /* Only the files of this folder change the fields. */
 struct leader {

@@ -1,6 +1,6 @@
 /* The state that an engine (engine.h) has on every replica. The engine owns it and its leader reads it. */
-#ifndef QUEUE_LEADER_REPLICA_H
-#define QUEUE_LEADER_REPLICA_H
+#ifndef QUEUE_REPLICA_H
+#define QUEUE_REPLICA_H
 
 #include "node/queue/move/mover.h"
 #include "node/queue/table/table.h"
