@@ -4,6 +4,7 @@
 #include "node/queue/engine_probe.h"
 #include "node/queue/host_internal.h"
 #include "node/queue/leader/served_queue.h"
+#include "node/queue/table/state_entry.h"
 #include "proto/crc32c.h"
 #include "tests/sim/queues/replay.h"
 #include <inttypes.h>
@@ -65,6 +66,11 @@ static void compare_with_other_replicas(const struct log_tap *t, uint64_t index)
     *first = digest;
 }
 
+static uint32_t table_digest(const struct log_tap *t)
+{
+    return queue_table_digest(queue_engine_probe(t->engine).committed);
+}
+
 static void compare_plan(const struct log_tap *t)
 {
     struct queue_engine_probe probe = queue_engine_probe(t->engine);
@@ -103,7 +109,15 @@ static int on_state_applied(void *data, uint64_t index, const void *entry, size_
     const struct log_tap *t = data;
     if (is_checking(t))
         replay_apply_state(t->model, index, entry, size);
+    struct state_entry decoded;
+    bool is_tied = state_entry_decode(entry, size, &decoded) == 0 && decoded.is_tied;
+    uint32_t before = is_tied ? table_digest(t) : 0;
     int status = t->listener->state_applied(t->engine, index, entry, size);
+    /* An election rarely separates a tied entry from its batch, so the model alone would seldom notice. */
+    if (is_tied && table_digest(t) != before)
+        VERIFIER_FAIL(t->host->verifier,
+                      "log %s: node %u applies the tied entry at index %" PRIu64 " before its batch",
+                      t->model->name, t->host->node->id, index);
     if (status != 0 && is_checking(t))
         VERIFIER_FAIL(t->host->verifier, "log %s: node %u rejects the state entry at index %" PRIu64,
                       t->model->name, t->host->node->id, index);
