@@ -602,6 +602,21 @@ static void test_tls_listener_is_published_as_plaintext_at_level_2(void **state)
     AWAIT(metadata_node(metadata_of(1), 1)->listeners[0].security == LISTENER_TLS);
 }
 
+static bool publishes_amqp_listener(void)
+{
+    const struct node_meta *node = metadata_node(metadata_of(1), 1);
+    return node->listeners[node->listener_count - 1].protocol == LISTENER_AMQP;
+}
+
+static void test_amqp_listener_is_not_published_at_level_2(void **state)
+{
+    (void)state;
+    AWAIT(metadata_node(metadata_of(1), 1)->listener_count > 0);
+    assert_false(publishes_amqp_listener());
+    upgrade_to_level_3(); /* The upgrade goes to the highest level. */
+    AWAIT(publishes_amqp_listener());
+}
+
 /* ---- quotas ---- */
 
 static uint32_t charge(const char *user, const char *client_id, uint64_t bytes)
@@ -680,6 +695,7 @@ int main(void)
         TEST(test_cluster_at_level_2_is_ready_and_seeds_after_upgrade, set_up_level_2),
         TEST(test_enforcing_node_logs_one_error_at_level_2, set_up_level_2),
         TEST(test_tls_listener_is_published_as_plaintext_at_level_2, set_up_level_2),
+        TEST(test_amqp_listener_is_not_published_at_level_2, set_up_level_2),
         TEST(test_quota_change_applies_to_open_session_and_overrides_setting, set_up_open),
         TEST(test_user_keeps_debt_after_changing_and_flooding_client_ids, set_up_open),
         TEST(test_default_quota_gives_each_user_and_client_id_its_own_budget, set_up_open),
