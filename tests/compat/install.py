@@ -1,0 +1,93 @@
+"""Installs clients from their package registries into build/compat.
+
+An installer is a function without arguments. It returns the installed version, or raises NotInstalled."""
+import os
+import re
+import shutil
+import subprocess
+import sys
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+TREE = os.path.dirname(os.path.dirname(HERE))
+CACHE = os.path.join(TREE, "build", "compat")
+VENV = os.path.join(CACHE, "venv")
+PYTHON = os.path.join(VENV, "bin", "python")
+NODE_MODULES = os.path.join(CACHE, "js", "node_modules")
+ZIPKIN_VERSION = "3.4.4"
+ZIPKIN = os.path.join(CACHE, "java", "zipkin", "zipkin-server-%s-exec.jar" % ZIPKIN_VERSION)
+
+
+class NotInstalled(Exception):
+    pass
+
+
+def shell(command, cwd=None, timeout=900):
+    done = subprocess.run(command, cwd=cwd, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=timeout)
+    if done.returncode != 0:
+        raise NotInstalled("%s: %s" % (" ".join(command), done.stdout.strip()[-300:]))
+    return done.stdout
+
+
+def needs(program, package):
+    if shutil.which(program) is None:
+        raise NotInstalled("%s is missing: install the package %s" % (program, package))
+
+
+def pip(package, module, *more, version=None, venv=VENV):
+    def install():
+        python = os.path.join(venv, "bin", "python")
+        if not os.path.exists(python):
+            shell([sys.executable, "-m", "venv", venv])
+        if subprocess.run([python, "-c", "import " + module], stderr=subprocess.DEVNULL).returncode != 0:
+            shell([python, "-m", "pip", "install", "-q", package + "==" + version if version else package, *more])
+            shell([python, "-c", "import " + module])  # an older package may not support this Python
+        return shell([python, "-c", "from importlib.metadata import version; print(version('%s'))" % package]).strip()
+    return install
+
+
+def npm(package, *options):
+    def install():
+        needs("npm", "npm")
+        workdir = os.path.join(CACHE, "js")
+        os.makedirs(workdir, exist_ok=True)
+        manifest = os.path.join(workdir, "node_modules", package, "package.json")
+        if not os.path.exists(manifest):
+            shell(["npm", "install", "--no-audit", "--no-fund", "--prefix", workdir, *options, package])
+        return shell(["node", "-p", "require(process.argv[1]).version", manifest]).strip()
+    return install
+
+
+def maven(project, directory, artifact):
+    """Returns an installer that copies the project's jars to `directory` and returns the version of
+    `artifact`."""
+    def install():
+        needs("java", "default-jdk-headless")
+        jars = os.path.join(CACHE, "java", directory)
+        if not os.path.isdir(jars):
+            needs("mvn", "maven")
+            shell(["mvn", "-q", "-B", "-f", os.path.join(HERE, project), "dependency:copy-dependencies",
+                   "-DincludeScope=runtime", "-DoutputDirectory=" + jars])
+        return re.search("^%s-([0-9].*).jar$" % artifact, "\n".join(os.listdir(jars)), re.M).group(1)
+    return install
+
+
+def javac(install_jars, source, jars, classes):
+    """Returns an installer that runs `install_jars`, and compiles `source` into the directory `classes`."""
+    def install():
+        version = install_jars()
+        needs("javac", "default-jdk-headless")
+        shell(["javac", "-parameters", "-proc:none", "-cp", os.path.join(CACHE, "java", jars, "*"),
+               "-d", os.path.join(CACHE, "java", classes), os.path.join(HERE, source)])
+        return version
+    return install
+
+
+def zipkin():
+    def install():
+        needs("java", "default-jdk-headless")
+        if not os.path.exists(ZIPKIN):
+            needs("mvn", "maven")
+            shell(["mvn", "-q", "-B", "dependency:copy", "-Dartifact=io.zipkin:zipkin-server:%s:jar:exec" % ZIPKIN_VERSION,
+                   "-DoutputDirectory=" + os.path.dirname(ZIPKIN)])
+        return ZIPKIN_VERSION
+    return install
