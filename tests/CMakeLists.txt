@@ -276,9 +276,10 @@ add_test(NAME sim/consensus_sabotage COMMAND sim_consensus sabotage)
 set_tests_properties(sim/consensus sim/consensus_sabotage PROPERTIES TIMEOUT 300
                      ENVIRONMENT "ASAN_OPTIONS=detect_leaks=0:abort_on_error=1")
 
-# A few real Kafka clients, which the test downloads. `./run test --all` runs all of them.
+# A few real Kafka and AMQP clients, which the tests download. `./run test --all` runs all of them.
 add_test(NAME compat/fast COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/run --fast --build ${CMAKE_BINARY_DIR})
-set_tests_properties(compat/fast PROPERTIES TIMEOUT 240 RUN_SERIAL ON SKIP_RETURN_CODE 77)
+add_test(NAME compat/amqp_fast COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/amqp/run --fast --build ${CMAKE_BINARY_DIR})
+set_tests_properties(compat/fast compat/amqp_fast PROPERTIES TIMEOUT 240 RUN_SERIAL ON SKIP_RETURN_CODE 77)
 
 # Sends the same requests to Flotilla and to a real Kafka, which Maven downloads on the first run.
 add_test(NAME differential/kafka COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/differential/run --build ${CMAKE_BINARY_DIR})
