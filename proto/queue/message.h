@@ -23,7 +23,9 @@
 #define HEADER_DUE             "flotilla-due"         /* Earliest delivery, in ms since the epoch. */
 #define HEADER_PRIORITY        "flotilla-priority"    /* 0 to 255. Higher priorities are delivered first. */
 #define HEADER_TTL             "flotilla-ttl"         /* Lifetime in ms, from the append or the due time. */
-#define HEADER_USER            "flotilla-user"        /* The publisher's user, verified by the broker. */
+#define HEADER_USER            "flotilla-user"        /* The publisher's user. See below. */
+/* The broker verifies HEADER_USER for queue publishers only. A producer of a topic can write any header. */
+
 /* A queue id. Of the queues that are attached to the topic, only this one receives the record, whatever its
  * filter. The broker sets it when it moves a message into an attached queue. */
 #define HEADER_ONLY_QUEUE "flotilla-only-queue"

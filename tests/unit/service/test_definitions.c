@@ -302,6 +302,30 @@ static void test_rule_for_one_virtual_host_does_not_reach_another(void **state)
     assert_int_equal(RUN(vhost_delete, admin, "shop"), 0);
 }
 
+static void test_dead_letters_into_a_topic_need_the_right_to_write_in_any_order(void **state)
+{
+    uint8_t id[TOPIC_ID_SIZE];
+    (void)state;
+    create_topic(&node.admin, "t", 1, 1, id);
+    allow(ACL_ALL, ACL_QUEUE, "*");
+    allow(ACL_READ, ACL_TOPIC, "t");
+    assert_int_equal(RUN(queue_declare, alice, QUEUE("a")), 0);
+    assert_int_equal(RUN(queue_declare, alice, QUEUE("a.dead", WITH({"topic", "t"}))), ERR_TOPIC_DENIED);
+    assert_int_equal(RUN(queue_declare, alice,
+                         QUEUE("b", WITH({"dead-letter-exchange", ""}, {"dead-letter-routing-key", "key"}))),
+                     0);
+    assert_int_equal(RUN(queue_declare, alice, QUEUE("key", WITH({"topic", "t"}))), ERR_TOPIC_DENIED);
+
+    assert_int_equal(RUN(queue_declare, alice, QUEUE("c.dead", WITH({"topic", "t"}))), 0);
+    assert_int_equal(RUN(queue_declare, alice, QUEUE("c")), ERR_TOPIC_DENIED);
+    assert_int_equal(RUN(queue_declare, alice, QUEUE("c", WITH({"dead-letter", "drop"}))), 0);
+    assert_int_equal(RUN(queue_alter, alice, "/", "c", SETTINGS({"dead-letter", "queue"})), ERR_TOPIC_DENIED);
+
+    allow(ACL_WRITE, ACL_TOPIC, "t");
+    assert_int_equal(RUN(queue_declare, alice, QUEUE("a.dead", WITH({"topic", "t"}))), 0);
+    assert_int_equal(RUN(queue_alter, alice, "/", "c", SETTINGS({"dead-letter", "queue"})), 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
@@ -316,6 +340,7 @@ int main(void)
         TEST(test_indirect_targets_need_the_right_to_write),
         TEST(test_attaching_and_binding_need_rights_on_the_topic),
         TEST(test_rule_for_one_virtual_host_does_not_reach_another),
+        TEST(test_dead_letters_into_a_topic_need_the_right_to_write_in_any_order),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

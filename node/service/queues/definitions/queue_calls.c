@@ -38,10 +38,41 @@ static int require_dead_letter_target(struct definition_op *op, const struct que
     if (settings->dead_letter == DEAD_LETTER_EXCHANGE)
         return op_require_exchange_target(op, settings->dead_letter_exchange,
                                           settings->dead_letter_routing_key);
-    queue_dead_letter_name(op->name, &(struct queue_settings){0}, standard);
-    if (settings->dead_letter_queue == NULL || strcmp(settings->dead_letter_queue, standard) == 0)
+    if (settings->dead_letter == DEAD_LETTER_DROP)
         return 0;
-    return op_require_queue_target(op, settings->dead_letter_queue);
+    queue_dead_letter_name(op->name, &(struct queue_settings){0}, standard);
+    if (settings->dead_letter_queue != NULL && strcmp(settings->dead_letter_queue, standard) != 0)
+        return op_require_queue_target(op, settings->dead_letter_queue);
+    const struct queue_meta *q = op_queue(op, standard);
+    return q != NULL && q->storage == QUEUE_ATTACHED ? op_require(op, ACL_WRITE, ACL_TOPIC, q->settings.topic)
+                                                     : 0;
+}
+
+struct target_search {
+    const char *name;
+    bool is_found;
+};
+
+static void check_dead_letter_name(void *data, const struct queue_meta *source)
+{
+    struct target_search *search = data;
+    const struct queue_settings *s = &source->settings;
+    char name[QUEUE_NAME_MAX + 1];
+    if (s->dead_letter == DEAD_LETTER_QUEUE) {
+        queue_dead_letter_name(source->name, s, name);
+        search->is_found |= strcmp(name, search->name) == 0;
+    } else if (s->dead_letter == DEAD_LETTER_EXCHANGE && s->dead_letter_exchange[0] == '\0' &&
+               s->dead_letter_routing_key != NULL) {
+        search->is_found |= strcmp(s->dead_letter_routing_key, search->name) == 0;
+    }
+}
+
+/* Returns true if a queue names the call's queue as the target of its dead letters. */
+static bool is_dead_letter_target(const struct definition_op *op)
+{
+    struct target_search search = {.name = op->name};
+    metadata_each_queue_of_vhost(op_metadata(op), op->vhost, check_dead_letter_name, &search);
+    return search.is_found;
 }
 
 static void describe_settings(const struct queue_setting *set, size_t count, char detail[AUDITED_DETAIL_SIZE])
@@ -112,6 +143,8 @@ static int check_attachment(struct definition_op *op, const struct queue_setting
     char reason[256];
     struct selector *selector = NULL;
     int rc = op_require(op, ACL_READ, ACL_TOPIC, settings->topic);
+    if (rc == 0 && is_dead_letter_target(op)) /* The dead letters would be written to the topic. */
+        rc = op_require(op, ACL_WRITE, ACL_TOPIC, settings->topic);
     if (rc != 0)
         return rc;
     if (settings->filter != NULL &&
@@ -226,7 +259,7 @@ void queue_find(const struct session *session, struct definition_req *req, const
 
 static bool has_other_dead_letter_target(const struct queue_settings *a, const struct queue_settings *b)
 {
-    return !queue_settings_agree(a, b, "dead-letter-queue") ||
+    return a->dead_letter != b->dead_letter || !queue_settings_agree(a, b, "dead-letter-queue") ||
            !queue_settings_agree(a, b, "dead-letter-exchange") ||
            !queue_settings_agree(a, b, "dead-letter-routing-key");
 }
