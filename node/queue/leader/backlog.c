@@ -360,11 +360,11 @@ bool backlog_find(struct served_queue *q, struct run *run)
     return false;
 }
 
-bool backlog_find_oldest(struct served_queue *q, struct run *run)
+bool backlog_find_oldest(struct served_queue *q, int64_t from, struct run *run)
 {
     const struct range_set *open = &q->state->open;
     if (q->settings.ordered_by_key && open->messages_in[MESSAGE_READY] > 0) {
-        const struct range *r = range_set_from(open, 0); /* The oldest one may be blocked by its key. */
+        const struct range *r = range_set_from(open, from); /* The oldest one may be blocked by its key. */
         while (r->state != MESSAGE_READY)
             r = range_set_from(open, r->end);
         return find_in_range(q, r, run);

@@ -24,8 +24,9 @@ struct run {
 
 /* Finds the message that is to be leased next. Returns false if there is none, or the step must wait. */
 bool backlog_find(struct served_queue *q, struct run *run);
-/* Finds the message that `drop-head` removes next. */
-bool backlog_find_oldest(struct served_queue *q, struct run *run);
+/* Finds the message that `drop-head` removes next. `from` is 0, or the end of the run that the same step
+ * removed before. */
+bool backlog_find_oldest(struct served_queue *q, int64_t from, struct run *run);
 void run_add(struct served_queue *q, struct run *run);
 bool run_find_more(struct served_queue *q, struct run *run);
 /* Moves the cursor past the run. The caller must then open or settle its range. */

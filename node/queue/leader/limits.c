@@ -138,7 +138,8 @@ static bool exceeds(const struct served_queue *q, struct length length)
 static void drop_head(struct served_queue *q)
 {
     struct run run;
-    while (exceeds(q, ready_length(q)) && backlog_find_oldest(q, &run)) {
+    for (int64_t from = 0; exceeds(q, ready_length(q)) && backlog_find_oldest(q, from, &run);
+         from = run.range.end) {
         struct length rest = ready_length(q);
         do {
             rest.messages--;

@@ -85,12 +85,19 @@ static struct output *purge(struct served_queue *q, const struct request *r)
 
 void requests_plan(struct served_queue *q, bool is_unsettled, unsigned records)
 {
+    uint64_t visited_ranges = 0; /* A describe or a purge may visit all open ranges. */
     served_queue_begin_step(q, records);
     for (struct list *node = list_first(&q->requests), *next; node != &q->requests; node = next) {
         next = node->next;
         struct request *r = LIST_ITEM(node, struct request, node);
         if (r->after_append > q->leader->replica->appends_completed)
             return;
+        if (visited_ranges >= records) {
+            leader_wake_in(q->leader, 0);
+            return;
+        }
+        if (r->kind != FLOTILLA__QUEUE_FRAME__BODY_SCAN)
+            visited_ranges += q->state->open.count;
         q->is_waiting = false;
         struct output *result = r->kind == FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE ? describe(q, r, is_unsettled)
                                 : r->kind == FLOTILLA__QUEUE_FRAME__BODY_PURGE

@@ -578,6 +578,27 @@ static void test_idle_queue_runs_no_loop_iteration(void **state)
     rig_stop(r);
 }
 
+static void test_describes_of_a_large_state_are_spread_over_passes(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("backoff-min=1m");
+    rig_publish(r, 5000, MESSAGE(0));
+    rig_consume(r, 1, 5000);
+    rig_run(r, 50);
+    rig_settle(r, 1, OUTCOME_RETRY, 0, 5000, 1);
+    rig_run(r, 50);
+    Flotilla__QueueDescribe describe = FLOTILLA__QUEUE_DESCRIBE__INIT;
+    Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
+    frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_DESCRIBE;
+    frame.describe = &describe;
+    for (unsigned i = 0; i < 10; i++)
+        rig_send(r, 0, &frame, NULL);
+    r->leader->log.listener->plan(r->leader->engine);
+    assert_null(r->result);
+    assert_int_equal(rig_await(r)->stats->delayed, 5000);
+    rig_stop(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -612,6 +633,7 @@ int main(void)
         cmocka_unit_test(test_tied_entry_without_its_batch_has_no_effect),
         cmocka_unit_test(test_tied_entry_survives_a_snapshot_before_its_batch),
         cmocka_unit_test(test_idle_queue_runs_no_loop_iteration),
+        cmocka_unit_test(test_describes_of_a_large_state_are_spread_over_passes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
