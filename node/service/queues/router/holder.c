@@ -564,6 +564,9 @@ void holder_advance(struct holder *h, enum holder_goal goal, bool is_awaited)
 
 void holder_end(struct holder *h)
 {
+    /* While the link is up, the leader would keep the holder and its leases. */
+    if (log_client_is_connected(&h->client) && !h->is_detached && !log_request_is_pending(&h->detach))
+        send_detach(h);
     log_client_close(&h->client);
     h->has_ended = true;
     h->is_attached = false;

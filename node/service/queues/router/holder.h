@@ -65,7 +65,7 @@ struct holder {
 
 struct holder *holder_create(struct holder_owner *owner, uint64_t log_id, uint32_t partition);
 void holder_destroy(struct holder *h);
-/* Stops talking to the leader, and drops the settlements. */
+/* Drops the settlements, and sends a last detach without waiting for its result. */
 void holder_end(struct holder *h);
 /* Attaches again, which withdraws the credit and applies the owner's current terms. */
 void holder_reattach(struct holder *h);

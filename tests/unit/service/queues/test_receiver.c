@@ -436,6 +436,21 @@ static void test_router_stop_completes_all_pending_work(void **state)
     assert_true(p->status[1] == ERR_SHUTTING_DOWN && r->end_status == ERR_SHUTTING_DOWN);
 }
 
+/* A close that times out ends its holders in the same way. */
+static void test_receiver_that_ends_without_leaving_returns_its_messages(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    test_receiver_open(
+        r, &f.at[f.follower],
+        (struct receiver_options){.queue_id = f.queue_id, .is_consumer = true, .lease = LEASE_FIXED});
+    test_publish(p, "q", 3);
+    test_receiver_expect(r, 3);
+    queue_router_stop(f.at[f.follower].session.service->queue_router);
+    router_fixture_run(&f, 10000);
+    assert_int_equal(visitor_describe(&f.at[f.leader], f.queue_id).ready, 3);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -481,6 +496,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_describe_without_leader_times_out_or_is_canceled, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_router_stop_completes_all_pending_work, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_receiver_that_ends_without_leaving_returns_its_messages, set_up,
                                         router_fixture_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
