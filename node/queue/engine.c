@@ -30,7 +30,7 @@ struct queue_engine {
     bool leads;
     uint64_t term;
     int64_t end;           /* While it leads: the offset after the last proposed record. */
-    struct leader *leader; /* NULL unless it leads and the log has had a queue in this term. */
+    struct leader *leader; /* NULL unless it leads and the log has had a queue or a move in this term. */
     struct list appends;
     struct append *screened;      /* An admitted append with verdicts, whose batch is proposed next. */
     struct queue_table kept_plan; /* Only for SABOTAGE_PLAN_KEPT. */
@@ -255,20 +255,23 @@ static int64_t on_held_offset(void *data)
 
 /* ---- leadership ---- */
 
-static void note_queue(void *has_queue, const struct queue_meta *q, uint32_t partitions)
+static void note_queue(void *newest_id, const struct queue_meta *q, uint32_t partitions)
 {
-    (void)q;
     (void)partitions;
-    *(bool *)has_queue = true;
+    if (q->id > *(uint64_t *)newest_id)
+        *(uint64_t *)newest_id = q->id;
+}
+
+uint64_t queue_log_newest_queue(const struct queue_engine_host *host, uint64_t log_id)
+{
+    uint64_t id = 0;
+    host->each_queue(host->data, log_id, note_queue, &id);
+    return id;
 }
 
 static void start_leader(struct queue_engine *e)
 {
     struct queue_replica *r = &e->replica;
-    bool has_queue = r->committed.queues.count > 0;
-    r->host->each_queue(r->host->data, r->log->id, note_queue, &has_queue);
-    if (!has_queue)
-        return;
     e->leader =
         leader_create(r, e->term, e->end, e->kept_plan.queues.count > 0 ? &e->kept_plan : &r->committed);
     queue_table_clear(&e->kept_plan);
@@ -288,7 +291,9 @@ static void stop_leader(struct queue_engine *e)
 
 void queue_engine_definitions_changed(struct queue_engine *e)
 {
-    if (e->leads && e->leader == NULL)
+    const struct queue_replica *r = &e->replica;
+    if (e->leads && e->leader == NULL &&
+        (r->committed.queues.count > 0 || queue_log_newest_queue(r->host, r->log->id) != 0))
         start_leader(e);
     if (e->leader != NULL)
         leader_read_definitions(e->leader);
@@ -451,12 +456,39 @@ static void reject(struct queue_engine *e, struct queue_peer from, const Flotill
         frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_DETACHED;
         frame.detached = &detached;
         recipient_send(&to, e->replica.host, e->replica.log->id, &frame, NULL, 0);
-    } else if (request->body_case != FLOTILLA__QUEUE_FRAME__BODY_MOVED) {
+    } else {
         Flotilla__QueueResult result = FLOTILLA__QUEUE_RESULT__INIT;
         result.error = error;
         result.base_offset = -1;
         send_result(e, &to, &result);
     }
+}
+
+/* Returns 0 if the log may store records for the queues up to `queue_id`. */
+static int check_queues_started(const struct queue_engine *e, uint64_t queue_id)
+{
+    const struct queue_replica *r = &e->replica;
+    /* The queue of a private log may screen the records, so its settings must be known. */
+    if (r->log->is_private)
+        return e->leader != NULL && leader_has_queues(e->leader) ? 0 : ERR_QUEUE_LOADING;
+    /* An attached queue starts where the log ends at its creation, and would miss an earlier record. */
+    bool has_started = queue_id == 0 || queue_table_find(&r->committed, queue_id) != NULL ||
+                       r->host->queue_was_deleted(r->host->data, queue_id);
+    return has_started ? 0 : ERR_QUEUE_LOADING;
+}
+
+static void receive_move(struct queue_engine *e, struct queue_peer from, const Flotilla__QueueFrame *frame,
+                         const struct slice *batch)
+{
+    int status = e->leads ? check_queues_started(e, frame->queue_id) : ERR_NOT_LEADER;
+    if (status != 0) {
+        reject(e, from, frame, status);
+        return;
+    }
+    /* The topic may have lost its last queue since the move was assigned, and the source still waits. */
+    if (e->leader == NULL)
+        start_leader(e);
+    mover_receive(e->replica.mover, from, frame, batch);
 }
 
 /* Returns 0 if this engine can execute the router's frame. */
@@ -465,11 +497,8 @@ static int check_request(struct queue_engine *e, const Flotilla__QueueFrame *fra
     const struct queue_engine_host *host = e->replica.host;
     if (!e->leads || frame->term != e->term)
         return ERR_NOT_LEADER;
-    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_APPEND) {
-        /* The queue of a private log may screen the records, so its settings must be known. */
-        bool is_known = e->leader != NULL && leader_has_queues(e->leader);
-        return is_known || !e->replica.log->is_private ? 0 : ERR_QUEUE_LOADING;
-    }
+    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_APPEND)
+        return check_queues_started(e, frame->queue_id);
     if (e->leader != NULL && leader_serves(e->leader, frame->queue_id))
         return 0;
     return host->queue_was_deleted(host->data, frame->queue_id) ? ERR_UNKNOWN_QUEUE : ERR_QUEUE_LOADING;
@@ -481,12 +510,13 @@ void queue_engine_receive(struct queue_engine *e, struct queue_peer from, const 
     struct slice no_payload = slice_none();
     if (payload == NULL)
         payload = &no_payload;
-    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_MOVE ||
-        frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_MOVED) {
+    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_MOVE) {
+        receive_move(e, from, frame, payload);
+        return;
+    }
+    if (frame->body_case == FLOTILLA__QUEUE_FRAME__BODY_MOVED) {
         if (e->leader != NULL)
             mover_receive(e->replica.mover, from, frame, payload);
-        else
-            reject(e, from, frame, e->leads ? ERR_QUEUE_LOADING : ERR_NOT_LEADER);
         return;
     }
     int status = check_request(e, frame);
@@ -511,6 +541,16 @@ void queue_engine_node_died(struct queue_engine *e, uint32_t node_id, uint64_t l
 {
     if (e->leader != NULL)
         leader_node_died(e->leader, node_id, live_boot);
+}
+
+bool queue_engine_is_unused(const struct queue_engine *e, uint64_t queue_id)
+{
+    return e->leader != NULL && leader_is_unused(e->leader, queue_id);
+}
+
+bool queue_engine_serves(const struct queue_engine *e, uint64_t queue_id)
+{
+    return e->leader != NULL && leader_serves(e->leader, queue_id);
 }
 
 void queue_engine_each_stats(struct queue_engine *e,

@@ -44,6 +44,9 @@ struct queue_engine_host {
 
     /* Returns the cluster metadata. The mover uses it to route dead letters. */
     const struct metadata *(*metadata)(void *data);
+    /* Returns true if that metadata has every change that was committed before `time_ms` of the logs' clock.
+     * Otherwise the node starts to catch up, and the caller must ask again later. */
+    bool (*metadata_covers)(void *data, int64_t time_ms);
     /* Calls `each` for every queue that reads the log. `partitions` is the number of the queue's partitions.
      */
     void (*each_queue)(void *data, uint64_t log_id,
@@ -62,6 +65,9 @@ struct queue_engine_host {
     void (*delete_unused)(void *data, uint64_t queue_id);
 };
 
+/* Returns the highest id among the queues that read the log, or 0 if there are none. */
+uint64_t queue_log_newest_queue(const struct queue_engine_host *host, uint64_t log_id);
+
 /* Creates the engine and makes it the log's listener. An engine whose log has no queues is small and idle. */
 struct queue_engine *queue_engine_create(struct queue_log *log, const struct queue_engine_host *host);
 /* Cancels the reads. Appends that are pending in the log may complete later. */
@@ -78,6 +84,12 @@ void queue_engine_link_reset(struct queue_engine *e, uint32_t node_id);
 /* Reports that every process of the node has ended, except the one with `live_boot`, which may be 0. The
  * messages of their holders return immediately. */
 void queue_engine_node_died(struct queue_engine *e, uint32_t node_id, uint64_t live_boot);
+
+/* Returns true if this engine leads and knows the queue. */
+bool queue_engine_serves(const struct queue_engine *e, uint64_t queue_id);
+/* Returns true if this engine would ask for the queue's deletion now, because of `auto-delete` or `expires`.
+ */
+bool queue_engine_is_unused(const struct queue_engine *e, uint64_t queue_id);
 
 /* On a leader, calls `each` with the current counts of every queue. Does not wait for disk reads, so a count
  * may be slightly out of date. */

@@ -161,6 +161,11 @@ static const struct metadata *get_metadata(void *data)
     return host_metadata(data);
 }
 
+static bool metadata_covers(void *data, int64_t time_ms)
+{
+    return host_metadata_covers(data, time_ms);
+}
+
 struct queue_visit {
     void (*each)(void *data, const struct queue_meta *q, uint32_t partitions);
     void *data;
@@ -297,6 +302,7 @@ struct queue_host *queue_host_create(const struct queue_host_options *options)
                                                 .records = record_budget_create(options->cache_bytes),
                                                 .carry = CARRY_LIMITS_DEFAULT,
                                                 .metadata = get_metadata,
+                                                .metadata_covers = metadata_covers,
                                                 .each_queue = each_queue,
                                                 .queue_was_deleted = queue_was_deleted,
                                                 .leader = get_leader,
@@ -336,7 +342,7 @@ void queue_host_stop(struct queue_host *host)
 
 void queue_host_destroy(struct queue_host *host)
 {
-    ASSERT(host->engines == NULL && host->requests == NULL);
+    ASSERT(host->engines == NULL && host->requests == NULL && !host->catch_up.is_pending);
     queue_link_destroy(host->link);
     record_budget_destroy(host->services.records);
     metadata_destroy(host->no_metadata);

@@ -83,33 +83,18 @@ static void pause_queue(struct host_request *r, const struct queue_meta *q)
 
 /* ---- checking that a request is still wanted ---- */
 
-struct usage {
-    uint64_t queue_id;
-    bool is_led;
-    uint32_t consumers;
-};
-
-static void add_usage(void *data, uint64_t queue_id, const struct queue_stats *stats)
-{
-    struct usage *usage = data;
-    if (queue_id != usage->queue_id)
-        return;
-    usage->is_led = true;
-    usage->consumers += stats->consumers;
-}
-
 static bool is_wanted(const struct host_request *r, const struct queue_meta *q)
 {
-    const struct known_queue *k = host_find_queue(r->host, q->id);
-    struct usage usage = {.queue_id = q->id};
-    for (uint32_t i = 0; k != NULL && i < k->log_count; i++) {
-        const struct hosted_engine *h = host_find_engine(r->host, k->log_ids[i]);
-        if (h != NULL)
-            queue_engine_each_stats(h->engine, add_usage, &usage);
-    }
     if (r->key.kind == REQUEST_BREAKER && q->settings.paused != QUEUE_RUNNING)
         return false;
-    return usage.is_led && (r->key.kind != REQUEST_DELETION || usage.consumers == 0);
+    const struct known_queue *k = host_find_queue(r->host, q->id);
+    for (uint32_t i = 0; k != NULL && i < k->log_count; i++) {
+        const struct hosted_engine *h = host_find_engine(r->host, k->log_ids[i]);
+        if (h != NULL && (r->key.kind == REQUEST_DELETION ? queue_engine_is_unused(h->engine, q->id)
+                                                          : queue_engine_serves(h->engine, q->id)))
+            return true;
+    }
+    return false;
 }
 
 static void on_timer(struct env_timer *timer)
@@ -147,4 +132,29 @@ void host_requests_stop(struct queue_host *host)
     HASH_ITER (hh, host->requests, r, next)
         if (env_timer_running(&r->timer))
             destroy(r);
+}
+
+/* ---- catching up ---- */
+
+static void on_caught_up(struct cluster_op *op)
+{
+    struct host_catch_up *c = container_of(op, struct host_catch_up, op);
+    c->is_pending = false;
+    if (op->status == 0)
+        c->covered_ms = c->started_ms;
+}
+
+bool host_metadata_covers(struct queue_host *host, int64_t time_ms)
+{
+    struct host_catch_up *c = &host->catch_up;
+    if (host->cluster == NULL)
+        return false;
+    int64_t now_ms = cluster_time_ms(host->cluster);
+    if (time_ms < c->covered_ms && c->covered_ms <= now_ms) /* The clock may have been set back. */
+        return true;
+    if (!c->is_pending) {
+        *c = (struct host_catch_up){.is_pending = true, .started_ms = now_ms, .covered_ms = c->covered_ms};
+        cluster_catch_up(host->cluster, &c->op, on_caught_up);
+    }
+    return false;
 }

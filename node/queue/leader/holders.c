@@ -233,6 +233,7 @@ void holders_configure(struct served_queue *q)
     if (hs->is_tripped || q->settings.paused != QUEUE_RUNNING)
         breaker_reset(&hs->breaker);
     hs->is_tripped = false;
+    hs->is_reported_unused = false; /* The host drops its request if `expires` was raised. */
     choose_active(q);
 }
 
@@ -286,6 +287,9 @@ static uint64_t unused_from_ns(const struct served_queue *q)
 {
     const struct holders *hs = q->holders;
     uint64_t from_ns = UINT64_MAX;
+    /* A consumer attaches to every partition, so the first one decides for all. */
+    if (hs->consumers > 0 || q->leader->log->partition != 0)
+        return UINT64_MAX;
     if (q->settings.auto_delete && (q->state->flags & QUEUE_HAD_CONSUMER))
         from_ns = 0;
     else if (q->settings.expires_ms != QUEUE_NO_LIMIT &&
@@ -294,11 +298,15 @@ static uint64_t unused_from_ns(const struct served_queue *q)
     return from_ns > hs->consumers_expected_until_ns ? from_ns : hs->consumers_expected_until_ns;
 }
 
+bool holders_queue_is_unused(const struct served_queue *q)
+{
+    return unused_from_ns(q) <= now_ns(q);
+}
+
 void holders_check_unused(struct served_queue *q)
 {
     struct holders *hs = q->holders;
-    /* A consumer attaches to every partition, so the first one decides for all. */
-    if (hs->consumers > 0 || hs->is_reported_unused || q->leader->log->partition != 0)
+    if (hs->is_reported_unused)
         return;
     uint64_t from_ns = unused_from_ns(q);
     if (from_ns <= now_ns(q)) {

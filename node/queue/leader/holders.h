@@ -72,7 +72,9 @@ void holders_node_died(struct served_queue *q, uint32_t node_id, uint64_t live_b
 void holders_end_grace(struct served_queue *q);
 /* Restarts the timer of `expires`. */
 void holders_note_use(struct served_queue *q);
-/* Asks the host to delete the queue if `auto-delete` or `expires` has come into effect. */
+/* Returns true if `auto-delete` or `expires` has come into effect. */
+bool holders_queue_is_unused(const struct served_queue *q);
+/* Asks the host to delete the queue in that case. */
 void holders_check_unused(struct served_queue *q);
 /* Feeds the breaker. */
 void holders_note_outcome(struct served_queue *q, uint64_t count, bool is_dead);

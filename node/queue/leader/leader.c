@@ -45,6 +45,12 @@ bool leader_serves(const struct leader *l, uint64_t queue_id)
     return find_queue(l, queue_id) != NULL;
 }
 
+bool leader_is_unused(const struct leader *l, uint64_t queue_id)
+{
+    const struct served_queue *q = find_queue(l, queue_id);
+    return q != NULL && holders_queue_is_unused(q);
+}
+
 static void read_clock(struct leader *l)
 {
     int64_t now_ms = l->log->ops->time_ms(l->log);

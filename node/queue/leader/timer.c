@@ -143,6 +143,8 @@ void timer_advance(struct served_queue *q)
             break;
         at = next;
     }
+    /* A predecessor with a full disk may have deleted records, and passed them without deferring them. */
+    count = min_i64(count, (int64_t)s->deferred);
     if (due_position_before(s->timer, at))
         PLAN(q, OPERATION_TIMER, .timer = {at.due_ms, at.offset, count});
 }

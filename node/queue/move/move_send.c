@@ -81,6 +81,7 @@ static void send_batch(struct mover *m, struct move_target *target, struct queue
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     frame.log_id = target->log_id;
     frame.term = leader.term;
+    frame.queue_id = queue_log_newest_queue(m->host, target->log_id);
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_MOVE;
     frame.move = &move;
 

@@ -235,6 +235,12 @@ static void host_trip_breaker(void *data, uint64_t queue_id)
     ((struct rig *)data)->breaker_trips++;
 }
 
+static bool host_metadata_covers(void *data, int64_t time_ms)
+{
+    (void)time_ms;
+    return !((struct rig *)data)->metadata_is_stale;
+}
+
 static void host_delete_unused(void *data, uint64_t queue_id)
 {
     (void)queue_id;
@@ -325,6 +331,7 @@ struct rig *rig_start_seeded(const char *settings, uint64_t seed)
                                          .queue_was_deleted = host_queue_was_deleted,
                                          .leader = host_leader,
                                          .send = rig_record_frame,
+                                         .metadata_covers = host_metadata_covers,
                                          .trip_breaker = host_trip_breaker,
                                          .delete_unused = host_delete_unused};
     r->partitions = 1;

@@ -109,7 +109,8 @@ void rig_send(struct rig *r, uint64_t holder, Flotilla__QueueFrame *frame, const
     }
     frame->log_id = r->leader->log.id;
     frame->term = frame->term != 0 ? frame->term : r->term;
-    frame->queue_id = frame->body_case != FLOTILLA__QUEUE_FRAME__BODY_APPEND ? r->queue_id : 0;
+    if (frame->body_case != FLOTILLA__QUEUE_FRAME__BODY_APPEND)
+        frame->queue_id = r->queue_id;
     frame->holder = holder;
     frame->attachment = r->attachments[holder];
     queue_engine_receive(r->leader->engine, (struct queue_peer){RIG_ROUTER_NODE, RIG_ROUTER_BOOT}, frame,

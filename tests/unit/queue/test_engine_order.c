@@ -267,6 +267,58 @@ static void test_breaker_stops_leasing_immediately_and_resume_resets_it(void **s
     rig_stop(r);
 }
 
+static int publish_for_queue(struct rig *r, uint64_t queue_id)
+{
+    Flotilla__QueueAppend append = FLOTILLA__QUEUE_APPEND__INIT;
+    Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
+    frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_APPEND;
+    frame.append = &append;
+    frame.queue_id = queue_id;
+    rig_stage(r, MESSAGE(0));
+    struct slice batch = rig_take_staged(r);
+    rig_send(r, 0, &frame, &batch);
+    slice_unref(&batch);
+    r->holds_commits = false;
+    return rig_await(r)->error;
+}
+
+static void test_publish_to_attached_queue_waits_until_its_start_is_committed(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start(NULL);
+    assert_int_equal(publish_for_queue(r, 1), ERR_QUEUE_LOADING);
+    r->holds_commits = true;
+    rig_define(r, 1, "topic=t");
+    assert_int_equal(publish_for_queue(r, 1), ERR_QUEUE_LOADING);
+    rig_run(r, 5);
+    assert_int_equal(publish_for_queue(r, 1), 0);
+    assert_int_equal(rig_describe(r)->ready, 1);
+    rig_delete(r, 1);
+    rig_run(r, 5);
+    assert_int_equal(publish_for_queue(r, 1), 0);
+    rig_stop(r);
+}
+
+/* A replica with a full disk deletes records that its successor still has. */
+static void test_timer_finds_records_that_the_predecessor_lost_and_delivers_them(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("topic=t");
+    rig_publish(r, 1, MESSAGE(.due_in_ms = 2000));
+    rig_publish(r, 1, MESSAGE(0));
+    rig_publish(r, 2, MESSAGE(.due_in_ms = 1000));
+    rig_run(r, 5);
+    r->start_offset = 4;
+    rig_publish(r, 1, MESSAGE(.due_in_ms = 2000));
+    rig_run(r, 5);
+    r->start_offset = 0;
+    rig_restart_from_snapshot(r, 1);
+    rig_elect(r, 1);
+    rig_consume(r, 1, 10);
+    assert_received_after(r, 3000, 1, "2-3 0 4");
+    rig_stop(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -286,6 +338,8 @@ int main(void)
         cmocka_unit_test(test_rate_is_split_over_partitions_and_can_change),
         cmocka_unit_test(test_paused_queue_leases_nothing),
         cmocka_unit_test(test_breaker_stops_leasing_immediately_and_resume_resets_it),
+        cmocka_unit_test(test_publish_to_attached_queue_waits_until_its_start_is_committed),
+        cmocka_unit_test(test_timer_finds_records_that_the_predecessor_lost_and_delivers_them),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -47,6 +47,7 @@ struct appender {
     struct env_task send;
     struct env_timer sweep;
     bool is_screened;
+    uint64_t attached_queue_id; /* The highest of all messages so far. */
     uint64_t pipeline_until_ns;
 
     int64_t producer_id; /* -1 until one is allocated. */
@@ -316,6 +317,7 @@ static void send_batch(struct appender *a, struct outgoing_batch *b)
     Flotilla__QueueFrame frame = FLOTILLA__QUEUE_FRAME__INIT;
     frame.body_case = FLOTILLA__QUEUE_FRAME__BODY_APPEND;
     frame.append = &append;
+    frame.queue_id = a->attached_queue_id;
     log_client_request(&a->client, &b->request, &frame, &b->sealed, on_result);
 }
 
@@ -391,6 +393,8 @@ void appender_add(struct queue_router *r, const struct append_target *target, co
 {
     struct appender *a = find_or_create(r, target->log_id);
     a->is_screened = target->is_screened;
+    if (target->attached_queue_id > a->attached_queue_id)
+        a->attached_queue_id = target->attached_queue_id;
     struct outgoing_batch *b = list_empty(&a->batches) ? NULL : batch_of(list_last(&a->batches));
     /* A batch waits for disk space or fails as a whole, so its messages must agree. */
     if (b == NULL || b->waits_for_disk != req->waits_for_disk || !has_room(b, target, size)) {

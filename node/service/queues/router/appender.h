@@ -26,6 +26,7 @@ struct append_req {
 /* The queue log that a message goes to. */
 struct append_target {
     uint64_t log_id;
+    uint64_t attached_queue_id; /* The newest attached queue that the message is routed to, or 0. */
     size_t max_batch_bytes;
     bool is_screened; /* See queue_settings_screen_publishes. */
 };

@@ -9,10 +9,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Marks a record that a queue's leader has appended again. A client must not be able to forge it. */
-
 /* Messages without a key go to one partition for a loop iteration, or until they fill this many bytes. */
 enum { STICKY_BYTES = 64 * 1024 };
+/* Each queue log gets its own copy of a message, and the node holds all of them in memory together. */
+enum { COPIES_BYTES_MAX = 256 * 1024 * 1024 };
 
 struct placer {
     struct queue_router *router;
@@ -286,13 +286,13 @@ static bool is_delayed(const struct record *record)
            due_ms > record->timestamp_ms;
 }
 
-static bool has_target(const struct placer *p, uint64_t log_id)
+static struct append_target *find_target(const struct placer *p, uint64_t log_id)
 {
-    const struct append_target *targets = (const struct append_target *)p->targets.data;
+    struct append_target *targets = (struct append_target *)p->targets.data;
     for (size_t i = p->targets.size / sizeof *targets; i-- > 0;)
         if (targets[i].log_id == log_id)
-            return true;
-    return false;
+            return &targets[i];
+    return NULL;
 }
 
 static int add_target(struct attempt *a, const struct queue_meta *q)
@@ -304,8 +304,13 @@ static int add_target(struct attempt *a, const struct queue_meta *q)
                                    .max_batch_bytes = BATCH_MAX_SIZE,
                                    .is_screened = queue_settings_screen_publishes(&q->settings)};
     if (q->storage == QUEUE_ATTACHED) {
-        if (has_target(a->placer, target.log_id))
+        struct append_target *shared = find_target(a->placer, target.log_id);
+        if (shared != NULL) {
+            if (q->id > shared->attached_queue_id)
+                shared->attached_queue_id = q->id;
             return 0;
+        }
+        target.attached_queue_id = q->id;
         const struct topic_meta *topic = metadata_topic_by_id(a->metadata, q->topic_id);
         int status = authorize_topic(a, q, topic);
         if (status != 0)
@@ -338,6 +343,11 @@ static int place_in_queues(struct attempt *a)
     p->sticky_bytes += a->placement->size;
     a->placement->targets = (const struct append_target *)p->targets.data;
     a->placement->target_count = p->targets.size / sizeof(struct append_target);
+    if (status == 0 && a->placement->size * a->placement->target_count > COPIES_BYTES_MAX)
+        return reject(a, ERR_TOO_LARGE,
+                      "%zu copies of a message of %zu bytes exceed the limit of %d bytes; attach the queues "
+                      "to one topic, where they share a copy",
+                      a->placement->target_count, a->placement->size, COPIES_BYTES_MAX);
     return status;
 }
 

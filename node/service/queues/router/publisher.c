@@ -301,7 +301,7 @@ static void store(struct message *m, const struct publication *pub, const struct
 /* What this node knows about the definitions that existed when a message was sent. */
 enum knowledge {
     MAY_BE_STALE,
-    CUT_OFF, /* The catch-up failed. The known bindings apply, but a missing exchange may still exist. */
+    CUT_OFF, /* The catch-up failed. An exchange or a binding that is missing here may still exist. */
     CAUGHT_UP,
 };
 
@@ -330,6 +330,10 @@ static bool place(struct publisher *p, struct message *m, const struct publicati
         return false;
     if (status == 0)
         store(m, pub, &placement);
+    else if (status == ERR_NO_ROUTE && knowledge == CUT_OFF && !pub->is_mandatory)
+        set_error(m, ERR_TIMED_OUT,
+                  "the message matches no known queue, and this node cannot check for newer definitions; "
+                  "check the cluster's health");
     else
         set_error(m, status, placement.error);
     p->has_failed = p->options.stops_at_error && status != 0 && status != ERR_NO_ROUTE;

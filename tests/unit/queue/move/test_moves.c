@@ -479,6 +479,35 @@ static void test_operations_truncated_are_corrupt(void **state)
     bytes_close(&operation);
 }
 
+static void test_move_to_topic_that_lost_its_last_queue_completes(void **state)
+{
+    struct world *w = *state;
+    world_create_topic(w, "t");
+    world_create_queue(w, "q", "max-length=0");
+    world_create_queue(w, "q.dead", "topic=t");
+    struct world_log *topic = world_log(w, "q.dead", 0);
+    topic->has_no_leader = true;
+    world_publish(w, "q", 0, 3, false);
+    world_run(w, 10);
+    world_delete_queue(w, "q.dead");
+    world_run(w, 10);
+    rig_elect(topic->rig, 1);
+    topic->has_no_leader = false;
+    world_settle(w);
+}
+
+static void test_dead_letter_without_route_waits_for_current_metadata(void **state)
+{
+    struct world *w = *state;
+    world_create_queue(w, "q", "max-length=0;" FANOUT);
+    world_rig(w, "q")->metadata_is_stale = true;
+    world_publish(w, "q", 0, 3, false);
+    world_run(w, 100);
+    create_bound(w, "amq.fanout", "late", "", "");
+    world_settle(w);
+    assert_string_equal(world_ids(w, "late"), "0-2");
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -509,6 +538,8 @@ int main(void)
         TEST(test_mass_expiry_moves_in_large_batches),
         TEST(test_move_frame_malformed_is_rejected),
         TEST(test_operations_truncated_are_corrupt),
+        TEST(test_move_to_topic_that_lost_its_last_queue_completes),
+        TEST(test_dead_letter_without_route_waits_for_current_metadata),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -250,6 +250,27 @@ static void test_random_consumers_acknowledge_each_message_once(void **state)
     }
 }
 
+static void poll_for(unsigned seconds)
+{
+    for (unsigned i = 0; i < 2 * seconds; i++) {
+        test_poll(r, 1);
+        router_fixture_run(&f, 500);
+    }
+}
+
+static void test_expired_queue_that_is_used_again_is_not_deleted_by_a_retry(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "replicas=1 expires=2s");
+    sim_host_isolate(cluster->hosts[f.leader]);
+    router_fixture_run(&f, 3000);
+    test_receiver_open(r, &f.at[f.leader], (struct receiver_options){.queue_id = f.queue_id});
+    poll_for(60);
+    sim_heal_all(cluster->sim);
+    poll_for(10);
+    assert_int_equal(r->end_status, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -265,6 +286,8 @@ int main(void)
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_random_consumers_acknowledge_each_message_once, set_up,
                                         router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_expired_queue_that_is_used_again_is_not_deleted_by_a_retry,
+                                        set_up, router_fixture_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -438,6 +438,42 @@ static void test_reply_reaches_address_on_another_node_until_it_closes(void **st
     assert_true(count == 40 && metric("flotilla_queue_replies_dropped_total") == 1);
 }
 
+static void test_publish_without_route_on_cut_off_node_is_not_confirmed(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    sim_host_isolate(cluster->hosts[f.follower]);
+    visitor_bind(&f.at[f.leader], "amq.direct", "q", "rk");
+    test_publish_one(p, (struct publication){.exchange = "amq.direct", .routing_key = "rk"});
+    assert_int_equal(test_publisher_await(p), ERR_TIMED_OUT);
+    sim_heal_all(cluster->sim);
+}
+
+static void test_publish_whose_copies_exceed_the_limit_is_rejected(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    for (char name[] = "a"; name[0] < 'a' + 16; name[0]++) {
+        visitor_declare_exclusive(&f.at[f.follower], name);
+        visitor_bind(&f.at[f.follower], "amq.fanout", name, "");
+    }
+    visitor_bind(&f.at[f.follower], "amq.fanout", "q", "");
+    p->padding = MESSAGE_BODY_MAX - 64;
+    test_publish_one(p, (struct publication){.exchange = "amq.fanout", .routing_key = ""});
+    assert_true(metric("flotilla_queue_publish_bytes") < MIB);
+    assert_int_equal(test_publisher_await(p), ERR_TOO_LARGE);
+}
+
+static void test_dead_letter_without_route_is_dropped_after_catch_up(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "max-length=0 dead-letter-exchange=amq.fanout");
+    test_publish(p, "q", 3);
+    test_publisher_confirm(p);
+    router_fixture_run(&f, SETTLE_MS);
+    assert_int_equal(visitor_describe(&f.at[0], f.queue_id).dropped, 3);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -484,6 +520,12 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_publisher_destroyed_still_stores_its_messages, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_reply_reaches_address_on_another_node_until_it_closes, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_without_route_on_cut_off_node_is_not_confirmed, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_whose_copies_exceed_the_limit_is_rejected, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_dead_letter_without_route_is_dropped_after_catch_up, set_up,
                                         router_fixture_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
