@@ -10,7 +10,7 @@
 #include "proto/util/units.h"
 #include <inttypes.h>
 
-enum { ARRIVAL_POLL_MS = 20 };
+enum { ARRIVAL_POLL_MS = 20, DEPARTURE_WAIT_MS = 2000 };
 
 struct dead_letters {
     struct cli_session session;
@@ -104,6 +104,23 @@ static int follow_settings(struct dead_letters *d, const struct flotilla_queue_i
                : ask_for_from(d, "go to the queues that their routing keys name. To see them");
 }
 
+/* Describes the source queue. It first waits briefly for dead letters that are on their way, so that a script
+ * finds a message that it has just rejected. */
+static int describe_source(struct cli_session *s, const struct flotilla_queue_info **source)
+{
+    uint64_t deadline_ns = cli_now_ns() + DEPARTURE_WAIT_MS * NS_PER_MS;
+    for (;;) {
+        int status =
+            flotilla_queue_describe(s->client, s->rest[0], session_timeout(s), source, CLI_ERROR(*s));
+        if (status != 0 || (*source)->stats == NULL || (*source)->stats->moving == 0 ||
+            cli_now_ns() > deadline_ns)
+            return status;
+        flotilla_result_free(*source);
+        *source = NULL;
+        cli_sleep_ms(ARRIVAL_POLL_MS);
+    }
+}
+
 /* Completes the selection. Returns 0, or a library error that is explained in the session. */
 static int locate(struct dead_letters *d)
 {
@@ -113,7 +130,7 @@ static int locate(struct dead_letters *d)
         return 0;
     d->selection.queue = d->holder;
     const struct flotilla_queue_info *source = NULL;
-    int status = flotilla_queue_describe(s->client, s->rest[0], session_timeout(s), &source, CLI_ERROR(*s));
+    int status = describe_source(s, &source);
     if (status == 0)
         status = follow_settings(d, source);
     flotilla_result_free(source);
