@@ -67,15 +67,15 @@ void stats_collect(struct served_queue *q, struct queue_stats *stats)
     const struct queue_state *s = q->state;
     uint64_t delayed_backlog = timer_count_delayed(q);
     int64_t since_ms = oldest_since_ms(q);
+    uint64_t age_ms =
+        since_ms > 0 && since_ms < q->leader->now_ms ? (uint64_t)(q->leader->now_ms - since_ms) : 0;
     *stats = (struct queue_stats){
         .ready = count_ready(q, delayed_backlog),
         .in_flight = s->open.messages_in[MESSAGE_LEASED],
         .delayed = delayed_backlog + s->open.messages_in[MESSAGE_DELAYED],
         .moving = s->open.messages_in[MESSAGE_MOVING],
-        .is_estimate = q->filter != NULL && s->passed<q->leader->end, .oldest_age_ms = since_ms> 0 &&
-                               since_ms < q->leader->now_ms
-                           ? (uint64_t)(q->leader->now_ms - since_ms)
-                           : 0,
+        .is_estimate = q->filter != NULL && s->passed < q->leader->end,
+        .oldest_age_ms = age_ms,
         .consumers = q->holders->consumers,
         .acknowledged = s->totals[TOTAL_ACKNOWLEDGED],
         .retried = s->totals[TOTAL_RETRIED],
