@@ -11,7 +11,7 @@
 
 static void print_overview(FILE *out)
 {
-    fprintf(out, "Flotilla: a replicated log cluster.\n\nUsage: flotilla COMMAND [OPTIONS]\n\n");
+    fprintf(out, "Flotilla: a replicated log and message broker.\n\nUsage: flotilla COMMAND [OPTIONS]\n\n");
     for (size_t i = 0; cli_commands[i] != NULL; i++) {
         fprintf(out, "  %-19s %s\n", cli_commands[i]->name, cli_commands[i]->summary);
     }

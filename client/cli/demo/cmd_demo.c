@@ -1,6 +1,7 @@
 /* The command `flotilla demo`. It sends orders to four consumer groups, kills a node halfway through, and
- * verifies that every group received every acknowledged order. */
+ * verifies that every group received every acknowledged order. It then uses a queue (mails.h). */
 #include "client/cli/commands/commands.h"
+#include "client/cli/demo/mails.h"
 #include "client/cli/demo/source.h"
 #include "client/cli/demo/view.h"
 #include "client/cli/local/guard.h"
@@ -185,7 +186,17 @@ static json_t *milliseconds_json(double milliseconds)
     return milliseconds >= 0 ? json_real(milliseconds) : json_null();
 }
 
-static void print_json(const struct demo *d, const struct result *r)
+static json_t *mails_json(const struct mail_result *m)
+{
+    return json_pack("{s:I, s:I, s:I, s:I, s:I, s:s, s:s, s:I, s:I, s:b}", "confirmed",
+                     (json_int_t)m->confirmed, "delivered", (json_int_t)m->delivered, "delivered_twice",
+                     (json_int_t)m->duplicated, "failed_attempts", (json_int_t)m->failed_attempts,
+                     "dead_letters", (json_int_t)m->dead_letters, "dead_reason", m->dead_reason, "dead_error",
+                     m->dead_error, "redriven", (json_int_t)m->redriven, "left", (json_int_t)m->left,
+                     "correct", demo_mails_are_correct(m));
+}
+
+static void print_json(const struct demo *d, const struct result *r, const struct mail_result *mails)
 {
     json_t *read = json_object();
     for (unsigned i = 0; i < GROUPS; i++) {
@@ -197,6 +208,7 @@ static void print_json(const struct demo *d, const struct result *r)
         "out_of_order", (json_int_t)r->total.out_of_order, "altered", (json_int_t)r->total.altered,
         "failover_ms", milliseconds_json(workload_first_recovery_ms(&d->workload)), "failover_last_ms",
         milliseconds_json(workload_last_recovery_ms(&d->workload)), "killed_node", (json_int_t)d->victim);
+    json_object_set_new(root, "queue", mails != NULL ? mails_json(mails) : json_null());
     json_dumpf(root, stdout, JSON_COMPACT | JSON_REAL_PRECISION(6));
     putchar('\n');
     json_decref(root);
@@ -257,6 +269,28 @@ static void print_table(const struct demo *d, const struct result *r)
     print_conclusion(r, d->workload.count);
 }
 
+static void print_mails(const struct mail_result *m)
+{
+    static const char *const headings[] = {"RESULT", ""};
+    static const bool right[] = {false, true};
+    struct cli_table *t = cli_table_create(headings, right, 2);
+    count_row(t, "mails confirmed", m->confirmed);
+    count_row(t, "delivered", m->delivered);
+    count_row(t, "delivered twice", m->duplicated);
+    count_row(t, "failed attempts", m->failed_attempts);
+    count_row(t, "dead letters", m->dead_letters);
+    count_row(t, "redriven", m->redriven);
+    count_row(t, "left in the queues", m->left);
+    putchar('\n');
+    cli_table_print(t, stdout);
+    cli_table_destroy(t);
+    bool good = demo_mails_are_correct(m);
+    printf("\n%s%s%s\n", cli_colour(stdout, good ? CLI_GREEN : CLI_RED),
+           good ? "Every mail was delivered once, and the failing one blocked no other."
+                : "THE QUEUE DID NOT DELIVER EVERY MAIL AS EXPECTED.",
+           cli_colour(stdout, CLI_PLAIN));
+}
+
 /* ---- the command ---- */
 
 static bool prepare(struct demo *d)
@@ -282,10 +316,11 @@ static bool prepare(struct demo *d)
     return true;
 }
 
-static int report(struct demo *d, bool ok)
+static int report_orders(const struct demo *d, const struct result *r, bool ok)
 {
-    struct result r = verify(d);
-    d->json ? print_json(d, &r) : print_table(d, &r);
+    if (!d->json) {
+        print_table(d, r);
+    }
     const char *error = d->workload.error;
     for (unsigned i = 0; error[0] == 0 && i < GROUPS; i++) {
         error = d->workload.reader[i].error;
@@ -293,11 +328,26 @@ static int report(struct demo *d, bool ok)
     if (error[0] != 0) {
         cli_error(d->command, "%s", error);
     }
-    return !r.clean ? CLI_DATA_LOSS : ok && r.complete && error[0] == 0 ? CLI_OK : CLI_FAILED;
+    return !r->clean ? CLI_DATA_LOSS : ok && r->complete && error[0] == 0 ? CLI_OK : CLI_FAILED;
+}
+
+static int run_mails(struct demo *d, struct mail_result *mails)
+{
+    demo_view_heading(&d->view, "Part 2: a queue retries a failing message");
+    demo_mails_run(d->client, &d->view, mails);
+    if (!d->json) {
+        print_mails(mails);
+    }
+    if (mails->error[0] != 0) {
+        cli_error(d->command, "%s", mails->error);
+        return CLI_FAILED;
+    }
+    return demo_mails_are_correct(mails) ? CLI_OK : CLI_DATA_LOSS;
 }
 
 static int run_demo(struct demo *d)
 {
+    demo_view_heading(&d->view, "Part 1: a topic survives a crash");
     if (!prepare(d)) {
         return CLI_FAILED;
     }
@@ -315,7 +365,17 @@ static int run_demo(struct demo *d)
     workload_join(&d->workload);
     show(d, true);
     demo_view_close(&d->view);
-    int status = report(d, ok);
+
+    struct result orders = verify(d);
+    struct mail_result mails;
+    int status = report_orders(d, &orders, ok);
+    bool runs_mails = status == CLI_OK;
+    if (runs_mails) {
+        status = run_mails(d, &mails);
+    }
+    if (d->json) {
+        print_json(d, &orders, runs_mails ? &mails : NULL);
+    }
     workload_close(&d->workload);
     return status;
 }
@@ -399,7 +459,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
 const struct cli_command cmd_demo = {
     .name = "demo",
     .arguments = "",
-    .summary = "Send 200,000 orders to three nodes, kill one, and verify that nothing is lost",
+    .summary = "Kill a node during 200,000 orders, then retry and redrive a failing mail",
     .examples = "  flotilla demo\n  flotilla demo --file /var/log/syslog --rate 5000\n  flotilla demo --json "
                 "| tail -n 1",
     .run = run,

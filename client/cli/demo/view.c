@@ -41,6 +41,15 @@ static double seconds(const struct demo_view *v)
     return (double)(cli_now_ns() - v->started_ns) / 1e9;
 }
 
+void demo_view_heading(struct demo_view *v, const char *title)
+{
+    if (!v->quiet) {
+        printf("%s%s%s%s\n\n", v->has_heading ? "\n" : "", cli_colour(stdout, CLI_BOLD), title,
+               cli_colour(stdout, CLI_PLAIN));
+    }
+    v->has_heading = true;
+}
+
 void demo_view_event(struct demo_view *v, const char *format, ...)
 {
     va_list arguments;
@@ -198,6 +207,7 @@ void demo_view_close(struct demo_view *v)
         fputs(cursor_show, stdout);
         fflush(stdout);
     }
+    v->drawn_lines = 0;
     fclose(v->events_stream);
     free(v->events);
 }

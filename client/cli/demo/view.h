@@ -17,6 +17,7 @@ struct demo_view {
     bool quiet;
     bool live;
     bool utf8;
+    bool has_heading;
     unsigned drawn_lines;
     unsigned ticks;
     uint64_t started_ns;
@@ -30,12 +31,15 @@ struct demo_view {
 };
 
 void demo_view_init(struct demo_view *v, bool quiet);
+/* Prints the title of a part. The dashboard must not be visible. */
+void demo_view_heading(struct demo_view *v, const char *title);
 /* Prints an event line, prefixed with the time since the start. */
 void demo_view_event(struct demo_view *v, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Updates the display; call it on every tick. If stdout is not a terminal, it prints only on some ticks and
  * when `last` is true. */
 void demo_view_show(struct demo_view *v, const struct workload *f, const struct demo_node_view *nodes,
                     unsigned node_count, bool last);
+/* Ends the dashboard. Later headings and events are printed directly. */
 void demo_view_close(struct demo_view *v);
 /* Restores the terminal's cursor and line wrapping after an interrupt. */
 void demo_view_restore_terminal(void);
