@@ -1,0 +1,224 @@
+/* Tests the series that the leaders of queues export (node/queue/host_metrics.c). */
+#include "node/app/node_internal.h"
+#include "tests/unit/support/router_fixture.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+enum { SEED = 5, TWO_REFRESHES_MS = 2000, LINE_SIZE = 1024 };
+
+static struct router_fixture f;
+static struct test_publisher *const p = &f.publishers[0];
+static struct test_receiver *const r = &f.receivers[0];
+
+static int set_up(void **state)
+{
+    router_fixture_open(&f, SEED, false);
+    *state = &f;
+    return 0;
+}
+
+struct matches {
+    unsigned count;
+    unsigned node; /* The index of the node with the last match. */
+    double value;  /* The number that follows it. */
+};
+
+/* Finds `text` in the metrics of all running nodes. */
+static struct matches find(const char *text)
+{
+    struct matches found = {0};
+    for (unsigned i = 0; i < f.cluster.count; i++) {
+        struct metrics_printer printer;
+        struct bytes page = {0};
+        if (f.cluster.nodes[i] == NULL)
+            continue;
+        metrics_print_start(&f.cluster.nodes[i]->metrics, &printer);
+        while (metrics_print_some(&printer, &page))
+            ;
+        bytes_put_u8(&page, 0);
+        for (const char *at = (const char *)page.data; (at = strstr(at, text)) != NULL; at++)
+            found = (struct matches){found.count + 1, i, strtod(at + strlen(text), NULL)};
+        bytes_close(&page);
+    }
+    return found;
+}
+
+/* Returns the series of a partition, which exactly one node must export. */
+static struct matches series(const char *metric, const char *label, unsigned partition)
+{
+    char line[LINE_SIZE];
+    snprintf(line, sizeof(line), "\nflotilla_queue_%s{vhost=\"/\",queue=\"%s\",partition=\"%u\"} ", metric,
+             label, partition);
+    struct matches found = find(line);
+    if (found.count != 1)
+        fail_msg("exported %u times: %s", found.count, line);
+    return found;
+}
+
+static unsigned value(const char *metric, const char *label)
+{
+    return (unsigned)series(metric, label, 0).value;
+}
+
+static void refresh(void)
+{
+    router_fixture_run(&f, TWO_REFRESHES_MS);
+}
+
+static void publish(unsigned count)
+{
+    test_publish(p, "q", count);
+    test_publisher_confirm(p);
+}
+
+static void on_deleted(struct definition_req *req, int status)
+{
+    *(struct call_outcome *)req->data = (struct call_outcome){true, status};
+}
+
+static void delete_queue(const char *name)
+{
+    struct call_outcome outcome = {0};
+    struct definition_req req = {.data = &outcome};
+    queue_delete(&f.at[0].session, &req, VHOST_DEFAULT, name, on_deleted);
+    assert_int_equal(await_call(&f.cluster, &outcome), 0);
+}
+
+static void test_counts_after_each_outcome_match_the_queue(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "backoff-min=1h backoff-max=1h");
+    publish(20);
+    test_consume(r, &f.at[f.follower], f.queue_id, 5);
+    test_receiver_expect(r, 5);
+    test_settle(r, 4, OUTCOME_DONE);
+    test_receiver_expect(r, 9);
+    for (unsigned i = 0; i < 3; i++) /* -1 selects the queue's back-off. */
+        assert_int_equal(receiver_settle(r->receiver, r->messages[r->settled++].ref, OUTCOME_RETRY, -1, NULL),
+                         0);
+    test_settle(r, 2, OUTCOME_DEAD);
+    test_receiver_expect(r, 14);
+    router_fixture_run(&f, 10000);
+
+    assert_int_equal(value("ready_messages", "q"), 6);
+    assert_int_equal(value("in_flight_messages", "q"), 5);
+    assert_int_equal(value("delayed_messages", "q"), 3);
+    assert_int_equal(value("moving_messages", "q"), 0);
+    assert_int_equal(value("consumers", "q"), 1);
+    assert_int_equal(value("acknowledged_total", "q"), 4);
+    assert_int_equal(value("retried_total", "q"), 3);
+    assert_int_equal(value("dead_lettered_total", "q"), 2);
+    assert_in_range(value("oldest_message_age_seconds", "q"), 9, 12);
+    assert_int_equal(value("dead_messages", "q"), 0);
+    assert_int_equal(value("dead_messages", "q.dead"), 2);
+    assert_int_equal(value("oldest_message_age_seconds", "q.dead"), 0);
+}
+
+static void test_expired_messages_without_a_target_count_as_dropped(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "ttl=10ms dead-letter=drop");
+    publish(3);
+    refresh();
+    assert_int_equal(value("expired_total", "q"), 3);
+    assert_int_equal(value("dropped_total", "q"), 3);
+    assert_int_equal(value("ready_messages", "q"), 0);
+}
+
+static void test_paused_by_a_user_differs_from_the_breaker(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "breaker=0 breaker-window=1");
+    visitor_declare(&f.at[0], "manual", "paused=true");
+    publish(1);
+    test_consume(r, &f.at[f.follower], f.queue_id, 1);
+    test_receiver_expect(r, 1);
+    refresh();
+    assert_int_equal(value("paused", "q"), 0);
+    test_settle(r, 1, OUTCOME_DEAD);
+    refresh();
+    assert_int_equal(value("paused", "q"), 2);
+    assert_int_equal(value("paused", "manual"), 1);
+}
+
+static void test_series_of_a_deleted_queue_disappear_and_start_again(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "partitions=3");
+    publish(2);
+    refresh();
+    double ready = 0;
+    for (unsigned i = 0; i < 3; i++)
+        ready += series("ready_messages", "q", i).value;
+    assert_true(ready == 2);
+    delete_queue("q");
+    refresh();
+    assert_int_equal(find("queue=\"q\"").count, 0);
+    visitor_declare(&f.at[0], "q", "");
+    refresh();
+    assert_int_equal(value("ready_messages", "q"), 0);
+}
+
+static void test_series_follow_the_leader_and_keep_their_counters(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    test_consume(r, &f.at[f.follower], f.queue_id, 10);
+    r->acknowledges = true;
+    publish(7);
+    refresh();
+    assert_int_equal(series("acknowledged_total", "q", 0).node, f.leader);
+
+    local_nodes_stop_node(&f.cluster, f.leader, true);
+    refresh();
+    assert_int_equal(value("acknowledged_total", "q"), 7);
+
+    /* The preferred replica takes the leadership back, so a running node must remove its series. */
+    local_nodes_start_node(&f.cluster, f.leader);
+    router_fixture_run(&f, 60000);
+    assert_int_equal(series("acknowledged_total", "q", 0).node, f.leader);
+    assert_int_equal(value("acknowledged_total", "q"), 7);
+}
+
+static void test_names_with_special_bytes_are_encoded_completely(void **state)
+{
+    (void)state;
+    char name[QUEUE_NAME_MAX + 1] = {0}, label[3 * QUEUE_NAME_MAX + 1];
+    memset(name, 0xff, QUEUE_NAME_MAX);
+    for (size_t i = 0; i < QUEUE_NAME_MAX; i++)
+        memcpy(label + 3 * i, "%FF", 4);
+    visitor_declare(&f.at[0], name, "");
+    visitor_declare(&f.at[0], "a\"b\\c\n%22{x}", "");
+    refresh();
+    assert_int_equal(value("consumers", label), 0);
+    assert_int_equal(value("consumers", "a%22b%5Cc%0A%2522{x}"), 0);
+}
+
+static void test_transient_queue_has_no_series(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "");
+    visitor_declare_exclusive(&f.at[0], "mine");
+    refresh();
+    assert_int_equal(find("flotilla_queue_consumers{").count, 1);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, router_fixture_tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_counts_after_each_outcome_match_the_queue),
+        TEST(test_expired_messages_without_a_target_count_as_dropped),
+        TEST(test_paused_by_a_user_differs_from_the_breaker),
+        TEST(test_series_of_a_deleted_queue_disappear_and_start_again),
+        TEST(test_series_follow_the_leader_and_keep_their_counters),
+        TEST(test_names_with_special_bytes_are_encoded_completely),
+        TEST(test_transient_queue_has_no_series),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
