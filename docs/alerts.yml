@@ -76,6 +76,50 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "consumer group {{ $labels.group }} is {{ $value }} records behind in {{ $labels.topic }}"}
+      # Adapt the thresholds to your queues, or select queues by the labels vhost and queue.
+      - alert: FlotillaQueueBacklog
+        expr: sum by (vhost, queue) (flotilla_queue_ready_messages) > 100000
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "queue {{ $labels.queue }} in {{ $labels.vhost }} has {{ $value }} ready messages"}
+      - alert: FlotillaQueueOldMessage
+        expr: flotilla_queue_oldest_message_age_seconds > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "the oldest message of queue {{ $labels.queue }} in {{ $labels.vhost }} has waited for {{ $value | humanizeDuration }}"}
+      - alert: FlotillaQueueDeadLetters
+        expr: flotilla_queue_dead_messages > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "queue {{ $labels.queue }} in {{ $labels.vhost }} holds {{ $value }} dead letters"}
+      - alert: FlotillaQueueStuckInFlight
+        expr: flotilla_queue_in_flight_messages > 0 and increase(flotilla_queue_acknowledged_total[5m]) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "the consumers of queue {{ $labels.queue }} in {{ $labels.vhost }} hold messages but acknowledge none"}
+      - alert: FlotillaQueueStuckMoving
+        expr: flotilla_queue_moving_messages > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "queue {{ $labels.queue }} in {{ $labels.vhost }} cannot move {{ $value }} messages to another queue"}
+      - alert: FlotillaQueueManyDelayed
+        expr: sum by (vhost, queue) (flotilla_queue_delayed_messages) > 50000
+        for: 15m
+        labels: {severity: info}
+        annotations: {summary: "queue {{ $labels.queue }} in {{ $labels.vhost }} has {{ $value }} delayed messages"}
+      - alert: FlotillaQueueBreakerTripped
+        expr: flotilla_queue_paused == 2
+        labels: {severity: critical}
+        annotations: {summary: "the breaker has paused queue {{ $labels.queue }} in {{ $labels.vhost }}"}
+      - alert: FlotillaQueueStateFull
+        expr: flotilla_queue_state_full > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations: {summary: "queue {{ $labels.queue }} in {{ $labels.vhost }} has too many open messages to deliver new ones"}
+      - alert: FlotillaQueueMessagesLost
+        expr: increase(flotilla_queue_lost_total[5m]) > 0
+        labels: {severity: critical}
+        annotations: {summary: "retention has deleted unsettled messages of queue {{ $labels.queue }} in {{ $labels.vhost }}"}
       - alert: FlotillaSyncFailed
         expr: increase(flotilla_log_sync_failures_total[5m]) > 0
         labels: {severity: critical}

@@ -36,9 +36,9 @@ def fail(what):
     sys.exit(f"FAILED: {what}; nodes' files are in {directory}")
 
 
-def flotilla(*arguments, environment=None, check=True, file_limit=None):
+def flotilla(*arguments, environment=None, check=True, file_limit=None, input=None):
     limit = file_limit and (lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (file_limit, file_limit)))
-    result = subprocess.run([f"{build}/flotilla", *arguments], capture_output=True, text=True,
+    result = subprocess.run([f"{build}/flotilla", *arguments], capture_output=True, text=True, input=input,
                             env={**os.environ, **(environment or {})}, preexec_fn=limit)
     if check and result.returncode != 0:
         fail(f"flotilla {' '.join(arguments)}: {result.stderr}")
@@ -97,8 +97,31 @@ def quantile(before, now, node, name, q):
     return min(bound for bound, count in buckets.items() if count >= q * total)
 
 
+def selected_queues(expression, before, now):
+    """Returns the (vhost, queue) of each series for which a rule on queues is true."""
+    if " and " in expression:
+        return set.intersection(*(selected_queues(part, before, now) for part in expression.split(" and ")))
+
+    def totals(samples, name):
+        sums = {}
+        for labels, value in samples.values(1, name):
+            key = labels["vhost"], labels["queue"]
+            sums[key] = sums.get(key, 0) + value
+        return sums
+
+    term, operator, right = re.fullmatch(r'(.+) (==|<|>) (\S+)', expression).groups()
+    if found := re.fullmatch(r"increase\((\w+)\[5m\]\)", term):
+        old = totals(before, found[1])
+        values = {key: value - old[key] for key, value in totals(now, found[1]).items() if key in old}
+    else:
+        values = totals(now, re.sub(r"sum by \(vhost, queue\) \((\w+)\)", r"\1", term))
+    return {key for key, value in values.items() if compare(value, operator, float(right))}
+
+
 def is_firing(expression, before, now):
     """Returns True if the rule's expression is true for any node, or for the sum over all nodes."""
+    if "flotilla_queue_" in expression:
+        return bool(selected_queues(expression, before, now))
     if " or " in expression:
         return any(is_firing(part, before, now) for part in expression.split(" or "))
     if found := re.fullmatch(r"absent\((\w+)\)", expression):
@@ -311,6 +334,59 @@ def provoke_access_alerts():
         shutil.rmtree(f"{directory}/c")
 
 
+def provoke_queue_alerts():
+    """Uses a single node, with one queue for each fault. Returns its metrics page."""
+    global ports
+    local("start", "--nodes", "1", "--node-option", "--retention-check=100ms")
+    node = json.load(open(f"{directory}/c/cluster.json"))["nodes"][0]
+    ports = {n: {"http": node["http_port"]} for n in NODES}
+    environment = {"FLOTILLA_BOOTSTRAP": f"127.0.0.1:{node['client_port']}"}
+    worker = None
+
+    def run(command, lines=()):
+        flotilla(*command.split(), environment=environment, input="".join(f"{line}\n" for line in lines))
+
+    try:
+        for command in ("topic create events --partitions 1",
+                        "topic create brief --partitions 1 --config retention.ms=1 --config segment.ms=1",
+                        "queue create old --topic events", "queue create lossy --topic brief --hold false",
+                        "queue create hot --order key", "queue create fragile --breaker 0 --breaker-window 1",
+                        "queue create full --max-length 0 --overflow reject-publish",
+                        "queue create blocked --dead-letter-queue full",
+                        "queue create backlog", "queue create later", "queue create healthy",
+                        "queue send healthy 1 2", "queue receive healthy"):
+            run(command)
+        while not any(labels["queue"] == "healthy" for labels, _ in Samples().values(1, "flotilla_queue_consumers")):
+            time.sleep(0.05)
+        before = expect_none(*(alert for alert in rules if not alert.startswith("FlotillaQueue")))
+
+        run("queue send backlog", range(100001))
+        run("queue send later --delay 1d", range(50001))
+        run("produce events --from-json", [json.dumps({"value": "x", "timestamp": int(time.time() - 1000) * 1000})])
+        run("produce brief", ["x"])
+        for queue in ("fragile", "blocked"):
+            run(f"queue send {queue} x")
+            run(f"queue receive {queue} --outcome reject")
+        run("queue send hot --key one", range(66000))
+        worker = subprocess.Popen([f"{build}/flotilla", *"queue work hot --concurrency 2 -- tail -f /dev/null".split()],
+                                  env={**os.environ, **environment}, stderr=subprocess.DEVNULL)
+
+        for alert, queue in (("Backlog", "backlog"), ("ManyDelayed", "later"), ("OldMessage", "old"),
+                             ("MessagesLost", "lossy"), ("DeadLetters", "fragile.dead"), ("BreakerTripped", "fragile"),
+                             ("StuckMoving", "blocked"), ("StuckInFlight", "hot"), ("StateFull", "hot")):
+            expect(before, f"FlotillaQueue{alert}")
+            if (found := selected_queues(rules[f"FlotillaQueue{alert}"], before, Samples())) != {("/", queue)}:
+                fail(f"FlotillaQueue{alert} fired for {found} instead of {queue}")
+        with urllib.request.urlopen(f"http://127.0.0.1:{node['http_port']}/metrics") as response:
+            return response.read().decode()
+    finally:
+        while worker and worker.poll() is None:  # The second signal kills the worker's command.
+            worker.terminate()
+            time.sleep(0.1)
+        local("stop", "--now", check=False)
+        shutil.rmtree(f"{directory}/c")
+
+
 def write_metrics_page(text):
     page = ["# Metrics", "", "A node exports these metrics at `/metrics`. [Monitor a cluster](../how-to/monitor.md) explains which ones to watch.",
             "`tests/cluster/test_alerts.py BUILD_DIR --write` generates this page from the node's help texts.", "",
@@ -339,6 +415,7 @@ def check_pages(more_metrics):
 
 
 access_metrics = provoke_access_alerts()
+queue_metrics = provoke_queue_alerts()
 trigger = f"{directory}/disk"
 preload = {"LD_PRELOAD": f"{build}/disk_fault.so", "DISK_FAULT_TRIGGER": trigger}
 local("start", "--nodes", "3", "--node-option", "--max-connections=20", environment=preload)
@@ -353,7 +430,7 @@ try:
     expect(healthy, "FlotillaRestarted")
     check_resources()
     provoke_lag(healthy)
-    check_pages(check_certificates() + access_metrics)
+    check_pages(check_certificates() + access_metrics + queue_metrics)
     flotilla("group", "delete", "slow", "--bootstrap", bootstrap)
 
     send_invalid_bytes(1, b"GET / HTTP/1.1\r\n\r\n", 15)
