@@ -21,15 +21,19 @@ prints() { # TEXT COMMAND
     return 1
 }
 
-has_pika=true
-python3 -c 'import pika' 2>/dev/null || has_pika=false
+# Another Python on the search path can hide the one for which Debian installs pika.
+python=
+for candidate in python3 /usr/bin/python3; do
+    [ -n "$python" ] || ! $candidate -c 'import pika' 2>/dev/null || python=$candidate
+done
 script=
 while IFS= read -r line; do
     [[ $line == '    '* && $line != *./run* ]] || continue
     line=${line#    }
     line=${line//\/tmp\//$PWD/}
     line=${line//client\/examples/$root/client/examples}
-    if [[ $line == python3* ]] && ! $has_pika; then
+    line=${line/#python3/${python:-python3}}
+    if [[ $line == python3* && -z $python ]]; then
         echo "skipped without pika: $line"
     elif [[ $line == *'# prints: '* ]]; then
         script+=$(printf 'prints %q %q' "${line#*# prints: }" "${line%%# prints: *}")$'\n'
