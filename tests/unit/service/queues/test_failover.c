@@ -271,6 +271,19 @@ static void test_expired_queue_that_is_used_again_is_not_deleted_by_a_retry(void
     assert_int_equal(r->end_status, 0);
 }
 
+static void test_dead_letter_without_route_on_cut_off_leader_waits_until_shutdown(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "replicas=1 ttl=1s dead-letter-exchange=amq.fanout");
+    test_publish(p, "q", 1);
+    test_publisher_confirm(p);
+    sim_host_isolate(cluster->hosts[f.leader]);
+    router_fixture_run(&f, 15000);
+    assert_int_equal(visitor_describe(&f.at[f.leader], f.queue_id).moving, 1);
+    local_nodes_stop_node(cluster, f.leader, true);
+    sim_heal_all(cluster->sim);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -287,6 +300,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_random_consumers_acknowledge_each_message_once, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_expired_queue_that_is_used_again_is_not_deleted_by_a_retry,
+                                        set_up, router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_dead_letter_without_route_on_cut_off_leader_waits_until_shutdown,
                                         set_up, router_fixture_tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
