@@ -215,8 +215,6 @@ static bool apply_verdicts(struct outgoing_batch *b, const Flotilla__QueueResult
     if (result->verdicts.len != count)
         return false;
     const uint8_t *verdicts = result->verdicts.data;
-    if (memchr(verdicts, FLOTILLA__APPEND_VERDICT__VERDICT_FULL, count) != NULL)
-        req_array_complete(&b->duplicates, &queue_full);
     b->reqs.count = b->blocked_count = 0;
     for (size_t i = 0; i < count; i++) {
         struct append_req *req = b->reqs.items[i];
@@ -227,6 +225,9 @@ static bool apply_verdicts(struct outgoing_batch *b, const Flotilla__QueueResult
         else
             req->done(req, &queue_full);
     }
+    /* A duplicate may repeat a record of this batch that is rejected, so it must not be confirmed. */
+    if (memchr(verdicts, FLOTILLA__APPEND_VERDICT__VERDICT_FULL, count) != NULL)
+        req_array_complete(&b->duplicates, &queue_full);
     return b->reqs.count < count;
 }
 

@@ -276,6 +276,19 @@ static void test_publish_with_repeated_id_is_stored_once(void **state)
     assert_int_equal(ready(f.queue_id), 2);
 }
 
+static void test_publish_that_repeats_a_rejected_id_is_not_confirmed(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "dedup-window=1m max-length=1 overflow=reject-publish");
+    publish_with_header(HEADER_MESSAGE_ID, "a");
+    test_publisher_confirm(p);
+    publish_with_header(HEADER_MESSAGE_ID, "b");
+    publish_with_header(HEADER_MESSAGE_ID, "b");
+    test_publisher_await(p);
+    assert_int_equal(p->status[1], ERR_QUEUE_FULL);
+    assert_int_equal(p->status[2], ERR_QUEUE_FULL);
+}
+
 static void test_publish_to_full_transient_queue_recovers(void **state)
 {
     (void)state;
@@ -504,6 +517,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_publish_to_full_queue_dead_letters_the_excess, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_publish_with_repeated_id_is_stored_once, set_up,
+                                        router_fixture_tear_down),
+        cmocka_unit_test_setup_teardown(test_publish_that_repeats_a_rejected_id_is_not_confirmed, set_up,
                                         router_fixture_tear_down),
         cmocka_unit_test_setup_teardown(test_publish_to_full_transient_queue_recovers, set_up,
                                         router_fixture_tear_down),
