@@ -285,9 +285,9 @@ int limits_admit(struct served_queue *q, const struct batch_header *header, cons
     int64_t duplicates = q->limits->ids != NULL ? find_duplicates(q, header, batch, each) : 0;
     bool is_dead_lettering =
         q->settings.overflow == OVERFLOW_REJECT_PUBLISH_DLX && q->settings.dead_letter != DEAD_LETTER_DROP;
-    /* The records to dead-letter must be stored, so they are screened when the batch has no more duplicates.
-     */
-    bool screens = duplicates >= 0 && screens_length(q) && !(is_dead_lettering && duplicates > 0);
+    /* The length is screened when the router has removed the duplicates. The original of a duplicate could
+     * otherwise be rejected in the same result, and the records to dead-letter could not be stored. */
+    bool screens = duplicates == 0 && screens_length(q);
     int64_t overflow = screens ? find_overflow(q, header, batch, each) : 0;
     if (duplicates < 0 || overflow < 0 || duplicates + overflow == 0) {
         bytes_clear(verdicts);

@@ -202,6 +202,21 @@ static void test_duplicate_id_is_rejected_within_the_window_also_by_a_successor(
     rig_stop(r);
 }
 
+static void test_repetition_of_a_rejected_record_is_not_confirmed_with_it(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("dedup-window=1s;max-length=1;overflow=reject-publish");
+    rig_run(r, 5);
+    rig_publish(r, 1, MESSAGE(.id = "1"));
+    rig_run(r, 5);
+    /* The router keeps the repetition with the batch, so it shares the result of the second attempt. */
+    rig_publish(r, 2, MESSAGE(.id = "2"));
+    assert_verdicts(r, ERR_QUEUE_FULL, "ad");
+    rig_publish(r, 1, MESSAGE(.id = "2"));
+    assert_verdicts(r, ERR_QUEUE_FULL, "f");
+    rig_stop(r);
+}
+
 static void test_purge_removes_all_but_leased_and_moving_messages(void **state)
 {
     (void)state;
@@ -360,6 +375,7 @@ int main(void)
         cmocka_unit_test(test_reject_publish_accepts_batches_for_a_waiting_consumer),
         cmocka_unit_test(test_reject_publish_dlx_dead_letters_the_rejected_records),
         cmocka_unit_test(test_duplicate_id_is_rejected_within_the_window_also_by_a_successor),
+        cmocka_unit_test(test_repetition_of_a_rejected_record_is_not_confirmed_with_it),
         cmocka_unit_test(test_purge_removes_all_but_leased_and_moving_messages),
         cmocka_unit_test(test_retention_without_hold_counts_lost_messages),
         cmocka_unit_test(test_scan_lists_each_state_in_steps),
