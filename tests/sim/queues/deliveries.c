@@ -89,6 +89,7 @@ static struct queue_model *find_queue(struct queue_verifier *v, const struct rec
                                       bool *is_dropped)
 {
     const struct tracked_message *m = messages_identify(v, receipt->body, receipt->body_size);
+    struct queue_model *found = NULL;
     *is_dropped = false;
     for (uint64_t id = 0; id < catalog_id_limit(&v->catalog); id++) {
         const struct definition *d = catalog_find(&v->catalog, id);
@@ -98,11 +99,15 @@ static struct queue_model *find_queue(struct queue_verifier *v, const struct rec
         if (log == NULL || receipt->ref.offset >= replay_end(log) ||
             replay_record(log, receipt->ref.offset)->message != m)
             continue;
-        if (replay_queue(log, id) != NULL)
-            return replay_queue(log, id);
-        *is_dropped = d->is_deleted;
+        struct queue_model *q = replay_queue(log, id);
+        /* A dead letter that was routed again can have the same offset in the successor of its target. */
+        if (q != NULL &&
+            (found == NULL || replay_copy(q, receipt->ref.offset)->deliveries >= receipt->ref.delivery))
+            found = q;
+        if (q == NULL)
+            *is_dropped = d->is_deleted;
     }
-    return NULL;
+    return found;
 }
 
 void deliveries_received(struct queue_verifier *v, const struct receipt *receipt)
