@@ -622,6 +622,30 @@ static void test_stopped_node_of_the_client_duplicates_no_message(void **state)
     restart_node(node);
 }
 
+static void test_stopped_node_of_the_client_counts_no_failure(void **state)
+{
+    enum { COUNT = 10 };
+    (void)state;
+    create_queue("spared", LIST("backoff-on", "none"));
+    send_numbers("spared", COUNT);
+    unsigned node = describe("spared").leader % NODES + 1;
+    struct flotilla_client *c = connect_to(node, NULL);
+    struct flotilla_receiver *receiver = open_receiver(c, "spared", NULL);
+    const struct flotilla_message *held = receive(receiver, "0");
+    await(describe("spared").stats.in_flight == COUNT);
+    assert_true(local_signal(&cluster, node, SIGTERM) && local_wait_down(&cluster, node, TIMEOUT_MS));
+    restart_node(node);
+    expect(FLOTILLA_ERR_LEASE_LOST, flotilla_ack(held));
+    for (int i = 0; i < COUNT; i++) {
+        const struct flotilla_message *m = receive(receiver, NULL);
+        assert_int_equal(m->deliveries, 2);
+        assert_int_equal(m->failures, 0);
+        expect(0, flotilla_ack(m));
+    }
+    flotilla_receiver_destroy(receiver);
+    flotilla_client_destroy(c);
+}
+
 static int open_cluster(void **state)
 {
     (void)state;
@@ -657,6 +681,7 @@ int main(void)
         cmocka_unit_test(test_killed_leader_causes_no_error_and_no_redelivery),
         cmocka_unit_test(test_killed_node_of_the_client_loses_leases_but_no_message),
         cmocka_unit_test(test_stopped_node_of_the_client_duplicates_no_message),
+        cmocka_unit_test(test_stopped_node_of_the_client_counts_no_failure),
     };
     if (getenv("ONLY_TEST") != NULL)
         cmocka_set_test_filter(getenv("ONLY_TEST"));

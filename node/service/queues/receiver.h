@@ -98,7 +98,8 @@ void receiver_flush(struct receiver *r, struct receiver_req *req, receiver_cb cb
  * The delivered messages stay leased and can be settled. */
 void receiver_cancel(struct receiver *r, struct receiver_req *req, receiver_cb cb);
 /* Ends the callbacks of the options immediately. Commits the earlier settlements, returns the other delivered
- * messages with a failure each, frees the receiver, and calls back. `req` and `cb` may be NULL. */
+ * messages with a failure each, frees the receiver, and calls back. While the node stops, the messages return
+ * without a failure. `req` and `cb` may be NULL. */
 void receiver_close(struct receiver *r, struct receiver_req *req, receiver_cb cb);
 
 #endif

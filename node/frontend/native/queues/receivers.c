@@ -148,10 +148,27 @@ static void destroy(struct native_receiver *n, struct receiver_req *req, receive
     free(n);
 }
 
+static void on_closed(struct receiver_req *req, int status)
+{
+    (void)status;
+    request_finish(req->data);
+}
+
+/* A node that stops waits only for requests, so a request stands for the receiver's last settlements. */
+static void destroy_and_delay_stop(struct native_receiver *n)
+{
+    struct request *r = request_create(&n->connection->base, &n->connection->requests, slice_none(), 0);
+    struct receiver_req *req = request_state(r, sizeof(*req));
+    req->data = r;
+    destroy(n, req, on_closed);
+}
+
 /* Closes the receiver and reports the reason to the client. */
 static void on_ended(void *data, int error, const char *message)
 {
     struct native_receiver *n = data;
+    const struct connection *c = &n->connection->base;
+    bool delays_stop = n->request == NULL && c->server->draining && connection_is_open(c);
     if (n->request == NULL) {
         Flotilla__Status status = status_make(error, message);
         Flotilla__Queues__Deliver frame = FLOTILLA__QUEUES__DELIVER__INIT;
@@ -164,7 +181,10 @@ static void on_ended(void *data, int error, const char *message)
         ((struct opening *)n->request->state)->receiver = NULL;
         request_fail_early(n->request, error, message);
     }
-    destroy(n, NULL, NULL);
+    if (delays_stop)
+        destroy_and_delay_stop(n);
+    else
+        destroy(n, NULL, NULL);
 }
 
 void receivers_end_all(struct native_connection *c, int error)

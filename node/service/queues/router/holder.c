@@ -383,6 +383,13 @@ void holder_return_buffered(struct holder *h)
     drop_runs(h);
 }
 
+void holder_release_held(struct holder *h)
+{
+    for (size_t i = 0; i < h->held.range_count; i++)
+        add_settlement(h, h->held.ranges[i], OUTCOME_RELEASE, 0, "");
+    lease_set_clear(&h->held);
+}
+
 /* ---- asking for messages ---- */
 
 void holder_add_credit(struct holder *h, uint32_t messages, uint64_t bytes)

@@ -81,6 +81,8 @@ bool holder_take(struct holder *h, struct delivery *delivery);
 void holder_release_taken(struct holder *h);
 /* Settles the buffered messages with OUTCOME_UNSENT. */
 void holder_return_buffered(struct holder *h);
+/* Settles the held messages with OUTCOME_RELEASE. */
+void holder_release_held(struct holder *h);
 /* Works like receiver_settle. */
 int holder_settle(struct holder *h, struct message_ref ref, enum message_outcome outcome, int64_t delay_ms,
                   const char *error);

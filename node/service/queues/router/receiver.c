@@ -485,6 +485,10 @@ void receiver_cancel(struct receiver *r, struct receiver_req *req, receiver_cb c
 
 void receiver_close(struct receiver *r, struct receiver_req *req, receiver_cb cb)
 {
+    /* The messages did not cause the node's stop, so it must not count against their attempts. */
+    if (r->goal != HOLDER_LEAVE && r->owner.router->service->draining)
+        for (uint32_t i = 0; i < r->holder_count; i++)
+            holder_release_held(r->holders[i]);
     r->is_closed = true;
     leave(r);
     if (cb != NULL)
