@@ -110,7 +110,8 @@ const struct flotilla_header *flotilla_message_header(const struct flotilla_mess
  *
  * After a lost connection, the sender sends its unconfirmed messages again through another node, in order, so
  * a queue can get a message twice. For exactly one copy, give each message an `id` and the queue a
- * dedup-window of at least delivery.timeout.ms. */
+ * dedup-window of at least delivery.timeout.ms. After a timeout, the sender uses another node for new
+ * messages. */
 
 struct flotilla_sender;
 
@@ -165,8 +166,8 @@ int flotilla_sender_flush(struct flotilla_sender *sender, int timeout_ms, char *
  * - If a message has waited for more than a tenth of its lease, flotilla_receive restarts the lease.
  *
  * If the connection fails, the node returns all of the receiver's messages to the queue with one failure
- * each. The receiver discards its prefetched messages and continues through another node. Settling a message
- * from before then returns FLOTILLA_ERR_LEASE_LOST. */
+ * each, or with none if the node stops in a planned way. The receiver discards its prefetched messages and
+ * continues through another node. Settling a message from before then returns FLOTILLA_ERR_LEASE_LOST. */
 
 struct flotilla_receiver;
 

@@ -2,7 +2,11 @@
  * results.
  *
  * Invariant: batches are sent and reported in order. After a lost connection, all batches that are not
- * reported yet are sent again, oldest first. */
+ * reported yet are sent again, oldest first.
+ *
+ * A node that is cut off from the others keeps its connections but confirms nothing, so the sender changes
+ * its node after a timeout. The cause can also be a queue without a leader. The sender therefore first waits
+ * for the batches in flight, which could be stored twice if it sent them again. */
 #include "client/core/queues/message.h"
 #include "client/core/queues/replies.h"
 #include "client/core/queues/stream.h"
@@ -27,6 +31,7 @@ struct core_sender {
     /* The node is stopping. It closes the connection after its last response, and the sender waits for that.
      */
     bool is_node_stopping;
+    bool has_timed_out; /* A batch has timed out on this node, which has not stored a later one. */
     struct replies replies;
 };
 
@@ -38,6 +43,8 @@ static void report(struct core_sender *s, const struct send_batch *b, uint32_t f
     const struct send_entry *entries = (const void *)b->entries.data;
     struct flotilla_statistics *totals = &s->stream.core->totals;
 
+    if (end > first && (result.status == 0 || result.status == ERR_TIMED_OUT))
+        s->has_timed_out = result.status != 0 && s->stream.endpoint != NULL;
     *(result.status == 0 ? &totals->records_acknowledged : &totals->records_failed) += end - first;
     for (uint32_t i = first; i < end; i++) {
         result.opaque = entries[i].opaque;
@@ -221,7 +228,16 @@ static void send_batch(struct core_sender *s, struct send_batch *b)
     core_endpoint_request(s->stream.endpoint, &b->request, FRAME_QUEUE_SEND, &m.base, b->wire);
 }
 
-static void on_connection_lost(struct core_sender *s)
+static void close_on_node(struct core_sender *s)
+{
+    Flotilla__Queues__SendRequest m = FLOTILLA__QUEUES__SEND_REQUEST__INIT;
+
+    m.sender = s->stream.id;
+    m.close = true;
+    core_stream_notify(&s->stream, FRAME_QUEUE_SEND, &m.base);
+}
+
+static void detach(struct core_sender *s)
 {
     core_stream_detach(&s->stream);
     for (struct send_batch *b = TAILQ_FIRST(&s->batches); b != s->next_to_send; b = TAILQ_NEXT(b, link)) {
@@ -230,7 +246,7 @@ static void on_connection_lost(struct core_sender *s)
     }
     s->next_to_send = TAILQ_FIRST(&s->batches);
     s->in_flight_bytes = 0;
-    s->is_node_stopping = false;
+    s->is_node_stopping = s->has_timed_out = false;
     replies_fail(&s->replies, false, ERR_OUTCOME_UNKNOWN,
                  "the request was stored, but the connection on which its reply would arrive was lost");
 }
@@ -242,11 +258,26 @@ static void fail_all(struct core_sender *s, int status, const char *message)
         fail_batch(s, TAILQ_FIRST(&s->batches), status, message);
 }
 
+/* Moves to another node if one is connected. Returns false if the batches in flight must complete first. */
+static bool change_node(struct core_sender *s)
+{
+    struct core_endpoint *other = core_stream_other_node(&s->stream);
+
+    if (other == NULL)
+        return true;
+    if (s->next_to_send != TAILQ_FIRST(&s->batches))
+        return false;
+    close_on_node(s);
+    detach(s);
+    core_stream_attach_to(&s->stream, other);
+    return true;
+}
+
 static void send_batches(struct core_sender *s)
 {
     const char *message;
 
-    if (s->next_to_send == NULL)
+    if (s->next_to_send == NULL || (s->has_timed_out && !change_node(s)))
         return;
     if (s->stream.endpoint == NULL && !core_stream_attach(&s->stream)) {
         int rc = core_access_error(s->stream.core, NULL, NULL, &message);
@@ -283,18 +314,33 @@ static void expire_oldest(struct core_sender *s)
     report_responses(s);
 }
 
+/* Connects to the other nodes once a batch has used half of its timeout, so that one is ready at the timeout.
+ * Returns the time of the next check. */
+static uint64_t prepare_for_timeout(struct core_sender *s)
+{
+    uint64_t deadline_ns = next_deadline_ns(s);
+
+    if (deadline_ns == UINT64_MAX || s->stream.endpoint == NULL)
+        return deadline_ns;
+    uint64_t halfway_ns = deadline_ns - s->timeout_ms * CORE_MS / 2;
+    if (halfway_ns > s->stream.core->now)
+        return halfway_ns;
+    core_stream_seek_other_nodes(&s->stream);
+    return deadline_ns;
+}
+
 static void run(struct core *core, struct core_work *work)
 {
     struct core_sender *s = container_of(work, struct core_sender, stream.work);
 
     if (core_stream_is_lost(&s->stream))
-        on_connection_lost(s);
+        detach(s);
     while (next_deadline_ns(s) <= core->now)
         expire_oldest(s);
     take_batches(s, s->batch_count < PARTIAL_BATCHES_MAX);
     send_batches(s);
     core_stream_watch(&s->stream, s->replies.count > 0 || s->is_node_stopping);
-    core_stream_wake_at(&s->stream, next_deadline_ns(s));
+    core_stream_wake_at(&s->stream, prepare_for_timeout(s));
 }
 
 /* ---- life cycle ---- */
@@ -322,13 +368,10 @@ void core_sender_destroy(struct core_sender *s)
 {
     static const char reason[] = "the sender was destroyed";
     struct core *core = s->stream.core;
-    Flotilla__Queues__SendRequest m = FLOTILLA__QUEUES__SEND_REQUEST__INIT;
 
     fail_all(s, ERR_CANCELED, reason);
     replies_fail(&s->replies, true, ERR_CANCELED, reason);
-    m.sender = s->stream.id;
-    m.close = true;
-    core_stream_notify(&s->stream, FRAME_QUEUE_SEND, &m.base);
+    close_on_node(s);
     core_stream_close(&s->stream);
     free(s);
     core_run(core);

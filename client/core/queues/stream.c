@@ -24,16 +24,47 @@ void core_stream_close(struct core_stream *stream)
     TAILQ_REMOVE(&core->streams, stream, link);
 }
 
+void core_stream_attach_to(struct core_stream *stream, struct core_endpoint *e)
+{
+    stream->endpoint = e;
+    stream->connection = e->connection;
+    stream->id = ++stream->core->subscriptions_made;
+}
+
 bool core_stream_attach(struct core_stream *stream)
+{
+    struct core_endpoint *e = core_any_endpoint(stream->core, stream->core->rotation++);
+
+    if (e != NULL)
+        core_stream_attach_to(stream, e);
+    return e != NULL;
+}
+
+static bool is_other_node(const struct core_stream *stream, const struct core_endpoint *e)
+{
+    return e->listed && e != stream->endpoint && (e->node_id == 0 || e->node_id != stream->endpoint->node_id);
+}
+
+/* The liveness in the metadata is ignored, because it can come from a node that is cut off. */
+void core_stream_seek_other_nodes(struct core_stream *stream)
 {
     struct core *core = stream->core;
 
-    stream->endpoint = core_any_endpoint(core, core->rotation++);
-    if (stream->endpoint == NULL)
-        return false;
-    stream->connection = stream->endpoint->connection;
-    stream->id = ++core->subscriptions_made;
-    return true;
+    for (uint32_t i = 0; i < core->endpoint_count; i++)
+        if (is_other_node(stream, core->endpoints[i]))
+            core_endpoint_want(core->endpoints[i]);
+}
+
+struct core_endpoint *core_stream_other_node(const struct core_stream *stream)
+{
+    const struct core *core = stream->core;
+
+    for (uint32_t i = 1; i < core->endpoint_count; i++) {
+        struct core_endpoint *e = core->endpoints[(stream->endpoint->number + i) % core->endpoint_count];
+        if (e->state == ENDPOINT_READY && is_other_node(stream, e))
+            return e;
+    }
+    return NULL;
 }
 
 static bool is_connected(const struct core_stream *stream)

@@ -25,6 +25,11 @@ void core_stream_close(struct core_stream *stream);
 /* Attaches the stream to any connected node. If there is none, starts connecting and returns false; the
  * stream's work runs when a connection opens. */
 bool core_stream_attach(struct core_stream *stream);
+/* Starts to connect to the nodes other than the one to which the stream is attached. */
+void core_stream_seek_other_nodes(struct core_stream *stream);
+/* Returns the next connected node after the one to which the stream is attached, or NULL. */
+struct core_endpoint *core_stream_other_node(const struct core_stream *stream);
+void core_stream_attach_to(struct core_stream *stream, struct core_endpoint *e); /* `e` must be connected. */
 void core_stream_detach(struct core_stream *stream);
 /* Returns true if the stream is attached, and its connection has ended. */
 bool core_stream_is_lost(const struct core_stream *stream);

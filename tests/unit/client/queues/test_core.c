@@ -383,6 +383,44 @@ static void test_sender_at_the_delivery_timeout_distinguishes_sent_from_unsent(v
     assert_int_equal(f.results[1], ERR_UNREACHABLE);
 }
 
+static void test_sender_after_a_timeout_changes_its_node_and_repeats_nothing(void **state)
+{
+    (void)state;
+    f.n.settings.delivery_timeout_ms = 1000;
+    uint32_t silent = send_batch(1, 0)->session->node;
+    run(300);
+    struct request *second = send_batch(2, 0);
+    run(800);
+    assert_int_equal(f.results[0], ERR_TIMED_OUT);
+    assert_int_equal(send_content(&(struct flotilla_outgoing){0}, 0), 0);
+    assert_no_request(); /* The new message must not overtake the second batch. */
+    respond(second, ERR_TIMED_OUT);
+    struct request *a = next_request(FRAME_QUEUE_SEND), *b = next_request(FRAME_QUEUE_SEND);
+    struct request *close = a->send->close ? a : b, *third = a->send->close ? b : a;
+    assert_true(close->send->close);
+    assert_int_equal(close->session->node, silent);
+    assert_int_not_equal(third->session->node, silent);
+    assert_int_equal(third->send->routes[0]->count, 1);
+    respond(third, 0);
+    assert_int_equal(f.results[3], 0);
+    assert_no_request();
+}
+
+static void test_sender_after_a_timeout_keeps_the_only_reachable_node(void **state)
+{
+    (void)state;
+    f.n.settings.delivery_timeout_ms = 1000;
+    uint32_t silent = send_batch(1, 0)->session->node;
+    for (uint32_t node = 1; node <= BROKER_NODES; node++)
+        if (node != silent)
+            network_kill(&f.n, node);
+    run(1100);
+    struct request *second = send_batch(1, 0);
+    assert_false(second->send->close);
+    respond(second, 0);
+    assert_memory_equal(f.results, ((int[]){ERR_TIMED_OUT, 0}), 2 * sizeof(int));
+}
+
 static void test_send_buffer_rejects_invalid_messages_and_limits_its_memory(void **state)
 {
     static const char body[40000];
@@ -571,6 +609,8 @@ int main(void)
         TEST(test_sender_after_a_lost_connection_repeats_unconfirmed_batches_in_order),
         TEST(test_sender_on_a_stopping_node_awaits_its_earlier_responses),
         TEST(test_sender_at_the_delivery_timeout_distinguishes_sent_from_unsent),
+        TEST(test_sender_after_a_timeout_changes_its_node_and_repeats_nothing),
+        TEST(test_sender_after_a_timeout_keeps_the_only_reachable_node),
         TEST(test_send_buffer_rejects_invalid_messages_and_limits_its_memory),
         TEST(test_requests_end_once_by_their_reply_or_their_timeout),
         TEST(test_request_on_a_frozen_node_fails_only_if_it_was_confirmed),
