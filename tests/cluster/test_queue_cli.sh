@@ -67,6 +67,13 @@ printf 'a\0\377\nb' >binary
 prints 'sent 1 message' queue send jobs --file binary
 prints '"body_base64":"YQD/CmI="' queue peek jobs --json
 ! flotilla queue receive jobs >/dev/full 2>out || fail "receive ignored a full disk"
+if command -v script >/dev/null; then
+    prints 'created' queue create escapes
+    prints 'sent' queue send escapes $'\e]0;title\a'
+    script -qec 'flotilla queue receive escapes' /dev/null </dev/null >out
+    grep -qF '\x1b]0;title\x07' out || fail "a message's control characters reached the terminal"
+    prints 'deleted' queue delete escapes
+fi
 prints 'paused jobs' queue pause jobs
 prints 'paused by a user' queue describe jobs
 exits 1 'no message arrived' queue receive jobs --timeout 200ms

@@ -34,8 +34,7 @@ static bool print_message(const struct receiving *r, const struct flotilla_messa
         fputs(r->received > 0 ? "\n" : "", stdout);
         display_message(message);
     } else {
-        fwrite(message->body, 1, message->body_size, stdout);
-        putchar('\n');
+        display_body(message, true);
     }
     return fflush(stdout) == 0 && !ferror(stdout);
 }

@@ -299,14 +299,6 @@ static int call(struct cli_session *s, const char *exchange, const char *file,
     return status;
 }
 
-static void print_reply(const struct flotilla_message *reply)
-{
-    fwrite(reply->body, 1, reply->body_size, stdout);
-    if (cli_is_terminal(stdout) && reply->body_size > 0 &&
-        ((const char *)reply->body)[reply->body_size - 1] != '\n')
-        putchar('\n');
-}
-
 static int request(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
@@ -333,7 +325,7 @@ static int request(const struct cli_command *self, int argc, char **argv)
             status = CLI_FAILED; /* A missing reply does not mean that the cluster is unreachable. */
     }
     if (status < 0)
-        s.target.json ? cli_print_json(display_message_json(reply)) : print_reply(reply);
+        s.target.json ? cli_print_json(display_message_json(reply)) : display_body(reply, false);
     flotilla_result_free(reply);
     free((void *)message.headers);
     cli_list_free(&o.headers);

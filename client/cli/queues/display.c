@@ -129,6 +129,20 @@ static void print_lines(const char *label, const void *data, size_t size)
     free(text);
 }
 
+void display_body(const struct flotilla_message *message, bool adds_newline)
+{
+    if (!cli_is_terminal(stdout)) {
+        fwrite(message->body, 1, message->body_size, stdout);
+        fputs(adds_newline ? "\n" : "", stdout);
+        return;
+    }
+    char *text = text_of(message->body, message->body_size), *rest = text;
+    do {
+        cli_line(stdout, "%s", strsep(&rest, "\n"));
+    } while (rest != NULL && rest[0] != 0);
+    free(text);
+}
+
 static void print_header_field(const struct flotilla_message *message, const char *label, const char *name)
 {
     const struct flotilla_header *header = flotilla_message_header(message, name);

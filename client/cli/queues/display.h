@@ -19,6 +19,9 @@ void display_header_cell(struct cli_table *table, const struct flotilla_message 
 /* Prints a line of a description, with the values of consecutive lines aligned. */
 void display_field(const char *label, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
+/* Prints a message's body. A terminal gets its control characters escaped. Any other output gets the exact
+ * bytes, and a newline if `adds_newline` is true. */
+void display_body(const struct flotilla_message *message, bool adds_newline);
 /* Prints everything about a message: its state, its history as a dead letter, its headers and its body. */
 void display_message(const struct flotilla_message *message);
 /* Returns the same as JSON. Bytes that are not valid UTF-8 are in members whose names end in _base64. */
