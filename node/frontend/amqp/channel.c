@@ -32,6 +32,11 @@ void amqp_channel_on_wait(struct receiver_req *req, int status)
     struct amqp_wait *wait = container_of(req, struct amqp_wait, req);
     list_remove(&wait->node);
     if (wait->channel != NULL) {
+        const struct amqp_call *call = wait->channel->call;
+        if (status != 0 && call != NULL && call->method.kind == AMQP_TX_COMMIT)
+            amqp_channel_fail(wait->channel, amqp_reply_of(status), AMQP_TX_COMMIT,
+                              "partial tx completion: the acknowledgements may be lost: %s",
+                              error_text(status));
         if (wait->done != NULL)
             wait->done(wait->channel, req, status);
         amqp_channel_wake(wait->channel);

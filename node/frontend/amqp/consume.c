@@ -56,8 +56,10 @@ static void on_ended(void *data, int status, const char *message)
 {
     struct amqp_source *source = data;
     struct amqp_channel *ch = source->channel;
-    if (source->state == AMQP_SOURCE_RETIRED)
+    if (source->state == AMQP_SOURCE_RETIRED) {
+        amqp_source_check_end(source, status, message);
         return;
+    }
     if (source->state == AMQP_SOURCE_BUSY)
         amqp_call_fail_with(ch->call, status, message);
     else if (status != ERR_UNKNOWN_QUEUE)

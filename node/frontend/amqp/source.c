@@ -73,6 +73,12 @@ void amqp_source_retire(struct amqp_source *source)
         destroy(source);
 }
 
+void amqp_source_check_end(const struct amqp_source *source, int status, const char *message)
+{
+    if (source->unacked_count > 0 && status != ERR_UNKNOWN_QUEUE)
+        amqp_channel_fail(source->channel, amqp_reply_of(status), AMQP_NO_METHOD, "%s", message);
+}
+
 uint64_t amqp_source_record(struct amqp_source *source, struct message_ref ref, bool needs_ack)
 {
     struct amqp_channel *ch = source->channel;

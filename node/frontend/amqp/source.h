@@ -50,6 +50,8 @@ static inline uint32_t amqp_count(uint64_t count)
  * limit on sources, it fails the call and returns NULL. */
 struct amqp_source *amqp_source_open(struct amqp_call *call, struct receiver_options *options);
 void amqp_source_retire(struct amqp_source *source); /* May free the source. */
+/* Fails the channel if the receiver's end has returned messages that the client can still acknowledge. */
+void amqp_source_check_end(const struct amqp_source *source, int status, const char *message);
 /* Assigns the next delivery tag, and records the delivery unless it needs no acknowledgement. */
 uint64_t amqp_source_record(struct amqp_source *source, struct message_ref ref, bool needs_ack);
 /* Settles a delivery and removes it from the channel's table. May free its source. */

@@ -309,6 +309,20 @@ static void test_revoked_right_closes_channel_of_consumer(void **state)
     assert_int_equal(amqp_client_result(c), 403);
 }
 
+static void test_revoked_right_fails_commit_of_acknowledgement(void **state)
+{
+    (void)state;
+    open_as_alice_with_queue();
+    access_node_add_rule(&node, alice_may(ACL_READ, ACL_QUEUE, "q"));
+    access_node_add_rule(&node, alice_may(ACL_WRITE, ACL_QUEUE, "q"));
+    amqp_client_publish(c, "", "q", "m");
+    uint64_t tag = amqp_client_get(c, "q", "m");
+    amqp_client_call(c, METHOD(TX_SELECT));
+    access_node_delete_rules(&node, NULL);
+    amqp_client_send(c, METHOD(BASIC_ACK, .delivery_tag = tag));
+    assert_int_equal(amqp_client_try(c, METHOD(TX_COMMIT)), 403);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -321,6 +335,7 @@ int main(void)
         TEST(test_token_as_password_logs_in_and_is_renewed),
         TEST(test_each_method_needs_exactly_its_rights),
         TEST(test_revoked_right_closes_channel_of_consumer),
+        TEST(test_revoked_right_fails_commit_of_acknowledgement),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
