@@ -51,6 +51,7 @@ static void output_ready(struct connection *base)
 {
     struct amqp_connection *c = amqp_connection_of(base);
     amqp_connection_update_flow(c);
+    amqp_gets_resume(c);
     if (!c->has_stalled_channels || connection_output_full(base))
         return;
     c->has_stalled_channels = false;
@@ -330,6 +331,7 @@ static void open(struct connection *base)
     c->frontend = s->frontends[LISTENER_AMQP].state;
     c->frame_max = AMQP_FRAME_MIN_SIZE;
     list_init(&c->requests);
+    list_init(&c->waiting_gets);
     frame_reader_init(&base->input, &s->pool, find_header_end, AMQP_FRAME_MAX);
     env_timer_start(s->env, &base->timer, AMQP_HANDSHAKE_TIMEOUT_MS * NS_PER_MS, on_handshake_timeout);
 }
@@ -337,6 +339,7 @@ static void open(struct connection *base)
 const struct connection_protocol amqp_protocol = {
     .name = "AMQP",
     .size = sizeof(struct amqp_connection),
+    .unrequested_bytes = DELIVERY_PAUSE_BYTES + MESSAGE_BODY_MAX,
     .start = amqp_frontend_start,
     .stop = amqp_frontend_stop,
     .open = open,

@@ -62,6 +62,9 @@ struct amqp_connection {
     bool deliveries_paused;
     bool has_stalled_channels; /* True if a channel waits for space in the output. */
 
+    struct list waiting_gets; /* See get.c. */
+    unsigned polling_gets;
+
     struct env_timer heartbeat;
     unsigned silent_ticks; /* Half heartbeat intervals in which the node was reading and received nothing. */
 };
@@ -88,6 +91,11 @@ void amqp_connection_update_flow(struct amqp_connection *c);
  * connection and returns false. Waiting could deadlock, because only more input frees this memory. */
 bool amqp_connection_buffer(struct amqp_connection *c, size_t bytes);
 void amqp_connection_unbuffer(struct amqp_connection *c, size_t bytes);
+
+/* ---- get.c ---- */
+
+/* Continues the calls of basic.get that wait for space in the output. */
+void amqp_gets_resume(struct amqp_connection *c);
 
 /* ---- handshake.c ---- */
 

@@ -4,10 +4,17 @@
 #include "proto/error.h"
 #include <stdio.h>
 
-enum { KEPT_SOURCES_MAX = 16 };
+enum {
+    KEPT_SOURCES_MAX = 16,
+    /* Limit per connection. Each poll can add a message of any size to the output, whether or not the client
+       reads. */
+    POLLS_MAX = 8,
+};
 
 /* The message waits here from its delivery until the poll reports how many others remain. */
 struct getting {
+    struct amqp_connection *connection;
+    struct list node; /* In the connection's `waiting_gets`, until the poll starts. */
     struct amqp_source *source;
     uint64_t remaining;
     int status; /* Not 0 if the poll has failed or the receiver has ended. */
@@ -22,6 +29,8 @@ struct getting {
 static void close_getting(void *state)
 {
     struct getting *g = state;
+    g->connection->polling_gets -= list_empty(&g->node);
+    list_remove(&g->node);
     bytes_close(&g->exchange);
     bytes_close(&g->routing_key);
     bytes_close(&g->header);
@@ -56,6 +65,7 @@ static void on_delivery(void *data, const struct delivery *d)
 static void on_ended(void *data, int status, const char *message)
 {
     struct amqp_source *source = data;
+    amqp_source_check_end(source, status, message);
     if (source->state == AMQP_SOURCE_READY) {
         amqp_source_retire(source);
     } else if (source->state == AMQP_SOURCE_BUSY) {
@@ -106,6 +116,19 @@ static void on_polled(struct amqp_channel *ch, const struct receiver_req *req, i
         amqp_call_fail_with(call, g->status, g->error);
     else
         amqp_call_respond(call, &(struct amqp_method){.kind = AMQP_BASIC_GET_EMPTY});
+    amqp_gets_resume(ch->connection);
+}
+
+void amqp_gets_resume(struct amqp_connection *c)
+{
+    while (!list_empty(&c->waiting_gets) && c->polling_gets < POLLS_MAX && connection_is_open(&c->base) &&
+           !connection_output_full(&c->base)) {
+        struct getting *g = LIST_ITEM(list_first(&c->waiting_gets), struct getting, node);
+        list_remove(&g->node);
+        c->polling_gets++;
+        receiver_poll(g->source->receiver, amqp_channel_wait(g->source->channel, on_polled), 1,
+                      amqp_channel_on_wait);
+    }
 }
 
 /* Returns the channel's source for the queue. If there is none, it makes space for one and returns NULL. */
@@ -144,7 +167,9 @@ static void on_queue_found(struct definition_req *req, int status)
     struct getting *g = amqp_call_state(call, sizeof(*g), close_getting);
     g->source = source;
     source->state = AMQP_SOURCE_BUSY;
-    receiver_poll(source->receiver, amqp_channel_wait(call->channel, on_polled), 1, amqp_channel_on_wait);
+    g->connection = call->channel->connection;
+    list_push(&g->connection->waiting_gets, &g->node);
+    amqp_gets_resume(g->connection);
 }
 
 void amqp_handle_get(struct amqp_call *call)

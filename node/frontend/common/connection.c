@@ -234,7 +234,9 @@ static void end_input(struct connection *c, int reason)
 
 static size_t used_bytes(const struct connection *c)
 {
-    return c->charged_bytes > c->unsent_bytes ? c->charged_bytes : c->unsent_bytes;
+    size_t exempt = server_is_full(c->server) ? 0 : c->protocol->unrequested_bytes;
+    size_t unsent = c->unsent_bytes > exempt ? c->unsent_bytes - exempt : 0;
+    return c->charged_bytes > unsent ? c->charged_bytes : unsent;
 }
 
 static size_t limit_bytes(const struct connection *c)

@@ -49,6 +49,9 @@ struct connection_protocol {
     size_t size;      /* Size of the struct that embeds struct connection. */
     /* True if the handshake identifies administrative clients. The frontend then calls admission_confirm. */
     bool has_admin_clients;
+    /* Output that the node can queue without a request. Unless the node is out of memory, this much does not
+     * stop the reading, because a client may have to finish a write before it reads. */
+    size_t unrequested_bytes;
     /* Creates the state that the protocol's connections share (struct frontend), before the first connection.
      */
     void *(*start)(struct server *s);

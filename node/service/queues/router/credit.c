@@ -141,6 +141,14 @@ size_t credit_window_bytes(const struct receiver *r)
     return smaller(window, quota > 0 ? quota : 1);
 }
 
+/* A message of any size can exceed the window, so the window alone does not limit the node's memory. The
+ * holder must have no credit left, or later messages could overtake the returned ones. */
+bool credit_evicts_buffered(const struct receiver *r, const struct holder *h)
+{
+    return r->is_paused && r->owner.router->buffered_bytes > NODE_BUFFERED_BYTES_MAX &&
+           h->credit_bytes <= 0 && !log_request_is_pending(&h->poll);
+}
+
 static void top_up(struct holder *h, size_t messages, size_t bytes)
 {
     if (!h->is_attached)

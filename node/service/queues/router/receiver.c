@@ -279,7 +279,7 @@ static bool advance_holders(struct receiver *r)
     bool is_awaited = !list_empty(&r->requests) || r->goal != HOLDER_STAY;
     bool have_ended = true;
     for (uint32_t i = 0; i < r->holder_count; i++) {
-        if (!keeps_messages)
+        if (!keeps_messages || credit_evicts_buffered(r, r->holders[i]))
             holder_return_buffered(r->holders[i]);
         holder_advance(r->holders[i], r->goal, is_awaited);
         have_ended &= r->holders[i]->has_ended;

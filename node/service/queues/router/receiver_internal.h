@@ -44,6 +44,8 @@ void credit_open(struct receiver *r);
 void credit_close(struct receiver *r); /* Leaves the pool. May be called more than once. */
 /* Returns true if the prefetch limits allow another delivery. */
 bool credit_allows_delivery(const struct receiver *r);
+/* Returns true if a paused consumer must return the holder's buffered messages, to free the node's memory. */
+bool credit_evicts_buffered(const struct receiver *r, const struct holder *h);
 void credit_delivered(struct receiver *r);
 void credit_settled(struct receiver *r);
 /* Asks the leaders for as many messages as a consumer has room for. */

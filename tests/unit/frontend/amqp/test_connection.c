@@ -327,6 +327,68 @@ static void test_client_that_does_not_read_holds_few_messages(void **state)
         assert_int_equal(amqp_client_expect(c, AMQP_BASIC_DELIVER)->delivery_tag, i);
 }
 
+static void fill_queue(unsigned count, size_t size)
+{
+    char *body = calloc(1, size);
+    for (unsigned i = 0; i < count; i++) {
+        amqp_client_send_message(other, METHOD(BASIC_PUBLISH, .routing_key = TEXT("q")), NULL,
+                                 (struct amqp_text){body, size});
+        assert_int_equal(amqp_client_count(other, "q"), i + 1);
+    }
+    free(body);
+}
+
+static void test_unread_large_delivery_stops_neither_publishes_nor_heartbeats(void **state)
+{
+    (void)state;
+    amqp_client_declare(other, "results", "");
+    fill_queue(1, MESSAGE_BODY_MAX);
+    amqp_node_reconnect(&node, c, &(struct amqp_client_options){.heartbeat_s = 2});
+    env_stream_read_stop(c->wire.stream);
+    amqp_client_send(c, METHOD(BASIC_CONSUME, Q));
+    run_loop_for(node.cluster.env, 2000);
+    assert_int_equal(amqp_client_count(other, "q"), 0);
+    amqp_client_publish(c, "", "results", "m");
+    run_loop_for(node.cluster.env, 10000);
+    assert_int_equal(amqp_client_count(other, "results"), 1);
+    assert_int_equal(amqp_client_count(other, "q"), 1);
+}
+
+enum { READERS = 48, READER_BYTES = 2 * 1024 * 1024 };
+
+/* Sends the method on READERS channels, for as many large messages, and does not read. */
+static void request_without_reading(const struct amqp_method *m)
+{
+    fill_queue(READERS, READER_BYTES);
+    for (uint16_t channel = 2; channel <= READERS; channel++)
+        amqp_client_open_channel(c, channel);
+    env_stream_read_stop(c->wire.stream);
+    for (c->channel = 1; c->channel <= READERS; c->channel++)
+        amqp_client_send(c, m);
+    run_loop_for(node.cluster.env, 5000);
+}
+
+static void test_gets_of_client_that_does_not_read_wait_for_output(void **state)
+{
+    (void)state;
+    request_without_reading(METHOD(BASIC_GET, Q));
+    assert_in_range(local_nodes_metric(&node.cluster, 0, "flotilla_amqp_deliveries_total"), 1, READERS / 2);
+    env_stream_read_resume(c->wire.stream);
+    for (unsigned i = 0; i < READERS; i++)
+        amqp_client_expect(c, AMQP_BASIC_GET_OK);
+}
+
+static void test_consumers_of_client_that_does_not_read_stay_within_node_memory(void **state)
+{
+    (void)state;
+    request_without_reading(METHOD(BASIC_CONSUME, Q, .no_wait = true));
+    assert_in_range(local_nodes_metric(&node.cluster, 0, "flotilla_queue_buffered_bytes"), 1,
+                    64 * 1024 * 1024);
+    env_stream_read_resume(c->wire.stream);
+    for (unsigned i = 0; i < READERS; i++)
+        assert_false(amqp_client_expect(c, AMQP_BASIC_DELIVER)->redelivered);
+}
+
 static void test_full_disk_blocks_publisher_but_not_other_channels(void **state)
 {
     (void)state;
@@ -367,6 +429,9 @@ int main(void)
         TEST(test_transaction_above_limit_closes_connection),
         TEST(test_consumers_above_limit_close_connection),
         TEST(test_client_that_does_not_read_holds_few_messages),
+        TEST(test_unread_large_delivery_stops_neither_publishes_nor_heartbeats),
+        TEST(test_gets_of_client_that_does_not_read_wait_for_output),
+        TEST(test_consumers_of_client_that_does_not_read_stay_within_node_memory),
         TEST(test_full_disk_blocks_publisher_but_not_other_channels),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
