@@ -111,7 +111,7 @@ static void depart(struct queue_model *q, int64_t offset, const struct range *ra
     else if (range->reason != 0 && !may_die(q, offset, range->reason, range->failures))
         replay_fail(q, offset, "is dead-lettered as '%s' without that cause",
                     death_reason_name(range->reason));
-    c->move = (struct move_facts){q->definition, range->target_queue_id, verifier_now_ns(q->log->verifier)};
+    c->move = (struct move_facts){q->definition, range->target_queue_id, q->log->rest_ns};
     messages_departed(q->log->verifier, replay_record(q->log, offset)->message, &c->move);
     count(q, counters[range->reason], true);
 }

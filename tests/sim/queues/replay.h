@@ -68,6 +68,7 @@ struct log_model {
     struct bytes digests; /* For taps.c: an array of uint32_t. */
 
     uint64_t term;        /* Of the newest leader. */
+    uint64_t rest_ns;     /* When a leader last had no uncommitted operation. */
     int64_t latest_ms;    /* The highest time that a leader has read. */
     int64_t current_ms;   /* The last time that a leader has read. */
     int64_t start_offset; /* The highest of all replicas. */

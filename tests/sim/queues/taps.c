@@ -330,5 +330,7 @@ void taps_check_node(const struct sim_node *n)
             continue;
         op_start_offset(t->log);
         op_time_ms(t->log);
+        if (is_newest_leader(t) && queue_engine_probe(t->engine).is_at_rest)
+            t->model->rest_ns = verifier_now_ns(t->host->verifier);
     }
 }
