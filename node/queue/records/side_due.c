@@ -39,8 +39,10 @@ static void merge_buffer(struct side_job *job, struct side_list *buffer)
     struct side_window *window = job->window;
     size_t passed = side_list_rank(*buffer, window->after);
     struct side_list fresh = {buffer->entries + passed, buffer->count - passed};
-    if (fresh.count > 0 && !is_beyond_window(window, side_entry_position(fresh.entries[0])))
-        side_list_merge(&window->list, fresh, job->start_offset);
+    if (fresh.count > 0 && !is_beyond_window(window, side_entry_position(fresh.entries[0]))) {
+        side_list_merge(&window->list, fresh);
+        side_list_remove_below(&window->list, job->start_offset);
+    }
     if (window->list.count > WINDOW_ENTRIES)
         window->list.count = WINDOW_ENTRIES;
     buffer->count = 0;

@@ -43,22 +43,30 @@ size_t side_list_count(struct side_list list, struct due_position after, int64_t
     return count;
 }
 
-void side_list_merge(struct side_list *list, struct side_list other, int64_t from_offset)
+/* Works in place from the end. A short list is merged into a long one with a few block moves. */
+void side_list_merge(struct side_list *list, struct side_list other)
 {
-    size_t total = list->count + other.count;
-    if (total == 0)
+    if (other.count == 0)
         return;
-    struct side_list merged = {memory_alloc(total * sizeof *merged.entries), 0};
-    for (size_t i = 0, j = 0; i + j < total;) {
-        bool is_own = j == other.count ||
-                      (i < list->count && due_position_before(side_entry_position(list->entries[i]),
-                                                              side_entry_position(other.entries[j])));
-        struct side_entry entry = is_own ? list->entries[i++] : other.entries[j++];
-        if ((int64_t)entry.offset >= from_offset)
-            merged.entries[merged.count++] = entry;
+    list->entries = memory_realloc(list->entries, (list->count + other.count) * sizeof *list->entries);
+    struct side_list unmoved = *list;
+    for (size_t left = other.count; left > 0; left--) {
+        struct side_entry entry = other.entries[left - 1];
+        size_t at = side_list_rank(unmoved, side_entry_position(entry));
+        memmove(list->entries + at + left, list->entries + at, (unmoved.count - at) * sizeof entry);
+        list->entries[at + left - 1] = entry;
+        unmoved.count = at;
     }
-    free(list->entries);
-    *list = merged;
+    list->count += other.count;
+}
+
+void side_list_remove_below(struct side_list *list, int64_t offset)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < list->count; i++)
+        if ((int64_t)list->entries[i].offset >= offset)
+            list->entries[kept++] = list->entries[i];
+    list->count = kept;
 }
 
 /* ---- runs ---- */
@@ -83,8 +91,11 @@ void side_run_unref(struct side_run *run)
 
 static void merge_newest(struct side_run *run)
 {
-    side_list_merge(&run->list, run->newest, run->first_offset);
+    side_list_merge(&run->list, run->newest);
     side_list_clear(&run->newest);
+    if (run->was_trimmed)
+        side_list_remove_below(&run->list, run->first_offset);
+    run->was_trimmed = false;
 }
 
 static void add_entry(struct side_run *run, const struct message_facts *facts)
@@ -136,6 +147,7 @@ void side_run_trim(struct side_run *run, int64_t offset)
     if (offset <= run->first_offset)
         return;
     run->first_offset = offset;
+    run->was_trimmed = true;
     size_t obsolete = find_mark(run, offset);
     run->mark_count -= obsolete;
     if (obsolete > 0)

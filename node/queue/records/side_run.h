@@ -40,8 +40,10 @@ const struct side_entry *side_list_next(struct side_list list, struct due_positi
                                         int64_t from_offset);
 /* Counts such entries. */
 size_t side_list_count(struct side_list list, struct due_position after, int64_t from_offset);
-/* Adds the entries of `other`. It omits the entries of both lists whose offset is below `from_offset`. */
-void side_list_merge(struct side_list *list, struct side_list other, int64_t from_offset);
+/* Adds copies of the entries of `other`. */
+void side_list_merge(struct side_list *list, struct side_list other);
+/* Removes the entries whose offset is below `offset`. */
+void side_list_remove_below(struct side_list *list, int64_t offset);
 
 /* The priorities of the records from `offset` up to the next mark. */
 struct side_mark {
@@ -60,6 +62,7 @@ struct side_run {
     /* ---- while the run is built ---- */
     struct side_list newest; /* Further entries. A short list keeps insertion cheap. */
     size_t mark_bytes;       /* The size of the records since the last mark. */
+    bool was_trimmed;        /* The lists may have entries below `first_offset`. */
 
     /* ---- once it is sealed ---- */
     size_t entry_count;
