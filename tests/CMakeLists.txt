@@ -253,6 +253,17 @@ add_test(NAME bench/background COMMAND bench_cluster background --fill 16MiB)
 add_test(NAME bench/security COMMAND bench_cluster security --fill 8MiB --rounds 1 --kills 1 --clients 50)
 set_tests_properties(bench/background bench/security PROPERTIES TIMEOUT 300 RUN_SERIAL ON LABELS long)
 
+# The queue benchmark (./run bench queues) is built only if rabbitmq-c is installed.
+if(RABBITMQ_FOUND)
+  file(GLOB BENCH_QUEUES_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/bench/queues/*.c)
+  add_executable(bench_queues ${BENCH_QUEUES_SOURCES} bench/host.c)
+  target_link_libraries(bench_queues PRIVATE cli PkgConfig::RABBITMQ)
+  set_target_properties(bench_queues PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+  add_test(NAME bench/queues COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bench/queues/with_perftest.sh ${CMAKE_BINARY_DIR}
+                                     --duration 2s --queues 5 --kills 1 --delayed 100000)
+  set_tests_properties(bench/queues PROPERTIES TIMEOUT 300 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
+endif()
+
 # The Kafka benchmark (./run bench kafka) is built only if librdkafka is installed.
 if(RDKAFKA_FOUND)
   add_executable(bench_kafka bench/bench_kafka.c bench/kafka_client.c bench/kafka_consume.c

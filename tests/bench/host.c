@@ -1,5 +1,6 @@
 /* Reads process statistics from /proc and runs shell commands. */
 #include "tests/bench/host.h"
+#include <errno.h>
 #include <fcntl.h>
 #include <spawn.h>
 #include <stdio.h>
@@ -12,7 +13,7 @@ enum { LINE_SIZE = 1024 };
 
 static void die(const char *reason)
 {
-    (void)fprintf(stderr, "bench_kafka: %s\n", reason);
+    (void)fprintf(stderr, "%s: %s\n", program_invocation_short_name, reason);
     exit(1);
 }
 
