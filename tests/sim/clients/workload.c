@@ -7,6 +7,7 @@
 #include <string.h>
 
 enum { MS = 1000000, CALL_MS = 8000 };
+enum { END_OFFSET = -1, START_OFFSET = -2 }; /* As the timestamp of LIST_OFFSET. */
 
 static const char *const client_options[] = {"batch.bytes",
                                              "16384",
@@ -109,14 +110,27 @@ static void on_end_offset(void *data, int status, const uint8_t *header, size_t 
     free(a);
 }
 
-static void query_end_offset(struct workload *w, struct sim_client *client, unsigned topic,
-                             unsigned partition)
+static void on_start_offset(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied)
+{
+    struct admin_call *a = data;
+    (void)maybe_applied;
+    Flotilla__ListOffsetResponse *m =
+        status == 0 ? flotilla__list_offset_response__unpack(NULL, size, header) : NULL;
+    if (m != NULL) {
+        a->workload->retained_starts[a->partition] = m->offset;
+        flotilla__list_offset_response__free_unpacked(m, NULL);
+    }
+    free(a);
+}
+
+static void query_offset(struct workload *w, struct sim_client *client, unsigned topic, unsigned partition,
+                         int64_t which)
 {
     Flotilla__ListOffsetRequest m = FLOTILLA__LIST_OFFSET_REQUEST__INIT;
     char name[16];
     history_topic_name(topic, name);
     m.partition = partition;
-    m.timestamp_ms = -1;
+    m.timestamp_ms = which;
     struct admin_call *a = admin_call(w);
     a->topic = topic;
     a->partition = partition;
@@ -128,14 +142,14 @@ static void query_end_offset(struct workload *w, struct sim_client *client, unsi
                                      .timeout_ns = CALL_MS * (uint64_t)MS,
                                      .message = &m.base,
                                      .needs_topic_id = true,
-                                     .cb = on_end_offset,
+                                     .cb = which == END_OFFSET ? on_end_offset : on_start_offset,
                                      .data = a};
     client_call(client, &call);
 }
 
 void workload_query_end_offset(struct workload *w, unsigned topic, unsigned partition)
 {
-    query_end_offset(w, w->admin, topic, partition);
+    query_offset(w, w->admin, topic, partition, END_OFFSET);
 }
 
 static void on_admin_timer(struct env_timer *timer)
@@ -145,7 +159,7 @@ static void on_admin_timer(struct env_timer *timer)
         return;
     if (workload_has_topics(w)) {
         unsigned topic = (unsigned)sim_random(w->sim, w->topics);
-        query_end_offset(w, w->admin, topic, (unsigned)sim_random(w->sim, w->partitions[topic]));
+        query_offset(w, w->admin, topic, (unsigned)sim_random(w->sim, w->partitions[topic]), END_OFFSET);
     } else if (!w->creating_topic && !w->delays_topics) {
         create_topic(w);
     }
@@ -519,7 +533,9 @@ void workload_start_audit(struct workload *w)
         w->auditors[t] = consumer_create(w->audit_client, w->history, &options);
         for (unsigned p = 0; p < w->partitions[t]; p++) {
             w->ends[t][p] = -1;
-            query_end_offset(w, w->audit_client, t, p);
+            query_offset(w, w->audit_client, t, p, END_OFFSET);
+            if (t == HISTORY_RETAINED)
+                query_offset(w, w->audit_client, t, p, START_OFFSET);
         }
     }
 }
@@ -529,7 +545,10 @@ bool workload_audit_is_complete(const struct workload *w)
     for (unsigned t = 0; t < w->topics; t++) {
         for (unsigned p = 0; p < w->partitions[t]; p++) {
             int64_t end = w->ends[t][p], at = consumer_position(w->auditors[t], p);
-            if (end < 0 || (at < 0 ? 0 : at) < end)
+            /* The state entries of attached queues count against retention.bytes, and can displace all
+             * records. */
+            int64_t start = t == HISTORY_RETAINED ? w->retained_starts[p] : 0;
+            if (end < 0 || (at < 0 ? start : at) < end)
                 return false;
         }
     }

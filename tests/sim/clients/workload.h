@@ -60,6 +60,8 @@ struct workload {
     struct sim_consumer *auditors[HISTORY_TOPICS];
     /* End offsets reported during the audit, or -1 while pending. */
     int64_t ends[HISTORY_TOPICS][HISTORY_PARTITIONS];
+    int64_t
+        retained_starts[HISTORY_PARTITIONS]; /* Log start offsets of the retained topic, during the audit. */
 };
 
 /* Initializes the workload and starts the admin client, which creates the topics. */
