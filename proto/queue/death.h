@@ -16,6 +16,10 @@
 #define HEADER_DEAD_REASON     "flotilla-dead-reason"
 #define HEADER_DEAD_ERROR      "flotilla-dead-error" /* The consumer's error text, if it gave one. */
 #define HEADER_DEAD_DELIVERIES "flotilla-dead-deliveries"
+/* "COUNT@LOG": the first COUNT entries of the history are deaths since the message was last published or
+ * redriven. A publish removes the header too. A producer of a topic can copy it, so it is valid only in the
+ * queue log to which the broker moved the letter. */
+#define HEADER_DEAD_CHAIN "flotilla-dead-chain"
 
 enum { DEATHS_MAX = 64 /* Limit on the entries of a history. The oldest are dropped. */ };
 

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { ADDED_HEADERS_MAX = 9 };
+enum { ADDED_HEADERS_MAX = 10 };
 
 /* ---- envelopes ---- */
 
@@ -76,6 +76,7 @@ static bool is_replaced(const struct record_header *header, const struct letter_
         message_header_has_name(header, HEADER_DEAD_REASON) ||
         message_header_has_name(header, HEADER_DEAD_ERROR) ||
         message_header_has_name(header, HEADER_DEAD_DELIVERIES) ||
+        message_header_has_name(header, HEADER_DEAD_CHAIN) ||
         message_header_has_name(header, HEADER_ONLY_QUEUE))
         return true;
     if (input->departure->reason == 0)
@@ -151,6 +152,22 @@ static void describe_death(const struct letter *letter, const struct letter_inpu
         death->original_ttl_ms = MESSAGE_NO_TTL;
 }
 
+/* Returns the COUNT of the record's HEADER_DEAD_CHAIN, or 0 if it has none that is valid in its log. */
+static int64_t read_chain_length(const struct letter_input *input)
+{
+    const struct record_header *header = message_header(input->record, HEADER_DEAD_CHAIN);
+    char suffix[24];
+    size_t suffix_size = (size_t)snprintf(suffix, sizeof(suffix), "@%" PRIu64, input->source_log_id);
+    if (header == NULL || header->value_size <= suffix_size)
+        return 0;
+    struct record_header count = *header;
+    count.value_size -= suffix_size;
+    int64_t length;
+    bool is_valid = memcmp(count.value + count.value_size, suffix, suffix_size) == 0 &&
+                    message_header_number(&count, &length);
+    return is_valid ? length : 0;
+}
+
 /* Adds the history. An earlier entry for the same queue and reason moves to the front with a higher count. */
 static void add_history(struct letter *letter, const struct letter_input *input)
 {
@@ -160,14 +177,19 @@ static void add_history(struct letter *letter, const struct letter_input *input)
     add_header(letter, HEADER_DEATH, NULL, 0);
 
     unsigned count = 1;
+    int64_t chain_left = read_chain_length(input);
+    letter->chain_length = 1;
     for (size_t i = 0; i < input->record->header_count; i++) {
         const struct record_header *header = &input->record->headers[i];
         if (!read_death(header, &earlier))
             continue;
-        if (earlier.reason == newest.reason && strcmp(earlier.queue, newest.queue) == 0)
+        bool is_in_chain = chain_left-- > 0;
+        if (earlier.reason == newest.reason && strcmp(earlier.queue, newest.queue) == 0) {
             newest = earlier;
-        else if (count++ < DEATHS_MAX)
+        } else if (count++ < DEATHS_MAX) {
             letter->headers[letter->record.header_count++] = *header;
+            letter->chain_length += is_in_chain;
+        }
     }
     if (newest.count < INT64_MAX)
         newest.count++;
@@ -182,9 +204,10 @@ static void add_history(struct letter *letter, const struct letter_input *input)
 bool letter_completes_cycle(const struct letter *letter, const char *queue)
 {
     struct death death;
-    for (size_t i = 0; i < letter->record.header_count; i++) {
+    for (size_t i = 0, seen = 0; i < letter->record.header_count && seen < letter->chain_length; i++) {
         if (!read_death(&letter->record.headers[i], &death))
             continue;
+        seen++;
         if (death.reason == DEATH_REJECTED || death.reason == DEATH_DELIVERY_LIMIT)
             return false;
         if (strcmp(death.queue, queue) == 0)
@@ -208,6 +231,8 @@ static void add_dead_letter_headers(struct letter *letter, const struct letter_i
         add_text(letter, HEADER_DEAD_ERROR, departure->error);
     snprintf(letter->deliveries, sizeof(letter->deliveries), "%" PRIu32, departure->deliveries);
     add_text(letter, HEADER_DEAD_DELIVERIES, letter->deliveries);
+    snprintf(letter->chain, sizeof(letter->chain), "%u@%" PRIu64, letter->chain_length, input->target_log_id);
+    add_text(letter, HEADER_DEAD_CHAIN, letter->chain);
 }
 
 void letter_compose(struct letter *letter, const struct letter_input *input)
@@ -224,6 +249,7 @@ void letter_compose(struct letter *letter, const struct letter_input *input)
     letter->record.header_count = 0;
     letter->exchange = NULL;
     letter->routing_key_count = 0;
+    letter->chain_length = 0;
 
     for (size_t i = 0; i < record->header_count; i++)
         if (!is_replaced(&record->headers[i], input))

@@ -23,6 +23,8 @@ struct letter_input {
     const char *queue; /* The name of the queue that the message leaves. */
     const struct slice *envelope;
     uint64_t only_queue_id; /* The value of HEADER_ONLY_QUEUE, or 0. */
+    uint64_t source_log_id;
+    uint64_t target_log_id; /* 0 while the letter is being routed. */
 };
 
 /* Start with a zeroed struct, and reuse it. The public fields point into the input and into the struct. */
@@ -36,12 +38,13 @@ struct letter {
     struct record_header *headers; /* The remaining fields are private. */
     size_t capacity;               /* Of `headers` and `routing_keys`. */
     struct bytes keys, newest_death;
-    char deliveries[24], only_queue[24];
+    unsigned chain_length; /* The COUNT of HEADER_DEAD_CHAIN. */
+    char deliveries[24], only_queue[24], chain[48];
 };
 
 void letter_compose(struct letter *letter, const struct letter_input *input);
-/* Returns true if the message has died in `queue` before, and only time or length limits have moved it since.
- * It would then circulate forever. */
+/* Returns true if the message has died in `queue` before, and only time or length limits have moved it since:
+ * no consumer, publisher or redrive. It would then circulate forever. */
 bool letter_completes_cycle(const struct letter *letter, const char *queue);
 void letter_close(struct letter *letter);
 

@@ -43,7 +43,8 @@ static int compose(struct mover *m, const struct leg *leg)
     return mover_compose(m, (struct letter_input){.departure = &departure,
                                                   .queue = source->name,
                                                   .envelope = &move->envelope,
-                                                  .only_queue_id = leg->only_queue_id});
+                                                  .only_queue_id = leg->only_queue_id,
+                                                  .target_log_id = leg->target->log_id});
 }
 
 /* Abandons the target's first legs while their messages no longer exist. */

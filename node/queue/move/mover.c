@@ -138,6 +138,7 @@ int mover_compose(struct mover *m, struct letter_input input)
     struct record record;
     record_cache_decode(m->records, &cached, &record);
     input.record = &record;
+    input.source_log_id = m->log->id;
     letter_compose(&m->letter, &input);
     return 0;
 }

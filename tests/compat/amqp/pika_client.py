@@ -225,6 +225,18 @@ def test_ttl(s):
         expect(s.drain(queue), [])
 
 
+def climb_ladder(s):
+    """Sends a message through two TTL queues repeatedly, with its headers, as Celery does for delayed retries."""
+    work = s.queue()
+    lower = s.queue(dead_letter_exchange="", dead_letter_routing_key=work, message_ttl=20)
+    upper = s.queue(dead_letter_exchange="", dead_letter_routing_key=lower, message_ttl=20)
+    headers = None
+    for _ in range(3):
+        s.send(upper, "task", headers=headers)
+        headers = s.get(work)[1].headers
+        expect([death["queue"] for death in headers["x-death"]], [lower, upper])
+
+
 def test_dead_letter(s):
     """Runs the usual retry loop: a rejected message waits in a second queue, and returns when it expires there."""
     exchange, wait_exchange = s.exchange("direct"), s.exchange("fanout")
@@ -240,6 +252,7 @@ def test_dead_letter(s):
     expect([(d["queue"], d["reason"], d["count"], d["exchange"], d["routing-keys"], type(d["time"])) for d in headers["x-death"]],
            [(wait, "expired", 2, wait_exchange, ["job"], datetime.datetime), (work, "rejected", 2, exchange, ["job"], datetime.datetime)])
     expect((headers["x-first-death-queue"], headers["x-first-death-reason"], headers["x-last-death-queue"]), (work, "rejected", wait))
+    climb_ladder(s)
 
 
 def test_priority(s):

@@ -4,6 +4,7 @@
 #include "node/config/config.h"
 #include "node/service/queues/queue_access.h"
 #include "proto/partitioner.h"
+#include "proto/queue/death.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -156,7 +157,8 @@ static void add_header(struct placer *p, const char *name, const char *value)
 static bool is_replaced(const struct record_header *h, const struct publication *pub)
 {
     return is_named(h, HEADER_EXCHANGE) || is_named(h, HEADER_ROUTING_KEY) || is_named(h, HEADER_CARRIED) ||
-           is_named(h, HEADER_ONLY_QUEUE) || (pub->delay_ms > 0 && is_named(h, HEADER_DUE));
+           is_named(h, HEADER_ONLY_QUEUE) || is_named(h, HEADER_DEAD_CHAIN) ||
+           (pub->delay_ms > 0 && is_named(h, HEADER_DUE));
 }
 
 /* Returns true if the only reader of the message is the queue that its routing key names. */

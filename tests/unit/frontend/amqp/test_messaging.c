@@ -405,6 +405,20 @@ static void test_retry_loop_counts_deaths_also_after_republishing(void **state)
     }
 }
 
+static void test_message_published_again_with_its_history_is_no_cycle(void **state)
+{
+    (void)state;
+    amqp_client_declare(c, "one", "x-message-ttl=1 x-dead-letter-exchange= x-dead-letter-routing-key=two");
+    amqp_client_declare(c, "two", "x-message-ttl=1 x-dead-letter-exchange= x-dead-letter-routing-key=q");
+    amqp_client_consume(c, "q", "t");
+    amqp_client_publish(c, "", "one", "m");
+    for (int round = 1; round <= 3; round++) {
+        amqp_client_delivery(c, "m");
+        assert_int_equal(number(last_death(), "count"), round);
+        publish_with("", "one", &(struct amqp_content){.properties[AMQP_HEADERS] = headers()}, "m");
+    }
+}
+
 static void test_dead_letter_cycle_without_rejection_ends(void **state)
 {
     (void)state;
@@ -493,6 +507,7 @@ int main(void)
         TEST(test_ttl_of_zero_delivers_immediately_or_expires),
         TEST(test_expiry_is_precise_and_dead_letter_has_history),
         TEST(test_retry_loop_counts_deaths_also_after_republishing),
+        TEST(test_message_published_again_with_its_history_is_no_cycle),
         TEST(test_dead_letter_cycle_without_rejection_ends),
         TEST(test_delivery_limit_allows_that_many_redeliveries),
         TEST(test_attached_queue_delivers_records_of_topic),

@@ -95,12 +95,12 @@ static void test_publish_replaces_reserved_headers(void **state)
     (void)state;
     router_fixture_declare(&f, "");
     visitor_bind(&f.at[0], "amq.direct", "q", "rk");
-    const struct record_header headers[] = {header(HEADER_EXCHANGE, "forged"), header("a", "1"),
-                                            header("flotilla-carried", "7"), header(HEADER_ONLY_QUEUE, "9"),
-                                            header(HEADER_KEY, "k")};
+    const struct record_header headers[] = {
+        header(HEADER_EXCHANGE, "forged"), header("a", "1"),        header("flotilla-carried", "7"),
+        header(HEADER_ONLY_QUEUE, "9"),    header(HEADER_KEY, "k"), header("flotilla-dead-chain", "1@1")};
     test_publish_one(p, (struct publication){.exchange = "amq.direct",
                                              .routing_key = "rk",
-                                             .record = {.headers = headers, .header_count = 5}});
+                                             .record = {.headers = headers, .header_count = 6}});
     test_consume(r, &f.at[0], f.queue_id, 0);
     test_receiver_expect(r, 1);
     assert_string_equal(r->last_record, "k;a=1;flotilla-exchange=amq.direct;flotilla-routing-key=rk");
