@@ -272,6 +272,14 @@ void amqp_queue_plan_close(struct amqp_queue_plan *plan)
     bytes_close(&plan->values);
 }
 
+bool amqp_declaration_delays_retries(struct amqp_text declaration)
+{
+    struct amqp_value value;
+    return amqp_table_find(declaration, known[RETRY_TYPE].name, &value) ||
+           amqp_table_find(declaration, known[RETRY_MIN].name, &value) ||
+           amqp_table_find(declaration, known[RETRY_MAX].name, &value);
+}
+
 /* ---- exchanges ---- */
 
 static bool read_name(struct amqp_value value, char name[QUEUE_NAME_MAX + 1])

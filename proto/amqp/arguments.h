@@ -33,6 +33,8 @@ struct amqp_queue_plan {
 bool amqp_plan_queue(struct amqp_queue_plan *plan, const struct amqp_method *declare,
                      struct amqp_argument_error *error);
 void amqp_queue_plan_close(struct amqp_queue_plan *plan);
+/* Returns true if the queue was declared with an x-delayed-retry-* argument. */
+bool amqp_declaration_delays_retries(struct amqp_text declaration);
 
 /* Start with a zeroed struct, and close `declaration` whatever the result. */
 struct amqp_exchange_plan {

@@ -3,14 +3,14 @@
 #include "node/frontend/amqp/source.h"
 #include <inttypes.h>
 
-/* As in RabbitMQ 4.3, basic.reject counts against the delivery limit, and basic.nack does not. */
-static enum message_outcome outcome_of(const struct amqp_method *m)
+static enum message_outcome outcome_of(const struct amqp_method *m, const struct amqp_source *source)
 {
     if (m->kind == AMQP_BASIC_ACK)
         return OUTCOME_DONE;
     if (!m->requeue)
         return OUTCOME_DEAD;
-    return m->kind == AMQP_BASIC_REJECT ? OUTCOME_RETRY : OUTCOME_RELEASE;
+    bool is_failure = m->kind == AMQP_BASIC_REJECT || (m->kind == AMQP_BASIC_NACK && !source->nack_releases);
+    return is_failure ? OUTCOME_RETRY : OUTCOME_RELEASE;
 }
 
 static void plan(struct amqp_transaction *t, struct amqp_delivery *delivery, enum message_outcome outcome)
@@ -24,16 +24,16 @@ static void plan(struct amqp_transaction *t, struct amqp_delivery *delivery, enu
 
 /* Skips the deliveries that the open transaction has already settled. */
 static void settle_range(struct amqp_channel *ch, uint64_t first_tag, uint64_t last_tag,
-                         enum message_outcome outcome, bool is_deferred)
+                         const struct amqp_method *m, bool is_deferred)
 {
     for (struct amqp_delivery *d = amqp_unacked_from(&ch->unacked, first_tag);
          d != NULL && d->tag <= last_tag; d = d->tag < last_tag ? amqp_unacked_next(&ch->unacked, d) : NULL) {
         if (d->planned != 0)
             continue;
         if (is_deferred)
-            plan(&ch->transaction, d, outcome);
+            plan(&ch->transaction, d, outcome_of(m, d->source));
         else
-            amqp_source_settle(d, outcome);
+            amqp_source_settle(d, outcome_of(m, d->source));
     }
 }
 
@@ -45,7 +45,7 @@ void amqp_handle_settlement(struct amqp_channel *ch, const struct amqp_method *m
     if (!is_all && (d == NULL || d->tag != tag || d->planned != 0))
         amqp_channel_fail(ch, AMQP_PRECONDITION_FAILED, m->kind, "unknown delivery tag %" PRIu64, tag);
     else
-        settle_range(ch, m->multiple ? 0 : tag, is_all ? UINT64_MAX : tag, outcome_of(m),
+        settle_range(ch, m->multiple ? 0 : tag, is_all ? UINT64_MAX : tag, m,
                      ch->mode == AMQP_MODE_TRANSACTION);
 }
 
@@ -69,7 +69,7 @@ void amqp_handle_recover(struct amqp_call *call)
         amqp_call_fail(call, AMQP_NOT_IMPLEMENTED, "requeue=false");
         return;
     }
-    settle_range(call->channel, 0, UINT64_MAX, OUTCOME_RELEASE, false);
+    settle_range(call->channel, 0, UINT64_MAX, &call->method, false);
     if (call->method.kind == AMQP_BASIC_RECOVER)
         amqp_call_respond(call, &(struct amqp_method){.kind = AMQP_BASIC_RECOVER_OK});
     else

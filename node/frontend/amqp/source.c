@@ -1,6 +1,7 @@
 /* The life cycle of a channel's sources, and the accounting of their deliveries; see source.h. */
 #include "node/frontend/amqp/source.h"
 #include "node/base/memory.h"
+#include "proto/amqp/arguments.h"
 #include "proto/error.h"
 #include <stdlib.h>
 
@@ -21,6 +22,12 @@ static void on_lease_lost(void *data, struct message_ref ref, int cause)
             source->channel->number, source->queue);
 }
 
+static bool delays_retries(const struct queue_meta *q)
+{
+    return q != NULL && amqp_declaration_delays_retries(
+                            (struct amqp_text){(const char *)q->declaration.data, q->declaration.size});
+}
+
 struct amqp_source *amqp_source_open(struct amqp_call *call, struct receiver_options *options)
 {
     struct amqp_channel *ch = call->channel;
@@ -35,6 +42,7 @@ struct amqp_source *amqp_source_open(struct amqp_call *call, struct receiver_opt
     source->queue_id = options->queue_id;
     source->is_consumer = options->is_consumer;
     source->no_ack = options->settles_on_delivery;
+    source->nack_releases = delays_retries(view_queue(amqp_call_session(call), options->queue_id));
     strcpy(source->queue, call->queue);
     list_push(&ch->sources, &source->node);
     c->source_count++;

@@ -28,6 +28,7 @@ struct amqp_source {
     uint64_t queue_id;
     char queue[QUEUE_NAME_MAX + 1];
     bool is_consumer, no_ack;
+    bool nack_releases; /* True if basic.nack with requeue is not a failure (decision 55). */
     struct amqp_consumer_tag tag;
     size_t unacked_count;
     bool has_unflushed; /* True if a settlement may not have committed yet. */

@@ -237,6 +237,15 @@ def climb_ladder(s):
         expect([death["queue"] for death in headers["x-death"]], [lower, upper])
 
 
+def nack_until_dead(s):
+    dead = s.queue()
+    queue = s.queue(queue_type="quorum", delivery_limit=2, dead_letter_exchange="", dead_letter_routing_key=dead)
+    s.send(queue, "poison")
+    for _ in range(3):
+        s.channel.basic_nack(s.get(queue, auto_ack=False)[0].delivery_tag)
+    expect(s.get(dead)[1].headers["x-death"][0]["reason"], "delivery_limit")
+
+
 def test_dead_letter(s):
     """Runs the usual retry loop: a rejected message waits in a second queue, and returns when it expires there."""
     exchange, wait_exchange = s.exchange("direct"), s.exchange("fanout")
@@ -253,6 +262,7 @@ def test_dead_letter(s):
            [(wait, "expired", 2, wait_exchange, ["job"], datetime.datetime), (work, "rejected", 2, exchange, ["job"], datetime.datetime)])
     expect((headers["x-first-death-queue"], headers["x-first-death-reason"], headers["x-last-death-queue"]), (work, "rejected", wait))
     climb_ladder(s)
+    nack_until_dead(s)
 
 
 def test_priority(s):

@@ -262,7 +262,7 @@ static void test_requeued_messages_return_to_their_places_without_limit(void **s
     }
     amqp_client_get(c, "q", "a");
     assert_int_equal(number(headers(), "x-acquired-count"), 25);
-    assert_int_equal(number(headers(), "x-delivery-count"), 0);
+    assert_int_equal(number(headers(), "x-delivery-count"), 25);
     amqp_client_get(c, "q", "b");
     assert_int_equal(number(headers(), "x-delivery-count"), 25);
 }
@@ -431,6 +431,25 @@ static void test_dead_letter_cycle_without_rejection_ends(void **state)
     assert_int_equal(amqp_client_count(c, "q"), 1);
 }
 
+static void test_nack_counts_against_delivery_limit_unless_retries_are_delayed(void **state)
+{
+    (void)state;
+    amqp_client_declare(c, "plain", "x-delivery-limit=0 x-dead-letter-exchange= x-dead-letter-routing-key=q");
+    amqp_client_declare(c, "delayed", "x-delivery-limit=0 x-delayed-retry-type=failed");
+    amqp_client_publish(c, "", "delayed", "m");
+    for (unsigned i = 0; i < 3; i++)
+        amqp_client_send(
+            c, METHOD(BASIC_NACK, .delivery_tag = amqp_client_get(c, "delayed", "m"), .requeue = true));
+    assert_int_equal(number(headers(), "x-delivery-count"), 0);
+
+    amqp_client_consume(c, "q", "t");
+    amqp_client_publish(c, "", "plain", "m");
+    amqp_client_send(c,
+                     METHOD(BASIC_NACK, .delivery_tag = amqp_client_get(c, "plain", "m"), .requeue = true));
+    amqp_client_delivery(c, "m");
+    assert_amqp_text(field(last_death(), "reason").bytes, "delivery_limit");
+}
+
 static void test_delivery_limit_allows_that_many_redeliveries(void **state)
 {
     (void)state;
@@ -509,6 +528,7 @@ int main(void)
         TEST(test_retry_loop_counts_deaths_also_after_republishing),
         TEST(test_message_published_again_with_its_history_is_no_cycle),
         TEST(test_dead_letter_cycle_without_rejection_ends),
+        TEST(test_nack_counts_against_delivery_limit_unless_retries_are_delayed),
         TEST(test_delivery_limit_allows_that_many_redeliveries),
         TEST(test_attached_queue_delivers_records_of_topic),
         TEST(test_delivery_tags_survive_elections),
