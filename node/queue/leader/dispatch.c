@@ -110,7 +110,7 @@ static void wait_for_token(struct served_queue *q)
 
 static bool is_paused(const struct served_queue *q)
 {
-    return q->settings.paused != QUEUE_RUNNING || q->holders->is_tripped;
+    return q->settings.paused != QUEUE_RUNNING || (q->state->flags & QUEUE_TRIPPED) != 0;
 }
 
 /* A new active consumer gets nothing until the leases of all other holders have ended. */

@@ -230,9 +230,8 @@ void holders_destroy(struct served_queue *q, int error)
 void holders_configure(struct served_queue *q)
 {
     struct holders *hs = q->holders;
-    if (hs->is_tripped || q->settings.paused != QUEUE_RUNNING)
+    if (q->settings.paused != QUEUE_RUNNING)
         breaker_reset(&hs->breaker);
-    hs->is_tripped = false;
     hs->is_reported_unused = false; /* The host drops its request if `expires` was raised. */
     choose_active(q);
 }
@@ -318,16 +317,54 @@ void holders_check_unused(struct served_queue *q)
     }
 }
 
-void holders_note_outcome(struct served_queue *q, uint64_t count, bool is_dead)
+static bool is_tripped(const struct served_queue *q)
 {
-    struct holders *hs = q->holders;
-    const struct queue_settings *s = &q->settings;
-    if (s->breaker_percent == QUEUE_NO_LIMIT || s->paused != QUEUE_RUNNING || hs->is_tripped ||
-        !breaker_add(&hs->breaker, s->breaker_window, s->breaker_percent, count, is_dead))
-        return;
+    return (q->state->flags & QUEUE_TRIPPED) != 0 || q->settings.paused == QUEUE_PAUSED_BY_BREAKER;
+}
+
+static bool breaker_is_armed(const struct served_queue *q)
+{
+    return q->settings.breaker_percent != QUEUE_NO_LIMIT && q->settings.paused == QUEUE_RUNNING &&
+           !is_tripped(q);
+}
+
+static void trip(struct served_queue *q)
+{
     const struct queue_engine_host *host = q->leader->replica->host;
-    hs->is_tripped = true;
+    breaker_reset(&q->holders->breaker);
+    served_queue_set_flag(q, QUEUE_TRIPPED, true);
     host->trip_breaker(host->data, q->id);
+}
+
+static void feed_breaker(struct served_queue *q, uint64_t count, bool is_dead)
+{
+    const struct queue_settings *s = &q->settings;
+    if (breaker_add(&q->holders->breaker, s->breaker_window, s->breaker_percent, count, is_dead))
+        trip(q);
+}
+
+void holders_note_done(struct served_queue *q, uint64_t count)
+{
+    if (breaker_is_armed(q))
+        feed_breaker(q, count, false);
+}
+
+uint64_t holders_note_dead(struct served_queue *q, uint64_t count)
+{
+    uint64_t fed = 0;
+    for (; fed < count && breaker_is_armed(q); fed++) /* It trips within one window. */
+        feed_breaker(q, 1, true);
+    return is_tripped(q) ? fed : count;
+}
+
+void holders_inherit_trip(struct served_queue *q)
+{
+    if ((q->state->flags & QUEUE_TRIPPED) == 0 || q->settings.paused != QUEUE_RUNNING)
+        return;
+    if (q->settings.breaker_percent != QUEUE_NO_LIMIT)
+        trip(q);
+    else
+        served_queue_set_flag(q, QUEUE_TRIPPED, false);
 }
 
 void holders_report_expiry(struct served_queue *q, const struct holder_id *id, const struct range *range)

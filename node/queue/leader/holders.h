@@ -52,7 +52,6 @@ struct holders {
     double tokens; /* The rate limit's token bucket. */
     uint64_t refilled_ns;
     struct breaker breaker;
-    bool is_tripped; /* The breaker has tripped, and the definition does not show it yet. */
 
     uint64_t used_ns;
     uint64_t consumers_expected_until_ns; /* Consumers may be about to attach again. */
@@ -76,8 +75,13 @@ void holders_note_use(struct served_queue *q);
 bool holders_queue_is_unused(const struct served_queue *q);
 /* Asks the host to delete the queue in that case. */
 void holders_check_unused(struct served_queue *q);
-/* Feeds the breaker. */
-void holders_note_outcome(struct served_queue *q, uint64_t count, bool is_dead);
+/* Feeds acknowledgements to the breaker. */
+void holders_note_done(struct served_queue *q, uint64_t count);
+/* Feeds failed messages to the breaker. Returns how many of them may become dead letters, which is none from
+ * its trip until the resume. */
+uint64_t holders_note_dead(struct served_queue *q, uint64_t count);
+/* Repeats a predecessor's request to pause the queue, which may have been lost. */
+void holders_inherit_trip(struct served_queue *q);
 /* Sends `leases_lost` to the holder if it is attached. */
 void holders_report_expiry(struct served_queue *q, const struct holder_id *id, const struct range *range);
 

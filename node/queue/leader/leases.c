@@ -20,8 +20,6 @@ static uint32_t error_size(const char *error)
 void leases_dead_letter(struct served_queue *q, const struct range *range, enum death_reason reason,
                         const char *error)
 {
-    if (reason == DEATH_REJECTED || reason == DEATH_DELIVERY_LIMIT)
-        holders_note_outcome(q, range_count(range), true);
     if (q->settings.dead_letter == DEAD_LETTER_DROP) {
         PLAN(q, OPERATION_SETTLE, .settle = {range->first, range->end, TOTAL_DROPPED});
         return;
@@ -106,11 +104,26 @@ static void requeue(struct served_queue *q, struct range range, int64_t delay_ms
         put_back(q, range, delay_ms);
 }
 
+/* Dead-letters a ready range that a consumer has rejected or failed on. The part that the breaker stops stays
+ * ready, so messages in flight survive a broken consumer. */
+static void give_up(struct served_queue *q, struct range range, enum death_reason reason, const char *error)
+{
+    struct range dead = range;
+    dead.end = range.first + (int64_t)holders_note_dead(q, range_count(&range));
+    range.first = dead.end;
+    if (dead.first < dead.end)
+        leases_dead_letter(q, &dead, reason, error);
+    if (range.first < range.end) {
+        PLAN(q, OPERATION_COUNT, .count = {TOTAL_RETRIED, (int64_t)range_count(&range)});
+        put_back(q, range, 0);
+    }
+}
+
 static void fail(struct served_queue *q, struct range range, int64_t delay_ms, const char *error)
 {
     range.failures += range.failures < UINT32_MAX;
     if (q->settings.max_attempts != QUEUE_NO_LIMIT && range.failures >= q->settings.max_attempts) {
-        leases_dead_letter(q, &range, DEATH_DELIVERY_LIMIT, error);
+        give_up(q, range, DEATH_DELIVERY_LIMIT, error);
         return;
     }
     PLAN(q, OPERATION_COUNT, .count = {TOTAL_RETRIED, (int64_t)range_count(&range)});
@@ -224,7 +237,7 @@ static void end_lease(struct served_queue *q, const struct settling *s, const st
         requeue(q, range, s->settlement->delay_ms, BACKOFF_ON_RELEASED);
         break;
     case OUTCOME_DEAD:
-        leases_dead_letter(q, &range, DEATH_REJECTED, s->settlement->error);
+        give_up(q, range, DEATH_REJECTED, s->settlement->error);
         break;
     default:
         range.deliveries--;
@@ -243,7 +256,7 @@ static bool settle_part(struct served_queue *q, const struct settling *s, const 
             part->deliveries == 0)
             return false;
         PLAN(q, OPERATION_SETTLE, .settle = {part->first, part->end, TOTAL_ACKNOWLEDGED});
-        holders_note_outcome(q, range_count(part), false);
+        holders_note_done(q, range_count(part));
         return true;
     }
     if (!is_leased) /* Only the repetition of the settlement that ended the lease succeeds. */

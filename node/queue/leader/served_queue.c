@@ -64,14 +64,19 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     timer_start(q);
     leases_inherit(q);
     apply_settings(q, meta);
+    holders_inherit_trip(q);
     return q;
 }
 
 void served_queue_configure(struct served_queue *q, const struct queue_meta *meta, uint32_t partitions)
 {
     q->partitions = partitions > 0 ? partitions : 1;
-    if (meta->changed != q->changed)
-        apply_settings(q, meta);
+    if (meta->changed == q->changed)
+        return;
+    apply_settings(q, meta);
+    /* The pause and the resume can arrive as one change. */
+    if (q->settings.paused == QUEUE_RUNNING)
+        served_queue_set_flag(q, QUEUE_TRIPPED, false);
 }
 
 void served_queue_destroy(struct served_queue *q, int error)

@@ -14,7 +14,12 @@
 #include "node/queue/table/operation.h"
 
 /* The values of both enums are stored and must not change. */
-enum queue_flag { QUEUE_HOLDS_LOG = 1, QUEUE_HAD_CONSUMER = 2, QUEUE_FLAGS_ALL = 3 };
+enum queue_flag {
+    QUEUE_HOLDS_LOG = 1,
+    QUEUE_HAD_CONSUMER = 2,
+    QUEUE_TRIPPED = 4, /* The breaker has tripped in this log, and no leader has seen the resume. */
+    QUEUE_FLAGS_ALL = 7,
+};
 enum queue_total {
     TOTAL_ACKNOWLEDGED,
     TOTAL_RETRIED,

@@ -247,6 +247,46 @@ static void test_paused_queue_leases_nothing(void **state)
     rig_stop(r);
 }
 
+static void test_tripped_breaker_returns_messages_in_flight_until_the_resume(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("max-attempts=1;breaker=20;breaker-window=10");
+    rig_publish(r, 10, PLAIN);
+    rig_consume(r, 1, 10);
+    assert_received(r, 1, "0-9");
+    rig_settle(r, 1, OUTCOME_DEAD, 0, 6, 1);
+    rig_settle(r, 1, OUTCOME_RETRY, 6, 1, 1);
+    assert_int_equal(rig_describe(r)->ready, 4);
+
+    /* The successor's metadata does not show the pause yet. */
+    rig_run(r, 5);
+    rig_elect(r, 1);
+    rig_run(r, HOLDER_GRACE_MS + 1000);
+    assert_int_equal(rig_describe(r)->ready, 7);
+    assert_int_equal(r->breaker_trips, 2);
+
+    rig_define(r, 1, "max-attempts=1;breaker=20;breaker-window=10;paused=breaker");
+    rig_define(r, 1, "max-attempts=1;breaker=20;breaker-window=10");
+    rig_consume(r, 2, 10);
+    assert_received(r, 2, "3-9#2");
+    rig_settle(r, 2, OUTCOME_DEAD, 3, 1, 2);
+    assert_int_equal(rig_describe(r)->moving, 4);
+    rig_stop(r);
+}
+
+static void test_breaker_of_another_partition_returns_rejected_messages(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("breaker=20");
+    rig_publish(r, 2, PLAIN);
+    rig_consume(r, 1, 2);
+    assert_received(r, 1, "0-1");
+    rig_define(r, 1, "breaker=20;paused=breaker");
+    rig_settle(r, 1, OUTCOME_DEAD, 0, 2, 1);
+    assert_int_equal(rig_describe(r)->ready, 2);
+    rig_stop(r);
+}
+
 static void test_breaker_stops_leasing_immediately_and_resume_resets_it(void **state)
 {
     (void)state;
@@ -337,6 +377,8 @@ int main(void)
         cmocka_unit_test(test_attached_queues_start_at_either_end_and_are_independent),
         cmocka_unit_test(test_rate_is_split_over_partitions_and_can_change),
         cmocka_unit_test(test_paused_queue_leases_nothing),
+        cmocka_unit_test(test_tripped_breaker_returns_messages_in_flight_until_the_resume),
+        cmocka_unit_test(test_breaker_of_another_partition_returns_rejected_messages),
         cmocka_unit_test(test_breaker_stops_leasing_immediately_and_resume_resets_it),
         cmocka_unit_test(test_publish_to_attached_queue_waits_until_its_start_is_committed),
         cmocka_unit_test(test_timer_finds_records_that_the_predecessor_lost_and_delivers_them),
