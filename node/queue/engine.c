@@ -58,6 +58,11 @@ static void record_move(void *data, const void *operations, size_t size)
     leader_record_move(leader_of(data), operations, size);
 }
 
+static int32_t count_fitting(void *data, const struct batch_header *header, const struct slice *batch)
+{
+    return leader_count_fitting(leader_of(data), header, batch);
+}
+
 static int record_tied(void *data, const void *operations, size_t size, const struct slice *batch)
 {
     return leader_record_tied(leader_of(data), operations, size, batch);
@@ -73,9 +78,9 @@ static struct mover *mover_of(struct queue_engine *e)
 {
     struct queue_replica *r = &e->replica;
     if (r->mover == NULL)
-        r->mover = mover_create(
-            r->log, r->host,
-            &(struct mover_engine){e, next_departure, finish_move, record_move, record_tied, wake});
+        r->mover = mover_create(r->log, r->host,
+                                &(struct mover_engine){e, next_departure, finish_move, record_move,
+                                                       count_fitting, record_tied, wake});
     return r->mover;
 }
 

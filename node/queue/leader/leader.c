@@ -372,9 +372,13 @@ void leader_record_move(struct leader *l, const void *operations, size_t size)
         leader_wake(l);
 }
 
+int32_t leader_count_fitting(struct leader *l, const struct batch_header *header, const struct slice *batch)
+{
+    struct served_queue *q = private_queue(l);
+    return q != NULL ? limits_count_fitting(q, header, batch) : header->record_count;
+}
+
 int leader_record_tied(struct leader *l, const void *operations, size_t size, const struct slice *batch)
 {
-    if (private_queue(l) != NULL && limits_reject_publishes(private_queue(l)))
-        return ERR_QUEUE_FULL;
     return leader_propose_tied(l, &(struct state_entry){true, NULL, 0, operations, size}, batch);
 }

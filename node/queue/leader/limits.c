@@ -189,15 +189,6 @@ static bool screens_length(const struct served_queue *q)
     return limits_are_set(q) && q->settings.overflow != OVERFLOW_DROP_HEAD;
 }
 
-bool limits_reject_publishes(const struct served_queue *q)
-{
-    if (!screens_length(q))
-        return false;
-    struct length length = ready_length(q);
-    return q->limits->counted_end < q->leader->end ||
-           exceeds(q, (struct length){length.messages + 1, length.bytes + 1});
-}
-
 /* Returns the facts of each record, which the caller frees, or NULL if the batch is compressed or malformed.
  */
 static struct message_facts *facts_of_batch(const struct batch_header *header, const struct slice *batch)
@@ -263,6 +254,25 @@ static int64_t find_overflow(struct served_queue *q, const struct batch_header *
         }
     }
     free(facts);
+    return count;
+}
+
+int32_t limits_count_fitting(struct served_queue *q, const struct batch_header *header,
+                             const struct slice *batch)
+{
+    if (!screens_length(q))
+        return header->record_count;
+    size_t size = (size_t)header->record_count;
+    unsigned char *verdicts = memset(memory_alloc(size), FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED, size);
+    bool is_screened = find_overflow(q, header, batch, verdicts) >= 0;
+    int32_t count = 0;
+    while (is_screened && count < header->record_count &&
+           verdicts[count] == FLOTILLA__APPEND_VERDICT__VERDICT_ACCEPTED)
+        count++;
+    free(verdicts);
+    /* A message above `max-bytes` enters an empty queue. It would otherwise block the later moves forever. */
+    if (is_screened && count == 0 && ready_length(q).messages == 0 && !exceeds(q, (struct length){1, 1}))
+        return 1;
     return count;
 }
 

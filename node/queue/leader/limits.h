@@ -27,7 +27,8 @@ int limits_admit(struct served_queue *q, const struct batch_header *header, cons
                  struct bytes *verdicts);
 void limits_batch_proposed(struct served_queue *q, const struct batch_header *header,
                            const struct slice *batch, const struct bytes *verdicts);
-/* Returns true if the queue is full and its `overflow` rejects messages. */
-bool limits_reject_publishes(const struct served_queue *q);
+/* Returns how many of the first records of a mover's batch the queue accepts. */
+int32_t limits_count_fitting(struct served_queue *q, const struct batch_header *header,
+                             const struct slice *batch);
 
 #endif

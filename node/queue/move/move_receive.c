@@ -35,11 +35,10 @@ static bool is_valid(const Flotilla__QueueMove *move, const struct slice *batch,
                                   &timestamps, reason, sizeof(reason)) == 0;
 }
 
-/* Returns a new reference to a batch without the first `count` records. A new leader of the source, or one
- * that has more to send, repeats records with other batch boundaries. */
-static struct slice without_first(const struct slice *batch, uint64_t count)
+/* Returns a new reference to a batch with `count` of the records, from the index `first` on. */
+static struct slice part_of(const struct slice *batch, int32_t record_count, int32_t first, int32_t count)
 {
-    if (count == 0)
+    if (count == record_count)
         return slice_ref(*batch);
     struct batch_reader reader;
     int status = batch_reader_init(&reader, batch->data, batch->size, BATCH_MAX_SIZE);
@@ -47,18 +46,33 @@ static struct slice without_first(const struct slice *batch, uint64_t count)
     struct batch_builder builder;
     batch_builder_init(&builder);
     struct record r;
-    for (uint64_t i = 0; batch_reader_next(&reader, &r) == 1; i++)
-        if (i >= count)
+    for (int32_t i = 0; i < first + count && batch_reader_next(&reader, &r) == 1; i++)
+        if (i >= first)
             batch_builder_add(&builder, r.timestamp_ms, r.key, r.key_size, r.value, r.value_size, r.headers,
                               r.header_count);
-    struct slice rest = move_batch_finish(&builder);
+    struct slice part = move_batch_finish(&builder);
     batch_builder_close(&builder);
     batch_reader_close(&reader);
-    return rest;
+    return part;
 }
 
-/* Proposes the records that the log does not have yet. Returns 0 or the error for the source. */
-static int store(struct mover *m, const Flotilla__QueueMove *move, const struct slice *batch)
+static int propose(struct mover *m, uint64_t source_log_id, uint64_t sequence, const struct slice *batch)
+{
+    struct bytes operation;
+    bytes_init(&operation);
+    move_put_source(&operation, source_log_id, sequence);
+    int status = m->engine.record_tied(m->engine.data, operation.data, operation.size, batch);
+    if (status == 0)
+        status = move_table_apply(&m->ahead, operation.data, operation.size);
+    bytes_close(&operation);
+    return status;
+}
+
+/* Proposes the records that the log does not have yet, as far as they fit. A new leader of the source, or one
+ * that has more to send, repeats records with other batch boundaries. Returns 0 or the error for the source.
+ */
+static int store(struct mover *m, const Flotilla__QueueMove *move, const struct slice *batch,
+                 bool *is_partial)
 {
     struct batch_header header;
     if (!is_valid(move, batch, &header))
@@ -67,22 +81,25 @@ static int store(struct mover *m, const Flotilla__QueueMove *move, const struct 
         return ERR_UNKNOWN_QUEUE; /* The source's sequence number may have been removed. */
 
     uint64_t stored = stored_sequence(&m->ahead, move->source_log_id);
-    uint64_t last = move->first_sequence + (uint64_t)header.record_count - 1;
     uint64_t repeated = stored >= move->first_sequence ? stored - move->first_sequence + 1 : 0;
     if (env_sabotaged(m->log->env, SABOTAGE_MOVE_REPEATED))
         repeated = 0;
     if (repeated >= (uint64_t)header.record_count)
         return 0;
 
-    struct bytes operation;
-    bytes_init(&operation);
-    move_put_source(&operation, move->source_log_id, last > stored ? last : stored);
-    struct slice rest = without_first(batch, repeated);
-    int status = m->engine.record_tied(m->engine.data, operation.data, operation.size, &rest);
-    if (status == 0)
-        status = move_table_apply(&m->ahead, operation.data, operation.size);
+    int32_t count = header.record_count - (int32_t)repeated;
+    struct slice rest = part_of(batch, header.record_count, (int32_t)repeated, count);
+    header.record_count = count;
+    int32_t fitting = m->engine.count_fitting(m->engine.data, &header, &rest);
+    int status = ERR_QUEUE_FULL;
+    if (fitting > 0) {
+        uint64_t last = move->first_sequence + repeated + (uint64_t)fitting - 1;
+        struct slice part = part_of(&rest, count, 0, fitting);
+        status = propose(m, move->source_log_id, last > stored ? last : stored, &part);
+        slice_unref(&part);
+    }
     slice_unref(&rest);
-    bytes_close(&operation);
+    *is_partial = fitting < count;
     return status;
 }
 
@@ -94,13 +111,15 @@ static bool is_committed(const struct mover *m, const struct move_source *source
 void move_receive_batch(struct mover *m, struct queue_peer from, const Flotilla__QueueMove *move,
                         const struct slice *batch)
 {
-    int status = store(m, move, batch);
+    bool is_partial = false;
+    int status = store(m, move, batch, &is_partial);
     struct move_source *source = move_table_source(&m->ahead, move->source_log_id);
     if (status != 0 || is_committed(m, source)) {
         respond(m, from, move->source_log_id, status);
         return;
     }
     source->sender = from;
+    source->error = is_partial ? ERR_QUEUE_FULL : 0;
     if (list_empty(&source->node))
         list_push(&m->waiting_sources, &source->node);
 }
@@ -113,7 +132,7 @@ void move_receive_committed(struct mover *m)
         struct move_source *source = LIST_ITEM(node, struct move_source, node);
         if (is_committed(m, source)) {
             list_remove(node);
-            respond(m, source->sender, source->log_id, 0);
+            respond(m, source->sender, source->log_id, source->error);
         }
     }
 }

@@ -70,6 +70,7 @@ struct move_source {
     /* These fields are the leader's, and are not replicated. */
     struct queue_peer sender; /* The process that waits for a response. */
     struct list node;         /* In the list of sources that wait for a commit, or unlinked. */
+    int error;                /* For that response: ERR_QUEUE_FULL if only a part of the frame fitted. */
     bool was_seen_deleted;
     UT_hash_handle hh;
 };

@@ -45,8 +45,10 @@ struct mover_engine {
     void (*finish)(void *data, uint64_t queue_id, int64_t offset, enum move_result result);
     void (*record)(void *data, const void *operations,
                    size_t size); /* Reaches mover_apply after the commit. */
-    /* Proposes the pending entry, and then `operations` tied to `batch`. Returns the errors of propose_tied,
-     * or ERR_QUEUE_FULL if the log's queue rejects publishes. */
+    /* Returns how many of the batch's first records the length limits of the log's queue accept. */
+    int32_t (*count_fitting)(void *data, const struct batch_header *header, const struct slice *batch);
+    /* Proposes the pending entry, and then `operations` tied to `batch`. Returns the errors of propose_tied.
+     */
     int (*record_tied)(void *data, const void *operations, size_t size, const struct slice *batch);
     /* Schedules a call of mover_plan. */
     void (*wake)(void *data);

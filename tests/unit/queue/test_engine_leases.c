@@ -509,12 +509,13 @@ static void test_malformed_requests_get_an_error(void **state)
     rig_stop(r);
 }
 
-static void send_move(struct rig *r)
+static void send_move(struct rig *r, unsigned count)
 {
     Flotilla__QueueMove move = FLOTILLA__QUEUE_MOVE__INIT;
     move.source_log_id = 1000;
     move.first_sequence = 1;
-    rig_stage(r, PLAIN);
+    for (unsigned i = 0; i < count; i++)
+        rig_stage(r, MESSAGE(.body_size = 10));
     struct slice batch = rig_take_staged(r);
     rig_send(r, 0, &(Flotilla__QueueFrame){.body_case = FLOTILLA__QUEUE_FRAME__BODY_MOVE, .move = &move},
              &batch);
@@ -528,14 +529,14 @@ static uint64_t repeat_move_after_a_lost_batch(bool is_sabotaged)
     if (is_sabotaged)
         rig_sabotage(r, SABOTAGE_TIED_ENTRY_ALONE);
     r->holds_commits = true;
-    send_move(r);
+    send_move(r, 1);
     rig_commit(r, 1);
     r->holds_commits = false;
     rig_elect(r, 1);
     rig_publish(r, 1, PLAIN);
     rig_run(r, 1);
     rig_elect(r, 2);
-    send_move(r);
+    send_move(r, 1);
     uint64_t ready = rig_describe(r)->ready;
     rig_stop(r);
     return ready;
@@ -553,16 +554,41 @@ static void test_tied_entry_survives_a_snapshot_before_its_batch(void **state)
     (void)state;
     struct rig *r = rig_start("");
     r->holds_commits = true;
-    send_move(r);
+    send_move(r, 1);
     rig_commit(r, 1);
     rig_restart_from_snapshot(r, 1);
     r->holds_commits = false;
     rig_run(r, 1);
     rig_elect(r, 1);
-    send_move(r);
+    send_move(r, 1);
     assert_int_equal(rig_describe(r)->ready, 1);
     assert_int_equal(r->moved.committed_sequence, 1);
     rig_stop(r);
+}
+
+static void test_move_stores_only_the_records_that_fit(void **state)
+{
+    (void)state;
+    const struct {
+        const char *settings;
+        uint64_t fitting;
+    } cases[] = {{"overflow=reject-publish;max-length=2", 2},
+                 {"overflow=reject-publish-dlx;max-bytes=35", 3},
+                 {"overflow=reject-publish;max-bytes=5", 1},
+                 {"overflow=reject-publish;max-length=0", 0}};
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct rig *r = rig_start(cases[i].settings);
+        for (uint64_t round = 0, left = 5; round < 6; round++) {
+            uint64_t expected = left < cases[i].fitting ? left : cases[i].fitting;
+            send_move(r, 5);
+            send_move(r, 5);
+            rig_run(r, 5);
+            assert_int_equal(rig_purge(r), expected);
+            rig_run(r, 5);
+            left -= expected;
+        }
+        rig_stop(r);
+    }
 }
 
 static void test_idle_queue_runs_no_loop_iteration(void **state)
@@ -632,6 +658,7 @@ int main(void)
         cmocka_unit_test(test_malformed_requests_get_an_error),
         cmocka_unit_test(test_tied_entry_without_its_batch_has_no_effect),
         cmocka_unit_test(test_tied_entry_survives_a_snapshot_before_its_batch),
+        cmocka_unit_test(test_move_stores_only_the_records_that_fit),
         cmocka_unit_test(test_idle_queue_runs_no_loop_iteration),
         cmocka_unit_test(test_describes_of_a_large_state_are_spread_over_passes),
     };
