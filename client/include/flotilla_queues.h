@@ -352,7 +352,7 @@ struct flotilla_scan {
     enum flotilla_scan_action action;
     const char *selector;   /* Selects messages by key, header or JSON field. NULL selects all. */
     const char *dead_queue; /* If not NULL, selects only the dead letters that came from this queue. */
-    const char *target;     /* The destination queue of FLOTILLA_SCAN_REDRIVE. */
+    const char *target;     /* The destination of a redrive. A count checks it too, unless it is NULL. */
     uint32_t max_messages;  /* Limit on the messages of one step. The default is 1000. */
     int single;             /* If nonzero, selects only the message at `partition` and `offset`. */
 

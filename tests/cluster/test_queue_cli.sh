@@ -100,6 +100,7 @@ exits 1 'no matching dead letter 0:99' queue dead show jobs 0:99
 exits 1 'position|expected' queue dead list jobs --filter 'key ='
 exits 2 '--all' queue dead redrive jobs
 prints 'would move 3 dead letters' queue dead redrive jobs --all --dry-run
+exits 1 'absent' queue dead redrive jobs --all --dry-run --to absent
 prints 'purged 1 dead letter ' queue dead purge jobs --id s1
 prints 'moved 1 dead letter ' queue dead redrive jobs --filter "key = 'k'" --reason rejected
 prints '^poison $' queue receive jobs --outcome reject --error again

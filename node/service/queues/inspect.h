@@ -66,7 +66,8 @@ struct scan {
     const char *selector;   /* NULL or empty selects all messages. */
     const char *dead_queue; /* If not NULL, selects only the dead letters of this queue. */
     uint32_t max_messages;
-    uint64_t target_queue_id; /* For SCAN_REDRIVE, which needs the right to write to that queue. */
+    /* For SCAN_REDRIVE, which needs the right to write to that queue. SCAN_COUNT checks it unless it is 0. */
+    uint64_t target_queue_id;
     /* For SCAN_LIST: called for each message, before the callback. */
     void (*each)(struct inspect_req *req, const struct scanned_message *message);
 };

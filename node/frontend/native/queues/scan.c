@@ -72,7 +72,7 @@ static void on_queue_found(struct definition_req *req, int status)
     if (!queue_call_may_continue(req, status))
         return;
     state->queue_id = req->queue_id;
-    if (state->scan.action == SCAN_REDRIVE)
+    if (state->scan.action == SCAN_REDRIVE || (state->scan.action == SCAN_COUNT && m->target[0] != '\0'))
         queue_find(request_session(r), req, m->vhost, m->target, ACL_WRITE, on_target_found);
     else
         start_scan(r);

@@ -344,7 +344,8 @@ static void start_scan(struct inspect_op *op, const struct queue_meta *q, uint32
 {
     const struct scan_cursor *cursor = &op->scan.cursor;
     op->req->cursor = *cursor;
-    if (op->scan.action == SCAN_REDRIVE && !may_redrive_to(op, op->scan.target_queue_id))
+    bool has_target = op->scan.action == SCAN_REDRIVE || op->scan.target_queue_id != 0;
+    if (has_target && !may_redrive_to(op, op->scan.target_queue_id))
         return;
     if (cursor->offset < 0 || cursor->end_offset < 0) {
         finish(op, ERR_INVALID_ARGUMENT, "the offsets of a scan must not be negative");
