@@ -9,10 +9,8 @@
 #include <stdlib.h>
 
 enum {
-    /* Time for which an acknowledgement that is not awaited waits for other operations. From ten messages per
-     * second on, it commits with the next message instead of costing a sync on every replica. The router
-     * repeats it after an election, so the wait causes a redelivery only if the router's node fails too. */
-    LAZY_COMMIT_MS = 100,
+    LAZY_COMMIT_MS =
+        2, /* Time for which an acknowledgement that is not awaited waits for other operations. */
     PROPOSE_RETRY_MS = 20,
     CLOCK_CHECK_MS = 1000, /* Limit on a wait for the log's clock, which can jump. */
     /* Limits on the records that one step of a pass reads: for all queues together, and for each at least. */

@@ -65,7 +65,7 @@ static void test_done_that_is_not_awaited_shares_an_entry(void **state)
     size_t entries = r->entry_count;
     for (int64_t offset = 0; offset < 2; offset++) {
         rig_settle_with(r, 1, LEASES(offset, 1, 1), SETTLEMENT(.outcome = OUTCOME_DONE), false);
-        rig_run(r, 40);
+        rig_run(r, 1);
     }
     assert_int_equal(rig_await(r)->error, 0);
     assert_int_equal(r->entry_count, entries + 1);
