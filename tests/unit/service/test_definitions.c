@@ -285,6 +285,22 @@ static void test_attaching_and_binding_need_rights_on_the_topic(void **state)
     assert_false(metadata_has_binding(metadata(), "/", &binding));
 }
 
+static void test_default_exchange_as_a_target_for_any_queue_needs_all_topics(void **state)
+{
+    const struct exchange_meta exchange = {"/", "e", EXCHANGE_DIRECT, .alternate = ""};
+    (void)state;
+    allow(ACL_ALL, ACL_QUEUE, "*");
+    allow(ACL_ALL, ACL_EXCHANGE, "*");
+    allow(ACL_READ, ACL_TOPIC, "*");
+    allow_prefix(ACL_WRITE, ACL_TOPIC, "mine");
+    assert_int_equal(RUN(queue_declare, alice, QUEUE("q", WITH({"dead-letter-exchange", ""}))),
+                     ERR_TOPIC_DENIED);
+    assert_int_equal(RUN(exchange_declare, alice, &exchange), ERR_TOPIC_DENIED);
+    allow(ACL_WRITE, ACL_TOPIC, "*");
+    assert_int_equal(RUN(queue_declare, alice, QUEUE("q", WITH({"dead-letter-exchange", ""}))), 0);
+    assert_int_equal(RUN(exchange_declare, alice, &exchange), 0);
+}
+
 static void test_rule_for_one_virtual_host_does_not_reach_another(void **state)
 {
     const struct queue_declaration in_shop = {.vhost = "shop", .name = "q"};
@@ -339,6 +355,7 @@ int main(void)
         TEST(test_each_operation_on_a_queue_needs_its_right),
         TEST(test_indirect_targets_need_the_right_to_write),
         TEST(test_attaching_and_binding_need_rights_on_the_topic),
+        TEST(test_default_exchange_as_a_target_for_any_queue_needs_all_topics),
         TEST(test_rule_for_one_virtual_host_does_not_reach_another),
         TEST(test_dead_letters_into_a_topic_need_the_right_to_write_in_any_order),
     };

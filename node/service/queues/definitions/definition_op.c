@@ -179,8 +179,12 @@ int op_require_exchange_target(struct definition_op *op, const char *exchange, c
 {
     if (exchange[0] != '\0')
         return op_require(op, ACL_WRITE, ACL_EXCHANGE, exchange);
-    /* Only a rule for all queues of the virtual host covers the name "*". */
-    return op_require_queue_target(op, routing_key != NULL ? routing_key : ACL_WILDCARD);
+    if (routing_key != NULL)
+        return op_require_queue_target(op, routing_key);
+    /* Messages can reach any queue, including one that is attached to any topic later. Only a rule for all
+     * names covers the name "*". */
+    int denial = op_require(op, ACL_WRITE, ACL_QUEUE, ACL_WILDCARD);
+    return denial != 0 ? denial : op_require(op, ACL_WRITE, ACL_TOPIC, ACL_WILDCARD);
 }
 
 /* ---- changes ---- */
