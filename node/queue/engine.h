@@ -54,6 +54,8 @@ struct queue_engine_host {
                        void *each_data);
     bool (*queue_was_deleted)(void *data, uint64_t queue_id);
     struct queue_log_leader (*leader)(void *data, uint64_t log_id);
+    /* Returns true if the process is known to have ended. */
+    bool (*has_ended)(void *data, struct queue_peer process);
     /* Works like queue_link_send. */
     void (*send)(void *data, struct queue_peer to, const Flotilla__QueueFrame *frame,
                  const struct slice *payload, unsigned payload_count);

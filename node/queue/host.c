@@ -219,6 +219,11 @@ static struct queue_log_leader get_leader(void *data, uint64_t log_id)
     return queue_host_leader(data, log_id);
 }
 
+static bool has_ended(void *data, struct queue_peer process)
+{
+    return rpc_session_has_ended(((struct queue_host *)data)->options.rpc, process.node_id, process.boot);
+}
+
 static void send_frame(void *data, struct queue_peer to, const Flotilla__QueueFrame *frame,
                        const struct slice *payload, unsigned payload_count)
 {
@@ -306,6 +311,7 @@ struct queue_host *queue_host_create(const struct queue_host_options *options)
                                                 .each_queue = each_queue,
                                                 .queue_was_deleted = queue_was_deleted,
                                                 .leader = get_leader,
+                                                .has_ended = has_ended,
                                                 .send = send_frame,
                                                 .create_dead_letter_queue = create_dead_letter_queue,
                                                 .trip_breaker = trip_breaker,

@@ -98,6 +98,15 @@ uint64_t rpc_peer_session(const struct rpc *rpc, uint32_t node_id)
     return p != NULL ? p->session : 0;
 }
 
+bool rpc_session_has_ended(const struct rpc *rpc, uint32_t node_id, uint64_t session)
+{
+    if (node_id == rpc->options.node_id)
+        return session != rpc->session;
+    /* While the link is down, an unknown session can belong to a new process. */
+    const struct rpc_peer *p = peer_find(rpc, node_id);
+    return peer_is_up(p) ? session != p->session : p != NULL && session == p->dead_session;
+}
+
 struct rpc_node_status rpc_peer_status(const struct rpc *rpc, uint32_t node_id)
 {
     const struct rpc_peer *p = peer_find(rpc, node_id);
@@ -452,6 +461,7 @@ static void on_connected(void *data, struct env_stream *stream, int status)
     peer_fail(p, status, "connect");
     if (is_dead) {
         p->suspect = false;
+        p->dead_session = p->session;
         LOG(p->rpc->options.logger, LOG_WARN, "peer process is dead", "peer=%u", p->id);
         NOTIFY_OBSERVERS(p->rpc, peer_dead, p->id);
     }

@@ -76,6 +76,9 @@ void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t 
 bool rpc_peer_is_up(const struct rpc *rpc, uint32_t node_id);
 /* Returns the rpc_session of the peer's process that last completed a handshake, or 0. */
 uint64_t rpc_peer_session(const struct rpc *rpc, uint32_t node_id);
+/* Returns true if the node's process `session` is known to have exited: it was reported as dead, or the node
+ * runs another one. The node may be this one. */
+bool rpc_session_has_ended(const struct rpc *rpc, uint32_t node_id, uint64_t session);
 /* Sets the range of feature levels at which this node may run. The default is all levels that the binary
  * supports. The handshake rejects a peer whose range does not overlap. Existing connections to peers that do
  * not support `levels.min` are closed immediately. Must not be called from an observer. */

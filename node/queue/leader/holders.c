@@ -167,8 +167,16 @@ static void disconnect(struct served_queue *q, struct holder *h, int poll_error)
 
 static void begin_grace(struct served_queue *q, struct holders *hs, struct holder *h)
 {
-    h->grace_until_ns = now_ns(q) + HOLDER_GRACE_MS * NS_PER_MS;
-    list_push(&hs->in_grace, &h->in_grace);
+    /* The death of a process may have been reported before this replica led. The next pass then removes its
+     * holders. */
+    const struct queue_engine_host *host = q->leader->replica->host;
+    if (host->has_ended(host->data, (struct queue_peer){h->id.node_id, h->id.boot})) {
+        h->grace_until_ns = 0;
+        list_push_front(&hs->in_grace, &h->in_grace);
+    } else {
+        h->grace_until_ns = now_ns(q) + HOLDER_GRACE_MS * NS_PER_MS;
+        list_push(&hs->in_grace, &h->in_grace);
+    }
     if (holder_id_compare(&h->id, &q->state->owner) == 0)
         hs->absent_owner = h;
 }

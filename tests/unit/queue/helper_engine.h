@@ -64,6 +64,7 @@ struct rig {
     bool trims; /* The log start follows the held offset. */
     bool clock_is_untrusted;
     bool metadata_is_stale;
+    bool router_has_ended;
     int64_t clock_shift_ms;
     int64_t start_offset;
     int propose_error;

@@ -229,6 +229,12 @@ static struct queue_log_leader host_leader(void *data, uint64_t log_id)
     return (struct queue_log_leader){1, ((struct rig *)data)->term};
 }
 
+static bool host_has_ended(void *data, struct queue_peer process)
+{
+    return ((struct rig *)data)->router_has_ended && process.node_id == RIG_ROUTER_NODE &&
+           process.boot == RIG_ROUTER_BOOT;
+}
+
 static void host_trip_breaker(void *data, uint64_t queue_id)
 {
     (void)queue_id;
@@ -330,6 +336,7 @@ struct rig *rig_start_seeded(const char *settings, uint64_t seed)
                                          .each_queue = host_each_queue,
                                          .queue_was_deleted = host_queue_was_deleted,
                                          .leader = host_leader,
+                                         .has_ended = host_has_ended,
                                          .send = rig_record_frame,
                                          .metadata_covers = host_metadata_covers,
                                          .trip_breaker = host_trip_breaker,

@@ -276,6 +276,22 @@ static void test_detach_and_node_death_return_messages_without_backoff(void **st
     rig_stop(r);
 }
 
+static void test_successor_returns_the_leases_of_an_ended_process_without_grace(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("single-active-consumer=true");
+    rig_publish(r, 2, PLAIN);
+    rig_consume(r, 1, 2);
+    assert_received(r, 1, "0-1");
+    rig_elect(r, 1);
+    assert_int_equal(rig_describe(r)->in_flight, 2);
+    r->router_has_ended = true;
+    rig_elect(r, 2);
+    assert_int_equal(rig_describe(r)->ready, 2);
+    assert_int_equal(rig_committed_state(r)->owner.node_id, 0);
+    rig_stop(r);
+}
+
 static void test_attach_after_election_resends_only_missing_leases(void **state)
 {
     (void)state;
@@ -644,6 +660,7 @@ int main(void)
         cmocka_unit_test(test_lease_deadline_fails_the_message_and_a_late_done_counts),
         cmocka_unit_test(test_successor_with_an_earlier_clock_waits_one_lease),
         cmocka_unit_test(test_detach_and_node_death_return_messages_without_backoff),
+        cmocka_unit_test(test_successor_returns_the_leases_of_an_ended_process_without_grace),
         cmocka_unit_test(test_attach_after_election_resends_only_missing_leases),
         cmocka_unit_test(test_holder_that_does_not_attach_again_loses_its_leases_after_the_grace),
         cmocka_unit_test(test_uncommitted_lease_is_discarded_at_an_election),

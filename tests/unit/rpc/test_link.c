@@ -25,6 +25,25 @@ static void test_killed_peer_is_reported_dead_immediately(void **state)
     assert_int_equal(s->node[1].deaths[2], 1);
 }
 
+static void test_session_has_ended_only_if_it_is_dead_or_replaced(void **state)
+{
+    struct nodes *s = *state;
+    const struct rpc *rpc = s->node[1].rpc;
+    uint64_t first = rpc_session(s->node[2].rpc);
+    assert_false(rpc_session_has_ended(rpc, 1, rpc_session(rpc)));
+    assert_true(rpc_session_has_ended(rpc, 1, rpc_session(rpc) + 1));
+    assert_false(rpc_session_has_ended(rpc, 2, first));
+    node_restart(s, &s->node[2]);
+    run_ms(s, 1000);
+    uint64_t second = rpc_session(s->node[2].rpc);
+    assert_true(rpc_session_has_ended(rpc, 2, first));
+    assert_false(rpc_session_has_ended(rpc, 2, second));
+    sim_host_kill(s->node[2].host);
+    run_ms(s, 5);
+    assert_true(rpc_session_has_ended(rpc, 2, second));
+    assert_false(rpc_session_has_ended(rpc, 2, second + 1));
+}
+
 static void test_frozen_peer_times_out_but_is_not_reported_dead(void **state)
 {
     struct nodes *s = *state;
@@ -184,6 +203,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_link_is_up_in_both_directions_after_start),
         TEST(test_killed_peer_is_reported_dead_immediately),
+        TEST(test_session_has_ended_only_if_it_is_dead_or_replaced),
         TEST(test_frozen_peer_times_out_but_is_not_reported_dead),
         TEST(test_reconnect_is_reported_as_restart_only_if_peer_process_is_new),
         TEST(test_reconnects_back_off_if_link_breaks_after_each_handshake),
