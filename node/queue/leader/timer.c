@@ -1,9 +1,12 @@
 #include "node/queue/leader/timer.h"
 #include "node/env/sabotage.h"
+#include "node/queue/leader/backlog.h"
 #include "node/queue/leader/limits.h"
 
 /* The timer stops while a queue has this many ready messages in open ranges. */
 enum { READY_WINDOW = 1024 };
+/* The timer leaves the other skipped ranges to scans and carries. */
+enum { SKIPPED_RANGES_SHARE = SKIPPED_RANGES_MAX / 2 };
 
 static const struct due_position LAST_POSITION = {INT64_MAX, INT64_MAX};
 
@@ -72,15 +75,38 @@ static bool is_due(const struct served_queue *q, struct due_position position)
            env_sabotaged(q->leader->log->env, SABOTAGE_DELIVERED_EARLY);
 }
 
-/* Takes up the record if a cursor has deferred it, and counts it. Returns false if the step must wait. */
+static void open_due(struct served_queue *q, const struct due_entry *entry, const struct message_facts *facts)
+{
+    struct range range = served_queue_new_range(q, entry->position.offset, facts);
+    range.time_ms = entry->position.due_ms;
+    PLAN(q, OPERATION_PUT, .range = range);
+}
+
+/* Takes up a record that no cursor has reached, because deferred records with later due times would overtake
+ * it. Returns false if the step must wait. */
+static bool take_up_from_backlog(struct served_queue *q, const struct due_entry *entry)
+{
+    if (q->state->skipped.count >= SKIPPED_RANGES_SHARE)
+        return true;
+    struct cached_record record;
+    enum read_result result = served_queue_read(q, entry->position.offset, &record);
+    if (result == READ_DONE && backlog_contains(q, &record)) {
+        backlog_skip(q, entry->position.offset, &record.facts);
+        open_due(q, entry, &record.facts);
+    }
+    return result != READ_LATER;
+}
+
+/* Takes up a due record, and counts it if a cursor has deferred it. Returns false if the step must wait. */
 static bool take_up(struct served_queue *q, const struct due_entry *entry, int64_t *count)
 {
     const struct queue_state *s = q->state;
     int64_t offset = entry->position.offset;
     struct cached_record record = {.facts.priority = entry->priority};
-    if (offset < max_i64(s->floor, q->leader->log->ops->start_offset(q->leader->log)) ||
-        offset >= s->next[served_queue_level(q, entry->priority)])
+    if (offset < max_i64(s->floor, q->leader->log->ops->start_offset(q->leader->log)))
         return true;
+    if (offset >= s->next[served_queue_level(q, entry->priority)])
+        return take_up_from_backlog(q, entry);
     if (!q->leader->log->is_private || q->settings.max_bytes != QUEUE_NO_LIMIT) {
         enum read_result result = served_queue_read(q, offset, &record);
         if (result != READ_DONE)
@@ -93,9 +119,7 @@ static bool take_up(struct served_queue *q, const struct due_entry *entry, int64
         PLAN(q, OPERATION_UNSKIP, .unskip = {offset, offset + 1});
         return true;
     }
-    struct range range = served_queue_new_range(q, offset, &record.facts);
-    range.time_ms = entry->position.due_ms;
-    PLAN(q, OPERATION_PUT, .range = range);
+    open_due(q, entry, &record.facts);
     return true;
 }
 

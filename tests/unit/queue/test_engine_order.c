@@ -44,6 +44,24 @@ static void test_overdue_messages_keep_their_due_order(void **state)
     rig_stop(r);
 }
 
+static void test_overdue_messages_around_a_backlog_keep_their_due_order(void **state)
+{
+    (void)state;
+    struct rig *r = rig_start("");
+    rig_publish(r, 1, MESSAGE(.due_in_ms = 150));
+    rig_publish(r, 1, PLAIN);
+    rig_publish(r, 1, MESSAGE(.due_in_ms = 30));
+    rig_publish(r, 1, PLAIN);
+    rig_run(r, 250);
+    assert_int_equal(rig_describe(r)->ready, 4);
+    rig_elect(r, 1);
+    rig_consume(r, 1, 10);
+    assert_received(r, 1, "2 0-1 3");
+    assert_int_equal(rig_describe(r)->ready, 0);
+    assert_int_equal(rig_committed_state(r)->skipped.count, 0);
+    rig_stop(r);
+}
+
 static void test_delayed_count_is_exact_behind_a_backlog(void **state)
 {
     (void)state;
@@ -364,6 +382,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_delayed_messages_arrive_in_due_order_without_state),
         cmocka_unit_test(test_overdue_messages_keep_their_due_order),
+        cmocka_unit_test(test_overdue_messages_around_a_backlog_keep_their_due_order),
         cmocka_unit_test(test_delayed_count_is_exact_behind_a_backlog),
         cmocka_unit_test(test_delayed_messages_survive_an_election_without_the_index),
         cmocka_unit_test(test_steady_delayed_traffic_does_not_pin_the_log),
