@@ -258,6 +258,17 @@ static int64_t on_held_offset(void *data)
     return held;
 }
 
+static bool on_is_held(void *data, int64_t first, int64_t end)
+{
+    const struct queue_table *t = &((struct queue_engine *)data)->replica.committed;
+    for (size_t i = 0; i < t->queues.count; i++) {
+        const struct queue_state *q = t->queues.items[i];
+        if (end > q->keep_from || queue_state_next_unsettled(q, first) < end)
+            return true;
+    }
+    return t->queues.count == 0;
+}
+
 /* ---- leadership ---- */
 
 static void note_queue(void *newest_id, const struct queue_meta *q, uint32_t partitions)
@@ -406,6 +417,7 @@ static const struct queue_log_listener listener = {
     .snapshot = on_snapshot,
     .restore = on_restore,
     .held_offset = on_held_offset,
+    .is_held = on_is_held,
     .leading = on_leading,
     .admit = on_admit,
     .batch_proposed = on_batch_proposed,

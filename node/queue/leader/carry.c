@@ -41,8 +41,16 @@ int64_t carry_next_offset(const struct served_queue *q)
 
 static int64_t oldest_live_offset(const struct queue_state *s)
 {
-    const struct range *oldest = range_set_from(&s->open, 0);
-    return min_i64(queue_state_backlog_offset(s), oldest != NULL ? oldest->first : INT64_MAX);
+    return queue_state_next_unsettled(s, 0);
+}
+
+/* Moves `carry.offset` past the records that the log frees by itself. Returns true if it is below `end`. */
+static bool skip_gap(struct served_queue *q, int64_t end)
+{
+    struct carry *c = &q->carry;
+    if (q->leader->log->has_gaps && c->offset < end)
+        c->offset = min_i64(queue_state_next_unsettled(q->state, c->offset), end);
+    return c->offset < end;
 }
 
 /* Returns the end of the prefix that neither a cursor nor the detection of duplicates needs. */
@@ -121,7 +129,7 @@ static void consider_survey(struct served_queue *q)
 static void survey(struct served_queue *q)
 {
     struct carry *c = &q->carry;
-    while (c->offset < c->end && (c->goal == 0 || c->read_bytes < SURVEY_ENOUGH_BYTES)) {
+    while (skip_gap(q, c->end) && (c->goal == 0 || c->read_bytes < SURVEY_ENOUGH_BYTES)) {
         struct cached_record record;
         enum verdict verdict = examine(q, c->offset, &record);
         if (verdict == NOT_LOADED)
@@ -197,7 +205,7 @@ static void add_copy(struct served_queue *q, struct step *step, const struct cac
 static bool fill_step(struct served_queue *q, struct step *step)
 {
     struct carry *c = &q->carry;
-    for (; c->offset < c->goal && step->copies.count < STEP_MESSAGES; c->offset++) {
+    for (; skip_gap(q, c->goal) && step->copies.count < STEP_MESSAGES; c->offset++) {
         struct cached_record record;
         enum verdict verdict = examine(q, c->offset, &record);
         if (verdict == NOT_LOADED || verdict == IMMOVABLE)

@@ -69,15 +69,10 @@ static bool is_selected(struct served_queue *q, const struct scan *scan, const s
     return scan->selector == NULL || selector_matches(scan->selector, &record);
 }
 
-/* Returns the first offset from `offset` on that can hold an unsettled message. */
 static int64_t next_candidate(const struct served_queue *q, int64_t offset)
 {
-    offset = max_i64(offset, q->leader->log->ops->start_offset(q->leader->log));
-    int64_t backlog = queue_state_backlog_offset(q->state);
-    if (offset >= backlog)
-        return offset;
-    const struct range *r = range_set_from(&q->state->open, offset);
-    return r != NULL ? min_i64(max_i64(r->first, offset), backlog) : backlog;
+    return queue_state_next_unsettled(q->state,
+                                      max_i64(offset, q->leader->log->ops->start_offset(q->leader->log)));
 }
 
 /* Discards or redrives one message. Returns 0, ERR_QUEUE_STATE_FULL, or ERR_OVERLOADED if the mover must

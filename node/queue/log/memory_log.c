@@ -15,6 +15,7 @@ enum {
     TERM = 1,
     ENTRY_OVERHEAD_BYTES = 192, /* The entry, its tree node and the heap's own headers. */
     READ_SLICES_MAX = 256,
+    SWEEP_BATCHES = 32,
     DECOMPRESSED_BYTES_MAX = 1024 * 1024, /* Validation runs on the event loop. */
     PRODUCER_EXPIRY_S = 15 * 60,
 };
@@ -24,6 +25,7 @@ struct memory_entry {
     struct slice bytes;
     bool is_batch;
     struct batch_header header;
+    int64_t gap_offset; /* The start of the freed offsets before the batch, or else its base offset. */
 };
 
 struct pending_read {
@@ -40,6 +42,7 @@ struct memory_log {
     struct list proposed;  /* Batches and state entries. */
     struct list committed; /* Batches only. */
     void *by_offset;       /* A tsearch tree of the committed batches. */
+    struct list *swept;    /* The node of `committed` after which the next sweep starts. */
     struct list responses; /* The produce_reqs whose callbacks are due after the next commit. */
     struct list reads;
     struct producer_table *producers;
@@ -70,11 +73,12 @@ static void schedule(struct memory_log *m)
 
 /* ---- entries ---- */
 
+/* A batch also stands for the gap before it. */
 static int compare_offsets(const void *left, const void *right)
 {
-    const struct batch_header *a = &((const struct memory_entry *)left)->header;
-    const struct batch_header *b = &((const struct memory_entry *)right)->header;
-    return batch_next_offset(a) <= b->base_offset ? -1 : batch_next_offset(b) <= a->base_offset;
+    const struct memory_entry *a = left, *b = right;
+    return batch_next_offset(&a->header) <= b->gap_offset ? -1
+                                                          : batch_next_offset(&b->header) <= a->gap_offset;
 }
 
 /* Copies the bytes, because a reference would keep the entire network buffer alive. */
@@ -98,6 +102,14 @@ static void entry_destroy(struct memory_log *m, struct memory_entry *e)
     free(e);
 }
 
+static void free_batch(struct memory_log *m, struct memory_entry *e)
+{
+    if (m->swept == &e->node)
+        m->swept = e->node.prev;
+    tdelete(e, &m->by_offset, compare_offsets);
+    entry_destroy(m, e);
+}
+
 static void free_batches_below(struct memory_log *m, int64_t offset)
 {
     while (!list_empty(&m->committed)) {
@@ -105,14 +117,40 @@ static void free_batches_below(struct memory_log *m, int64_t offset)
         if (batch_next_offset(&e->header) > offset)
             break;
         m->start_offset = batch_next_offset(&e->header);
-        tdelete(e, &m->by_offset, compare_offsets);
-        entry_destroy(m, e);
+        free_batch(m, e);
     }
+}
+
+/* Examines the next few batches in turn, and frees those that are not held. The last batch stays, so every
+ * gap has a batch after it. Returns true if it freed one. */
+static bool sweep(struct memory_log *m)
+{
+    bool has_freed = false;
+    for (int i = 0; i < SWEEP_BATCHES; i++) {
+        struct list *node = m->swept->next;
+        if (node == &m->committed || node->next == &m->committed) {
+            m->swept = &m->committed;
+            break;
+        }
+        m->swept = node;
+        struct memory_entry *e = LIST_ITEM(node, struct memory_entry, node);
+        if (m->log.listener->is_held(m->log.listener_data, e->header.base_offset,
+                                     batch_next_offset(&e->header)))
+            continue;
+        struct memory_entry *next = LIST_ITEM(node->next, struct memory_entry, node);
+        int64_t gap_offset = e->gap_offset;
+        free_batch(m, e);
+        next->gap_offset = gap_offset;
+        has_freed = true;
+    }
+    return has_freed;
 }
 
 static void trim(struct memory_log *m)
 {
     free_batches_below(m, m->log.listener->held_offset(m->log.listener_data));
+    if (sweep(m))
+        schedule(m);
 }
 
 /* ---- proposing ---- */
@@ -131,6 +169,7 @@ static struct batch_header propose_batch(struct memory_log *m, const struct slic
     batch_set_log_append_time(e->bytes.data, e->bytes.size, m->options.time_ms(m->options.data));
     batch_stamp(e->bytes.data, m->end_offset, TERM);
     ASSERT(batch_header_decode(e->bytes.data, e->bytes.size, BATCH_MAX_SIZE, &e->header) == 0);
+    e->gap_offset = m->end_offset;
     m->end_offset = batch_next_offset(&e->header);
     m->needs_plan = true;
     producer_table_apply(m->producers, &e->header, env_now_ns(m->log.env));
@@ -286,7 +325,7 @@ static void complete_read(struct memory_log *m, struct pending_read *pending)
     struct slice slices[READ_SLICES_MAX];
     unsigned count = 0;
     size_t size = 0;
-    struct memory_entry key = {.header.base_offset = pending->offset};
+    struct memory_entry key = {.header.base_offset = pending->offset, .gap_offset = pending->offset};
     struct memory_entry **found = tfind(&key, &m->by_offset, compare_offsets);
     struct list *node = found != NULL ? &(*found)->node : &m->committed;
     for (; node != &m->committed && count < READ_SLICES_MAX; node = node->next) {
@@ -411,11 +450,16 @@ struct queue_log *memory_log_create(const struct memory_log_options *options)
     struct memory_log *m = memory_zalloc(sizeof *m);
     m->options = *options;
     m->name = memory_strdup(options->name);
-    m->log = (struct queue_log){
-        .ops = &ops, .env = options->env, .id = options->id, .name = m->name, .is_private = true};
+    m->log = (struct queue_log){.ops = &ops,
+                                .env = options->env,
+                                .id = options->id,
+                                .name = m->name,
+                                .is_private = true,
+                                .has_gaps = true};
     m->producers = producer_table_create(0, &m->producer_count);
     list_init(&m->proposed);
     list_init(&m->committed);
+    m->swept = &m->committed;
     list_init(&m->responses);
     list_init(&m->reads);
     return &m->log;

@@ -1,6 +1,6 @@
 /* The queue log (queue_log.h) of a transient queue. It keeps batches in memory and commits at the end of the
- * loop iteration. It is private, always leads in term 1, and frees the batches below the listener's held
- * offset. */
+ * loop iteration. It is private, always leads in term 1, and frees the batches that the listener does not
+ * hold, wherever they are. */
 #ifndef QUEUE_LOG_MEMORY_LOG_H
 #define QUEUE_LOG_MEMORY_LOG_H
 

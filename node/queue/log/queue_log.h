@@ -30,6 +30,9 @@ struct queue_log_listener {
     /* Returns the lowest offset that committed state still needs, or INT64_MAX. Retention by age stops there,
      * and a private log is trimmed up to it. */
     int64_t (*held_offset)(void *data);
+    /* Returns true if committed state needs one of the offsets from `first` to before `end`. Only a log with
+     * `has_gaps` asks. */
+    bool (*is_held)(void *data, int64_t first, int64_t end);
     /* Reports that the replica has started or stopped being the ready leader. The calls alternate. After a
      * start, every earlier entry is applied. A stop precedes every apply of another leader's entry, and must
      * not propose. */
@@ -51,7 +54,8 @@ struct queue_log_listener {
 struct queue_read {
     void *data;
     /* Receives 0 and complete, consecutive batches, of which the first contains the requested offset. A slice
-     * may hold several batches. The slices are valid during the callback; use slice_ref to keep one. */
+     * may hold several batches. The slices are valid during the callback; use slice_ref to keep one. A log
+     * with `has_gaps` leaves out the batches that it has deleted behind its start. */
     void (*cb)(struct queue_read *read, int status, const struct slice *slices, unsigned count);
     void *private_;
 };
@@ -96,6 +100,7 @@ struct queue_log {
     const char
         *directory;  /* Where derived files may be kept. They are erased with the replica. May be NULL. */
     bool is_private; /* True if the log belongs to one queue, and uses log append time. */
+    bool has_gaps;   /* True if the log also deletes batches behind its start, once they are not held. */
     /* The creator of the log sets these two before the log reports anything. */
     const struct queue_log_listener *listener;
     void *listener_data;

@@ -72,6 +72,15 @@ int64_t queue_state_backlog_offset(const struct queue_state *q)
     return q->span_count > 0 && q->spans[0].first < cursor ? q->spans[0].first : cursor;
 }
 
+int64_t queue_state_next_unsettled(const struct queue_state *q, int64_t offset)
+{
+    int64_t next = queue_state_backlog_offset(q);
+    const struct range *open = range_set_from(&q->open, offset);
+    if (open != NULL && open->first < next)
+        next = open->first;
+    return next > offset ? next : offset;
+}
+
 uint64_t queue_state_backlog(const struct queue_state *q, int64_t end)
 {
     uint64_t count = (end > q->passed ? (uint64_t)(end - q->passed) : 0) + q->deferred;

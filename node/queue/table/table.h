@@ -96,6 +96,8 @@ int64_t queue_state_lowest_cursor(const struct queue_state *q);
 int64_t queue_state_highest_cursor(const struct queue_state *q);
 /* Returns an offset below which all records are taken up or void. */
 int64_t queue_state_backlog_offset(const struct queue_state *q);
+/* Returns the first offset from `offset` on that can hold an unsettled message. */
+int64_t queue_state_next_unsettled(const struct queue_state *q, int64_t offset);
 /* Returns the number of records that are not taken up, in a log that ends at `end`. */
 uint64_t queue_state_backlog(const struct queue_state *q, int64_t end);
 

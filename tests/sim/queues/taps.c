@@ -148,6 +148,12 @@ static int64_t on_held_offset(void *data)
     return t->listener->held_offset(t->engine);
 }
 
+static bool on_is_held(void *data, int64_t first, int64_t end)
+{
+    const struct log_tap *t = data;
+    return t->listener->is_held(t->engine, first, end);
+}
+
 static void on_leading(void *data, bool leads, uint64_t term)
 {
     struct log_tap *t = data;
@@ -187,6 +193,7 @@ static const struct queue_log_listener listener = {
     .snapshot = on_snapshot,
     .restore = on_restore,
     .held_offset = on_held_offset,
+    .is_held = on_is_held,
     .leading = on_leading,
     .admit = on_admit,
     .batch_proposed = on_batch_proposed,

@@ -11,6 +11,7 @@ struct fixture {
     struct queue_log *log;
     char events[64]; /* One letter per event: see the listener. */
     int64_t held_offset;
+    bool is_held_alone; /* The offsets after held_offset are not needed. */
     int admission;
     bool plans_entry;
 };
@@ -52,6 +53,12 @@ static int64_t held_offset(void *data)
     return ((struct fixture *)data)->held_offset;
 }
 
+static bool is_held(void *data, int64_t first, int64_t end)
+{
+    const struct fixture *f = data;
+    return end > f->held_offset && (!f->is_held_alone || first <= f->held_offset);
+}
+
 static void on_leading(void *data, bool leads, uint64_t term)
 {
     (void)term;
@@ -91,6 +98,7 @@ static void start(struct fixture *f)
     static const struct queue_log_listener listener = {.batch_applied = on_batch_applied,
                                                        .state_applied = on_state_applied,
                                                        .held_offset = held_offset,
+                                                       .is_held = is_held,
                                                        .leading = on_leading,
                                                        .admit = admit,
                                                        .batch_proposed = on_batch_proposed,
@@ -256,6 +264,28 @@ static void test_append_beyond_quarter_of_budget_fails_until_trimmed(void **stat
     stop(&f);
 }
 
+static void test_append_behind_one_held_batch_never_fills_the_log(void **state)
+{
+    (void)state;
+    struct fixture f;
+    struct request r;
+    start(&f);
+    f.is_held_alone = true;
+    for (int i = 0; i < 100; i++)
+        assert_int_equal(append(&f, &r, -1), 0);
+    assert_in_range(f.budget.used_bytes, 2000, 3000);
+    submit_read(&f, &r, 0);
+    run(&f);
+    assert_int_equal(r.first_offset, 0);
+    submit_read(&f, &r, 50);
+    run(&f);
+    assert_int_equal(r.first_offset, 99);
+    f.held_offset = 100;
+    assert_int_equal(append(&f, &r, -1), 0);
+    assert_int_equal(f.log->ops->start_offset(f.log), 100);
+    stop(&f);
+}
+
 static void test_stop_with_pending_append_fails_it(void **state)
 {
     (void)state;
@@ -290,6 +320,7 @@ int main(void)
         cmocka_unit_test(test_append_resent_batch_is_stored_once),
         cmocka_unit_test(test_append_rejected_batch_keeps_its_sequence),
         cmocka_unit_test(test_append_beyond_quarter_of_budget_fails_until_trimmed),
+        cmocka_unit_test(test_append_behind_one_held_batch_never_fills_the_log),
         cmocka_unit_test(test_stop_with_pending_append_fails_it),
         cmocka_unit_test(test_destroy_from_callback_completes_other_appends),
     };
