@@ -159,11 +159,12 @@ expect 0 '^removed 5 rules' flotilla acl revoke CN=app --producer --topic orders
 expect 0 '^mailer +allow +read,write,create,describe +queue +@eu%2Fshop/mail +literal' \
     flotilla acl grant mailer --consumer --queue mail --exchange email --vhost eu/shop
 expect 0 '^allowed' flotilla acl explain mailer --consumer --queue mail --exchange email --vhost eu/shop
+expect 0 '^allowed' flotilla acl explain mailer --operation read,describe --queue mail.dead --vhost eu/shop
 expect 1 'grant mailer --queue mail --operation read$' flotilla acl explain mailer --consumer --queue mail
 expect 0 'exchange +@shop/ +prefixed' flotilla acl grant mailer --producer --exchange '*' --vhost shop
 expect 0 '^allowed' flotilla acl explain mailer --producer --exchange @shop/email
 expect 1 '^denied' flotilla acl explain mailer --producer --exchange email --vhost shop2
-expect 0 '^removed 9 rules' flotilla acl revoke mailer
+expect 0 '^removed 11 rules' flotilla acl revoke mailer
 expect 2 'omit --vhost' flotilla acl grant mailer --consumer --queue '*' --vhost /
 expect 2 'needs --queue or --exchange' flotilla acl grant mailer --consumer --topic t --vhost shop
 expect 2 'does not apply to an exchange' flotilla acl grant mailer --exchange e --operation alter

@@ -1,6 +1,7 @@
 /* Checks the options of the `flotilla acl` commands and expands them into rules. */
 #include "client/cli/access/acl_options.h"
 
+#include "proto/queue/settings.h"
 #include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
@@ -158,10 +159,9 @@ static void add_rules(const struct expansion *e, struct flotilla_acl rule)
     }
 }
 
-static bool add_resource(const struct expansion *e, enum acl_resource resource, enum acl_pattern pattern,
-                         const char *name)
+static void add_operations(const struct expansion *e, unsigned operations, enum acl_resource resource,
+                           enum acl_pattern pattern, const char *name)
 {
-    unsigned operations = select_operations(e, resource);
     for (enum acl_operation op = ACL_OPERATION_ANY; op <= ACL_IDEMPOTENT_WRITE; op++) {
         if (operations & (1u << op)) {
             add_rules(
@@ -173,6 +173,13 @@ static bool add_resource(const struct expansion *e, enum acl_resource resource, 
                                          .permission = e->permission});
         }
     }
+}
+
+static bool add_resource(const struct expansion *e, enum acl_resource resource, enum acl_pattern pattern,
+                         const char *name)
+{
+    unsigned operations = select_operations(e, resource);
+    add_operations(e, operations, resource, pattern, name);
     return operations != 0;
 }
 
@@ -206,11 +213,34 @@ static bool add_name(const struct expansion *e, enum acl_resource resource, cons
     return add_resource(e, resource, e->options->prefix ? ACL_PREFIXED : ACL_LITERAL, name);
 }
 
+/* Adds the rules with which a consumer can list the default dead-letter queue of `queue`. */
+static void add_dead_letter_queue(const struct expansion *e, const char *queue)
+{
+    struct acl_options *o = e->options;
+    if (!o->consumer || o->prefix || e->purpose == ACL_TO_EXPLAIN || strcmp(queue, ACL_WILDCARD) == 0) {
+        return;
+    }
+    char name[QUEUE_NAME_MAX + 1];
+    char *scoped = o->scoped_names[o->scoped_count++];
+    queue_dead_letter_name(queue, &(struct queue_settings){0}, name);
+    if (o->vhost != NULL) {
+        acl_scoped_name(o->vhost, name, scoped);
+    } else {
+        strcpy(scoped, name);
+    }
+    if (strlen(scoped) <= ACL_NAME_MAX) {
+        add_operations(e, OP(READ) | OP(DESCRIBE), ACL_QUEUE, ACL_LITERAL, scoped);
+    }
+}
+
 static bool add_names(const struct expansion *e, enum acl_resource resource, const struct cli_list *names)
 {
     for (size_t i = 0; i < names->count; i++) {
         if (!check_name(e, resource, names->items[i]) || !add_name(e, resource, names->items[i])) {
             return false;
+        }
+        if (resource == ACL_QUEUE) {
+            add_dead_letter_queue(e, names->items[i]);
         }
     }
     return true;
@@ -295,7 +325,7 @@ bool acl_options_expand(const struct cli_command *command, struct acl_options *o
     if (!acl_options_have_resource(o)) {
         return add_resource(&e, ACL_RESOURCE_ANY, ACL_PATTERN_ANY, NULL);
     }
-    o->scoped_names = calloc(count_scoped(o) + 1, sizeof(*o->scoped_names));
+    o->scoped_names = calloc(count_scoped(o) + o->queues.count + 1, sizeof(*o->scoped_names));
     if (o->scoped_names == NULL) {
         abort();
     }

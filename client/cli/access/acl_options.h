@@ -20,7 +20,7 @@ struct acl_options {
     char principal[ACL_PRINCIPAL_SIZE];
     struct flotilla_acl *rules;
     size_t count;
-    char (*scoped_names)[ACL_SCOPED_NAME_SIZE]; /* Private: storage for the names in `vhost`. */
+    char (*scoped_names)[ACL_SCOPED_NAME_SIZE]; /* Private: storage for derived names. */
     size_t scoped_count;
 };
 
