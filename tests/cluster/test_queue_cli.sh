@@ -37,6 +37,11 @@ prints 'altered jobs' queue alter jobs --rate 1000
 prints 'max-attempts 2 set .* rate 1000 set' queue describe jobs
 prints 'altered' queue alter jobs --reset rate
 has jobs '"rate":"none"'
+prints 'created flags' queue create --single-active-consumer flags --auto-delete false
+prints '"created":false' queue create flags --single-active-consumer=true --auto-delete=false --json
+prints 'altered' queue alter --single-active-consumer false flags
+exits 1 'single-active-consumer' queue create flags --single-active-consumer
+prints 'deleted' queue delete flags
 exits 1 'flotilla queue create' queue describe absent
 exits 2 'queue dead redrive' queue dead
 exits 2 'did you mean "queue dead list"' queue dead lst jobs

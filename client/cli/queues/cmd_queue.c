@@ -5,13 +5,14 @@
 #include "proto/queue/settings.h"
 #include <ctype.h>
 
-enum { HELP_SIZE = 256, OTHER_OPTIONS_MAX = 16 };
+enum { HELP_SIZE = 256, DEFAULT_SIZE = 32, OTHER_OPTIONS_MAX = 16 };
 
 /* The options of a command that has one for each setting. */
 struct setting_options {
     struct cli_option options[QUEUE_SETTINGS_MAX + OTHER_OPTIONS_MAX];
     size_t count;
-    const char *values[QUEUE_SETTINGS_MAX]; /* Each points to the key's default until the option is given. */
+    const char *values[QUEUE_SETTINGS_MAX]; /* Each points into `defaults` until the option is given. */
+    char defaults[QUEUE_SETTINGS_MAX][DEFAULT_SIZE];
     char help[QUEUE_SETTINGS_MAX][HELP_SIZE];
 };
 
@@ -20,15 +21,23 @@ static void add_options(struct setting_options *o, bool includes_fixed, const st
 {
     const struct queue_setting_key *key;
     for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++) {
-        o->values[i] = key->default_value;
+        snprintf(o->defaults[i], DEFAULT_SIZE, "%s", key->default_value != NULL ? key->default_value : "");
+        o->values[i] = o->defaults[i];
         if (key->is_fixed && !includes_fixed)
             continue;
         char allowed[128];
         queue_setting_allowed(key, allowed, sizeof(allowed));
         snprintf(o->help[i], HELP_SIZE, "%c%.*s (%s)", tolower(key->help[0]), (int)strlen(key->help) - 2,
                  key->help + 1, allowed);
-        o->options[o->count++] =
-            (struct cli_option){key->name, 0, CLI_TEXT, &o->values[i], "VALUE", o->help[i], 0, 0};
+        bool is_boolean = strcmp(allowed, "false, true") == 0;
+        o->options[o->count++] = (struct cli_option){key->name,
+                                                     0,
+                                                     is_boolean ? CLI_BOOLEAN : CLI_TEXT,
+                                                     &o->values[i],
+                                                     is_boolean ? "[VALUE]" : "VALUE",
+                                                     o->help[i],
+                                                     0,
+                                                     0};
     }
     memcpy(o->options + o->count, others, other_count * sizeof(*others));
     o->count += other_count;
@@ -40,7 +49,7 @@ static size_t given_settings(const struct setting_options *o, const char **pairs
     size_t count = 0;
     const struct queue_setting_key *key;
     for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++) {
-        if (o->values[i] == key->default_value)
+        if (o->values[i] == o->defaults[i])
             continue;
         pairs[2 * count] = key->name;
         pairs[2 * count++ + 1] = o->values[i];

@@ -106,6 +106,7 @@ static bool store_value(const struct cli_command *command, const struct cli_opti
         *(bool *)option->value = true;
         return true;
     case CLI_TEXT:
+    case CLI_BOOLEAN:
         *(const char **)option->value = text;
         return true;
     case CLI_LIST:
@@ -118,10 +119,10 @@ static bool store_value(const struct cli_command *command, const struct cli_opti
 
 const char *cli_option_default(const struct cli_option *o, char *out, size_t size)
 {
-    int64_t number =
-        o->kind == CLI_FLAG || o->kind == CLI_TEXT || o->kind == CLI_LIST ? 0 : *(int64_t *)o->value;
+    bool is_text = o->kind == CLI_TEXT || o->kind == CLI_BOOLEAN;
+    int64_t number = is_text || o->kind == CLI_FLAG || o->kind == CLI_LIST ? 0 : *(int64_t *)o->value;
     out[0] = 0;
-    if (o->kind == CLI_TEXT && *(const char **)o->value != NULL) {
+    if (is_text && *(const char **)o->value != NULL) {
         snprintf(out, size, "%s", *(const char **)o->value);
     } else if (number > 0) {
         value_text(o->kind, number, out, size);
@@ -234,12 +235,13 @@ static size_t fill_getopt(const struct cli_option *options, size_t count, struct
     letters[used++] = ':';
     letters[used++] = 'h';
     for (size_t i = 0; i < count; i++) {
-        bool argument = options[i].kind != CLI_FLAG;
-        table[i] = (struct option){options[i].name, argument ? required_argument : no_argument, NULL,
-                                   LONG_BASE + (int)i};
+        int argument = options[i].kind == CLI_FLAG      ? no_argument
+                       : options[i].kind == CLI_BOOLEAN ? optional_argument
+                                                        : required_argument;
+        table[i] = (struct option){options[i].name, argument, NULL, LONG_BASE + (int)i};
         if (options[i].letter != 0) {
             letters[used++] = options[i].letter;
-            if (argument) {
+            if (argument == required_argument) {
                 letters[used++] = ':';
             }
         }
@@ -274,6 +276,18 @@ static bool check_spelled_out(const struct cli_command *command, const struct cl
     }
     cli_error(command, "unknown option %.*s; did you mean --%s?", (int)size, typed, option->name);
     return false;
+}
+
+/* Returns the value of the option that getopt has just found. getopt accepts an optional value only after
+ * "=", so this function consumes a separate "true" or "false". */
+static const char *take_value(const struct cli_option *option, int argc, char **argv)
+{
+    if (option->kind != CLI_BOOLEAN || optarg != NULL) {
+        return optarg;
+    }
+    bool has_value =
+        optind < argc && (strcmp(argv[optind], "true") == 0 || strcmp(argv[optind], "false") == 0);
+    return has_value ? argv[optind++] : "true";
 }
 
 static int check_rest(const struct cli_command *command, int given, int min_rest, int max_rest)
@@ -326,7 +340,7 @@ int cli_parse(const struct cli_command *command, const struct cli_option *option
         }
         const struct cli_option *option = find_option(options, count, code);
         if (option == NULL || !check_spelled_out(command, option, argv) ||
-            !store_value(command, option, optarg)) {
+            !store_value(command, option, take_value(option, argc, argv))) {
             return CLI_USAGE;
         }
     }
