@@ -131,6 +131,9 @@ struct candidate {
     struct log_position covered;
     /* Position of the last failed check that caused a re-read; UINT64_MAX if none did. */
     uint64_t reread_position;
+    /* True if the last valid batch that was scanned is a data batch. It begins at `last_batch`. */
+    bool ends_with_data;
+    struct log_position last_batch;
 };
 
 static bool index_body_usable(const struct candidate *c, const struct log_position *entries, unsigned n)
@@ -273,6 +276,8 @@ static int candidate_scan(struct recovery *r, struct candidate *c)
             break;
         segment_note_batch(s, &before, &header);
         r->report.scanned_bytes += header.size;
+        c->ends_with_data = !batch_is_control(&header);
+        c->last_batch = before;
     }
     s->end = w.at;
     walker_close(&w);
@@ -391,6 +396,31 @@ static void recovery_reject_foreign(struct recovery *r, struct candidate *c)
     segment_unref(c->segment);
 }
 
+/* Discards the last valid batch of a corrupt segment too, if the corruption may have begun inside it. Control
+ * batches are exempt, because their CRC covers their index. */
+static int recovery_reject_spliced(struct recovery *r, struct candidate *c)
+{
+    struct segment *s = c->segment;
+    bool spliced;
+
+    if (!c->ends_with_data)
+        return 0;
+    int status = recovery_tail_check_splice(c->file, &c->last_batch, &s->end, r->max_batch_bytes, &spliced);
+    if (status != 0) {
+        r->report.message[0] = '\0';
+        return recovery_failed(r, status, "read a segment in", r->directory);
+    }
+    if (!spliced)
+        return 0;
+    s->end = c->last_batch;
+    segment_note_truncation(s, s->end.position);
+    recovery_mark_corrupt(r, s->end.index);
+    size_t used = strlen(r->report.message);
+    snprintf(r->report.message + used, sizeof(r->report.message) - used,
+             "; a misdirected write may also have replaced entry %" PRIu64, s->end.index);
+    return 0;
+}
+
 static int recovery_segment(struct recovery *r, unsigned i, const struct clean_marker *marker)
 {
     struct candidate c;
@@ -400,6 +430,8 @@ static int recovery_segment(struct recovery *r, unsigned i, const struct clean_m
     if (status == 0 && !c.foreign) {
         bool last = i + 1 == r->file_count;
         status = last ? recovery_last(r, &c, marker) : recovery_sealed(r, &c, r->files[i + 1].base_index);
+        if (status == 0 && r->report.corrupt)
+            status = recovery_reject_spliced(r, &c);
     }
     if (c.file != NULL)
         env_file_close(r->env, c.file);

@@ -80,5 +80,9 @@ int recovery_tail_inspect(struct env_file *file, const struct log_position *at, 
  * there is one. [worker] */
 bool recovery_tail_search(struct env_file *file, const struct log_position *at, uint64_t from, uint64_t end,
                           size_t max_batch_bytes, uint64_t *position);
+/* Sets `spliced` if the valid data batch at `last` may hold the records of another batch, judging by the
+ * invalid data that follows at `at`. Returns 0 or an I/O error. [worker] */
+int recovery_tail_check_splice(struct env_file *file, const struct log_position *last,
+                               const struct log_position *at, size_t max_batch_bytes, bool *spliced);
 
 #endif

@@ -141,3 +141,27 @@ int recovery_tail_inspect(struct env_file *file, const struct log_position *at, 
     free(search.batch);
     return status;
 }
+
+/* ---- detecting a spliced batch ---- */
+
+enum { SECTOR_SIZE = 512, BYTES_OUTSIDE_CRC = 21 };
+
+/* A batch's CRC does not cover its base offset. If a misdirected write begins between the two and carries a
+ * batch of the same size, the result is a valid batch with the wrong records. The only evidence is the next
+ * batch of that write, which has the wrong base offset. */
+int recovery_tail_check_splice(struct env_file *file, const struct log_position *last,
+                               const struct log_position *at, size_t max_batch_bytes, bool *spliced)
+{
+    unsigned char bytes[BATCH_HEADER_SIZE];
+    struct batch_header next;
+
+    *spliced = false;
+    if (SECTOR_SIZE - last->position % SECTOR_SIZE >= BYTES_OUTSIDE_CRC)
+        return 0;
+    ssize_t n = env_file_read(file, bytes, sizeof(bytes), at->position);
+    if (n < 0)
+        return (int)n;
+    *spliced =
+        batch_header_decode(bytes, (size_t)n, max_batch_bytes, &next) == 0 && next.base_offset != at->offset;
+    return 0;
+}
