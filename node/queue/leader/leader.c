@@ -347,6 +347,20 @@ bool leader_next_departure(struct leader *l, uint64_t queue_id, int64_t offset, 
     return false;
 }
 
+/* A message that returns from a redrive continues the wait that the redrive interrupted. */
+static struct range returned_range(struct leader *l, const struct range *moving, int64_t offset)
+{
+    struct range range = range_in_state(moving, offset, offset + 1, MESSAGE_READY);
+    if (moving->duration_ms == 0)
+        return range;
+    range.state = MESSAGE_DELAYED;
+    range.time_ms = time_after(moving->time_ms, moving->duration_ms);
+    if (moving->deliveries > 0) /* A successor may shorten a back-off, but not the wait for a due time. */
+        range.duration_ms = moving->duration_ms;
+    leader_wake_at(l, range.time_ms);
+    return range;
+}
+
 void leader_finish_move(struct leader *l, uint64_t queue_id, int64_t offset, enum move_result result)
 {
     const struct queue_state *q = queue_table_find(&l->plan.ahead, queue_id);
@@ -358,7 +372,7 @@ void leader_finish_move(struct leader *l, uint64_t queue_id, int64_t offset, enu
         op.settle.total = r->reason != 0 ? TOTAL_DEAD_LETTERED : TOTAL_ACKNOWLEDGED;
     if (result == MOVE_RETURNED) {
         op.type = OPERATION_PUT;
-        op.range = range_in_state(r, offset, offset + 1, MESSAGE_READY);
+        op.range = returned_range(l, r, offset);
     }
     plan_add(&l->plan, &op);
 }

@@ -154,7 +154,7 @@ void leases_inherit(struct served_queue *q)
     for (int64_t offset = 0; (r = range_set_from(&q->state->open, offset)) != NULL;) {
         offset = r->end;
         int64_t latest_ms = time_after(q->leader->now_ms, r->duration_ms);
-        if (r->duration_ms > 0 && r->time_ms > latest_ms) {
+        if (r->state != MESSAGE_MOVING && r->duration_ms > 0 && r->time_ms > latest_ms) {
             struct range range = *r;
             range.time_ms = latest_ms;
             PLAN(q, OPERATION_PUT, .range = range);

@@ -92,6 +92,8 @@ static int remove_message(struct served_queue *q, const struct scan *scan, const
         struct range moving = range_in_state(message, message->first, message->end, MESSAGE_MOVING);
         moving.target_queue_id = scan->target_queue_id;
         moving.time_ms = q->leader->now_ms;
+        if (message->state == MESSAGE_DELAYED)
+            moving.duration_ms = max_i64(message->time_ms - moving.time_ms, 0);
         PLAN(q, OPERATION_PUT, .range = moving);
     } else {
         PLAN(q, OPERATION_SETTLE, .settle = {message->first, message->end, TOTAL_PURGED});

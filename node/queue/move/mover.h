@@ -31,7 +31,7 @@ struct departure {
 enum move_result {
     MOVE_COMPLETED,
     MOVE_DROPPED,  /* No route, a cycle without a rejection, or a record that can no longer be read. */
-    MOVE_RETURNED, /* The target of a redrive was deleted, so the message becomes ready again. */
+    MOVE_RETURNED, /* The target of a redrive was deleted, so the message stays in its queue. */
 };
 
 /* The engine's side. The mover calls these only on the leader, and they refer to the state that includes the

@@ -28,7 +28,8 @@ struct range {
     /* Leased: the deadline. Delayed: the end of the wait. Moving: the time of the departure. Ready: the due
      * time of a delayed message that has not been delivered yet. */
     int64_t time_ms;
-    int64_t duration_ms; /* The original length of the lease or the back-off. */
+    /* The original length of the lease or the back-off. Moving: the wait that remained at the departure. */
+    int64_t duration_ms;
     /* Leased: the holder. Otherwise the holder whose settlement ended the last lease, which distinguishes the
      * repetition of that settlement from a late one. */
     struct holder_id holder;

@@ -226,6 +226,28 @@ static void test_redrive_target_deleted_makes_messages_ready_again(void **state)
     assert_int_equal(stats_of(w, "q.dead")->ready, 3);
 }
 
+static void test_redrive_target_deleted_keeps_delays_and_back_offs(void **state)
+{
+    struct world *w = *state;
+    create_pair(w, "");
+    struct rig *r = world_rig(w, "q.dead");
+    rig_publish(r, 1, MESSAGE(.id = "0"));
+    rig_publish(r, 1, MESSAGE(.id = "1", .due_in_ms = 20000));
+    rig_consume(r, 1, 1);
+    assert_received(r, 1, "0");
+    rig_settle_with(r, 1, LEASES(0, 1, 1), SETTLEMENT(.outcome = OUTCOME_RETRY, .delay_ms = 30000), false);
+    world_log(w, "q", 0)->has_no_leader = true;
+    assert_int_equal(world_redrive(w, "q.dead", "q"), 2);
+    world_run(w, 10);
+    rig_elect(r, 1);
+    world_delete_queue(w, "q");
+    world_settle(w);
+    rig_consume(r, 2, 10);
+    assert_received_after(r, 10000, 2, "");
+    assert_received_after(r, 11000, 2, "1");
+    assert_received_after(r, 10000, 2, "0#2");
+}
+
 /* ---- failures ---- */
 
 static void lose_responses_and_fail_over(struct world *w)
@@ -523,6 +545,7 @@ int main(void)
         TEST(test_redrive_to_attached_queue_reaches_only_that_queue),
         TEST(test_dead_letter_within_its_topic_does_not_return_to_its_queue),
         TEST(test_redrive_target_deleted_makes_messages_ready_again),
+        TEST(test_redrive_target_deleted_keeps_delays_and_back_offs),
         TEST(test_repeated_batch_with_other_boundaries_is_stored_once),
         TEST(test_sabotage_move_repeated_stores_twice),
         TEST(test_assignment_uncommitted_is_not_sent),
