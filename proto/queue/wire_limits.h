@@ -15,4 +15,8 @@ enum {
     QUEUE_SCAN_MAX_MESSAGES = 10000,
 };
 
+/* A client sends a QUEUE_SETTLE for each open receiver at least at this interval, if necessary an empty one.
+ * The node closes a receiver that has been silent for QUEUE_HEARTBEATS_MISSED_MAX whole intervals. */
+enum { QUEUE_HEARTBEAT_MS = 5000, QUEUE_HEARTBEATS_MISSED_MAX = 3 };
+
 #endif

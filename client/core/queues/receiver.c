@@ -3,7 +3,8 @@
  *    DETACHED --QUEUE_RECEIVE--> OPENING --> OPEN --CANCEL--> CANCELED --CLOSE--> ENDED
  *
  * A lost connection or a retriable error leads back to DETACHED, and any other error to ENDED. At most one
- * request is in flight, so the settlements of one round trip share the next request. */
+ * request other than a heartbeat is in flight, so the settlements of one round trip share the next request.
+ */
 #include "client/core/queues/lease_buffer.h"
 #include "client/core/queues/stream.h"
 #include "proto/queue/wire_limits.h"
@@ -22,7 +23,8 @@ struct core_receiver {
     uint64_t open_deadline_ns; /* UINT64_MAX once the receiver has opened for the first time. */
     uint64_t failing_since_ns;
     uint64_t retry_ns;
-    int last_error; /* The node's reason for rejecting the last attempt to open, or 0. */
+    uint64_t heartbeat_ns; /* The time by which an open receiver must send its next QUEUE_SETTLE. */
+    int last_error;        /* The node's reason for rejecting the last attempt to open, or 0. */
     char last_message[CORE_MESSAGE_SIZE];
 
     struct bytes unsent;  /* An array of struct settlement. */
@@ -109,8 +111,14 @@ static void on_closed_by_node(struct core_receiver *r, const Flotilla__Status *s
 
 /* ---- frames from the node ---- */
 
+static void postpone_heartbeat(struct core_receiver *r)
+{
+    r->heartbeat_ns = r->stream.core->now + QUEUE_HEARTBEAT_MS * CORE_MS;
+}
+
 static void on_opened(struct core_receiver *r)
 {
+    postpone_heartbeat(r);
     r->state = RECEIVER_OPEN;
     r->open_deadline_ns = UINT64_MAX;
     r->failing_since_ns = 0;
@@ -273,6 +281,18 @@ static void send_settlements(struct core_receiver *r)
     r->flush = demand.flush;
     core_endpoint_request(r->stream.endpoint, &r->request, FRAME_QUEUE_SETTLE, &m.base, NULL);
     remove_unsent(r, count);
+    postpone_heartbeat(r);
+}
+
+/* A heartbeat does not wait for the request in flight, because a flush can last as long as an outage. */
+static void send_heartbeat(struct core_receiver *r)
+{
+    Flotilla__Queues__SettleRequest m = FLOTILLA__QUEUES__SETTLE_REQUEST__INIT;
+
+    m.receiver = r->stream.id;
+    m.mode = FLOTILLA__QUEUES__SETTLE_MODE__CONTINUE;
+    core_stream_notify(&r->stream, FRAME_QUEUE_SETTLE, &m.base);
+    postpone_heartbeat(r);
 }
 
 /* ---- opening ---- */
@@ -344,6 +364,9 @@ static void run(struct core *core, struct core_work *work)
         next_ns = lease_buffer_expire(r->leases, core->now);
         if (r->request.endpoint == NULL)
             send_settlements(r);
+        if (core->now >= r->heartbeat_ns)
+            send_heartbeat(r);
+        next_ns = r->heartbeat_ns < next_ns ? r->heartbeat_ns : next_ns;
     } else if (r->state != RECEIVER_ENDED) {
         run_unopened(r);
         next_ns =

@@ -6,6 +6,7 @@
 #include "node/service/queues/receiver.h"
 #include "proto/error.h"
 #include "proto/queue/wire_limits.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 
 enum { DELIVER_FRAME_BYTES = 256 * 1024, DELIVER_FRAME_LOST = 4096 };
@@ -20,6 +21,8 @@ struct native_receiver {
     uint32_t lease_ms;         /* 0 if the queue's setting applies. */
     int64_t allowance;         /* The remaining deliveries under max_messages. */
     bool is_paused;
+    struct env_timer liveness; /* Runs once the receiver has opened. */
+    unsigned silent_checks;    /* The checks of liveness since the last QUEUE_SETTLE. */
 
     /* The next QUEUE_DELIVER frame. */
     struct message_list messages;
@@ -141,6 +144,7 @@ static void destroy(struct native_receiver *n, struct receiver_req *req, receive
         receiver_close(n->receiver, req, cb);
     }
     env_task_cancel(env_of(n), &n->push);
+    env_timer_stop(env_of(n), &n->liveness);
     message_list_close(&n->messages);
     ref_list_close(&n->lost);
     list_remove(&n->node);
@@ -193,6 +197,19 @@ void receivers_end_all(struct native_connection *c, int error)
         on_ended(LIST_ITEM(list_first(&c->receivers), struct native_receiver, node), error, NULL);
 }
 
+/* TCP reports a lost machine only after minutes, and a frozen process never. Its receiver would meanwhile
+ * stay the single active consumer. Counting checks instead of time keeps a stall of this node from closing
+ * it. */
+static void check_liveness(struct env_timer *timer)
+{
+    struct native_receiver *n = container_of(timer, struct native_receiver, liveness);
+    bool is_reading = !n->connection->base.paused;
+    if (is_reading && ++n->silent_checks > QUEUE_HEARTBEATS_MISSED_MAX)
+        on_ended(n, ERR_TIMED_OUT, "the receiver has sent no heartbeats; open it again");
+    else
+        env_timer_start(env_of(n), timer, QUEUE_HEARTBEAT_MS * NS_PER_MS, check_liveness);
+}
+
 /* ---- opening ---- */
 
 static void on_opened(void *data)
@@ -200,6 +217,7 @@ static void on_opened(void *data)
     struct native_receiver *n = data;
     struct request *r = n->request;
     n->request = NULL;
+    env_timer_start(env_of(n), &n->liveness, QUEUE_HEARTBEAT_MS * NS_PER_MS, check_liveness);
     request_fail(r, 0, NULL);
 }
 
@@ -294,6 +312,7 @@ static bool settle_request_is_valid(const Flotilla__Queues__SettleRequest *m)
 /* Applies the settlements. One for a message that the receiver does not hold is reported as a lost lease. */
 static void settle(struct native_receiver *n, const Flotilla__Queues__SettleRequest *m)
 {
+    n->silent_checks = 0;
     for (size_t i = 0; i < m->n_settlements; i++) {
         const Flotilla__Queues__Settlement *s = m->settlements[i];
         const char *error = s->error[0] != '\0' ? s->error : NULL;

@@ -8,6 +8,7 @@
 // clang-format on
 #include "client/core/queues/lease_buffer.h"
 #include "client/core/queues/send_buffer.h"
+#include "proto/queue/wire_limits.h"
 #include "tests/unit/client/helper_network.h"
 
 enum { REQUESTS_MAX = 64, RESULTS_MAX = 4096, LEASE_MS = 10000, PENDING = 1 };
@@ -542,6 +543,28 @@ static void test_receiver_after_a_lost_connection_reopens_without_its_messages(v
     assert_int_equal(ack(take(0)), 0);
 }
 
+static void test_receiver_sends_heartbeats_during_a_request_and_reopens_after_a_timeout(void **state)
+{
+    Flotilla__Status status = FLOTILLA__STATUS__INIT;
+    Flotilla__Queues__Deliver closed = FLOTILLA__QUEUES__DELIVER__INIT;
+
+    (void)state;
+    open_receiver();
+    deliver(0, 1);
+    assert_int_equal(ack(take(0)), 0);
+    next_settle(CONTINUE, OUTCOME_DONE, 0, 1);
+    for (int i = 0; i < 2; i++) {
+        run(QUEUE_HEARTBEAT_MS - 100);
+        assert_no_request();
+        respond(next_settle(CONTINUE, OUTCOME_DONE, 0, 0), 0);
+    }
+    status.error = ERR_TIMED_OUT;
+    closed.status = &status;
+    closed.receiver = f.opened->receive->receiver;
+    push(f.opened, FRAME_QUEUE_DELIVER, &closed.base, NULL);
+    accept_receiver();
+}
+
 static void test_flush_reports_settlements_that_a_lost_connection_left_uncommitted(void **state)
 {
     (void)state;
@@ -618,6 +641,7 @@ int main(void)
         TEST(test_prefetched_message_that_waits_is_extended_or_returned),
         TEST(test_lost_lease_is_hidden_if_prefetched_and_reported_if_held),
         TEST(test_receiver_after_a_lost_connection_reopens_without_its_messages),
+        TEST(test_receiver_sends_heartbeats_during_a_request_and_reopens_after_a_timeout),
         TEST(test_flush_reports_settlements_that_a_lost_connection_left_uncommitted),
         TEST(test_closing_receiver_returns_messages_that_arrive_before_the_cancellation),
         TEST(test_receiver_that_cannot_open_retries_until_its_timeout_and_then_closes),

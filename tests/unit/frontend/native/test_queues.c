@@ -225,6 +225,31 @@ static void test_unsent_message_does_not_count_against_max_messages(void **state
     assert_int_equal(stats()->ready, 2);
 }
 
+static void test_silent_active_consumer_is_replaced_by_one_that_sends_heartbeats(void **state)
+{
+    struct client silent;
+    (void)state;
+    assert_int_equal(call(FRAME_QUEUE_CHANGE, "action=1 vhost=/ name=solo "
+                                              "settings.name=single-active-consumer settings.value=true"),
+                     0);
+    local_nodes_connect(&cluster, 0, &silent);
+    received_free(
+        client_wait(&silent, post(&silent, FRAME_QUEUE_RECEIVE, "vhost=/ queue=solo prefetch=1", NULL)));
+    assert_int_equal(call(FRAME_QUEUE_RECEIVE, "vhost=/ queue=solo prefetch=1"), 0);
+    assert_int_equal(status_of(post_messages(&client, "vhost=/ routes.routing_key=solo routes.count=1", 1)),
+                     0);
+    assert_non_null(next_delivery(&silent)->messages);
+
+    for (int i = 0; i < QUEUE_HEARTBEATS_MISSED_MAX + 2; i++) {
+        run_loop_for(cluster.env, QUEUE_HEARTBEAT_MS);
+        assert_int_equal(call(FRAME_QUEUE_SETTLE, "receiver=0"), 0);
+    }
+    const Flotilla__Status *status = next_delivery(&silent)->status;
+    assert_true(status != NULL && status->error == ERR_TIMED_OUT);
+    assert_int_equal(next_delivery(&client)->messages->refs->deliveries[0], 2);
+    client_close(&silent);
+}
+
 static void test_receiver_of_a_client_that_does_not_read_pauses(void **state)
 {
     enum { COUNT = 300 };
@@ -276,6 +301,7 @@ int main(void)
                                         set_up_with_quota, tear_down),
         TEST(test_settlement_of_a_message_that_is_not_held_is_reported_as_lost),
         TEST(test_unsent_message_does_not_count_against_max_messages),
+        TEST(test_silent_active_consumer_is_replaced_by_one_that_sends_heartbeats),
         TEST(test_receiver_of_a_client_that_does_not_read_pauses),
         TEST(test_closed_connection_returns_its_messages_and_completes_its_requests),
     };
