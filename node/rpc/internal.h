@@ -76,8 +76,8 @@ struct rpc_peer {
     char *host;
     uint16_t port;
     enum peer_state state;
-    uint64_t session;      /* Identifies the process that completed the last handshake. */
-    uint64_t dead_session; /* The last process that was reported as dead, or 0. */
+    uint64_t session;       /* Identifies the process that completed the last handshake. */
+    uint64_t ended_session; /* The last process that was reported as dead or was replaced, or 0. */
     /* The peer's highest feature level. 0 if the link is down, unless the cause is a feature level
      * mismatch. */
     uint32_t max_feature_level;

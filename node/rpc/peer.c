@@ -102,9 +102,10 @@ bool rpc_session_has_ended(const struct rpc *rpc, uint32_t node_id, uint64_t ses
 {
     if (node_id == rpc->options.node_id)
         return session != rpc->session;
-    /* While the link is down, an unknown session can belong to a new process. */
+    /* An unknown session can belong to a new process. That holds even while the link is up, because the link
+     * to a crashed host stays up until it times out. */
     const struct rpc_peer *p = peer_find(rpc, node_id);
-    return peer_is_up(p) ? session != p->session : p != NULL && session == p->dead_session;
+    return p != NULL && session == p->ended_session;
 }
 
 struct rpc_node_status rpc_peer_status(const struct rpc *rpc, uint32_t node_id)
@@ -332,6 +333,10 @@ static void on_hello_response(struct rpc_peer *p, const struct frame *frame)
     if (!accept_feature_levels(p, r))
         return;
     bool restarted = p->session != r->session;
+    if (restarted)
+        p->ended_session = p->session;
+    else if (p->ended_session == r->session)
+        p->ended_session = 0; /* A firewall, not an exit, had rejected the connection. */
     p->session = r->session;
     p->state = PEER_UP;
     p->unreachable_log_ms = 0;
@@ -461,7 +466,7 @@ static void on_connected(void *data, struct env_stream *stream, int status)
     peer_fail(p, status, "connect");
     if (is_dead) {
         p->suspect = false;
-        p->dead_session = p->session;
+        p->ended_session = p->session;
         LOG(p->rpc->options.logger, LOG_WARN, "peer process is dead", "peer=%u", p->id);
         NOTIFY_OBSERVERS(p->rpc, peer_dead, p->id);
     }

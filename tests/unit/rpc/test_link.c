@@ -44,6 +44,21 @@ static void test_session_has_ended_only_if_it_is_dead_or_replaced(void **state)
     assert_false(rpc_session_has_ended(rpc, 2, second + 1));
 }
 
+static void test_session_has_not_ended_if_link_to_its_predecessor_is_still_up(void **state)
+{
+    struct nodes *s = *state;
+    uint64_t first = rpc_session(s->node[2].rpc);
+    sim_host_isolate(s->node[2].host);
+    node_restart(s, &s->node[2]);
+    run_ms(s, 100);
+    assert_true(rpc_peer_is_up(s->node[1].rpc, 2));
+    assert_int_equal(rpc_peer_session(s->node[1].rpc, 2), first);
+    assert_false(rpc_session_has_ended(s->node[1].rpc, 2, rpc_session(s->node[2].rpc)));
+    sim_host_rejoin(s->node[2].host);
+    run_ms(s, 10000);
+    assert_true(rpc_session_has_ended(s->node[1].rpc, 2, first));
+}
+
 static void test_frozen_peer_times_out_but_is_not_reported_dead(void **state)
 {
     struct nodes *s = *state;
@@ -204,6 +219,7 @@ int main(void)
         TEST(test_link_is_up_in_both_directions_after_start),
         TEST(test_killed_peer_is_reported_dead_immediately),
         TEST(test_session_has_ended_only_if_it_is_dead_or_replaced),
+        TEST(test_session_has_not_ended_if_link_to_its_predecessor_is_still_up),
         TEST(test_frozen_peer_times_out_but_is_not_reported_dead),
         TEST(test_reconnect_is_reported_as_restart_only_if_peer_process_is_new),
         TEST(test_reconnects_back_off_if_link_breaks_after_each_handshake),
