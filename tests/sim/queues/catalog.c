@@ -163,6 +163,6 @@ void catalog_read_node(struct catalog *c, const struct sim_node *n)
 void catalog_read_all(struct catalog *c)
 {
     for (const struct sim_node *n = c->cluster->nodes; n < c->cluster->nodes + c->cluster->count; n++)
-        if (n->node != NULL && !n->stopping && n->node->cluster != NULL)
+        if (n->node != NULL && !n->stopped && n->node->cluster != NULL)
             catalog_read_node(c, n);
 }

@@ -58,7 +58,8 @@ struct catalog {
 
 /* Reads the node's metadata if it has changed. The node must not have closed its metadata log. */
 void catalog_read_node(struct catalog *c, const struct sim_node *n);
-/* Reads the metadata of all nodes that are running and not stopping. */
+/* Reads the metadata of all nodes that have it open. A stopping node still applies changes and confirms
+ * messages. */
 void catalog_read_all(struct catalog *c);
 
 uint64_t catalog_id_limit(const struct catalog *c);                    /* All known ids are lower. */
