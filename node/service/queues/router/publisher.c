@@ -298,7 +298,7 @@ static void store(struct message *m, const struct publication *pub, const struct
         appender_add(m->router, &placement->targets[i], &placement->record, placement->size, &m->append);
 }
 
-/* What this node knows about the definitions that existed when a message was sent. */
+/* This node's knowledge of the definitions that existed when a message was sent. */
 enum knowledge {
     MAY_BE_STALE,
     CUT_OFF, /* The catch-up failed. An exchange or a binding that is missing here may still exist. */
