@@ -111,7 +111,7 @@ const struct flotilla_header *flotilla_message_header(const struct flotilla_mess
  * After a lost connection, the sender sends its unconfirmed messages again through another node, in order, so
  * a queue can get a message twice. For exactly one copy, give each message an `id` and the queue a
  * dedup-window of at least delivery.timeout.ms. After a timeout, the sender uses another node for new
- * messages. */
+ * messages. A message that has timed out may still be stored, even after later ones. */
 
 struct flotilla_sender;
 

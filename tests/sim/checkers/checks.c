@@ -452,7 +452,10 @@ static bool load_digests(const struct replicas *r, unsigned i, uint64_t from, ui
     int rv = from > to ? 0 : log_load(raft_group_log(r->groups[i]), from, to, add_digest, d);
     if (rv == ERR_CORRUPT && r->nodes[i] == r->corrupt_node) {
         counters_add(r->checks->history->counters, "corruption_found_by_final_check", 1);
-        return true; /* The entries before the corruption are still compared. */
+        /* The entries before the corruption are still compared, except the last: a misdirected write can have
+         * replaced its records, and recovery then discards it too ("Spliced batches" in disk-format.md). */
+        d->count -= d->count > 0;
+        return true;
     }
     if (rv != 0)
         history_fail(r->checks->history, "%s/%u: the log of node %u cannot be read: %s", r->name, r->index,

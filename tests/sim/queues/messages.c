@@ -123,7 +123,7 @@ static void check_order(struct queue_verifier *v, const struct tracked_message *
             l = (struct latest *)(all->data + at);
     if (l == NULL)
         *(l = (struct latest *)bytes_extend(all, sizeof(*l))) = (struct latest){log_id, 0};
-    if (m->sequence < l->sequence && !may_be_repeated(m))
+    if (m->sequence < l->sequence && !may_be_repeated(m) && !m->has_timed_out)
         VERIFIER_FAIL(v, "log %" PRIx64 " stores message %u of publisher %u after its message %u", log_id,
                       m->sequence, m->source->number, l->sequence);
     l->sequence = m->sequence > l->sequence ? m->sequence : l->sequence;
@@ -174,6 +174,7 @@ static bool is_stored(struct tracked_message *m, const struct definition *d, boo
 
 void messages_confirmed(struct queue_verifier *v, struct tracked_message *m, int status, bool is_duplicate)
 {
+    m->has_timed_out = status == ERR_TIMED_OUT;
     verifier_count(v,
                    status == 0                ? "queue_publishes_confirmed"
                    : status == ERR_NO_ROUTE   ? "queue_publishes_returned"

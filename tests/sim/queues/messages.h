@@ -36,7 +36,8 @@ struct tracked_message {
     uint64_t sent_ns;
     uint64_t repetitions;             /* The source's counter when the message was sent. */
     struct tracked_message *original; /* The first message with the same message-id header. */
-    struct bytes tallies;             /* Private. */
+    bool has_timed_out;   /* The publisher has given up, so the message may be stored after later ones. */
+    struct bytes tallies; /* Private. */
     UT_hash_handle hh;
 };
 
