@@ -79,11 +79,14 @@ void metadata_checks_step(struct metadata_checks *c)
 {
     for (unsigned i = 0; i < c->cluster->count; i++) {
         const struct sim_node *n = &c->cluster->nodes[i];
-        if (n->node == NULL || n->stopping)
+        if (n->node == NULL || n->stopped || n->node->cluster == NULL)
             continue;
         const struct cluster *cluster = n->node->cluster;
         uint32_t level = metadata_feature_level(cluster->metadata_log.metadata);
+        /* A stopping node can be the first to apply an upgrade. */
         c->feature_level = level > c->feature_level ? level : c->feature_level;
+        if (n->stopping)
+            continue;
         if (c->feature_level > n->node->config.max_feature_level)
             history_fail(c->history, "the feature level is %u, but node %u runs a binary of level %u",
                          c->feature_level, n->id, n->node->config.max_feature_level);
