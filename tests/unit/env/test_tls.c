@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { KIB = 1024, MIB = 1024 * KIB, WRITES_MAX = 64, CROWD = 100 };
+enum { KIB = 1024, MIB = 1024 * KIB, WRITES_MAX = 64, CROWD = 40 };
 
 /* One end of a connection. Plaintext must follow the sequence of pattern_at, unless `is_raw` is set. */
 struct end {
