@@ -217,10 +217,11 @@ static void check_node_limits(struct checks *c, const struct sim_node *n)
 }
 
 /* Verifies that retention has not deleted too much. The check requires only a quarter of retention.bytes to
- * remain, because Raft may have truncated the log's tail since retention ran. */
+ * remain, because Raft may have truncated the log's tail since retention ran. It does not apply to runs with
+ * queues: a segment that holds only state entries is deleted together with the records before it. */
 static void check_retention(struct checks *c, const struct checked_group *k, const struct raft_group *g)
 {
-    if (k->topic != HISTORY_RETAINED || !raft_group_is_ready_leader(g) ||
+    if (k->topic != HISTORY_RETAINED || c->queue_bytes > 0 || !raft_group_is_ready_leader(g) ||
         log_start_offset(raft_group_log(g)) == 0)
         return;
     counters_add(c->history->counters, "retained_partitions_checked", 1);
