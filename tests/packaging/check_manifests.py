@@ -86,7 +86,11 @@ check(len(services) == stateful["replicas"], "kubernetes-nodeports.yaml: each po
 for index, service in enumerate(services):
     check(service["spec"]["selector"] == {**labels, "statefulset.kubernetes.io/pod-name": f"flotilla-{index}"},
           f"kubernetes-nodeports.yaml: service {index} selects other pods")
-    mapped = [(str(p["port"]), f'$(HOST_IP):{p["nodePort"]}') for p in service["spec"]["ports"]]
+    ports = {p["name"]: p for p in service["spec"]["ports"]}
+    # AMQP tells clients no addresses, so it needs no listener of its own for those outside.
+    check(f'amqp://:{ports.pop("amqp")["port"]}' in variables["FLOTILLA_LISTENERS"].split(),
+          f"kubernetes-nodeports.yaml: service {index} does not lead to the AMQP listener")
+    mapped = [(str(p["port"]), f'$(HOST_IP):{p["nodePort"]}') for p in ports.values()]
     check(mapped == outside_listeners(variables["FLOTILLA_LISTENERS"].replace("$(POD_INDEX)", str(index))),
           f"kubernetes-nodeports.yaml: pod {index} does not advertise its NodePorts")
 
