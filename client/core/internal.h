@@ -193,6 +193,7 @@ struct core_metadata {
     size_t topic_count;
     struct core_timer timer;
     bool needed;           /* core_metadata_need was called since the last refresh. */
+    bool may_be_stale;     /* The last response came from a node that may have missed changes. */
     bool all_needed;       /* The next request asks for all topics. */
     uint64_t requested_ns; /* Time of the last refresh, or 0. */
     uint64_t needed_ns;    /* Time of the last core_metadata_need call, or 0. */

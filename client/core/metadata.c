@@ -82,7 +82,7 @@ int core_partition_missing(struct core *core, const struct core_topic *topic, ui
 {
     if (index < topic->partition_count)
         return 0;
-    if (topic->refreshed_ns >= since_ns + CORE_TOPIC_GRACE_MS * CORE_MS)
+    if (topic->refreshed_ns >= since_ns + CORE_TOPIC_GRACE_MS * CORE_MS && !core->metadata.may_be_stale)
         return ERR_UNKNOWN_PARTITION;
     core_metadata_need(core);
     return ERR_INTERRUPTED;
@@ -350,6 +350,8 @@ static void metadata_apply(struct core *core, struct core_endpoint *e, const Flo
 {
     bool is_old = m->version < core->metadata.version;
 
+    if (!is_old)
+        core->metadata.may_be_stale = m->may_be_stale;
     if (m->unchanged) {
         if (!is_old)
             topics_mark_refreshed(core);

@@ -129,6 +129,7 @@ static void respond(struct request *r)
     response.status = &status;
     response.version = view_metadata_version(s);
     response.view = view_version(s);
+    response.may_be_stale = view_missing_error(s, 0) != 0;
     response.unchanged = m->known_view == response.view;
     if (response.unchanged) {
         request_respond(r, &response.base);

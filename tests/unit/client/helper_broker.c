@@ -178,6 +178,7 @@ static void send_metadata(struct broker_session *s, const struct frame_head *hea
     full.view = unchanged.view = 1 + (uint64_t)crc32c(0, packed, size);
     free(packed);
     unchanged.unchanged = known_view == full.view;
+    unchanged.may_be_stale = m->may_be_stale;
     s->broker->metadata_unchanged += known_view == full.view;
     send_response(s, head, unchanged.unchanged ? &unchanged.base : &full.base);
 }
@@ -198,6 +199,7 @@ static void on_metadata(struct broker_session *s, const struct frame_head *head,
     Flotilla__PartitionInfo *offsets_list = &offsets;
 
     b->metadata_requests++;
+    m.may_be_stale = b->is_cut_off;
     unknown.error = broker_denies(b, FRAME_METADATA) ? b->access.denial : ERR_UNKNOWN_TOPIC;
     offsets.leader_id = b->offsets.leader;
     offsets.leader_epoch = b->offsets.epoch;

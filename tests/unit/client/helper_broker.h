@@ -100,6 +100,7 @@ struct broker {
     uint8_t offsets_id[16];
     bool topic_exists;
     uint32_t partition_count;
+    bool is_cut_off;
     struct broker_partition partitions[BROKER_MAX_PARTITIONS];
     struct broker_partition offsets; /* The only partition of __consumer_offsets. */
     uint16_t ports[BROKER_NODES];

@@ -154,6 +154,23 @@ static void test_produce_to_unknown_partition_is_rejected(void **state)
     producer_stop(p);
 }
 
+/* A node that is cut off may have missed the creation of the partition. */
+static void test_produce_to_partition_that_a_cut_off_node_lacks_waits(void **state)
+{
+    struct producer *p = start_with_unknown_partitions();
+
+    (void)state;
+    p->n.broker.is_cut_off = true;
+    network_run(&p->n, 5000 * MS);
+    assert_int_equal(network_produce(&p->n, 2, 0), ERR_OVERLOADED);
+    network_run(&p->n, 1500 * MS);
+    assert_int_equal(network_produce(&p->n, 2, 0), ERR_OVERLOADED);
+    p->n.broker.is_cut_off = false;
+    network_run(&p->n, 1500 * MS);
+    assert_int_equal(network_produce(&p->n, 2, 0), ERR_UNKNOWN_PARTITION);
+    producer_stop(p);
+}
+
 /* A single metadata response raises the partition count and shows that the requested partition is still
  * missing. No second request is needed. */
 static void test_produce_is_rejected_if_partition_is_still_missing_after_topic_grows(void **state)
@@ -226,6 +243,7 @@ int main(void)
         cmocka_unit_test(test_producer_retries_when_leader_does_not_know_new_topic_yet),
         cmocka_unit_test(test_producer_waits_for_partition_missing_from_outdated_metadata),
         cmocka_unit_test(test_produce_to_unknown_partition_is_rejected),
+        cmocka_unit_test(test_produce_to_partition_that_a_cut_off_node_lacks_waits),
         cmocka_unit_test(test_produce_is_rejected_if_partition_is_still_missing_after_topic_grows),
         cmocka_unit_test(test_producer_uses_remaining_partitions_when_topic_is_recreated_smaller),
         cmocka_unit_test(test_out_of_range_partitioner_result_is_rejected),
