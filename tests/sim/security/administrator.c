@@ -179,8 +179,8 @@ static void change(struct administrator *a, struct target *t, enum attribute att
         send_quota(a, t, value);
     else if (attribute != ATTRIBUTE_PASSWORD)
         send_right(a, t, attribute == ATTRIBUTE_READ ? ACL_READ : ACL_WRITE, value != 0);
-    else if (value != 0)
-        send_password(a, t, value, previous == 0);
+    else if (value != 0) /* The stranger is only ever created, also when the set-up repeats that step. */
+        send_password(a, t, value, previous == 0 || t == a->targets[ROLE_STRANGER]);
     else
         send_deletion(a, t);
 }
