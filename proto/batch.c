@@ -20,7 +20,6 @@ enum {
     RECORD_COUNT_AT = 57,
     MAGIC = 2,
     ATTRIBUTE_LOG_APPEND_TIME = 0x08,
-    ATTRIBUTE_CONTROL = 0x20,
 };
 
 int batch_header_decode(const void *data, size_t available, size_t max_size, struct batch_header *header)
@@ -123,7 +122,7 @@ static const char *batch_check_header(const struct batch_header *header)
 {
     if (batch_codec_of(header) > BATCH_ZSTD)
         return "unknown compression codec";
-    if (batch_is_control(header))
+    if (batch_is_control(header) || batch_is_marker(header))
         return "clients may not produce control batches";
     if (header->record_count < 1)
         return "no records";
@@ -204,7 +203,7 @@ void batch_control_encode(struct bytes *out, const struct batch_control *control
         .base_offset = control->next_offset,
         .size = (uint32_t)(BATCH_HEADER_SIZE + BATCH_CONTROL_BODY_SIZE + control->payload_size),
         .leader_epoch = (int32_t)control->term,
-        .attributes = ATTRIBUTE_CONTROL,
+        .attributes = BATCH_CONTROL,
         .last_offset_delta = -1,
         .base_timestamp_ms = -1,
         .max_timestamp_ms = -1,

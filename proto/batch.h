@@ -55,13 +55,16 @@ enum {
     BATCH_NO_TIMESTAMP = -1,
 };
 
+enum batch_attribute { BATCH_TRANSACTIONAL = 0x10, BATCH_CONTROL = 0x20 };
 enum batch_codec { BATCH_NONE = 0, BATCH_GZIP = 1, BATCH_SNAPPY = 2, BATCH_LZ4 = 3, BATCH_ZSTD = 4 };
 enum batch_control_type {
     BATCH_CONTROL_BARRIER = 1,
     BATCH_CONTROL_CHANGE = 2,
     BATCH_CONTROL_START = 3,
     BATCH_CONTROL_EXPIRE_PRODUCERS = 4,
-    BATCH_CONTROL_STATE = 5, /* level 4 */
+    BATCH_CONTROL_STATE = 5,   /* level 4 */
+    BATCH_CONTROL_GAP = 6,     /* level 5 */
+    BATCH_CONTROL_COMPACT = 7, /* level 5 */
 };
 
 struct batch_header {
@@ -89,9 +92,15 @@ static inline enum batch_codec batch_codec_of(const struct batch_header *h)
 {
     return (enum batch_codec)(h->attributes & 7);
 }
+/* Returns true for Flotilla's own control batches, which are never served. */
 static inline bool batch_is_control(const struct batch_header *h)
 {
-    return (h->attributes & 0x20) != 0;
+    return (h->attributes & (BATCH_CONTROL | BATCH_TRANSACTIONAL)) == BATCH_CONTROL;
+}
+/* Returns true for a transaction marker (marker.h), which is stored and replicated like a data batch. */
+static inline bool batch_is_marker(const struct batch_header *h)
+{
+    return (h->attributes & (BATCH_CONTROL | BATCH_TRANSACTIONAL)) == (BATCH_CONTROL | BATCH_TRANSACTIONAL);
 }
 static inline bool batch_is_log_append_time(const struct batch_header *h)
 {
@@ -99,7 +108,7 @@ static inline bool batch_is_log_append_time(const struct batch_header *h)
 }
 static inline bool batch_is_transactional(const struct batch_header *h)
 {
-    return (h->attributes & 0x10) != 0;
+    return (h->attributes & BATCH_TRANSACTIONAL) != 0;
 }
 /* Returns the offset after the batch's last record, which is base_offset for a control batch. */
 static inline int64_t batch_next_offset(const struct batch_header *h)
@@ -211,6 +220,7 @@ struct batch_options {
     int64_t producer_id;
     int16_t producer_epoch;
     int32_t base_sequence;
+    uint16_t attributes; /* Bits of enum batch_attribute. */
 };
 
 void batch_builder_init(struct batch_builder *b);

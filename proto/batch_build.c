@@ -155,7 +155,7 @@ static void batch_builder_seal(const struct batch_builder *b, const struct batch
         .base_offset = 0,
         .size = (uint32_t)size,
         .leader_epoch = -1,
-        .attributes = (uint16_t)codec,
+        .attributes = (uint16_t)(codec | options->attributes),
         .last_offset_delta = b->count - 1,
         .base_timestamp_ms = b->base_timestamp_ms,
         .max_timestamp_ms = b->max_timestamp_ms,

@@ -104,7 +104,20 @@ enum error_class {
     X(LEASE_LOST, -84, BAD_ARGUMENT, "the lease on the message has ended")                                   \
     X(INVALID_SELECTOR, -85, BAD_ARGUMENT, "invalid filter expression")                                      \
     X(QUEUE_STATE_FULL, -86, RETRIABLE, "the queue tracks too many unsettled messages")                      \
-    X(QUEUE_LOADING, -87, RETRIABLE, "the queue's leader is still loading")
+    X(QUEUE_LOADING, -87, RETRIABLE, "the queue's leader is still loading")                                  \
+    X(INVALID_TRANSACTION_STATE, -88, BAD_ARGUMENT, "the transaction's state does not allow this")           \
+    X(UNKNOWN_PRODUCER, -89, FENCED, "the transactional id does not belong to this producer")                \
+    X(INVALID_TRANSACTION_TIMEOUT, -90, BAD_ARGUMENT, "the transaction timeout is out of range")             \
+    X(TRANSACTION_ENDING, -91, RETRIABLE, "the previous transaction is still ending")                        \
+    X(UNKNOWN_TRANSACTION, -92, BAD_ARGUMENT, "unknown transactional id")                                    \
+    X(TRANSACTION_UNVERIFIED, -93, RETRIABLE, "the transaction's coordinator did not respond")               \
+    X(TOO_MANY_TRANSACTIONS, -94, RETRIABLE, "the limit on transactional ids is reached")                    \
+    X(TRANSACTION_FAILED, -95, BAD_ARGUMENT, "the transaction has failed and must be aborted")               \
+    X(UNSTABLE_OFFSET, -96, RETRIABLE, "an open transaction has committed an offset")                        \
+    X(INSTANCE_IN_USE, -97, BAD_ARGUMENT, "another member still uses the instance id")                       \
+    X(UNSUPPORTED_ASSIGNOR, -98, BAD_ARGUMENT, "there is no such assignor")                                  \
+    X(INVALID_PATTERN, -99, BAD_ARGUMENT, "invalid regular expression")                                      \
+    X(OFFSET_NOT_AVAILABLE, -100, RETRIABLE, "this replica has not reached the offset yet")
 
 enum error_code {
     ERROR_OK = 0,

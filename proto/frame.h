@@ -88,6 +88,12 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(QUEUE_RECEIVE, 48)                                                                                     \
     X(QUEUE_DELIVER, 49)                                                                                     \
     X(QUEUE_SETTLE, 50)                                                                                      \
+    X(TRANSACTION_INIT, 51)                                                                                  \
+    X(TRANSACTION_END, 52)                                                                                   \
+    X(TRANSACTION_LIST, 53)                                                                                  \
+    X(TRANSACTION_DESCRIBE, 54)                                                                              \
+    X(TRANSACTION_ABORT, 55)                                                                                 \
+    X(CLUSTER_SETTINGS, 56)                                                                                  \
     X(PEER_HELLO, 64)                                                                                        \
     X(PEER_RAFT, 65)                                                                                         \
     X(PEER_LEADERS, 66)                                                                                      \

@@ -33,9 +33,15 @@ enum feature_level {
     FEATURE_QUEUES = 4,         /* Queues and exchanges, state entries in partitions, FRAME_PEER_QUEUE. */
     FEATURE_AMQP_LISTENERS = 4, /* A listener record may have the protocol AMQP. */
 
+    /* Level 5. */
+    FEATURE_COMPACTION = 5,   /* Compacted topics: COMPACT commands, gaps in logs, the cleaner's reports. */
+    FEATURE_TRANSACTIONS = 5, /* Markers, open transactions in snapshots, __transaction_state. */
+    FEATURE_CONSUMER_PROTOCOL = 5, /* Groups have members that use Kafka's consumer protocol (KIP-848). */
+    FEATURE_CLUSTER_SETTINGS = 5,  /* The metadata holds cluster-wide defaults. */
+
     /* The range that this binary supports. */
     FEATURE_LEVEL_MIN = 1,
-    FEATURE_LEVEL_MAX = 4,
+    FEATURE_LEVEL_MAX = 5,
 };
 
 /* An inclusive range of levels. */

@@ -6,6 +6,7 @@
 
 #include "node/env/env.h"
 #include "node/env/limits.h"
+#include "node/env/sabotage.h"
 #include "node/env/timer_heap.h"
 
 struct env_ops {
@@ -49,8 +50,8 @@ struct env_ops {
 struct env {
     const struct env_ops *ops;
     struct timer_heap timers;
-    struct list deferred; /* Queue of struct env_task. */
-    uint64_t sabotage;    /* Bit mask indexed by enum sabotage; 0 outside the simulator. */
+    struct list deferred;   /* Queue of struct env_task. */
+    sabotage_mask sabotage; /* Bit mask indexed by enum sabotage; 0 outside the simulator. */
     /* Bit mask of the limits (limits.h) that are reduced; 0 outside the simulator. */
     unsigned small_limits;
     uint64_t limits_exceeded[SCALED_LIMITS];

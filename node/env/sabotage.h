@@ -58,6 +58,21 @@
     X(MOVE_REPEATED, "a target stores a moved message twice")                                                \
     X(DELIVERED_EARLY, "a delayed message is leased before it is due")                                       \
     X(PUBLISH_REPEATED, "a resent publish is appended twice")                                                \
+    X(HORIZON_BY_TIME, "tombstones are removed before every replica has cleaned past them")                  \
+    X(SWAP_BEFORE_SYNC, "a cleaned segment replaces the old one before it is synced")                        \
+    X(ABORTED_SUPERSEDES, "the cleaner lets an aborted record supersede a committed one")                    \
+    X(TOMBSTONE_REMOVED_EARLY, "a tombstone is removed before delete.retention.ms has passed")               \
+    X(BATCH_UNVERIFIED, "a transactional batch is accepted without asking the coordinator")                  \
+    X(UNSTABLE_SERVED, "a read_committed fetch goes beyond the last stable offset")                          \
+    X(ABORT_UNLISTED, "an aborted transaction is missing from a fetch")                                      \
+    X(OPEN_TRANSACTIONS_FORGOTTEN, "snapshots omit the open transactions")                                   \
+    X(MARKER_REPEATED, "a delayed copy of a marker ends the producer's next transaction")                    \
+    X(MARKERS_NOT_RESENT, "a new coordinator does not finish the decided transactions")                      \
+    X(MARKERS_BEFORE_DECISION, "markers are sent before the decision is committed")                          \
+    X(ZOMBIE_ACCEPTED, "the coordinator accepts an earlier epoch of a producer")                             \
+    X(EPOCH_KEPT, "a version 2 transaction ends without a new epoch")                                        \
+    X(PENDING_OFFSET_VISIBLE, "a transaction's offsets take effect before its marker")                       \
+    X(REVOCATION_UNCONFIRMED, "a partition is reassigned before its Kafka owner has released it")            \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
     X(APPEND_FAILS, "an append is reported to libraft as failed")                                            \
@@ -72,7 +87,10 @@ enum sabotage {
         SABOTAGES
 };
 
-_Static_assert(SABOTAGES <= 64, "a mask has 64 bits");
+/* A set of sabotages. */
+__extension__ typedef unsigned __int128 sabotage_mask;
+#define SABOTAGE_BIT(sabotage) ((sabotage_mask)1 << (sabotage))
+_Static_assert(SABOTAGES <= 8 * sizeof(sabotage_mask), "each sabotage needs a bit");
 
 /* Returns true if the sabotage is enabled, which never happens outside the simulator. [worker] */
 bool env_sabotaged(const struct env *env, enum sabotage sabotage);

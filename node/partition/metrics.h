@@ -25,7 +25,7 @@ enum produce_stage {
 enum produce_durability { DURABILITY_ALL, DURABILITY_LEADER, DURABILITY_NONE, PRODUCE_DURABILITIES };
 
 /* One counter per error code. A counter is exported only after its error has first occurred. */
-enum { ERROR_KINDS = 64 };
+enum { ERROR_KINDS = 128 };
 struct error_counters {
     struct metrics *registry;
     const char *name;

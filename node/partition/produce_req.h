@@ -24,11 +24,15 @@ struct unacked_sequences {
 struct produce_req {
     void *data;
     struct unacked_sequences earlier; /* The caller sets this field or leaves it zeroed. */
-    int64_t base_offset;              /* The offset assigned to the first record, or -1 on an error. */
-    int64_t log_append_time_ms;       /* The timestamp that the broker assigned, or -1 if it assigned none. */
-    int durability;                   /* The acks level that the response guarantees. */
-    bool duplicate;                   /* The batch repeats one that is already proposed or committed. */
-    char message[160];                /* A description of the error; may be empty. */
+    /* Set by the caller for a transactional batch; see struct transaction_claim. The id is valid until the
+     * callback. */
+    const char *transactional_id;
+    bool adds_partition;
+    int64_t base_offset;        /* The offset assigned to the first record, or -1 on an error. */
+    int64_t log_append_time_ms; /* The timestamp that the broker assigned, or -1 if it assigned none. */
+    int durability;             /* The acks level that the response guarantees. */
+    bool duplicate;             /* The batch repeats one that is already proposed or committed. */
+    char message[160];          /* A description of the error; may be empty. */
     void (*cb)(struct produce_req *req, int status);
 
     /* The remaining fields are private. */

@@ -177,6 +177,9 @@ enum rpc_request_type {
     RPC_REQUEST_WATERMARKS = 2,    /* WatermarksRequest, WatermarksResponse */
     RPC_REQUEST_PREPARE_LEVEL = 3, /* safe at any feature level: PrepareLevelRequest, no response header */
     RPC_REQUEST_AWAIT_VERSION = 4, /* level 4: AwaitVersionRequest, no response header */
+    RPC_REQUEST_VERIFY_TRANSACTION = 5, /* level 5: VerifyRequest, no response header */
+    RPC_REQUEST_WRITE_MARKERS = 6,      /* level 5: MarkersRequest, MarkersResponse */
+    RPC_REQUEST_CLEANER_PROGRESS = 7,   /* level 5: CleanerProgressRequest, CleanerProgressResponse */
     RPC_REQUEST_TYPE_END
 };
 

@@ -85,7 +85,20 @@
     X(LEASE_LOST, INVALID_REQUEST)                                                                           \
     X(INVALID_SELECTOR, INVALID_REQUEST)                                                                     \
     X(QUEUE_STATE_FULL, REQUEST_TIMED_OUT)                                                                   \
-    X(QUEUE_LOADING, REQUEST_TIMED_OUT)
+    X(QUEUE_LOADING, REQUEST_TIMED_OUT)                                                                      \
+    X(INVALID_TRANSACTION_STATE, INVALID_TXN_STATE)                                                          \
+    X(UNKNOWN_PRODUCER, INVALID_PRODUCER_ID_MAPPING)                                                         \
+    X(INVALID_TRANSACTION_TIMEOUT, INVALID_TRANSACTION_TIMEOUT)                                              \
+    X(TRANSACTION_ENDING, CONCURRENT_TRANSACTIONS)                                                           \
+    X(UNKNOWN_TRANSACTION, TRANSACTIONAL_ID_NOT_FOUND)                                                       \
+    X(TRANSACTION_UNVERIFIED, NOT_ENOUGH_REPLICAS)                                                           \
+    X(TOO_MANY_TRANSACTIONS, COORDINATOR_NOT_AVAILABLE)                                                      \
+    X(TRANSACTION_FAILED, TRANSACTION_ABORTABLE)                                                             \
+    X(UNSTABLE_OFFSET, UNSTABLE_OFFSET_COMMIT)                                                               \
+    X(INSTANCE_IN_USE, UNRELEASED_INSTANCE_ID)                                                               \
+    X(UNSUPPORTED_ASSIGNOR, UNSUPPORTED_ASSIGNOR)                                                            \
+    X(INVALID_PATTERN, INVALID_REGULAR_EXPRESSION)                                                           \
+    X(OFFSET_NOT_AVAILABLE, OFFSET_NOT_AVAILABLE)
 
 int16_t kafka_error_from(int error)
 {

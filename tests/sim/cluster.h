@@ -7,6 +7,7 @@
 #define SIM_CLUSTER_H
 
 #include "node/app/node_internal.h"
+#include "node/env/sabotage.h"
 #include "tests/sim/counters.h"
 #include "tests/sim/env/env_sim.h"
 
@@ -56,7 +57,7 @@ struct sim_cluster {
     unsigned count;
     struct sim_node nodes[CLUSTER_MAX_NODES];
     struct counters *counters;
-    uint64_t sabotage;
+    sabotage_mask sabotage;
     unsigned small_limits;
     struct cluster_observer observer;
 };
@@ -70,7 +71,7 @@ struct sim_cluster_options {
     uint64_t inflight_bytes;
     enum log_level log_level;
     unsigned guards_off;
-    uint64_t sabotage; /* A mask of 1 << enum sabotage. */
+    sabotage_mask sabotage; /* The enabled sabotages. */
     /* A mask of the limits in node/env/limits.h that are lowered, so a short run reaches them. */
     unsigned small_limits;
     bool stores_access; /* If true, access-control is permissive. */

@@ -29,8 +29,8 @@ enum {
     AUDIT_MS = 20000
 };
 
-static const uint64_t QUEUE_SABOTAGES =
-    (UINT64_C(2) << SABOTAGE_PUBLISH_REPEATED) - (UINT64_C(1) << SABOTAGE_LEASE_UNCOMMITTED);
+static const sabotage_mask QUEUE_SABOTAGES =
+    2 * SABOTAGE_BIT(SABOTAGE_PUBLISH_REPEATED) - SABOTAGE_BIT(SABOTAGE_LEASE_UNCOMMITTED);
 
 struct run {
     const struct run_options *options;
@@ -165,8 +165,8 @@ static unsigned old_binaries(struct run *r)
  */
 static bool changes_access(const struct run_options *o, unsigned old_nodes)
 {
-    const uint64_t bugs = UINT64_C(1) << SABOTAGE_ACCESS_READY_EARLY | UINT64_C(1)
-                                                                           << SABOTAGE_ACCESS_CHANGE_REPEATED;
+    const sabotage_mask bugs =
+        SABOTAGE_BIT(SABOTAGE_ACCESS_READY_EARLY) | SABOTAGE_BIT(SABOTAGE_ACCESS_CHANGE_REPEATED);
     return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & bugs) != 0
                                                   : o->seed % 5 == 2 && old_nodes == 0;
 }

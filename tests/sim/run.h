@@ -3,6 +3,7 @@
 #ifndef SIM_RUN_H
 #define SIM_RUN_H
 
+#include "node/env/sabotage.h"
 #include "tests/sim/counters.h"
 #include <stdbool.h>
 #include <stdint.h>
@@ -13,11 +14,11 @@ enum run_queues { RUN_QUEUES_OF_SEED, RUN_QUEUES_ON, RUN_QUEUES_OFF };
 
 struct run_options {
     uint64_t seed;
-    unsigned nodes;      /* Number of nodes, or 0 to derive it from the seed. */
-    unsigned faults;     /* The allowed faults, as a mask of 1 << enum fault. */
-    unsigned guards_off; /* The guards to disable, as a mask of enum consensus_guard. */
-    uint64_t sabotage;   /* The deliberate bugs to enable, as a mask of 1 << enum sabotage. */
-    unsigned clients;    /* Number of client machines, or 0 for the maximum. */
+    unsigned nodes;         /* Number of nodes, or 0 to derive it from the seed. */
+    unsigned faults;        /* The allowed faults, as a mask of 1 << enum fault. */
+    unsigned guards_off;    /* The guards to disable, as a mask of enum consensus_guard. */
+    sabotage_mask sabotage; /* The deliberate bugs to enable. */
+    unsigned clients;       /* Number of client machines, or 0 for the maximum. */
     /* 0 derives the number of native group members from the seed. N selects N - 1 members. */
     unsigned members;
     enum run_kafka kafka;       /* Selects whether Kafka clients take part. */

@@ -31,34 +31,49 @@ static bool name_is(const char *upper, const char *text, size_t size)
     return i == size && upper[i] == '\0';
 }
 
-static bool add_name(const char *text, size_t size, uint64_t *mask)
+static bool add_name(const char *text, size_t size, sabotage_mask *mask)
 {
     for (unsigned i = 0; i < SABOTAGES; i++) {
         if (!name_is(table[i].name, text, size))
             continue;
-        *mask |= UINT64_C(1) << i;
+        *mask |= SABOTAGE_BIT(i);
         return true;
     }
     return false;
 }
 
+static int print_name(unsigned sabotage)
+{
+    int n = 0;
+    for (; table[sabotage].name[n] != '\0'; n++)
+        putchar(tolower((unsigned char)table[sabotage].name[n]));
+    return n;
+}
+
 static void list_names(void)
 {
+    enum { NAME_WIDTH = 28 };
     for (unsigned i = 0; i < SABOTAGES; i++) {
-        char name[40];
-        size_t n = 0;
-        for (; table[i].name[n] != '\0'; n++)
-            name[n] = (char)tolower((unsigned char)table[i].name[n]);
-        printf("  %-22.*s %s\n", (int)n, name, table[i].text);
+        printf("  ");
+        int size = print_name(i);
+        printf("%*s %s\n", NAME_WIDTH - size, "", table[i].text);
     }
 }
 
-bool sabotages_parse(const char *text, uint64_t *mask)
+void sabotages_print(sabotage_mask mask)
 {
-    char *end;
-    *mask = strtoull(text, &end, 0);
-    if (*text != '\0' && *end == '\0')
-        return true;
+    const char *separator = "";
+    for (unsigned i = 0; i < SABOTAGES; i++) {
+        if ((mask & SABOTAGE_BIT(i)) == 0)
+            continue;
+        printf("%s", separator);
+        print_name(i);
+        separator = ",";
+    }
+}
+
+bool sabotages_parse(const char *text, sabotage_mask *mask)
+{
     *mask = 0;
     while (*text != '\0') {
         size_t size = strcspn(text, ",");
@@ -142,7 +157,7 @@ static double average_seeds_until_caught(const struct suite_options *o, const st
                                   .members = 1 + members_for(p->sabotage),
                                   .kafka = kafka_for(p->sabotage),
                                   .security = security_for(p->sabotage),
-                                  .sabotage = UINT64_C(1) << p->sabotage};
+                                  .sabotage = SABOTAGE_BIT(p->sabotage)};
         unsigned seeds = seeds_until_caught(o, &run, violation);
         if (seeds == 0)
             return 0;
@@ -213,9 +228,9 @@ int suite_sabotage(const struct suite_options *o, unsigned tries, const char *on
             continue;
         double seeds = average_seeds_until_caught(o, &tests[i], tries, violation);
         if (seeds > 0)
-            printf("%-22s caught in %.1f seeds: %s\n", name, seeds, violation);
+            printf("%-28s caught in %.1f seeds: %s\n", name, seeds, violation);
         else
-            printf("%-22s NOT caught in %" PRIu64 " seeds\n", name, o->runs);
+            printf("%-28s NOT caught in %" PRIu64 " seeds\n", name, o->runs);
         fflush(stdout);
         tested++;
         missed += seeds <= 0;

@@ -5,8 +5,10 @@
 
 #include "node/env/sabotage.h"
 
-/* Parses a numeric mask or a list such as "vote_forgotten,ack_before_sync" into a mask of 1 << enum sabotage.
- * If a name is unknown, it prints all valid names and returns false. */
-bool sabotages_parse(const char *text, uint64_t *mask);
+/* Parses a list such as "vote_forgotten,ack_before_sync". If a name is unknown, it prints all valid names and
+ * returns false. */
+bool sabotages_parse(const char *text, sabotage_mask *mask);
+/* Prints the list that sabotages_parse accepts, without a newline. */
+void sabotages_print(sabotage_mask mask);
 
 #endif

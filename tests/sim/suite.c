@@ -3,6 +3,7 @@
 #include "node/base/memory.h"
 #include "node/consensus/consensus.h"
 #include "tests/sim/heap.h"
+#include "tests/sim/sabotages.h"
 #include "tests/sim/security/accounts.h"
 #include <inttypes.h>
 #include <limits.h>
@@ -191,8 +192,10 @@ void suite_print_replay(const struct run_options *o)
         printf(" --duration-ms %" PRIu64, o->duration_ms);
     if (o->guards_off != 0)
         printf(" --guards-off 0x%x", o->guards_off);
-    if (o->sabotage != 0)
-        printf(" --break 0x%" PRIx64, o->sabotage);
+    if (o->sabotage != 0) {
+        printf(" --break ");
+        sabotages_print(o->sabotage);
+    }
     print_faults(o->faults);
     printf("\n");
 }

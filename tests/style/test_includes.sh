@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 # From the bottom up. A layer may include only itself and the layers before it.
-layers=(base env net storage config security rpc consensus cluster partition coordinator queue service frontend app)
+layers=(base env net storage config security rpc consensus cluster partition coordinator transaction queue service frontend app)
 # The headers below node/service that a frontend may reach: the metadata, which it gets as const, and value types.
 frontend_headers=(
     node/cluster/cluster_op.h
@@ -19,6 +19,8 @@ frontend_headers=(
     node/coordinator/offsets/offset_commit.h
     node/coordinator/partition_set.h
     node/partition/produce_req.h
+    node/partition/transactions/producer_view.h
+    node/transaction/transaction_view.h
 )
 max_files_per_folder=30
 failures=0
@@ -62,8 +64,8 @@ for i in "${!layers[@]}"; do
     done
 done
 
-forbid node/frontend 'node/(storage|rpc|consensus|cluster|partition|coordinator|queue)/' "a frontend must call node/service"
-hidden=$(find node/{storage,rpc,consensus,cluster,partition,coordinator,queue} -name '*.h' |
+forbid node/frontend 'node/(storage|rpc|consensus|cluster|partition|coordinator|transaction|queue)/' "a frontend must call node/service"
+hidden=$(find node/{storage,rpc,consensus,cluster,partition,coordinator,transaction,queue} -name '*.h' |
     grep -vxFf <(printf '%s\n' "${frontend_headers[@]}") | paste -sd'|')
 while read -r file; do
     fail "$file: reaches a header below node/service that frontend_headers in $0 does not list"

@@ -25,6 +25,7 @@ enum {
     METADATA_GROUP_ID = 0, /* The Raft group id of the metadata log. */
 };
 
+#define TRANSACTIONS_TOPIC   "__transaction_state"
 #define OFFSETS_TOPIC        "__consumer_offsets"
 #define PRIVATE_TOPIC_PREFIX "__queue." /* The name of a private topic is this prefix and the queue's id. */
 

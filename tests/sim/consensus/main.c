@@ -5,7 +5,7 @@
  * A sabotage run disables one guard, or violates one rule of libraft's raft_io contract, on purpose. Some
  * seed must then fail, which proves that the checks work.
  *
- *   sim_consensus [runs] [first seed] [guards] [kind] [sabotage mask]
+ *   sim_consensus [runs] [first seed] [guards] [kind] [number of a sabotage]
  *   sim_consensus sabotage    runs each sabotage until it is detected
  *   sim_consensus rates       prints how many of 50 seeds detect each sabotage
  *
@@ -42,8 +42,8 @@ static void print_state(struct one_group *r)
 
 /* The defects that a run introduces on purpose. */
 struct broken {
-    unsigned guards;   /* Disabled guards, as a mask of enum consensus_guard. */
-    uint64_t sabotage; /* Contract violations, as a mask of 1 << enum sabotage. */
+    unsigned guards;        /* Disabled guards, as a mask of enum consensus_guard. */
+    sabotage_mask sabotage; /* Contract violations. */
 };
 
 /* Runs one seed. Returns true if it found no violation. */
@@ -125,12 +125,12 @@ static const struct omission {
     {{GUARD_IMMEDIATE_RETRY, 0}, "retry_at_once (G12)", SCENARIO(FIRST_COMMIT)},
     {{GUARD_HOLD_UNTIL_DURABLE, 0}, "hold_until_durable", 1},
     {{GUARD_LOG_START, 0}, "log_start (G13)", SCENARIO(LOST_RESPONSE)},
-    {{0, UINT64_C(1) << SABOTAGE_COMPLETED_SYNCHRONOUSLY}, "completion later (G10)", 0},
-    {{0, UINT64_C(1) << SABOTAGE_COMPLETED_OUT_OF_ORDER}, "completion in order (G10)", 0},
-    {{0, UINT64_C(1) << SABOTAGE_APPEND_FAILS}, "appends that succeed (G10)", 0},
-    {{0, UINT64_C(1) << SABOTAGE_TERM_FAILS}, "terms that succeed (G10)", 0},
-    {{0, UINT64_C(1) << SABOTAGE_INSTALL_FAILS}, "installs that succeed (G10)", 0},
-    {{0, UINT64_C(1) << SABOTAGE_SEND_FAILS}, "sends that return 0 (G10)", 0},
+    {{0, SABOTAGE_BIT(SABOTAGE_COMPLETED_SYNCHRONOUSLY)}, "completion later (G10)", 0},
+    {{0, SABOTAGE_BIT(SABOTAGE_COMPLETED_OUT_OF_ORDER)}, "completion in order (G10)", 0},
+    {{0, SABOTAGE_BIT(SABOTAGE_APPEND_FAILS)}, "appends that succeed (G10)", 0},
+    {{0, SABOTAGE_BIT(SABOTAGE_TERM_FAILS)}, "terms that succeed (G10)", 0},
+    {{0, SABOTAGE_BIT(SABOTAGE_INSTALL_FAILS)}, "installs that succeed (G10)", 0},
+    {{0, SABOTAGE_BIT(SABOTAGE_SEND_FAILS)}, "sends that return 0 (G10)", 0},
 };
 enum { OMISSIONS = sizeof omissions / sizeof omissions[0] };
 
@@ -174,7 +174,8 @@ int main(int argc, char **argv)
     unsigned runs = argc > 1 ? (unsigned)strtoul(argv[1], NULL, 0) : 20;
     uint64_t first = argc > 2 ? strtoull(argv[2], NULL, 0) : 1;
     unsigned guards = argc > 3 ? (unsigned)strtoul(argv[3], NULL, 0) : GUARD_ALL;
-    struct broken broken = {GUARD_ALL & ~guards, argc > 5 ? (unsigned)strtoul(argv[5], NULL, 0) : 0};
+    struct broken broken = {GUARD_ALL & ~guards,
+                            argc > 5 ? SABOTAGE_BIT(strtoul(argv[5], NULL, 0) % SABOTAGES) : 0};
     bool is_intact = broken.guards == 0 && broken.sabotage == 0;
     unsigned bad = 0;
     printf("seeds %llu to %llu, guards 0x%x\n", (unsigned long long)first,

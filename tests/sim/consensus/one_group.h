@@ -5,6 +5,7 @@
 #define SIM_CONSENSUS_ONE_GROUP_H
 
 #include "helper_cluster.h"
+#include "node/env/sabotage.h"
 #include "tests/sim/consensus/verifier.h"
 #include "tests/sim/env/env_sim.h"
 
@@ -18,8 +19,8 @@ struct one_group {
     uint64_t restart_at_ms[MAX_NODES];
     bool frozen[MAX_NODES];
     uint64_t acked_before;
-    unsigned small_limits; /* Lowered limits, as a mask of 1 << enum scaled_limit. */
-    uint64_t sabotage;     /* A mask of 1 << enum sabotage. */
+    unsigned small_limits;  /* Lowered limits, as a mask of 1 << enum scaled_limit. */
+    sabotage_mask sabotage; /* The enabled sabotages. */
     struct verifier verifier;
 };
 

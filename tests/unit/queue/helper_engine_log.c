@@ -401,7 +401,7 @@ void rig_stop(struct rig *r)
 
 void rig_sabotage(struct rig *r, enum sabotage sabotage)
 {
-    r->env->sabotage |= UINT64_C(1) << sabotage;
+    r->env->sabotage |= SABOTAGE_BIT(sabotage);
 }
 
 void rig_run(struct rig *r, uint64_t duration_ms)

@@ -1,0 +1,88 @@
+/* A partition's part in transactions (KIP-98, KIP-890).
+ *
+ * A transaction is open in a partition from its first batch to its marker. Before the leader proposes the
+ * first batch, it asks the transaction's coordinator whether the partition belongs to the transaction. A
+ * batch that arrives late therefore cannot open a transaction that no coordinator would end.
+ *
+ * Invariants:
+ * - The open transactions are derived from the committed log and are part of the snapshot. A producer with an
+ *   open transaction never expires.
+ * - The last stable offset never decreases, and every transaction that begins below it is decided.
+ * - A marker that is delivered twice, however late, ends only the transaction that it was written for. */
+#ifndef PARTITION_TRANSACTIONS_TRANSACTIONS_H
+#define PARTITION_TRANSACTIONS_TRANSACTIONS_H
+
+#include "node/partition/partition.h"
+#include "node/partition/transactions/producer_view.h"
+#include "proto/marker.h"
+
+/* Returns the first offset of the oldest open transaction, or the high watermark if there is none. */
+int64_t partition_last_stable_offset(const struct partition *p);
+/* Calls `each` for every producer that has a committed batch or marker. */
+void partition_each_producer(const struct partition *p,
+                             void (*each)(void *data, const struct producer_view *producer), void *data);
+
+/* ---- verification ---- */
+
+/* A producer's claim that the partition is part of its current transaction. */
+struct transaction_claim {
+    const char *transactional_id;
+    int64_t producer_id;
+    int16_t producer_epoch;
+    /* Version 2 of the protocol: the coordinator adds the partition, and starts a transaction if necessary.
+     */
+    bool adds_partition;
+};
+
+/* The partition's question to the coordinator. It stays in place until the verifier has called `done`. */
+struct transaction_question {
+    struct transaction_claim claim;
+    uint64_t raft_group_id;
+    /* `status` is 0, ERR_INVALID_TRANSACTION_STATE, ERR_FENCED_PRODUCER, ERR_UNKNOWN_PRODUCER,
+     * ERR_TOO_LARGE (too many partitions), or ERR_TRANSACTION_UNVERIFIED if no coordinator gave a result. */
+    void (*done)(struct transaction_question *question, int status);
+};
+
+/* Sets the function that asks the coordinator. It must call `done` exactly once, within a few seconds, before
+ * the broker is destroyed, and never from inside the call. Without a verifier, no transaction is accepted. */
+void broker_set_verifier(struct broker *b, void (*verify)(void *data, struct transaction_question *question),
+                         void *data);
+
+struct transaction_join_req {
+    void *data;
+    struct transaction_claim claim; /* Set by the caller, and valid until the callback. */
+
+    void (*cb)(struct transaction_join_req *req, int status); /* private from here */
+    struct list node;
+    struct env_task task;
+    int status;
+};
+/* Verifies a claim ahead of its batch; partition_produce does this by itself where necessary. `cb` receives
+ * 0, an error of the question or of partition_check_leader, or ERR_TOO_MANY_PRODUCERS. If the callback of a
+ * success calls partition_produce, that batch is ordered like a batch without a transaction, and is rejected
+ * if a marker has come in between. On an internal topic, a transactional batch has the base sequence -1. */
+void partition_join_transaction(struct partition *p, struct transaction_join_req *req,
+                                void (*cb)(struct transaction_join_req *req, int status));
+
+/* ---- markers ---- */
+
+struct marker_req {
+    void *data;
+
+    void (*cb)(struct marker_req *req, int status); /* private from here */
+    struct list node;
+    struct env_task task;
+    int status;
+};
+/* Appends a marker after the producer's proposed batches. The partition sets `first_offset` and
+ * `timestamp_ms`. Markers may use the disk's reserve, and are exempt from min.insync.replicas and the limit
+ * on producers.
+ *
+ * `cb` receives 0 once this marker, or an earlier copy of it, is committed and applied. It also receives 0 if
+ * the marker is obsolete, because the partition has seen a later epoch or decision of the producer. A forced
+ * abort (decision -1) fails with ERR_INVALID_TRANSACTION_STATE if the producer has no open transaction, and
+ * with ERR_FENCED_PRODUCER if that has another epoch. After any other error the caller must retry. */
+void partition_write_marker(struct partition *p, struct marker_req *req, const struct marker *marker,
+                            void (*cb)(struct marker_req *req, int status));
+
+#endif

@@ -1,0 +1,26 @@
+/* The aborted transactions of a log. The list is derived from the abort markers that the log holds
+ * (proto/marker.h), so it follows appends, truncation, catch-up, retention and compaction, and survives a
+ * restart. A transaction that wrote nothing to this log is not listed. */
+#ifndef STORAGE_LOG_LOG_ABORTS_H
+#define STORAGE_LOG_LOG_ABORTS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct log;
+
+struct log_abort {
+    int64_t producer_id;
+    int64_t first_offset;
+    int64_t marker_offset;
+};
+
+/* Calls `each` for the transactions that begin below `to_offset` and whose marker is at or after
+ * `from_offset`, in the order of their markers. */
+void log_each_abort(const struct log *log, int64_t from_offset, int64_t to_offset,
+                    void (*each)(void *data, const struct log_abort *abort), void *data);
+/* Returns true if the producer's batch at `offset` belongs to an aborted transaction. The offset must be
+ * below the last stable offset. */
+bool log_is_aborted(const struct log *log, int64_t producer_id, int64_t offset);
+
+#endif

@@ -1,0 +1,60 @@
+/* Rewrites the sealed segments of a log without some of their records. The cleaner (partition/cleaner)
+ * decides which records stay; this module keeps the log valid and survives a crash at any step.
+ *
+ * Raft indexes and offsets do not change. A run of removed entries is replaced by a gap, a control batch that
+ * stands for several indexes and offsets (proto/batch.h). Barriers and configuration changes always stay.
+ * Commands and state entries are removed, because the snapshot includes their effect. Reads skip gaps, and a
+ * read that is in flight keeps the file that it has started on. */
+#ifndef STORAGE_LOG_LOG_REWRITE_H
+#define STORAGE_LOG_LOG_REWRITE_H
+
+#include "node/storage/log/log.h"
+#include "node/storage/throttle.h"
+#include "proto/batch.h"
+
+enum log_verdict { LOG_KEEP, LOG_DROP, LOG_REPLACE };
+
+struct log_rewrite_req {
+    /* Set by the caller. */
+    void *data;
+    /* The rewrite covers the segments that have an offset in [from_offset, below_offset), oldest first. */
+    int64_t from_offset;
+    int64_t below_offset;
+    /* Only sealed segments that end at or below this index are rewritten. It must not exceed the index of
+     * the durable snapshot. */
+    uint64_t limit_index;
+    struct throttle *throttle; /* Limits the rate of reading. May be NULL. */
+    /* Decides about one data batch or marker, whose CRC has been checked. It is called in offset order for
+     * all batches of the covered segments, including those outside the range. For LOG_REPLACE it appends a
+     * sealed batch with the same base offset, last offset delta and leader epoch to the empty `replacement`;
+     * that batch may have no records. Runs on a worker thread, never concurrently with itself. */
+    enum log_verdict (*filter)(void *data, const struct batch_header *header, const void *batch,
+                               struct bytes *replacement);
+
+    /* Progress. Updated on the event loop while the rewrite runs. */
+    uint64_t total_bytes; /* Size of the covered segments. */
+    uint64_t read_bytes;
+    uint64_t written_bytes;
+
+    void (*cb)(struct log_rewrite_req *req, int status); /* private from here */
+    void *private_;
+};
+
+/* Returns the offset below which all records are in sealed segments that end at or below `limit_index`. */
+int64_t log_rewritable_offset(const struct log *log, uint64_t limit_index);
+
+/* Starts a rewrite; a log runs one at a time. Neighbouring segments are merged if the result fits into one,
+ * and a segment that would not change is left alone. Each replacement is atomic and durable before the next
+ * begins. `cb` runs exactly once, never from inside this call, with:
+ *
+ *   0              All covered segments are rewritten, durably.
+ *   ERR_NO_SPACE   The disk is too full for a copy. The log stays usable.
+ *   ERR_CANCELED   log_rewrite_cancel was called, or the log was closed, reset or truncated in the range.
+ *   other errors   The log has failed or is corrupt, as after a read.
+ *
+ * After an error, some of the oldest covered segments may have been replaced. */
+void log_rewrite(struct log *log, struct log_rewrite_req *req,
+                 void (*cb)(struct log_rewrite_req *req, int status));
+void log_rewrite_cancel(struct log_rewrite_req *req);
+
+#endif

@@ -1,0 +1,15 @@
+/* The names of the transaction states (see transaction_view.h). */
+#include "node/transaction/transaction_view.h"
+
+const char *transaction_state_name(enum transaction_state state)
+{
+    static const char *const names[TRANSACTION_STATES] = {
+        [TRANSACTION_EMPTY] = "Empty",
+        [TRANSACTION_ONGOING] = "Ongoing",
+        [TRANSACTION_PREPARE_COMMIT] = "PrepareCommit",
+        [TRANSACTION_PREPARE_ABORT] = "PrepareAbort",
+        [TRANSACTION_COMPLETE_COMMIT] = "CompleteCommit",
+        [TRANSACTION_COMPLETE_ABORT] = "CompleteAbort",
+    };
+    return (unsigned)state < TRANSACTION_STATES ? names[state] : "Unknown";
+}
