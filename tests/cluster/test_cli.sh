@@ -151,9 +151,9 @@ expect 0 '^\[\]$' flotilla group members solo --json
 expect 0 'deleted solo' flotilla group delete solo
 expect 1 'unknown group.*group list' flotilla group describe solo
 
-expect 0 'already at feature level 4' flotilla cluster upgrade
-expect 0 '"previous_feature_level":4,"feature_level":4,"dry_run":true' flotilla cluster upgrade --dry-run --json
-expect 0 '"max_feature_level":4.*"feature_level":4' flotilla cluster status --json
+expect 0 'already at feature level 5' flotilla cluster upgrade
+expect 0 '"previous_feature_level":5,"feature_level":5,"dry_run":true' flotilla cluster upgrade --dry-run --json
+expect 0 '"max_feature_level":5.*"feature_level":5' flotilla cluster status --json
 expect 0 'draining and leads 0' flotilla cluster drain 1 --timeout 20s
 expect 0 'may lead again' flotilla cluster drain 1 --undo
 expect 1 'no node 9' flotilla cluster drain 9

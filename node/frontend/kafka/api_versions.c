@@ -1,7 +1,28 @@
-/* Handles ApiVersions, which lists the supported APIs and their version ranges. */
+/* Handles ApiVersions, which lists the supported APIs, their version ranges, and Kafka's features. */
+#include "node/base/feature_level.h"
 #include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/release.h"
+#include "node/service/metadata_view.h"
 
 #include <ctype.h>
+
+/* A feature of Kafka (KIP-584). Clients choose protocols by the finalized versions. */
+struct feature {
+    const char *name;
+    int16_t min_version; /* 0 if the feature can be disabled. */
+    int16_t version;     /* The highest supported version. */
+    uint32_t level;      /* The cluster's feature level from which `version` is finalized. */
+};
+
+static const struct feature features[] = {
+    {"metadata.version", KAFKA_METADATA_VERSION, KAFKA_METADATA_VERSION, FEATURE_BASE},
+};
+
+enum {
+    FEATURE_COUNT = sizeof(features) / sizeof(features[0]),
+    /* Older clients fail on a supported range that begins at 0 (KAFKA-17011). */
+    OLDEST_WITH_ZERO_MINIMUM = 4,
+};
 
 /* Returns UNSUPPORTED_VERSION if the client uses a newer version of this API than the node. The response then
  * uses version 0, which every client can parse, and the client retries with a version from the response's
@@ -38,8 +59,27 @@ static int16_t check_software(const struct request *r)
     return KAFKA_ERR_INVALID_REQUEST;
 }
 
+/* The response's lists must have room for FEATURE_COUNT items. */
+static void list_features(const struct request *r, struct kafka_api_versions_response *response)
+{
+    uint32_t level = view_feature_level(request_session(r)->service);
+    /* Clients keep the features of the highest epoch, so a node with stale metadata cannot mislead them. */
+    response->finalized_features_epoch = level;
+    for (const struct feature *f = features; f < features + FEATURE_COUNT; f++) {
+        struct kafka_string name = kafka_string_of(f->name);
+        if (f->min_version > 0 || r->version >= OLDEST_WITH_ZERO_MINIMUM)
+            response->supported_features.items[response->supported_features.count++] =
+                (struct kafka_api_versions_response_supported_feature){name, f->min_version, f->version};
+        if (level >= f->level)
+            response->finalized_features.items[response->finalized_features.count++] =
+                (struct kafka_api_versions_response_finalized_feature){name, f->version, f->version};
+    }
+}
+
 void kafka_api_versions(struct request *r)
 {
+    struct kafka_api_versions_response_supported_feature supported[FEATURE_COUNT];
+    struct kafka_api_versions_response_finalized_feature finalized[FEATURE_COUNT];
     struct kafka_api_versions_response response = kafka_api_versions_response_default;
     response.error_code = check_version(r);
     if (response.error_code == KAFKA_ERR_NONE)
@@ -56,5 +96,8 @@ void kafka_api_versions(struct request *r)
         response.api_keys.items[response.api_keys.count++] =
             (struct kafka_api_versions_response_api_key){api->key, api->oldest_version, api->newest_version};
     }
+    response.supported_features.items = supported;
+    response.finalized_features.items = finalized;
+    list_features(r, &response);
     kafka_respond(r, &response);
 }

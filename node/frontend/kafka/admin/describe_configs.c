@@ -2,6 +2,7 @@
 #include "node/frontend/kafka/admin/config_view.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
+#include "node/frontend/kafka/release.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdarg.h>
@@ -143,6 +144,7 @@ static void describe_node(struct description *d, const struct node_config *confi
     struct node_address address = kafka_node_address(d->request, config->node_id);
     add_setting(d, "advertised.listeners", CONFIG_TYPE_STRING, "PLAINTEXT://%s",
                 address_format(address.host, address.port, text));
+    add_setting(d, "inter.broker.protocol.version", CONFIG_TYPE_STRING, KAFKA_RELEASE);
     add_setting(d, "log.dirs", CONFIG_TYPE_STRING, "%s", config->data_dir);
     add_setting(d, "num.partitions", CONFIG_TYPE_INT, "%" PRIu32, config->default_partitions);
     add_setting(d, "default.replication.factor", CONFIG_TYPE_INT, "%" PRIu32, config->default_replicas);

@@ -23,6 +23,22 @@ static void test_api_versions_lists_supported_versions_when_request_is_too_new(v
     assert_int_equal(response.error_code, KAFKA_ERR_INVALID_REQUEST);
 }
 
+static void test_api_versions_finalizes_metadata_version_in_epoch_of_feature_level(void **state)
+{
+    struct kafka_node *n = *state;
+    struct kafka_api_versions_request request = kafka_api_versions_request_default;
+    struct kafka_api_versions_response response;
+    request.client_software_name = request.client_software_version = kafka_string_of("test");
+    kafka_client_call(&n->client, KAFKA_API_API_VERSIONS, 3, &request, &response);
+    assert_int_equal(response.finalized_features_epoch,
+                     metadata_feature_level(cluster_metadata(n->cluster.nodes[0]->cluster)));
+    assert_true(kafka_string_is(response.finalized_features.items[0].name, "metadata.version"));
+    assert_int_equal(response.finalized_features.items[0].max_version_level, 25);
+    assert_true(response.supported_features.count > 0);
+    for (int32_t i = 0; i < response.supported_features.count; i++)
+        assert_true(response.supported_features.items[i].min_version > 0);
+}
+
 static void assert_closed_after(const struct kafka_node *n, const void *bytes, size_t size)
 {
     struct kafka_client other;
@@ -58,6 +74,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_api_versions_lists_supported_versions_when_request_is_too_new),
+        cmocka_unit_test(test_api_versions_finalizes_metadata_version_in_epoch_of_feature_level),
         cmocka_unit_test(test_malformed_request_closes_only_its_connection),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
