@@ -195,6 +195,18 @@ int batch_validate_records(const struct batch_header *header, const void *record
     return 0;
 }
 
+int32_t batch_find_keyless(const void *records, size_t size)
+{
+    struct record_fields f;
+    struct reader r;
+
+    reader_init(&r, records, size);
+    for (int32_t i = 0; reader_left(&r) > 0 && record_read(&r, &f); i++)
+        if (f.key == NULL)
+            return i;
+    return -1;
+}
+
 /* ---- control batches ---- */
 
 void batch_control_encode(struct bytes *out, const struct batch_control *control)

@@ -149,6 +149,9 @@ struct batch_timestamps {
 int batch_validate_records(const struct batch_header *header, const void *records, size_t size,
                            struct batch_timestamps *timestamps, char *reason, size_t reason_size);
 
+/* Returns the position of the first of these validated records that has a null key, or -1. */
+int32_t batch_find_keyless(const void *records, size_t size);
+
 /* Writes `header` before the records, which start at data + BATCH_HEADER_SIZE, and computes the CRC. Ignores
  * the `magic` and `crc` fields of `header`. */
 void batch_seal(void *data, const struct batch_header *header);

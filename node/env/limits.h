@@ -14,7 +14,7 @@
     X(LOAD_CHUNK, "load_chunks")                                                                             \
     X(INLINE_VALIDATION, "worker_validations")                                                               \
     X(JOURNAL, "journal_compactions")                                                                        \
-    X(COMPACTED_LOG, "log_compactions")                                                                      \
+    X(INTERNAL_LOG, "internal_log_trims")                                                                    \
     X(METADATA_LOG, "metadata_log_trims")                                                                    \
     X(PRIVATE_LOG, "private_log_trims")                                                                      \
     X(SIDE_RUN, "side_runs_sealed")                                                                          \

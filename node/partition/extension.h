@@ -3,7 +3,7 @@
  *
  * An extension keeps its state in the partition's own log, as state entries (raft_group_propose_state), and
  * in the partition's snapshot. Unlike with a partition_state_machine, clients still write to the topic, and
- * its records are deleted by retention rather than by compaction. */
+ * its records are not deleted merely because the snapshot covers them. */
 #ifndef PARTITION_EXTENSION_H
 #define PARTITION_EXTENSION_H
 

@@ -5,7 +5,7 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/env/limits.h"
-#include "node/partition/compaction.h"
+#include "node/partition/internal_topic.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -60,7 +60,7 @@ static void on_wake(struct env_task *task)
     retention_apply_start(p);
     if (p->machine != NULL) {
         p->machine->leading(p->state, leads, raft_group_term(p->group));
-        compaction_run(p->broker->env, p->group);
+        internal_topic_trim(p->broker->env, p->group);
     }
     if (leads)
         p->announced_high_watermark = p->high_watermark;
@@ -206,7 +206,7 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     list_init(&p->watchers);
     p->machine = broker_state_machine(b, topic->name);
     if (p->machine != NULL) {
-        compaction_configure(p->broker->env, &p->config);
+        internal_topic_configure(p->broker->env, &p->config);
         p->state = p->machine->create(p->machine->data, p);
     } else if (b->extension != NULL) {
         p->extension = b->extension;
@@ -284,7 +284,7 @@ void partition_configure(struct partition *p, const struct topic_config *config)
 {
     p->config = *config;
     if (p->machine != NULL)
-        compaction_configure(p->broker->env, &p->config);
+        internal_topic_configure(p->broker->env, &p->config);
     if (partition_is_running(p))
         log_configure(raft_group_log(p->group), segment_bytes(p), p->config.segment_ms);
 }

@@ -18,7 +18,7 @@
 #include "node/base/memory.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
-#include "node/partition/compaction.h"
+#include "node/partition/internal_topic.h"
 #include <inttypes.h>
 
 /* Every trim costs a log entry and a snapshot, so a private partition waits until it frees this much. */
@@ -49,7 +49,7 @@ static int64_t oldest_allowed_ms(const struct partition *p)
 static int64_t wanted_start(const struct partition *p, int64_t oldest_ms)
 {
     int64_t wanted = partition_start_offset(p);
-    if (!p->config.cleanup_delete || (p->config.retention_ms < 0 && p->config.retention_bytes < 0))
+    if (!topic_config_deletes(&p->config) || (p->config.retention_ms < 0 && p->config.retention_bytes < 0))
         return wanted;
     if (env_sabotaged(p->broker->env, SABOTAGE_RETENTION_TOO_EARLY))
         return p->high_watermark;
@@ -174,7 +174,7 @@ static void partition_retain(struct partition *p)
 {
     retention_apply_start(p);
     if (p->machine != NULL) {
-        compaction_run(p->broker->env, p->group);
+        internal_topic_trim(p->broker->env, p->group);
     } else if (p->is_private) {
         check_private(p);
     } else {

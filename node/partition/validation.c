@@ -94,6 +94,16 @@ static int check_timestamps(struct validation *v, const struct batch_timestamps 
     return 0;
 }
 
+static int check_keys(struct validation *v, const struct records *records, const struct topic_config *config)
+{
+    int32_t keyless = topic_config_compacts(config) ? batch_find_keyless(records->data, records->size) : -1;
+    if (keyless < 0)
+        return 0;
+    return reject(v, ERR_INVALID_ARGUMENT,
+                  "record %" PRId32 " of the batch has no key; a topic with cleanup.policy=compact needs one",
+                  keyless);
+}
+
 /* Corrects v->header. Only the broker may set the log-append-time and delete-horizon bits, so they are
  * cleared. The log-append-time bit may also remain from an earlier attempt to propose the same bytes. */
 static void repair_header(struct validation *v, const struct batch_timestamps *timestamps)
@@ -146,6 +156,8 @@ static int check_and_convert(struct validation *v, const struct slice *batch, co
     struct batch_timestamps timestamps;
     int status = batch_validate_records(&v->header, records->data, records->size, &timestamps, v->reason,
                                         sizeof v->reason);
+    if (status == 0)
+        status = check_keys(v, records, &options->config);
     if (status != 0)
         return status;
     v->has_timestamps = timestamps.min_ms <= timestamps.max_ms;

@@ -39,7 +39,8 @@ struct validation {
 /* Validates `batch`, and may rewrite its header in place. Fills `v`. Returns 0, VALIDATION_GAVE_UP with the
  * batch unchanged, or
  *   ERR_CORRUPT            the length or the CRC is wrong
- *   ERR_INVALID_ARGUMENT   the batch is intact, but its header, compressed stream or records are invalid
+ *   ERR_INVALID_ARGUMENT   the batch is intact, but its header, compressed stream or records are invalid,
+ *                          or the topic is compacted and a record has no key
  *   ERR_UNSUPPORTED        it is transactional
  *   ERR_TOO_LARGE          it exceeds max.message.bytes as sent or as stored, or BATCH_MAX_SIZE uncompressed
  *   ERR_INVALID_TIMESTAMP  a record is outside message.timestamp.{before,after}.max.ms

@@ -171,7 +171,17 @@ static int check_settings(struct controller_request *r, struct topic_config *con
     if (rc == 0) {
         rc = topic_config_check(config, reason, sizeof reason);
     }
-    return rc == 0 ? 0 : controller_reject(r, rc, "%s", reason);
+    if (rc != 0) {
+        return controller_reject(r, rc, "%s", reason);
+    }
+    if (topic_config_compacts(config) &&
+        metadata_feature_level(r->cluster->metadata_log.metadata) < FEATURE_COMPACTION) {
+        return controller_reject(
+            r, ERR_INVALID_CONFIG,
+            "cleanup.policy=compact needs feature level %d: run flotilla cluster upgrade",
+            FEATURE_COMPACTION);
+    }
+    return 0;
 }
 
 static int check_partition_count(struct controller_request *r, uint32_t partitions, uint32_t added)

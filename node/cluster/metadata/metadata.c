@@ -295,6 +295,7 @@ static void configure_private(struct topic_config *config)
     /* A dead letter or a batch adds headers to a message of the largest size. */
     enum { OVERHEAD_BYTES = 1 << 20 };
     config->log_append_time = true;
+    config->cleanup = TOPIC_CLEANUP_DELETE;
     config->retention_ms = config->retention_bytes = -1;
     config->segment_bytes = 16 << 20;
     config->max_message_bytes = MESSAGE_BODY_MAX + MESSAGE_HEADER_BYTES_MAX + OVERHEAD_BYTES;

@@ -103,23 +103,23 @@ static const char *parse_ratio(const char *text, int64_t *value)
     struct token token = token_of(text);
     char *end;
     double ratio = strtod(token.data, &end);
-    *value = 0;
-    bool is_number = token.size > 0 && end == token.data + token.size;
-    return is_number && ratio >= 0 && ratio <= 1 ? NULL : "allowed: a number from 0 to 1";
+    bool is_valid = token.size > 0 && end == token.data + token.size && ratio >= 0 && ratio <= 1;
+    *value = is_valid ? (int64_t)(ratio * TOPIC_RATIO_ONE + 0.5) : 0;
+    return is_valid ? NULL : "allowed: a number from 0 to 1";
 }
 
-static const char *parse_cleanup_policy(const char *text, int64_t *deletes)
+static const char *parse_cleanup_policy(const char *text, int64_t *cleanup)
 {
     struct token item;
-    *deletes = false;
+    *cleanup = 0;
     for (const char *cursor = list_begin(text); list_next(&cursor, &item);) {
-        if (token_is(item, "compact")) {
-            return "log compaction is not supported, allowed: delete, or an empty list to keep all records";
+        if (token_is(item, "delete")) {
+            *cleanup |= TOPIC_CLEANUP_DELETE;
+        } else if (token_is(item, "compact")) {
+            *cleanup |= TOPIC_CLEANUP_COMPACT;
+        } else {
+            return "allowed: delete, compact, both, or an empty list to keep all records";
         }
-        if (!token_is(item, "delete")) {
-            return "allowed: delete, or an empty list to keep all records";
-        }
-        *deletes = true;
     }
     return NULL;
 }
@@ -200,7 +200,6 @@ static const char *parse_format_version(const char *text, int64_t *value)
 #define UNLISTED(reason)        .support = TOPIC_CONFIG_UNLISTED, .help = "No effect: " reason
 
 #define ALWAYS_SYNCED     "every write is synced before it is acknowledged"
-#define NO_COMPACTION     "there is no log compaction"
 #define NO_REMOTE_STORAGE "there is no remote storage"
 #define OWN_THROTTLE      "catch-up is limited per node, by throttle-max-bytes-per-second"
 #define OWN_INDEX         "the index adapts to the size of the segment"
@@ -210,7 +209,8 @@ static const char *parse_format_version(const char *text, int64_t *value)
  * valid. */
 static const struct topic_config_key keys[] = {
     {"cleanup.policy", "log.cleanup.policy", PARSED(LIST, "delete", parse_cleanup_policy),
-     SUPPORTED(cleanup_delete, "delete: retention.ms and retention.bytes apply; empty: records are kept")},
+     SUPPORTED(cleanup, "delete: retention.ms and retention.bytes apply; compact: the latest record of each "
+                        "key is kept; empty: all records are kept")},
     {"compression.gzip.level", "compression.gzip.level", INT("-1", -1, 9), .parse = parse_gzip_level,
      SUPPORTED(gzip_level, "Level for compression.type=gzip: 1 to 9, or -1 for the default of zlib")},
     {"compression.lz4.level", "compression.lz4.level", INT("9", 1, 17),
@@ -220,7 +220,8 @@ static const struct topic_config_key keys[] = {
                "Codec of stored batches: producer (as sent), uncompressed, gzip, snappy, lz4, zstd")},
     {"compression.zstd.level", "compression.zstd.level", INT("3", -131072, 22),
      SUPPORTED(zstd_level, "Level for compression.type=zstd: -131072 to 22")},
-    {"delete.retention.ms", "log.cleaner.delete.retention.ms", LONG("86400000", 0), NO_EFFECT(NO_COMPACTION)},
+    {"delete.retention.ms", "log.cleaner.delete.retention.ms", LONG("86400000", 0),
+     SUPPORTED(delete_retention_ms, "How long a tombstone stays readable after its first compaction")},
     {"file.delete.delay.ms", "log.segment.delete.delay.ms", LONG("60000", 0),
      NO_EFFECT("a segment is deleted as soon as it is no longer needed")},
     {"flush.messages", "log.flush.interval.messages", LONG(LONG_MAX_TEXT, 1), NO_EFFECT(ALWAYS_SYNCED)},
@@ -234,7 +235,8 @@ static const struct topic_config_key keys[] = {
     {"local.retention.bytes", "log.local.retention.bytes", LONG("-2", -2), NO_EFFECT(NO_REMOTE_STORAGE)},
     {"local.retention.ms", "log.local.retention.ms", LONG("-2", -2), NO_EFFECT(NO_REMOTE_STORAGE)},
     {"max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms", LONG(LONG_MAX_TEXT, 1),
-     FIELD(max_compaction_lag_ms), NO_EFFECT(NO_COMPACTION)},
+     SUPPORTED(max_compaction_lag_ms,
+               "Age at which a record is compacted regardless of min.cleanable.dirty.ratio")},
     {"max.message.bytes", "message.max.bytes", INT("1048588", 0, INT32_MAX),
      SUPPORTED(max_message_bytes,
                "Largest record batch, after compression; values above 67108864 act as 67108864")},
@@ -252,9 +254,9 @@ static const struct topic_config_key keys[] = {
      SUPPORTED(log_append_time,
                "Source of record timestamps: CreateTime (producer) or LogAppendTime (leader)")},
     {"min.cleanable.dirty.ratio", "log.cleaner.min.cleanable.ratio", PARSED(RATIO, "0.5", parse_ratio),
-     NO_EFFECT(NO_COMPACTION)},
-    {"min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms", LONG("0", 0), FIELD(min_compaction_lag_ms),
-     NO_EFFECT(NO_COMPACTION)},
+     SUPPORTED(min_dirty_ratio, "Share of a partition that must be uncompacted before a compaction starts")},
+    {"min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms", LONG("0", 0),
+     SUPPORTED(min_compaction_lag_ms, "Age below which a record is not compacted")},
     {"min.insync.replicas", "min.insync.replicas", INT("1", 1, INT32_MAX),
      SUPPORTED(min_insync_replicas, "In-sync replicas required for acks=all, capped at the replica count; a "
                                     "majority is always required")},

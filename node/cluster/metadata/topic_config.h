@@ -14,11 +14,15 @@ enum {
     TOPIC_CONFIG_ENTRIES_MAX = 64, /* Limit on settings per topic and per request. */
     TOPIC_CONFIG_VALUE_MAX = 1024, /* Limit on the length of a value, in bytes. */
     TOPIC_COMPRESSION_PRODUCER = -1,
+    TOPIC_RATIO_ONE = 1000000, /* A ratio is stored in millionths. */
 };
+
+/* The items of cleanup.policy. */
+enum topic_cleanup { TOPIC_CLEANUP_DELETE = 1 << 0, TOPIC_CLEANUP_COMPACT = 1 << 1 };
 
 /* The effective configuration of a topic: the defaults, overridden by the topic's own settings. */
 struct topic_config {
-    bool cleanup_delete;     /* True if cleanup.policy contains "delete", so the retention limits apply. */
+    uint32_t cleanup;        /* Bits of enum topic_cleanup. The retention limits apply only with DELETE. */
     int64_t retention_ms;    /* -1 means no limit. */
     int64_t retention_bytes; /* Limit per partition; a negative value means no limit. */
     uint64_t segment_bytes;
@@ -32,10 +36,21 @@ struct topic_config {
     bool log_append_time;            /* True if message.timestamp.type is LogAppendTime. */
     int64_t timestamp_before_max_ms; /* INT64_MAX means no limit. */
     int64_t timestamp_after_max_ms;
-    /* The two compaction lags have no effect; they are only validated against each other. */
     int64_t min_compaction_lag_ms;
-    int64_t max_compaction_lag_ms;
+    int64_t max_compaction_lag_ms; /* INT64_MAX means no limit. */
+    int64_t delete_retention_ms;
+    uint32_t min_dirty_ratio; /* From 0 to TOPIC_RATIO_ONE. */
 };
+
+static inline bool topic_config_deletes(const struct topic_config *config)
+{
+    return (config->cleanup & TOPIC_CLEANUP_DELETE) != 0;
+}
+
+static inline bool topic_config_compacts(const struct topic_config *config)
+{
+    return (config->cleanup & TOPIC_CLEANUP_COMPACT) != 0;
+}
 
 enum topic_config_type {
     TOPIC_CONFIG_BOOLEAN,

@@ -21,7 +21,12 @@ const char *topic_setting(const struct topic_meta *topic, const char *name)
 {
     bool found;
     size_t at = position(topic, name, &found);
-    return found ? topic->config_values[at] : NULL;
+    if (found) {
+        return topic->config_values[at];
+    }
+    /* Kafka's tools expect this value. An internal topic does keep the latest state of each key, but in its
+     * snapshot (partition/internal_topic.h). */
+    return topic->internal && strcmp(name, "cleanup.policy") == 0 ? "compact" : NULL;
 }
 
 static void insert(struct topic_meta *topic, size_t at, const char *name, const char *value)

@@ -81,7 +81,8 @@ struct record_deletion {
     int64_t offset; /* Records below this offset are deleted. May be DELETE_TO_HIGH_WATERMARK. */
 
     /* Results. */
-    /* Error for which the partition was skipped. If it is 0, the callback's status applies. */
+    /* Error for which the partition was skipped: ERR_UNSUPPORTED if cleanup.policy is compact alone. If it is
+     * 0, the callback's status applies. */
     int status;
     int64_t start_offset; /* The new log start offset. */
 };

@@ -96,10 +96,9 @@ static void test_invalid_value_is_rejected_with_reason(void **state)
         {"unclean.leader.election.enable", "true", "never becomes leader"},
         {"remote.storage.enable", "TRUE", "no remote storage"},
         {"message.timestamp.difference.max.ms", "5", "use message.timestamp.before.max.ms"},
-        {"cleanup.policy", "delete,compact", "compaction is not supported"},
+        {"cleanup.policy", "delete,Compact", "allowed: delete, compact"},
         {"cleanup.policy", "delete,", "allowed: delete"},
         {"message.timestamp.type", "createtime", "allowed: CreateTime, LogAppendTime"},
-        {"cleanup.policy", "compact", "allowed: delete"},
         {"retention.mss", "1", "did you mean retention.ms?"},
         {"zookeeper", "1", "unknown setting zookeeper"},
     };
@@ -123,7 +122,7 @@ static void test_values_that_kafka_allows_are_accepted(void **state)
 {
     (void)state;
     static const char *const legal[][2] = {
-        {"cleanup.policy", " delete , delete"},
+        {"cleanup.policy", " delete , compact,delete"},
         {"compression.type", " gzip"},
         {"compression.zstd.level", "-131072"},
         {"compression.zstd.level", "22"},
@@ -150,11 +149,12 @@ static void test_values_that_kafka_allows_are_accepted(void **state)
             fail_msg("%s", reason);
         }
     }
-    assert_true(config.cleanup_delete);
+    assert_int_equal(config.cleanup, TOPIC_CLEANUP_DELETE | TOPIC_CLEANUP_COMPACT);
+    assert_int_equal(config.min_dirty_ratio, TOPIC_RATIO_ONE / 10);
     assert_int_equal(config.retention_ms, 5);
     assert_int_equal(config.segment_bytes, INT32_MAX);
     assert_int_equal(topic_config_set(&config, "cleanup.policy", "", reason, sizeof reason), 0);
-    assert_false(config.cleanup_delete);
+    assert_int_equal(config.cleanup, 0);
 }
 
 static void assert_resolved(const char *current, enum topic_config_operation operation, const char *operand,

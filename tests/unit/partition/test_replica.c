@@ -183,12 +183,12 @@ static void test_retention_advances_start_offset_after_commit(void **state)
     assert_int_equal(f->group->count, 2); /* Nothing is proposed without retention limits. */
 
     f->topic.config.retention_ms = 5000;
-    f->topic.config.cleanup_delete = false;
+    f->topic.config.cleanup = TOPIC_CLEANUP_COMPACT;
     broker_replica_callbacks.configure(f->broker, &f->topic, &f->meta);
     fake_env_advance(&f->env, 1000);
-    assert_int_equal(f->group->count, 2); /* An empty cleanup.policy keeps all records. */
+    assert_int_equal(f->group->count, 2); /* Retention applies only with cleanup.policy=delete. */
 
-    f->topic.config.cleanup_delete = true;
+    f->topic.config.cleanup = TOPIC_CLEANUP_DELETE;
     broker_replica_callbacks.configure(f->broker, &f->topic, &f->meta);
     fake_env_advance(&f->env, 1000);
     assert_int_equal(f->group->retention_oldest_ms, f->env.wall_ms - 5000);

@@ -421,6 +421,19 @@ static void test_max_message_bytes_applies_after_recompression(void **state)
     assert_reason(t, "after recompression");
 }
 
+static void test_record_without_key_is_rejected_on_compacted_topic(void **state)
+{
+    struct test *t = *state;
+    add_record(t, 0, 10);
+    configure(t, "cleanup.policy", "compact,delete");
+    for (enum batch_codec codec = BATCH_NONE; codec <= BATCH_ZSTD; codec++) {
+        assert_int_equal(send_records(t, codec), ERR_INVALID_ARGUMENT);
+        assert_non_null(strstr(t->result.reason, "record 0 of the batch has no key"));
+    }
+    t->records.data[4] = 0; /* The key's length: an empty key is a key. */
+    assert_int_equal(send_records(t, BATCH_NONE), 0);
+}
+
 #define TEST(function) cmocka_unit_test_setup_teardown(function, set_up, tear_down)
 
 int main(void)
@@ -438,6 +451,7 @@ int main(void)
         TEST(test_linked_lz4_blocks_are_recompressed_as_independent_blocks),
         TEST(test_snappy_stream_with_unknown_version_is_recompressed),
         TEST(test_zstd_frame_with_huge_window_is_recompressed),
+        TEST(test_record_without_key_is_rejected_on_compacted_topic),
         TEST(test_compression_type_converts_every_codec),
         TEST(test_higher_compression_level_produces_smaller_batch),
         TEST(test_max_message_bytes_applies_after_recompression),

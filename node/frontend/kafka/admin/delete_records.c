@@ -37,6 +37,12 @@ static void begin(struct admin_item *item, size_t index)
                          (size_t)m->topics.items[index].partitions.count, admin_item_done);
 }
 
+static int16_t error_from(int status)
+{
+    /* The topic's cleanup.policy is compact alone. */
+    return status == ERR_UNSUPPORTED ? KAFKA_ERR_POLICY_VIOLATION : kafka_error_from(status);
+}
+
 static bool encode_topic(const struct admin_call *call, size_t index,
                          struct kafka_delete_records_response_topic *t)
 {
@@ -51,7 +57,7 @@ static bool encode_topic(const struct admin_call *call, size_t index,
         const struct record_deletion *deletion = &deletions_of(call)[index][i];
         struct kafka_delete_records_response_partition *p = &t->partitions.items[i];
         p->partition_index = deletion->partition;
-        p->error_code = deletion->status != 0 ? kafka_error_from(deletion->status) : call->items[index].error;
+        p->error_code = deletion->status != 0 ? error_from(deletion->status) : call->items[index].error;
         p->low_watermark = p->error_code == KAFKA_ERR_NONE ? deletion->start_offset : -1;
     }
     return true;

@@ -108,9 +108,12 @@ static void test_list_valued_settings_support_append_and_subtract(void **state)
     static const char replicas[] = "leader.replication.throttled.replicas";
     struct kafka_node *n = *state;
     kafka_client_create_topic(&n->client, "lists", 1, 1);
-    assert_int_equal(change(n, "lists", "cleanup.policy", APPEND, "compact", false),
-                     KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "lists", "cleanup.policy", APPEND, "compact", false), 0);
+    assert_setting(n, "lists", "cleanup.policy", "delete,compact", 1);
     assert_int_equal(change(n, "lists", "cleanup.policy", SUBTRACT, "delete", false), 0);
+    assert_setting(n, "lists", "cleanup.policy", "compact", 1);
+    assert_int_equal(change(n, "lists", "cleanup.policy", APPEND, "other", false), KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "lists", "cleanup.policy", SUBTRACT, "compact", false), 0);
     assert_setting(n, "lists", "cleanup.policy", "", 1);
     assert_int_equal(change(n, "lists", "cleanup.policy", APPEND, "delete", false), 0);
     assert_setting(n, "lists", "cleanup.policy", "delete", 1);
@@ -120,6 +123,11 @@ static void test_list_valued_settings_support_append_and_subtract(void **state)
     assert_int_equal(change(n, "lists", "retention.ms", APPEND, "1", false), KAFKA_ERR_INVALID_CONFIG);
     assert_int_equal(change(n, "lists", "cleanup.policy", 4, "delete", false), KAFKA_ERR_INVALID_REQUEST);
     assert_int_equal(kafka_client_delete_topic(&n->client, "lists"), 0);
+}
+
+static void test_internal_topic_is_described_as_compacted(void **state)
+{
+    assert_setting(*state, "__consumer_offsets", "cleanup.policy", "compact", 1);
 }
 
 static void test_one_request_can_describe_many_topics(void **state)
@@ -190,6 +198,7 @@ int main(void)
         cmocka_unit_test(test_incremental_alter_configs_changes_only_listed_settings),
         cmocka_unit_test(test_ignored_kafka_settings_are_validated_and_can_be_read_back),
         cmocka_unit_test(test_list_valued_settings_support_append_and_subtract),
+        cmocka_unit_test(test_internal_topic_is_described_as_compacted),
         cmocka_unit_test(test_one_request_can_describe_many_topics),
         cmocka_unit_test(test_alter_configs_resets_omitted_settings),
         cmocka_unit_test(test_describe_configs_of_broker_returns_read_only_settings),

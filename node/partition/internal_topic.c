@@ -1,38 +1,38 @@
-/* Trims the logs of internal topics behind their snapshots (see compaction.h). */
-#include "node/partition/compaction.h"
+/* Trims the logs of internal topics behind their snapshots (see internal_topic.h). */
+#include "node/partition/internal_topic.h"
 
 #include "node/env/limits.h"
 #include <stdint.h>
 
 enum {
-    COMPACTION_SEGMENT_BYTES = 1024 * 1024,
-    COMPACTION_MESSAGE_BYTES = 16 * 1024 * 1024,
+    SEGMENT_BYTES = 1024 * 1024,
+    MESSAGE_BYTES = 16 * 1024 * 1024,
     /* A log is trimmed only when it is larger than this. */
-    COMPACTION_LOG_BYTES = 2 * COMPACTION_SEGMENT_BYTES,
+    LOG_BYTES = 2 * SEGMENT_BYTES,
     SMALL_SEGMENT_BYTES = 4 * 1024,
     SMALL_LOG_BYTES = 2 * SMALL_SEGMENT_BYTES,
 };
 
-void compaction_configure(const struct env *env, struct topic_config *config)
+void internal_topic_configure(const struct env *env, struct topic_config *config)
 {
-    uint64_t limit =
-        env_limit(env, SCALED_LIMIT_COMPACTED_LOG, COMPACTION_SEGMENT_BYTES, SMALL_SEGMENT_BYTES);
+    uint64_t limit = env_limit(env, SCALED_LIMIT_INTERNAL_LOG, SEGMENT_BYTES, SMALL_SEGMENT_BYTES);
     if (config->segment_bytes > limit)
         config->segment_bytes = limit;
-    config->max_message_bytes = COMPACTION_MESSAGE_BYTES;
+    config->max_message_bytes = MESSAGE_BYTES;
     config->compression = TOPIC_COMPRESSION_PRODUCER;
     config->timestamp_before_max_ms = INT64_MAX;
     config->timestamp_after_max_ms = INT64_MAX;
+    config->cleanup = 0;
     config->retention_ms = -1;
     config->retention_bytes = -1;
 }
 
-void compaction_run(struct env *env, struct raft_group *group)
+void internal_topic_trim(struct env *env, struct raft_group *group)
 {
     const struct log *log = raft_group_log(group);
-    uint64_t limit = env_limit(env, SCALED_LIMIT_COMPACTED_LOG, COMPACTION_LOG_BYTES, SMALL_LOG_BYTES);
+    uint64_t limit = env_limit(env, SCALED_LIMIT_INTERNAL_LOG, LOG_BYTES, SMALL_LOG_BYTES);
     if (log_size_bytes(log) <= limit || raft_group_snapshot_index(group) <= log_first_index(log))
         return;
-    env_limit_exceeded(env, SCALED_LIMIT_COMPACTED_LOG);
+    env_limit_exceeded(env, SCALED_LIMIT_INTERNAL_LOG);
     (void)raft_group_trim(group, INT64_MAX); /* Trimming stops at the durable snapshot. */
 }
