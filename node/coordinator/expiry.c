@@ -45,8 +45,11 @@ static void expire_entry(void *data, const struct offsets_entry *entry)
 {
     struct expiry *x = data;
     bool unused = entry->commit_time_ms < x->unused_before_ms && (!x->in_use || is_unsubscribed(x, entry));
-    x->unused += unused;
-    bool expired = unused || is_orphan(x, entry);
+    /* The tombstone would also delete the offset that an open transaction has committed. */
+    bool expired =
+        (unused || is_orphan(x, entry)) &&
+        !offsets_is_pending(x->coordinator->state->partition, x->group, entry->topic_id, entry->partition);
+    x->unused += unused && expired;
     if (!expired || !offsets_delete_one(x->group, entry, &x->records))
         x->kept++;
 }

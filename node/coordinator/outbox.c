@@ -39,10 +39,15 @@ static void on_produced(struct produce_req *produce, int status)
     free(batch);
 }
 
-static int finish(struct outbox *o, struct slice *out)
+static int finish(struct outbox *o, const struct transaction_claim *transaction, struct slice *out)
 {
-    const struct batch_options options = {
+    struct batch_options options = {
         .codec = BATCH_NONE, .producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
+    if (transaction != NULL) {
+        options.producer_id = transaction->producer_id;
+        options.producer_epoch = transaction->producer_epoch;
+        options.attributes = BATCH_TRANSACTIONAL;
+    }
     struct bytes bytes;
     bytes_init(&bytes);
     int status = batch_builder_finish(&o->builder, &options, &bytes);
@@ -52,12 +57,13 @@ static int finish(struct outbox *o, struct slice *out)
     return status;
 }
 
-static void propose(struct outbox *o)
+/* Proposes the buffered records. `transaction` may be NULL. */
+static void propose(struct outbox *o, const struct transaction_claim *transaction)
 {
     struct slice bytes;
     if (o->builder.count == 0)
         return;
-    int status = finish(o, &bytes);
+    int status = finish(o, transaction, &bytes);
     batch_builder_reset(&o->builder);
     if (status != 0) {
         complete(&o->waiting, status, NULL);
@@ -65,6 +71,10 @@ static void propose(struct outbox *o)
     }
     struct outbox_batch *batch = memory_zalloc(sizeof(*batch));
     list_move(&o->waiting, &batch->waiting);
+    if (transaction != NULL) {
+        batch->produce.transactional_id = transaction->transactional_id;
+        batch->produce.adds_partition = transaction->adds_partition;
+    }
     int acks = env_sabotaged(o->env, SABOTAGE_COMMIT_IN_MEMORY) ? ACKS_NONE : ACKS_ALL;
     partition_produce(o->partition, &batch->produce, &bytes, acks, on_produced);
     slice_unref(&bytes);
@@ -72,13 +82,13 @@ static void propose(struct outbox *o)
 
 static void on_flush(struct env_task *task)
 {
-    propose(container_of(task, struct outbox, flush));
+    propose(container_of(task, struct outbox, flush), NULL);
 }
 
 void outbox_close(struct outbox *o)
 {
     env_task_cancel(o->env, &o->flush);
-    propose(o);
+    propose(o, NULL);
     batch_builder_close(&o->builder);
 }
 
@@ -86,7 +96,7 @@ void outbox_add(struct outbox *o, const struct group_records *records, struct ou
                 void (*cb)(struct outbox_req *req, int status, const char *message))
 {
     if (o->builder.count > 0 && batch_builder_size(&o->builder) + records->bytes.size > OUTBOX_BATCH_BYTES)
-        propose(o);
+        propose(o, NULL);
     int64_t now_ms = partition_time_ms(o->partition);
     for (size_t i = 0; i < records->count; i++) {
         const struct group_record *r = &records->items[i];
@@ -97,4 +107,13 @@ void outbox_add(struct outbox *o, const struct group_records *records, struct ou
     req->cb = cb;
     list_push(&o->waiting, &req->node);
     env_defer(o->env, &o->flush, on_flush);
+}
+
+void outbox_add_transactional(struct outbox *o, const struct group_records *records,
+                              const struct transaction_claim *transaction, struct outbox_req *req,
+                              void (*cb)(struct outbox_req *req, int status, const char *message))
+{
+    propose(o, NULL);
+    outbox_add(o, records, req, cb);
+    propose(o, transaction);
 }

@@ -8,6 +8,7 @@
 
 #include "node/coordinator/records.h"
 #include "node/partition/partition.h"
+#include "node/partition/transactions/claim.h"
 
 struct outbox {
     struct partition *partition;
@@ -37,5 +38,10 @@ void outbox_close(struct outbox *o);
  * once the records are committed and applied, or with the error of partition_produce. */
 void outbox_add(struct outbox *o, const struct group_records *records, struct outbox_req *req,
                 void (*cb)(struct outbox_req *req, int status, const char *message));
+/* Works like outbox_add, but proposes the records immediately, after those that were added before, in a batch
+ * of the producer's transaction. `transaction` is valid until the callback. */
+void outbox_add_transactional(struct outbox *o, const struct group_records *records,
+                              const struct transaction_claim *transaction, struct outbox_req *req,
+                              void (*cb)(struct outbox_req *req, int status, const char *message));
 
 #endif

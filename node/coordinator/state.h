@@ -5,11 +5,13 @@
 
 #include "node/coordinator/coordinator.h"
 #include "node/coordinator/offsets/offsets_table.h"
+#include "node/coordinator/offsets/pending_offsets.h"
 
 struct group_state {
     struct partition *partition;
     struct groups *service; /* NULL if the partition runs without a coordinator. */
     struct offsets_table *offsets;
+    struct pending_offsets pending;
     struct group_table groups;
     struct classic_table classic;
     struct outbox outbox;
@@ -25,6 +27,8 @@ void coordinator_start(struct group_state *state, uint64_t term);
 void coordinator_stop(struct group_state *state);
 struct engine *coordinator_engine(struct coordinator *c);
 
+/* Returns the key of an offset's record, which points to the arguments. Defined in offsets.c. */
+Flotilla__GroupKey offsets_key(const char *group, const uint8_t *topic_id, uint32_t partition);
 /* Adds tombstones for the group's offsets in `partitions`, or for all of them if it is NULL. Returns false if
  * `records` reached the batch size limit and some offsets were omitted. Defined in offsets.c. */
 bool offsets_delete(const struct group_state *state, const char *group,

@@ -4,7 +4,9 @@
 
 #include "node/base/memory.h"
 #include "node/coordinator/state.h"
+#include "node/env/sabotage.h"
 #include "proto/crc32c.h"
+#include "proto/marker.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -30,6 +32,7 @@ static void destroy(void *data)
     while (!list_empty(&state->commits)) /* These commits complete after the state is freed. */
         list_remove(list_first(&state->commits));
     offsets_table_destroy(state->offsets);
+    pending_offsets_clear(&state->pending);
     group_table_clear(&state->groups);
     classic_table_clear(&state->classic);
     free(state);
@@ -50,10 +53,13 @@ static void apply_value(struct offsets_table *t, const Flotilla__GroupKey *key, 
     flotilla__offset_value__free_unpacked(value, NULL);
 }
 
+static ProtobufCBinaryData binary(const unsigned char *data, size_t size)
+{
+    return (ProtobufCBinaryData){size, (uint8_t *)(uintptr_t)data};
+}
+
 static void apply_record(struct group_state *state, const struct record *record)
 {
-    if (record->key == NULL)
-        return;
     Flotilla__GroupKey *key = flotilla__group_key__unpack(NULL, record->key_size, record->key);
     if (key == NULL)
         return;
@@ -66,16 +72,50 @@ static void apply_record(struct group_state *state, const struct record *record)
     flotilla__group_key__free_unpacked(key, NULL);
 }
 
+static void apply_pending(void *state, ProtobufCBinaryData key, ProtobufCBinaryData value)
+{
+    apply_record(
+        state,
+        &(struct record){.key = key.data, .key_size = key.len, .value = value.data, .value_size = value.len});
+}
+
+static void apply_marker(struct group_state *state, const struct slice *batch)
+{
+    struct marker marker;
+    if (marker_decode(batch->data, batch->size, &marker) == 0)
+        pending_offsets_end(&state->pending, marker.producer_id, marker.commits ? apply_pending : NULL,
+                            state);
+}
+
+static void apply_or_hold(struct group_state *state, const struct batch_header *header,
+                          const struct record *record)
+{
+    ProtobufCBinaryData key = binary(record->key, record->key_size);
+    if (key.len == 0)
+        return;
+    if (batch_is_transactional(header) &&
+        !env_sabotaged(partition_env(state->partition), SABOTAGE_PENDING_OFFSET_VISIBLE)) {
+        pending_offsets_add(&state->pending, header->producer_id, key,
+                            binary(record->value, record->value_size));
+        return;
+    }
+    pending_offsets_supersede(&state->pending, key);
+    apply_record(state, record);
+}
+
 /* Applies a batch. Every replica skips the same malformed records. */
 static void apply(void *state, const struct batch_header *header, const struct slice *batch)
 {
-    (void)header;
+    if (batch_is_marker(header)) {
+        apply_marker(state, batch);
+        return;
+    }
     struct batch_reader reader;
     if (batch_reader_init(&reader, batch->data, batch->size, UNCOMPRESSED_MAX) != 0)
         return;
     struct record record;
     while (batch_reader_next(&reader, &record) == 1)
-        apply_record(state, &record);
+        apply_or_hold(state, header, &record);
     batch_reader_close(&reader);
 }
 
@@ -86,6 +126,7 @@ static void snapshot(void *data, struct bytes *out)
     const struct group_state *state = data;
     struct packed_groups groups;
     offsets_table_pack(state->offsets, out);
+    pending_offsets_pack(&state->pending, out);
     group_table_pack(&state->groups, &groups);
     /* Concatenated protobuf messages merge when decoded. */
     Flotilla__OffsetTable table = FLOTILLA__OFFSET_TABLE__INIT;
@@ -100,6 +141,7 @@ static void snapshot(void *data, struct bytes *out)
 static void clear(struct group_state *state)
 {
     offsets_table_clear(state->offsets);
+    pending_offsets_clear(&state->pending);
     group_table_clear(&state->groups);
     classic_table_clear(&state->classic);
 }
@@ -118,6 +160,13 @@ static int restore(void *data, const void *bytes, size_t size)
         status = group_table_unpack(&state->groups, table->groups, table->n_groups);
     if (status == 0)
         status = classic_table_unpack(&state->classic, table->classic, table->n_classic);
+    for (size_t i = 0; i < table->n_pending && status == 0; i++) {
+        const Flotilla__PendingOffset *entry = table->pending[i];
+        if (entry->key.len == 0)
+            status = ERR_CORRUPT;
+        else
+            pending_offsets_add(&state->pending, entry->producer_id, entry->key, entry->value);
+    }
     flotilla__offset_table__free_unpacked(table, NULL);
     if (status != 0)
         clear(state);
@@ -197,6 +246,51 @@ int offsets_each(struct partition *coordinator, const char *group, const uint8_t
     return 0;
 }
 
+/* ---- pending offsets ---- */
+
+Flotilla__GroupKey offsets_key(const char *group, const uint8_t *topic_id, uint32_t partition)
+{
+    Flotilla__GroupKey key = FLOTILLA__GROUP_KEY__INIT;
+    key.group = (char *)(uintptr_t)group;
+    key.topic_id = binary(topic_id, TOPIC_ID_SIZE);
+    key.partition = partition;
+    return key;
+}
+
+bool offsets_is_pending(struct partition *coordinator, const char *group, const uint8_t *topic_id,
+                        uint32_t partition)
+{
+    const struct group_state *state = partition_state(coordinator);
+    if (state == NULL || state->pending.bytes == 0 || strlen(group) > OFFSETS_GROUP_MAX)
+        return false;
+    uint8_t packed[OFFSETS_GROUP_MAX + TOPIC_ID_SIZE + 16];
+    Flotilla__GroupKey key = offsets_key(group, topic_id, partition);
+    return pending_offsets_has(&state->pending, binary(packed, flotilla__group_key__pack(&key, packed)));
+}
+
+struct pending_search {
+    const char *group;
+    struct partition_set *found;
+};
+
+static void collect_pending(void *data, ProtobufCBinaryData packed, ProtobufCBinaryData value)
+{
+    const struct pending_search *search = data;
+    (void)value;
+    Flotilla__GroupKey *key = flotilla__group_key__unpack(NULL, packed.len, packed.data);
+    if (key == NULL)
+        return;
+    if (key->topic_id.len == TOPIC_ID_SIZE && strcmp(key->group, search->group) == 0)
+        partition_set_append(search->found, key->topic_id.data, key->partition);
+    flotilla__group_key__free_unpacked(key, NULL);
+}
+
+void offsets_find_pending(struct partition *coordinator, const char *group, struct partition_set *found)
+{
+    const struct group_state *state = partition_state(coordinator);
+    pending_offsets_each(&state->pending, collect_pending, &(struct pending_search){group, found});
+}
+
 /* ---- deletion ---- */
 
 enum { DELETE_BATCH_BYTES = 1024 * 1024 };
@@ -205,10 +299,7 @@ bool offsets_delete_one(const char *group, const struct offsets_entry *entry, st
 {
     if (records->bytes.size >= DELETE_BATCH_BYTES)
         return false;
-    Flotilla__GroupKey key = FLOTILLA__GROUP_KEY__INIT;
-    key.group = (char *)(uintptr_t)group;
-    key.topic_id = (ProtobufCBinaryData){TOPIC_ID_SIZE, (uint8_t *)(uintptr_t)entry->topic_id};
-    key.partition = entry->partition;
+    Flotilla__GroupKey key = offsets_key(group, entry->topic_id, entry->partition);
     group_records_add(records, &key, NULL);
     return true;
 }
@@ -235,6 +326,13 @@ bool offsets_delete(const struct group_state *state, const char *group,
 {
     struct deletion f = {.group = group, .partitions = partitions, .records = records, .complete = true};
     offsets_table_each(state->offsets, group, delete_entry, &f);
+    /* An open transaction must not bring a deleted offset back when it commits. */
+    struct partition_set pending = {0};
+    offsets_find_pending(state->partition, group, &pending);
+    for (size_t i = 0; i < pending.count && f.complete; i++)
+        delete_entry(&f, &(struct offsets_entry){.topic_id = pending.items[i].topic_id,
+                                                 .partition = pending.items[i].partition});
+    partition_set_close(&pending);
     return f.complete;
 }
 

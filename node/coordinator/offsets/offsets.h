@@ -5,6 +5,7 @@
  *
  * Every replica applies committed records to an in-memory table, which is part of the partition's snapshot,
  * so a new coordinator already has it. A commit may move an offset backwards, to let a consumer read again.
+ * The offsets of a transactional batch are pending until its marker (pending_offsets.h).
  * Malformed records are skipped, and a record with a null value deletes its key. */
 #ifndef COORDINATOR_OFFSETS_OFFSETS_H
 #define COORDINATOR_OFFSETS_OFFSETS_H
@@ -13,6 +14,7 @@
 #include "node/coordinator/offsets/offset_commit.h"
 #include "node/coordinator/outbox.h"
 #include "node/partition/partition.h"
+#include "node/partition/transactions/claim.h"
 #include "proto/group.pb-c.h"
 
 enum { OFFSETS_GROUP_MAX = GROUP_NAME_MAX };
@@ -23,6 +25,9 @@ extern const struct partition_state_machine offsets_state_machine;
 
 struct offsets_commit_req {
     void *data;
+    /* Set by the caller if the commit is part of a transaction, otherwise NULL. Valid until the callback. The
+     * group may then have members even if the client does not name one, as before KIP-447. */
+    const struct transaction_claim *transaction;
     char message[160]; /* Explanation of an error status; may be empty. */
 
     /* The remaining fields are private. */
@@ -63,6 +68,11 @@ int offsets_each(struct partition *coordinator, const char *group, const uint8_t
 /* Looks up the committed offset of one partition. Returns false if there is none. */
 bool offsets_find(struct partition *coordinator, const char *group, const uint8_t *topic_id,
                   uint32_t partition, struct offset_commit *found);
+/* Returns true if an open transaction has committed an offset for the partition. */
+bool offsets_is_pending(struct partition *coordinator, const char *group, const uint8_t *topic_id,
+                        uint32_t partition);
+/* Appends all such partitions of the group to `found`, in no particular order. */
+void offsets_find_pending(struct partition *coordinator, const char *group, struct partition_set *found);
 /* Returns the partition of OFFSETS_TOPIC whose leader coordinates the group. */
 uint32_t offsets_partition_for(const char *group, uint32_t partition_count);
 

@@ -14,6 +14,8 @@ enum {
     /* Maximum size of all offsets in one partition. A snapshot is limited to 48 MiB and also holds the group
      * tables. */
     KEPT_BYTES_MAX = 32 * 1024 * 1024,
+    /* Maximum size of the offsets that open transactions hold in one partition. */
+    PENDING_BYTES_MAX = 4 * 1024 * 1024,
 };
 
 bool offsets_metadata_fits(const char *metadata, size_t size)
@@ -114,15 +116,20 @@ static int check_capacity(const struct group_state *state, const char *group,
     return status != 0 ? status : check_group_count(state, group, message, message_size);
 }
 
+static int check_pending_bytes(const struct group_state *state, char *message, size_t message_size)
+{
+    if (state->pending.bytes + partition_in_flight_bytes(state->partition) < PENDING_BYTES_MAX)
+        return 0;
+    snprintf(message, message_size, "open transactions hold too many offsets at the group's coordinator");
+    return ERR_OVERLOADED;
+}
+
 /* ---- encoding ---- */
 
 static void add_record(struct group_records *records, const char *group, const struct offset_commit *commit,
                        int64_t now_ms)
 {
-    Flotilla__GroupKey key = FLOTILLA__GROUP_KEY__INIT;
-    key.group = (char *)(uintptr_t)group;
-    key.topic_id = (ProtobufCBinaryData){TOPIC_ID_SIZE, (uint8_t *)(uintptr_t)commit->topic_id};
-    key.partition = commit->partition;
+    Flotilla__GroupKey key = offsets_key(group, commit->topic_id, commit->partition);
     Flotilla__OffsetValue value = FLOTILLA__OFFSET_VALUE__INIT;
     value.offset = commit->offset;
     value.leader_epoch = commit->leader_epoch;
@@ -198,6 +205,8 @@ static int check_owner(struct group_state *state, struct offsets_commit_req *req
         int status = partition_check_leader(req->partition, &leader_id, &leader_epoch);
         return status != 0 ? status : ERR_COORDINATOR_LOADING;
     }
+    if (req->transaction != NULL && req->member_id[0] == '\0')
+        return 0;
     return engine_check_commit(coordinator_engine(state->coordinator), req->group, req->member_id,
                                req->member_epoch, req->partitions.items, req->partitions.count,
                                coordinator_time(state->coordinator), &req->waiter, on_transition_done);
@@ -214,7 +223,11 @@ static void submit(struct offsets_commit_req *req)
         return;
     }
     list_push(&state->commits, &req->node);
-    outbox_add(&state->outbox, &req->records, &req->outbox, on_replicated);
+    if (req->transaction != NULL)
+        outbox_add_transactional(&state->outbox, &req->records, req->transaction, &req->outbox,
+                                 on_replicated);
+    else
+        outbox_add(&state->outbox, &req->records, &req->outbox, on_replicated);
 }
 
 static void on_transition_done(struct engine_waiter *waiter)
@@ -240,6 +253,8 @@ void offsets_commit_as(struct partition *coordinator, struct offsets_commit_req 
     if (status == 0)
         status = check_capacity(partition_state(coordinator), group, commits, count, req->message,
                                 sizeof(req->message));
+    if (status == 0 && req->transaction != NULL)
+        status = check_pending_bytes(partition_state(coordinator), req->message, sizeof(req->message));
     if (status == 0)
         status = encode(req, group, commits, count);
     if (status != 0)

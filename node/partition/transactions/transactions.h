@@ -13,6 +13,7 @@
 #define PARTITION_TRANSACTIONS_TRANSACTIONS_H
 
 #include "node/partition/partition.h"
+#include "node/partition/transactions/claim.h"
 #include "node/partition/transactions/producer_view.h"
 #include "proto/marker.h"
 
@@ -23,16 +24,6 @@ void partition_each_producer(const struct partition *p,
                              void (*each)(void *data, const struct producer_view *producer), void *data);
 
 /* ---- verification ---- */
-
-/* A producer's claim that the partition is part of its current transaction. */
-struct transaction_claim {
-    const char *transactional_id;
-    int64_t producer_id;
-    int16_t producer_epoch;
-    /* Version 2 of the protocol: the coordinator adds the partition, and starts a transaction if necessary.
-     */
-    bool adds_partition;
-};
 
 /* The partition's question to the coordinator. It stays in place until the verifier has called `done`. */
 struct transaction_question {

@@ -32,10 +32,17 @@ static int authorize_commit(struct group_req *base)
     return status;
 }
 
+static bool is_transactional(const struct group_commit_req *req)
+{
+    return req->transaction.transactional_id != NULL;
+}
+
 static struct offsets_commit_req *create_commit(struct group_req *base)
 {
     struct offsets_commit_req *commit = memory_zalloc(sizeof(*commit));
+    const struct group_commit_req *req = container_of(base, struct group_commit_req, base);
     commit->data = base;
+    commit->transaction = is_transactional(req) ? &req->transaction : NULL;
     return commit;
 }
 
@@ -51,11 +58,26 @@ static void run_native_commit(struct group_req *base, struct partition *partitio
                               struct coordinator *coordinator)
 {
     struct group_commit_req *req = container_of(base, struct group_commit_req, base);
-    if (classic_has_members(classic_coordinator_groups(coordinator_classic(coordinator)), base->group))
+    bool is_checked = !is_transactional(req) || req->member_id[0] != '\0';
+    if (is_checked &&
+        classic_has_members(classic_coordinator_groups(coordinator_classic(coordinator)), base->group))
         group_req_finish(base, ERR_GROUP_NOT_EMPTY);
     else
         offsets_commit_as(partition, create_commit(base), base->group, req->member_id, req->member_epoch,
                           req->offsets, req->count, on_committed);
+}
+
+static int16_t check_classic_member(const struct group_commit_req *req, struct coordinator *coordinator)
+{
+    const struct classic_member_ref *m = req->classic_member;
+    if (m->member_id == NULL)
+        return KAFKA_ERR_UNKNOWN_MEMBER_ID;
+    if (is_transactional(req) && m->generation < 0 && m->member_id[0] == '\0' && m->instance_id == NULL)
+        return KAFKA_ERR_NONE;
+    int16_t error = classic_coordinator_check_commit(coordinator_classic(coordinator), req->base.group,
+                                                     m->member_id, m->instance_id, m->generation);
+    /* A producer cannot rejoin the group. The next owner waits for the outcome of the transaction. */
+    return is_transactional(req) && error == KAFKA_ERR_REBALANCE_IN_PROGRESS ? KAFKA_ERR_NONE : error;
 }
 
 static void run_classic_commit(struct group_req *base, struct partition *partition,
@@ -63,11 +85,7 @@ static void run_classic_commit(struct group_req *base, struct partition *partiti
 {
     struct group_commit_req *req = container_of(base, struct group_commit_req, base);
     struct classic_member_ref *member = req->classic_member;
-    member->error = KAFKA_ERR_UNKNOWN_MEMBER_ID;
-    if (member->member_id != NULL)
-        member->error =
-            classic_coordinator_check_commit(coordinator_classic(coordinator), base->group, member->member_id,
-                                             member->instance_id, member->generation);
+    member->error = check_classic_member(req, coordinator);
     req->accepted = member->error == KAFKA_ERR_NONE;
     if (!req->accepted || req->count == 0)
         group_req_finish(base, 0);
@@ -85,7 +103,13 @@ void group_commit_offsets(const struct session *session, struct group_commit_req
                                             .authorize_topics = authorize_commit,
                                             .name_rule = GROUP_NAME_MAY_BE_EMPTY,
                                             .run = run_classic_commit};
-    group_req_start(session, &req->base, req->classic_member != NULL ? &classic : &native, cb);
+    int denial = is_transactional(req)
+                     ? authorize(session, ACL_WRITE, ACL_TRANSACTIONAL_ID, req->transaction.transactional_id)
+                     : 0;
+    if (denial != 0)
+        group_req_reject(session, &req->base, denial, NULL, cb);
+    else
+        group_req_start(session, &req->base, req->classic_member != NULL ? &classic : &native, cb);
 }
 
 /* ---- fetch ---- */
@@ -117,9 +141,32 @@ void group_confirm_read(struct group_req *base, struct partition *partition, str
     }
 }
 
+static bool is_hidden(const struct group_read_req *req, const uint8_t *topic_id)
+{
+    const struct service *s = req->base.service;
+    const struct topic_meta *topic =
+        authorize_is_enforced(s) ? metadata_public_topic_by_id(view_metadata(s), topic_id) : NULL;
+    return topic != NULL && !authorize_permits(req->base.session, ACL_DESCRIBE, ACL_TOPIC, topic->name);
+}
+
+static bool selects_pending_offset(const struct group_read_req *req)
+{
+    struct partition_set pending = {0};
+    bool found = false;
+    offsets_find_pending(req->partition, req->base.group, &pending);
+    for (size_t i = 0; i < pending.count && !found; i++) {
+        const uint8_t *topic_id = pending.items[i].topic_id;
+        found = req->topic_id != NULL ? memcmp(req->topic_id, topic_id, TOPIC_ID_SIZE) == 0
+                                      : !is_hidden(req, topic_id);
+    }
+    partition_set_close(&pending);
+    return found;
+}
+
 static void read_offsets(struct group_read_req *req)
 {
-    group_req_finish(&req->base, 0);
+    group_req_finish(&req->base,
+                     req->requires_stable && selects_pending_offset(req) ? ERR_UNSTABLE_OFFSET : 0);
 }
 
 static int authorize_read(struct group_req *base)
@@ -136,14 +183,6 @@ void group_fetch_offsets(const struct session *session, struct group_read_req *r
                                        .run = group_confirm_read};
     req->read = read_offsets;
     group_req_start(session, &req->base, &op, cb);
-}
-
-static bool is_hidden(const struct group_read_req *req, const uint8_t *topic_id)
-{
-    const struct service *s = req->base.service;
-    const struct topic_meta *topic =
-        authorize_is_enforced(s) ? metadata_public_topic_by_id(view_metadata(s), topic_id) : NULL;
-    return topic != NULL && !authorize_permits(req->base.session, ACL_DESCRIBE, ACL_TOPIC, topic->name);
 }
 
 struct offset_filter {
@@ -171,6 +210,12 @@ bool group_find_offset(const struct group_read_req *req, const uint8_t *topic_id
 {
     return !is_hidden(req, topic_id) &&
            offsets_find(req->partition, req->base.group, topic_id, partition, offset);
+}
+
+bool group_offset_is_pending(const struct group_read_req *req, const uint8_t *topic_id, uint32_t partition)
+{
+    return !is_hidden(req, topic_id) &&
+           offsets_is_pending(req->partition, req->base.group, topic_id, partition);
 }
 
 /* ---- delete ---- */

@@ -4,6 +4,7 @@
 
 #include "node/coordinator/offsets/offset_commit.h"
 #include "node/coordinator/partition_set.h"
+#include "node/partition/transactions/claim.h"
 #include "node/service/groups/classic_members.h"
 
 /* ---- commit ---- */
@@ -20,6 +21,10 @@ struct group_commit_req {
     /* Used if `classic_member` is NULL: the id of a native member, or "" for a client outside the group. */
     const char *member_id;
     int64_t member_epoch;
+    /* The transaction that the commit belongs to; its id is NULL if there is none. The offsets then take
+     * effect when the transaction commits. A client that names no member may do this even if the group has
+     * members. */
+    struct transaction_claim transaction;
 
     /* Set to true if this node is the coordinator and has accepted the classic member. Any error status then
      * refers to the offsets, not to the group or the member. */
@@ -29,8 +34,8 @@ struct group_commit_req {
 /* Commits all offsets atomically, and completes once they are durable on a quorum. Fails with
  * ERR_GROUP_NOT_EMPTY if the group has members and the caller is not one of them, with ERR_UNKNOWN_MEMBER or
  * ERR_FENCED_MEMBER, or with ERR_TOPIC_DENIED or ERR_TOO_LARGE. A classic member may pass no offsets, and is
- * then only checked.
- */
+ * then only checked. A commit in a transaction can also fail with ERR_TRANSACTIONAL_ID_DENIED,
+ * ERR_FENCED_PRODUCER, ERR_UNKNOWN_PRODUCER, ERR_INVALID_TRANSACTION_STATE or ERR_TRANSACTION_UNVERIFIED. */
 void group_commit_offsets(const struct session *session, struct group_commit_req *req, group_cb cb);
 
 /* ---- fetch ---- */
@@ -41,6 +46,10 @@ struct partition;
 struct group_read_req {
     struct group_req base;
     const uint8_t *topic_id; /* Set by the caller to read the offsets of one topic; NULL selects all. */
+    /* Set by the caller to fail with ERR_UNSTABLE_OFFSET while an open transaction has committed one of the
+     * selected offsets. A consumer that takes over a partition needs this, or it would process records twice.
+     */
+    bool requires_stable;
     const struct group_description *description; /* The result of group_describe (inspect.h). */
 
     /* Private. */
@@ -49,7 +58,7 @@ struct group_read_req {
 };
 
 /* Confirms with a quorum that this node is still the coordinator. A callback with status 0 may then call the
- * two functions below, which omit the topics that the session may not describe. A group that does not exist
+ * three functions below, which omit the topics that the session may not describe. A group that does not exist
  * has no offsets. */
 void group_fetch_offsets(const struct session *session, struct group_read_req *req, group_cb cb);
 /* Visits the offsets that `req->topic_id` selects, in no particular order. Their
@@ -59,6 +68,8 @@ void group_each_offset(const struct group_read_req *req,
 /* Looks up the committed offset of a partition. Returns false if there is none. */
 bool group_find_offset(const struct group_read_req *req, const uint8_t *topic_id, uint32_t partition,
                        struct offset_commit *offset);
+/* Returns true if an open transaction has committed an offset for the partition. */
+bool group_offset_is_pending(const struct group_read_req *req, const uint8_t *topic_id, uint32_t partition);
 
 /* ---- delete ---- */
 

@@ -4,6 +4,7 @@
 #include "node/coordinator/coordinator.h"
 #include "node/coordinator/offsets/offsets.h"
 #include "proto/crc32c.h"
+#include "proto/marker.h"
 #include "tests/unit/seed.h"
 
 #include <setjmp.h>
@@ -171,7 +172,7 @@ static struct offset_commit one(uint8_t topic, uint32_t partition, int64_t offse
 
 static int commit_one(struct partition *p, const char *group, struct offset_commit commit_)
 {
-    struct commit c;
+    struct commit c = {0};
     return commit(p, &c, group, &commit_, 1);
 }
 
@@ -226,7 +227,7 @@ static void test_commit_of_several_topics_uses_one_batch(void **state)
 {
     struct partition *p = *state;
     struct offset_commit commits[] = {one(1, 0, 10, ""), one(1, 1, 11, ""), one(2, 0, 20, "")};
-    struct commit c;
+    struct commit c = {0};
     assert_int_equal(commit(p, &c, "email", commits, 3), 0);
     assert_int_equal(p->batches, 1);
     assert_int_equal(fetch_offsets(p, "email", NULL).count, 3);
@@ -250,7 +251,7 @@ static void test_commit_beyond_limits_is_rejected(void **state)
     long_group[sizeof long_group - 1] = '\0';
     char *long_metadata = calloc(1, OFFSETS_METADATA_MAX + 2);
     memset(long_metadata, 'm', OFFSETS_METADATA_MAX + 1);
-    struct commit c;
+    struct commit c = {0};
     assert_int_equal(commit_one(p, long_group, one(1, 0, 1, "")), ERR_INVALID_GROUP);
     assert_int_equal(commit_one(p, "g", one(1, 0, 1, long_metadata)), ERR_INVALID_ARGUMENT);
     assert_int_equal(commit(p, &c, "g", NULL, 0), ERR_INVALID_ARGUMENT);
@@ -360,7 +361,7 @@ static void assert_snapshot_within_limit(struct partition *p)
 static void test_full_table_rejects_new_offsets(void **state)
 {
     struct partition *p = *state;
-    struct commit c;
+    struct commit c = {0};
     struct offset_commit commits[OFFSETS_PER_COMMIT];
     char metadata[OFFSETS_METADATA_MAX + 1] = "";
     uint32_t count = 0;
@@ -529,7 +530,7 @@ static void test_random_commits_match_model(void **state)
         }
         char name[8];
         snprintf(name, sizeof name, "g%u", g);
-        struct commit c;
+        struct commit c = {0};
         assert_int_equal(commit(p, &c, name, commits, count), 0);
         if (prng_below(&random, 100) == 0)
             copy_through_snapshot(p);
@@ -572,7 +573,7 @@ static void test_group_with_commit_in_flight_is_not_expired(void **state)
     p->state = machine->create(machine->data, p);
     machine->leading(p->state, true, 1);
 
-    struct commit again;
+    struct commit again = {0};
     struct offset_commit offset = one(1, 0, 8, "");
     assert_int_equal(commit_one(p, "rare", one(1, 0, 7, "")), 0);
     wait_for_clock_tick(p);
@@ -593,6 +594,107 @@ static void test_group_with_commit_in_flight_is_not_expired(void **state)
     p->state = offsets_state_machine.create(NULL, p);
     groups_destroy(groups);
     metrics_close(&metrics);
+}
+
+/* ---- transactions ---- */
+
+static int commit_in_transaction(struct partition *p, int64_t producer_id, const char *group,
+                                 const struct offset_commit *commits, size_t count)
+{
+    const struct transaction_claim claim = {.transactional_id = "billing", .producer_id = producer_id};
+    struct commit c = {.req.transaction = &claim};
+    return commit(p, &c, group, commits, count);
+}
+
+static void end_transaction(struct partition *p, int64_t producer_id, bool commits)
+{
+    struct bytes bytes;
+    struct batch_header header;
+    bytes_init(&bytes);
+    marker_encode(&bytes, &(struct marker){.producer_id = producer_id, .commits = commits});
+    struct slice batch = slice_copy(bytes.data, bytes.size);
+    assert_int_equal(batch_header_decode(batch.data, batch.size, batch.size, &header), 0);
+    offsets_state_machine.apply(p->state, &header, &batch);
+    slice_unref(&batch);
+    bytes_close(&bytes);
+}
+
+static void restore_from_own_snapshot(struct partition *p)
+{
+    struct bytes snapshot;
+    bytes_init(&snapshot);
+    offsets_state_machine.snapshot(p->state, &snapshot);
+    assert_int_equal(offsets_state_machine.restore(p->state, snapshot.data, snapshot.size), 0);
+    bytes_close(&snapshot);
+}
+
+enum { MODEL_PRODUCERS = 4, MODEL_PARTITIONS = 3 };
+
+/* Each commit stores the number of its step as the offset, so the later commit has the higher offset. */
+struct transaction_model {
+    int64_t committed[MODEL_PARTITIONS];
+    int64_t pending[MODEL_PRODUCERS][MODEL_PARTITIONS];
+};
+
+static void check_transaction_model(struct partition *p, const struct transaction_model *m)
+{
+    for (uint32_t i = 0; i < MODEL_PARTITIONS; i++) {
+        struct offset_commit key = one(1, i, 0, NULL), found = {0};
+        (void)offsets_find(p, "email", key.topic_id, i, &found);
+        assert_int_equal(found.offset, m->committed[i]);
+        bool may_change = false;
+        for (unsigned k = 0; k < MODEL_PRODUCERS; k++)
+            may_change |= m->pending[k][i] > m->committed[i];
+        assert_int_equal(offsets_is_pending(p, "email", key.topic_id, i), may_change);
+        assert_false(offsets_is_pending(p, "audit", key.topic_id, i));
+    }
+}
+
+static void test_random_transactions_leave_latest_committed_offset(void **state)
+{
+    struct partition *p = *state;
+    struct transaction_model m = {0};
+    struct prng random;
+    prng_init(&random, unit_seed());
+    for (int64_t step = 1; step <= 3000; step++) {
+        uint32_t producer = (uint32_t)prng_below(&random, MODEL_PRODUCERS);
+        uint32_t partition = (uint32_t)prng_below(&random, MODEL_PARTITIONS);
+        struct offset_commit offset = one(1, partition, step, NULL);
+        uint64_t action = prng_below(&random, 10);
+        if (action < 5) {
+            assert_int_equal(commit_in_transaction(p, producer, "email", &offset, 1), 0);
+            m.pending[producer][partition] = step;
+        } else if (action < 8) {
+            bool commits = action != 7;
+            end_transaction(p, producer, commits);
+            for (unsigned i = 0; i < MODEL_PARTITIONS; i++)
+                if (commits && m.pending[producer][i] > m.committed[i])
+                    m.committed[i] = m.pending[producer][i];
+            memset(m.pending[producer], 0, sizeof m.pending[producer]);
+        } else if (action == 8) {
+            assert_int_equal(commit_one(p, "email", offset), 0);
+            m.committed[partition] = step;
+        } else {
+            restore_from_own_snapshot(p);
+        }
+        check_transaction_model(p, &m);
+    }
+}
+
+static void test_pending_offsets_beyond_limit_are_rejected_until_marker(void **state)
+{
+    struct partition *p = *state;
+    static char metadata[OFFSETS_METADATA_MAX + 1];
+    memset(metadata, 'm', OFFSETS_METADATA_MAX);
+    struct offset_commit offset = one(1, 0, 7, metadata);
+    int status;
+    while ((status = commit_in_transaction(p, 1, "email", &offset, 1)) == 0)
+        assert_in_range(++offset.partition, 1, 1100);
+    assert_int_equal(status, ERR_OVERLOADED);
+    assert_int_equal(commit_one(p, "audit", offset), 0);
+    end_transaction(p, 1, false);
+    assert_int_equal(commit_in_transaction(p, 1, "email", &offset, 1), 0);
+    assert_int_equal(fetch_offsets(p, "email", NULL).count, 0);
 }
 
 static void test_group_maps_to_partition_by_crc32c(void **state)
@@ -622,6 +724,8 @@ int main(void)
         TEST(test_truncated_snapshot_leaves_table_empty),
         TEST(test_random_commits_match_model),
         TEST(test_group_with_commit_in_flight_is_not_expired),
+        TEST(test_random_transactions_leave_latest_committed_offset),
+        TEST(test_pending_offsets_beyond_limit_are_rejected_until_marker),
         TEST(test_group_maps_to_partition_by_crc32c),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

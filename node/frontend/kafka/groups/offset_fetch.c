@@ -46,6 +46,20 @@ static bool fill_offset(struct fetch_group *g, struct kafka_offset_fetch_respons
     return true;
 }
 
+/* Withholds an offset that an open transaction may still replace, if the client has asked for that (KIP-447).
+ */
+static void check_stable(const struct fetch_group *g, const uint8_t *topic_id,
+                         struct kafka_offset_fetch_response_partition *p)
+{
+    const struct kafka_offset_fetch_request *m = g->request->message;
+    if (!m->require_stable || !group_offset_is_pending(&g->req, topic_id, (uint32_t)p->partition_index))
+        return;
+    p->committed_offset = -1;
+    p->committed_leader_epoch = -1;
+    p->metadata = kafka_string_of("");
+    p->error_code = KAFKA_ERR_UNSTABLE_OFFSET_COMMIT;
+}
+
 /* ---- requests for specific partitions ---- */
 
 /* Fills one topic of the response. If `with_offsets` is false, it only lists the partitions, so they can
@@ -71,6 +85,8 @@ static bool fill_topic(struct fetch_group *g, bool with_offsets,
         if (!fill_offset(g, &t->partitions.items[i], partition, known ? &found : NULL))
             return false;
         t->partitions.items[i].error_code = denial;
+        if (topic != NULL)
+            check_stable(g, topic->id, &t->partitions.items[i]);
     }
     return true;
 }
@@ -144,9 +160,11 @@ static bool fill_topic_from_offsets(struct fetch_group *g, const struct offset_c
         return false;
     t->name = kafka_string_of(name);
     t->partitions.count = (int32_t)n;
-    for (size_t i = 0; i < n; i++)
+    for (size_t i = 0; i < n; i++) {
         if (!fill_offset(g, &t->partitions.items[i], run[i].partition, &run[i]))
             return false;
+        check_stable(g, topic->id, &t->partitions.items[i]);
+    }
     return true;
 }
 
