@@ -220,7 +220,7 @@ static const struct setting table[] = {
      "Idle time after which a partition's leader expires an idempotent producer; at most 10min while half of "
      "producer-state-bytes is in use."},
     {"producer-state-bytes", SETTING_SIZE, FIELD(producer_state_bytes), 64 * KIB, 64 * GIB, "128MiB", NULL,
-     "Memory for the sequences of idempotent producers, at 256 bytes per producer and replica; when it is "
+     "Memory for the sequences of idempotent producers, at 288 bytes per producer and replica; when it is "
      "used "
      "up, new producers get a retriable error."},
     {"disk-reserve", SETTING_SIZE, FIELD(disk_reserve_bytes), 0, 1024 * GIB, "1GiB", NULL,

@@ -10,6 +10,7 @@
 #include "node/partition/produce_queue.h"
 #include "node/partition/producer_state.h"
 #include "node/partition/scrub.h"
+#include "node/partition/transactions/verification.h"
 #include "node/partition/validation.h"
 
 struct state_machine_entry {
@@ -38,6 +39,7 @@ struct broker {
     struct list searches; /* list_offset_reqs that wait to start a timestamp search. */
     unsigned searching;
     struct produce_workers workers;
+    struct verifier verifier;
     struct env_timer retention;
     struct log_limit producer_log_limit;
     struct scrub scrub;
@@ -86,6 +88,7 @@ struct partition {
     int rejection_error; /* The error of the last rejection for overload or lost leadership. */
     struct produce_queue produce_queue;
     struct producer_table *producers;
+    struct verifications verifications;
     struct proposal expiry_proposal;
     bool expiry_is_proposed;
     const struct partition_state_machine *machine; /* NULL unless the topic is internal. */
@@ -165,6 +168,14 @@ int produce_check_order(const struct partition *p, struct produce_req *req);
 void produce_reject(struct partition *p, struct produce_req *req, int status);
 void produce_submit(struct partition *p, struct produce_req *req, const struct slice *batch,
                     const struct validation *validation);
+/* Submits or rejects a request that has waited for the verification of a transaction. */
+void produce_resubmit(struct partition *p, struct produce_req *req, const struct slice *batch,
+                      const struct batch_header *header);
+/* Formats the reason for an error into req->message, and returns `status`. */
+int produce_fail(struct produce_req *req, int status, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Reports a proposed batch or marker to the partition's extension, if it has one. */
+void produce_report_proposed(struct partition *p, const struct slice *batch);
 
 /* ---- producer_limits.c ---- */
 

@@ -1,6 +1,7 @@
 /* Registers the node-wide and per-partition metrics for produce, fetch and scrub. */
 #include "node/partition/internal.h"
 
+#include "proto/util/units.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -46,6 +47,12 @@ static const char *const durability_labels[PRODUCE_DURABILITIES] = {
     [DURABILITY_LEADER] = "durability=\"leader\"",
     [DURABILITY_NONE] = "durability=\"none\"",
 };
+static const char *const verification_labels[VERIFICATION_RESULTS] = {
+    [VERIFICATION_CONFIRMED] = "result=\"confirmed\"",
+    [VERIFICATION_OUTDATED] = "result=\"outdated\"",
+    [VERIFICATION_REJECTED] = "result=\"rejected\"",
+    [VERIFICATION_UNAVAILABLE] = "result=\"unavailable\"",
+};
 
 static double in_flight_bytes(void *data)
 {
@@ -73,6 +80,10 @@ void broker_metrics_init(struct broker_metrics *m, struct broker *b, struct metr
         metrics_add_counter(registry, next++, "flotilla_produce_acks_total",
                             "Successful produce responses by the durability that they guarantee",
                             durability_labels[i], &m->acks[i]);
+    for (unsigned i = 0; i < VERIFICATION_RESULTS; i++)
+        metrics_add_counter(registry, next++, "flotilla_transaction_verifications_total",
+                            "Checks with a coordinator before a transaction's first batch, by result",
+                            verification_labels[i], &m->verifications[i]);
     metrics_add_counter(registry, next++, "flotilla_produce_duplicates_total",
                         "Retried batches that were already in the log", "", &m->duplicates);
     metrics_add_gauge(registry, next++, "flotilla_producer_state_bytes",
@@ -141,6 +152,22 @@ static double bytes_in_flight(void *data)
     return (double)partition_in_flight_bytes(data);
 }
 
+static double open_transactions(void *data)
+{
+    return (double)producer_table_open_count(((const struct partition *)data)->producers);
+}
+
+static double stable_offset_lag(void *data)
+{
+    return (double)(partition_high_watermark(data) - partition_last_stable_offset(data));
+}
+
+static double oldest_transaction_seconds(void *data)
+{
+    const struct partition *p = data;
+    return (double)producer_table_oldest_open_ns(p->producers, env_now_ns(p->broker->env)) / (double)NS_PER_S;
+}
+
 void partition_metrics_init(struct partition_metrics *m, struct partition *p, struct metrics *registry)
 {
     const struct {
@@ -164,6 +191,12 @@ void partition_metrics_init(struct partition_metrics *m, struct partition *p, st
         {"flotilla_partition_under_replicated", "1 on a leader with replicas out of sync",
          is_under_replicated},
         {"flotilla_partition_inflight_bytes", "Proposed and not yet committed", bytes_in_flight},
+        {"flotilla_partition_open_transactions", "Transactions that have records and no marker",
+         open_transactions},
+        {"flotilla_partition_stable_offset_lag", "High watermark minus the last stable offset",
+         stable_offset_lag},
+        {"flotilla_partition_oldest_transaction_seconds", "Age of the oldest open transaction",
+         oldest_transaction_seconds},
     };
     enum { COUNTERS = sizeof counters / sizeof counters[0], GAUGES = sizeof gauges / sizeof gauges[0] };
     _Static_assert(COUNTERS + GAUGES == PARTITION_METRICS, "one metric for each row");

@@ -35,11 +35,20 @@ struct error_counters {
 };
 void error_counters_add(struct error_counters *e, int code);
 
-enum { BROKER_METRICS = PRODUCE_STAGES + PRODUCE_DURABILITIES + 10 };
+enum verification_result {
+    VERIFICATION_CONFIRMED,
+    VERIFICATION_OUTDATED, /* Confirmed, but a marker came in between. */
+    VERIFICATION_REJECTED,
+    VERIFICATION_UNAVAILABLE,
+    VERIFICATION_RESULTS
+};
+
+enum { BROKER_METRICS = PRODUCE_STAGES + PRODUCE_DURABILITIES + VERIFICATION_RESULTS + 10 };
 struct broker_metrics {
     struct histogram stages[PRODUCE_STAGES];
     /* Successful responses, by the durability that they guarantee. */
     uint64_t acks[PRODUCE_DURABILITIES];
+    uint64_t verifications[VERIFICATION_RESULTS];
     uint64_t duplicates;
     uint64_t producers_expired;
     uint64_t headers_repaired;
@@ -52,7 +61,7 @@ struct broker_metrics {
 void broker_metrics_init(struct broker_metrics *m, struct broker *b, struct metrics *registry);
 void broker_metrics_close(struct broker_metrics *m);
 
-enum { PARTITION_METRICS = 10 };
+enum { PARTITION_METRICS = 13 };
 struct partition_metrics {
     uint64_t records_in; /* Records committed for produce requests that this node received. */
     uint64_t bytes_in;

@@ -75,10 +75,21 @@ static void wake_later(struct partition *p)
         env_defer(p->broker->env, &p->wake, on_wake);
 }
 
+static void apply_to_producers(struct partition *p, const struct batch_header *header,
+                               const struct slice *bytes)
+{
+    uint64_t now_ns = env_now_ns(p->broker->env);
+    struct marker marker;
+    if (!batch_is_marker(header))
+        producer_table_apply(p->producers, header, now_ns);
+    else if (marker_decode(bytes->data, bytes->size, &marker) == 0)
+        producer_table_apply_marker(p->producers, &marker, header->base_offset, now_ns);
+}
+
 static void on_apply(void *data, uint64_t index, const struct batch_header *header, const struct slice *bytes)
 {
     struct partition *p = data;
-    producer_table_apply(p->producers, header, env_now_ns(p->broker->env));
+    apply_to_producers(p, header, bytes);
     if (p->machine != NULL)
         p->machine->apply(p->state, header, bytes);
     p->high_watermark = batch_next_offset(header);
@@ -104,6 +115,7 @@ static void on_before_append(void *data)
 
 static void report_role(struct partition *p)
 {
+    verification_note_role(p);
     if (p->extension != NULL)
         p->extension->role_changed(p->extension_state);
 }
@@ -146,6 +158,7 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
         return status;
     }
     p->high_watermark = next_offset;
+    producer_table_truncate(p->producers, next_offset);
     if (p->start_offset > next_offset)
         /* In a partition with only one replica, recovery may have truncated the log to below the start offset
          * (consensus/recovery/only_replica.c). */

@@ -25,6 +25,7 @@ struct broker;
 struct partition_state_machine {
     void *(*create)(void *data, struct partition *p);
     void (*destroy)(void *state);
+    /* Receives data batches and transaction markers. */
     void (*apply)(void *state, const struct batch_header *header, const struct slice *batch);
     void (*snapshot)(void *state, struct bytes *out);
     /* Replaces the whole state. A size of 0 selects the empty state. */
@@ -84,8 +85,7 @@ bool partition_clock_trusted(const struct partition *p);
 void *partition_state(const struct partition *p); /* Returns the state machine's state, or NULL. */
 /* Returns true if the partition belongs to an internal topic, to which clients may not write. */
 bool partition_is_internal(const struct partition *p);
-/* Returns the offset after the last committed record. It never decreases on a ready leader. It equals the
- * last stable offset, because transactions are not supported. */
+/* Returns the offset after the last committed record. It never decreases on a ready leader. */
 int64_t partition_high_watermark(const struct partition *p);
 int64_t partition_start_offset(const struct partition *p);
 int64_t partition_end_offset(const struct partition *p);
@@ -110,7 +110,11 @@ int partition_check_leader(const struct partition *p, uint32_t *leader_id, int32
  *   or a leader change explains.
  * - ERR_OUT_OF_ORDER_SEQUENCE: the sequence has any other gap.
  * - ERR_TOO_MANY_PRODUCERS (retriable): the producer is new and the producer limit is reached.
- * - ERR_DUPLICATE_SEQUENCE: the batch is already committed, but its offset is no longer known. */
+ * - ERR_DUPLICATE_SEQUENCE: the batch is already committed, but its offset is no longer known.
+ * - ERR_INVALID_TRANSACTION_STATE: the producer has an open transaction, and the batch is not part of it.
+ *
+ * The first batch of a transaction waits for its verification (transactions/transactions.h), and can get the
+ * errors of partition_join_transaction. Batches of other producers overtake it meanwhile. */
 void partition_produce(struct partition *p, struct produce_req *req, const struct slice *batch, int acks,
                        void (*cb)(struct produce_req *req, int status));
 

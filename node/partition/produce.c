@@ -72,9 +72,7 @@ static void complete(struct broker *b, struct produce_req *req, int status)
     env_defer(b->env, &b->complete, on_complete);
 }
 
-static int reject(struct produce_req *req, int status, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-static int reject(struct produce_req *req, int status, const char *format, ...)
+int produce_fail(struct produce_req *req, int status, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -148,8 +146,8 @@ static int check_in_sync(const struct partition *p, struct produce_req *req)
     raft_group_replicas(p->group, &replicas);
     /* As in Kafka, a setting above the number of replicas requires all of them. */
     if (in_sync < p->config.min_insync_replicas && in_sync < replicas)
-        return reject(req, ERR_NOT_ENOUGH_REPLICAS, "%u replicas are in sync, min.insync.replicas=%u",
-                      in_sync, p->config.min_insync_replicas);
+        return produce_fail(req, ERR_NOT_ENOUGH_REPLICAS, "%u replicas are in sync, min.insync.replicas=%u",
+                            in_sync, p->config.min_insync_replicas);
     return 0;
 }
 
@@ -157,12 +155,13 @@ static int check_admission(const struct partition *p, struct produce_req *req, s
 {
     const struct broker *b = p->broker;
     if (exceeds_in_flight_limit(b, size))
-        return reject(req, ERR_OVERLOADED, "%zu bytes are in flight on this node, the limit is %llu",
-                      b->in_flight_bytes, (unsigned long long)b->options.produce_bytes);
+        return produce_fail(req, ERR_OVERLOADED, "%zu bytes are in flight on this node, the limit is %llu",
+                            b->in_flight_bytes, (unsigned long long)b->options.produce_bytes);
     /* Internal topics may use the reserve, because consumers commit their offsets there. */
     if (p->machine == NULL && raft_group_lacks_space(p->group, DISK_SPACE_LOW))
-        return reject(req, ERR_READ_ONLY,
-                      "too few replicas have free disk space above disk-reserve; consume or delete records");
+        return produce_fail(
+            req, ERR_READ_ONLY,
+            "too few replicas have free disk space above disk-reserve; consume or delete records");
     return req->acks == ACKS_ALL ? check_in_sync(p, req) : 0;
 }
 
@@ -196,8 +195,8 @@ static bool follows_rejected_batch(const struct partition *p)
 
 static int reject_after_earlier(const struct partition *p, struct produce_req *req)
 {
-    return reject(req, p->rejection_error, "an earlier batch was just rejected: %s",
-                  error_text(p->rejection_error));
+    return produce_fail(req, p->rejection_error, "an earlier batch was just rejected: %s",
+                        error_text(p->rejection_error));
 }
 
 static void record_rejection(struct partition *p, int status)
@@ -208,7 +207,7 @@ static void record_rejection(struct partition *p, int status)
     p->rejection_position = p->broker->responses_queued;
 }
 
-static void report_proposed(struct partition *p, const struct slice *batch)
+void produce_report_proposed(struct partition *p, const struct slice *batch)
 {
     struct batch_header header;
     if (p->extension == NULL)
@@ -243,9 +242,12 @@ static int start_in_flight(struct partition *p, const struct slice *batch, const
     }
     partition_ref(p);
     b->in_flight_bytes += f->size;
-    if (f->idempotent)
-        producer_table_begin(p->producers, header, &f->sequence);
-    report_proposed(p, batch);
+    if (f->idempotent) {
+        struct batch_header stamped = *header;
+        stamped.base_offset = f->proposal.base_offset;
+        producer_table_begin(p->producers, &stamped, &f->sequence);
+    }
+    produce_report_proposed(p, batch);
     *out = f;
     return 0;
 }
@@ -337,21 +339,23 @@ static int reject_sequence(struct produce_req *req, int status, const struct bat
 {
     switch (status) {
     case ERR_FENCED_PRODUCER:
-        return reject(req, status, "producer %lld is now at epoch %d, this batch has %d",
-                      (long long)header->producer_id, found->epoch, header->producer_epoch);
+        return produce_fail(req, status, "producer %lld is now at epoch %d, this batch has %d",
+                            (long long)header->producer_id, found->epoch, header->producer_epoch);
     case ERR_EARLIER_BATCH_MISSING:
-        return reject(req, status,
-                      "producer %lld: an earlier batch was rejected and must be retried before sequence %d",
-                      (long long)header->producer_id, header->base_sequence);
+        return produce_fail(
+            req, status,
+            "producer %lld: an earlier batch was rejected and must be retried before sequence %d",
+            (long long)header->producer_id, header->base_sequence);
     case ERR_DUPLICATE_SEQUENCE:
-        return reject(req, status, "producer %lld: sequence %d is already stored, before its last %d batches",
-                      (long long)header->producer_id, header->base_sequence, PRODUCER_BATCHES);
+        return produce_fail(req, status,
+                            "producer %lld: sequence %d is already stored, before its last %d batches",
+                            (long long)header->producer_id, header->base_sequence, PRODUCER_BATCHES);
     case ERR_OUT_OF_ORDER_SEQUENCE:
-        return reject(req, status, "producer %lld: the next sequence is %d, this batch has %d",
-                      (long long)header->producer_id, found->expected_sequence, header->base_sequence);
+        return produce_fail(req, status, "producer %lld: the next sequence is %d, this batch has %d",
+                            (long long)header->producer_id, found->expected_sequence, header->base_sequence);
     default:
-        return reject(req, status, "producer %lld: epoch %d or sequence %d is negative",
-                      (long long)header->producer_id, header->producer_epoch, header->base_sequence);
+        return produce_fail(req, status, "producer %lld: epoch %d or sequence %d is negative",
+                            (long long)header->producer_id, header->producer_epoch, header->base_sequence);
     }
 }
 
@@ -401,24 +405,60 @@ static int report_gap_if_leader(struct partition *p, struct produce_req *req)
     return 0;
 }
 
+/* Returns the verdict of producer_table_check, refined by what the request adds. */
+static int check_sequence(struct partition *p, const struct produce_req *req,
+                          const struct batch_header *header, struct producer_check *found)
+{
+    int verdict = producer_table_check(p->producers, header, found);
+    /* In version 2 of the protocol, each transaction has its own epoch, and cannot have expired while open.
+     */
+    if (found->assumes_expiry && req->adds_partition && batch_is_transactional(header))
+        verdict = ERR_OUT_OF_ORDER_SEQUENCE;
+    if ((producer_overtakes_earlier(&req->earlier, header->base_sequence, verdict, found) ||
+         overtakes_at_failover(p, &req->earlier, header->base_sequence, verdict, found)) &&
+        !env_sabotaged(p->broker->env, SABOTAGE_REJECTION_FORGOTTEN))
+        verdict = ERR_EARLIER_BATCH_MISSING;
+    return verdict;
+}
+
+static int hold(struct partition *p, struct produce_req *req, const struct slice *batch,
+                const struct batch_header *header)
+{
+    return follows_rejected_batch(p) ? reject_after_earlier(p, req)
+                                     : verification_hold(p, req, batch, header);
+}
+
+/* Proposes a producer's next batch, or holds it until its transaction is verified. */
+static int append(struct partition *p, struct produce_req *req, const struct slice *batch,
+                  const struct batch_header *header)
+{
+    int status = verification_check(p, req, header);
+    if (status == VERIFICATION_NEEDED)
+        return hold(p, req, batch, header);
+    return status != 0 ? status : propose(p, req, batch, header);
+}
+
 static int submit(struct partition *p, struct produce_req *req, const struct slice *batch,
                   const struct batch_header *header)
 {
-    if (header->producer_id < 0 || env_sabotaged(p->broker->env, SABOTAGE_RETRY_ACCEPTED))
+    if (header->producer_id < 0)
         return propose(p, req, batch, header);
+    /* A node writes to an internal topic for a producer, but not with the producer's sequence. */
+    if ((header->base_sequence == -1 && partition_is_internal(p) && batch_is_transactional(header)) ||
+        env_sabotaged(p->broker->env, SABOTAGE_RETRY_ACCEPTED))
+        return append(p, req, batch, header);
     struct producer_check found;
-    int verdict = producer_table_check(p->producers, header, &found);
-    if ((producer_overtakes_earlier(&req->earlier, header->base_sequence, verdict, &found) ||
-         overtakes_at_failover(p, &req->earlier, header->base_sequence, verdict, &found)) &&
-        !env_sabotaged(p->broker->env, SABOTAGE_REJECTION_FORGOTTEN))
-        verdict = ERR_EARLIER_BATCH_MISSING;
+    int verdict = check_sequence(p, req, header, &found);
+    if (verdict != PRODUCER_DUPLICATE && verdict != PRODUCER_REPEAT &&
+        verification_is_pending(p, header->producer_id))
+        return hold(p, req, batch, header);
     switch (verdict) {
     case PRODUCER_FIRST: {
         int status = producers_admit(p, req->message, sizeof req->message);
-        return status != 0 ? status : propose(p, req, batch, header);
+        return status != 0 ? status : append(p, req, batch, header);
     }
     case PRODUCER_APPEND:
-        return propose(p, req, batch, header);
+        return append(p, req, batch, header);
     case PRODUCER_DUPLICATE:
         complete_duplicate(p, req, &found.batch);
         return 0;
@@ -441,7 +481,8 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
 int produce_check_partition(const struct partition *p, struct produce_req *req)
 {
     if (req->acks != ACKS_ALL && req->acks != ACKS_LEADER && req->acks != ACKS_NONE)
-        return reject(req, ERR_INVALID_ARGUMENT, "acks=%d is invalid, allowed: -1 (all), 0, 1", req->acks);
+        return produce_fail(req, ERR_INVALID_ARGUMENT, "acks=%d is invalid, allowed: -1 (all), 0, 1",
+                            req->acks);
     uint32_t leader_id;
     int32_t leader_epoch;
     int status = partition_check_leader(p, &leader_id, &leader_epoch);
@@ -468,6 +509,16 @@ void produce_submit(struct partition *p, struct produce_req *req, const struct s
 {
     req->has_timestamps = validation->has_timestamps;
     int status = submit(p, req, batch, &validation->header);
+    if (status != 0)
+        produce_reject(p, req, status);
+}
+
+void produce_resubmit(struct partition *p, struct produce_req *req, const struct slice *batch,
+                      const struct batch_header *header)
+{
+    int status = produce_check_partition(p, req);
+    if (status == 0)
+        status = submit(p, req, batch, header);
     if (status != 0)
         produce_reject(p, req, status);
 }

@@ -11,24 +11,42 @@
 struct encoder {
     Flotilla__ProducerRecord *producers;
     Flotilla__ProducerRecord **producer_pointers;
+    Flotilla__ProducerTransactions *transactions;
     Flotilla__ProducerBatch *batches;
     Flotilla__ProducerBatch **batch_pointers;
     size_t producer_count;
     size_t batch_count;
+    bool forgets_open_transactions; /* A sabotage. */
 };
 
-static void encode_producer(void *data, int64_t producer_id, int16_t epoch, bool began_at_zero,
-                            const struct producer_batch *batches, unsigned count)
+/* Returns NULL for a producer whose batches alone describe it, which is every producer below level 5. */
+static Flotilla__ProducerTransactions *encode_transactions(struct encoder *e, const struct producer_record *r)
+{
+    if (r->count > 0 && r->last_offset == r->batches[r->count - 1].base_offset && r->first_offset < 0 &&
+        r->decision < 0)
+        return NULL;
+    Flotilla__ProducerTransactions *transactions = &e->transactions[e->producer_count];
+    flotilla__producer_transactions__init(transactions);
+    transactions->first_offset = e->forgets_open_transactions ? -1 : r->first_offset;
+    transactions->decision = r->decision;
+    transactions->coordinator_epoch = r->coordinator_epoch;
+    transactions->last_offset = r->last_offset;
+    return transactions;
+}
+
+static void encode_producer(void *data, const struct producer_record *r)
 {
     struct encoder *e = data;
+    const struct producer_batch *batches = r->batches;
     Flotilla__ProducerRecord *record = &e->producers[e->producer_count];
     flotilla__producer_record__init(record);
-    record->producer_id = producer_id;
-    record->producer_epoch = epoch;
-    record->began_at_zero = began_at_zero;
+    record->producer_id = r->id;
+    record->producer_epoch = r->epoch;
+    record->began_at_zero = r->began_at_zero;
+    record->transactions = encode_transactions(e, r);
     record->batches = &e->batch_pointers[e->batch_count];
-    record->n_batches = count;
-    for (unsigned i = 0; i < count; i++) {
+    record->n_batches = r->count;
+    for (unsigned i = 0; i < r->count; i++) {
         Flotilla__ProducerBatch *batch = &e->batches[e->batch_count];
         flotilla__producer_batch__init(batch);
         batch->base_sequence = batches[i].base_sequence;
@@ -46,6 +64,7 @@ static void encoder_init(struct encoder *e, size_t producers)
     *e = (struct encoder){
         .producers = memory_alloc((producers + 1) * sizeof *e->producers),
         .producer_pointers = memory_alloc((producers + 1) * sizeof *e->producer_pointers),
+        .transactions = memory_alloc((producers + 1) * sizeof *e->transactions),
         .batches = memory_alloc((batches + 1) * sizeof *e->batches),
         .batch_pointers = memory_alloc((batches + 1) * sizeof *e->batch_pointers),
     };
@@ -55,6 +74,7 @@ static void encoder_close(struct encoder *e)
 {
     free(e->producers);
     free(e->producer_pointers);
+    free(e->transactions);
     free(e->batches);
     free(e->batch_pointers);
 }
@@ -63,6 +83,7 @@ void partition_state_encode(const struct partition *p, struct bytes *out)
 {
     struct encoder e;
     encoder_init(&e, producer_table_count(p->producers));
+    e.forgets_open_transactions = env_sabotaged(p->broker->env, SABOTAGE_OPEN_TRANSACTIONS_FORGOTTEN);
     producer_table_each(p->producers, encode_producer, &e);
     struct bytes application;
     bytes_init(&application);
@@ -93,21 +114,33 @@ void partition_state_encode(const struct partition *p, struct bytes *out)
 
 static int decode_producer(struct producer_table *t, const Flotilla__ProducerRecord *record, uint64_t now_ns)
 {
-    struct producer_batch batches[PRODUCER_BATCHES];
     if (record->n_batches > PRODUCER_BATCHES || record->producer_epoch > INT16_MAX ||
         record->producer_epoch < 0)
         return ERR_CORRUPT;
+    const Flotilla__ProducerTransactions *transactions = record->transactions;
+    struct producer_record r = {
+        .id = record->producer_id,
+        .epoch = (int16_t)record->producer_epoch,
+        .began_at_zero = record->began_at_zero,
+        .count = (uint8_t)record->n_batches,
+        .coordinator_epoch = transactions != NULL ? transactions->coordinator_epoch : -1,
+        .last_offset = -1,
+        .first_offset = transactions != NULL ? transactions->first_offset : -1,
+        .decision = transactions != NULL ? transactions->decision : -1,
+    };
     for (size_t i = 0; i < record->n_batches; i++) {
         const Flotilla__ProducerBatch *batch = record->batches[i];
-        batches[i] = (struct producer_batch){
+        r.last_offset = batch->base_offset;
+        r.batches[i] = (struct producer_batch){
             .base_sequence = batch->base_sequence,
             .last_sequence = batch->last_sequence,
             .base_offset = batch->base_offset,
             .timestamp_ms = batch->timestamp_ms,
         };
     }
-    return producer_table_load(t, record->producer_id, (int16_t)record->producer_epoch, record->began_at_zero,
-                               batches, (unsigned)record->n_batches, now_ns);
+    if (transactions != NULL)
+        r.last_offset = transactions->last_offset;
+    return producer_table_load(t, &r, now_ns);
 }
 
 /* Returns the highest producer id that may have expired. Snapshots of version 0.1.0 lack this field, so any

@@ -43,8 +43,8 @@ static int check_header(struct validation *v, const struct slice *batch, const s
     int status = check_size(v, config, batch->size, "");
     if (status == 0)
         status = batch_validate(batch->data, batch->size, &v->header, v->reason, sizeof v->reason);
-    if (status == 0 && batch_is_transactional(&v->header))
-        status = reject(v, ERR_UNSUPPORTED, "transactional batches are not supported");
+    if (status == 0 && batch_is_transactional(&v->header) && v->header.producer_id < 0)
+        status = reject(v, ERR_INVALID_ARGUMENT, "a transactional batch must have a producer id");
     return status;
 }
 
@@ -109,7 +109,8 @@ static int check_keys(struct validation *v, const struct records *records, const
 static void repair_header(struct validation *v, const struct batch_timestamps *timestamps)
 {
     int64_t max_ms = timestamps->max_ms > BATCH_NO_TIMESTAMP ? timestamps->max_ms : BATCH_NO_TIMESTAMP;
-    uint16_t attributes = (uint16_t)batch_codec_of(&v->header);
+    uint16_t attributes =
+        (uint16_t)(batch_codec_of(&v->header) | (v->header.attributes & BATCH_TRANSACTIONAL));
     v->header_repaired = v->header.max_timestamp_ms != max_ms || v->header.attributes != attributes;
     v->header.max_timestamp_ms = max_ms;
     v->header.attributes = attributes;
@@ -142,7 +143,7 @@ static int recompress(struct validation *v, const struct records *records, enum 
         status = check_size(v, config, out.size, " after recompression");
     if (status == 0) {
         v->header.size = (uint32_t)out.size;
-        v->header.attributes = (uint16_t)codec;
+        v->header.attributes = (uint16_t)(codec | (v->header.attributes & BATCH_TRANSACTIONAL));
         batch_seal(out.data, &v->header);
         v->recompressed = slice_copy(out.data, out.size);
     }

@@ -2,7 +2,8 @@
  * can be derived from the records (docs/decisions/0027):
  *
  * - The records are decompressed and parsed, and each timestamp is checked against the topic's limits.
- * - The header's maximum timestamp is set from the records, and all attributes except the codec are cleared.
+ * - The header's maximum timestamp is set from the records, and all attributes except the codec and the
+ *   transactional bit are cleared.
  * - The records are recompressed if the topic's compression.type differs from the batch's codec, or if the
  *   batch uses a framing that some consumers cannot read.
  *
@@ -41,7 +42,6 @@ struct validation {
  *   ERR_CORRUPT            the length or the CRC is wrong
  *   ERR_INVALID_ARGUMENT   the batch is intact, but its header, compressed stream or records are invalid,
  *                          or the topic is compacted and a record has no key
- *   ERR_UNSUPPORTED        it is transactional
  *   ERR_TOO_LARGE          it exceeds max.message.bytes as sent or as stored, or BATCH_MAX_SIZE uncompressed
  *   ERR_INVALID_TIMESTAMP  a record is outside message.timestamp.{before,after}.max.ms
  *   ERR_OUT_OF_MEMORY      a codec could not allocate its state */

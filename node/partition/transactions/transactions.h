@@ -17,7 +17,8 @@
 #include "node/partition/transactions/producer_view.h"
 #include "proto/marker.h"
 
-/* Returns the first offset of the oldest open transaction, or the high watermark if there is none. */
+/* Returns the first offset of the oldest open transaction, or the high watermark if there is none. If that
+ * transaction's first records have been deleted, it returns the log start offset. */
 int64_t partition_last_stable_offset(const struct partition *p);
 /* Calls `each` for every producer that has a committed batch or marker. */
 void partition_each_producer(const struct partition *p,
@@ -46,10 +47,12 @@ struct transaction_join_req {
     void (*cb)(struct transaction_join_req *req, int status); /* private from here */
     struct list node;
     struct env_task task;
-    int status;
+    struct partition *partition;
+    uint64_t term;
 };
 /* Verifies a claim ahead of its batch; partition_produce does this by itself where necessary. `cb` receives
- * 0, an error of the question or of partition_check_leader, or ERR_TOO_MANY_PRODUCERS. If the callback of a
+ * 0, an error of the question or of partition_check_leader, ERR_TOO_MANY_PRODUCERS, or ERR_UNSUPPORTED below
+ * feature level 5. If the callback of a
  * success calls partition_produce, that batch is ordered like a batch without a transaction, and is rejected
  * if a marker has come in between. On an internal topic, a transactional batch has the base sequence -1. */
 void partition_join_transaction(struct partition *p, struct transaction_join_req *req,

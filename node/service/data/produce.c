@@ -38,6 +38,8 @@ static void run(struct partition_call *base, struct partition *partition)
         return;
     }
     call->req.earlier = call->earlier;
+    call->req.transactional_id = call->own_id;
+    call->req.adds_partition = call->adds_partition;
     partition_produce(partition, &call->req, &call->batch, call->acks, on_produced);
 }
 
@@ -55,6 +57,7 @@ static void done(struct partition_call *base, int status)
     } else if (status == ERR_INVALID_TOPIC) {
         call->message = "this topic is internal: only the nodes write to it";
     }
+    free(call->own_id);
     call->cb(call, status);
 }
 
@@ -66,6 +69,7 @@ uint32_t service_produce(const struct session *session, struct produce_call *cal
     call->cb = cb;
     call->message = "";
     call->rejection = 0;
+    call->own_id = call->transactional_id != NULL ? memory_strdup(call->transactional_id) : NULL;
     router_start(&call->partition, session, &ops);
     return session_charge(session, QUOTA_PRODUCE, call->quota_bytes);
 }

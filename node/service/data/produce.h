@@ -17,6 +17,7 @@ struct produce_call {
     /* The producer's earlier unacknowledged batches; all zeros if the frontend does not track them. */
     struct unacked_sequences earlier;
     const char *transactional_id; /* NULL if there is none. Valid until the callback or a cancellation. */
+    bool adds_partition;          /* The producer uses version 2 of the transaction protocol (KIP-890). */
     size_t quota_bytes;           /* Bytes to charge to the quota, including protocol overhead. */
 
     /* Results. */
@@ -29,6 +30,7 @@ struct produce_call {
     /* Private. */
     void (*cb)(struct produce_call *call, int status);
     struct produce_req req;
+    char *own_id; /* A copy of `transactional_id`, because the partition needs it after a cancellation. */
     int rejection;
 };
 

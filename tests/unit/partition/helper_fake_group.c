@@ -350,6 +350,17 @@ uint32_t cluster_self(const struct cluster *c)
     return FAKE_SELF;
 }
 
+const struct metadata *cluster_metadata(const struct cluster *c)
+{
+    return (const struct metadata *)c;
+}
+
+uint32_t metadata_feature_level(const struct metadata *m)
+{
+    uint32_t level = ((const struct fixture *)m)->cluster.feature_level;
+    return level != 0 ? level : FEATURE_LEVEL_MAX;
+}
+
 int64_t cluster_time_ms(const struct cluster *c)
 {
     return ((const struct fixture *)c)->env.wall_ms;

@@ -86,7 +86,7 @@ static void test_timestamp_too_far_in_future_is_rejected(void **state)
     assert_response(&p, 0, 0);
 }
 
-static void test_transactional_batch_is_rejected(void **state)
+static void test_transactional_batch_without_producer_id_is_rejected(void **state)
 {
     struct fixture *f = *state;
     struct slice batch = plain_batch(1);
@@ -99,7 +99,7 @@ static void test_transactional_batch_is_rejected(void **state)
     assert_true(batch_crc_ok(batch.data, &header));
     struct produce p;
     send(f, &p, &batch, ACKS_ALL);
-    assert_rejected(f, &p, ERR_UNSUPPORTED);
+    assert_rejected(f, &p, ERR_INVALID_ARGUMENT);
     slice_unref(&batch);
 }
 
@@ -270,7 +270,7 @@ int main(void)
         TEST(test_produce_with_invalid_acks_is_rejected),
         TEST(test_oversized_batch_is_rejected),
         TEST(test_timestamp_too_far_in_future_is_rejected),
-        TEST(test_transactional_batch_is_rejected),
+        TEST(test_transactional_batch_without_producer_id_is_rejected),
         TEST(test_produce_on_follower_is_rejected_and_leader_is_reported),
         TEST(test_rejected_proposal_leaves_producer_state_unchanged),
         TEST(test_acks_all_is_rejected_with_too_few_in_sync_replicas),

@@ -280,17 +280,25 @@ static void test_loading_invalid_producer_state_returns_corrupt(void **state)
 {
     (void)state;
     struct producer_table *t = create_table();
-    struct producer_batch good[2] = {{0, 4, 0, 100}, {5, 9, 5, 200}};
-    struct producer_batch negative = {-1, 4, 0, 100};
-    assert_int_equal(producer_table_load(t, 1, 0, true, good, 0, 0), ERR_CORRUPT);
-    assert_int_equal(producer_table_load(t, 1, 0, true, good, PRODUCER_BATCHES + 1, 0), ERR_CORRUPT);
-    assert_int_equal(producer_table_load(t, -1, 0, true, good, 2, 0), ERR_CORRUPT);
-    assert_int_equal(producer_table_load(t, 1, -1, true, good, 2, 0), ERR_CORRUPT);
-    assert_int_equal(producer_table_load(t, 1, 0, true, &negative, 1, 0), ERR_CORRUPT);
+    const struct producer_record good = {.id = 1,
+                                         .count = 2,
+                                         .batches = {{0, 4, 0, 100}, {5, 9, 5, 200}},
+                                         .last_offset = 5,
+                                         .first_offset = -1,
+                                         .decision = -1};
+    struct producer_record bad[] = {good, good, good, good, good, good};
+    bad[0].last_offset = -1;
+    bad[1].count = PRODUCER_BATCHES + 1;
+    bad[2].id = -1;
+    bad[3].epoch = -1;
+    bad[4].batches[0].base_sequence = -1;
+    bad[5].first_offset = -2;
+    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
+        assert_int_equal(producer_table_load(t, &bad[i], 0), ERR_CORRUPT);
     assert_int_equal(producer_table_count(t), 0);
-    assert_int_equal(producer_table_load(t, 1, 0, true, good, 2, 0), 0);
+    assert_int_equal(producer_table_load(t, &good, 0), 0);
     /* The producer is already loaded. */
-    assert_int_equal(producer_table_load(t, 1, 0, true, good, 2, 0), ERR_CORRUPT);
+    assert_int_equal(producer_table_load(t, &good, 0), ERR_CORRUPT);
     producer_table_destroy(t);
 }
 
@@ -393,10 +401,9 @@ static struct batch_header random_header(struct prng *random, const struct model
     return header_of(id, epoch, sequence, count);
 }
 
-static void load_copy(void *data, int64_t id, int16_t epoch, bool began_at_zero,
-                      const struct producer_batch *batches, unsigned count)
+static void load_copy(void *data, const struct producer_record *record)
 {
-    assert_int_equal(producer_table_load(data, id, epoch, began_at_zero, batches, count, 0), 0);
+    assert_int_equal(producer_table_load(data, record, 0), 0);
 }
 
 static struct producer_table *copy_of(const struct producer_table *t)

@@ -18,6 +18,7 @@ enum {
     OLDEST_WITH_BATCHES = 3, /* Older versions carry legacy message formats, which are not supported. */
     OLDEST_WITH_ZSTD = 7,
     OLDEST_WITH_HINTS = 10,
+    OLDEST_ADDING_PARTITIONS = 12, /* Version 2 of the transaction protocol (KIP-890). */
     MAGIC_AT = 16,
     LENGTH_AT = 8,
     ATTRIBUTES_AT = 21,
@@ -263,6 +264,7 @@ static void start_items(struct kafka_produce *produce, const struct kafka_produc
             id.index = (uint32_t)topic->partition_data.items[k].index;
             partition_call_init(&item->call.partition, id);
             item->call.transactional_id = transactional_id;
+            item->call.adds_partition = produce->request->version >= OLDEST_ADDING_PARTITIONS;
             start_item(produce, item, topic->name, &topic->partition_data.items[k].records);
         }
     }

@@ -1,0 +1,142 @@
+/* Writes a partition's transaction markers, and reports its open transactions (see transactions.h). */
+#include "node/base/memory.h"
+#include "node/env/sabotage.h"
+#include "node/partition/internal.h"
+#include <stdlib.h>
+
+/* ---- open transactions ---- */
+
+int64_t partition_last_stable_offset(const struct partition *p)
+{
+    int64_t first = producer_table_first_unstable(p->producers);
+    if (first >= p->high_watermark)
+        return p->high_watermark;
+    /* Retention and DeleteRecords do not wait for open transactions. */
+    int64_t start = partition_start_offset(p);
+    return first > start ? first : start;
+}
+
+struct viewer {
+    void (*each)(void *data, const struct producer_view *producer);
+    void *data;
+};
+
+static void view_producer(void *data, const struct producer_record *record)
+{
+    const struct viewer *viewer = data;
+    const struct producer_batch *last = record->count > 0 ? &record->batches[record->count - 1] : NULL;
+    const struct producer_view view = {.producer_id = record->id,
+                                       .epoch = record->epoch,
+                                       .last_sequence = last != NULL ? last->last_sequence : -1,
+                                       .last_timestamp_ms = last != NULL ? last->timestamp_ms : -1,
+                                       .coordinator_epoch = record->coordinator_epoch,
+                                       .first_offset = record->first_offset};
+    viewer->each(viewer->data, &view);
+}
+
+void partition_each_producer(const struct partition *p,
+                             void (*each)(void *data, const struct producer_view *producer), void *data)
+{
+    producer_table_each(p->producers, view_producer, &(struct viewer){each, data});
+}
+
+/* ---- markers ---- */
+
+/* A marker that is proposed and not committed yet. */
+struct marker_in_flight {
+    struct proposal proposal;
+    struct producer_pending pending;
+    struct partition *partition;
+    struct list waiting; /* The marker_reqs of this marker, and of those that it makes obsolete. */
+};
+
+static void on_complete(struct env_task *task)
+{
+    struct marker_req *req = container_of(task, struct marker_req, task);
+    req->cb(req, req->status);
+}
+
+static void complete(struct partition *p, struct marker_req *req, int status)
+{
+    list_remove(&req->node);
+    req->status = status;
+    env_defer(p->broker->env, &req->task, on_complete);
+}
+
+static void on_committed(struct proposal *proposal, int status)
+{
+    struct marker_in_flight *f = container_of(proposal, struct marker_in_flight, proposal);
+    struct partition *p = f->partition;
+    producer_table_end(p->producers, &f->pending);
+    while (!list_empty(&f->waiting))
+        complete(p, LIST_ITEM(list_first(&f->waiting), struct marker_req, node), status);
+    free(f);
+    partition_unref(p);
+}
+
+/* Returns 0 if the request now waits for its marker's commit, or an error. */
+static int propose(struct partition *p, struct marker_req *req, struct marker marker)
+{
+    struct producer_position before = producer_table_position(p->producers, marker.producer_id);
+    marker.first_offset = before.first_offset;
+    marker.timestamp_ms = partition_time_ms(p);
+    struct bytes encoded;
+    bytes_init(&encoded);
+    marker_encode(&encoded, &marker);
+    struct slice batch = slice_copy(encoded.data, encoded.size);
+    bytes_close(&encoded);
+
+    struct marker_in_flight *f = memory_zalloc(sizeof *f);
+    int status = raft_group_propose(p->group, &f->proposal, &batch, on_committed);
+    if (status == 0) {
+        f->partition = p;
+        partition_ref(p);
+        list_init(&f->waiting);
+        list_push(&f->waiting, &req->node);
+        producer_table_begin_marker(p->producers, &marker, &f->pending);
+        verification_note_marker(p, marker.producer_id, &before);
+        produce_report_proposed(p, &batch);
+    } else {
+        free(f);
+    }
+    slice_unref(&batch);
+    return status;
+}
+
+/* Returns 0 if the request has completed or waits for a commit, or an error. */
+static int submit(struct partition *p, struct marker_req *req, const struct marker *marker)
+{
+    struct producer_pending *pending;
+    int verdict = producer_table_check_marker(p->producers, marker, &pending);
+    if (verdict == PRODUCER_DUPLICATE && env_sabotaged(p->broker->env, SABOTAGE_MARKER_REPEATED))
+        verdict = PRODUCER_APPEND;
+    switch (verdict) {
+    case PRODUCER_APPEND:
+        return propose(p, req, *marker);
+    case PRODUCER_DUPLICATE:
+        complete(p, req, 0);
+        return 0;
+    case PRODUCER_REPEAT:
+        list_push(&container_of(pending, struct marker_in_flight, pending)->waiting, &req->node);
+        return 0;
+    default:
+        return verdict;
+    }
+}
+
+/* A marker may overtake batches that wait for validation or verification. That is safe, because a batch is
+ * checked against its producer's transaction only when it is proposed. */
+void partition_write_marker(struct partition *p, struct marker_req *req, const struct marker *marker,
+                            void (*cb)(struct marker_req *req, int status))
+{
+    req->cb = cb;
+    req->task = (struct env_task){0};
+    list_init(&req->node);
+    uint32_t leader_id;
+    int32_t leader_epoch;
+    int status = partition_check_leader(p, &leader_id, &leader_epoch);
+    if (status == 0)
+        status = submit(p, req, marker);
+    if (status != 0)
+        complete(p, req, status);
+}
