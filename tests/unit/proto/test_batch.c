@@ -64,7 +64,7 @@ static void test_incompressible_batch_stays_uncompressed(void **state)
 static void test_builder_appends_valid_batch_after_reset(void **state)
 {
     struct bytes *batch = *state;
-    struct batch_options options = {BATCH_ZSTD, 0, 77, 3, 1000};
+    struct batch_options options = {BATCH_ZSTD, 0, 77, 3, 1000, 0};
     struct batch_builder b;
 
     batch_builder_init(&b);
@@ -95,7 +95,7 @@ static void test_builder_produces_same_bytes_with_both_finish_functions(void **s
     batch_builder_init(&b);
     bytes_init(&into);
     for (int codec = BATCH_NONE; codec <= BATCH_ZSTD; codec++) {
-        struct batch_options options = {(enum batch_codec)codec, 0, 77, 3, 1000};
+        struct batch_options options = {(enum batch_codec)codec, 0, 77, 3, 1000, 0};
         for (int count = 1; count <= 100; count += 99) { /* A single record does not compress. */
             for (int i = 0; i < count; i++)
                 batch_builder_add(&b, 5000, NULL, 0, "vvvvvvvvvvvvvvvvvvvvvvvv", 24, NULL, 0);

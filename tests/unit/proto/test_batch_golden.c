@@ -171,7 +171,7 @@ static void test_builder_output_matches_kafka_client(void **state)
 {
     (void)state;
     struct batch_options plain = batch_plain_options(BATCH_NONE);
-    struct batch_options idempotent = {BATCH_NONE, 0, 4711, 3, 2147483600};
+    struct batch_options idempotent = {BATCH_NONE, 0, 4711, 3, 2147483600, 0};
 
     assert_same_bytes("none", &plain, RECORDS);
     assert_same_bytes("single", &plain, 1);

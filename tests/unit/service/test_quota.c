@@ -157,7 +157,7 @@ static void open_client(struct kafka_client *c)
 /* Builds a batch of one record with a value of `value_size` bytes. */
 static void make_large_batch(struct bytes *out, size_t value_size)
 {
-    static const struct batch_options plain = {BATCH_NONE, 0, -1, -1, -1};
+    static const struct batch_options plain = {BATCH_NONE, 0, -1, -1, -1, 0};
     struct batch_builder builder;
     void *value = calloc(1, value_size);
     batch_builder_init(&builder);

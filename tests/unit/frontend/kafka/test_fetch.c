@@ -31,7 +31,7 @@ static void small_cache(struct node_config *config)
 /* Produces one record with a value of `value_size` bytes. */
 static void produce_bytes(const char *name, size_t value_size)
 {
-    static const struct batch_options plain = {BATCH_NONE, 0, -1, -1, -1};
+    static const struct batch_options plain = {BATCH_NONE, 0, -1, -1, -1, 0};
     struct kafka_produce_response response;
     struct batch_builder builder;
     struct bytes batch;

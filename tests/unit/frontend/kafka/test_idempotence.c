@@ -97,7 +97,7 @@ static struct producer new_producer(const char *topic)
 static struct result send_to(unsigned node, const struct producer *p, int32_t sequence)
 {
     static const char value[2 << 20];
-    const struct batch_options options = {BATCH_NONE, 0, p->id, p->epoch, sequence};
+    const struct batch_options options = {BATCH_NONE, 0, p->id, p->epoch, sequence, 0};
     struct batch_builder builder;
     struct bytes batch;
     struct kafka_produce_response response;

@@ -19,8 +19,8 @@ static int32_t send_batch(struct kafka_client *c, const char *topic, size_t valu
                           int32_t sequence)
 {
     static const char value[LARGE];
-    const struct batch_options options = {BATCH_NONE, 0, producer_id, producer_id < 0 ? -1 : 0,
-                                          producer_id < 0 ? -1 : sequence};
+    const struct batch_options options = {
+        BATCH_NONE, 0, producer_id, producer_id < 0 ? -1 : 0, producer_id < 0 ? -1 : sequence, 0};
     struct batch_builder builder;
     struct bytes batch;
     batch_builder_init(&builder);

@@ -21,7 +21,7 @@ static void build_batch(struct bytes *out, unsigned count, int64_t timestamp_ms,
     batch_builder_close(&builder);
 }
 
-static const struct batch_options plain = {BATCH_NONE, 0, -1, -1, -1};
+static const struct batch_options plain = {BATCH_NONE, 0, -1, -1, -1, 0};
 
 struct produced {
     int16_t error;
@@ -233,7 +233,7 @@ static void test_idempotent_retry_returns_original_offset(void **state)
     request.transactional_id = kafka_string_null();
     kafka_client_call(c, KAFKA_API_INIT_PRODUCER_ID, 4, &request, &response);
     assert_int_equal(response.error_code, KAFKA_ERR_NONE);
-    struct batch_options options = {BATCH_NONE, 0, response.producer_id, 0, 0};
+    struct batch_options options = {BATCH_NONE, 0, response.producer_id, 0, 0, 0};
     build_batch(&batch, 4, 1000, &options);
     assert_int_equal(produce_bytes(c, "once", &batch, -1, 9).offset, 0);
     assert_int_equal(produce_bytes(c, "once", &batch, -1, 9).offset, 0);
@@ -277,7 +277,7 @@ static void test_list_offsets_uses_record_timestamps_when_max_timestamp_is_unset
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
-    const struct batch_options gzip = {BATCH_GZIP, 0, -1, -1, -1};
+    const struct batch_options gzip = {BATCH_GZIP, 0, -1, -1, -1, 0};
     struct batch_header header;
     struct bytes batch;
     kafka_client_ensure_topic(c, "unset");

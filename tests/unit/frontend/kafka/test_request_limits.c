@@ -28,7 +28,7 @@ static void small_cache(struct node_config *config)
 
 static void fill_topic(unsigned topic)
 {
-    static const struct batch_options plain = {BATCH_NONE, 0, -1, -1, -1};
+    static const struct batch_options plain = {BATCH_NONE, 0, -1, -1, -1, 0};
     struct kafka_produce_response response;
     struct batch_builder builder;
     struct bytes batch;
