@@ -38,6 +38,7 @@ enum feature_level {
     FEATURE_TRANSACTIONS = 5, /* Markers, open transactions in snapshots, __transaction_state. */
     FEATURE_CONSUMER_PROTOCOL = 5, /* Groups have members that use Kafka's consumer protocol (KIP-848). */
     FEATURE_CLUSTER_SETTINGS = 5,  /* The metadata holds cluster-wide defaults. */
+    FEATURE_FOLLOWER_READS = 5,    /* Followers serve fetches, and subscribe to their leader's commits. */
 
     /* The range that this binary supports. */
     FEATURE_LEVEL_MIN = 1,

@@ -119,6 +119,8 @@ struct node_config {
     uint64_t connection_bytes;
     uint64_t clients_bytes; /* Limit on the partial requests and unsent responses of all clients. */
     uint32_t max_connections;
+    uint32_t max_fetch_sessions;
+    uint64_t fetch_sessions_bytes;
     uint32_t max_replicas;
     uint64_t quota_produce_bytes_per_s; /* Limit per client id on this node. 0 disables the quota. */
     uint64_t quota_fetch_bytes_per_s;

@@ -188,6 +188,11 @@ static const struct setting table[] = {
      "Maximum number of client connections. Further ones are rejected, except a few for administration. A "
      "low "
      "limit of open files lowers it."},
+    {"max-fetch-sessions", SETTING_NUMBER, FIELD(max_fetch_sessions), 0, 1000000, "1000", NULL,
+     "Maximum number of fetch sessions of Kafka clients. Further clients send full fetch requests. 0 "
+     "disables sessions."},
+    {"fetch-sessions-bytes", SETTING_SIZE, FIELD(fetch_sessions_bytes), 64 * KIB, 64 * GIB, "32MiB", NULL,
+     "Node-wide limit on the memory of fetch sessions. A session needs about 170 bytes per partition."},
     {"max-replicas", SETTING_NUMBER, FIELD(max_replicas), 1, 100000, "20000", NULL,
      "Maximum number of partition replicas on this node. Topics and partitions that do not fit are "
      "rejected. A low limit of open files lowers it."},

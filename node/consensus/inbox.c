@@ -109,6 +109,7 @@ static void deliver(struct raft_group *g, struct message *message)
     if (message->type == MESSAGE_APPEND_ENTRIES && message->commit != 0 &&
         message->term >= libraft_term(lr)) {
         g->inbox.leader_commit = message->commit;
+        g->follower_reads.leader_contact_ms = env_now_ms(raft_group_env(g));
         repair_note_commit(g, message);
     }
     libraft_receive(lr, message);
@@ -125,6 +126,8 @@ void raft_inbox_receive(struct raft_group *g, struct message *message)
         read_index_receive(g, message);
     else if (message->type == MESSAGE_SURVEY || message->type == MESSAGE_SURVEY_RESULT)
         survey_receive(g, message);
+    else if (message->type == MESSAGE_SUBSCRIBE_COMMITS)
+        follower_reads_receive(g, message);
     else if (guard_term_hold(g->libraft, message))
         hold(&g->inbox, message);
     else

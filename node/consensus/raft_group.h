@@ -136,6 +136,14 @@ bool raft_group_caught_up(const struct raft_group *g);
 /* Returns true if the replica is fetching from the leader's segment files, or is corrupt and being
  * repaired. */
 bool raft_group_catching_up(const struct raft_group *g);
+/* Returns true on a follower whose applied entries are recent enough for readers: it is intact, has recently
+ * received from its leader, and is in the leader's published in-sync set. */
+bool raft_group_is_readable_follower(const struct raft_group *g);
+/* Records that a readable follower has a reader. The follower then learns of commits immediately, and keeps
+ * new data in the page cache. Call it about once per RAFT_GROUP_READER_INTERVAL_MS, or more often, while the
+ * reader remains. Requires FEATURE_FOLLOWER_READS. */
+void raft_group_note_reader(struct raft_group *g);
+enum { RAFT_GROUP_READER_INTERVAL_MS = 500 };
 /* Numbers of log entries, for progress reports. */
 struct raft_group_backlog {
     uint64_t stored;  /* Entries in this replica's log. */

@@ -10,6 +10,7 @@
 #include "node/consensus/admission.h"
 #include "node/consensus/consensus_internal.h"
 #include "node/consensus/election.h"
+#include "node/consensus/follower_reads.h"
 #include "node/consensus/inbox.h"
 #include "node/consensus/leader/followers.h"
 #include "node/consensus/leader/in_sync.h"
@@ -54,6 +55,7 @@ struct raft_group {
     struct raft_inbox inbox;
     struct raft_outbox outbox;
     struct election election;
+    struct follower_reads follower_reads;
 
     struct leader leader;
     struct followers followers;

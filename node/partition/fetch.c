@@ -65,6 +65,9 @@ static void finish(struct fetch_req *req, int status)
 {
     struct partition *p = req->partition;
     struct env *env = p->broker->env;
+    /* A follower's log cancels its reads when a snapshot replaces it. */
+    if (req->on_follower && (status == ERR_OFFSET_OUT_OF_RANGE || (status == ERR_CANCELED && !req->canceled)))
+        status = ERR_NOT_LEADER;
     req->state = FETCH_DONE;
     req->status = status;
     list_remove(&req->throttled_node);
@@ -85,6 +88,16 @@ bool fetch_fail_throttled(struct partition *p, unsigned limit)
 /* ---- reading ---- */
 
 static void read_disk(struct fetch_req *req);
+
+/* Returns 0 if the replica has the role that the request needs. */
+static int check_role(const struct fetch_req *req)
+{
+    uint32_t leader_id;
+    int32_t leader_epoch;
+    if (req->on_follower)
+        return partition_is_readable_follower(req->partition) ? 0 : ERR_NOT_LEADER;
+    return partition_check_leader(req->partition, &leader_id, &leader_epoch);
+}
 
 static void after_read(struct fetch_req *req, int status)
 {
@@ -173,10 +186,8 @@ static void on_admitted(struct throttle_req *permit)
 static void read_disk(struct fetch_req *req)
 {
     struct partition *p = req->partition;
-    uint32_t leader_id;
-    int32_t leader_epoch;
-    /* Leadership may have ended during the cache lookup, when this request was in no queue. */
-    int status = partition_check_leader(p, &leader_id, &leader_epoch);
+    /* The role may have changed during the cache lookup, when this request was in no queue. */
+    int status = check_role(req);
     if (status != 0) {
         finish(req, status);
         return;
@@ -197,7 +208,7 @@ static void read_more(struct fetch_req *req)
     req->read.next_offset = req->offset;
     req->limit_offset = served_end(p);
     struct log *log = raft_group_log(p->group);
-    bool beyond = req->offset > log_end_offset(log);
+    bool beyond = !req->on_follower && req->offset > log_end_offset(log);
     if (beyond && !req->confirmed) {
         confirm(req);
         return;
@@ -213,9 +224,9 @@ static void read_more(struct fetch_req *req)
     start_read(req, log_is_cached(log, req->offset) ? req->max_bytes : file_read_bytes(req));
 }
 
-void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset, size_t max_bytes,
-                     size_t (*available_bytes)(struct fetch_req *req, size_t wanted),
-                     void (*cb)(struct fetch_req *req, int status))
+static void start(struct partition *p, struct fetch_req *req, int64_t offset, size_t max_bytes,
+                  size_t (*available_bytes)(struct fetch_req *req, size_t wanted),
+                  void (*cb)(struct fetch_req *req, int status))
 {
     req->cb = cb;
     req->available_bytes = available_bytes;
@@ -234,13 +245,27 @@ void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset,
     req->canceled = false;
     p->broker->metrics.fetches++;
 
-    uint32_t leader_id;
-    int32_t leader_epoch;
-    int status = partition_check_leader(p, &leader_id, &leader_epoch);
+    int status = check_role(req);
     if (status != 0)
         finish(req, status);
     else
         read_more(req);
+}
+
+void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset, size_t max_bytes,
+                     size_t (*available_bytes)(struct fetch_req *req, size_t wanted),
+                     void (*cb)(struct fetch_req *req, int status))
+{
+    req->on_follower = false;
+    start(p, req, offset, max_bytes, available_bytes, cb);
+}
+
+void partition_fetch_follower(struct partition *p, struct fetch_req *req, int64_t offset, size_t max_bytes,
+                              size_t (*available_bytes)(struct fetch_req *req, size_t wanted),
+                              void (*cb)(struct fetch_req *req, int status))
+{
+    req->on_follower = true;
+    start(p, req, offset, max_bytes, available_bytes, cb);
 }
 
 void partition_fetch_cancel(struct fetch_req *req)

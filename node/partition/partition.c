@@ -28,8 +28,9 @@ static void on_more_wakes(struct env_timer *timer)
  * otherwise continues in the next loop iteration. */
 static bool wake_some(struct partition *p, bool leads)
 {
-    bool all = leads ? watch_wake(p, WAKES_PER_ITERATION)
-                     : fetch_fail_throttled(p, WAKES_PER_ITERATION) && watch_fail(p, WAKES_PER_ITERATION);
+    bool keeps_reads = leads || list_empty(&p->throttled) || partition_is_readable_follower(p);
+    bool all = (keeps_reads || fetch_fail_throttled(p, WAKES_PER_ITERATION)) &&
+               (leads ? watch_wake(p, WAKES_PER_ITERATION) : watch_fail(p, WAKES_PER_ITERATION));
     if (!all)
         env_timer_start(p->broker->env, &p->more_wakes, 0, on_more_wakes);
     return all;
@@ -452,4 +453,9 @@ int partition_check_leader(const struct partition *p, uint32_t *leader_id, int32
         return 0;
     }
     return *leader_id == 0 || *leader_id == self ? ERR_LEADER_NOT_AVAILABLE : ERR_NOT_LEADER;
+}
+
+bool partition_is_readable_follower(const struct partition *p)
+{
+    return partition_is_running(p) && raft_group_is_readable_follower(p->group);
 }

@@ -3,9 +3,9 @@
  * independent of protocols and connections.
  *
  * `struct broker` holds one `struct partition` for each replica on this node, and each partition owns its
- * Raft group. Invariants: only the ready leader serves clients; readers never see records at or above the
- * high watermark; and the producer table is derived from the committed log, so it is the same on every
- * replica.
+ * Raft group. Invariants: only the ready leader serves clients, except for reads from a readable follower;
+ * readers never see records at or above the high watermark; and the producer table is derived from the
+ * committed log, so it is the same on every replica.
  *
  * Every request calls its callback exactly once, even on an error, and never from inside the submitting call.
  * The caller owns the request struct and must keep it in place until then. All functions must be called on
@@ -94,6 +94,8 @@ size_t partition_in_flight_bytes(const struct partition *p);
 /* Returns 0 if this node is the ready leader, ERR_LEADER_NOT_AVAILABLE if no leader is known or ready, and
  * ERR_NOT_LEADER otherwise. Always stores the leader's id (0 if unknown) and the leader epoch. */
 int partition_check_leader(const struct partition *p, uint32_t *leader_id, int32_t *leader_epoch);
+/* Returns true if the replica is running and raft_group_is_readable_follower. */
+bool partition_is_readable_follower(const struct partition *p);
 
 /* ---- produce ---- */
 
@@ -134,6 +136,10 @@ struct partition_watcher {
 /* Registers a watcher. Returns 0, or the error from partition_check_leader. */
 int partition_watch(struct partition *p, struct partition_watcher *w,
                     void (*cb)(struct partition_watcher *w, int status));
+/* Registers a watcher on a readable follower. Its callback runs once, with a nonzero status, when the high
+ * watermark or the role changes. It does not run when the follower merely falls behind. */
+void partition_watch_follower(struct partition *p, struct partition_watcher *w,
+                              void (*cb)(struct partition_watcher *w, int status));
 void partition_unwatch(struct partition_watcher *w); /* Does nothing if `w` is already removed. */
 
 /* ---- fetch ---- */
@@ -164,6 +170,7 @@ struct fetch_req {
     int status;
     bool confirmed; /* A majority has confirmed this node's leadership (ReadIndex). */
     bool canceled;
+    bool on_follower;
 };
 /* Reads committed records starting at `offset`: up to `max_bytes`, but at least one batch. An offset between
  * the high watermark and the log end offset succeeds with no slices. An offset below the log start offset or
@@ -175,6 +182,12 @@ struct fetch_req {
 void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset, size_t max_bytes,
                      size_t (*available_bytes)(struct fetch_req *req, size_t wanted),
                      void (*cb)(struct fetch_req *req, int status));
+/* Works like partition_fetch, on a readable follower. An offset at or above the high watermark succeeds with
+ * no slices. The fetch fails with ERR_NOT_LEADER instead of ERR_OFFSET_OUT_OF_RANGE, because only the leader
+ * knows which offsets exist. */
+void partition_fetch_follower(struct partition *p, struct fetch_req *req, int64_t offset, size_t max_bytes,
+                              size_t (*available_bytes)(struct fetch_req *req, size_t wanted),
+                              void (*cb)(struct fetch_req *req, int status));
 /* Cancels a fetch whose callback has not run yet. The callback runs later with ERR_CANCELED and no slices. */
 void partition_fetch_cancel(struct fetch_req *req);
 /* Returns the memory held by fetches that are reading or that await their callback. */

@@ -20,6 +20,13 @@ int partition_watch(struct partition *p, struct partition_watcher *w,
     return status;
 }
 
+void partition_watch_follower(struct partition *p, struct partition_watcher *w,
+                              void (*cb)(struct partition_watcher *w, int status))
+{
+    w->cb = cb;
+    enqueue(p, w);
+}
+
 void partition_unwatch(struct partition_watcher *w)
 {
     list_remove(&w->node);

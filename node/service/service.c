@@ -32,6 +32,9 @@ void service_init(struct service *s)
                         &s->waits.waits);
     metrics_add_counter(s->metrics, &s->fetch_waits_metric, "flotilla_fetch_waits_total",
                         "Fetches that had to wait for records.", "", &s->fetch_waits);
+    metrics_add_counter(s->metrics, &s->fetch_redirects_metric, "flotilla_fetch_redirects_total",
+                        "Times that a leader redirected a consumer to a follower in its rack.", "",
+                        &s->fetch_redirects);
     init_quota(s, QUOTA_PRODUCE, s->config->quota_produce_bytes_per_s, "operation=\"produce\"");
     init_quota(s, QUOTA_FETCH, s->config->quota_fetch_bytes_per_s, "operation=\"fetch\"");
 }
@@ -66,6 +69,7 @@ void service_close(struct service *s)
     wait_queues_close(&s->waits);
     metrics_remove(&s->waits_metric);
     metrics_remove(&s->fetch_waits_metric);
+    metrics_remove(&s->fetch_redirects_metric);
     for (unsigned kind = 0; kind < QUOTA_KINDS; kind++) {
         metrics_remove(&s->quotas[kind].metric);
         quota_close(&s->quotas[kind].clients);

@@ -74,9 +74,10 @@ struct service {
     struct wait_queues waits;
     struct service_quota quotas[QUOTA_KINDS];
     struct log_limit quota_log;
-    size_t fetched_bytes; /* Bytes that fetches have read and not delivered yet. */
-    uint64_t fetch_waits; /* Number of fetches that had to wait for records. */
-    struct metric waits_metric, fetch_waits_metric;
+    size_t fetched_bytes;     /* Bytes that fetches have read and not delivered yet. */
+    uint64_t fetch_waits;     /* Number of fetches that had to wait for records. */
+    uint64_t fetch_redirects; /* Number of partitions for which a fetch was redirected to a follower. */
+    struct metric waits_metric, fetch_waits_metric, fetch_redirects_metric;
     uint64_t started_ns;
     uint64_t liveness_changes; /* Number of partition leader changes and peer connection changes. */
 };

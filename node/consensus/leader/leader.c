@@ -82,13 +82,21 @@ bool leader_advance(struct raft_group *g)
     return false;
 }
 
+static bool wants_commits(const struct raft_group *g, const struct follower *f)
+{
+    return g->leader.pushes_commits ||
+           (f->subscribed_until_ms != 0 && env_now_ms(raft_group_env(g)) < f->subscribed_until_ms);
+}
+
 void leader_push_commit(struct raft_group *g)
 {
-    if (!g->leader.pushes_commits || !g->leader.is_ready || !raft_group_leads(g))
+    if (!g->leader.is_ready || !raft_group_leads(g))
         return;
     uint64_t commit = libraft_commit_index(g->libraft);
     bool is_due = false;
     FOLLOWERS_FOREACH (f, &g->followers) {
+        if (!wants_commits(g, f))
+            continue;
         uint64_t match = libraft_match_index(g->libraft, f->node_id);
         uint64_t committable = match < commit ? match : commit;
         if (committable == f->pushed_commit)

@@ -166,7 +166,7 @@ static void append_to_log(struct libraft *lr, struct append_op *op, const struct
             op->bytes += converted[i].bytes.size;
         /* A term must be durable in the journal before its entries are written to the log. */
         op->req.journal_sequence = lr->group->hard_sequence;
-        op->req.drop_behind = lr->raft.state != RAFT_LEADER;
+        op->req.drop_behind = lr->raft.state != RAFT_LEADER && !follower_reads_are_active(lr->group);
         lr->consensus->unstored_bytes += op->bytes;
         log_append(lr->group->log, &op->req, converted, n, on_durable);
     } else {

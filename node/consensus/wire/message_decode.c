@@ -187,7 +187,7 @@ int message_decode(const Flotilla__RaftMessage *h, const struct slice *payload, 
     message->term = h->term;
     message->peer = from;
     *reason = "malformed message";
-    if (h->type > MESSAGE_SURVEY_RESULT || h->term == 0)
+    if (h->type > MESSAGE_SUBSCRIBE_COMMITS || h->term == 0)
         return ERR_PROTOCOL;
     switch (h->type) {
     case MESSAGE_APPEND_ENTRIES:
@@ -218,6 +218,8 @@ int message_decode(const Flotilla__RaftMessage *h, const struct slice *payload, 
     case MESSAGE_SURVEY:
     case MESSAGE_SURVEY_RESULT:
         message->report = (struct replica_report){h->last_log_index, h->last_log_term, h->holds_data};
+        return 0;
+    case MESSAGE_SUBSCRIBE_COMMITS:
         return 0;
     default:
         return ERR_PROTOCOL;

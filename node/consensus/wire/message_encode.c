@@ -149,6 +149,8 @@ void message_encode(struct message_encoder *e, const struct message *message)
     case MESSAGE_SURVEY_RESULT:
         encode_survey(&e->header, message);
         break;
+    case MESSAGE_SUBSCRIBE_COMMITS:
+        break;
     default:
         e->header.last_log_index = message->read_round;
     }

@@ -50,6 +50,10 @@ void *kafka_frontend_start(struct server *s)
     struct kafka_frontend *k = memory_zalloc(sizeof(*k));
     bytes_init(&k->scratch);
     unacked_pool_init(&k->unacked);
+    k->fetch_sessions = (struct fetch_sessions){.env = s->env,
+                                                .max_count = s->config->max_fetch_sessions,
+                                                .max_bytes = s->config->fetch_sessions_bytes};
+    fetch_sessions_init(&k->fetch_sessions, s->metrics);
     add_metrics(s, k);
     return k;
 }
@@ -59,6 +63,7 @@ void kafka_frontend_stop(struct server *s, void *state)
     struct kafka_frontend *k = state;
     (void)s;
     remove_metrics(k->registered);
+    fetch_sessions_close(&k->fetch_sessions);
     bytes_close(&k->scratch);
     free(k);
 }

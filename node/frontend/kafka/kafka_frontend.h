@@ -4,6 +4,7 @@
 #define FRONTEND_KAFKA_KAFKA_FRONTEND_H
 
 #include "node/frontend/common/server.h"
+#include "node/frontend/kafka/data/fetch_session.h"
 #include "node/frontend/kafka/data/unacked.h"
 #include "proto/bytes.h"
 #include "proto/kafka/apis.h"
@@ -22,6 +23,7 @@ struct kafka_frontend {
     struct histogram produce_ns; /* Time from reading the request to queueing the response. */
     struct histogram fetch_ns;
     struct unacked_pool unacked;
+    struct fetch_sessions fetch_sessions;
     struct kafka_frontend_metrics *registered;
 };
 

@@ -13,6 +13,7 @@ enum { PASS_INTERVAL_MS = 2 };
 static void stop_watching(struct fetch_op *f)
 {
     env_timer_stop(f->service->env, &f->delayed_pass);
+    env_timer_stop(f->service->env, &f->follower_check);
     env_task_cancel(f->service->env, &f->pass);
     for (unsigned i = 0; i < f->call->partition_count; i++) {
         if (f->items[i].watching)
@@ -58,6 +59,11 @@ static void on_delayed_pass(struct env_timer *timer)
     run_pass(container_of(timer, struct fetch_op, delayed_pass));
 }
 
+static void on_follower_check(struct env_timer *timer)
+{
+    run_pass(container_of(timer, struct fetch_op, follower_check));
+}
+
 static void schedule_pass(struct fetch_op *f)
 {
     env_defer(f->service->env, &f->pass, on_pass);
@@ -69,10 +75,22 @@ static void on_partition_changed(struct partition_watcher *w, int status)
     struct fetch_op *f = item->fetch;
     if (status != 0)
         item->watching = false;
-    if (status != 0 || f->min_bytes <= 1)
+    if ((status != 0 && !item->on_follower) || f->min_bytes <= 1)
         schedule_pass(f);
     else if (!env_timer_running(&f->delayed_pass))
         env_timer_start(f->service->env, &f->delayed_pass, PASS_INTERVAL_MS * NS_PER_MS, on_delayed_pass);
+}
+
+/* A follower that falls behind notifies no watcher, so the fetch makes periodic passes. They also renew the
+ * follower's subscription to commits. */
+static void watch_follower(struct fetch_item *item, struct partition *partition)
+{
+    struct fetch_op *f = item->fetch;
+    partition_watch_follower(partition, &item->watcher, on_partition_changed);
+    item->watching = true;
+    if (!env_timer_running(&f->follower_check))
+        env_timer_start(f->service->env, &f->follower_check, RAFT_GROUP_READER_INTERVAL_MS * NS_PER_MS,
+                        on_follower_check);
 }
 
 /* Starts watching the item's partition. Returns false if the partition has changed since the pass read it. */
@@ -82,7 +100,10 @@ static bool watch(struct fetch_item *item)
     if (fetch_resolve(item, &partition) != 0 ||
         partition_high_watermark(partition) != item->partition->high_watermark)
         return false;
-    item->watching = partition_watch(partition, &item->watcher, on_partition_changed) == 0;
+    if (item->on_follower)
+        watch_follower(item, partition);
+    else
+        item->watching = partition_watch(partition, &item->watcher, on_partition_changed) == 0;
     return item->watching;
 }
 

@@ -15,6 +15,7 @@
 #define SERVICE_DATA_FETCH_H
 
 #include "node/base/buf.h"
+#include "node/service/data/read_replica.h"
 #include "node/service/partition_call.h"
 
 enum {
@@ -31,9 +32,12 @@ struct fetch_partition {
     size_t max_bytes; /* Must be at least 1. */
 
     /* Results. A partition with records has no error. */
-    int status; /* 0, an error from partition_call.h, ERR_OFFSET_OUT_OF_RANGE, or a disk error. */
+    /* 0, an error from partition_call.h, ERR_OFFSET_OUT_OF_RANGE, or a disk error. A follower returns
+     * ERR_OFFSET_NOT_AVAILABLE for an offset that it has stored but not applied. */
+    int status;
     struct route route;
-    /* This field and log_start_offset are -1 if this node does not lead the partition. */
+    uint32_t read_replica; /* If not 0, there are no records, and the client should read from this node. */
+    /* This field and log_start_offset are -1 if this node does not serve the partition. */
     int64_t high_watermark;
     int64_t log_start_offset;
     int64_t next_offset;
@@ -61,6 +65,7 @@ struct fetch_call {
     size_t max_bytes; /* Must be at least 1. */
     size_t min_bytes;
     uint64_t max_wait_ms;
+    struct client_rack rack; /* See read_replica.h. The name must stay valid until the callback. */
 
     /* Results. */
     /* The batches of all partitions, in order. The callback takes ownership of the references, but not of the

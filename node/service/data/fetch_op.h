@@ -15,6 +15,7 @@ struct fetch_item {
     unsigned chunk_count, chunk_capacity;
     struct partition_watcher watcher;
     bool watching;
+    bool on_follower; /* True if the last fetch_resolve chose a follower. */
 };
 
 struct fetch_op {
@@ -31,10 +32,11 @@ struct fetch_op {
     struct access_observer observer; /* Added when `has_waited` is set. */
     struct env_timer deadline;
     struct env_timer delayed_pass;
+    struct env_timer follower_check;
     struct env_task pass;
 
     /* The state of the current pass over the partitions. */
-    bool failed; /* True if a partition has an error. */
+    bool failed; /* True if a partition has an error or a redirect. */
     bool full;   /* True if more records exist than fit into the result. */
     uint64_t started_ms;
     unsigned next_item;
@@ -63,7 +65,8 @@ void fetch_pass_cancel(struct fetch_op *f);
 void fetch_drop_chunks(struct fetch_op *f);
 /* Moves the chunks of all partitions into one array, which the caller frees. */
 struct slice *fetch_take_chunks(struct fetch_op *f);
-/* Calls router_resolve for the item, and updates its route. */
+/* Calls router_resolve for the item, and updates its route. Also returns 0 for a follower that may serve the
+ * client. */
 int fetch_resolve(struct fetch_item *item, struct partition **partition);
 
 /* ---- fetch.c ---- */

@@ -93,8 +93,40 @@ struct slice *fetch_take_chunks(struct fetch_op *f)
 int fetch_resolve(struct fetch_item *item, struct partition **partition)
 {
     struct fetch_partition *p = item->partition;
-    return router_resolve(item->fetch->session, &p->id, &item->access, p->expected_epoch, &p->route,
-                          partition);
+    const struct fetch_op *f = item->fetch;
+    int status = router_resolve(f->session, &p->id, &item->access, p->expected_epoch, &p->route, partition);
+    item->on_follower = status == ERR_NOT_LEADER && *partition != NULL &&
+                        read_replica_serves(f->service, *partition, f->call->rack);
+    if (!item->on_follower)
+        return status;
+    return p->expected_epoch >= 0 && p->expected_epoch != p->route.leader_epoch ? ERR_FENCED_EPOCH : 0;
+}
+
+/* Checks the offset on a follower, which never reports that an offset is out of range: the offset may exist
+ * on the leader, and the error would make the client reset its position. */
+static int check_on_follower(struct fetch_item *item, struct partition *partition, int64_t offset)
+{
+    struct fetch_partition *p = item->partition;
+    raft_group_note_reader(partition_group(partition));
+    /* This status does not end the wait, and the next pass clears it if the records have arrived. */
+    if (offset > p->high_watermark && p->size_bytes == 0)
+        p->status = offset <= partition_end_offset(partition) ? ERR_OFFSET_NOT_AVAILABLE : ERR_NOT_LEADER;
+    return offset >= p->log_start_offset ? 0 : ERR_NOT_LEADER;
+}
+
+/* Returns true if the leader redirects the client to a follower. */
+static bool redirect(struct fetch_item *item, const struct partition *partition, int64_t offset)
+{
+    struct fetch_op *f = item->fetch;
+    struct fetch_partition *p = item->partition;
+    if (item->on_follower || p->size_bytes > 0 || offset > p->high_watermark)
+        return false;
+    p->read_replica = read_replica_choose(f->session, partition, f->call->rack);
+    if (p->read_replica == 0)
+        return false;
+    f->service->fetch_redirects++;
+    f->failed = true;
+    return true;
 }
 
 static int check_item(struct fetch_item *item, int64_t offset, struct partition **partition)
@@ -105,6 +137,8 @@ static int check_item(struct fetch_item *item, int64_t offset, struct partition 
         return status;
     p->high_watermark = partition_high_watermark(*partition);
     p->log_start_offset = partition_start_offset(*partition);
+    if (item->on_follower)
+        return check_on_follower(item, *partition, offset);
     return offset >= p->log_start_offset ? 0 : ERR_OFFSET_OUT_OF_RANGE;
 }
 
@@ -162,7 +196,10 @@ static void start_read(struct fetch_item *item, struct partition *partition, int
     f->reserved_bytes += max_bytes;
     f->read_count++;
     list_push(&f->reads, &read->node);
-    partition_fetch(partition, &read->req, offset, max_bytes, limit_read, on_read);
+    if (item->on_follower)
+        partition_fetch_follower(partition, &read->req, offset, max_bytes, limit_read, on_read);
+    else
+        partition_fetch(partition, &read->req, offset, max_bytes, limit_read, on_read);
 }
 
 /* Returns true if the offset is between the high watermark and the log end offset. An offset beyond the log
@@ -182,7 +219,8 @@ static bool read_item(struct fetch_item *item, int64_t offset, size_t batch_byte
     int status = check_item(item, offset, &partition);
     if (status != 0)
         fail_item(item, status);
-    if (status != 0 || has_nothing_to_read(partition, offset))
+    if (status != 0 || item->partition->status != 0 || redirect(item, partition, offset) ||
+        has_nothing_to_read(partition, offset))
         return true;
     if (exceeds_caller_limits(item, batch_bytes)) {
         f->full = true;
@@ -273,6 +311,7 @@ void fetch_pass_start(struct fetch_op *f)
     for (unsigned i = 0; i < f->call->partition_count; i++) {
         struct fetch_partition *p = &f->call->partitions[i];
         p->status = 0;
+        p->read_replica = 0;
         p->high_watermark = -1;
         p->log_start_offset = -1;
         p->next_offset = p->offset;

@@ -1,22 +1,22 @@
-/* Handles Fetch. Fetch sessions (KIP-227) are not implemented: every response has session id 0, which makes
- * the client send full requests. */
+/* Handles Fetch. A request in a session (fetch_session.h) is expanded to a full request first, and its
+ * response is reduced at the end. `replica_id` is ignored: replicas do not use this API, so every sender is a
+ * consumer. */
 #include "node/service/data/fetch.h"
 #include "node/frontend/kafka/data/leader_hints.h"
 #include "node/frontend/kafka/data/partitions.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "proto/error.h"
+#include <string.h>
 
 enum {
     WAIT_MAX_MS = 10 * 60 * 1000,
     OLDEST_WITH_HINTS = 12,
-    OLDEST_WITH_IDS = 13,
-    SESSION_EPOCH_INITIAL = 0,
-    SESSION_EPOCH_FINAL = -1,
 };
 
 struct kafka_fetch {
     struct fetch_call call;
     struct kafka_fetch_response response;
+    uint64_t request_number; /* See fetch_sessions_resume. */
     struct fetch_partition partitions[];
 };
 
@@ -24,7 +24,7 @@ struct kafka_fetch {
 
 static int16_t fetch_error(const struct request *r, const struct fetch_partition *p)
 {
-    if (p->status == ERR_UNKNOWN_TOPIC && r->version >= OLDEST_WITH_IDS)
+    if (p->status == ERR_UNKNOWN_TOPIC && r->version >= FETCH_OLDEST_WITH_IDS)
         return KAFKA_ERR_UNKNOWN_TOPIC_ID;
     int16_t error = kafka_partition_error(p->status, &p->route, p->expected_epoch);
     /* Java's consumer treats LEADER_NOT_AVAILABLE in a fetch as fatal. */
@@ -39,6 +39,7 @@ static void encode_partition(struct request *r, const struct fetch_partition *re
     p->high_watermark = result->high_watermark;
     p->last_stable_offset = result->high_watermark;
     p->log_start_offset = result->log_start_offset;
+    p->preferred_read_replica = result->read_replica != 0 ? (int32_t)result->read_replica : -1;
     p->records = (struct kafka_bytes){NULL, (int32_t)result->size_bytes};
     p->aborted_transactions.count = KAFKA_NULL;
 }
@@ -60,6 +61,16 @@ static void encode_partitions(struct request *r, struct kafka_fetch *fetch)
     LEADER_HINTS_FILL_NODES(&hints, &fetch->response, fetch_response_node_endpoint);
 }
 
+/* If the session was evicted or has a newer request, the response stays complete, which is also valid. */
+static void update_session(struct request *r, struct kafka_fetch *fetch)
+{
+    const struct kafka_fetch_request *m = r->message;
+    struct fetch_session *session = fetch_sessions_resume(&kafka_frontend(r->server)->fetch_sessions,
+                                                          fetch->response.session_id, fetch->request_number);
+    if (session != NULL)
+        fetch_session_note_response(session, &fetch->response, m->session_epoch != FETCH_EPOCH_INITIAL);
+}
+
 static void on_fetched(struct fetch_call *call, int status)
 {
     struct request *r = call->data;
@@ -71,15 +82,17 @@ static void on_fetched(struct fetch_call *call, int status)
     kafka_connection_mute(kafka_connection_of(r->connection), call->throttle_ms);
     fetch->response.throttle_time_ms = (int32_t)call->throttle_ms;
     encode_partitions(r, fetch);
+    if (fetch->response.session_id != 0)
+        update_session(r, fetch);
     histogram_record(&kafka_frontend(r->server)->fetch_ns, env_clock_ns(r->server->env) - r->started_ns);
     kafka_respond_with_records(r, &fetch->response, call->chunks, call->chunk_count);
 }
 
 /* Allocates the response before the fetch waits, so that its memory is counted. Returns false if the arena is
  * full. */
-static bool allocate_response(struct request *r, struct kafka_fetch_response *response)
+static bool allocate_response(struct request *r, const struct kafka_fetch_request *m,
+                              struct kafka_fetch_response *response)
 {
-    const struct kafka_fetch_request *m = r->message;
     size_t decoded_bytes = r->arena.allocated_bytes;
     *response = kafka_fetch_response_default;
     response->responses.items = KAFKA_NEW(&r->arena, fetch_response_topic, (size_t)m->topics.count);
@@ -108,12 +121,12 @@ static size_t at_least_one(int32_t bytes)
     return bytes > 0 ? (size_t)bytes : 1;
 }
 
-static void decode_partitions(const struct request *r, struct fetch_partition *p)
+static void decode_partitions(const struct request *r, const struct kafka_fetch_request *m,
+                              struct fetch_partition *p)
 {
-    const struct kafka_fetch_request *m = r->message;
     for (int32_t i = 0; i < m->topics.count; i++) {
         const struct kafka_fetch_request_topic *topic = &m->topics.items[i];
-        struct partition_id id = r->version >= OLDEST_WITH_IDS
+        struct partition_id id = r->version >= FETCH_OLDEST_WITH_IDS
                                      ? partition_id_of(topic->topic_id.bytes, 0)
                                      : kafka_partition_id(r, ACL_READ, topic->topic, 0);
         for (int32_t k = 0; k < topic->partitions.count; k++) {
@@ -135,35 +148,102 @@ static unsigned count_partitions(const struct kafka_fetch_request *m)
     return count;
 }
 
-static void reject_session(struct request *r)
+static void start_fetch(struct request *r, const struct kafka_fetch_request *m,
+                        const struct fetch_session *session)
 {
-    struct kafka_fetch_response response = kafka_fetch_response_default;
-    response.error_code = KAFKA_ERR_FETCH_SESSION_ID_NOT_FOUND;
-    kafka_respond(r, &response);
-}
-
-void kafka_fetch(struct request *r)
-{
-    const struct kafka_fetch_request *m = r->message;
-    /* These two session epochs request a full fetch, which can be served without knowing the session. */
-    bool is_full_fetch = m->session_epoch == SESSION_EPOCH_INITIAL || m->session_epoch == SESSION_EPOCH_FINAL;
-    if (m->session_id != 0 && !is_full_fetch) {
-        reject_session(r);
-        return;
-    }
     unsigned count = count_partitions(m);
     struct kafka_fetch *fetch = request_state(r, sizeof(*fetch) + count * sizeof(fetch->partitions[0]));
-    if (!allocate_response(r, &fetch->response)) {
+    if (!allocate_response(r, m, &fetch->response)) {
         kafka_reject_too_large(r);
         return;
     }
-    decode_partitions(r, fetch->partitions);
+    if (session != NULL) {
+        fetch->response.session_id = session->id;
+        fetch->request_number = session->request_number;
+    }
+    decode_partitions(r, m, fetch->partitions);
     int32_t wait_ms = m->max_wait_ms < WAIT_MAX_MS ? m->max_wait_ms : WAIT_MAX_MS;
     fetch->call = (struct fetch_call){.partitions = fetch->partitions,
                                       .partition_count = count,
                                       .max_bytes = at_least_one(m->max_bytes),
                                       .min_bytes = m->min_bytes > 0 ? (size_t)m->min_bytes : 0,
                                       .max_wait_ms = wait_ms > 0 ? (uint64_t)wait_ms : 0};
+    if (m->rack_id.size > 0)
+        fetch->call.rack = (struct client_rack){m->rack_id.data, (size_t)m->rack_id.size};
     request_reserve_records(r, fetch->call.max_bytes);
     request_fetch(r, &fetch->call, on_fetched);
+}
+
+/* ---- sessions ---- */
+
+static bool have_same_topic(const struct session_partition *a, const struct session_partition *b)
+{
+    return a->topic_size == b->topic_size && memcmp(a->topic, b->topic, a->topic_size) == 0;
+}
+
+static bool starts_topic(const struct session_partition *p)
+{
+    return p->hh.prev == NULL || !have_same_topic(p, p->hh.prev);
+}
+
+/* Copies the topic, because the session may end before the fetch. Returns false if the arena is full. */
+static bool copy_topic(struct request *r, const struct session_partition *p,
+                       struct kafka_fetch_request_topic *topic)
+{
+    if (r->version >= FETCH_OLDEST_WITH_IDS) {
+        memcpy(topic->topic_id.bytes, p->topic, sizeof(topic->topic_id.bytes));
+        return true;
+    }
+    char *name = arena_alloc(&r->arena, p->topic_size + 1);
+    if (name != NULL)
+        topic->topic = (struct kafka_string){memcpy(name, p->topic, p->topic_size), (int32_t)p->topic_size};
+    return name != NULL;
+}
+
+/* Replaces the topics of `m` with the session's partitions, in their order. A topic is listed again wherever
+ * its partitions are not adjacent. Returns false if the arena is full. */
+static bool expand_request(struct request *r, const struct fetch_session *session,
+                           struct kafka_fetch_request *m)
+{
+    size_t topic_count = 0, decoded_bytes = r->arena.allocated_bytes;
+    for (const struct session_partition *p = session->partitions; p != NULL; p = p->hh.next)
+        topic_count += starts_topic(p);
+    struct kafka_fetch_request_partition *next =
+        KAFKA_NEW(&r->arena, fetch_request_partition, HASH_COUNT(session->partitions));
+    m->topics.items = KAFKA_NEW(&r->arena, fetch_request_topic, topic_count);
+    m->topics.count = 0;
+    if (next == NULL || m->topics.items == NULL)
+        return false;
+    for (const struct session_partition *p = session->partitions; p != NULL; p = p->hh.next) {
+        if (starts_topic(p)) {
+            m->topics.items[m->topics.count].partitions.items = next;
+            if (!copy_topic(r, p, &m->topics.items[m->topics.count++]))
+                return false;
+        }
+        m->topics.items[m->topics.count - 1].partitions.count++;
+        *next++ = p->requested;
+    }
+    request_hold(r, r->arena.allocated_bytes - decoded_bytes);
+    return true;
+}
+
+void kafka_fetch(struct request *r)
+{
+    struct kafka_fetch_request full = *(const struct kafka_fetch_request *)r->message;
+    const struct fetch_session_request request = {.message = r->message,
+                                                  .uses_topic_ids = r->version >= FETCH_OLDEST_WITH_IDS,
+                                                  .user = request_session(r)->user,
+                                                  .max_partitions =
+                                                      view_max_partitions_per_response(r->server->service)};
+    struct fetch_session *session;
+    int16_t error = fetch_sessions_apply(&kafka_frontend(r->server)->fetch_sessions, &request, &session);
+    if (error != KAFKA_ERR_NONE) {
+        struct kafka_fetch_response response = kafka_fetch_response_default;
+        response.error_code = error;
+        kafka_respond(r, &response);
+    } else if (session != NULL && !expand_request(r, session, &full)) {
+        kafka_reject_too_large(r);
+    } else {
+        start_fetch(r, &full, session);
+    }
 }
