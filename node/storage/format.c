@@ -137,7 +137,8 @@ bool format_fingerprint_mismatch(const struct segment_fingerprint *w, uint64_t p
 
 void format_index_body_encode(struct bytes *out, const struct log_position *end,
                               const struct segment_fingerprint *fingerprint,
-                              const struct log_position *entries, unsigned n)
+                              const struct log_position *entries, unsigned n,
+                              const struct segment_aborts *aborts)
 {
     size_t from = out->size;
 
@@ -146,12 +147,18 @@ void format_index_body_encode(struct bytes *out, const struct log_position *end,
     put_fingerprint(out, fingerprint);
     for (unsigned i = 0; i < n; i++)
         put_position(out, &entries[i]);
+    for (size_t i = 0; i < aborts->n; i++) {
+        const struct log_abort *abort = &aborts->entries[i].abort;
+        bytes_put_u64(out, (uint64_t)abort->producer_id);
+        bytes_put_u64(out, (uint64_t)abort->first_offset);
+        bytes_put_u64(out, (uint64_t)abort->marker_offset);
+    }
     put_crc(out, from);
 }
 
 int format_index_body_decode(const void *data, size_t size, uint32_t version, struct log_position *end,
                              struct segment_fingerprint *fingerprint, struct log_position *entries,
-                             unsigned *n)
+                             unsigned *n, struct segment_aborts *aborts)
 {
     struct reader r;
 
@@ -161,11 +168,25 @@ int format_index_body_decode(const void *data, size_t size, uint32_t version, st
     *end = read_position(&r);
     *n = reader_u32(&r);
     *fingerprint = version >= 2 ? read_fingerprint(&r) : (struct segment_fingerprint){.has_first = false};
-    if (*n > FORMAT_INDEX_MAX_ENTRIES || r.failed || reader_left(&r) != (size_t)*n * FORMAT_INDEX_ENTRY_SIZE)
+    if (*n > FORMAT_INDEX_MAX_ENTRIES)
         return ERR_CORRUPT;
     for (unsigned i = 0; i < *n; i++)
         entries[i] = read_position(&r);
+    if (r.failed || reader_left(&r) % FORMAT_INDEX_ABORT_SIZE != 0)
+        return ERR_CORRUPT;
+    while (aborts != NULL && reader_left(&r) > 0) {
+        struct log_abort abort;
+        abort.producer_id = (int64_t)reader_u64(&r);
+        abort.first_offset = (int64_t)reader_u64(&r);
+        abort.marker_offset = (int64_t)reader_u64(&r);
+        segment_aborts_add(aborts, &abort);
+    }
     return 0;
+}
+
+size_t format_index_size_limit(uint64_t segment_size)
+{
+    return FORMAT_INDEX_MAX_SIZE + (size_t)(segment_size / BATCH_HEADER_SIZE) * FORMAT_INDEX_ABORT_SIZE;
 }
 
 /* ---- clean shutdown marker ---- */

@@ -3,6 +3,7 @@
 #ifndef STORAGE_FORMAT_H
 #define STORAGE_FORMAT_H
 
+#include "node/storage/segment/aborts.h"
 #include "node/storage/segment/position.h"
 #include "proto/bytes.h"
 
@@ -15,6 +16,8 @@ enum {
     FORMAT_INDEX_ENTRY_SIZE = 40,
     FORMAT_INDEX_FINGERPRINT_SIZE = 20,
     FORMAT_INDEX_MAX_ENTRIES = 2048,
+    FORMAT_INDEX_ABORT_SIZE = 24,
+    /* Without the aborted transactions; see format_index_size_limit. */
     FORMAT_INDEX_MAX_SIZE = 2 * FORMAT_INDEX_HEADER_SIZE + FORMAT_INDEX_FINGERPRINT_SIZE +
                             FORMAT_INDEX_ENTRY_SIZE * (FORMAT_INDEX_MAX_ENTRIES + 1),
     FORMAT_MARKER_SIZE = 80,
@@ -63,15 +66,18 @@ struct segment_fingerprint {
 bool format_fingerprint_mismatch(const struct segment_fingerprint *fingerprint, uint64_t position,
                                  uint32_t crc);
 /* Encodes the body that finalizes an index: the log position after the last batch covered, the fingerprint,
- * the entries and a CRC. */
+ * the entries, the aborted transactions and a CRC. */
 void format_index_body_encode(struct bytes *out, const struct log_position *end,
                               const struct segment_fingerprint *fingerprint,
-                              const struct log_position *entries, unsigned n);
+                              const struct log_position *entries, unsigned n,
+                              const struct segment_aborts *aborts);
 /* Decodes an index body. `version` comes from the header, and `entries` must hold FORMAT_INDEX_MAX_ENTRIES
- * elements. Returns 0 or ERR_CORRUPT. */
+ * elements. The aborted transactions are added to `aborts`, unless that is NULL. Returns 0 or ERR_CORRUPT. */
 int format_index_body_decode(const void *data, size_t size, uint32_t version, struct log_position *end,
                              struct segment_fingerprint *fingerprint, struct log_position *entries,
-                             unsigned *n);
+                             unsigned *n, struct segment_aborts *aborts);
+/* Returns the largest valid size of the index of a segment of `segment_size` bytes. */
+size_t format_index_size_limit(uint64_t segment_size);
 
 /* ---- clean shutdown marker ---- */
 

@@ -3,6 +3,7 @@
 #include "client/cli/util/record_json.h"
 
 #include "node/storage/inspect/inspect.h"
+#include "proto/marker.h"
 #include "proto/metadata.pb-c.h"
 #include <inttypes.h>
 #include <jansson.h>
@@ -75,6 +76,11 @@ static const char *control_name(const struct inspect_batch *b)
     }
 }
 
+static bool decode_marker(const struct inspect_batch *b, struct marker *marker)
+{
+    return b->crc_ok && batch_is_marker(&b->header) && marker_decode(b->bytes, b->header.size, marker) == 0;
+}
+
 static void print_batch_json(const struct inspect_batch *b)
 {
     const struct batch_header *h = &b->header;
@@ -90,6 +96,13 @@ static void print_batch_json(const struct inspect_batch *b)
         json_object_set_new(object, "producer_id", json_integer(h->producer_id));
         json_object_set_new(object, "producer_epoch", json_integer(h->producer_epoch));
         json_object_set_new(object, "base_sequence", json_integer(h->base_sequence));
+        json_object_set_new(object, "transactional", json_boolean(batch_is_transactional(h)));
+    }
+    struct marker marker;
+    if (decode_marker(b, &marker)) {
+        json_object_set_new(object, "marker", json_string(marker.commits ? "commit" : "abort"));
+        json_object_set_new(object, "first_offset", json_integer(marker.first_offset));
+        json_object_set_new(object, "decision", json_integer(marker.decision));
     }
     print_json(object);
 }
@@ -110,6 +123,13 @@ static void print_batch(void *data, const struct inspect_batch *b)
         if (h->producer_id >= 0) {
             printf(" producer %" PRId64 "/%d sequence %" PRId32, h->producer_id, h->producer_epoch,
                    h->base_sequence);
+        }
+        struct marker marker;
+        if (decode_marker(b, &marker)) {
+            printf(" marker %s first offset %" PRId64 " decision %" PRId64,
+                   marker.commits ? "commit" : "abort", marker.first_offset, marker.decision);
+        } else if (batch_is_transactional(h)) {
+            fputs(" transactional", stdout);
         }
     }
     printf(" size %" PRIu32 "%s\n", h->size, b->crc_ok ? "" : " CRC MISMATCH");

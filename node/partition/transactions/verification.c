@@ -94,8 +94,12 @@ static int explain(struct produce_req *req, const struct batch_header *header, i
         reason = "transactions need feature level 5; run `flotilla cluster upgrade`";
     else if (status == ERR_INVALID_TRANSACTION_STATE)
         reason = "this partition is not part of an open transaction of that epoch";
-    return produce_fail(req, status, "producer %" PRId64 ", epoch %d: %s", header->producer_id,
-                        header->producer_epoch, reason);
+    else if (status == ERR_TOO_LARGE)
+        reason = "the transaction has too many partitions; abort it";
+    /* A client would respond to ERR_TOO_LARGE by splitting the batch. */
+    return produce_fail(req, status == ERR_TOO_LARGE ? ERR_TRANSACTION_FAILED : status,
+                        "producer %" PRId64 ", epoch %d: %s", header->producer_id, header->producer_epoch,
+                        reason);
 }
 
 int verification_check(struct partition *p, struct produce_req *req, const struct batch_header *header)

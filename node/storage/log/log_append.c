@@ -134,7 +134,7 @@ static void log_add_batch(struct log *log, struct operation *op, struct slice ba
     /* Continuity is checked here before the write, and again whenever the batch is read back. */
     int result = log_position_advance(&s->end, batch.data, batch.size, log->max_batch_bytes, false, &header);
     ASSERT(result == LOG_POSITION_ADVANCED && header.size == batch.size);
-    segment_note_batch(s, &before, &header);
+    segment_note_batch(s, &before, &header, batch.data);
     log->end = s->end;
     op->slices[op->n++] = slice_ref(batch);
     op->bytes += batch.size;

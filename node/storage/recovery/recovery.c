@@ -151,11 +151,13 @@ static void candidate_read_body(struct candidate *c, const struct bytes *content
     struct log_position *entries = memory_alloc(FORMAT_INDEX_MAX_ENTRIES * sizeof(*entries));
     unsigned n;
 
-    c->body_trusted =
-        format_index_body_decode(content->data + FORMAT_INDEX_HEADER_SIZE,
-                                 content->size - FORMAT_INDEX_HEADER_SIZE, c->segment->header.version,
-                                 &c->covered, &c->segment->fingerprint, entries, &n) == 0 &&
-        index_body_usable(c, entries, n) && segment_index_load(&c->segment->index, entries, n);
+    c->body_trusted = format_index_body_decode(
+                          content->data + FORMAT_INDEX_HEADER_SIZE, content->size - FORMAT_INDEX_HEADER_SIZE,
+                          c->segment->header.version, &c->covered, &c->segment->fingerprint, entries, &n,
+                          &c->segment->aborts) == 0 &&
+                      index_body_usable(c, entries, n) && segment_index_load(&c->segment->index, entries, n);
+    if (!c->body_trusted)
+        segment_aborts_close(&c->segment->aborts);
     free(entries);
 }
 
@@ -170,7 +172,7 @@ static void candidate_read_index(struct recovery *r, struct candidate *c, uint64
 
     bytes_init(&content);
     format_segment_path(path, r->directory, base_index, ".idx");
-    bool valid = segment_read_file(r->env, path, FORMAT_INDEX_MAX_SIZE, &content) == 0 &&
+    bool valid = segment_read_file(r->env, path, format_index_size_limit(c->size), &content) == 0 &&
                  format_index_header_decode(content.data, content.size, &header) == 0;
     c->foreign = valid && header.raft_group_id != r->raft_group_id;
     c->header_ok = valid && !c->foreign && header.base_index == base_index &&
@@ -264,17 +266,18 @@ static int candidate_scan(struct recovery *r, struct candidate *c)
 {
     struct segment *s = c->segment;
     struct batch_header header;
+    const unsigned char *bytes;
+    bool reads_all = !env_sabotaged(r->env, SABOTAGE_TORN_TAIL_ACCEPTED);
     struct walker w;
     int result;
 
-    walker_init(&w, c->file, &s->end, c->size, r->max_batch_bytes,
-                !env_sabotaged(r->env, SABOTAGE_TORN_TAIL_ACCEPTED));
+    walker_init(&w, c->file, &s->end, c->size, r->max_batch_bytes, reads_all);
     for (;;) {
         struct log_position before = w.at;
-        result = walker_next(&w, &header, NULL);
+        result = walker_next(&w, &header, &bytes);
         if (result != 1)
             break;
-        segment_note_batch(s, &before, &header);
+        segment_note_batch(s, &before, &header, reads_all ? bytes : NULL);
         r->report.scanned_bytes += header.size;
         c->ends_with_data = !batch_is_control(&header);
         c->last_batch = before;

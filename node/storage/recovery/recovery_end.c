@@ -89,7 +89,7 @@ static bool is_foreign(const struct end_search *s, const struct bytes *index, ui
 
     bool foreign = format_index_body_decode(index->data + FORMAT_INDEX_HEADER_SIZE,
                                             index->size - FORMAT_INDEX_HEADER_SIZE, version, &covered,
-                                            &fingerprint, entries, &n) == 0 &&
+                                            &fingerprint, entries, &n, NULL) == 0 &&
                    covered.position > 0 &&
                    recovery_check_fingerprint(s->recovery, s->file, &fingerprint) == RECOVERY_FOREIGN;
     free(entries);
@@ -111,7 +111,7 @@ static bool begin_search(struct end_search *s, uint64_t base_index)
     }
     bytes_init(&content);
     format_segment_path(path, r->directory, base_index, ".idx");
-    bool valid = segment_read_file(r->env, path, FORMAT_INDEX_MAX_SIZE, &content) == 0 &&
+    bool valid = segment_read_file(r->env, path, format_index_size_limit(INT32_MAX), &content) == 0 &&
                  format_index_header_decode(content.data, content.size, &header) == 0 &&
                  header.raft_group_id == r->raft_group_id && header.base_index == base_index &&
                  !is_foreign(s, &content, header.version);

@@ -3,6 +3,7 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/env/sabotage.h"
+#include "proto/marker.h"
 #include "proto/util/units.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -53,6 +54,7 @@ void segment_unref(struct segment *s)
         return;
     segment_writer_close(s);
     segment_index_close(&s->index);
+    segment_aborts_close(&s->aborts);
     free(s);
 }
 
@@ -64,11 +66,22 @@ struct log_position segment_begin(const struct segment *s)
                                  .max_timestamp_ms = -1};
 }
 
+static void note_marker(struct segment *s, const struct batch_header *header, const void *bytes)
+{
+    struct marker marker;
+
+    if (marker_decode(bytes, header->size, &marker) == 0 && !marker.commits && marker.first_offset >= 0)
+        segment_aborts_add(&s->aborts,
+                           &(struct log_abort){marker.producer_id, marker.first_offset, header->base_offset});
+}
+
 void segment_note_batch(struct segment *s, const struct log_position *before,
-                        const struct batch_header *header)
+                        const struct batch_header *header, const void *bytes)
 {
     struct segment_fingerprint *w = &s->fingerprint;
 
+    if (batch_is_marker(header) && bytes != NULL)
+        note_marker(s, header, bytes);
     segment_index_note(&s->index, before);
     if (before->position == 0) {
         w->has_first = true;
@@ -84,6 +97,7 @@ void segment_note_truncation(struct segment *s, uint64_t position)
     struct segment_fingerprint *w = &s->fingerprint;
 
     segment_index_truncate(&s->index, position);
+    segment_aborts_truncate(&s->aborts, s->end.offset);
     w->has_first = w->has_first && position > 0;
     w->has_last = w->has_last && position > w->last_position;
 }
@@ -91,7 +105,7 @@ void segment_note_truncation(struct segment *s, uint64_t position)
 void segment_index_image(const struct segment *s, struct bytes *image)
 {
     format_index_header_encode(image, &s->header);
-    format_index_body_encode(image, &s->end, &s->fingerprint, s->index.entries, s->index.n);
+    format_index_body_encode(image, &s->end, &s->fingerprint, s->index.entries, s->index.n, &s->aborts);
 }
 
 /* ---- files ---- */

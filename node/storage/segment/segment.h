@@ -27,6 +27,7 @@ struct segment {
     struct segment_header header; /* Immutable. */
     struct log_position end;      /* Log position after the last submitted batch. */
     struct segment_index index;
+    struct segment_aborts aborts;
     struct segment_fingerprint fingerprint;
     uint64_t written; /* Number of bytes written to the file. */
     struct segment_writer writer;
@@ -39,11 +40,12 @@ struct segment *segment_create(struct env *env, const struct segment_header *hea
 struct segment *segment_ref(struct segment *s);
 void segment_unref(struct segment *s); /* Closes the file when the last reference is dropped. */
 struct log_position segment_begin(const struct segment *s);
-/* Updates the index and fingerprint for the batch that starts at `before`. Batches must be passed in
- * order. */
+/* Updates the index, the fingerprint and the aborted transactions for the batch that starts at `before`.
+ * Batches must be passed in order. `bytes` is the complete batch, or NULL if it was not read. */
 void segment_note_batch(struct segment *s, const struct log_position *before,
-                        const struct batch_header *header);
-/* Updates the index and fingerprint after the batches from `position` on were removed. */
+                        const struct batch_header *header, const void *bytes);
+/* Updates the same state after the batches from `position` on were removed. `end` must already be that
+ * position. */
 void segment_note_truncation(struct segment *s, uint64_t position);
 static inline bool segment_is_empty(const struct segment *s)
 {

@@ -320,6 +320,19 @@ void fixture_data(struct fixture *f, unsigned records, size_t value_size)
     fixture_data_at(f, records, value_size, 1000 + model_end_offset(&f->model));
 }
 
+void fixture_marker(struct fixture *f, const struct marker *marker)
+{
+    struct model *m = &f->model;
+    struct bytes encoded;
+
+    bytes_init(&encoded);
+    marker_encode(&encoded, marker);
+    batch_stamp(encoded.data, model_end_offset(m), (int32_t)m->term);
+    fixture_append(f, model_add(m, LOG_DATA, slice_copy(encoded.data, encoded.size), 1, marker->timestamp_ms),
+                   1);
+    bytes_close(&encoded);
+}
+
 void fixture_barrier(struct fixture *f, uint64_t term)
 {
     f->model.term = term;

@@ -5,7 +5,7 @@
 
 #include "node/base/prng.h"
 #include "node/storage/log/log.h"
-#include "proto/batch.h"
+#include "proto/marker.h"
 #include "tests/unit/run_until.h"
 #include "tests/unit/storage/helper_faults.h"
 #include "tests/unit/storage/helper_files.h"
@@ -77,6 +77,7 @@ struct slice helper_batch(struct fixture *f, int64_t base_offset, uint64_t term,
 /* These functions update both the model and the log, and do not wait for durability. */
 void fixture_data(struct fixture *f, unsigned records, size_t value_size);
 void fixture_data_at(struct fixture *f, unsigned records, size_t value_size, int64_t timestamp_ms);
+void fixture_marker(struct fixture *f, const struct marker *marker);
 void fixture_barrier(struct fixture *f, uint64_t term);
 void fixture_start(struct fixture *f, int64_t start_offset); /* Appends a BATCH_CONTROL_START. */
 void fixture_state(struct fixture *f, size_t size);          /* Appends a state entry of up to 4096 bytes. */

@@ -18,6 +18,7 @@ enum {
     OLDEST_WITH_BATCHES = 3, /* Older versions carry legacy message formats, which are not supported. */
     OLDEST_WITH_ZSTD = 7,
     OLDEST_WITH_HINTS = 10,
+    OLDEST_WITH_ABORTABLE = 11,
     OLDEST_ADDING_PARTITIONS = 12, /* Version 2 of the transaction protocol (KIP-890). */
     MAGIC_AT = 16,
     LENGTH_AT = 8,
@@ -39,6 +40,7 @@ struct kafka_produce {
     /* Bytes of the frame that are not charged to the quota yet. The first call charges all of them. */
     size_t uncharged_bytes;
     uint32_t throttle_ms;
+    int16_t version;
     unsigned pending;
     unsigned count;
     struct produce_item items[];
@@ -150,11 +152,21 @@ static void finish_item(struct produce_item *item, int16_t error)
     release(item->call.data);
 }
 
+static bool is_abortable(const struct produce_item *item, int status)
+{
+    return status == ERR_TRANSACTION_FAILED ||
+           (status == ERR_INVALID_TRANSACTION_STATE && item->call.transactional_id != NULL);
+}
+
 static void on_produced(struct produce_call *call, int status)
 {
     struct produce_item *item = container_of(call, struct produce_item, call);
+    const struct kafka_produce *produce = call->data;
     if (status == ERR_INVALID_ARGUMENT || status == ERR_UNSUPPORTED) /* The batch itself is invalid. */
         finish_item(item, KAFKA_ERR_INVALID_RECORD);
+    else if (is_abortable(item, status))
+        finish_item(item, produce->version >= OLDEST_WITH_ABORTABLE ? KAFKA_ERR_TRANSACTION_ABORTABLE
+                                                                    : KAFKA_ERR_INVALID_TXN_STATE);
     else
         finish_item(item, kafka_partition_error(status, &call->partition.route, LEADER_EPOCH_ANY));
 }
@@ -264,7 +276,7 @@ static void start_items(struct kafka_produce *produce, const struct kafka_produc
             id.index = (uint32_t)topic->partition_data.items[k].index;
             partition_call_init(&item->call.partition, id);
             item->call.transactional_id = transactional_id;
-            item->call.adds_partition = produce->request->version >= OLDEST_ADDING_PARTITIONS;
+            item->call.adds_partition = produce->version >= OLDEST_ADDING_PARTITIONS;
             start_item(produce, item, topic->name, &topic->partition_data.items[k].records);
         }
     }
@@ -276,6 +288,7 @@ void kafka_produce(struct request *r)
     unsigned count = count_items(m);
     struct kafka_produce *produce = memory_zalloc(sizeof(*produce) + count * sizeof(produce->items[0]));
     produce->request = r;
+    produce->version = r->version;
     produce->uncharged_bytes = r->payload.size;
     produce->count = count;
     produce->pending = count + 1; /* The extra reference is released at the end of this function. */

@@ -1,0 +1,36 @@
+/* Looks up aborted transactions in the lists of a log's segments (segment/aborts.h). */
+#include "node/storage/log/log_aborts.h"
+#include "node/storage/log/log_internal.h"
+
+void log_each_abort(const struct log *log, int64_t from_offset, int64_t to_offset,
+                    void (*each)(void *data, const struct log_abort *abort), void *data)
+{
+    /* Search from the end, where most readers are. */
+    const struct list *node = &log->segments;
+    while (node->prev != &log->segments &&
+           LIST_ITEM(node->prev, struct segment, node)->end.offset > from_offset)
+        node = node->prev;
+    for (; node != &log->segments; node = node->next)
+        segment_aborts_each(&LIST_ITEM(node, struct segment, node)->aborts, from_offset, to_offset, each,
+                            data);
+}
+
+struct search {
+    int64_t producer_id;
+    bool found;
+};
+
+static void match_producer(void *data, const struct log_abort *abort)
+{
+    struct search *search = data;
+
+    search->found = search->found || abort->producer_id == search->producer_id;
+}
+
+bool log_is_aborted(const struct log *log, int64_t producer_id, int64_t offset)
+{
+    struct search search = {.producer_id = producer_id};
+
+    log_each_abort(log, offset, offset + 1, match_producer, &search);
+    return search.found;
+}
