@@ -9,6 +9,7 @@
 #include "node/service/metadata_view.h"
 #include "node/service/queues/queue_router.h"
 #include "node/service/session.h"
+#include "node/transaction/host.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -63,6 +64,8 @@ static void on_leader_changed(void *data, uint64_t group_id, uint32_t node_id, u
     struct node *n = data;
     if (n->cluster != NULL)
         cluster_leader_changed(n->cluster, group_id, node_id, term);
+    if (n->service.transaction_host != NULL)
+        transaction_host_leader_changed(n->service.transaction_host, group_id);
     service_leader_changed(&n->service, group_id);
     if (n->serves_queues)
         queue_router_leader_changed(n->service.queue_router, group_id);
@@ -337,6 +340,25 @@ static int create_broker(struct start *s)
     return 0;
 }
 
+static int create_transaction_host(struct start *s)
+{
+    struct node *n = s->node;
+    const struct transaction_host_options options = {.env = n->env,
+                                                     .logger = n->logger,
+                                                     .metrics = &n->metrics,
+                                                     .rpc = n->rpc,
+                                                     .broker = n->broker,
+                                                     .topic_partitions =
+                                                         n->config.transaction_state_partitions,
+                                                     .id_expiry_ms = n->config.transactional_id_expiry_ms,
+                                                     .expiry_check_ms = n->config.retention_check_ms,
+                                                     .ids_max = n->config.max_transactional_ids,
+                                                     .open_max = n->config.max_open_transactions,
+                                                     .partitions_max = n->config.transaction_max_partitions};
+    n->service.transaction_host = transaction_host_create(&options);
+    return 0;
+}
+
 static int create_queue_host(struct start *s)
 {
     struct node *n = s->node;
@@ -422,6 +444,7 @@ static int start_cluster(struct start *s)
     rpc_add_observer(n->rpc, &n->peer_observer);
     n->endpoints.service = &n->service;
     broker_set_cluster(n->broker, n->cluster);
+    transaction_host_start(n->service.transaction_host, n->cluster);
     queue_host_set_cluster(n->service.queue_host, n->cluster);
     n->service.queue_router = queue_router_create(&n->service);
     n->serves_queues = true;
@@ -475,10 +498,10 @@ int node_start(struct env *env, const struct node_config *config, struct node **
                size_t message_size)
 {
     static int (*const steps[])(struct start * s) = {
-        check_file_limit,    open_keyring,      read_initial_users, open_data_dir,
-        check_feature_level, open_disk_reserve, divide_files,       open_audit_log,
-        open_oauth,          listen_clients,    open_journal,       start_rpc,
-        start_consensus,     create_broker,     create_queue_host,  start_cluster};
+        check_file_limit,  open_keyring, read_initial_users, open_data_dir, check_feature_level,
+        open_disk_reserve, divide_files, open_audit_log,     open_oauth,    listen_clients,
+        open_journal,      start_rpc,    start_consensus,    create_broker, create_transaction_host,
+        create_queue_host, start_cluster};
     struct start s = {create(env, config), message, message_size};
     int rv = config_complete(&s.node->config, message, message_size);
     for (size_t i = 0; rv == 0 && i < sizeof(steps) / sizeof(steps[0]); i++)

@@ -7,6 +7,7 @@
 #include "node/queue/host.h"
 #include "node/service/groups/coordinators.h"
 #include "node/service/queues/queue_router.h"
+#include "node/transaction/host.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -30,6 +31,8 @@ static void free_node(void *data)
     }
     if (n->service.queue_host != NULL)
         queue_host_destroy(n->service.queue_host);
+    if (n->service.transaction_host != NULL)
+        transaction_host_destroy(n->service.transaction_host);
     initial_users_close(&n->initial_users);
     keyring_close(n->keyring);
     metrics_close(&n->metrics);
@@ -106,6 +109,8 @@ static void close_cluster(void *data)
     n->serves_queues = false;
     if (n->service.queue_host != NULL)
         queue_host_stop(n->service.queue_host);
+    if (n->service.transaction_host != NULL)
+        transaction_host_stop(n->service.transaction_host);
     if (n->cluster != NULL)
         cluster_close(n->cluster, n->clean, close_consensus, n);
     else

@@ -167,7 +167,8 @@ static void destroy(struct cluster *c)
 static const char *explain_mismatch(struct cluster *c, const char *reason)
 {
     const struct metadata *m = c->metadata_log.metadata;
-    size_t topics = metadata_topic_count(m) - (metadata_topic(m, OFFSETS_TOPIC) != NULL);
+    size_t topics = metadata_topic_count(m) - (metadata_topic(m, OFFSETS_TOPIC) != NULL) -
+                    (metadata_topic(m, TRANSACTIONS_TOPIC) != NULL);
     (void)snprintf(
         c->start_message, sizeof c->start_message,
         "%s, but the peers setting lists different nodes: the set of nodes of a cluster cannot change. To "

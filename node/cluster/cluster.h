@@ -189,6 +189,11 @@ int64_t cluster_clock_offset_ms(const struct cluster *c);
 void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *name, uint32_t partitions,
                           uint32_t replicas, const struct topic_config_entry *config, size_t config_count,
                           uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
+/* Works like cluster_create_topic for an internal topic that the cluster creates on first use. It needs
+ * FEATURE_TRANSACTIONS. */
+void cluster_create_internal_topic(struct cluster *c, struct cluster_op *op, const char *name,
+                                   uint32_t partitions, uint64_t timeout_ms,
+                                   void (*cb)(struct cluster_op *op));
 /* Deletes a topic. Each node then stops its replicas and erases their files. */
 void cluster_delete_topic(struct cluster *c, struct cluster_op *op, const char *name, uint64_t timeout_ms,
                           void (*cb)(struct cluster_op *op));

@@ -140,6 +140,12 @@ struct node_config {
     uint32_t group_max_members;
     uint32_t max_groups;
     uint64_t offsets_retention_ms;
+    uint32_t transaction_state_partitions;
+    uint64_t transaction_max_timeout_ms;
+    uint32_t transaction_max_partitions;
+    uint64_t transactional_id_expiry_ms;
+    uint32_t max_transactional_ids;
+    uint32_t max_open_transactions;
     uint64_t shutdown_timeout_ms;
     uint32_t flush_threads;
     /* Command-line actions that print text instead of running the node. */

@@ -261,6 +261,22 @@ static const struct setting table[] = {
     {"offsets-retention", SETTING_DURATION, FIELD(offsets_retention_ms), SECOND, 365 * DAY, "168h", NULL,
      "How long the committed offsets of a group without members, or of a topic that no member subscribes to, "
      "are kept."},
+    {"transaction-state-partitions", SETTING_NUMBER, FIELD(transaction_state_partitions), 1, 1000, "6", NULL,
+     "Number of partitions of __transaction_state. It applies only when the first transactional producer "
+     "makes the cluster create that topic."},
+    {"transaction-max-timeout", SETTING_DURATION, FIELD(transaction_max_timeout_ms), SECOND, 24 * DAY, "1h",
+     NULL,
+     "Longest transaction timeout that a producer may request. An open transaction holds back the "
+     "read_committed consumers of its partitions."},
+    {"transaction-max-partitions", SETTING_NUMBER, FIELD(transaction_max_partitions), 1, 100000, "10000",
+     NULL, "Maximum number of partitions in one transaction."},
+    {"transactional-id-expiry", SETTING_DURATION, FIELD(transactional_id_expiry_ms), SECOND, 365 * DAY,
+     "168h", NULL, "How long a transactional id is kept after its last transaction."},
+    {"max-transactional-ids", SETTING_NUMBER, FIELD(max_transactional_ids), 1, 200000, "50000", NULL,
+     "Maximum number of transactional ids per partition of __transaction_state. Further ids are rejected."},
+    {"max-open-transactions", SETTING_NUMBER, FIELD(max_open_transactions), 1, 100000, "10000", NULL,
+     "Maximum number of unfinished transactions per partition of __transaction_state. Further ones are "
+     "rejected with a retriable error."},
     {"shutdown-timeout", SETTING_DURATION, FIELD(shutdown_timeout_ms), 0, 10 * MINUTE, "10s", NULL,
      "Maximum time that a planned stop spends on transferring leaderships. 0 skips the transfer."},
     {"flush-threads", SETTING_NUMBER, FIELD(flush_threads), 1, 64, "4", NULL,

@@ -92,11 +92,35 @@ void outbox_close(struct outbox *o)
     batch_builder_close(&o->builder);
 }
 
+/* Proposes the batch under construction if `size` more bytes would make it too large. */
+static void make_space(struct outbox *o, size_t size)
+{
+    if (o->builder.count > 0 && batch_builder_size(&o->builder) + size > OUTBOX_BATCH_BYTES)
+        propose(o, NULL);
+}
+
+static void await_commit(struct outbox *o, struct outbox_req *req,
+                         void (*cb)(struct outbox_req *req, int status, const char *message))
+{
+    req->cb = cb;
+    list_push(&o->waiting, &req->node);
+    env_defer(o->env, &o->flush, on_flush);
+}
+
+void outbox_add_one(struct outbox *o, const void *key, size_t key_size, const void *value, size_t value_size,
+                    struct outbox_req *req,
+                    void (*cb)(struct outbox_req *req, int status, const char *message))
+{
+    make_space(o, key_size + value_size);
+    batch_builder_add(&o->builder, partition_time_ms(o->partition), key, key_size, value, value_size, NULL,
+                      0);
+    await_commit(o, req, cb);
+}
+
 void outbox_add(struct outbox *o, const struct group_records *records, struct outbox_req *req,
                 void (*cb)(struct outbox_req *req, int status, const char *message))
 {
-    if (o->builder.count > 0 && batch_builder_size(&o->builder) + records->bytes.size > OUTBOX_BATCH_BYTES)
-        propose(o, NULL);
+    make_space(o, records->bytes.size);
     int64_t now_ms = partition_time_ms(o->partition);
     for (size_t i = 0; i < records->count; i++) {
         const struct group_record *r = &records->items[i];
@@ -104,9 +128,7 @@ void outbox_add(struct outbox *o, const struct group_records *records, struct ou
         batch_builder_add(&o->builder, now_ms, key, r->key_size, r->removes ? NULL : key + r->key_size,
                           r->value_size, NULL, 0);
     }
-    req->cb = cb;
-    list_push(&o->waiting, &req->node);
-    env_defer(o->env, &o->flush, on_flush);
+    await_commit(o, req, cb);
 }
 
 void outbox_add_transactional(struct outbox *o, const struct group_records *records,

@@ -43,5 +43,9 @@ void outbox_add(struct outbox *o, const struct group_records *records, struct ou
 void outbox_add_transactional(struct outbox *o, const struct group_records *records,
                               const struct transaction_claim *transaction, struct outbox_req *req,
                               void (*cb)(struct outbox_req *req, int status, const char *message));
+/* Works like outbox_add for a single record. A NULL `value` makes it a tombstone. */
+void outbox_add_one(struct outbox *o, const void *key, size_t key_size, const void *value, size_t value_size,
+                    struct outbox_req *req,
+                    void (*cb)(struct outbox_req *req, int status, const char *message));
 
 #endif

@@ -218,7 +218,8 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     produce_queue_init(&p->produce_queue);
     list_init(&p->throttled);
     list_init(&p->watchers);
-    p->machine = broker_state_machine(b, topic->name);
+    /* An older binary may have let a client create a topic whose name is now reserved. */
+    p->machine = topic->internal ? broker_state_machine(b, topic->name) : NULL;
     if (p->machine != NULL) {
         internal_topic_configure(p->broker->env, &p->config);
         p->state = p->machine->create(p->machine->data, p);

@@ -1,8 +1,10 @@
-/* The waits for metadata, partition leaders and group coordinators; see discovery.h. */
+/* The waits for metadata, partition leaders and coordinators; see discovery.h. */
 #include "node/service/discovery.h"
 #include "node/base/memory.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
+#include "node/service/transactions/transaction_op.h"
+#include "node/transaction/host.h"
 #include "proto/util/units.h"
 #include <string.h>
 
@@ -92,7 +94,7 @@ static bool groups_have_coordinators(struct leader_wait *wait, uint64_t *raft_gr
     const struct discovery *d = container_of(wait, struct discovery, wait);
     for (size_t i = 0; i < d->count; i++) {
         const struct partition_meta *partition =
-            d->groups[i] != NULL ? group_partition(d->service, d->groups[i]) : NULL;
+            d->names[i] != NULL ? group_partition(d->service, d->names[i]) : NULL;
         if (partition != NULL && view_live_leader(d->service, partition) == 0) {
             *raft_group_id = partition->raft_group_id;
             return false;
@@ -105,8 +107,57 @@ void discovery_await_coordinators(const struct session *session, struct discover
                                   const char *const *groups, size_t count, discovery_cb cb)
 {
     begin(session, d, cb);
-    d->groups = groups;
+    d->names = groups;
     start_wait(d, count, groups_have_coordinators);
+}
+
+/* Ignores the ids that the client may not describe, so such a client cannot make the cluster create a topic.
+ */
+static bool may_find(const struct discovery *d, const char *transactional_id)
+{
+    return transactional_id_is_valid(transactional_id) &&
+           authorize_permits(d->session, ACL_DESCRIBE, ACL_TRANSACTIONAL_ID, transactional_id);
+}
+
+static bool transactions_have_coordinators(struct leader_wait *wait, uint64_t *raft_group_id)
+{
+    const struct discovery *d = container_of(wait, struct discovery, wait);
+    for (size_t i = 0; i < d->count; i++) {
+        const struct partition_meta *partition =
+            may_find(d, d->names[i]) ? transaction_host_partition(d->service->transaction_host, d->names[i])
+                                     : NULL;
+        if (partition != NULL && view_live_leader(d->service, partition) == 0) {
+            *raft_group_id = partition->raft_group_id;
+            return false;
+        }
+    }
+    return true;
+}
+
+static void on_transactions_topic_poll(struct env_timer *timer)
+{
+    struct discovery *d = container_of(timer, struct discovery, timer);
+    const struct service *s = d->service;
+    const char *message;
+    bool is_needed = false;
+    for (size_t i = 0; i < d->count && !is_needed; i++)
+        is_needed = may_find(d, d->names[i]);
+    if (is_needed && !s->draining && env_now_ns(s->env) < d->deadline_ns &&
+        transaction_host_require_topic(s->transaction_host, &message) == ERR_LEADER_NOT_AVAILABLE)
+        env_timer_start(s->env, timer, TRANSACTIONS_TOPIC_POLL_MS * NS_PER_MS, on_transactions_topic_poll);
+    else
+        start_wait(d, d->count, transactions_have_coordinators);
+}
+
+void discovery_await_transaction_coordinators(const struct session *session, struct discovery *d,
+                                              const char *const *transactional_ids, size_t count,
+                                              discovery_cb cb)
+{
+    begin(session, d, cb);
+    d->names = transactional_ids;
+    d->count = count;
+    d->deadline_ns = env_now_ns(d->service->env) + TRANSACTIONS_TOPIC_WAIT_MS * NS_PER_MS;
+    on_transactions_topic_poll(&d->timer);
 }
 
 void discovery_stop(struct discovery *d)

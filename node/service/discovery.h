@@ -33,7 +33,7 @@ struct discovery {
     bool awaits_leaders;
     struct leader_wait wait;
     const struct topic_ref *topics;
-    const char *const *groups;
+    const char *const *names; /* Groups or transactional ids. */
     size_t count;
     const struct auto_create_req *creation;
     struct env_timer timer;
@@ -51,6 +51,11 @@ void discovery_await_leaders(const struct session *session, struct discovery *d,
  * NULL. */
 void discovery_await_coordinators(const struct session *session, struct discovery *d,
                                   const char *const *groups, size_t count, discovery_cb cb);
+/* Works like discovery_await_coordinators for transactional ids. If __transaction_state does not exist, it
+ * first has the topic created and waits up to 3 s for that. */
+void discovery_await_transaction_coordinators(const struct session *session, struct discovery *d,
+                                              const char *const *transactional_ids, size_t count,
+                                              discovery_cb cb);
 /* Stops a wait whose callback has not run. The callback will not run. */
 void discovery_stop(struct discovery *d);
 

@@ -114,7 +114,7 @@ const struct topic_meta *view_visible_topic_by_id(const struct session *session,
 
 static bool locates_coordinators(const struct session *session, const char *name)
 {
-    return session->is_authenticated && strcmp(name, OFFSETS_TOPIC) == 0;
+    return session->is_authenticated && topic_name_is_internal(name);
 }
 
 struct topic_filter {

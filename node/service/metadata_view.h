@@ -67,8 +67,8 @@ void view_each_topic(const struct session *session, void (*each)(void *data, con
 /* Returns the number of all topics, as a capacity for the results of view_each_topic. */
 size_t view_max_topics(const struct service *s);
 
-/* The next two functions serve protocols whose clients find a group's coordinator in the partitions of
- * __consumer_offsets. They show that topic to every client, because using a group needs no right on it. */
+/* The next two functions serve protocols whose clients find coordinators in the partitions of the internal
+ * topics. They show those topics to every client, because groups and transactions need no right on them. */
 
 /* Finds a topic in order to describe it to a client. Returns 0, ERR_TOPIC_DENIED, ERR_INVALID_TOPIC, or
  * view_missing_error of ERR_UNKNOWN_TOPIC. */

@@ -32,6 +32,7 @@ struct queue_host;
 struct queue_router;
 struct rpc;
 struct throttle;
+struct transaction_host;
 
 /* The quota of one kind of traffic, for all protocols. */
 struct service_quota {
@@ -58,8 +59,9 @@ struct service {
     struct cluster *cluster;
     struct broker *broker;
     struct throttle *throttle;
-    struct coordinators *coordinators; /* See groups/coordinators.h. */
-    struct queue_host *queue_host;     /* See node/queue/host.h. */
+    struct coordinators *coordinators;         /* See groups/coordinators.h. */
+    struct queue_host *queue_host;             /* See node/queue/host.h. */
+    struct transaction_host *transaction_host; /* See node/transaction/host.h. */
 
     /* Read-only. */
     bool draining; /* True while the node is stopping. Calls then complete without waiting. */

@@ -1,5 +1,12 @@
-/* The names of the transaction states (see transaction_view.h). */
+/* The rule for transactional ids, and the names of the states (see transaction_view.h). */
 #include "node/transaction/transaction_view.h"
+
+#include <string.h>
+
+bool transactional_id_is_valid(const char *id)
+{
+    return id != NULL && id[0] != '\0' && strlen(id) <= TRANSACTIONAL_ID_MAX;
+}
 
 const char *transaction_state_name(enum transaction_state state)
 {

@@ -2,10 +2,14 @@
 #ifndef TRANSACTION_TRANSACTION_VIEW_H
 #define TRANSACTION_TRANSACTION_VIEW_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 enum { TRANSACTIONAL_ID_MAX = 1024 }; /* Limit on the length of a transactional id, in bytes. */
+
+/* Returns false if the id is NULL, empty or too long. */
+bool transactional_id_is_valid(const char *id);
 
 /* These numbers are stored and sent. */
 enum transaction_state {

@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { OFFSETS_REPLICAS = 3 };
 /* Time that a new cluster waits for all of its nodes before it places __consumer_offsets without them. */
 static const uint64_t bootstrap_wait_ns = 5000 * NS_PER_MS;
 
@@ -132,8 +131,7 @@ static void create_offsets_topic(struct cluster *c)
     }
     struct plan plan = {0};
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    if (plan_internal_topic(c, OFFSETS_TOPIC, c->options.offsets_partitions, OFFSETS_REPLICAS, &plan,
-                            &command) == 0) {
+    if (plan_internal_topic(c, OFFSETS_TOPIC, c->options.offsets_partitions, &plan, &command) == 0) {
         propose(c, &command, &controller->is_creating_offsets);
     }
     plan_free(&plan);

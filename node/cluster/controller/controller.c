@@ -210,8 +210,8 @@ static void serve_delete(struct controller_request *r)
         return;
     }
     if (topic->internal) {
-        (void)controller_reject(r, ERR_INVALID_ARGUMENT, "%s is internal: committed offsets are kept in it",
-                                name);
+        (void)controller_reject(r, ERR_INVALID_ARGUMENT,
+                                "%s is internal: coordinators keep their state in it", name);
         respond_now(r);
         return;
     }

@@ -53,8 +53,8 @@ enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
 /* Adds a private topic, or the reason why there is none, to each change of the request that needs one. */
 void plan_private_topics(struct controller_request *r);
 /* Builds the command that creates an internal topic. Returns 0 or an error. */
-int plan_internal_topic(struct cluster *c, const char *name, uint32_t partitions, uint32_t replicas,
-                        struct plan *plan, Flotilla__MetadataCommand *command);
+int plan_internal_topic(struct cluster *c, const char *name, uint32_t partitions, struct plan *plan,
+                        Flotilla__MetadataCommand *command);
 void plan_free(struct plan *plan);
 
 #endif

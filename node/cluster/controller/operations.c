@@ -363,6 +363,20 @@ void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *
     settings_free(&settings);
 }
 
+void cluster_create_internal_topic(struct cluster *c, struct cluster_op *op, const char *name,
+                                   uint32_t partitions, uint64_t timeout_ms,
+                                   void (*cb)(struct cluster_op *op))
+{
+    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
+    Flotilla__CreateTopicPlan plan = FLOTILLA__CREATE_TOPIC_PLAN__INIT;
+    plan.name = (char *)name;
+    plan.partitions = partitions;
+    plan.internal = true;
+    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC;
+    request.create_topic = &plan;
+    begin(c, op, OPERATION_CREATE, name, &request, timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
+}
+
 void cluster_delete_topic(struct cluster *c, struct cluster_op *op, const char *name, uint64_t timeout_ms,
                           void (*cb)(struct cluster_op *op))
 {

@@ -230,9 +230,9 @@ static int check_create(struct controller_request *r, const Flotilla__CreateTopi
     if (topic_name_check(request->name) != 0) {
         return controller_reject(r, ERR_INVALID_TOPIC, "%s", error_text(ERR_INVALID_TOPIC));
     }
-    if (strcmp(request->name, OFFSETS_TOPIC) == 0) {
-        return controller_reject(r, ERR_INVALID_TOPIC,
-                                 OFFSETS_TOPIC " is internal: the cluster creates it automatically");
+    if (topic_name_is_internal(request->name)) {
+        return controller_reject(r, ERR_INVALID_TOPIC, "%s is internal: the cluster creates it automatically",
+                                 request->name);
     }
     if (strncmp(request->name, PRIVATE_TOPIC_PREFIX, strlen(PRIVATE_TOPIC_PREFIX)) == 0) {
         return controller_reject(r, ERR_INVALID_TOPIC,
@@ -281,11 +281,38 @@ static enum plan_result respond_to_existing(struct controller_request *r, const 
     return PLAN_RESPOND;
 }
 
+/* Several nodes may request an internal topic concurrently, so an existing one is a success. */
+static enum plan_result plan_create_internal(struct controller_request *r, struct plan *plan,
+                                             Flotilla__MetadataCommand *command)
+{
+    const Flotilla__CreateTopicPlan *request = r->request->create_topic;
+    const struct topic_meta *existing = metadata_topic(r->cluster->metadata_log.metadata, request->name);
+    if (existing != NULL) {
+        fill_reply(r, existing->id, existing->partition_count, existing->partitions[0].replica_count);
+        return PLAN_RESPOND;
+    }
+    if (check_partition_count(r, request->partitions, 0) != 0) {
+        return PLAN_RESPOND;
+    }
+    int rc = plan_internal_topic(r->cluster, request->name, request->partitions, plan, command);
+    if (rc != 0) {
+        (void)controller_reject(r, rc, "%s", error_text(rc));
+        return PLAN_RESPOND;
+    }
+    fill_reply(r, plan->topic_id, request->partitions, plan->partitions[0].replica_count);
+    (void)snprintf(r->summary, sizeof r->summary, "change=create_topic topic=%s partitions=%" PRIu32,
+                   request->name, request->partitions);
+    return PLAN_PROPOSE;
+}
+
 enum plan_result plan_create(struct controller_request *r, struct plan *plan,
                              Flotilla__MetadataCommand *command)
 {
     const struct cluster *c = r->cluster;
     const Flotilla__CreateTopicPlan *request = r->request->create_topic;
+    if (request->internal && strcmp(request->name, TRANSACTIONS_TOPIC) == 0) {
+        return plan_create_internal(r, plan, command);
+    }
     if (check_create(r, request) != 0) {
         return PLAN_RESPOND;
     }
@@ -315,9 +342,10 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
     return PLAN_PROPOSE;
 }
 
-int plan_internal_topic(struct cluster *c, const char *name, uint32_t partitions, uint32_t replicas,
-                        struct plan *plan, Flotilla__MetadataCommand *command)
+int plan_internal_topic(struct cluster *c, const char *name, uint32_t partitions, struct plan *plan,
+                        Flotilla__MetadataCommand *command)
 {
+    enum { INTERNAL_REPLICAS = 3 };
     uint8_t id[TOPIC_ID_SIZE];
     struct candidates candidates = list_candidates(c);
     /* Ignore capacities, because the cluster cannot work without its internal topics. A node that lacks the
@@ -325,7 +353,7 @@ int plan_internal_topic(struct cluster *c, const char *name, uint32_t partitions
     for (unsigned i = 0; i < candidates.count; i++) {
         candidates.nodes[i].capacity = 0;
     }
-    int rc = place_partitions(&candidates, plan, 0, partitions, default_replicas(c, replicas));
+    int rc = place_partitions(&candidates, plan, 0, partitions, default_replicas(c, INTERNAL_REPLICAS));
     free(candidates.nodes);
     if (rc != 0) {
         return rc;
@@ -430,7 +458,7 @@ static int check_alter(struct controller_request *r, const struct topic_meta *to
     }
     if (request->partitions > topic->partition_count && topic->internal) {
         return controller_reject(r, ERR_INVALID_PARTITIONS,
-                                 "%s is internal: groups are mapped to its partitions by their number",
+                                 "%s is internal: coordinators are assigned by the number of its partitions",
                                  topic->name);
     }
     if (request->partitions > topic->partition_count) {

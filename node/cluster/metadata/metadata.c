@@ -493,6 +493,11 @@ size_t metadata_partition_count(const struct metadata *m)
     return m->partition_count;
 }
 
+bool topic_name_is_internal(const char *name)
+{
+    return strcmp(name, OFFSETS_TOPIC) == 0 || strcmp(name, TRANSACTIONS_TOPIC) == 0;
+}
+
 int topic_name_check(const char *name)
 {
     static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";

@@ -144,5 +144,7 @@ size_t metadata_partition_count(const struct metadata *m); /* With those of the 
 /* Returns the value that was set for the topic, or NULL if the default applies. */
 const char *topic_setting(const struct topic_meta *topic, const char *name);
 int topic_name_check(const char *name); /* Returns 0 or ERR_INVALID_TOPIC. */
+/* Returns true for the names of the topics that only the cluster creates and writes. */
+bool topic_name_is_internal(const char *name);
 
 #endif

@@ -88,7 +88,7 @@ bool authorize_is_super_user(const struct service *s, const char *user)
 static bool needs_super_user(const struct access_request *r)
 {
     return r->resource == ACL_TOPIC && r->operation != ACL_DESCRIBE && r->operation != ACL_DESCRIBE_CONFIGS &&
-           strcmp(r->name, OFFSETS_TOPIC) == 0;
+           topic_name_is_internal(r->name);
 }
 
 static struct verdict ask_table(const struct acl_table *acls, const struct access_request *r)

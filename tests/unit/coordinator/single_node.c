@@ -177,6 +177,7 @@ void node_open(struct node *n, const char *directory)
     broker_set_cluster(n->broker, (struct cluster *)n);
     describe(&n->orders, &n->orders_partition, "orders", 1, ORDERS_GROUP);
     describe(&n->offsets, &n->offsets_partition, OFFSETS_TOPIC, 2, OFFSETS_GROUP);
+    n->offsets.internal = true;
     broker_replica_callbacks.start(n->broker, &n->orders, &n->orders_partition,
                                    (struct replica_start){.campaign_immediately = true});
     broker_replica_callbacks.start(n->broker, &n->offsets, &n->offsets_partition,

@@ -168,7 +168,7 @@ static Flotilla__PartitionStatus *partition_status(struct request *r, const stru
 static bool fill_partitions(struct request *r, const struct topic_meta *topic,
                             Flotilla__DescribeTopicResponse *response)
 {
-    /* Every client may see the leaders of __consumer_offsets, but not its offsets and sizes. */
+    /* Every client may see the leaders of an internal topic, but not its offsets and sizes. */
     bool with_replicas = authorize_permits(request_session(r), ACL_DESCRIBE, ACL_TOPIC, topic->name);
     response->partitions = request_array(r, topic->partition_count, sizeof(response->partitions[0]));
     if (response->partitions == NULL)

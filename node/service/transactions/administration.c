@@ -1,0 +1,157 @@
+/* The calls with which operators inspect and abort transactions (KIP-664; see transactions.h). */
+#include "node/service/transactions/transaction_op.h"
+
+#include "node/base/memory.h"
+#include "node/service/access/access.h"
+#include "node/service/metadata_view.h"
+#include "node/transaction/host.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+/* ---- transactional ids ---- */
+
+static void on_confirmed(struct read_index_req *read, int status)
+{
+    struct transaction_op *op = container_of(read, struct transaction_op, read);
+    const struct transaction_coordinator *c = transaction_coordinator_of(router_replica(&op->call));
+    struct transaction_view view;
+    if (status != 0 || c == NULL) {
+        router_retry_or_finish(&op->call, ERR_NOT_LEADER);
+        return;
+    }
+    bool exists = transaction_coordinator_view(c, op->req->transactional_id, &view);
+    op->req->view = exists ? &view : NULL;
+    router_finish(&op->call, exists ? 0 : ERR_UNKNOWN_TRANSACTION);
+}
+
+static void run_describe(struct transaction_op *op, struct partition *partition)
+{
+    int status = raft_group_read_index(partition_group(partition), &op->read, on_confirmed);
+    if (status != 0)
+        router_finish_later(&op->call, status);
+}
+
+void transaction_describe(const struct session *session, struct transaction_req *req, transaction_cb cb)
+{
+    struct transaction_op *op = transaction_op_create(session, req, cb);
+    if (transaction_op_admit(op, ACL_DESCRIBE))
+        transaction_op_route(op, run_describe);
+}
+
+static void run_abort(struct transaction_op *op, struct partition *partition)
+{
+    if (op->change == NULL)
+        op->change = access_change_begin(op->session, "abort-transaction", "transactional-id",
+                                         op->req->transactional_id, "");
+    transaction_op_submit(op, partition);
+}
+
+void transaction_abort(const struct session *session, struct transaction_req *req, transaction_cb cb)
+{
+    struct transaction_op *op = transaction_op_create(session, req, cb);
+    op->request.event.kind = TRANSACTION_EVENT_ABORT;
+    if (transaction_op_admit(op, ACL_WRITE))
+        transaction_op_route(op, run_abort);
+}
+
+struct listing {
+    const struct session *session;
+    void (*each)(void *data, const struct transaction_view *view);
+    void *data;
+};
+
+static void list_if_permitted(void *data, const struct transaction_view *view)
+{
+    const struct listing *l = data;
+    if (authorize_permits(l->session, ACL_DESCRIBE, ACL_TRANSACTIONAL_ID, view->transactional_id))
+        l->each(l->data, view);
+}
+
+static const struct transaction_coordinator *coordinator_at(const struct service *s,
+                                                            const struct partition_meta *partition)
+{
+    return transaction_coordinator_of(broker_partition(s->broker, partition->raft_group_id));
+}
+
+int transactions_each(const struct session *session,
+                      void (*each)(void *data, const struct transaction_view *view), void *data)
+{
+    const struct service *s = session->service;
+    const struct topic_meta *topic = transaction_host_topic(s->transaction_host);
+    uint32_t count = topic != NULL ? topic->partition_count : 0;
+    struct listing listing = {session, each, data};
+    for (uint32_t i = 0; i < count; i++)
+        if (view_leader(s, &topic->partitions[i], NULL) == cluster_self(s->cluster) &&
+            coordinator_at(s, &topic->partitions[i]) == NULL)
+            return ERR_COORDINATOR_LOADING;
+    for (uint32_t i = 0; i < count; i++) {
+        const struct transaction_coordinator *c = coordinator_at(s, &topic->partitions[i]);
+        if (c != NULL)
+            transaction_coordinator_each(c, list_if_permitted, &listing);
+    }
+    return 0;
+}
+
+const char *transaction_partition_name(const struct session *session, uint64_t raft_group_id, uint32_t *index)
+{
+    const struct partition_meta *partition;
+    const struct topic_meta *topic =
+        metadata_topic_by_group(view_metadata(session->service), raft_group_id, &partition);
+    if (topic == NULL || topic->queue_id != 0 ||
+        !authorize_permits(session, ACL_DESCRIBE, ACL_TOPIC, topic->name))
+        return NULL;
+    *index = partition->index;
+    return topic->name;
+}
+
+/* ---- partitions ---- */
+
+int transaction_each_producer(const struct session *session, const struct partition_id *partition,
+                              void (*each)(void *data, const struct producer_view *producer), void *data)
+{
+    struct topic_access access = {.operation = ACL_READ};
+    struct route route;
+    struct partition *p;
+    int status = router_resolve(session, partition, &access, LEADER_EPOCH_ANY, &route, &p);
+    if (status == 0)
+        partition_each_producer(p, each, data);
+    return status;
+}
+
+static int authorize_forced_abort(struct partition_call *call)
+{
+    struct transaction_op *op = container_of(call, struct transaction_op, call);
+    int denial = authorize_again(op->session, &op->decision, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    return denial == 0 && call->id.is_denied ? ERR_TOPIC_DENIED : denial;
+}
+
+static void on_forced(struct marker_req *marker, int status)
+{
+    router_finish(&container_of(marker, struct transaction_op, marker)->call, status);
+}
+
+static void run_forced_abort(struct partition_call *call, struct partition *partition)
+{
+    struct transaction_op *op = container_of(call, struct transaction_op, call);
+    const struct marker marker = {.producer_id = op->req->producer_id,
+                                  .producer_epoch = op->req->producer_epoch,
+                                  .coordinator_epoch = -1,
+                                  .decision = -1};
+    char detail[AUDITED_DETAIL_SIZE];
+    snprintf(detail, sizeof(detail), "partition=%" PRIu32 " producer_id=%" PRId64 " producer_epoch=%d",
+             partition_index(partition), marker.producer_id, marker.producer_epoch);
+    op->change = access_change_begin(op->session, "force-abort-transaction", "topic",
+                                     partition_topic(partition), detail);
+    partition_write_marker(partition, &op->marker, &marker, on_forced);
+}
+
+void transaction_force_abort(const struct session *session, struct transaction_req *req,
+                             const struct partition_id *partition, transaction_cb cb)
+{
+    static const struct partition_call_ops ops = {
+        .authorize = authorize_forced_abort, .run = run_forced_abort, .done = transaction_op_done};
+    struct transaction_op *op = transaction_op_create(session, req, cb);
+    partition_call_init(&op->call, *partition);
+    op->is_routed = true;
+    router_start(&op->call, session, &ops);
+}

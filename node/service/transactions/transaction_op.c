@@ -1,0 +1,172 @@
+/* Routes, completes and cancels the calls about a transactional id (see transaction_op.h). */
+#include "node/service/transactions/transaction_op.h"
+
+#include "node/base/memory.h"
+#include "node/service/access/access.h"
+#include "node/transaction/host.h"
+#include "proto/util/units.h"
+#include <stdlib.h>
+
+/* Time for which a call waits for the markers of the previous transaction. It covers an election in one of
+ * that transaction's partitions. */
+enum { ENDING_WAIT_MS = 5000 };
+
+struct transaction_op *transaction_op_create(const struct session *session, struct transaction_req *req,
+                                             transaction_cb cb)
+{
+    struct transaction_op *op = req->op = memory_zalloc(sizeof(*op));
+    op->req = req;
+    op->cb = cb;
+    op->session = session;
+    op->service = session->service;
+    req->message = NULL;
+    req->view = NULL;
+    req->route = (struct route){.kind = ROUTE_UNKNOWN};
+    return op;
+}
+
+/* ---- completion ---- */
+
+static void complete(struct transaction_op *op, int status)
+{
+    access_change_end(op->change, status);
+    op->req->op = NULL;
+    op->cb(op->req, status);
+    free(op->partitions);
+    free(op);
+}
+
+static void on_finish(struct env_task *task)
+{
+    struct transaction_op *op = container_of(task, struct transaction_op, finish);
+    complete(op, op->status);
+}
+
+void transaction_op_fail(struct transaction_op *op, int status, const char *message)
+{
+    op->status = status;
+    op->req->message = message;
+    env_defer(op->service->env, &op->finish, on_finish);
+}
+
+void transaction_op_done(struct partition_call *call, int status)
+{
+    struct transaction_op *op = container_of(call, struct transaction_op, call);
+    op->req->route = call->route;
+    complete(op, status);
+}
+
+void transaction_req_cancel(struct transaction_req *req)
+{
+    struct transaction_op *op = req->op;
+    if (op == NULL || op->session == NULL)
+        return;
+    op->session = NULL;
+    if (env_timer_running(&op->topic_poll)) {
+        env_timer_stop(op->service->env, &op->topic_poll);
+        transaction_op_fail(op, ERR_CANCELED, NULL);
+    } else if (op->is_routed && !partition_call_cancel(&op->call) &&
+               transaction_coordinator_withdraw(&op->request)) {
+        router_finish_later(&op->call, ERR_CANCELED);
+    }
+}
+
+/* ---- rights ---- */
+
+static int authorize_id(struct transaction_op *op)
+{
+    return authorize_again(op->session, &op->decision, op->operation, ACL_TRANSACTIONAL_ID,
+                           op->req->transactional_id);
+}
+
+bool transaction_op_admit(struct transaction_op *op, enum acl_operation operation)
+{
+    op->operation = operation;
+    if (!transactional_id_is_valid(op->req->transactional_id)) {
+        transaction_op_fail(op, ERR_INVALID_ARGUMENT, "a transactional id has 1 to 1024 bytes");
+        return false;
+    }
+    int denial = authorize_id(op);
+    if (denial != 0)
+        transaction_op_fail(op, denial, NULL);
+    return denial == 0;
+}
+
+static int authorize_call(struct partition_call *call)
+{
+    return authorize_id(container_of(call, struct transaction_op, call));
+}
+
+/* ---- routing ---- */
+
+static void run_on_leader(struct partition_call *call, struct partition *partition)
+{
+    struct transaction_op *op = container_of(call, struct transaction_op, call);
+    op->run(op, partition);
+}
+
+static const struct partition_call_ops routed_ops = {
+    .authorize = authorize_call, .ordered = true, .run = run_on_leader, .done = transaction_op_done};
+
+static void on_topic_poll(struct env_timer *timer);
+
+static void route(struct transaction_op *op)
+{
+    struct service *s = op->service;
+    const char *message = "the cluster has not created " TRANSACTIONS_TOPIC " yet";
+    int status = transaction_host_require_topic(s->transaction_host, &message);
+    if (status == ERR_LEADER_NOT_AVAILABLE && !s->draining && env_now_ns(s->env) < op->topic_deadline_ns) {
+        env_timer_start(s->env, &op->topic_poll, TRANSACTIONS_TOPIC_POLL_MS * NS_PER_MS, on_topic_poll);
+        return;
+    }
+    if (status != 0) {
+        transaction_op_fail(op, status, message);
+        return;
+    }
+    uint32_t index = transaction_host_partition(s->transaction_host, op->req->transactional_id)->index;
+    partition_call_init(&op->call, partition_id_of(transaction_host_topic(s->transaction_host)->id, index));
+    op->is_routed = true;
+    router_start(&op->call, op->session, &routed_ops);
+}
+
+static void on_topic_poll(struct env_timer *timer)
+{
+    route(container_of(timer, struct transaction_op, topic_poll));
+}
+
+void transaction_op_route(struct transaction_op *op,
+                          void (*run)(struct transaction_op *op, struct partition *partition))
+{
+    op->run = run;
+    op->topic_deadline_ns = env_now_ns(op->service->env) + TRANSACTIONS_TOPIC_WAIT_MS * NS_PER_MS;
+    route(op);
+}
+
+/* ---- requests to the coordinator ---- */
+
+static void on_result(struct coordinator_req *request, int status)
+{
+    struct transaction_op *op = container_of(request, struct transaction_op, request);
+    enum transaction_event_kind kind = request->event.kind;
+    op->req->message = request->result.message;
+    if (status == 0 && (kind == TRANSACTION_EVENT_INIT || kind == TRANSACTION_EVENT_END)) {
+        op->req->producer_id = request->result.producer.id;
+        op->req->producer_epoch = request->result.producer.epoch;
+    }
+    router_retry_or_finish(&op->call, status);
+}
+
+static void on_not_started(struct env_task *task)
+{
+    struct transaction_op *op = container_of(task, struct transaction_op, finish);
+    router_retry_or_finish(&op->call, ERR_LEADER_NOT_AVAILABLE);
+}
+
+void transaction_op_submit(struct transaction_op *op, struct partition *partition)
+{
+    struct transaction_coordinator *c = transaction_coordinator_of(partition);
+    if (c != NULL)
+        transaction_coordinator_submit(c, op->req->transactional_id, &op->request, ENDING_WAIT_MS, on_result);
+    else /* The coordinator starts at the end of the loop iteration in which the leader becomes ready. */
+        env_defer(op->service->env, &op->finish, on_not_started);
+}

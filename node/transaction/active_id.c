@@ -1,0 +1,472 @@
+/* Executes the requests and timers of one transactional id.
+ *
+ * Each run applies all waiting requests to a copy of the state. If the copy has changed, one record stores
+ * it, and the requests complete when that record commits. Requests that arrive meanwhile share the next
+ * record. */
+#include "node/transaction/internal.h"
+
+#include "node/base/memory.h"
+#include "node/env/sabotage.h"
+#include "node/partition/extension.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
+#include <stdlib.h>
+
+enum {
+    /* The Complete state is stored only after this delay. A busy producer begins its next transaction
+     * earlier, and that record replaces it. If neither is stored, the next coordinator resends the markers.
+     */
+    COMPLETE_DELAY_MS = 100,
+    RETRY_DELAY_MS = 100,
+    CLOCK_CHECK_MS = 1000, /* Interval at which an inherited transaction is compared with the wall clock. */
+    /* These keep a snapshot below 48 MiB, the most that can be sent to a lagging replica. The difference
+     * lets existing ids run transactions when no new id fits. */
+    TABLE_BYTES_MAX = 40 * 1024 * 1024,
+    TABLE_BYTES_FOR_IDS = 32 * 1024 * 1024,
+};
+
+static void run(struct active_id *a);
+
+static struct env *env_of(const struct active_id *a)
+{
+    return a->coordinator->host->options.env;
+}
+
+static void on_task(struct env_task *task)
+{
+    run(container_of(task, struct active_id, task));
+}
+
+static void run_soon(struct active_id *a)
+{
+    env_defer(env_of(a), &a->task, on_task);
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    run_soon(container_of(timer, struct active_id, timer));
+}
+
+static void run_after(struct active_id *a, uint64_t delay_ns)
+{
+    env_timer_start(env_of(a), &a->timer, delay_ns, on_timer);
+}
+
+/* ---- requests ---- */
+
+static void dequeue(struct coordinator_req *req)
+{
+    env_timer_stop(env_of(req->queued_at), &req->timer);
+    list_remove(&req->node);
+    req->queued_at = NULL;
+}
+
+static void dequeue_all(struct active_id *a, struct list *to)
+{
+    while (!list_empty(&a->queue)) {
+        struct coordinator_req *req = LIST_ITEM(list_first(&a->queue), struct coordinator_req, node);
+        dequeue(req);
+        list_push(to, &req->node);
+    }
+}
+
+static void complete(struct coordinator_req *req, int error)
+{
+    if (error != 0)
+        req->result = (struct transaction_result){.status = error};
+    req->cb(req, req->result.status);
+}
+
+void coordinator_reqs_complete(struct list *requests, int error)
+{
+    while (!list_empty(requests)) {
+        struct coordinator_req *req = LIST_ITEM(list_first(requests), struct coordinator_req, node);
+        list_remove(&req->node);
+        complete(req, error);
+    }
+}
+
+static void on_wait_limit(struct env_timer *timer)
+{
+    struct coordinator_req *req = container_of(timer, struct coordinator_req, timer);
+    bool is_ending = transaction_is_ending(&req->queued_at->current);
+    dequeue(req);
+    complete(req, is_ending ? ERR_TRANSACTION_ENDING : ERR_LEADER_NOT_AVAILABLE);
+}
+
+void transaction_coordinator_submit(struct transaction_coordinator *c, const char *transactional_id,
+                                    struct coordinator_req *req, uint64_t wait_ms,
+                                    void (*cb)(struct coordinator_req *req, int status))
+{
+    struct active_id *a = active_id_wake(c, transactional_id);
+    req->cb = cb;
+    req->queued_at = a;
+    req->event.has_decided = false;
+    list_push(&a->queue, &req->node);
+    env_timer_start(env_of(a), &req->timer, wait_ms * NS_PER_MS, on_wait_limit);
+}
+
+bool transaction_coordinator_withdraw(struct coordinator_req *req)
+{
+    if (req->queued_at == NULL)
+        return false;
+    dequeue(req);
+    return true;
+}
+
+/* ---- markers ---- */
+
+static void on_markers_written(void *data)
+{
+    struct active_id *a = data;
+    struct transaction_event event = {.kind = TRANSACTION_EVENT_MARKERS_WRITTEN};
+    struct transaction_context context = {.now_ms = partition_time_ms(a->coordinator->replica->partition)};
+    a->markers = NULL;
+    if (!transaction_step(&a->current, &event, &context).changed)
+        return;
+    histogram_record(&a->coordinator->host->stats.markers_ns, env_now_ns(env_of(a)) - a->since_ns);
+    a->complete_due_ns = env_now_ns(env_of(a)) + COMPLETE_DELAY_MS * NS_PER_MS;
+    run_soon(a);
+}
+
+static void send_markers(struct active_id *a, const struct transaction *t, int64_t decision)
+{
+    const struct marker marker = {.producer_id = t->marked.id,
+                                  .producer_epoch = t->marked.epoch,
+                                  .commits = t->state == TRANSACTION_PREPARE_COMMIT,
+                                  .coordinator_epoch = (int32_t)a->coordinator->term,
+                                  .decision = decision};
+    if (a->markers != NULL)
+        marker_job_cancel(a->markers);
+    a->markers = marker_job_start(&a->coordinator->host->markers, &marker, t->partitions, t->partition_count,
+                                  on_markers_written, a);
+}
+
+/* Adopts the committed state, and sends the markers if it is a decision. */
+static void load(struct active_id *a)
+{
+    const struct id_entry *entry = id_table_find(&a->coordinator->replica->table, a->id);
+    transaction_close(&a->current);
+    a->complete_due_ns = 0;
+    if (entry != NULL) {
+        transaction_copy(&a->current, &entry->transaction);
+        a->since_ns = entry->since_ns;
+    }
+    if (entry != NULL && transaction_is_ending(&a->current))
+        send_markers(a, &a->current, entry->offset);
+}
+
+/* ---- writes ---- */
+
+/* A record that is being replicated. It may complete after the coordinator has stopped. */
+struct id_write {
+    struct outbox_req outbox;
+    struct active_id *active; /* NULL after the coordinator has stopped. */
+    struct list requests;
+    struct id_usage growth;
+    enum transaction_outcome outcome;
+};
+
+static void record_outcome(struct active_id *a, enum transaction_outcome outcome)
+{
+    struct transaction_host *host = a->coordinator->host;
+    char id[256];
+    host->stats.outcomes[outcome]++;
+    histogram_record(&host->stats.open_ns, env_now_ns(env_of(a)) - a->since_ns);
+    a->is_inherited = false;
+    if (outcome != OUTCOME_ABORTED_BY_TIMEOUT)
+        return;
+    LOG_LIMITED(&host->log_limit, env_now_ms(env_of(a)), "", host->options.logger, LOG_INFO,
+                "aborted a transaction after its timeout",
+                "transactional_id=%s producer_id=%" PRId64 " timeout_ms=%" PRId32 " partitions=%zu",
+                logger_quote(id, sizeof(id), a->id), a->current.producer.id, a->current.timeout_ms,
+                a->current.partition_count);
+}
+
+static void on_stored(struct outbox_req *outbox, int status, const char *message)
+{
+    struct id_write *w = container_of(outbox, struct id_write, outbox);
+    struct active_id *a = w->active;
+    (void)message;
+    if (a != NULL) {
+        a->write = NULL;
+        id_usage_subtract(&a->coordinator->reserved, w->growth);
+    }
+    if (a != NULL && status == 0) {
+        if (w->outcome != OUTCOME_UNDECIDED)
+            record_outcome(a, w->outcome);
+        load(a);
+        run_soon(a);
+    } else if (a != NULL) {
+        /* A waiting request may depend on the lost change. If the outcome is unknown, the term has ended. */
+        dequeue_all(a, &w->requests);
+        env_task_cancel(env_of(a), &a->task);
+        run_after(a, RETRY_DELAY_MS * NS_PER_MS);
+    }
+    bool is_deposed = status == ERR_NOT_LEADER || status == ERR_OUTCOME_UNKNOWN;
+    coordinator_reqs_complete(&w->requests, status == 0  ? 0
+                                            : is_deposed ? ERR_NOT_LEADER
+                                                         : ERR_LEADER_NOT_AVAILABLE);
+    free(w);
+}
+
+static size_t excess(size_t value, size_t base)
+{
+    return value > base ? value - base : 0;
+}
+
+static struct id_usage committed_usage(const struct active_id *a)
+{
+    const struct id_entry *entry = id_table_find(&a->coordinator->replica->table, a->id);
+    return entry != NULL ? id_usage_of(a->id, &entry->transaction) : (struct id_usage){0};
+}
+
+/* The changes and results of one run. */
+struct round {
+    struct transaction next;
+    struct transaction_context context;
+    struct list requests; /* The requests that have a result. */
+    enum transaction_outcome outcome;
+    bool changed;
+    bool needs_producer_id;
+};
+
+static void store(struct active_id *a, struct round *r)
+{
+    struct transaction_replica *replica = a->coordinator->replica;
+    struct id_usage before = committed_usage(a), after = id_usage_of(a->id, &r->next);
+    struct id_write *w = a->write = memory_zalloc(sizeof(*w));
+    w->active = a;
+    w->outcome = r->outcome;
+    w->growth = (struct id_usage){excess(after.ids, before.ids), excess(after.unfinished, before.unfinished),
+                                  excess(after.bytes, before.bytes)};
+    id_usage_add(&a->coordinator->reserved, w->growth);
+    list_move(&r->requests, &w->requests);
+
+    struct bytes value;
+    bytes_init(&value);
+    if (transaction_exists(&r->next))
+        id_table_encode_value(&r->next, &value);
+    outbox_add_one(&replica->outbox, a->id, strlen(a->id), value.data, value.size, &w->outbox, on_stored);
+    bytes_close(&value);
+    if (r->outcome != OUTCOME_UNDECIDED && env_sabotaged(env_of(a), SABOTAGE_MARKERS_BEFORE_DECISION))
+        send_markers(a, &r->next, partition_end_offset(replica->partition));
+}
+
+/* ---- results without a change ---- */
+
+struct confirmation {
+    struct read_index_req read;
+    struct list requests;
+};
+
+static void on_confirmed(struct read_index_req *read, int status)
+{
+    struct confirmation *c = container_of(read, struct confirmation, read);
+    coordinator_reqs_complete(&c->requests, status == 0 ? 0 : ERR_NOT_LEADER);
+    free(c);
+}
+
+/* Completes the requests once the leadership is confirmed. That may be before this function returns. */
+static void confirm(struct partition *p, struct list *requests)
+{
+    struct confirmation *c = memory_zalloc(sizeof(*c));
+    list_move(requests, &c->requests);
+    int status = raft_group_read_index(partition_group(p), &c->read, on_confirmed);
+    if (status != 0)
+        on_confirmed(&c->read, status);
+}
+
+/* ---- producer ids ---- */
+
+struct id_allocation {
+    struct cluster_op op;
+    struct active_id *active; /* NULL after the coordinator has stopped. */
+};
+
+static void on_allocated(struct cluster_op *op)
+{
+    struct id_allocation *allocation = container_of(op, struct id_allocation, op);
+    struct active_id *a = allocation->active;
+    if (a != NULL) {
+        a->allocation = NULL;
+        a->unused_producer_id = op->status == 0 ? op->producer_id : -1;
+        run_after(a, op->status == 0 ? 0 : RETRY_DELAY_MS * NS_PER_MS);
+    }
+    free(allocation);
+}
+
+static void allocate_producer_id(struct active_id *a)
+{
+    a->allocation = memory_zalloc(sizeof(*a->allocation));
+    a->allocation->active = a;
+    cluster_new_producer_id(a->coordinator->host->cluster, &a->allocation->op, on_allocated);
+}
+
+/* ---- time ---- */
+
+/* Each replica measures the timeout on its monotonic clock, from the moment at which it applied the
+ * transaction's first record. That is never too early, and an election does not restart it. A replica that
+ * was down or behind learns of the transaction late, so it also uses the wall clock if it can trust it. */
+int64_t active_id_remaining_ms(const struct active_id *a)
+{
+    const struct partition *p = a->coordinator->replica->partition;
+    const struct transaction *t = &a->current;
+    int64_t elapsed_ms = (int64_t)((env_now_ns(env_of(a)) - a->since_ns) / NS_PER_MS);
+    if (a->is_inherited && t->start_time_trusted) {
+        int64_t by_wall_ms = partition_time_ms(p) - t->start_time_ms;
+        /* Check the clock after reading it, so a clock step in between is detected. */
+        if (by_wall_ms > elapsed_ms && partition_clock_trusted(p))
+            elapsed_ms = by_wall_ms;
+    }
+    return t->timeout_ms - elapsed_ms;
+}
+
+/* Starts the timer for the id's next event of its own. Returns false if the id has nothing left to do. */
+static bool schedule(struct active_id *a)
+{
+    if (a->current.state == TRANSACTION_ONGOING) {
+        int64_t delay_ms = active_id_remaining_ms(a);
+        if (a->is_inherited && delay_ms > CLOCK_CHECK_MS)
+            delay_ms = CLOCK_CHECK_MS;
+        run_after(a, delay_ms > 0 ? (uint64_t)delay_ms * NS_PER_MS : 0);
+    } else if (a->complete_due_ns != 0) {
+        run_after(a, a->complete_due_ns - env_now_ns(env_of(a)));
+    }
+    return transaction_is_unfinished(&a->current) || a->complete_due_ns != 0;
+}
+
+/* ---- runs ---- */
+
+static struct transaction_context context_of(const struct active_id *a)
+{
+    const struct transaction_coordinator *c = a->coordinator;
+    const struct transaction_host_options *o = &c->host->options;
+    struct id_usage others = c->replica->table.usage;
+    id_usage_add(&others, c->reserved);
+    id_usage_subtract(&others, committed_usage(a));
+    int64_t now_ms = partition_time_ms(c->replica->partition);
+    return (struct transaction_context){
+        .now_ms = now_ms,
+        .clock_trusted = partition_clock_trusted(c->replica->partition),
+        .unused_producer_id = a->unused_producer_id,
+        .partitions_max = o->partitions_max,
+        .may_create = others.ids < o->ids_max && others.bytes < TABLE_BYTES_FOR_IDS,
+        .may_begin = others.unfinished < o->open_max,
+        .may_grow = others.bytes < TABLE_BYTES_MAX,
+        .accepts_zombies = env_sabotaged(o->env, SABOTAGE_ZOMBIE_ACCEPTED),
+        .keeps_epoch = env_sabotaged(o->env, SABOTAGE_EPOCH_KEPT),
+    };
+}
+
+static struct transaction_result apply_event(struct round *r, struct transaction_event *event)
+{
+    struct transaction_result result = transaction_step(&r->next, event, &r->context);
+    r->changed |= result.changed;
+    r->needs_producer_id = result.progress == TRANSACTION_AWAIT_PRODUCER_ID;
+    if (result.outcome != OUTCOME_UNDECIDED)
+        r->outcome = result.outcome;
+    return result;
+}
+
+static void apply_time(struct active_id *a, struct round *r)
+{
+    if (a->current.state == TRANSACTION_ONGOING && active_id_remaining_ms(a) <= 0) {
+        (void)apply_event(r, &(struct transaction_event){.kind = TRANSACTION_EVENT_TIMEOUT});
+    } else if (a->complete_due_ns != 0) {
+        r->changed = env_now_ns(env_of(a)) >= a->complete_due_ns;
+    } else if (list_empty(&a->queue) && transaction_coordinator_may_expire(a->coordinator, &a->current)) {
+        (void)apply_event(r, &(struct transaction_event){.kind = TRANSACTION_EVENT_EXPIRE});
+        a->coordinator->host->stats.expired_ids++;
+    }
+}
+
+/* While a transaction is ending, every request that would change the state waits. The requests that overtake
+ * them therefore change nothing. */
+static void apply_requests(struct active_id *a, struct round *r)
+{
+    for (struct list *node = list_first(&a->queue), *next; node != &a->queue && !r->needs_producer_id;
+         node = next) {
+        struct coordinator_req *req = LIST_ITEM(node, struct coordinator_req, node);
+        next = node->next;
+        req->result = apply_event(r, &req->event);
+        if (req->result.progress == TRANSACTION_RESPOND) {
+            dequeue(req);
+            list_push(&r->requests, &req->node);
+        }
+    }
+}
+
+static void run(struct active_id *a)
+{
+    struct partition *partition = a->coordinator->replica->partition;
+    if (a->write != NULL || a->allocation != NULL)
+        return;
+    if (partition_leader_term(partition) != a->coordinator->term) {
+        run_after(a, RETRY_DELAY_MS * NS_PER_MS); /* The coordinator is about to be stopped. */
+        return;
+    }
+    struct round r = {.context = context_of(a)};
+    transaction_copy(&r.next, &a->current);
+    list_init(&r.requests);
+    apply_time(a, &r);
+    apply_requests(a, &r);
+    a->unused_producer_id = r.context.unused_producer_id;
+    if (r.changed)
+        store(a, &r);
+    else if (r.needs_producer_id)
+        allocate_producer_id(a);
+    else if (!schedule(a))
+        active_id_destroy(a, &r.requests);
+    transaction_close(&r.next);
+    if (!list_empty(&r.requests))
+        confirm(partition, &r.requests);
+}
+
+/* ---- creation ---- */
+
+struct active_id *active_id_find(const struct transaction_coordinator *c, const char *id)
+{
+    struct active_id *a;
+    HASH_FIND_STR(c->active, id, a);
+    return a;
+}
+
+struct active_id *active_id_wake(struct transaction_coordinator *c, const char *id)
+{
+    struct active_id *a = active_id_find(c, id);
+    if (a == NULL) {
+        size_t size = strlen(id);
+        a = memory_zalloc(sizeof(*a) + size + 1);
+        memcpy(a->id, id, size);
+        a->coordinator = c;
+        a->unused_producer_id = -1;
+        list_init(&a->queue);
+        HASH_ADD_KEYPTR(hh, c->active, a->id, size, a);
+        load(a);
+        /* The coordinator that begins a transaction keeps its id active until the end. */
+        a->is_inherited = a->current.state == TRANSACTION_ONGOING;
+        if (a->markers != NULL && env_sabotaged(env_of(a), SABOTAGE_MARKERS_NOT_RESENT)) {
+            marker_job_cancel(a->markers);
+            on_markers_written(a);
+        }
+    }
+    run_soon(a);
+    return a;
+}
+
+void active_id_destroy(struct active_id *a, struct list *abandoned)
+{
+    dequeue_all(a, abandoned);
+    if (a->write != NULL)
+        a->write->active = NULL;
+    if (a->allocation != NULL)
+        a->allocation->active = NULL;
+    if (a->markers != NULL)
+        marker_job_cancel(a->markers);
+    env_task_cancel(env_of(a), &a->task);
+    env_timer_stop(env_of(a), &a->timer);
+    HASH_DEL(a->coordinator->active, a);
+    transaction_close(&a->current);
+    free(a);
+}

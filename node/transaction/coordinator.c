@@ -1,0 +1,114 @@
+/* Starts and stops a partition's coordinator, expires its idle ids, and shows its state. */
+#include "node/transaction/internal.h"
+
+#include "node/base/memory.h"
+#include "proto/util/units.h"
+#include <stdlib.h>
+
+/* ---- expiry ---- */
+
+enum { EXPIRIES_PER_PASS = 2000, NEXT_PASS_MS = 1000 };
+
+bool transaction_coordinator_may_expire(const struct transaction_coordinator *c, const struct transaction *t)
+{
+    const struct partition *p = c->replica->partition;
+    return transaction_exists(t) && !transaction_is_unfinished(t) &&
+           t->update_time_ms < partition_time_ms(p) - (int64_t)c->host->options.id_expiry_ms &&
+           partition_clock_trusted(p);
+}
+
+static void on_expiry(struct env_timer *timer)
+{
+    struct transaction_coordinator *c = container_of(timer, struct transaction_coordinator, expiry);
+    const struct transaction_host_options *o = &c->host->options;
+    int64_t idle_before_ms = partition_time_ms(c->replica->partition) - (int64_t)o->id_expiry_ms;
+    unsigned count = 0;
+    for (const struct id_entry *e = c->replica->table.entries; e != NULL && count < EXPIRIES_PER_PASS;
+         e = e->hh.next) {
+        if (e->transaction.update_time_ms < idle_before_ms) {
+            (void)active_id_wake(c, e->id); /* Its run decides, in order with the id's requests. */
+            count++;
+        }
+    }
+    uint64_t delay_ms = count == EXPIRIES_PER_PASS ? NEXT_PASS_MS : o->expiry_check_ms;
+    env_timer_start(o->env, timer, delay_ms * NS_PER_MS, on_expiry);
+}
+
+/* ---- start, stop ---- */
+
+void transaction_coordinator_start(struct transaction_replica *replica, uint64_t term)
+{
+    struct transaction_host *host = replica->host;
+    if (replica->coordinator != NULL && replica->coordinator->term == term)
+        return;
+    /* Restart for the new term, because another node may have led in between. */
+    transaction_coordinator_stop(replica);
+    struct transaction_coordinator *c = replica->coordinator = memory_zalloc(sizeof(*c));
+    c->host = host;
+    c->replica = replica;
+    c->term = term;
+    list_push(&host->coordinators, &c->node);
+    for (const struct id_entry *e = replica->table.entries; e != NULL; e = e->hh.next)
+        if (transaction_is_unfinished(&e->transaction))
+            (void)active_id_wake(c, e->id);
+    if (host->options.expiry_check_ms > 0)
+        env_timer_start(host->options.env, &c->expiry, host->options.expiry_check_ms * NS_PER_MS, on_expiry);
+    verifier_leader_changed(host, partition_group_id(replica->partition));
+}
+
+void transaction_coordinator_stop(struct transaction_replica *replica)
+{
+    struct transaction_coordinator *c = replica->coordinator;
+    struct list abandoned;
+    if (c == NULL)
+        return;
+    replica->coordinator = NULL;
+    list_init(&abandoned);
+    while (c->active != NULL)
+        active_id_destroy(c->active, &abandoned);
+    env_timer_stop(c->host->options.env, &c->expiry);
+    list_remove(&c->node);
+    free(c);
+    coordinator_reqs_complete(&abandoned, ERR_NOT_LEADER);
+}
+
+struct transaction_coordinator *transaction_coordinator_of(const struct partition *p)
+{
+    const struct transaction_replica *replica = p != NULL ? partition_state(p) : NULL;
+    return replica != NULL ? replica->coordinator : NULL;
+}
+
+/* ---- views ---- */
+
+static struct transaction_view view_of(const struct transaction_coordinator *c, const struct id_entry *e)
+{
+    const struct active_id *a = active_id_find(c, e->id);
+    bool is_complete = a != NULL && a->complete_due_ns != 0 && transaction_is_ending(&e->transaction);
+    const struct transaction *t = is_complete ? &a->current : &e->transaction;
+    return (struct transaction_view){.transactional_id = e->id,
+                                     .state = t->state,
+                                     .producer_id = t->producer.id,
+                                     .producer_epoch = t->producer.epoch,
+                                     .timeout_ms = t->timeout_ms,
+                                     .start_time_ms = t->start_time_ms,
+                                     .partitions = t->partitions,
+                                     .partition_count = t->partition_count};
+}
+
+bool transaction_coordinator_view(const struct transaction_coordinator *c, const char *transactional_id,
+                                  struct transaction_view *view)
+{
+    const struct id_entry *e = id_table_find(&c->replica->table, transactional_id);
+    if (e != NULL)
+        *view = view_of(c, e);
+    return e != NULL;
+}
+
+void transaction_coordinator_each(const struct transaction_coordinator *c,
+                                  void (*each)(void *data, const struct transaction_view *view), void *data)
+{
+    for (const struct id_entry *e = c->replica->table.entries; e != NULL; e = e->hh.next) {
+        struct transaction_view view = view_of(c, e);
+        each(data, &view);
+    }
+}

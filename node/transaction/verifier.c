@@ -1,0 +1,212 @@
+/* Carries a partition's question (node/partition/transactions/transactions.h) to the coordinator, on this
+ * node or another one, and repeats it across elections. A repetition is safe: adding a partition twice has
+ * no effect, and after the transaction's end the question's epoch is fenced. */
+#include "node/transaction/internal.h"
+
+#include "node/base/memory.h"
+#include "node/partition/transactions/transactions.h"
+#include "proto/transaction.pb-c.h"
+#include "proto/util/units.h"
+#include <stdlib.h>
+
+enum {
+    COORDINATOR_WAIT_MS = 2000, /* Time for which a question waits at the coordinator. */
+    VERIFICATION_LIMIT_MS = 3000,
+    RETRY_DELAY_MS = 10,
+};
+
+/* Submits the question to this node's coordinator of the id. Returns false if there is none. */
+static bool submit(struct transaction_host *host, const struct transaction_claim *claim,
+                   const uint64_t *raft_group_id, struct coordinator_req *req,
+                   void (*cb)(struct coordinator_req *req, int status))
+{
+    const struct partition_meta *meta = transaction_host_partition(host, claim->transactional_id);
+    struct transaction_coordinator *c =
+        meta != NULL ? transaction_coordinator_of(broker_partition(host->options.broker, meta->raft_group_id))
+                     : NULL;
+    if (c == NULL)
+        return false;
+    req->event = (struct transaction_event){.kind = claim->adds_partition ? TRANSACTION_EVENT_ADD
+                                                                          : TRANSACTION_EVENT_VERIFY,
+                                            .producer = {claim->producer_id, claim->producer_epoch},
+                                            .partitions = raft_group_id,
+                                            .partition_count = 1};
+    transaction_coordinator_submit(c, claim->transactional_id, req, COORDINATOR_WAIT_MS, cb);
+    return true;
+}
+
+/* ---- the partition's node ---- */
+
+/* It outlives its question if an attempt is in flight when the question ends. */
+struct verification {
+    struct transaction_host *host;
+    struct transaction_question *question; /* NULL once it has its result. */
+    struct list node;
+    uint64_t raft_group_id;
+    uint64_t coordinator_group_id; /* The partition of __transaction_state, or 0 if it is unknown. */
+    struct env_timer retry, limit;
+    struct coordinator_req local;
+    struct rpc_request remote;
+    bool in_flight;
+};
+
+static void finish(struct verification *v, int status)
+{
+    struct transaction_question *question = v->question;
+    v->question = NULL;
+    list_remove(&v->node);
+    env_timer_stop(v->host->options.env, &v->retry);
+    env_timer_stop(v->host->options.env, &v->limit);
+    if (!v->in_flight || transaction_coordinator_withdraw(&v->local))
+        free(v);
+    question->done(question, status);
+}
+
+static void on_retry(struct env_timer *timer);
+
+static void on_result(struct verification *v, int status)
+{
+    v->in_flight = false;
+    if (v->question == NULL)
+        free(v);
+    else if (status == 0 || status == ERR_INVALID_TRANSACTION_STATE || status == ERR_FENCED_PRODUCER ||
+             status == ERR_UNKNOWN_PRODUCER || status == ERR_TOO_LARGE)
+        finish(v, status);
+    else if (status == ERR_TOO_MANY_TRANSACTIONS)
+        finish(v, ERR_TRANSACTION_UNVERIFIED); /* The producer backs off. */
+    else
+        env_timer_start(v->host->options.env, &v->retry, RETRY_DELAY_MS * NS_PER_MS, on_retry);
+}
+
+static void on_local_result(struct coordinator_req *req, int status)
+{
+    on_result(container_of(req, struct verification, local), status);
+}
+
+static void on_remote_result(struct rpc_request *req, int status, const struct rpc_received *response)
+{
+    (void)response;
+    on_result(container_of(req, struct verification, remote), status);
+}
+
+static bool send_question(struct verification *v, uint32_t node_id)
+{
+    const struct transaction_claim *claim = &v->question->claim;
+    Flotilla__VerifyRequest request = FLOTILLA__VERIFY_REQUEST__INIT;
+    request.transactional_id = (char *)(uintptr_t)claim->transactional_id;
+    request.producer_id = claim->producer_id;
+    request.producer_epoch = claim->producer_epoch;
+    request.raft_group_id = v->raft_group_id;
+    request.adds_partition = claim->adds_partition;
+    return rpc_request_send(v->host->options.rpc, &v->remote, node_id, RPC_REQUEST_VERIFY_TRANSACTION,
+                            &(struct rpc_body){.header = &request.base}, VERIFICATION_LIMIT_MS,
+                            on_remote_result) == 0;
+}
+
+static void attempt(struct verification *v)
+{
+    struct transaction_host *host = v->host;
+    const struct transaction_claim *claim = &v->question->claim;
+    const struct partition_meta *meta = transaction_host_partition(host, claim->transactional_id);
+    v->coordinator_group_id = meta != NULL ? meta->raft_group_id : 0;
+    uint32_t leader = meta != NULL ? cluster_leader(host->cluster, meta->raft_group_id, NULL) : 0;
+    if (leader == cluster_self(host->cluster))
+        v->in_flight = submit(host, claim, &v->raft_group_id, &v->local, on_local_result);
+    else
+        v->in_flight = leader != 0 && send_question(v, leader);
+    if (!v->in_flight)
+        on_result(v, ERR_LEADER_NOT_AVAILABLE);
+}
+
+static void on_retry(struct env_timer *timer)
+{
+    attempt(container_of(timer, struct verification, retry));
+}
+
+static void on_limit(struct env_timer *timer)
+{
+    struct verification *v = container_of(timer, struct verification, limit);
+    finish(v, transactional_id_is_valid(v->question->claim.transactional_id) ? ERR_TRANSACTION_UNVERIFIED
+                                                                             : ERR_UNKNOWN_PRODUCER);
+}
+
+static void verify(void *data, struct transaction_question *question)
+{
+    struct verification *v = memory_zalloc(sizeof(*v));
+    bool is_valid = transactional_id_is_valid(question->claim.transactional_id);
+    v->host = data;
+    v->question = question;
+    v->raft_group_id = question->raft_group_id;
+    list_push(&v->host->verifications, &v->node);
+    env_timer_start(v->host->options.env, &v->limit, is_valid ? VERIFICATION_LIMIT_MS * NS_PER_MS : 0,
+                    on_limit);
+    if (is_valid)
+        attempt(v);
+}
+
+void verifier_leader_changed(struct transaction_host *host, uint64_t raft_group_id)
+{
+    LIST_FOR_EACH (node, &host->verifications) {
+        struct verification *v = LIST_ITEM(node, struct verification, node);
+        if (v->coordinator_group_id == raft_group_id && env_timer_running(&v->retry))
+            env_timer_start(host->options.env, &v->retry, 0, on_retry);
+    }
+}
+
+/* ---- the coordinator's node ---- */
+
+struct received_question {
+    struct coordinator_req req;
+    struct rpc_call *call;
+    uint64_t raft_group_id;
+};
+
+static void respond(struct coordinator_req *req, int status)
+{
+    struct received_question *q = container_of(req, struct received_question, req);
+    rpc_respond(q->call, status, NULL);
+    free(q);
+}
+
+static void serve(struct transaction_host *host, struct rpc_call *call, const Flotilla__VerifyRequest *m)
+{
+    const struct transaction_claim claim = {.transactional_id = m->transactional_id,
+                                            .producer_id = m->producer_id,
+                                            .producer_epoch = (int16_t)m->producer_epoch,
+                                            .adds_partition = m->adds_partition};
+    struct received_question *q = memory_zalloc(sizeof(*q));
+    q->call = call;
+    q->raft_group_id = m->raft_group_id;
+    if (!submit(host, &claim, &q->raft_group_id, &q->req, respond))
+        respond(&q->req, ERR_NOT_LEADER);
+}
+
+static void on_request(void *data, struct rpc_call *call, const struct rpc_received *request)
+{
+    Flotilla__VerifyRequest *m =
+        flotilla__verify_request__unpack(NULL, request->header_size, request->header);
+    if (m != NULL && transactional_id_is_valid(m->transactional_id) &&
+        m->producer_epoch == (int16_t)m->producer_epoch && m->raft_group_id != METADATA_GROUP_ID)
+        serve(data, call, m);
+    else
+        rpc_respond(call, ERR_PROTOCOL, NULL);
+    if (m != NULL)
+        flotilla__verify_request__free_unpacked(m, NULL);
+}
+
+/* ---- start, stop ---- */
+
+void verifier_start(struct transaction_host *host)
+{
+    broker_set_verifier(host->options.broker, verify, host);
+    rpc_set_request_handler(host->options.rpc, RPC_REQUEST_VERIFY_TRANSACTION, on_request, host);
+}
+
+void verifier_stop(struct transaction_host *host)
+{
+    broker_set_verifier(host->options.broker, NULL, NULL);
+    rpc_set_request_handler(host->options.rpc, RPC_REQUEST_VERIFY_TRANSACTION, NULL, NULL);
+    while (!list_empty(&host->verifications))
+        finish(LIST_ITEM(list_first(&host->verifications), struct verification, node),
+               ERR_TRANSACTION_UNVERIFIED);
+}
