@@ -249,6 +249,45 @@ void batch_command_encode(struct bytes *out, enum batch_control_type type, uint6
     batch_control_encode(out, &control);
 }
 
+void batch_gap_encode(struct bytes *out, const struct batch_gap *gap)
+{
+    unsigned char payload[16];
+    store_be64(payload, gap->end_index);
+    store_be64(payload + 8, (uint64_t)gap->end_offset);
+    const struct batch_control control = {.type = BATCH_CONTROL_GAP,
+                                          .index = gap->index,
+                                          .term = gap->term,
+                                          .next_offset = gap->offset,
+                                          .payload = payload,
+                                          .payload_size = sizeof payload};
+    batch_control_encode(out, &control);
+}
+
+/* Returns false if the payload is not that of a gap. The upper limit keeps later arithmetic from
+ * overflowing. */
+static bool batch_gap_of(const struct batch_control *control, struct batch_gap *gap)
+{
+    const int64_t end_max = INT64_C(1) << 62;
+
+    if (control->payload_size != 16)
+        return false;
+    *gap = (struct batch_gap){.index = control->index,
+                              .end_index = load_be64(control->payload),
+                              .term = control->term,
+                              .offset = control->next_offset,
+                              .end_offset = (int64_t)load_be64(control->payload + 8)};
+    return gap->index < gap->end_index && gap->end_index <= (uint64_t)end_max && gap->offset >= 0 &&
+           gap->offset <= gap->end_offset && gap->end_offset <= end_max;
+}
+
+bool batch_gap_decode(const void *data, size_t size, struct batch_gap *gap)
+{
+    struct batch_control control;
+
+    return size == BATCH_GAP_SIZE && batch_control_decode(data, size, &control) == 0 &&
+           control.type == BATCH_CONTROL_GAP && batch_gap_of(&control, gap);
+}
+
 static bool batch_control_header_ok(const struct batch_header *h)
 {
     return batch_is_control(h) && batch_codec_of(h) == BATCH_NONE && h->last_offset_delta == -1 &&
@@ -262,6 +301,8 @@ static bool batch_control_payload_ok(struct batch_control *control)
     case BATCH_CONTROL_CHANGE:
     case BATCH_CONTROL_STATE:
         return true;
+    case BATCH_CONTROL_GAP:
+        return batch_gap_of(control, &(struct batch_gap){0});
     case BATCH_CONTROL_START:
     case BATCH_CONTROL_EXPIRE_PRODUCERS:
         if (control->payload_size != sizeof control->offset)

@@ -34,6 +34,10 @@
  *                                      last batch begins below it expire. Both are at most nextOffset. STATE:
  * a state entry, which only the queue engine interprets.
  *
+ * Compaction leaves two kinds of batches behind. A thinned batch has lost some or all of its records but
+ * keeps its range of offsets. A GAP replaces a run of entries of one term. Its index and nextOffset are those
+ * of the first entry, and its payload is the index (8) and the offset (8) after the last.
+ *
  * Every term begins with a control batch, the leader's barrier. When a log is read back, the epoch and base
  * offset of the data batches, which their CRC does not cover, are checked against the CRC-protected copy in
  * that control batch. */
@@ -50,6 +54,7 @@ enum {
     BATCH_LENGTH_OFFSET = 12,     /* Size of baseOffset and batchLength, which batchLength excludes. */
     BATCH_CONTROL_BODY_SIZE = 28, /* Size of a control batch's body without its payload. */
     BATCH_COMMAND_SIZE = BATCH_HEADER_SIZE + BATCH_CONTROL_BODY_SIZE + 8,
+    BATCH_GAP_SIZE = BATCH_HEADER_SIZE + BATCH_CONTROL_BODY_SIZE + 16,
     /* The limit for a stored batch, and for its records after decompression. */
     BATCH_MAX_SIZE = 64 * 1024 * 1024,
     BATCH_NO_TIMESTAMP = -1,
@@ -101,6 +106,11 @@ static inline bool batch_is_control(const struct batch_header *h)
 static inline bool batch_is_marker(const struct batch_header *h)
 {
     return (h->attributes & (BATCH_CONTROL | BATCH_TRANSACTIONAL)) == (BATCH_CONTROL | BATCH_TRANSACTIONAL);
+}
+/* Returns true for a data batch or marker that has fewer records than offsets, possibly none. */
+static inline bool batch_is_thinned(const struct batch_header *h)
+{
+    return h->record_count <= h->last_offset_delta;
 }
 static inline bool batch_is_log_append_time(const struct batch_header *h)
 {
@@ -185,6 +195,19 @@ void batch_command_encode(struct bytes *out, enum batch_control_type type, uint6
                           int64_t next_offset, int64_t offset);
 /* Decodes a complete control batch whose CRC the caller has checked. Returns 0 or ERR_CORRUPT. */
 int batch_control_decode(const void *data, size_t size, struct batch_control *control);
+
+/* The entries [index, end_index) and their offsets [offset, end_offset). There is at least one entry. */
+struct batch_gap {
+    uint64_t index;
+    uint64_t end_index;
+    uint64_t term;
+    int64_t offset;
+    int64_t end_offset;
+};
+/* Appends a GAP of BATCH_GAP_SIZE bytes to `out`. */
+void batch_gap_encode(struct bytes *out, const struct batch_gap *gap);
+/* Returns true and fills in `gap` if the complete batch is a valid GAP. Does not check the CRC. */
+bool batch_gap_decode(const void *data, size_t size, struct batch_gap *gap);
 
 /* ---- records ---- */
 

@@ -69,6 +69,8 @@ static const char *control_name(const struct inspect_batch *b)
         return "start";
     case BATCH_CONTROL_EXPIRE_PRODUCERS:
         return "expire-producers";
+    case BATCH_CONTROL_GAP:
+        return "gap";
     case BATCH_CONTROL_STATE:
         return "state";
     default:
@@ -84,11 +86,17 @@ static bool decode_marker(const struct inspect_batch *b, struct marker *marker)
 static void print_batch_json(const struct inspect_batch *b)
 {
     const struct batch_header *h = &b->header;
+    struct batch_gap gap;
     json_t *object = json_pack("{s:s, s:I, s:I, s:I, s:I, s:b}", "kind", b->is_control ? "control" : "batch",
                                "position", (json_int_t)b->position, "index", (json_int_t)b->index, "term",
                                (json_int_t)b->term, "bytes", (json_int_t)h->size, "crc_ok", b->crc_ok);
     if (b->is_control && b->crc_ok) {
         json_object_set_new(object, "control", json_string(control_name(b)));
+        if (batch_gap_decode(b->bytes, h->size, &gap)) {
+            json_object_set_new(object, "entries", json_integer((json_int_t)(gap.end_index - gap.index)));
+            json_object_set_new(object, "base_offset", json_integer(gap.offset));
+            json_object_set_new(object, "end_offset", json_integer(gap.end_offset));
+        }
     } else if (!b->is_control) {
         json_object_set_new(object, "base_offset", json_integer(h->base_offset));
         json_object_set_new(object, "records", json_integer(h->record_count));
@@ -110,6 +118,7 @@ static void print_batch_json(const struct inspect_batch *b)
 static void print_batch(void *data, const struct inspect_batch *b)
 {
     const struct batch_header *h = &b->header;
+    struct batch_gap gap;
     if (as_json(data)) {
         print_batch_json(b);
         return;
@@ -117,6 +126,10 @@ static void print_batch(void *data, const struct inspect_batch *b)
     printf("  @%-10" PRIu64 " index %-8" PRIu64 " term %-4" PRIu64, b->position, b->index, b->term);
     if (b->is_control) {
         printf(" %s", b->crc_ok ? control_name(b) : "control");
+        if (b->crc_ok && batch_gap_decode(b->bytes, h->size, &gap)) {
+            printf(" entries %" PRIu64 " offsets %" PRId64, gap.end_index - gap.index,
+                   gap.end_offset - gap.offset);
+        }
     } else {
         printf(" offsets %" PRId64 "-%" PRId64 " records %" PRId32 " codec %s", h->base_offset,
                batch_next_offset(h) - 1, h->record_count, batch_codec_name(batch_codec_of(h)));

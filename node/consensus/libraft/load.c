@@ -5,10 +5,13 @@
  *
  * - If the log ends before the snapshot, libraft starts at the end of the log. The entries up to the snapshot
  *   are fetched from a leader again, but not applied twice (restored_index).
- * - If there is a gap, or no starting point, the log is cleared and everything is fetched from a leader.
+ * - If entries are missing, or no starting point, the log is cleared and everything is fetched from a leader.
  *
  * In both cases the replica is first marked as corrupt, which restricts its voting and stops it from
- * campaigning until it is repaired (recovery/repair.h). */
+ * campaigning until it is repaired (recovery/repair.h).
+ *
+ * libraft never receives an entry that compaction has rewritten, because it would send it to followers, which
+ * would apply it. Compaction stays below the snapshot, so loading begins after the last such entry. */
 #include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/libraft/instance.h"
 #include "node/env/sabotage.h"
@@ -21,6 +24,7 @@ struct loader {
     struct raft_entry *entries;
     size_t n;
     size_t capacity;
+    uint64_t start; /* Index of entries[0]. */
 };
 
 static struct raft_buffer copy_to_raft_buffer(struct slice bytes)
@@ -31,11 +35,25 @@ static struct raft_buffer copy_to_raft_buffer(struct slice bytes)
     return buffer;
 }
 
+static void loader_clear(struct loader *loader)
+{
+    for (size_t i = 0; i < loader->n; i++)
+        raft_free(loader->entries[i].buf.base);
+    raft_free(loader->entries);
+    *loader = (struct loader){.entries = NULL};
+}
+
 /* Allocates each entry separately, because libraft needs quadratic time to compact a shared batch. */
 static int load_entry(void *data, const struct log_entry *entry)
 {
     struct loader *loader = data;
     struct slice bytes = entry->bytes;
+    if (log_entry_is_rewritten(entry)) {
+        loader_clear(loader);
+        loader->start = log_entry_end_index(entry);
+        slice_unref(&bytes);
+        return 0;
+    }
     if (loader->n == loader->capacity) {
         loader->capacity = loader->capacity ? loader->capacity * 2 : 64;
         loader->entries = raft_realloc(loader->entries, loader->capacity * sizeof *loader->entries);
@@ -51,13 +69,6 @@ static int load_entry(void *data, const struct log_entry *entry)
         slice_unref(&bytes);
     }
     return 0;
-}
-
-static void loader_drop(struct loader *loader)
-{
-    for (size_t i = 0; i < loader->n; i++)
-        raft_free(loader->entries[i].buf.base);
-    raft_free(loader->entries);
 }
 
 /* ---- choosing the entries to load ---- */
@@ -138,7 +149,10 @@ static uint64_t tail_start(const struct libraft *lr, uint64_t snapshot_index)
     uint64_t average = log_size_bytes(lr->group->log) / count + 1;
     uint64_t tail = entry_memory_budget(lr) / 4 / average;
     uint64_t available = snapshot_index >= first ? snapshot_index - first + 1 : 0;
-    return snapshot_index + 1 - (tail < available ? tail : available);
+    uint64_t start = snapshot_index + 1 - (tail < available ? tail : available);
+    /* Gaps count as many entries without a size, so the average can be far too low. */
+    uint64_t lowest = log_index_before(lr->group->log, snapshot_index, entry_memory_budget(lr) / 2);
+    return start > lowest ? start : lowest;
 }
 
 static void plan_load(struct libraft *lr, struct load_plan *plan)
@@ -211,7 +225,8 @@ static const struct raft_configuration *newest_configuration(const struct load_p
 
 static bool contents_fit(const struct load_plan *plan, const struct loader *loader)
 {
-    if (plan->last + 1 - plan->start != loader->n)
+    if (plan->last + 1 - plan->start != loader->n ||
+        plan->start > (plan->snapshot ? plan->snapshot->index : 0) + 1)
         return false;
     if (!plan->snapshot)
         return loader->n == 0 || loader->entries[0].type == RAFT_CHANGE;
@@ -222,13 +237,16 @@ static bool contents_fit(const struct load_plan *plan, const struct loader *load
 
 /* libraft assumes that the loaded entries are durable. Only a new replica's first entry may still be in
  * flight; see start_new_replica in raft_group_open.c. */
-static int load_entries(struct libraft *lr, const struct load_plan *plan, struct loader *loader)
+static int load_entries(struct libraft *lr, struct load_plan *plan, struct loader *loader)
 {
     if (plan->last < plan->start)
         return 0;
     if (plan->last > 1 && plan->last > log_durable_index(lr->group->log))
         return ERR_NOT_FOUND;
-    return log_load(lr->group->log, plan->start, plan->last, load_entry, loader);
+    loader->start = plan->start;
+    int rv = log_load(lr->group->log, plan->start, plan->last, load_entry, loader);
+    plan->start = loader->start;
+    return rv;
 }
 
 int raft_io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_snapshot **snapshot,
@@ -241,7 +259,7 @@ int raft_io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct
     plan_load(lr, &plan);
     int rv = load_entries(lr, &plan, &loader);
     if (rv != 0 || !contents_fit(&plan, &loader)) {
-        loader_drop(&loader);
+        loader_clear(&loader);
         snapshot_destroy(plan.snapshot);
         if (rv == 0 || rv == ERR_CORRUPT)
             snprintf(io->errmsg, sizeof io->errmsg, "the log of %s does not fit its snapshot",

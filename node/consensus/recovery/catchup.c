@@ -235,7 +235,7 @@ static void append_range(struct catchup *u, const struct log_entry *entries, uns
     append->catchup = u;
     append->bytes = bytes;
     u->append = append;
-    u->next += n;
+    u->next = log_entry_end_index(&entries[n - 1]);
     u->bytes += bytes;
     if (u->next <= target_index(u))
         env_limit_exceeded(raft_group_env(u->group), SCALED_LIMIT_CATCHUP_CHUNK);
@@ -279,29 +279,57 @@ static bool entries_are_valid(const struct catchup *u, const struct log_entry *e
     return true;
 }
 
+/* Advances u->next past the entries that libraft already has, and returns how many elements of `entries` it
+ * has passed completely. It stops early at an entry with a different term. */
+static unsigned pass_known_entries(struct catchup *u, const struct log_entry *entries, unsigned n)
+{
+    const struct libraft *lr = u->group->libraft;
+    unsigned passed = 0;
+    while (passed < n && u->next <= libraft_last_index(lr) &&
+           libraft_term_at(lr, u->next) == entries[passed].term)
+        passed += ++u->next == log_entry_end_index(&entries[passed]);
+    return passed;
+}
+
+/* Returns true if the entries continue the log, which may end inside the first if that is a gap. */
+static bool fit_to_log(struct catchup *u, struct log_entry *entries, unsigned n)
+{
+    const struct log *log = u->group->log;
+    if (entries[0].index < u->next && !catchup_begin_gap_at(&entries[0], u->next, log_end_offset(log)))
+        return false;
+    return log_continues(log, entries, n) == n;
+}
+
+/* Returns true if the entry ends with the snapshot at the latest. The leader may have compacted beyond the
+ * snapshot since it sent it, so a gap is shortened. */
+static bool fit_to_snapshot(const struct catchup *u, struct log_entry *last)
+{
+    if (log_entry_end_index(last) <= target_index(u) + 1)
+        return true;
+    const struct slice *data = &u->install.install_snapshot.data;
+    Flotilla__SnapshotRecord *record = flotilla__snapshot_record__unpack(NULL, data->size, data->data);
+    bool fits = catchup_end_gap_at(last, target_index(u) + 1, record->next_offset);
+    flotilla__snapshot_record__free_unpacked(record, NULL);
+    return fits;
+}
+
 /* Compares the entries that libraft already has, and appends the others. */
-static void take_entries(struct catchup *u, const struct log_entry *entries, unsigned n, size_t bytes)
+static void take_entries(struct catchup *u, struct log_entry *entries, unsigned n, size_t bytes)
 {
     struct raft_group *g = u->group;
-    unsigned skip = 0;
     for (unsigned i = 0; i < n; i++) {
         if (contradiction_rejects_fetched(g, u->from, &entries[i])) {
             catchup_abort(g, "the leader's entries contradict committed ones");
             return;
         }
     }
-    while (skip < n && entries[skip].index <= libraft_last_index(g->libraft)) {
-        if (libraft_term_at(g->libraft, entries[skip].index) != entries[skip].term) {
-            roll_back(u, entries[skip].index);
-            return;
-        }
-        skip++;
-        u->next++;
-    }
+    unsigned skip = pass_known_entries(u, entries, n);
     if (skip == n) {
         end_chunk(u, bytes);
         advance(u);
-    } else if (log_continues(g->log, entries + skip, n - skip) == n - skip) {
+    } else if (u->next <= libraft_last_index(g->libraft)) {
+        roll_back(u, u->next);
+    } else if (fit_to_log(u, entries + skip, n - skip)) {
         append_range(u, entries + skip, n - skip, bytes);
     } else {
         reject_batches(u);
@@ -315,7 +343,7 @@ static void take_payload(struct catchup *u, const struct slice *payload)
     bool appends = u->next == log_last_index(g->log) + 1;
     int n = catchup_parse(payload, u->next, appends ? log_end_offset(g->log) : -1,
                           g->consensus->options.max_batch_bytes, &entries);
-    if (n <= 0 || !entries_are_valid(u, entries, (unsigned)n))
+    if (n <= 0 || !entries_are_valid(u, entries, (unsigned)n) || !fit_to_snapshot(u, &entries[n - 1]))
         reject_batches(u);
     else
         take_entries(u, entries, (unsigned)n, payload->size);
@@ -372,7 +400,7 @@ void catchup_receive_response(struct consensus *c, uint32_t from, const struct f
         reject_response(u, "catch-up response out of range");
     else if (response->error == ERR_NOT_FOUND && response->first_index > u->next)
         start_over(u, response);
-    else if (response->error != 0 || response->first_index != u->next)
+    else if (response->error != 0 || response->first_index > u->next)
         catchup_abort(u->group, response->error ? error_name(response->error)
                                                 : "the response is for a different range");
     else
@@ -418,7 +446,7 @@ static uint64_t start_index(struct raft_group *g, uint64_t target)
         /* The earlier catch-up used a leader that had deleted more entries than this one. */
         log_reset(g->log, 1, 0, 0);
     else if (log_last_index(g->log) > target && target > raft_last)
-        log_truncate_suffix(g->log, target + 1);
+        log_truncate_suffix(g->log, target + 1); /* Inside a gap, the log then ends before the target. */
     if (log_last_index(g->log) > raft_last)
         return log_last_index(g->log) + 1;
     return libraft_commit_index(g->libraft) + 1;

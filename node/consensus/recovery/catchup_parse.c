@@ -8,6 +8,18 @@ struct parser {
     uint32_t max_batch_bytes;
 };
 
+/* The first gap of a response may begin before the requested entry. */
+static int parse_gap(struct parser *p, const struct batch_gap *gap, struct slice batch, bool is_first,
+                     struct log_entry *entry)
+{
+    bool is_inside = is_first && gap->index < p->index && p->index < gap->end_index;
+    if (!is_inside && (gap->index != p->index || (p->next_offset >= 0 && gap->offset != p->next_offset)))
+        return ERR_CORRUPT;
+    p->next_offset = gap->end_offset;
+    *entry = (struct log_entry){gap->index, gap->term, LOG_GAP, slice_ref(batch)};
+    return 0;
+}
+
 static int parse_control(struct parser *p, const struct slice *chunk, size_t at, size_t size,
                          struct log_entry *entry)
 {
@@ -51,6 +63,10 @@ static int parse_batch(struct parser *p, const struct slice *bytes, size_t at, s
         return ERR_CORRUPT;
     *size = header.size;
     entry->index = p->index;
+    struct batch_gap gap;
+    if (batch_gap_decode(data, header.size, &gap))
+        return parse_gap(p, &gap, (struct slice){bytes->owner, bytes->data + at, header.size}, at == 0,
+                         entry);
     return batch_is_control(&header) ? parse_control(p, bytes, at, header.size, entry)
                                      : parse_data(p, &header, bytes, at, entry);
 }
@@ -75,8 +91,43 @@ int catchup_parse(const struct slice *bytes, uint64_t first_index, int64_t next_
             *entries = NULL;
             return ERR_CORRUPT;
         }
-        n++;
-        p.index++;
+        p.index = log_entry_end_index(&(*entries)[n++]);
     }
     return n;
+}
+
+/* ---- shortening a gap ---- */
+
+static bool replace_gap(struct log_entry *entry, const struct batch_gap *gap)
+{
+    struct bytes encoded;
+    if (gap->index >= gap->end_index || gap->offset > gap->end_offset)
+        return false;
+    bytes_init(&encoded);
+    batch_gap_encode(&encoded, gap);
+    slice_unref(&entry->bytes);
+    entry->index = gap->index;
+    entry->bytes = slice_copy(encoded.data, encoded.size);
+    bytes_close(&encoded);
+    return true;
+}
+
+bool catchup_begin_gap_at(struct log_entry *entry, uint64_t index, int64_t offset)
+{
+    struct batch_gap gap;
+    if (!batch_gap_decode(entry->bytes.data, entry->bytes.size, &gap) || offset < gap.offset)
+        return false;
+    gap.index = index;
+    gap.offset = offset;
+    return replace_gap(entry, &gap);
+}
+
+bool catchup_end_gap_at(struct log_entry *entry, uint64_t index, int64_t offset)
+{
+    struct batch_gap gap;
+    if (!batch_gap_decode(entry->bytes.data, entry->bytes.size, &gap) || offset > gap.end_offset)
+        return false;
+    gap.end_index = index;
+    gap.end_offset = offset;
+    return replace_gap(entry, &gap);
 }

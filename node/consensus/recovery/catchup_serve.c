@@ -1,6 +1,6 @@
 /* The serving side of a catch-up: sends complete batches, unchanged, from the segment files. It serves only
- * committed entries. Those are identical on all replicas, so a leader change during the catch-up is
- * harmless. */
+ * committed entries. Those have the same index, term and offsets on all replicas, so a leader change or a
+ * compaction during the catch-up is harmless. */
 #include "node/consensus/raft_group_internal.h"
 #include "node/consensus/recovery/catchup.h"
 #include <stdlib.h>

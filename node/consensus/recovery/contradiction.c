@@ -142,7 +142,7 @@ bool contradiction_rejects(struct raft_group *g, const struct message *message)
 
 bool contradiction_rejects_fetched(struct raft_group *g, uint32_t leader, const struct log_entry *entry)
 {
-    uint64_t digest = contradiction_digest(entry);
+    uint64_t digest = log_entry_is_rewritten(entry) ? 0 : contradiction_digest(entry);
     if (!is_enabled(g) || !entry_contradicts(g, entry->index, entry->term, digest))
         return false;
     note_contradiction(g, leader, entry->index);

@@ -44,6 +44,7 @@ struct listing {
     size_t group_count;
     bool has_identity;
     bool has_groups;
+    struct swap swap; /* A committed, unfinished swap; base_index is 0 if there is none. */
     unsigned corrupt; /* Number of *.damaged files left by earlier recoveries. */
 };
 
@@ -64,13 +65,20 @@ static void list_entry(void *data, const char *name)
     struct listing *l = data;
     size_t size = strlen(name);
     uint64_t number;
+    struct swap swap;
 
-    if (format_segment_name_parse(name, ".log", &number))
-        list_number(&l->segments, &l->segment_count, number);
-    else if (group_name_parse(name, &number))
+    if (swap_name_parse(name, &swap)) {
+        /* The name sorts before the segment's own file, which may be missing. */
+        l->swap = swap;
+        list_number(&l->segments, &l->segment_count, swap.base_index);
+    } else if (format_segment_name_parse(name, ".log", &number)) {
+        if (number >= l->swap.end_index)
+            list_number(&l->segments, &l->segment_count, number);
+    } else if (group_name_parse(name, &number)) {
         list_number(&l->groups, &l->group_count, number);
-    else if (size > 8 && strcmp(name + size - 8, ".damaged") == 0)
+    } else if (size > 8 && strcmp(name + size - 8, ".damaged") == 0) {
         l->corrupt++;
+    }
     l->has_identity = l->has_identity || strcmp(name, "identity") == 0;
     l->has_groups = l->has_groups || strcmp(name, "groups") == 0;
 }
@@ -100,6 +108,12 @@ static int inspect_group(struct inspect *in, const char *directory, const struct
     if (l->corrupt > 0)
         inspect_problem(in, INSPECT_NOTE, directory, 0, "an earlier recovery left %u *.damaged files",
                         l->corrupt);
+    chain.swap = l->swap;
+    if (l->swap.base_index != 0)
+        inspect_problem(in, INSPECT_NOTE, directory, 0,
+                        "compaction was replacing entries %" PRIu64 " to %" PRIu64
+                        "; the node will finish that",
+                        l->swap.base_index, l->swap.end_index - 1);
     for (size_t i = 0; i < l->segment_count && status == 0; i++) {
         chain.last = i + 1 == l->segment_count;
         if (chain.known && chain.at.index != l->segments[i]) {

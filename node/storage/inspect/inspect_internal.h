@@ -4,6 +4,7 @@
 
 #include "node/storage/inspect/inspect.h"
 #include "node/storage/segment/segment.h"
+#include "node/storage/segment/swap.h"
 
 enum { INSPECT_BATCH_MAX = 128 * 1024 * 1024, INSPECT_UNCOMPRESSED_MAX = 256 * 1024 * 1024 };
 
@@ -38,6 +39,7 @@ uint64_t inspect_durable_index_of(const struct inspect *in, uint64_t raft_group_
 
 /* ---- inspect_segment.c ---- */
 struct inspect_chain {
+    struct swap swap; /* The directory's unfinished swap; base_index is 0 if there is none. */
     uint64_t raft_group_id;
     bool known; /* True if `at` holds the end of the previous segment. */
     bool last;  /* True if no segment follows. */

@@ -276,12 +276,14 @@ int inspect_segment(struct inspect *in, const char *directory, uint64_t base_ind
         .chain = chain,
         .segment = {.path = path, .raft_group_id = chain->raft_group_id, .base_index = base_index}};
 
-    format_segment_path(path, directory, base_index, ".idx");
+    bool is_swapping = base_index == chain->swap.base_index;
+    if (is_swapping)
+        swap_path(path, directory, &chain->swap);
+    else
+        format_segment_path(path, directory, base_index, ".idx");
     int status = index_file_read(in, path, &s.index);
-    if (status == 0) {
-        format_segment_path(path, directory, base_index, ".log");
-        status = env_file_open(in->env, path, ENV_READ, &s.file);
-    }
+    if (status == 0)
+        status = segment_open_batches(in->env, directory, base_index, is_swapping, path, &s.file);
     if (status == 0) {
         status = segment_walk_file(&s);
         env_file_close(in->env, s.file);

@@ -1,6 +1,7 @@
 /* Executes the file operations of one flush on a worker thread. */
 #include "node/storage/log/flush.h"
 #include "node/base/memory.h"
+#include "node/storage/segment/swap.h"
 #include "node/storage/transient.h"
 #include <stddef.h>
 #include <stdlib.h>
@@ -171,6 +172,9 @@ static int flush_change_files(struct flush *r, struct operation *op)
         return segment_file_truncate(op->segment, r->directory, op->position);
     case OPERATION_REMOVE:
         return segment_file_remove(op->segment, r->directory);
+    case OPERATION_SWAP:
+        return swap_run(op->segment, r->directory,
+                        &(struct swap){op->segment->header.base_index, op->swap_end_index});
     case OPERATION_WRITE:
         break;
     }

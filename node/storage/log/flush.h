@@ -13,6 +13,7 @@ enum operation_kind {
     OPERATION_SEAL,     /* Seals a segment at its current size and finalizes its index. */
     OPERATION_TRUNCATE, /* Truncates a segment. */
     OPERATION_REMOVE,   /* Removes a segment's files. */
+    OPERATION_SWAP,     /* Replaces the files of some segments with the prepared ones of a new segment. */
 };
 
 struct operation {
@@ -29,8 +30,9 @@ struct operation {
     /* The next two fields are accessed only on the loop. Truncating the log may lower them. */
     uint64_t last_index;        /* For WRITE, the last index that the operation makes durable. */
     uint64_t written_end;       /* For WRITE, the segment's readable size after the operation. */
-    struct log_append_req *req; /* The append that completes with this operation, or NULL. */
+    struct log_append_req *req; /* The request that completes with this operation, or NULL. */
     struct bytes image;         /* For SEAL, the encoded index file. */
+    uint64_t swap_end_index;    /* For SWAP, the index after the replaced entries. */
     unsigned n;
     unsigned capacity;
     struct slice slices[]; /* For WRITE, the batches. */

@@ -53,6 +53,27 @@ void log_drop_segment(struct segment *s)
     segment_unref(s);
 }
 
+/* ---- entries ---- */
+
+uint64_t log_entry_end_index(const struct log_entry *entry)
+{
+    struct batch_gap gap;
+
+    return entry->kind == LOG_GAP && batch_gap_decode(entry->bytes.data, entry->bytes.size, &gap)
+               ? gap.end_index
+               : entry->index + 1;
+}
+
+bool log_entry_is_rewritten(const struct log_entry *entry)
+{
+    struct batch_header header;
+
+    if (entry->kind != LOG_DATA)
+        return entry->kind == LOG_GAP;
+    return batch_header_decode(entry->bytes.data, entry->bytes.size, entry->bytes.size, &header) == 0 &&
+           batch_is_thinned(&header);
+}
+
 /* ---- state ---- */
 
 uint64_t log_first_index(const struct log *log)
@@ -248,6 +269,7 @@ void log_close(struct log *log, bool clean, void (*closed)(void *data), void *da
     log->close_clean = clean;
     log->closed = closed;
     log->closed_data = data;
+    log_interrupt_rewrite(log, 0, UINT64_MAX);
     log_schedule_durable_index(log);
     log_schedule(log);
     log_close_progress(log);

@@ -3,7 +3,8 @@
  * a queue of file operations that workers flush.
  *
  * Entries have consecutive Raft indexes, and data batches have consecutive offsets. A control batch takes an
- * index but no offset. The log knows nothing about elections, commits or clients.
+ * index but no offset. Compaction (log_rewrite.h) removes records, and replaces runs of entries with gaps,
+ * without changing any index or offset. The log knows nothing about elections, commits or clients.
  *
  * Ordering: append, truncate_suffix, truncate_prefix and reset take effect in submission order. Append
  * callbacks run strictly in order, and never from inside the submitting call. Reads see all submitted
@@ -112,16 +113,22 @@ int log_writable(const struct log *log); /* Returns 0, ERR_NO_SPACE, or the erro
 
 /* ---- entries ---- */
 
-enum log_entry_kind { LOG_DATA = 1, LOG_BARRIER = 2, LOG_CHANGE = 3 };
+enum log_entry_kind { LOG_DATA = 1, LOG_BARRIER = 2, LOG_CHANGE = 3, LOG_GAP = 4 };
 
 struct log_entry {
     uint64_t index;
     uint64_t term;
     enum log_entry_kind kind;
     /* For LOG_DATA, a complete record batch with its offset and epoch set, or a command
-     * (batch_control_is_command). Otherwise libraft's payload, which is stored in a control batch. */
+     * (batch_control_is_command). For LOG_GAP, a gap that begins at `index`. Otherwise libraft's payload,
+     * which is stored in a control batch. */
     struct slice bytes;
 };
+
+/* Returns the index after the entry, or after all entries that a gap stands for. */
+uint64_t log_entry_end_index(const struct log_entry *entry);
+/* Returns true for a gap or a thinned batch. Such an entry differs from the one that was committed. */
+bool log_entry_is_rewritten(const struct log_entry *entry);
 
 struct log_append_req {
     void *data;
@@ -145,7 +152,8 @@ unsigned log_continues(const struct log *log, const struct log_entry *entries, u
 void log_append(struct log *log, struct log_append_req *req, const struct log_entry *entries, unsigned n,
                 void (*cb)(struct log_append_req *req, int status));
 /* Removes the entries from `index` on. Callbacks of appends in flight still run, in order. If the entry is no
- * longer in the tail cache, locating it blocks on a read of limited size. */
+ * longer in the tail cache, locating it blocks on a read of limited size. If it lies inside a gap, the entire
+ * gap is removed. */
 void log_truncate_suffix(struct log *log, uint64_t index);
 /* Advances the log start offset to `offset`, but not past the entry `limit_index`, and deletes the segments
  * that lie entirely below it. */
@@ -167,9 +175,13 @@ void log_configure(struct log *log, uint64_t segment_bytes, uint64_t segment_ms)
 
 /* Reads the entries [from, to] in order, whether durable or not. It blocks and is meant for start-up. `each`
  * takes ownership of one reference to the entry's bytes. Returns 0 or the first error, including one from
- * `each`. */
+ * `each`. A gap is passed as one entry, and may extend beyond either end of the range. */
 int log_load(struct log *log, uint64_t from, uint64_t to,
              int (*each)(void *data, const struct log_entry *entry), void *data);
+
+/* Returns the index of an entry that lies at least `bytes` before the entry `index`, as closely as the sparse
+ * index allows, or the first index if there is none. */
+uint64_t log_index_before(const struct log *log, uint64_t index, uint64_t bytes);
 
 /* ---- reads by offset ---- */
 
@@ -197,6 +209,10 @@ struct log_read_req {
 /* Reads complete batches, starting with the one that contains `offset`. It reads at most `max_bytes`, except
  * that the first batch is returned regardless of its size. Batches must end at or below `limit_offset`,
  * normally the high watermark.
+ *
+ * In a compacted log, the first batch is the first that has a record at or after `offset`. If there is none
+ * below the limit, the result is one batch without records that spans the removed offsets. Every reader thus
+ * advances by the batches alone.
  *
  * Returns 1 if the read completed immediately, in which case the results are set and `cb` is NOT called.
  * Returns 0 if `cb` will be called, or ERR_OFFSET_OUT_OF_RANGE if the offset is outside the log. If `cb`
@@ -245,7 +261,8 @@ struct log_range_req {
     void *private_;
 };
 /* Reads complete batches up to a total of `max_bytes`, but always at least one. Fails with ERR_NOT_FOUND if
- * `from_index` is not in the log. */
+ * `from_index` is not in the log. A gap is returned as a whole, so first_index may be below `from_index` and
+ * last_index above `to_index`. */
 int log_read_range(struct log *log, struct log_range_req *req, uint64_t from_index, uint64_t to_index,
                    size_t max_bytes, void (*cb)(struct log_range_req *req, int status));
 

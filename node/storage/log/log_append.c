@@ -92,10 +92,15 @@ static struct slice log_control_batch(const struct log *log, const struct log_en
     return batch;
 }
 
+static bool entry_is_batch(const struct log_entry *entry)
+{
+    return entry->kind == LOG_DATA || entry->kind == LOG_GAP;
+}
+
 static struct slice log_entry_batch(const struct log *log, const struct log_entry *entry)
 {
     ASSERT(entry->index == log->end.index);
-    return entry->kind == LOG_DATA ? slice_ref(entry->bytes) : log_control_batch(log, entry);
+    return entry_is_batch(entry) ? slice_ref(entry->bytes) : log_control_batch(log, entry);
 }
 
 static struct operation *log_write_operation(struct log *log, struct operation *op, unsigned entries_left,
@@ -141,9 +146,9 @@ static void log_add_batch(struct log *log, struct operation *op, struct slice ba
     if (log->options.reserve != NULL)
         disk_reserve_charge(log->options.reserve, batch.size);
     op->limit = log_allocation_limit(log, s);
-    op->last_index = before.index;
+    op->last_index = s->end.index - 1;
     op->written_end = s->end.position;
-    tail_push(&log->tail, &before, s->end.offset, batch);
+    tail_push(&log->tail, &before, &s->end, &header, batch);
 }
 
 static bool entry_continues(const struct log *log, const struct log_entry *entry, struct log_position *end)
@@ -152,7 +157,7 @@ static bool entry_continues(const struct log *log, const struct log_entry *entry
 
     if (entry->index != end->index)
         return false;
-    if (entry->kind == LOG_DATA)
+    if (entry_is_batch(entry))
         return log_position_advance(end, entry->bytes.data, entry->bytes.size, log->max_batch_bytes, false,
                                     &header) == LOG_POSITION_ADVANCED &&
                header.size == entry->bytes.size && entry->term == end->term;

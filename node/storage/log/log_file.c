@@ -56,8 +56,7 @@ void log_read_ended(struct log *log)
     log_close_progress(log);
 }
 
-/* Returns the log position after the last durable entry. */
-static struct log_position log_durable_end(const struct log *log)
+struct log_position log_durable_end(const struct log *log)
 {
     const struct tail_entry *next = tail_find(&log->tail, log->durable_index + 1);
 
@@ -77,16 +76,24 @@ static void log_report_corruption(struct log *log, const struct segment *s, cons
     log_fail(log, ERR_CORRUPT, "read");
 }
 
-bool log_read_should_retry(struct log *log, uint64_t generation, const struct segment *s,
-                           const struct log_position *at, int status)
+void log_read_failed(struct log *log, const struct segment *s, const struct log_position *at, int status)
 {
-    if (status == 0 || log->closing)
-        return false;
-    if (log->generation != generation)
-        return true;
+    if (log->closing)
+        return;
     if (status == ERR_CORRUPT || status == ERR_NOT_FOUND)
         log_report_corruption(log, s, at);
     else if (status == ERR_IO)
         log_fail(log, status, "read");
+}
+
+bool log_read_should_retry(const struct read_plan *plan, const struct log_position *at)
+{
+    if (plan->log->closing)
+        return false;
+    /* During a swap the worker may have opened another segment's file, so even a success means nothing. */
+    if (plan->place != plan->segment->place ||
+        (plan->status != 0 && plan->generation != plan->log->generation))
+        return true;
+    log_read_failed(plan->log, plan->segment, at, plan->status);
     return false;
 }

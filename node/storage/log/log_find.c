@@ -55,7 +55,7 @@ static int find_in_batch(struct find *f, const unsigned char *bytes, const struc
 
     while (result >= 0 && !found && (result = batch_reader_next(&reader, &record)) == 1)
         found = record.timestamp_ms >= f->target_ms && record.offset >= f->from_offset;
-    bool cut = result == 0 && header->base_offset < f->from_offset;
+    bool cut = result == 0 && (header->base_offset < f->from_offset || batch_is_thinned(header));
     if (found)
         find_take(f, record.offset, record.timestamp_ms);
     else if (!cut)
@@ -107,7 +107,7 @@ static int find_visit(struct find *f, const struct batch_header *header, const s
 {
     if (header->base_offset >= f->req->limit_offset && !batch_is_control(header))
         return 1;
-    if (batch_is_control(header) || after->offset <= f->from_offset)
+    if (batch_is_control(header) || header->record_count == 0 || after->offset <= f->from_offset)
         return 0;
     if (f->measuring ? after->offset > f->req->limit_offset : header->max_timestamp_ms < f->target_ms)
         return 0;
@@ -155,9 +155,11 @@ static void find_done(struct env_work *job)
 {
     struct find *f = container_of(job, struct log_find_req, job)->private_;
     struct log *log = f->plan.log;
-    bool again = log_read_should_retry(log, f->plan.generation, f->plan.segment, &f->stopped, f->plan.status);
+    bool again = log_read_should_retry(&f->plan, &f->stopped);
 
-    if (!again)
+    if (again)
+        f->req->offset = f->req->timestamp_ms = -1;
+    else
         f->next_offset = f->plan.segment->end.offset;
     segment_unref(f->plan.segment);
     if (log->closing) {

@@ -40,11 +40,23 @@ static bool log_journal_ready(struct log *log, const struct operation *op)
     return op->journal_sequence == 0 || journal_durable(log->options.journal) >= op->journal_sequence;
 }
 
+/* Returns true if a swap may run before earlier operations, which holds if they concern only later segments.
+ * It frees disk space, like a removal. */
+static bool log_swap_may_overtake(const struct log *log, const struct operation *op)
+{
+    for (const struct list *node = list_first(&log->operations); node != &op->node; node = node->next)
+        if (LIST_ITEM(node, struct operation, node)->segment->header.base_index < op->swap_end_index)
+            return false;
+    return true;
+}
+
 /* Returns true if a segment removal may run before earlier operations. On a full disk, deleting the oldest
  * segments frees the space that those operations wait for. This is safe if the next segment already exists,
  * so the remaining files still form a valid log. */
 static bool log_may_overtake(const struct log *log, const struct operation *op)
 {
+    if (op->kind == OPERATION_SWAP)
+        return log_swap_may_overtake(log, op);
     if (op->kind != OPERATION_REMOVE || op->journal_sequence != 0 ||
         op->segment->end.index > log_first_index(log))
         return false;
@@ -147,6 +159,8 @@ static void log_operation_done(struct log *log, struct operation *op)
             op->segment->written = op->written_end;
         if (op->last_index > log->durable_index)
             log->durable_index = op->last_index;
+    } else if (op->kind == OPERATION_SWAP) {
+        op->segment->place = SEGMENT_IN_PLACE;
     }
 }
 

@@ -67,6 +67,8 @@ struct log {
     unsigned cursor_count;
     uint64_t cursor_clock;
 
+    struct rewrite *rewrite; /* The rewrite in progress, or NULL. */
+
     /* Closing. */
     bool closing;
     bool close_clean;
@@ -119,15 +121,19 @@ void log_wake_waiting(struct log *log);
 void log_read_begun(struct log *log);
 /* Ends a read. Call it last in the completion, because it lets a pending close proceed. */
 void log_read_ended(struct log *log);
-/* Handles the result of a read. Returns true if the read failed while the log changed and must be retried.
- * Otherwise fails the log on corruption or an I/O error, and the caller reports `status`. */
-bool log_read_should_retry(struct log *log, uint64_t generation, const struct segment *s,
-                           const struct log_position *at, int status);
+/* Fails the log if `status`, the result of a read that stopped at `at`, is corruption or an I/O error. */
+void log_read_failed(struct log *log, const struct segment *s, const struct log_position *at, int status);
+/* Returns the log position after the last durable entry. */
+struct log_position log_durable_end(const struct log *log);
 
 /* ---- log_idle.c ---- */
 /* Starts the timer that shrinks the tail cache if the log stays idle. Call it after appending or loading
  * entries. */
 void log_start_idle_timer(struct log *log);
+
+/* ---- log_rewrite.c ---- */
+/* Cancels a rewrite that has yet to replace any of the entries [from_index, end_index). */
+void log_interrupt_rewrite(struct log *log, uint64_t from_index, uint64_t end_index);
 
 /* ---- log_truncate.c ---- */
 void log_clear_cursors(struct log *log);
@@ -140,11 +146,15 @@ struct read_plan {
     struct log_position from; /* Position at which the scan starts. */
     uint64_t end;             /* Number of bytes written to the file. */
     uint64_t generation;
+    enum segment_place place;
     int status;
 };
 void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s,
                    const struct log_position *index_entry);
 /* Opens the segment, calls `read`, and closes it. Stores the error of either in plan->status. [worker] */
 void log_run_read(struct read_plan *plan, int (*read)(void *data), void *data);
+/* Handles the result of a read that stopped at `at`. Returns true if the log changed in a way that requires
+ * the read to be repeated. Otherwise the caller reports plan->status. */
+bool log_read_should_retry(const struct read_plan *plan, const struct log_position *at);
 
 #endif

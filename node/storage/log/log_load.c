@@ -23,8 +23,9 @@ static int load_fill_entry(struct log_entry *entry, const struct batch_header *h
     int status = batch_is_control(header) ? batch_control_decode(batch.data, batch.size, &control) : 0;
     if (status != 0)
         return status;
-    if (!batch_is_control(header) || batch_control_is_command(control.type)) {
-        entry->kind = LOG_DATA;
+    bool is_gap = batch_is_control(header) && control.type == BATCH_CONTROL_GAP;
+    if (is_gap || !batch_is_control(header) || batch_control_is_command(control.type)) {
+        entry->kind = is_gap ? LOG_GAP : LOG_DATA;
         entry->bytes = slice_ref(batch);
         return 0;
     }
@@ -42,7 +43,7 @@ static int load_entry(struct load *l, const struct log_position *before, const s
     if (status == 0)
         status = l->each(l->data, &entry);
     if (status == 0 && l->fill_tail) {
-        tail_push(&l->log->tail, before, after->offset, slice_ref(batch));
+        tail_push(&l->log->tail, before, after, header, slice_ref(batch));
         tail_evict(&l->log->tail, l->log->options.cache_bytes, l->log->durable_index);
     }
     return status;
@@ -67,7 +68,7 @@ static int load_chunk(struct load *l, struct log_position *at, struct buf *chunk
             return 1;
         if (result != LOG_POSITION_ADVANCED)
             return result;
-        if (before.index < l->from)
+        if (at->index <= l->from)
             continue;
         struct slice batch = slice_of(chunk, chunk->data + from, header.size);
         int status = load_entry(l, &before, at, &header, batch);
@@ -110,13 +111,13 @@ static int load_segment(struct load *l, struct segment *s)
     const struct log_position *index_entry = segment_index_by_index(&s->index, l->from);
     struct log_position at = index_entry != NULL ? *index_entry : segment_begin(s);
     struct env_file *file;
-    int status = segment_file_open_reader(s, l->log->directory, &file);
+    int status = segment_file_open_reader(s, s->place, l->log->directory, &file);
 
     if (status == 0) {
         status = load_from_file(l, file, &at, s->written);
         env_file_close(l->log->options.env, file);
     }
-    log_read_should_retry(l->log, l->log->generation, s, &at, status);
+    log_read_failed(l->log, s, &at, status);
     return status;
 }
 
@@ -125,7 +126,7 @@ static int load_from_tail(struct load *l)
 {
     int status = 0;
 
-    for (uint64_t index = l->from; index <= l->to && status == 0; index++) {
+    for (uint64_t index = l->from; index <= l->to && status == 0;) {
         const struct tail_entry *e = tail_find(&l->log->tail, index);
         struct log_position after = e->at;
         struct batch_header header;
@@ -134,6 +135,7 @@ static int load_from_tail(struct load *l)
                                           false, &header);
         ASSERT(result == LOG_POSITION_ADVANCED);
         status = load_entry(l, &e->at, &after, &header, e->bytes);
+        index = after.index;
     }
     return status;
 }
@@ -154,6 +156,23 @@ static int load_from_files(struct load *l)
     }
     log_start_idle_timer(log);
     return 0;
+}
+
+uint64_t log_index_before(const struct log *log, uint64_t index, uint64_t bytes)
+{
+    const struct segment *s = log_segment_of_index(log, index);
+
+    if (s == NULL)
+        return log_first_index(log);
+    const struct log_position *entry = segment_index_by_index(&s->index, index);
+    uint64_t position = entry != NULL ? entry->position : 0;
+    while (position < bytes && s != log_oldest(log)) {
+        bytes -= position;
+        s = LIST_ITEM(s->node.prev, struct segment, node);
+        position = s->end.position;
+    }
+    entry = position < bytes ? NULL : segment_index_by_position(&s->index, position - bytes);
+    return entry != NULL ? entry->index : s->header.base_index;
 }
 
 int log_load(struct log *log, uint64_t from, uint64_t to,

@@ -133,7 +133,9 @@ static void opening_inspect_work(struct env_work *job)
 {
     struct opening *o = container_of(job, struct log_open_req, job)->private_;
 
-    recovery_inspect(&o->recovery);
+    recovery_finish_swap(&o->recovery);
+    if (o->recovery.status == 0)
+        recovery_inspect(&o->recovery);
     if (o->recovery.status == 0 && !o->recovery.report.corrupt)
         recovery_repair(&o->recovery);
 }

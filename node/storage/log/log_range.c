@@ -128,9 +128,9 @@ static void range_done(struct env_work *job)
     struct range_read *r = container_of(job, struct log_range_req, job)->private_;
     struct log *log = r->plan.log;
     int status = log->closing ? ERR_CANCELED : r->plan.status;
-    bool again = log_read_should_retry(log, r->plan.generation, r->plan.segment, &r->stopped, r->plan.status);
+    bool again = log_read_should_retry(&r->plan, &r->stopped);
 
-    if (status == 0)
+    if (status == 0 && !again)
         range_deliver(r);
     segment_unref(r->plan.segment);
     if (!again) {

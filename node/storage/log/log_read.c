@@ -51,6 +51,11 @@ struct file_read {
     size_t size;
     bool needs_disk;
     struct log_position stopped; /* Log position after the last batch that was consumed. */
+    struct log_position resume;  /* Log position at which the next sequential read begins. */
+    /* The requested offset, or a later one if compaction has removed all records in between. */
+    int64_t offset;
+    uint64_t skipped_term; /* Term of the last of those records. */
+    struct log_wait wait;
 };
 
 void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s,
@@ -60,13 +65,14 @@ void log_plan_read(struct log *log, struct read_plan *plan, struct segment *s,
     plan->from = index_entry != NULL ? *index_entry : segment_begin(s);
     plan->end = s->written;
     plan->generation = log->generation;
+    plan->place = s->place;
     plan->status = 0;
     plan->segment = segment_ref(s);
 }
 
 void log_run_read(struct read_plan *plan, int (*read)(void *data), void *data)
 {
-    plan->status = segment_file_open_reader(plan->segment, plan->log->directory, &plan->file);
+    plan->status = segment_file_open_reader(plan->segment, plan->place, plan->log->directory, &plan->file);
     if (plan->status == 0) {
         plan->status = read(data);
         env_file_close(plan->log->options.env, plan->file);
@@ -79,10 +85,10 @@ static int file_read_seek(struct file_read *f, struct log_position *at)
 {
     struct walker w;
 
-    if (at->offset == f->req->offset)
+    if (at->offset == f->offset)
         return 0;
     walker_init(&w, f->plan.file, at, f->plan.end, f->plan.log->max_batch_bytes, false);
-    int found = walker_seek_offset(&w, f->req->offset);
+    int found = walker_seek_offset(&w, f->offset);
     *at = w.at;
     walker_close(&w);
     return found == 1 ? 0 : found == 0 ? ERR_CORRUPT : found;
@@ -99,6 +105,45 @@ static bool file_read_add(struct file_read *f, const struct batch_header *header
     if (f->from + f->size != at)
         memmove(f->buf->data + f->from + f->size, f->buf->data + at, header->size);
     f->size += header->size;
+    return true;
+}
+
+/* Returns false if the batch certainly has no record at or after `offset`. [worker] */
+static bool has_record_from(const struct batch_header *header, const unsigned char *batch, int64_t offset)
+{
+    struct batch_reader reader;
+    struct record record;
+
+    if (!batch_is_thinned(header) ||
+        (header->record_count > 0 && header->record_count > offset - header->base_offset))
+        return true;
+    int result = batch_reader_init(&reader, batch, header->size, BATCH_MAX_SIZE);
+    while (result >= 0 && (result = batch_reader_next(&reader, &record)) == 1 && record.offset < offset)
+        ;
+    batch_reader_close(&reader);
+    return header->record_count > 0 && result != 0;
+}
+
+/* Consumes the batch at `from` in the buffer, which ends at `after`. Returns false if the read ends before
+ * it. Some Kafka clients stall on a response that has only older records, so such batches are skipped.
+ * [worker] */
+static bool file_read_consume(struct file_read *f, const struct batch_header *header, size_t from,
+                              const struct log_position *after)
+{
+    const int64_t limit = f->req->limit_offset;
+
+    if (!batch_is_control(header) &&
+        (f->size > 0 || has_record_from(header, f->buf->data + from, f->offset))) {
+        if (after->offset > limit || !file_read_add(f, header, from))
+            return false;
+        f->resume = *after;
+    } else if (f->size == 0 && after->offset > f->offset) {
+        f->offset = after->offset < limit ? after->offset : limit;
+        f->skipped_term = after->term;
+        return f->offset < limit;
+    } else if (after->offset == f->resume.offset) {
+        f->resume = *after;
+    }
     return true;
 }
 
@@ -119,8 +164,7 @@ static int file_read_take(struct file_read *f, size_t available, size_t *need)
             *need = header.size;
         if (result != LOG_POSITION_ADVANCED)
             return result == LOG_POSITION_NEED_MORE ? 0 : result;
-        if (!batch_is_control(&header) &&
-            (at.offset > f->req->limit_offset || !file_read_add(f, &header, from)))
+        if (!file_read_consume(f, &header, from, &at))
             return 0;
         f->stopped = at;
     }
@@ -180,7 +224,7 @@ static int file_read_segment(void *data)
         return 0;
     int status = file_read_seek(f, &f->plan.from);
 
-    f->stopped = f->plan.from;
+    f->stopped = f->resume = f->plan.from;
     return status != 0 ? status : file_read_batches(f);
 }
 
@@ -188,7 +232,7 @@ static void file_read_work(struct env_work *job)
 {
     struct file_read *f = container_of(job, struct log_read_req, job)->private_;
 
-    f->stopped = f->plan.from;
+    f->stopped = f->resume = f->plan.from;
     log_run_read(&f->plan, file_read_segment, f);
 }
 
@@ -240,17 +284,17 @@ static void file_read_deliver(struct file_read *f)
     req->needs_disk = f->needs_disk;
     if (f->size > 0) {
         req->slices[req->n++] = slice_of(f->buf, f->buf->data + f->from, f->size);
-        req->next_offset = f->stopped.offset;
+        req->next_offset = f->resume.offset;
     }
     /* After a cache miss, restore the cursor that this read consumed, because the retry needs it. */
     if ((f->size > 0 || f->needs_disk) && f->plan.generation == f->plan.log->generation)
-        log_store_cursor(f->plan.log, f->plan.segment, &f->stopped);
+        log_store_cursor(f->plan.log, f->plan.segment, &f->resume);
 }
 
 static void file_read_finish(struct file_read *f, int status)
 {
-    struct log *log = f->plan.log;
     struct log_read_req *req = f->req;
+    struct log *log = req->log;
 
     buf_unref(f->buf);
     free(f);
@@ -259,57 +303,108 @@ static void file_read_finish(struct file_read *f, int status)
     log_read_ended(log);
 }
 
-static void file_read_start(struct log *log, struct log_read_req *req);
+/* Returns a batch without records that spans the skipped offsets, or as many of them as a batch can. */
+static void file_read_deliver_skipped(struct file_read *f)
+{
+    struct log_read_req *req = f->req;
+    int64_t count = f->offset - req->offset < INT32_MAX ? f->offset - req->offset : INT32_MAX;
+    const struct batch_header header = {.base_offset = f->offset - count,
+                                        .size = BATCH_HEADER_SIZE,
+                                        .leader_epoch = (int32_t)f->skipped_term,
+                                        .last_offset_delta = (int32_t)(count - 1),
+                                        .base_timestamp_ms = BATCH_NO_TIMESTAMP,
+                                        .max_timestamp_ms = BATCH_NO_TIMESTAMP,
+                                        .producer_id = -1,
+                                        .producer_epoch = -1,
+                                        .base_sequence = -1};
+    unsigned char batch[BATCH_HEADER_SIZE];
+
+    batch_seal(batch, &header);
+    req->slices[req->n++] = slice_copy(batch, sizeof(batch));
+    req->size = sizeof(batch);
+    req->next_offset = f->offset;
+}
+
+static void file_read_succeed(struct file_read *f)
+{
+    if (f->req->n == 0 && !f->req->needs_disk && f->offset > f->req->offset)
+        file_read_deliver_skipped(f);
+    file_read_finish(f, 0);
+}
+
+static void file_read_start(struct file_read *f);
+
+/* Evaluates the request again, from f->offset on. */
+static void file_read_continue(struct file_read *f)
+{
+    struct log_read_req *req = f->req;
+    struct log *log = req->log;
+    size_t position = tail_position_of_offset(&log->tail, f->offset);
+
+    if (f->offset < log->start_offset || f->offset > log->end.offset) {
+        file_read_finish(f, ERR_OFFSET_OUT_OF_RANGE);
+    } else if (f->offset == log->end.offset || position < log->tail.count) {
+        log_read_tail(log, req, position);
+        file_read_succeed(f);
+    } else {
+        file_read_start(f);
+    }
+}
 
 static void file_read_done(struct env_work *job)
 {
     struct log_read_req *req = container_of(job, struct log_read_req, job);
     struct file_read *f = req->private_;
-    struct log *log = f->plan.log;
-    bool again = log_read_should_retry(log, f->plan.generation, f->plan.segment, &f->stopped, f->plan.status);
+    int status = req->log->closing ? ERR_CANCELED : f->plan.status;
+    bool again = log_read_should_retry(&f->plan, &f->stopped);
+    bool is_exhausted = status == 0 && f->size == 0 && f->stopped.position == f->plan.end;
 
-    if (f->plan.status == 0 && !log->closing)
+    if (again)
+        f->offset = req->offset;
+    else if (status == 0)
         file_read_deliver(f);
     segment_unref(f->plan.segment);
-    if (!again) {
-        file_read_finish(f, log->closing ? ERR_CANCELED : f->plan.status);
-        return;
-    }
-    /* The log was truncated during the read, so evaluate the request again. */
-    if (req->offset < log->start_offset || req->offset > log->end.offset) {
-        file_read_finish(f, ERR_OFFSET_OUT_OF_RANGE);
-        return;
-    }
-    size_t position = tail_position_of_offset(&log->tail, req->offset);
-    if (req->offset == log->end.offset || position < log->tail.count) {
-        log_read_tail(log, req, position);
-        file_read_finish(f, 0);
-        return;
-    }
-    buf_unref(f->buf);
-    free(f);
-    log->reads--;
-    file_read_start(log, req);
+    if (again || is_exhausted)
+        file_read_continue(f);
+    else if (status == 0)
+        file_read_succeed(f);
+    else
+        file_read_finish(f, status);
 }
 
-static void file_read_start(struct log *log, struct log_read_req *req)
+static void file_read_ready(struct log_wait *wait, int status)
 {
-    struct file_read *f = memory_zalloc(sizeof(*f));
-    struct segment *s = log_segment_of_offset(log, req->offset);
+    struct file_read *f = container_of(wait, struct file_read, wait);
+
+    if (status != 0)
+        file_read_finish(f, status);
+    else
+        file_read_continue(f);
+}
+
+static void file_read_start(struct file_read *f)
+{
+    struct log *log = f->req->log;
+    struct segment *s = log_segment_of_offset(log, f->offset);
     struct log_position cursor;
 
+    /* Only a gap or a thinned batch from a catch-up can be neither written nor readable in the cache. */
+    if (f->offset >= log_durable_end(log).offset) {
+        f->wait.ready = file_read_ready;
+        log_wait_written(log, &f->wait, log->durable_index + 1);
+        return;
+    }
     ASSERT(s != NULL && s->written > 0);
-    f->req = req;
-    req->private_ = f;
-    const struct log_position *from = segment_index_by_offset(&s->index, req->offset);
+    const struct log_position *from = segment_index_by_offset(&s->index, f->offset);
     /* An index entry can be closer than the cursor, if a long run of control batches follows the cursor. */
-    if (log_take_cursor(log, s, req->offset, &cursor) && (from == NULL || cursor.position > from->position))
+    if (log_take_cursor(log, s, f->offset, &cursor) && (from == NULL || cursor.position > from->position))
         from = &cursor;
     log_plan_read(log, &f->plan, s, from);
+    f->size = 0;
+    buf_unref(f->buf);
     /* Allocate on the loop, because each worker's malloc arena would retain its peak usage. */
-    f->buf = buf_create(file_read_at_most(f, &f->plan.from, file_read_size(req)));
-    log_read_begun(log);
-    env_work(log->options.env, &req->job, file_read_work, file_read_done);
+    f->buf = buf_create(file_read_at_most(f, &f->plan.from, file_read_size(f->req)));
+    env_work(log->options.env, &f->req->job, file_read_work, file_read_done);
 }
 
 bool log_is_cached(const struct log *log, int64_t offset)
@@ -340,7 +435,12 @@ static int read_start(struct log *log, struct log_read_req *req, int64_t offset,
         log_read_tail(log, req, position);
         return 1;
     }
-    file_read_start(log, req);
+    struct file_read *f = memory_zalloc(sizeof(*f));
+    f->req = req;
+    f->offset = offset;
+    req->private_ = f;
+    log_read_begun(log);
+    file_read_start(f);
     return 0;
 }
 

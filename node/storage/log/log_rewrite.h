@@ -4,7 +4,7 @@
  * Raft indexes and offsets do not change. A run of removed entries is replaced by a gap, a control batch that
  * stands for several indexes and offsets (proto/batch.h). Barriers and configuration changes always stay.
  * Commands and state entries are removed, because the snapshot includes their effect. Reads skip gaps, and a
- * read that is in flight keeps the file that it has started on. */
+ * read that is in flight while its segment is replaced is repeated. */
 #ifndef STORAGE_LOG_LOG_REWRITE_H
 #define STORAGE_LOG_LOG_REWRITE_H
 
@@ -24,10 +24,14 @@ struct log_rewrite_req {
      * the durable snapshot. */
     uint64_t limit_index;
     struct throttle *throttle; /* Limits the rate of reading. May be NULL. */
+    /* Segments are not merged if their greatest timestamps are further apart than this; 0 for no limit.
+     * Retention by time deletes entire segments, so unlimited merging could postpone it forever. */
+    int64_t merge_span_ms;
     /* Decides about one data batch or marker, whose CRC has been checked. It is called in offset order for
      * all batches of the covered segments, including those outside the range. For LOG_REPLACE it appends a
      * sealed batch with the same base offset, last offset delta and leader epoch to the empty `replacement`;
-     * that batch may have no records. Runs on a worker thread, never concurrently with itself. */
+     * that batch must be thinned (batch_is_thinned), and its maximum timestamp must be that of the remaining
+     * records, if any. Runs on a worker thread, never concurrently with itself. */
     enum log_verdict (*filter)(void *data, const struct batch_header *header, const void *batch,
                                struct bytes *replacement);
 
@@ -43,12 +47,13 @@ struct log_rewrite_req {
 /* Returns the offset below which all records are in sealed segments that end at or below `limit_index`. */
 int64_t log_rewritable_offset(const struct log *log, uint64_t limit_index);
 
-/* Starts a rewrite; a log runs one at a time. Neighbouring segments are merged if the result fits into one,
- * and a segment that would not change is left alone. Each replacement is atomic and durable before the next
- * begins. `cb` runs exactly once, never from inside this call, with:
+/* Starts a rewrite; a log runs one at a time, and none once it is closing. Neighbouring segments are merged
+ * if they fit into one, and a segment that would not change is left alone. Each replacement is atomic and
+ * durable before the next begins. `cb` runs exactly once, never from inside this call, with:
  *
  *   0              All covered segments are rewritten, durably.
- *   ERR_NO_SPACE   The disk is too full for a copy. The log stays usable.
+ *   ERR_NO_SPACE   The disk is too full for a copy. The log stays usable, as it does after
+ *                  ERR_TOO_MANY_FILES, and after ERR_TOO_LARGE for a replacement above the batch size limit.
  *   ERR_CANCELED   log_rewrite_cancel was called, or the log was closed, reset or truncated in the range.
  *   other errors   The log has failed or is corrupt, as after a read.
  *

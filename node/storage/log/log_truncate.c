@@ -25,7 +25,7 @@ static int log_locate_in_file(struct log *log, struct segment *s, uint64_t index
     struct env_file *file;
     struct walker w;
 
-    int status = segment_file_open_reader(s, log->directory, &file);
+    int status = segment_file_open_reader(s, s->place, log->directory, &file);
     if (status == 0) {
         walker_init(&w, file, &from, s->written, log->max_batch_bytes, false);
         int found = walker_seek_index(&w, index);
@@ -84,6 +84,7 @@ static void log_push_file_operation(struct log *log, enum operation_kind kind, s
 
 static void log_remove_segment(struct log *log, struct segment *s, uint64_t journal_sequence)
 {
+    log_interrupt_rewrite(log, s->header.base_index, s->end.index);
     log_push_file_operation(log, OPERATION_REMOVE, s, 0, journal_sequence);
     log_drop_segment(s);
 }
@@ -98,9 +99,11 @@ void log_truncate_suffix(struct log *log, uint64_t index)
     struct segment *s = log_segment_of_index(log, index);
     int status = log_locate(log, s, index, &at);
     if (status != 0) {
-        log_read_should_retry(log, log->generation, s, &at, status);
+        log_read_failed(log, s, &at, status);
         return;
     }
+    index = at.index; /* A gap is removed as a whole. */
+    log_interrupt_rewrite(log, index, UINT64_MAX);
     /* Lower the recorded durable index first. Otherwise a crash after the truncation would appear to have
      * lost synced entries. */
     uint64_t sequence = log_lower_recorded_index(log, index - 1);
@@ -150,7 +153,7 @@ static int64_t log_offset_after(const struct log *log, uint64_t index)
         return log->end.offset;
     const struct tail_entry *e = tail_find_or_earlier(&log->tail, index);
     if (e != NULL)
-        return e->next_offset;
+        return e->next_index <= index + 1 ? e->next_offset : e->at.offset;
     const struct segment *s = log_segment_of_index(log, index);
     if (s == NULL)
         return log->start_offset;

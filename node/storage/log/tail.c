@@ -66,13 +66,20 @@ static void tail_note_entry(struct tail *t, const struct tail_entry *e)
         t->first_state_index = e->at.index;
 }
 
-void tail_push(struct tail *t, const struct log_position *at, int64_t next_offset, struct slice bytes)
+void tail_push(struct tail *t, const struct log_position *at, const struct log_position *after,
+               const struct batch_header *header, struct slice bytes)
 {
+    const bool is_control = batch_is_control(header);
+
     ASSERT(t->count == 0 || tail_at(t, t->count - 1)->at.index < at->index);
     if (t->count == t->capacity)
         tail_grow(t);
     struct tail_entry *e = tail_at(t, t->count++);
-    *e = (struct tail_entry){*at, next_offset, bytes, next_offset == at->offset && is_state_entry(&bytes)};
+    *e = (struct tail_entry){*at, after->index, after->offset, bytes, is_control && is_state_entry(&bytes)};
+    if (is_control ? after->offset > at->offset : batch_is_thinned(header))
+        t->readable_offset = after->offset;
+    else if (t->readable_offset > at->offset)
+        t->readable_offset = at->offset; /* The log was truncated. */
     t->bytes += tail_cost(e);
     tail_note_entry(t, e);
 }
@@ -104,7 +111,7 @@ struct tail_entry *tail_find(const struct tail *t, uint64_t index)
 {
     struct tail_entry *e = tail_find_or_earlier(t, index);
 
-    return e != NULL && e->at.index == index ? e : NULL;
+    return e != NULL && index < e->next_index ? e : NULL;
 }
 
 size_t tail_position_of_offset(const struct tail *t, int64_t offset)
@@ -112,7 +119,7 @@ size_t tail_position_of_offset(const struct tail *t, int64_t offset)
     size_t low = 0;
     size_t high = t->count;
 
-    if (t->count == 0 || tail_at(t, 0)->at.offset > offset)
+    if (t->count == 0 || tail_at(t, 0)->at.offset > offset || offset < t->readable_offset)
         return t->count;
     while (low < high) {
         size_t middle = low + (high - low) / 2;

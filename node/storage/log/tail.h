@@ -2,7 +2,7 @@
  * written yet, and older ones up to the size limit. Reads of these entries need no file access.
  *
  * A state entry leaves the cache as soon as it is written, because no consumer reads it and it would push
- * records out. There are no other gaps. */
+ * records out. No other entries are missing. */
 #ifndef STORAGE_LOG_TAIL_H
 #define STORAGE_LOG_TAIL_H
 
@@ -11,8 +11,9 @@
 
 struct tail_entry {
     struct log_position at; /* Log position before the batch. */
-    int64_t next_offset;    /* Equals at.offset for a control batch. */
-    struct slice bytes;     /* Holds one reference. */
+    uint64_t next_index;
+    int64_t next_offset; /* Equals at.offset for a control batch other than a gap. */
+    struct slice bytes;  /* Holds one reference. */
     bool is_state;
 };
 
@@ -22,20 +23,24 @@ struct tail {
     size_t head;
     size_t count;
     uint64_t first_state_index; /* No cached state entry has a lower index; 0 if none is cached. */
-    uint64_t bytes;             /* Memory used by the batches and their ring entries, except state entries. */
+    /* The offset after the newest gap or thinned batch. Reads below it use the files, because finding the
+     * next record may require decompression. */
+    int64_t readable_offset;
+    uint64_t bytes; /* Memory used by the batches and their ring entries, except state entries. */
 };
 
 void tail_init(struct tail *t);
 void tail_close(struct tail *t);
-/* Appends an entry and takes over the reference in `bytes`. */
-void tail_push(struct tail *t, const struct log_position *at, int64_t next_offset, struct slice bytes);
+/* Appends the batch that lies between `at` and `after`, and takes over the reference in `bytes`. */
+void tail_push(struct tail *t, const struct log_position *at, const struct log_position *after,
+               const struct batch_header *header, struct slice bytes);
 struct tail_entry *tail_at(const struct tail *t, size_t i); /* Entry 0 is the oldest. */
-/* Returns the entry with this Raft index, or NULL if it is not cached. */
+/* Returns the entry or gap that contains this Raft index, or NULL if it is not cached. */
 struct tail_entry *tail_find(const struct tail *t, uint64_t index);
 /* Returns the newest cached entry up to this Raft index, or NULL. */
 struct tail_entry *tail_find_or_earlier(const struct tail *t, uint64_t index);
 /* Returns the position of the first entry that contains or follows `offset`. Returns t->count if there is
- * none, or if the cache starts after `offset`. */
+ * none, or if the cache cannot serve `offset`. */
 size_t tail_position_of_offset(const struct tail *t, int64_t offset);
 /* tail_truncate drops the entries from `index` on. tail_drop_through drops those up to and including
  * `index`. */

@@ -3,8 +3,8 @@
  * reported as unknown.
  *
  * The search starts at an intact segment header and scans intact batches. It skips an invalid batch only if
- * that batch's size points exactly at the next intact batch and their offsets agree. That proves that the gap
- * holds exactly one entry. */
+ * that batch's size points exactly at the next intact batch and their offsets agree. That proves that exactly
+ * one entry is skipped. */
 #include "node/base/memory.h"
 #include "node/storage/recovery/recovery.h"
 #include "node/storage/segment/walker.h"
@@ -39,6 +39,8 @@ static bool pass_bad_batch(struct end_search *s)
         !next_begins_at(s, s->at.position + bad.size, &next) ||
         next.base_offset != s->at.offset + bad.last_offset_delta + 1)
         return false;
+    if (bad.size == BATCH_GAP_SIZE && bad.last_offset_delta == -1)
+        return false; /* It may be a gap, which stands for any number of entries. */
     s->at.position += bad.size;
     s->at.index++;
     s->at.offset = next.base_offset;

@@ -2,6 +2,7 @@
 #include "node/base/memory.h"
 #include "node/storage/data_dir.h"
 #include "node/storage/recovery/recovery.h"
+#include "node/storage/segment/swap.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,6 +17,11 @@ static int repair_failed(struct recovery *r, int status, const char *action, con
                  error_text(status), data_dir_advice(status));
     r->status = status;
     return status;
+}
+
+void recovery_finish_swap(struct recovery *r)
+{
+    repair_failed(r, swap_recover(r->env, r->directory), "list or update", r->directory);
 }
 
 /* ---- corrupt files ---- */

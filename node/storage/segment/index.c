@@ -75,7 +75,7 @@ void segment_index_truncate(struct segment_index *ix, uint64_t position)
         ix->n--;
 }
 
-enum index_key { KEY_INDEX, KEY_OFFSET, KEY_TIMESTAMP };
+enum index_key { KEY_INDEX, KEY_OFFSET, KEY_POSITION, KEY_TIMESTAMP };
 
 static bool position_at_most(const struct log_position *p, enum index_key key, int64_t value)
 {
@@ -84,6 +84,8 @@ static bool position_at_most(const struct log_position *p, enum index_key key, i
         return p->index <= (uint64_t)value;
     case KEY_OFFSET:
         return p->offset <= value;
+    case KEY_POSITION:
+        return p->position <= (uint64_t)value;
     case KEY_TIMESTAMP:
         return p->max_timestamp_ms < value;
     }
@@ -114,6 +116,11 @@ const struct log_position *segment_index_by_index(const struct segment_index *ix
 const struct log_position *segment_index_by_offset(const struct segment_index *ix, int64_t offset)
 {
     return segment_index_find(ix, KEY_OFFSET, offset);
+}
+
+const struct log_position *segment_index_by_position(const struct segment_index *ix, uint64_t position)
+{
+    return segment_index_find(ix, KEY_POSITION, (int64_t)position);
 }
 
 const struct log_position *segment_index_by_timestamp(const struct segment_index *ix, int64_t timestamp_ms)

@@ -23,10 +23,11 @@ bool segment_index_load(struct segment_index *ix, const struct log_position *ent
 void segment_index_truncate(struct segment_index *ix, uint64_t position);
 
 /* These functions return the index entry from which to start a scan, or NULL for the start of the segment.
- * For an index or offset, that is the last entry at or before it. For a timestamp, it is the last entry that
- * has only records older than `timestamp_ms` before it. */
+ * For an index, offset or byte position, that is the last entry at or before it. For a timestamp, it is the
+ * last entry that has only records older than `timestamp_ms` before it. */
 const struct log_position *segment_index_by_index(const struct segment_index *ix, uint64_t index);
 const struct log_position *segment_index_by_offset(const struct segment_index *ix, int64_t offset);
+const struct log_position *segment_index_by_position(const struct segment_index *ix, uint64_t position);
 const struct log_position *segment_index_by_timestamp(const struct segment_index *ix, int64_t timestamp_ms);
 
 #endif

@@ -12,12 +12,17 @@ static int position_advance_control(struct log_position *at, const unsigned char
                                     const struct batch_header *header)
 {
     struct batch_control control;
+    struct batch_gap gap;
 
     if (batch_control_decode(data, header->size, &control) != 0 || control.index != at->index ||
         control.term < at->term || control.next_offset != at->offset)
         return ERR_CORRUPT;
     at->term = control.term;
     position_move(at, header);
+    if (control.type == BATCH_CONTROL_GAP && batch_gap_decode(data, header->size, &gap)) {
+        at->index = gap.end_index;
+        at->offset = gap.end_offset;
+    }
     return LOG_POSITION_ADVANCED;
 }
 
@@ -30,7 +35,7 @@ static int position_advance_data(struct log_position *at, const struct batch_hea
     if (header->leader_epoch != (int32_t)at->term)
         return ERR_CORRUPT;
     at->offset = batch_next_offset(header);
-    if (header->max_timestamp_ms > at->max_timestamp_ms)
+    if (header->record_count > 0 && header->max_timestamp_ms > at->max_timestamp_ms)
         at->max_timestamp_ms = header->max_timestamp_ms;
     position_move(at, header);
     return LOG_POSITION_ADVANCED;

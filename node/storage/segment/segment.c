@@ -28,6 +28,7 @@ struct segment *segment_create(struct env *env, const struct segment_header *hea
     s->env = env;
     s->header = *header;
     s->references = 1;
+    s->place = SEGMENT_IN_PLACE;
     s->writer.step = ALLOCATE_FIRST;
     segment_index_init(&s->index);
     s->end = segment_begin(s);
@@ -445,10 +446,24 @@ int segment_file_remove(struct segment *s, const char *directory)
 
 /* ---- reading ---- */
 
-int segment_file_open_reader(const struct segment *s, const char *directory, struct env_file **file)
+int segment_open_batches(struct env *env, const char *directory, uint64_t base_index, bool is_swapping,
+                         char path[FORMAT_PATH_MAX], struct env_file **file)
+{
+    if (is_swapping) {
+        format_segment_path(path, directory, base_index, ".log.new");
+        int status = env_file_open(env, path, ENV_READ, file);
+        if (status != ERR_NOT_FOUND)
+            return status;
+    }
+    format_segment_path(path, directory, base_index, ".log");
+    return env_file_open(env, path, ENV_READ, file);
+}
+
+int segment_file_open_reader(const struct segment *s, enum segment_place place, const char *directory,
+                             struct env_file **file)
 {
     char path[FORMAT_PATH_MAX];
 
-    format_segment_path(path, directory, s->header.base_index, ".log");
-    return env_file_open(s->env, path, ENV_READ, file);
+    return segment_open_batches(s->env, directory, s->header.base_index, place == SEGMENT_SWAPPING, path,
+                                file);
 }

@@ -22,6 +22,13 @@ struct segment_writer {
     bool directory_unsynced;
 };
 
+/* Where a segment's batches are on disk. The value only ever moves down this list (see swap.h). */
+enum segment_place {
+    SEGMENT_SWAPPING, /* The file may still have its temporary name. */
+    SEGMENT_IN_PLACE,
+    SEGMENT_REPLACED, /* The name may already belong to the segment that replaces this one. */
+};
+
 struct segment {
     struct list node;             /* Links the segment into the log's list, sorted by base index. */
     struct segment_header header; /* Immutable. */
@@ -30,6 +37,7 @@ struct segment {
     struct segment_aborts aborts;
     struct segment_fingerprint fingerprint;
     uint64_t written; /* Number of bytes written to the file. */
+    enum segment_place place;
     struct segment_writer writer;
     struct env *env;     /* private */
     unsigned references; /* private */
@@ -90,9 +98,14 @@ int segment_file_close_clean(struct segment *s, const char *directory, const str
 /* Truncates the file to `size`, removes the body of a finalized index, and syncs both. */
 int segment_file_truncate(struct segment *s, const char *directory, uint64_t size);
 int segment_file_remove(struct segment *s, const char *directory);
+/* Opens the file with a segment's batches for reading, and writes its name to `path`. If `is_swapping` is
+ * true, the temporary name is tried first. */
+int segment_open_batches(struct env *env, const char *directory, uint64_t base_index, bool is_swapping,
+                         char path[FORMAT_PATH_MAX], struct env_file **file);
 /* Opens the segment file for reading. The caller closes it before its job ends, so reads never hold more
- * descriptors than there are threads. */
-int segment_file_open_reader(const struct segment *s, const char *directory, struct env_file **file);
+ * descriptors than there are threads. `place` is s->place, which a worker must not read itself. */
+int segment_file_open_reader(const struct segment *s, enum segment_place place, const char *directory,
+                             struct env_file **file);
 
 /* Encodes the header and body of the finalized index file. It reads fields that belong to the loop, so they
  * must not change during the call. */
