@@ -25,6 +25,10 @@ struct loader {
     size_t n;
     size_t capacity;
     uint64_t start; /* Index of entries[0]. */
+    uint64_t snapshot_index;
+    /* The first rewritten entry that the snapshot does not cover, where loading has stopped; 0 if none. */
+    uint64_t stray_index;
+    uint64_t stray_term;
 };
 
 static struct raft_buffer copy_to_raft_buffer(struct slice bytes)
@@ -40,7 +44,19 @@ static void loader_clear(struct loader *loader)
     for (size_t i = 0; i < loader->n; i++)
         raft_free(loader->entries[i].buf.base);
     raft_free(loader->entries);
-    *loader = (struct loader){.entries = NULL};
+    loader->entries = NULL;
+    loader->n = loader->capacity = 0;
+}
+
+static int pass_rewritten(struct loader *loader, const struct log_entry *entry)
+{
+    loader_clear(loader);
+    loader->start = log_entry_end_index(entry);
+    if (loader->start <= loader->snapshot_index + 1)
+        return 0;
+    loader->stray_index = entry->index;
+    loader->stray_term = entry->term;
+    return ERR_CANCELED;
 }
 
 /* Allocates each entry separately, because libraft needs quadratic time to compact a shared batch. */
@@ -49,10 +65,9 @@ static int load_entry(void *data, const struct log_entry *entry)
     struct loader *loader = data;
     struct slice bytes = entry->bytes;
     if (log_entry_is_rewritten(entry)) {
-        loader_clear(loader);
-        loader->start = log_entry_end_index(entry);
+        int rv = pass_rewritten(loader, entry);
         slice_unref(&bytes);
-        return 0;
+        return rv;
     }
     if (loader->n == loader->capacity) {
         loader->capacity = loader->capacity ? loader->capacity * 2 : 64;
@@ -225,8 +240,7 @@ static const struct raft_configuration *newest_configuration(const struct load_p
 
 static bool contents_fit(const struct load_plan *plan, const struct loader *loader)
 {
-    if (plan->last + 1 - plan->start != loader->n ||
-        plan->start > (plan->snapshot ? plan->snapshot->index : 0) + 1)
+    if (plan->last + 1 - plan->start != loader->n)
         return false;
     if (!plan->snapshot)
         return loader->n == 0 || loader->entries[0].type == RAFT_CHANGE;
@@ -244,9 +258,35 @@ static int load_entries(struct libraft *lr, struct load_plan *plan, struct loade
     if (plan->last > 1 && plan->last > log_durable_index(lr->group->log))
         return ERR_NOT_FOUND;
     loader->start = plan->start;
+    loader->snapshot_index = plan->snapshot ? plan->snapshot->index : 0;
     int rv = log_load(lr->group->log, plan->start, plan->last, load_entry, loader);
     plan->start = loader->start;
     return rv;
+}
+
+/* Returns true if rewritten entries above the snapshot can only have come from a catch-up. An append that
+ * replaces fetched entries clears their mark and truncates the log concurrently, so a crash can leave them in
+ * the log without the mark. */
+static bool strays_were_fetched(const struct libraft *lr, const struct load_plan *plan)
+{
+    struct journal_group state;
+    journal_get(lr->consensus->options.journal, lr->group->id, &state);
+    return lr->group->replica_count > 1 && (plan->snapshot || state.snapshot.size == 0);
+}
+
+static int plan_and_load(struct libraft *lr, struct load_plan *plan, struct loader *loader)
+{
+    plan_load(lr, plan);
+    int rv = load_entries(lr, plan, loader);
+    if (loader->stray_index == 0)
+        return rv;
+    if (!strays_were_fetched(lr, plan))
+        return ERR_CORRUPT;
+    /* A rewritten entry never begins a term, so its predecessor has the same one. */
+    catchup_mark_fetched(lr->group, loader->stray_index, loader->stray_term);
+    snapshot_destroy(plan->snapshot);
+    plan_load(lr, plan);
+    return load_entries(lr, plan, loader);
 }
 
 int raft_io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct raft_snapshot **snapshot,
@@ -256,8 +296,7 @@ int raft_io_load(struct raft_io *io, raft_term *term, raft_id *voted_for, struct
     struct load_plan plan = {.snapshot = NULL};
     struct loader loader = {.entries = NULL};
     struct raft_configuration decoded;
-    plan_load(lr, &plan);
-    int rv = load_entries(lr, &plan, &loader);
+    int rv = plan_and_load(lr, &plan, &loader);
     if (rv != 0 || !contents_fit(&plan, &loader)) {
         loader_clear(&loader);
         snapshot_destroy(plan.snapshot);

@@ -452,17 +452,15 @@ static uint64_t start_index(struct raft_group *g, uint64_t target)
     return libraft_commit_index(g->libraft) + 1;
 }
 
-/* Records in the journal where the fetched entries start. The record must be durable before any are appended,
- * so that they are not loaded into libraft after a crash. */
-static void mark_fetched(struct raft_group *g)
+/* The record must be durable before any fetched entries are appended, so that they are not loaded into
+ * libraft after a crash. */
+void catchup_mark_fetched(struct raft_group *g, uint64_t from_index, uint64_t prev_term)
 {
-    uint64_t last = libraft_last_index(g->libraft);
-    if (g->fetched.from_index == last + 1)
+    if (g->fetched.from_index == from_index)
         return;
-    g->fetched.from_index = last + 1;
-    g->fetched.prev_term = libraft_term_at(g->libraft, last);
-    g->fetched.sequence = journal_put_fetched(g->consensus->options.journal, g->id, g->fetched.from_index,
-                                              g->fetched.prev_term);
+    g->fetched.from_index = from_index;
+    g->fetched.prev_term = prev_term;
+    g->fetched.sequence = journal_put_fetched(g->consensus->options.journal, g->id, from_index, prev_term);
 }
 
 /* Outgoing messages wait until this journal record is durable. Otherwise, after a crash, acknowledged entries
@@ -485,7 +483,8 @@ static void start(struct raft_group *g, struct message *message)
     u->install = message_move(message);
     u->next = start_index(g, target_index(u));
     g->catchup = u;
-    mark_fetched(g);
+    uint64_t last = libraft_last_index(g->libraft);
+    catchup_mark_fetched(g, last + 1, libraft_term_at(g->libraft, last));
     LOG(g->consensus->options.logger, LOG_INFO, "catch-up from files", "group=%s leader=%u from=%llu to=%llu",
         g->name, u->from, (unsigned long long)u->next, (unsigned long long)target_index(u));
     advance_after(u, 0);

@@ -42,6 +42,8 @@ bool catchup_intercept(struct raft_group *g, struct message *message);
 void catchup_abort(struct raft_group *g, const char *why);
 void catchup_peer_lost(struct raft_group *g, uint32_t node_id);
 void catchup_journal_durable(struct raft_group *g);
+/* Marks the entries from `from_index` on as fetched, in memory and in the journal. */
+void catchup_mark_fetched(struct raft_group *g, uint64_t from_index, uint64_t prev_term);
 /* Clears the fetched suffix, because libraft now accounts for every entry in the log. */
 void catchup_adopt_suffix(struct raft_group *g);
 void catchup_receive_request(struct consensus *c, uint32_t from, const struct frame *frame);

@@ -22,7 +22,7 @@ static void put_batch(struct copier *c, const unsigned char *batch, size_t size)
 
     int result = log_position_advance(&c->output->end, batch, size, c->max_batch_bytes, false, &header);
     ASSERT(result == LOG_POSITION_ADVANCED && header.size == size);
-    segment_note_batch(c->output, &before, &header);
+    segment_note_batch(c->output, &before, &header, batch);
     if (c->is_changed)
         bytes_append(&c->buffer, batch, size);
 }

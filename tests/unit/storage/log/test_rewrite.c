@@ -1,0 +1,352 @@
+/* Rewrites logs on a simulated disk, and compares them with a model of their records. */
+// clang-format off
+#include <stdarg.h>
+#include <setjmp.h>
+#include <stddef.h>
+#include <cmocka.h>
+// clang-format on
+#include "node/env/env_ops.h"
+#include "node/storage/disk_reserve.h"
+#include "node/storage/inspect/inspect.h"
+#include "tests/sim/env/env_sim.h"
+#include "tests/unit/seed.h"
+#include "tests/unit/storage/helper_rewrite.h"
+
+/* Too large for the stack. */
+static struct rewriting world;
+static struct rewriting *const w = &world;
+
+static void rewrite_all(unsigned percent)
+{
+    rewriting_doom(w, percent);
+    rewriting_start(w, 0, INT64_MAX);
+    assert_int_equal(rewriting_await(w), 0);
+}
+
+static void test_rewrite_removes_records_and_keeps_indexes(void **state)
+{
+    (void)state;
+    rewriting_init(w, unit_seed());
+    rewriting_append(w, 300);
+    uint64_t size = log_size_bytes(w->log);
+    rewrite_all(70);
+    assert_true(log_size_bytes(w->log) < size * 2 / 3);
+    assert_int_equal(w->req.read_bytes, w->req.total_bytes);
+    rewriting_check(w);
+    rewriting_reopen(w);
+    rewriting_check(w);
+    rewriting_close(w);
+}
+
+static void test_rewrite_without_change_writes_nothing(void **state)
+{
+    (void)state;
+    rewriting_init(w, unit_seed());
+    rewriting_append(w, 300);
+    rewrite_all(50);
+    log_configure(w->log, 1, 0); /* Prevents merges. */
+    rewrite_all(0);
+    assert_true(w->req.read_bytes > 0);
+    assert_int_equal(w->req.written_bytes, 0);
+    rewriting_close(w);
+}
+
+static void test_rewrite_of_large_segment_keeps_unchanged_prefix(void **state)
+{
+    (void)state;
+    rewriting_init(w, unit_seed());
+    w->value_bytes = 8000;
+    w->has_commands = false;
+    log_configure(w->log, 4 << 20, 0);
+    rewriting_append(w, 300);
+    int64_t sealed = log_rewritable_offset(w->log, UINT64_MAX);
+    assert_true(sealed > 10);
+    w->records[sealed - 5].is_doomed = true;
+    rewrite_all(0);
+    assert_true(w->req.written_bytes > 3 << 20);
+    rewriting_reopen(w);
+    rewriting_check(w);
+    rewriting_close(w);
+}
+
+static void test_emptied_segments_are_merged_and_read_as_one_empty_batch(void **state)
+{
+    struct log_read_req read;
+    struct batch_header header;
+
+    (void)state;
+    rewriting_init(w, unit_seed());
+    rewriting_append(w, 200);
+    int64_t sealed = log_rewritable_offset(w->log, UINT64_MAX);
+    rewrite_all(100);
+    rewrite_all(100);
+    assert_int_equal(rewriting_count_files(w, ".log"), 2);
+    assert_int_equal(rewriting_read(w, &read, 3, sealed - 1, 1), 0);
+    assert_int_equal(batch_header_decode(read.slices[0].data, read.size, read.size, &header), 0);
+    assert_true(batch_crc_ok(read.slices[0].data, &header));
+    assert_int_equal(header.record_count, 0);
+    assert_int_equal(batch_next_offset(&header), sealed - 1);
+    assert_int_equal(read.next_offset, sealed - 1);
+    slice_unref(&read.slices[0]);
+    rewriting_close(w);
+}
+
+static void test_segments_further_apart_than_merge_span_stay_separate(void **state)
+{
+    (void)state;
+    rewriting_init(w, unit_seed());
+    rewriting_append(w, 300);
+    unsigned segments = rewriting_count_files(w, ".log");
+    log_configure(w->log, 1 << 20, 0);
+    w->req.merge_span_ms = 1;
+    rewrite_all(0);
+    assert_int_equal(rewriting_count_files(w, ".log"), segments);
+    w->req.merge_span_ms = 0;
+    rewrite_all(0);
+    assert_int_equal(rewriting_count_files(w, ".log"), 2);
+    rewriting_close(w);
+}
+
+static void test_rewrite_leaves_segments_above_limit_index_alone(void **state)
+{
+    (void)state;
+    rewriting_init(w, unit_seed());
+    rewriting_append(w, 300);
+    w->req.limit_index = 150;
+    int64_t limit = log_rewritable_offset(w->log, 150);
+    assert_in_range(limit, 1, w->entries[151].offset);
+    rewrite_all(100);
+    assert_int_equal(w->records[limit - 1].state, RECORD_REMOVED);
+    assert_int_equal(w->records[limit].state, RECORD_PRESENT);
+    rewriting_check(w);
+    rewriting_close(w);
+}
+
+/* ---- random operations ---- */
+
+static void disturb(void)
+{
+    uint64_t first = log_first_index(w->log);
+
+    switch (sim_random(w->sim, 40)) {
+    case 0:
+        rewriting_truncate(w, first + 1 + sim_random(w->sim, w->end_index - first));
+        break;
+    case 1:
+        log_truncate_prefix(w->log, log_start_offset(w->log) + (int64_t)sim_random(w->sim, 60), UINT64_MAX);
+        break;
+    case 2:
+        log_rewrite_cancel(&w->req);
+        break;
+    case 3:
+    case 4:
+        rewriting_append(w, 3);
+        break;
+    default:
+        rewriting_check_random_read(w);
+    }
+}
+
+static void random_round(void)
+{
+    rewriting_append(w, 20 + (unsigned)sim_random(w->sim, 80));
+    rewriting_doom(w, (unsigned)sim_random(w->sim, 101));
+    int64_t from = sim_random(w->sim, 2) ? 0 : (int64_t)sim_random(w->sim, (uint64_t)log_end_offset(w->log));
+    rewriting_start(w, from, from + (int64_t)sim_random(w->sim, 2000));
+    uint64_t ending = sim_random(w->sim, 6);
+    for (uint64_t n = sim_random(w->sim, 60); n > 0 && !w->is_done; n--)
+        disturb();
+    if (ending == 0) {
+        rewriting_reopen(w);
+        assert_true(w->is_done);
+    } else if (ending == 1) {
+        sim_host_kill(w->host);
+        rewriting_restart(w);
+    } else {
+        int status = rewriting_await(w);
+        assert_true(status == 0 || status == ERR_CANCELED);
+    }
+    rewriting_check(w);
+    assert_int_equal(rewriting_count_files(w, ".new") + rewriting_count_files(w, ".swap"), 0);
+}
+
+static void test_random_rewrites_reads_truncations_and_restarts_match_model(void **state)
+{
+    const uint64_t first_seed = unit_seed();
+
+    (void)state;
+    for (uint64_t seed = first_seed; seed < first_seed + 40; seed++) {
+        rewriting_init(w, seed);
+        for (unsigned round = 0; round < 10; round++)
+            random_round();
+        rewriting_close(w);
+    }
+}
+
+/* ---- crashes ---- */
+
+static bool count_down(void *data)
+{
+    unsigned *events = data;
+
+    return w->is_done || (*events)-- == 0;
+}
+
+static void assert_inspection_finds_no_corruption(void)
+{
+    struct inspect_summary summary;
+    char message[256];
+
+    assert_int_equal(inspect_path(w->env, "/log", &(struct inspect_callbacks){0}, NULL, &summary, message,
+                                  sizeof(message)),
+                     0);
+    assert_int_equal(summary.corruptions, 0);
+}
+
+/* Ends the process after some events of a rewrite that merges segments. Returns false if the rewrite was
+ * complete by then. The simulated disk may also interrupt a worker job between any two file operations. */
+static bool crash_after(uint64_t seed, unsigned events, sabotage_mask sabotage)
+{
+    rewriting_init(w, seed);
+    rewriting_append(w, 120);
+    rewriting_reopen(w);
+    log_configure(w->log, 3 * REWRITING_SEGMENT_BYTES, 0);
+    w->env->sabotage = sabotage;
+    rewriting_doom(w, 40);
+    rewriting_start(w, 0, INT64_MAX);
+    assert_true(sim_run_until(w->sim, UINT64_C(10000000000), count_down, &events));
+    bool interrupted = !w->is_done;
+    if (seed % 4 == 0) {
+        sim_host_kill(w->host);
+        rewriting_restart(w);
+    }
+    sim_host_crash(w->host);
+    return interrupted;
+}
+
+static void test_power_loss_at_any_step_leaves_old_or_new_segments(void **state)
+{
+    uint64_t seed = unit_seed();
+    unsigned unfinished_swaps = 0;
+
+    (void)state;
+    for (unsigned pass = 0; pass < 25; pass++) {
+        for (unsigned events = 0, more = true; more; events++) {
+            more = crash_after(seed++, events, 0);
+            w->env = sim_host_restart(w->host);
+            unfinished_swaps += rewriting_count_files(w, ".swap");
+            assert_inspection_finds_no_corruption();
+            rewriting_restart(w);
+            rewriting_check(w);
+            assert_int_equal(rewriting_count_files(w, ".new") + rewriting_count_files(w, ".swap"), 0);
+            rewriting_close(w);
+        }
+    }
+    assert_true(unfinished_swaps > 0);
+}
+
+static void test_swap_before_sync_loses_records_in_power_loss(void **state)
+{
+    struct inspect_summary summary = {0};
+    char message[256];
+
+    (void)state;
+    for (uint64_t seed = 1; seed < 20 && summary.corruptions == 0; seed++) {
+        crash_after(seed, UINT32_MAX, SABOTAGE_BIT(SABOTAGE_SWAP_BEFORE_SYNC));
+        inspect_path(sim_host_restart(w->host), "/log", &(struct inspect_callbacks){0}, NULL, &summary,
+                     message, sizeof(message));
+        sim_destroy(w->sim);
+    }
+    assert_true(summary.corruptions > 0);
+}
+
+/* ---- errors ---- */
+
+static void test_full_disk_ends_rewrite_but_not_log(void **state)
+{
+    (void)state;
+    for (unsigned is_thin = 0; is_thin < 2; is_thin++) {
+        rewriting_init(w, unit_seed());
+        rewriting_append(w, 200);
+        sim_disk_thin(w->host, is_thin);
+        sim_disk_capacity(w->host, 1);
+        rewriting_doom(w, 30);
+        rewriting_start(w, 0, INT64_MAX);
+        assert_int_equal(rewriting_await(w), ERR_NO_SPACE);
+        sim_disk_capacity(w->host, UINT32_MAX);
+        assert_int_equal(log_writable(w->log), 0);
+        assert_int_equal(rewriting_count_files(w, ".new"), 0);
+        rewriting_check(w);
+        rewrite_all(30);
+        rewriting_check(w);
+        rewriting_close(w);
+    }
+}
+
+static void test_rewrite_does_not_use_up_disk_reserve(void **state)
+{
+    (void)state;
+    rewriting_init(w, unit_seed());
+    rewriting_append(w, 200);
+    w->reserve = disk_reserve_open(w->env, NULL, "/", 1 << 20);
+    rewriting_reopen(w);
+    disk_reserve_charge(w->reserve, UINT64_MAX / 2);
+    rewriting_doom(w, 30);
+    rewriting_start(w, 0, INT64_MAX);
+    assert_int_equal(rewriting_await(w), ERR_NO_SPACE);
+    assert_int_equal(w->req.written_bytes, 0);
+    rewriting_close(w);
+}
+
+static void test_corrupt_source_fails_log_and_is_not_replaced(void **state)
+{
+    (void)state;
+    rewriting_init(w, unit_seed());
+    rewriting_append(w, 200);
+    assert_int_equal(sim_disk_flip(w->host, "/log/00000000000000000001.log", 30), 0);
+    rewriting_doom(w, 30);
+    rewriting_start(w, 0, INT64_MAX);
+    assert_int_equal(rewriting_await(w), ERR_CORRUPT);
+    assert_int_equal(log_writable(w->log), ERR_CORRUPT);
+    assert_int_equal(w->req.written_bytes, 0);
+    rewriting_close(w);
+}
+
+static void test_close_cancels_rewrite_that_waits_for_throttle(void **state)
+{
+    struct throttle throttle;
+
+    (void)state;
+    rewriting_init(w, unit_seed());
+    rewriting_append(w, 200);
+    throttle_init(&throttle, w->env, NULL, (struct throttle_limits){1, 1});
+    w->req.throttle = &throttle;
+    rewriting_start(w, 0, INT64_MAX);
+    sim_run_for(w->sim, 100000000);
+    assert_false(w->is_done);
+    rewriting_reopen(w);
+    assert_int_equal(rewriting_await(w), ERR_CANCELED);
+    throttle_close(&throttle);
+    rewriting_check(w);
+    rewriting_close(w);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_rewrite_removes_records_and_keeps_indexes),
+        cmocka_unit_test(test_rewrite_without_change_writes_nothing),
+        cmocka_unit_test(test_rewrite_of_large_segment_keeps_unchanged_prefix),
+        cmocka_unit_test(test_emptied_segments_are_merged_and_read_as_one_empty_batch),
+        cmocka_unit_test(test_segments_further_apart_than_merge_span_stay_separate),
+        cmocka_unit_test(test_rewrite_leaves_segments_above_limit_index_alone),
+        cmocka_unit_test(test_full_disk_ends_rewrite_but_not_log),
+        cmocka_unit_test(test_rewrite_does_not_use_up_disk_reserve),
+        cmocka_unit_test(test_corrupt_source_fails_log_and_is_not_replaced),
+        cmocka_unit_test(test_close_cancels_rewrite_that_waits_for_throttle),
+        cmocka_unit_test(test_random_rewrites_reads_truncations_and_restarts_match_model),
+        cmocka_unit_test(test_power_loss_at_any_step_leaves_old_or_new_segments),
+        cmocka_unit_test(test_swap_before_sync_loses_records_in_power_loss),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
