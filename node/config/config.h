@@ -135,6 +135,8 @@ struct node_config {
     uint64_t group_initial_delay_ms;
     uint64_t group_session_timeout_ms;
     uint64_t group_heartbeat_ms;
+    uint64_t group_consumer_session_timeout_ms;
+    uint64_t group_consumer_heartbeat_ms;
     uint64_t group_grace_ms;
     uint64_t group_revocation_timeout_ms;
     uint32_t group_max_members;

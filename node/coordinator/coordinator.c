@@ -5,6 +5,7 @@
 #include "node/base/memory.h"
 #include "node/coordinator/coordinator_internal.h"
 #include "node/coordinator/state.h"
+#include "node/env/sabotage.h"
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
@@ -123,9 +124,18 @@ static bool push(void *data, struct engine_connection *connection, const struct 
     return o->push(o->data, connection, p);
 }
 
+static void polled(void *data, struct engine_poll *poll, int status, const char *message)
+{
+    const struct groups_options *o = &((struct coordinator *)data)->service->options;
+    o->polled(o->data, poll, status, message);
+}
+
 static void note(void *data, const struct engine_note *n)
 {
-    groups_note(((struct coordinator *)data)->service, n);
+    struct coordinator *c = data;
+    groups_note(c->service, n);
+    if (n->change == MEMBER_JOINED)
+        coordinator_convert_classic(c, n->group);
 }
 
 /* Returns true if the time slice is used up. env_now_ns is the cached start of the loop iteration. */
@@ -135,8 +145,12 @@ static bool should_yield(void *data)
     return env_clock_ns(env) > env_now_ns(env) + TIME_SLICE_NS;
 }
 
-static const struct engine_effects effects = {
-    .replicate = replicate, .respond = respond, .push = push, .note = note, .should_yield = should_yield};
+static const struct engine_effects effects = {.replicate = replicate,
+                                              .respond = respond,
+                                              .push = push,
+                                              .note = note,
+                                              .should_yield = should_yield,
+                                              .polled = polled};
 
 /* ---- start, stop ---- */
 
@@ -164,7 +178,9 @@ void coordinator_start(struct group_state *state, uint64_t term)
     c->topics_version = UINT64_MAX;
     list_push(&service->coordinators, &c->node);
     state->coordinator = c;
-    c->engine = engine_create(&state->groups, &service->options.engine, &effects, c, coordinator_time(c));
+    struct engine_settings settings = service->options.engine;
+    settings.skips_revocations = env_sabotaged(service->options.env, SABOTAGE_REVOCATION_UNCONFIRMED);
+    c->engine = engine_create(&state->groups, &settings, &effects, c, coordinator_time(c));
     c->classic = classic_coordinator_create(state);
     run_soon(c);
     if (service->options.expiry_check_ms > 0)
@@ -234,6 +250,19 @@ void coordinator_leave(struct coordinator *c, const char *group, const char *mem
 {
     engine_leave(c->engine, group, member_id, instance_id, request, coordinator_time(c));
     run_soon(c);
+}
+
+void coordinator_poll(struct coordinator *c, const char *group, struct engine_poll *poll)
+{
+    bool mixed = classic_has_members(classic_coordinator_groups(c->classic), group);
+    if (engine_poll(c->engine, group, poll, mixed, coordinator_time(c)))
+        run_soon(c);
+}
+
+int coordinator_check_poller(const struct coordinator *c, const char *group, const char *member_id,
+                             int64_t epoch)
+{
+    return engine_check_poller(c->engine, group, member_id, epoch);
 }
 
 void groups_connection_lost(struct groups *g, struct engine_connection *connection)

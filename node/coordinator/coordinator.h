@@ -36,6 +36,7 @@ struct groups_options {
     const char *(*topic_name)(void *data, const uint8_t topic_id[TOPIC_ID_SIZE]);
     bool (*push)(void *data, struct engine_connection *c, const struct engine_push *push);
     void (*respond)(void *data, void *request, int status, const char *message, int64_t epoch);
+    void (*polled)(void *data, struct engine_poll *poll, int status, const char *message);
     struct classic_options classic;
     void *data;
 };
@@ -59,12 +60,15 @@ struct coordinator *coordinator_of(struct partition *p);
 struct classic_coordinator *coordinator_classic(struct coordinator *c);
 struct engine_time coordinator_time(const struct coordinator *c);
 
-/* These three functions call their counterparts in engine.h with the current time. */
+/* These functions call their counterparts in engine.h. */
 void coordinator_join(struct coordinator *c, struct engine_join *join);
 int coordinator_heartbeat(struct coordinator *c, const char *group, const char *member_id, int64_t epoch,
                           struct partition_set *owned);
 void coordinator_leave(struct coordinator *c, const char *group, const char *member_id,
                        const char *instance_id, void *request);
+void coordinator_poll(struct coordinator *c, const char *group, struct engine_poll *poll);
+int coordinator_check_poller(const struct coordinator *c, const char *group, const char *member_id,
+                             int64_t epoch);
 /* Marks all members that used the connection as disconnected, which starts their grace period. */
 void groups_connection_lost(struct groups *g, struct engine_connection *connection);
 
@@ -109,6 +113,8 @@ void coordinator_each_group(const struct coordinator *c,
                             void (*each)(void *data, const struct group_info *info), void *data);
 /* Fills `info`. Returns false if the group does not exist. */
 bool coordinator_find_group(const struct coordinator *c, const char *name, struct group_info *info);
+/* Returns true if the group exists, and its current or last members were the engine's. */
+bool coordinator_is_native(const struct coordinator *c, const char *name);
 /* The subscriptions of a group's members, which decide whether an offset may be deleted. */
 struct group_subscriptions {
     struct subscriptions topics; /* Empty if the group has no members or does not exist. */

@@ -34,6 +34,8 @@ struct coordinator {
 
 /* Adds the tombstones that delete a group's state other than its offsets. The group must be empty. */
 void coordinator_delete_group_state(struct coordinator *c, const char *group, struct group_records *records);
+/* Deletes the state of an empty classic group whose name a native group has taken. The offsets remain. */
+void coordinator_convert_classic(struct coordinator *c, const char *group);
 /* Returns true if the set includes the topic, or if this node does not know the topic's name. */
 bool coordinator_is_subscribed(const struct coordinator *c, const struct subscriptions *topics,
                                const uint8_t topic_id[TOPIC_ID_SIZE]);

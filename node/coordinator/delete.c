@@ -39,14 +39,37 @@ static void add_tombstone(const char *group, Flotilla__GroupRecord kind, struct 
     group_records_add(records, &key, NULL);
 }
 
+static void delete_classic_state(struct coordinator *c, const char *group, struct group_records *records)
+{
+    if (classic_table_find(&c->state->classic, group) != NULL)
+        add_tombstone(group, FLOTILLA__GROUP_RECORD__GROUP_RECORD_CLASSIC, records);
+    classic_coordinator_delete_group(c->classic, group);
+}
+
+static void on_converted(struct outbox_req *req, int status, const char *message)
+{
+    (void)status; /* After a failure, the group is only listed as a classic one again once it is empty. */
+    (void)message;
+    free(req);
+}
+
+void coordinator_convert_classic(struct coordinator *c, const char *group)
+{
+    struct group_records records;
+    if (classic_has_members(classic_coordinator_groups(c->classic), group))
+        return;
+    group_records_init(&records);
+    delete_classic_state(c, group, &records);
+    if (records.count > 0)
+        outbox_add(&c->state->outbox, &records, memory_zalloc(sizeof(struct outbox_req)), on_converted);
+    group_records_close(&records);
+}
+
 void coordinator_delete_group_state(struct coordinator *c, const char *group, struct group_records *records)
 {
     if (group_table_find(&c->state->groups, group) != NULL)
         add_tombstone(group, FLOTILLA__GROUP_RECORD__GROUP_RECORD_GROUP, records);
-    if (classic_table_find(&c->state->classic, group) != NULL) {
-        add_tombstone(group, FLOTILLA__GROUP_RECORD__GROUP_RECORD_CLASSIC, records);
-        classic_coordinator_delete_group(c->classic, group);
-    }
+    delete_classic_state(c, group, records);
 }
 
 static bool is_known(const struct group_state *state, const char *group)

@@ -246,6 +246,45 @@ bool coordinator_find_group(const struct coordinator *c, const char *name, struc
     return g != NULL || offsets_table_has_group(c->state->offsets, name);
 }
 
+bool coordinator_is_native(const struct coordinator *c, const char *name)
+{
+    const struct consumer_group *g = group_table_find(&c->state->groups, name);
+    struct classic_view view;
+    if (g == NULL || g->members != NULL)
+        return g != NULL;
+    if (!classic_get_view(classic_coordinator_groups(c->classic), name, &view))
+        return true;
+    classic_view_close(&view);
+    return false;
+}
+
+/* Adds the topics that the regular expressions of the group select. Every partition of a selected topic is in
+ * the target of some member, so no expression needs to be matched again. */
+static void add_targets(const struct coordinator *c, const struct consumer_group *g,
+                        struct subscriptions *out)
+{
+    const struct groups_options *o = &c->service->options;
+    for (const struct consumer_member *m = g->members; m != NULL; m = m->hh.next)
+        for (size_t i = 0; i < m->share.target.count; i++)
+            if (m->share.target.items[i].partition == 0)
+                subscriptions_add_topic(out, o->topic_name(o->data, m->share.target.items[i].topic_id));
+}
+
+static void add_native_subscriptions(const struct coordinator *c, const struct consumer_group *g,
+                                     struct group_subscriptions *out)
+{
+    bool has_regex = false;
+    out->stable = consumer_group_is_stable(g);
+    for (const struct consumer_member *m = g->members; m != NULL; m = m->hh.next) {
+        if (m->value == NULL)
+            continue;
+        subscriptions_add_native(&out->topics, m->value);
+        has_regex |= m->value->regex[0] != '\0';
+    }
+    if (has_regex)
+        add_targets(c, g, &out->topics);
+}
+
 static void add_classic_subscriptions(const struct classic_view *view, struct group_subscriptions *out)
 {
     if (view->member_count == 0)
@@ -267,12 +306,8 @@ void coordinator_subscriptions(const struct coordinator *c, const char *group,
     struct classic_view view;
     /* A native member that is joining is not in the table yet. */
     *out = (struct group_subscriptions){.topics.unknown = !engine_is_idle(c->engine, group)};
-    if (native != NULL && native->members != NULL) {
-        out->stable = consumer_group_is_stable(native);
-        for (const struct consumer_member *m = native->members; m != NULL; m = m->hh.next)
-            if (m->value != NULL)
-                subscriptions_add_native(&out->topics, m->value);
-    }
+    if (native != NULL && native->members != NULL)
+        add_native_subscriptions(c, native, out);
     if (classic_get_view(classic_coordinator_groups(c->classic), group, &view)) {
         add_classic_subscriptions(&view, out);
         classic_view_close(&view);

@@ -50,10 +50,16 @@ void subscriptions_add_classic(struct subscriptions *s, const void *bytes, size_
     s->unknown = s->unknown || !consumer_subscription_read(bytes, size, add_topic, s);
 }
 
+void subscriptions_add_topic(struct subscriptions *s, const char *topic)
+{
+    s->unknown =
+        s->unknown || topic == NULL || !add(&s->topics, SUBSCRIPTIONS_TOPICS_MAX, kafka_string_of(topic));
+}
+
 void subscriptions_add_native(struct subscriptions *s, const Flotilla__MemberValue *member)
 {
     for (size_t i = 0; i < member->n_topics && !s->unknown; i++)
-        s->unknown = !add(&s->topics, SUBSCRIPTIONS_TOPICS_MAX, kafka_string_of(member->topics[i]));
+        subscriptions_add_topic(s, member->topics[i]);
     if (member->pattern[0] != '\0' && !s->unknown)
         s->unknown = !add(&s->patterns, SUBSCRIPTIONS_PATTERNS_MAX, kafka_string_of(member->pattern));
 }

@@ -21,7 +21,10 @@ struct subscriptions {
 
 /* Adds a subscription in Kafka's consumer protocol. */
 void subscriptions_add_classic(struct subscriptions *s, const void *bytes, size_t size);
+/* Adds the member's topics and glob, but not its regular expression. */
 void subscriptions_add_native(struct subscriptions *s, const Flotilla__MemberValue *member);
+/* Adds a topic. NULL makes the set unknown. */
+void subscriptions_add_topic(struct subscriptions *s, const char *topic);
 void subscriptions_close(struct subscriptions *s);
 
 bool subscriptions_include(const struct subscriptions *s, const char *topic);

@@ -49,6 +49,8 @@ enum { KAFKA_NEVER = INT8_MAX }; /* A version number greater than every real ver
     X(DESCRIBE_USERS, describe_users, "DescribeUserScramCredentials", 50, 0, 0, 0)                           \
     X(ALTER_USERS, alter_users, "AlterUserScramCredentials", 51, 0, 0, 0)                                    \
     X(DESCRIBE_CLUSTER, describe_cluster, "DescribeCluster", 60, 0, 2, 0)                                    \
+    X(CONSUMER_GROUP_HEARTBEAT, consumer_heartbeat, "ConsumerGroupHeartbeat", 68, 0, 1, 0)                   \
+    X(CONSUMER_GROUP_DESCRIBE, consumer_describe, "ConsumerGroupDescribe", 69, 0, 1, 0)                      \
     X(DESCRIBE_TOPIC_PARTITIONS, describe_topic_partitions, "DescribeTopicPartitions", 75, 0, 0, 0)
 
 enum kafka_api_key {

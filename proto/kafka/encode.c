@@ -143,6 +143,8 @@ static void encode_optional(struct encoder *e, const struct kafka_field *f, bool
 
     if (nullable)
         bytes_put_u8(e->out, item != NULL ? 1 : (uint8_t)KAFKA_NULL);
+    else if (item == NULL)
+        item = f->of()->defaults;
     if (item != NULL)
         encode_struct(e, f->of(), item);
 }

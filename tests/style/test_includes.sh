@@ -15,6 +15,7 @@ frontend_headers=(
     node/cluster/metadata/metadata_queues.h
     node/cluster/metadata/topic_config.h
     node/coordinator/classic/classic_messages.h
+    node/coordinator/native/engine_poll.h
     node/coordinator/native/engine_push.h
     node/coordinator/offsets/offset_commit.h
     node/coordinator/partition_set.h

@@ -189,8 +189,7 @@ void classic_coordinator_destroy(struct classic_coordinator *c)
 
 void classic_coordinator_join(struct classic_coordinator *c, const struct classic_join *join)
 {
-    const struct consumer_group *other = group_table_find(&c->state->groups, join->group);
-    if (other != NULL && other->members != NULL) {
+    if (engine_has_members(coordinator_engine(c->state->coordinator), join->group)) {
         const struct classic_joined response = {.error = KAFKA_ERR_INCONSISTENT_GROUP_PROTOCOL,
                                                 .generation = -1,
                                                 .protocol = "",

@@ -21,7 +21,9 @@ struct named {
 
 static int compare_names(const void *a, const void *b)
 {
-    return strcmp(((const struct named *)a)->name, ((const struct named *)b)->name);
+    const struct named *x = a, *y = b;
+    int order = strcmp(x->name, y->name);
+    return order != 0 ? order : (x->member > y->member) - (x->member < y->member);
 }
 
 static struct named *members_by_name(const struct assign_problem *p)

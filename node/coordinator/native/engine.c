@@ -9,7 +9,7 @@
 
 /* ---- groups ---- */
 
-static struct engine_group *engine_group_find(const struct engine *e, const char *name)
+struct engine_group *engine_group_find(const struct engine *e, const char *name)
 {
     struct engine_group *g;
     HASH_FIND_STR(e->groups, name, g);
@@ -40,7 +40,7 @@ static void group_free(struct engine_group *g)
     free(g);
 }
 
-static bool group_is_idle(const struct engine_group *g)
+bool engine_group_is_idle(const struct engine_group *g)
 {
     return g->transition == NULL && list_empty(&g->events) && list_empty(&g->due_node);
 }
@@ -73,6 +73,10 @@ static void load_group(struct engine *e, const struct consumer_group *from, stru
             continue;
         struct session *s = session_find_or_create(g, m->id);
         session_disconnect(s, m->value->session_timeout_ms, time.now_ms);
+        if (m->value->polls) {
+            s->last_seen_ms = time.now_ms;
+            poller_load(&s->poller, &m->share);
+        }
         s->revoking_since_ms = time.now_ms;
         s->revoking_epoch = m->share.revoked_epoch;
         engine_watch_deadline(e, s->lost_ms + s->grace_ms);
@@ -114,7 +118,10 @@ static void fail_events(struct engine *e, struct list *events, int status)
 {
     while (!list_empty(events)) {
         struct event *event = LIST_ITEM(list_first(events), struct event, node);
-        e->effects.respond(e->data, event->request, status, NULL, 0);
+        if (event->poll != NULL)
+            e->effects.polled(e->data, event->poll, status, NULL);
+        else
+            e->effects.respond(e->data, event->request, status, NULL, 0);
         event_free(event);
     }
 }
@@ -158,13 +165,13 @@ void engine_destroy(struct engine *e)
 
 /* ---- events ---- */
 
-static struct event *add_event(struct engine *e, const char *group, enum event_kind kind, void *request,
-                               uint64_t due_ms)
+struct event *engine_add_event(struct engine *e, const char *group, enum event_kind kind,
+                               const char *member_id, uint64_t due_ms)
 {
     struct engine_group *g = group_find_or_create(e, group);
     struct event *event = memory_zalloc(sizeof(*event));
     event->kind = kind;
-    event->request = request;
+    event->member_id = memory_strdup(member_id);
     list_init(&event->by_connection);
     list_push(&g->events, &event->node);
     engine_group_due(g, due_ms);
@@ -183,8 +190,9 @@ static void fill_timeouts(const struct engine_settings *settings, Flotilla__Memb
 
 void engine_join(struct engine *e, struct engine_join *join, struct engine_time time)
 {
-    struct event *event = add_event(e, join->group, EVENT_JOIN, join->request, time.now_ms + ENGINE_BATCH_MS);
-    event->member_id = memory_strdup(join->member_id);
+    struct event *event =
+        engine_add_event(e, join->group, EVENT_JOIN, join->member_id, time.now_ms + ENGINE_BATCH_MS);
+    event->request = join->request;
     event->epoch = join->epoch;
     event->mixed = join->mixed;
     event->value = join->value;
@@ -197,12 +205,12 @@ void engine_join(struct engine *e, struct engine_join *join, struct engine_time 
 void engine_leave(struct engine *e, const char *group, const char *member_id, const char *instance_id,
                   void *request, struct engine_time time)
 {
-    struct event *event = add_event(e, group, EVENT_LEAVE, request, time.now_ms);
-    event->member_id = memory_strdup(member_id);
+    struct event *event = engine_add_event(e, group, EVENT_LEAVE, member_id, time.now_ms);
+    event->request = request;
     event->instance_id = memory_strdup(instance_id);
 }
 
-static const struct consumer_member *find_member(const struct engine *e, const char *group,
+const struct consumer_member *engine_find_member(const struct engine *e, const char *group,
                                                  const char *member_id)
 {
     const struct consumer_group *g = group_table_find(e->table, group);
@@ -229,8 +237,9 @@ int engine_heartbeat(struct engine *e, const char *group, const char *member_id,
 {
     struct engine_group *g = engine_group_find(e, group);
     struct session *s = g != NULL ? session_find(g, member_id) : NULL;
-    const struct consumer_member *m = find_member(e, group, member_id);
-    int status = s == NULL || m == NULL ? ERR_UNKNOWN_MEMBER : epoch > m->share.epoch ? ERR_FENCED_MEMBER : 0;
+    const struct consumer_member *m = engine_find_member(e, group, member_id);
+    bool is_known = s != NULL && m != NULL && !m->value->polls;
+    int status = !is_known ? ERR_UNKNOWN_MEMBER : epoch > m->share.epoch ? ERR_FENCED_MEMBER : 0;
     if (status != 0) {
         if (owned != NULL)
             partition_set_close(owned);
@@ -400,13 +409,14 @@ static void note_event(const struct engine_group *g, const struct event *event)
 
 static int64_t admit(struct engine_group *g, struct event *event, struct engine_time time)
 {
-    const struct consumer_member *m = find_member(g->engine, g->name, event->member_id);
+    const struct consumer_member *m = engine_find_member(g->engine, g->name, event->member_id);
     if (m == NULL) {
         event->status = ERR_FENCED_MEMBER; /* Another member replaced this one in the same transition. */
         return 0;
     }
     struct session *s = session_find_or_create(g, event->member_id);
     s->last_seen_ms = time.now_ms;
+    poller_close(&s->poller);
     if (event->connection != NULL)
         session_bind(s, event->connection, time);
     else
@@ -432,9 +442,12 @@ static void complete_event(struct engine_group *g, struct event *event, struct e
         epoch = admit(g, event, time);
     if (event->status == 0 && event->kind == EVENT_LEAVE)
         end_session(g, event);
-    if (event->status == 0)
+    if (event->status == 0 && event->kind != EVENT_HEARTBEAT)
         note_event(g, event);
-    e->effects.respond(e->data, event->request, event->status, event->message, epoch);
+    if (event->poll != NULL)
+        poll_complete(g, event, time.now_ms);
+    else
+        e->effects.respond(e->data, event->request, event->status, event->message, epoch);
     event_free(event);
 }
 
@@ -504,68 +517,6 @@ void engine_transition_done(struct engine_transition *transition, int status, st
     }
     engine_transition_free(transition);
     call_waiters(g);
-    if (group_is_idle(g) && g->sessions == NULL && list_empty(&g->waiters))
+    if (engine_group_is_idle(g) && g->sessions == NULL && list_empty(&g->waiters))
         group_free(g);
-}
-
-/* ---- queries ---- */
-
-static int check_owner(const struct consumer_member *m, const struct topic_partition *partitions,
-                       size_t count)
-{
-    for (size_t i = 0; i < count; i++)
-        if (!partition_set_has(&m->share.assigned, &partitions[i]) &&
-            !partition_set_has(&m->share.revoking, &partitions[i]))
-            return ERR_FENCED_MEMBER;
-    return 0;
-}
-
-int engine_check_commit(struct engine *e, const char *group, const char *member_id, int64_t epoch,
-                        const struct topic_partition *partitions, size_t count, struct engine_time time,
-                        struct engine_waiter *waiter, void (*cb)(struct engine_waiter *w))
-{
-    struct engine_group *g = engine_group_find(e, group);
-    if (g != NULL && g->transition != NULL) {
-        waiter->cb = cb;
-        list_push(&g->waiters, &waiter->node);
-        return ENGINE_WAIT;
-    }
-    const struct consumer_group *stored = group_table_find(e->table, group);
-    if (member_id[0] == '\0')
-        return stored != NULL && stored->members != NULL ? ERR_GROUP_NOT_EMPTY : 0;
-    const struct consumer_member *m = stored != NULL ? consumer_group_member(stored, member_id) : NULL;
-    if (m == NULL)
-        return ERR_UNKNOWN_MEMBER;
-    struct session *s = g != NULL ? session_find(g, member_id) : NULL;
-    if (s != NULL)
-        s->last_seen_ms = time.now_ms;
-    /* The commit is from an earlier membership, and other members may have owned the partitions since. */
-    if (epoch < m->value->joined_epoch)
-        return ERR_FENCED_MEMBER;
-    return check_owner(m, partitions, count);
-}
-
-bool engine_is_idle(const struct engine *e, const char *group)
-{
-    const struct engine_group *g = engine_group_find(e, group);
-    return g == NULL || group_is_idle(g);
-}
-
-uint64_t engine_heartbeat_age_ms(const struct engine *e, const char *group, const char *member_id,
-                                 struct engine_time time)
-{
-    const struct engine_group *g = engine_group_find(e, group);
-    const struct session *s = g != NULL ? session_find(g, member_id) : NULL;
-    if (s == NULL)
-        return 0;
-    uint64_t since_ms = s->last_seen_ms > 0 ? s->last_seen_ms : s->lost_ms;
-    return time.now_ms > since_ms ? time.now_ms - since_ms : 0;
-}
-
-size_t engine_member_count(const struct engine *e)
-{
-    size_t count = 0;
-    for (const struct engine_group *g = e->groups; g != NULL; g = g->hh.next)
-        count += HASH_COUNT(g->sessions);
-    return count;
 }

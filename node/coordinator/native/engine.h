@@ -15,11 +15,16 @@
  * Reconciliation is incremental, as in KIP-848. An assignor computes a target assignment for each member.
  * Partitions outside a member's target are revoked, but the member owns them until it reports their release
  * or times out. An unowned partition goes to the member whose target contains it. All other partitions stay
- * with their owners. */
+ * with their owners.
+ *
+ * A group can mix two kinds of member. A native member joins over a connection, on which the engine pushes
+ * its assignments. A Kafka member polls: the responses to its heartbeats carry its assignments, and its
+ * connections have no meaning (engine_poll.c). */
 #ifndef COORDINATOR_NATIVE_ENGINE_H
 #define COORDINATOR_NATIVE_ENGINE_H
 
 #include "node/base/list.h"
+#include "node/coordinator/native/engine_poll.h"
 #include "node/coordinator/native/engine_push.h"
 #include "node/coordinator/native/group_table.h"
 #include "node/coordinator/records.h"
@@ -33,10 +38,13 @@ struct engine_settings {
     uint32_t session_timeout_ms; /* The three timeouts are defaults for members that specify none. */
     uint32_t grace_ms;
     uint32_t revocation_timeout_ms;
-    uint32_t members_max; /* Maximum number of members per group. */
-    uint32_t groups_max;  /* Maximum number of groups; 0 means unlimited. */
+    uint32_t poll_session_timeout_ms; /* The session timeout of members that poll. */
+    uint32_t poll_interval_ms;        /* Their heartbeat interval while they have their target assignment. */
+    uint32_t members_max;             /* Maximum number of members per group. */
+    uint32_t groups_max;              /* Maximum number of groups; 0 means unlimited. */
     /* Joins that would grow the table beyond this are rejected; 0 means unlimited. */
     size_t table_bytes_max;
+    bool skips_revocations; /* SABOTAGE_REVOCATION_UNCONFIRMED. */
 };
 
 struct engine_time {
@@ -95,6 +103,8 @@ struct engine_effects {
     /* Returns true if the engine has used up its time slice. engine_run then defers the remaining work and
      * asks to be called again soon. */
     bool (*should_yield)(void *data);
+    /* Completes a poll. `message` is static, or NULL. */
+    void (*polled)(void *data, struct engine_poll *poll, int status, const char *message);
 };
 
 /* Creates the engine when this node becomes the coordinator. Every member in the table has one session
@@ -126,6 +136,18 @@ int engine_heartbeat(struct engine *e, const char *group, const char *member_id,
 /* Queues the removal of the member with `member_id`, or with `instance_id` if `member_id` is empty. */
 void engine_leave(struct engine *e, const char *group, const char *member_id, const char *instance_id,
                   void *request, struct engine_time time);
+/* Handles a poll, which must stay in place until the `polled` effect. A heartbeat that changes nothing
+ * completes inside the call. `mixed` is as in struct engine_join. Returns true if engine_run has work to do.
+ * A poll can fail with:
+ *
+ * - ERR_UNKNOWN_GROUP or ERR_UNKNOWN_MEMBER, unless it is a join.
+ * - ERR_FENCED_EPOCH if the epoch does not belong to the member's current membership.
+ * - ERR_FENCED_MEMBER if another member has taken over the instance id.
+ * - ERR_INSTANCE_IN_USE if a join names the instance id of a member that has not stepped away.
+ * - ERR_INVALID_PATTERN if the regular expression is too complex for the name of some topic.
+ * - The errors of engine_join. */
+bool engine_poll(struct engine *e, const char *group, struct engine_poll *poll, bool mixed,
+                 struct engine_time time);
 void engine_connection_init(struct engine_connection *c);
 /* Starts the grace period of every member that used the connection. */
 void engine_connection_lost(struct engine_connection *c, struct engine_time time);
@@ -155,12 +177,18 @@ struct engine_waiter {
  * - 0 if the commit may be proposed.
  * - ERR_UNKNOWN_MEMBER if the member is not in the group.
  * - ERR_FENCED_MEMBER if the member does not own a partition, or `epoch` predates its current membership.
+ *   As in Kafka (KIP-1251), a member that polls may commit any partition with its current epoch.
  * - ERR_GROUP_NOT_EMPTY if a non-member commits to a group with members.
  * - ENGINE_WAIT if a transition is in flight. Check again when `cb` runs, which also happens when the engine
  *   is destroyed. */
 int engine_check_commit(struct engine *e, const char *group, const char *member_id, int64_t epoch,
                         const struct topic_partition *partitions, size_t count, struct engine_time time,
                         struct engine_waiter *waiter, void (*cb)(struct engine_waiter *w));
+/* Checks the identity that a member that polls gives in other requests. Returns 0, ERR_UNKNOWN_MEMBER or
+ * ERR_FENCED_EPOCH. */
+int engine_check_poller(const struct engine *e, const char *group, const char *member_id, int64_t epoch);
+/* Returns true if the group has members, or a join that is not committed yet. */
+bool engine_has_members(const struct engine *e, const char *group);
 /* Returns true if the group has no queued events and no transition due or in flight. */
 bool engine_is_idle(const struct engine *e, const char *group);
 /* Returns the time since the member's last heartbeat, or 0 for an unknown member. */

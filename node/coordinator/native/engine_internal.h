@@ -13,6 +13,18 @@ enum {
     ENGINE_STALL_MS = 1000,
     /* Delay before retrying a failed transition or rechecking a timed-out member. */
     ENGINE_RETRY_MS = 100,
+    /* Heartbeat interval of a member that polls, until it has its target assignment. */
+    ENGINE_RECONCILING_POLL_MS = 50,
+};
+
+/* The coordinator's knowledge of a member that polls; see engine_poll.c. */
+struct poller {
+    struct partition_set sent; /* The assignment in the last response that had one. */
+    int64_t sent_epoch;
+    struct partition_set may_hold; /* The partitions that the member may be reading, or may start to read. */
+    struct partition_set report;   /* The partitions that the member last reported as owned. */
+    bool has_report;
+    int64_t seen_epoch; /* The highest epoch in the member's heartbeats. */
 };
 
 /* The volatile state of a member, which only the current coordinator has. */
@@ -31,17 +43,19 @@ struct session {
     struct partition_set still_held; /* Revoked partitions that the member held at its last report. */
     int64_t pushed_epoch;
     bool pushed_stable;
+    struct poller poller; /* Replaces the connection, the report and the push state if the member polls. */
     UT_hash_handle hh;
 };
 
-enum event_kind { EVENT_JOIN, EVENT_LEAVE };
+enum event_kind { EVENT_JOIN, EVENT_LEAVE, EVENT_HEARTBEAT };
 
-/* A join or leave request that awaits its response. */
+/* A request that awaits its response. */
 struct event {
     struct list node;
-    struct list by_connection; /* Link in connection->joins; unused for a leave. */
+    struct list by_connection; /* Link in connection->joins; used only for a native join. */
     enum event_kind kind;
     void *request;
+    struct engine_poll *poll; /* If not NULL, it replaces `request` and `connection`. */
     struct engine_connection *connection;
     char *member_id;
     char *instance_id;
@@ -56,6 +70,7 @@ struct event {
 };
 
 struct pattern;
+enum pattern_syntax { PATTERN_GLOB, PATTERN_REGEX, PATTERN_SYNTAXES };
 
 struct engine_group {
     struct engine *engine;
@@ -67,7 +82,7 @@ struct engine_group {
     struct list due_node; /* Link in engine->due; unlinked if nothing is due. */
     uint64_t due_ms;
     bool retarget;
-    struct pattern *patterns; /* Cached matches of the members' topic patterns. */
+    struct pattern *patterns[PATTERN_SYNTAXES]; /* Cached matches of the members' topic patterns. */
     UT_hash_handle hh;
 };
 
@@ -97,6 +112,25 @@ struct engine_transition {
 /* ---- engine.c ---- */
 
 void engine_watch_deadline(struct engine *e, uint64_t at_ms);
+struct engine_group *engine_group_find(const struct engine *e, const char *name);
+bool engine_group_is_idle(const struct engine_group *g);
+/* Returns the member's committed state, or NULL. */
+const struct consumer_member *engine_find_member(const struct engine *e, const char *group,
+                                                 const char *member_id);
+/* Queues an event for the group's next transition, which becomes due at `due_ms` at the latest. */
+struct event *engine_add_event(struct engine *e, const char *group, enum event_kind kind,
+                               const char *member_id, uint64_t due_ms);
+
+/* ---- engine_poll.c ---- */
+
+/* Initializes the state of a member that an earlier coordinator served. */
+void poller_load(struct poller *p, const struct member_share *share);
+void poller_close(struct poller *p);
+/* Returns true if `epoch` belongs to the current membership. The member's epoch advances without its
+ * knowledge, and responses get lost, so every epoch since the join is valid. */
+bool poller_has_epoch(const Flotilla__MemberValue *value, const struct member_share *share, int64_t epoch);
+/* Completes a poll whose transition has committed. */
+void poll_complete(struct engine_group *g, const struct event *event, uint64_t now_ms);
 
 /* ---- engine_session.c ---- */
 
@@ -125,8 +159,9 @@ struct draft_member {
     const Flotilla__MemberValue *value;
     const struct consumer_member *previous; /* The member's committed state; NULL for a new member. */
     struct session *session;                /* May be NULL. */
-    bool described;                         /* True if `value` comes from a join in this transition. */
-    /* Partitions that a restarted static member reported as owned; otherwise NULL. */
+    bool described;                         /* True if `value` comes from an event in this transition. */
+    /* The only partitions that the member can be reading, or NULL if there is no such knowledge. Others need
+     * no revocation. It is set for a restarted static member and for members that poll. */
     const struct partition_set *held;
     struct member_share share;
 };
@@ -140,8 +175,31 @@ struct draft {
     bool retarget;
 };
 
+/* ---- engine_draft.c ---- */
+
+/* Copies the group's committed state. */
+void draft_begin(struct draft *d, struct engine_group *g);
+void draft_end(struct draft *d);
+struct draft_member *draft_find(struct draft *d, const char *id);
+/* Invalidates all pointers to members of the draft. */
+void draft_remove(struct draft *d, struct draft_member *m);
+/* Returns true if the group's members use a protocol that this version does not know. */
+bool draft_has_other_protocol(const struct draft *d);
+/* Applies an event to the draft, or stores the reason for its rejection in the event. */
+void draft_apply(struct draft *d, struct event *event);
+/* Releases the member's revoked partitions that are not in `owned`. */
+void draft_keep_owned(struct draft_member *m, const struct partition_set *owned);
+
+static inline size_t growth(size_t before, size_t after)
+{
+    return after > before ? after - before : 0;
+}
+
 /* ---- engine_target.c ---- */
 
+/* Returns the name of the group's assignor, which the oldest member chooses. A member that polls may leave
+ * the choice to the next one. */
+const char *draft_assignor(const struct draft *d);
 /* Recomputes the target assignment of every member. */
 void draft_retarget(struct draft *d, const struct engine_topics *topics);
 
@@ -154,7 +212,9 @@ bool patterns_match_topics(struct engine_group *g, const struct engine_topics *t
 /* Returns true if the pattern matches the topic with this index. patterns_match_topics must have
  * completed. */
 bool pattern_has_topic(const struct pattern *p, size_t topic);
-const struct pattern *pattern_find(const struct engine_group *g, const char *text);
+/* Returns the matches of the member's glob or regular expression, or NULL. */
+const struct pattern *pattern_find(const struct engine_group *g, const Flotilla__MemberValue *member);
+bool pattern_is_too_complex(const struct pattern *p); /* Accepts NULL. */
 /* Discards the cached matches when the topics change or the group is freed. */
 void patterns_clear(struct engine_group *g);
 

@@ -3,6 +3,7 @@
  * the results are cached until the topics change. */
 #include "node/base/memory.h"
 #include "node/coordinator/native/engine_internal.h"
+#include "node/coordinator/native/topic_regex.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,6 +12,7 @@ struct pattern {
     size_t checked_count; /* Number of topics checked so far. */
     uint64_t *matches;    /* Bitmap with one bit per topic. */
     bool is_needed;
+    bool is_too_complex; /* True if a regular expression could not be matched against some topic. */
     UT_hash_handle hh;
 };
 
@@ -37,16 +39,26 @@ bool topic_pattern_matches(const char *pattern, const char *name)
     return *pattern == '\0';
 }
 
-static struct pattern *find(const struct engine_group *g, const char *text)
+static enum pattern_syntax syntax_of(const Flotilla__MemberValue *member)
+{
+    return member->polls ? PATTERN_REGEX : PATTERN_GLOB;
+}
+
+static const char *text_of(const Flotilla__MemberValue *member)
+{
+    return member->polls ? member->regex : member->pattern;
+}
+
+static struct pattern *find(const struct engine_group *g, const Flotilla__MemberValue *member)
 {
     struct pattern *p;
-    HASH_FIND_STR(g->patterns, text, p);
+    HASH_FIND_STR(g->patterns[syntax_of(member)], text_of(member), p);
     return p;
 }
 
-const struct pattern *pattern_find(const struct engine_group *g, const char *text)
+const struct pattern *pattern_find(const struct engine_group *g, const Flotilla__MemberValue *member)
 {
-    return find(g, text);
+    return find(g, member);
 }
 
 bool pattern_has_topic(const struct pattern *p, size_t topic)
@@ -54,18 +66,23 @@ bool pattern_has_topic(const struct pattern *p, size_t topic)
     return p->matches[topic / 64] >> topic % 64 & 1;
 }
 
-static struct pattern *create(struct engine_group *g, const char *text, size_t topics)
+bool pattern_is_too_complex(const struct pattern *p)
+{
+    return p != NULL && p->is_too_complex;
+}
+
+static struct pattern *create(struct pattern **table, const char *text, size_t topics)
 {
     struct pattern *p = memory_zalloc(sizeof(*p));
     p->text = memory_strdup(text);
     p->matches = memory_zalloc((topics / 64 + 1) * sizeof(p->matches[0]));
-    HASH_ADD_KEYPTR(hh, g->patterns, p->text, strlen(p->text), p);
+    HASH_ADD_KEYPTR(hh, *table, p->text, strlen(p->text), p);
     return p;
 }
 
-static void destroy(struct engine_group *g, struct pattern *p)
+static void destroy(struct pattern **table, struct pattern *p)
 {
-    HASH_DEL(g->patterns, p);
+    HASH_DEL(*table, p);
     free(p->text);
     free(p->matches);
     free(p);
@@ -73,47 +90,76 @@ static void destroy(struct engine_group *g, struct pattern *p)
 
 void patterns_clear(struct engine_group *g)
 {
-    while (g->patterns != NULL)
-        destroy(g, g->patterns);
+    for (size_t syntax = 0; syntax < PATTERN_SYNTAXES; syntax++)
+        while (g->patterns[syntax] != NULL)
+            destroy(&g->patterns[syntax], g->patterns[syntax]);
 }
 
-static bool match_topics(struct engine_group *g, const char *text, const struct engine_topics *topics)
+/* Continues to match the pattern, as a glob if `regex` is NULL. Returns false if the time slice ended. */
+static bool check_topics(const struct engine *e, struct pattern *p, struct topic_regex *regex,
+                         const struct engine_topics *topics)
 {
-    enum { TOPICS_PER_YIELD_CHECK = 64 }; /* Matching this many topics takes at most a millisecond. */
-    if (text[0] == '\0')
-        return true;
-    struct pattern *p = find(g, text);
-    if (p == NULL)
-        p = create(g, text, topics->count);
-    p->is_needed = true;
-    while (p->checked_count < topics->count) {
+    /* Matching a glob against 64 topics takes at most a millisecond. A regular expression can take longer for
+     * one. */
+    size_t topics_per_yield_check = regex != NULL ? 1 : 64;
+    while (p->checked_count < topics->count && !p->is_too_complex) {
         size_t i = p->checked_count++;
-        if (!topics->items[i].internal && topic_pattern_matches(text, topics->items[i].name))
-            p->matches[i / 64] |= (uint64_t)1 << i % 64;
-        if (p->checked_count % TOPICS_PER_YIELD_CHECK == 0 &&
-            g->engine->effects.should_yield(g->engine->data))
+        const struct engine_topic *topic = &topics->items[i];
+        enum topic_regex_result result = TOPIC_REGEX_DIFFERS;
+        if (!topic->internal && regex != NULL)
+            result = topic_regex_match(regex, topic->name);
+        else if (!topic->internal && topic_pattern_matches(p->text, topic->name))
+            result = TOPIC_REGEX_MATCHES;
+        p->matches[i / 64] |= (uint64_t)(result == TOPIC_REGEX_MATCHES) << i % 64;
+        p->is_too_complex = result == TOPIC_REGEX_TOO_COMPLEX;
+        if (p->checked_count % topics_per_yield_check == 0 && e->effects.should_yield(e->data))
             return false;
     }
     return true;
 }
 
-bool patterns_match_topics(struct engine_group *g, const struct engine_topics *topics)
+static bool match_topics(struct engine_group *g, const Flotilla__MemberValue *member,
+                         const struct engine_topics *topics)
 {
-    const struct consumer_group *stored = group_table_find(g->engine->table, g->name);
+    if (member == NULL || text_of(member)[0] == '\0')
+        return true;
+    struct pattern *p = find(g, member);
+    if (p == NULL)
+        p = create(&g->patterns[syntax_of(member)], text_of(member), topics->count);
+    p->is_needed = true;
+    if (syntax_of(member) == PATTERN_GLOB)
+        return check_topics(g->engine, p, NULL, topics);
+    if (p->checked_count == topics->count || p->is_too_complex)
+        return true;
+    struct topic_regex *regex = topic_regex_create(p->text, NULL, 0);
+    p->is_too_complex = regex == NULL; /* A node with other limits accepted the expression. */
+    bool is_complete = check_topics(g->engine, p, regex, topics);
+    topic_regex_destroy(regex);
+    return is_complete;
+}
+
+static void destroy_unneeded(struct pattern **table)
+{
     struct pattern *p, *next;
-    for (const struct consumer_member *m = stored != NULL ? stored->members : NULL; m != NULL; m = m->hh.next)
-        if (m->value != NULL && !match_topics(g, m->value->pattern, topics))
-            return false;
-    LIST_FOR_EACH (node, &g->events) {
-        const struct event *event = LIST_ITEM(node, struct event, node);
-        if (event->value != NULL && !match_topics(g, event->value->pattern, topics))
-            return false;
-    }
-    HASH_ITER (hh, g->patterns, p, next) {
+    HASH_ITER (hh, *table, p, next) {
         if (!p->is_needed)
-            destroy(g, p);
+            destroy(table, p);
         else
             p->is_needed = false;
     }
+}
+
+bool patterns_match_topics(struct engine_group *g, const struct engine_topics *topics)
+{
+    const struct consumer_group *stored = group_table_find(g->engine->table, g->name);
+    for (const struct consumer_member *m = stored != NULL ? stored->members : NULL; m != NULL; m = m->hh.next)
+        if (!match_topics(g, m->value, topics))
+            return false;
+    LIST_FOR_EACH (node, &g->events) {
+        if (!match_topics(g, LIST_ITEM(node, struct event, node)->value, topics))
+            return false;
+    }
+    for (size_t syntax = 0; syntax < PATTERN_SYNTAXES; syntax++)
+        destroy_unneeded(&g->patterns[syntax]);
     return true;
 }

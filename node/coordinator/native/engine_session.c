@@ -32,6 +32,7 @@ void session_free(struct session *s)
     list_remove(&s->node);
     HASH_DEL(s->group->sessions, s);
     partition_set_close(&s->still_held);
+    poller_close(&s->poller);
     free(s->member_id);
     free(s);
 }
@@ -56,7 +57,7 @@ void session_disconnect(struct session *s, uint64_t grace_ms, uint64_t now_ms)
 uint64_t session_deadline(const struct session *s, const struct consumer_member *m, const char **reason)
 {
     uint64_t deadline_ms;
-    if (s->connection == NULL) {
+    if (s->connection == NULL && !m->value->polls) {
         *reason = "its connection was lost";
         deadline_ms = s->lost_ms + s->grace_ms;
     } else {

@@ -32,7 +32,7 @@ static uint32_t next_marked(const bool *marks, size_t from, size_t count)
 static void mark_subscribed(const struct engine_group *g, const struct engine_topics *topics,
                             const Flotilla__MemberValue *value, bool *subscribed)
 {
-    const struct pattern *pattern = pattern_find(g, value->pattern);
+    const struct pattern *pattern = pattern_find(g, value);
     memset(subscribed, 0, topics->count * sizeof(subscribed[0]));
     for (size_t i = 0; i < value->n_topics; i++) {
         const struct engine_topic *topic = find_topic(topics, value->topics[i]);
@@ -79,7 +79,7 @@ static bool same_subscriptions(const struct engine_topics *topics, const Flotill
     if (topics->may_describe_topic != NULL &&
         (strcmp(a->user, b->user) != 0 || strcmp(a->host, b->host) != 0))
         return false;
-    if (a->n_topics != b->n_topics || strcmp(a->pattern, b->pattern) != 0)
+    if (a->n_topics != b->n_topics || strcmp(a->pattern, b->pattern) != 0 || strcmp(a->regex, b->regex) != 0)
         return false;
     for (size_t i = 0; i < a->n_topics; i++)
         if (strcmp(a->topics[i], b->topics[i]) != 0)
@@ -118,7 +118,8 @@ static void collect_subscriptions(struct target *t, bool *used)
             *m = m[-1];
         else
             find_subscriptions(t, i, subscribed, used);
-        m->name = members[i].id;
+        /* A static member keeps its position in the order when it restarts with a new id. */
+        m->name = members[i].value->instance_id[0] != '\0' ? members[i].value->instance_id : members[i].id;
         m->rack = members[i].value->rack;
     }
     free(subscribed);
@@ -234,6 +235,14 @@ static void store_targets(struct target *t)
         partition_set_sort(&t->draft->members[i].share.target);
 }
 
+const char *draft_assignor(const struct draft *d)
+{
+    for (size_t i = 0; i < d->count; i++)
+        if (!d->members[i].value->polls || d->members[i].value->assignor[0] != '\0')
+            return d->members[i].value->assignor;
+    return d->count == 0 && d->previous != NULL ? d->previous->assignor : "";
+}
+
 void draft_retarget(struct draft *d, const struct engine_topics *topics)
 {
     if (d->count == 0)
@@ -241,7 +250,7 @@ void draft_retarget(struct draft *d, const struct engine_topics *topics)
     struct target t;
     target_init(&t, d, topics);
     load_owners(&t);
-    assign_function *assign = assignor_find(d->members[0].value->assignor);
+    assign_function *assign = assignor_find(draft_assignor(d));
     if (assign == NULL)
         /* A newer version stored an assignor name that this one does not know. */
         assign = assign_sticky;

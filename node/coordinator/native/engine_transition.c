@@ -7,220 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* ---- the draft ---- */
-
-static struct draft_member *draft_add(struct draft *d, const char *id, const Flotilla__MemberValue *value)
-{
-    if (d->count == d->capacity) {
-        d->capacity = d->capacity == 0 ? 8 : d->capacity * 2;
-        d->members = memory_realloc(d->members, d->capacity * sizeof(d->members[0]));
-    }
-    struct draft_member *m = &d->members[d->count++];
-    *m = (struct draft_member){.id = id, .value = value};
-    return m;
-}
-
-static void share_copy(struct member_share *to, const struct member_share *from)
-{
-    *to = *from;
-    partition_set_copy(&to->assigned, &from->assigned);
-    partition_set_copy(&to->revoking, &from->revoking);
-    partition_set_copy(&to->target, &from->target);
-}
-
-static int compare_sequence(const void *a, const void *b)
-{
-    const struct draft_member *x = a, *y = b;
-    if (x->value->sequence != y->value->sequence)
-        return x->value->sequence < y->value->sequence ? -1 : 1;
-    return strcmp(x->id, y->id);
-}
-
-static void draft_begin(struct draft *d, struct engine_group *g)
-{
-    const struct consumer_group *previous = group_table_find(g->engine->table, g->name);
-    *d = (struct draft){.group = g,
-                        .previous = previous,
-                        .epoch = (previous != NULL ? previous->epoch : 0) + 1,
-                        .retarget = g->retarget};
-    for (const struct consumer_member *m = previous != NULL ? previous->members : NULL; m != NULL;
-         m = m->hh.next) {
-        if (m->value == NULL)
-            continue;
-        struct draft_member *to = draft_add(d, m->id, m->value);
-        to->previous = m;
-        to->session = session_find(g, m->id);
-        share_copy(&to->share, &m->share);
-    }
-    if (d->count > 0)
-        qsort(d->members, d->count, sizeof(d->members[0]), compare_sequence);
-}
-
-static void draft_end(struct draft *d)
-{
-    for (size_t i = 0; i < d->count; i++)
-        member_share_close(&d->members[i].share);
-    free(d->members);
-}
-
-static struct draft_member *draft_find(struct draft *d, const char *id)
-{
-    for (size_t i = 0; i < d->count; i++)
-        if (strcmp(d->members[i].id, id) == 0)
-            return &d->members[i];
-    return NULL;
-}
-
-static struct draft_member *draft_find_instance(struct draft *d, const char *instance_id)
-{
-    for (size_t i = 0; i < d->count && instance_id[0] != '\0'; i++)
-        if (strcmp(d->members[i].value->instance_id, instance_id) == 0)
-            return &d->members[i];
-    return NULL;
-}
-
-static void draft_remove(struct draft *d, struct draft_member *m)
-{
-    member_share_close(&m->share);
-    size_t after = (size_t)(&d->members[d->count] - (m + 1));
-    memmove(m, m + 1, after * sizeof(*m));
-    d->count--;
-    d->retarget = true;
-}
-
-static size_t growth(size_t before, size_t after)
-{
-    return after > before ? after - before : 0;
-}
-
 /* ---- events ---- */
-
-static void reject(struct event *event, int status, const char *message)
-{
-    event->status = status;
-    event->message = message;
-}
-
-/* Releases the revoked partitions that the member no longer reports as owned. */
-static void keep_owned(struct draft_member *m, const struct partition_set *owned)
-{
-    struct partition_set kept = {0};
-    partition_set_common(&m->share.revoking, owned, &kept);
-    partition_set_move(&m->share.revoking, &kept);
-}
-
-/* Updates a member from a join request. `seen` is the last epoch that the member has received. If that
- * predates the latest revocation, its list of owned partitions is ignored, because an assignment still in
- * flight may give it more. */
-static void describe(struct draft *d, struct draft_member *m, struct event *event, uint64_t sequence,
-                     int64_t seen)
-{
-    event->value->sequence = sequence;
-    d->added_bytes += growth(member_value_bytes(m->value), member_value_bytes(event->value));
-    m->id = event->member_id;
-    m->value = event->value;
-    m->described = true;
-    if (seen >= m->share.revoked_epoch)
-        keep_owned(m, &event->owned);
-    d->retarget = true;
-}
-
-static uint64_t next_sequence(const struct draft *d)
-{
-    return d->count > 0 ? d->members[d->count - 1].value->sequence + 1 : 1;
-}
-
-static void join_again(struct draft *d, struct draft_member *m, struct draft_member *same_instance,
-                       struct event *event)
-{
-    const char *id = m->id;
-    event->change = MEMBER_RETURNED;
-    if (same_instance != NULL && same_instance != m) {
-        event->replaced = memory_strdup(same_instance->id);
-        draft_remove(d, same_instance);
-        m = draft_find(d, id);
-    }
-    event->value->joined_epoch = m->value->joined_epoch;
-    describe(d, m, event, m->value->sequence, event->epoch);
-}
-
-/* Lets a restarted static member inherit its predecessor's partitions, without affecting other members. */
-static void replace_static_member(struct draft *d, struct draft_member *m, struct event *event)
-{
-    uint64_t sequence = m->value->sequence;
-    event->change = MEMBER_JOINED;
-    event->replaced = memory_strdup(m->id);
-    m->previous = NULL;
-    m->session = NULL;
-    m->held = &event->owned;
-    event->value->joined_epoch = d->epoch;
-    /* Trust the new process's list of owned partitions, because it cannot receive assignments that were sent
-     * to the old one. */
-    describe(d, m, event, sequence, INT64_MAX);
-}
-
-static bool other_protocol(const struct draft *d)
-{
-    return d->previous != NULL && d->previous->members != NULL &&
-           strcmp(d->previous->protocol, ENGINE_PROTOCOL) != 0;
-}
-
-static bool engine_is_full(const struct engine *e)
-{
-    return e->settings.groups_max != 0 && HASH_COUNT(e->table->groups) >= e->settings.groups_max;
-}
-
-/* Returns true if the join fits within the table's size limit. A join that is no larger than the member entry
- * it updates or replaces always fits. */
-static bool has_capacity(const struct draft *d, const struct draft_member *existing,
-                         const struct event *event)
-{
-    const struct engine *e = d->group->engine;
-    size_t more = growth(member_value_bytes(existing != NULL ? existing->value : NULL),
-                         member_value_bytes(event->value));
-    return more == 0 || e->settings.table_bytes_max == 0 ||
-           e->table->bytes + e->in_flight_bytes + d->added_bytes + more <= e->settings.table_bytes_max;
-}
-
-static void on_join(struct draft *d, struct event *event)
-{
-    struct draft_member *m = draft_find(d, event->member_id);
-    struct draft_member *same_instance = draft_find_instance(d, event->value->instance_id);
-    if (event->mixed || other_protocol(d)) {
-        reject(event, ERR_MIXED_PROTOCOLS, NULL);
-    } else if (m == NULL && event->epoch > 0) {
-        reject(event, ERR_UNKNOWN_MEMBER, NULL);
-    } else if (!has_capacity(d, m != NULL ? m : same_instance, event)) {
-        reject(event, ERR_GROUP_FULL,
-               "the group's coordinator is at its size limit for members: stop consumers and delete unused "
-               "groups, or subscribe by pattern");
-    } else if (m != NULL) {
-        join_again(d, m, same_instance, event);
-    } else if (same_instance != NULL) {
-        replace_static_member(d, same_instance, event);
-    } else if (d->previous == NULL && engine_is_full(d->group->engine)) {
-        reject(event, ERR_INVALID_GROUP, GROUPS_FULL_MESSAGE);
-    } else if (d->count >= d->group->engine->settings.members_max) {
-        reject(event, ERR_GROUP_FULL, NULL);
-    } else {
-        uint64_t sequence = next_sequence(d);
-        event->change = MEMBER_JOINED;
-        event->value->joined_epoch = d->epoch;
-        describe(d, draft_add(d, event->member_id, NULL), event, sequence, INT64_MAX);
-    }
-}
-
-static void on_leave(struct draft *d, struct event *event)
-{
-    struct draft_member *m = event->member_id[0] != '\0' ? draft_find(d, event->member_id)
-                                                         : draft_find_instance(d, event->instance_id);
-    if (m == NULL || other_protocol(d)) {
-        reject(event, ERR_UNKNOWN_MEMBER, NULL);
-        return;
-    }
-    event->change = MEMBER_LEFT;
-    draft_remove(d, m);
-}
 
 static void take_events(struct draft *d, struct engine_transition *transition)
 {
@@ -228,10 +15,7 @@ static void take_events(struct draft *d, struct engine_transition *transition)
         struct event *event = LIST_ITEM(list_first(&d->group->events), struct event, node);
         list_remove(&event->node);
         list_push(&transition->events, &event->node);
-        if (event->kind == EVENT_JOIN)
-            on_join(d, event);
-        else
-            on_leave(d, event);
+        draft_apply(d, event);
     }
 }
 
@@ -276,13 +60,26 @@ static void remove_unauthorized(struct draft *d, struct engine_transition *trans
     }
 }
 
+static void apply_poller_report(const struct draft *d, struct draft_member *m)
+{
+    static const struct partition_set none;
+    if (m->value->is_away || d->group->engine->settings.skips_revocations)
+        m->held = &none;
+    else if (m->held == NULL && m->session != NULL)
+        m->held = &m->session->poller.may_hold;
+    if (m->held != NULL)
+        draft_keep_owned(m, m->held);
+}
+
 static void apply_reports(struct draft *d)
 {
     for (size_t i = 0; i < d->count; i++) {
         struct draft_member *m = &d->members[i];
-        if (m->session != NULL && m->session->reported &&
-            m->session->reported_epoch >= m->share.revoked_epoch)
-            keep_owned(m, &m->session->still_held);
+        if (m->value->polls)
+            apply_poller_report(d, m);
+        else if (m->session != NULL && m->session->reported &&
+                 m->session->reported_epoch >= m->share.revoked_epoch)
+            draft_keep_owned(m, &m->session->still_held);
     }
 }
 
@@ -385,9 +182,7 @@ static bool write_removals(struct draft *d, struct group_records *records)
 
 static void write_group(struct draft *d, bool moved, int64_t wall_ms, struct group_records *records)
 {
-    const char *assignor = d->count > 0          ? d->members[0].value->assignor
-                           : d->previous != NULL ? d->previous->assignor
-                                                 : "";
+    const char *assignor = draft_assignor(d);
     bool was_empty = d->previous != NULL && d->previous->empty_since_ms > 0;
     if (!moved && d->previous != NULL && strcmp(assignor, d->previous->assignor) == 0 &&
         was_empty == (d->count == 0))
@@ -457,7 +252,7 @@ struct engine_transition *engine_transition_build(struct engine_group *g, const 
     list_init(&transition->events);
     draft_begin(&d, g);
     take_events(&d, transition);
-    if (!other_protocol(&d)) {
+    if (!draft_has_other_protocol(&d)) {
         remove_dead(&d, transition, time.now_ms);
         remove_unauthorized(&d, transition, topics);
         apply_reports(&d);

@@ -13,10 +13,35 @@ void member_share_close(struct member_share *s)
     partition_set_close(&s->target);
 }
 
-/* Returns true if the member owns exactly its target assignment. */
-static bool member_share_is_settled(const struct member_share *s)
+bool member_share_is_settled(const struct member_share *s)
 {
     return s->revoking.count == 0 && partition_set_equal(&s->assigned, &s->target);
+}
+
+static void member_value_encode(const Flotilla__MemberValue *value, struct bytes *out)
+{
+    bytes_init(out);
+    flotilla__member_value__pack(value, bytes_extend(out, flotilla__member_value__get_packed_size(value)));
+}
+
+Flotilla__MemberValue *member_value_copy(const Flotilla__MemberValue *value)
+{
+    struct bytes packed;
+    member_value_encode(value, &packed);
+    Flotilla__MemberValue *copy = flotilla__member_value__unpack(NULL, packed.size, packed.data);
+    bytes_close(&packed);
+    return copy;
+}
+
+bool member_value_equal(const Flotilla__MemberValue *a, const Flotilla__MemberValue *b)
+{
+    struct bytes x, y;
+    member_value_encode(a, &x);
+    member_value_encode(b, &y);
+    bool is_equal = x.size == y.size && (x.size == 0 || memcmp(x.data, y.data, x.size) == 0);
+    bytes_close(&x);
+    bytes_close(&y);
+    return is_equal;
 }
 
 /* ---- size accounting ---- */
@@ -35,7 +60,7 @@ size_t member_value_bytes(const Flotilla__MemberValue *value)
     if (value == NULL)
         return 0;
     size_t bytes = MEMBER_BYTES + strlen(value->instance_id) + strlen(value->rack) + strlen(value->pattern) +
-                   strlen(value->user);
+                   strlen(value->regex) + strlen(value->user);
     for (size_t i = 0; i < value->n_topics; i++)
         bytes += TOPIC_NAME_BYTES + strlen(value->topics[i]);
     return bytes;

@@ -31,6 +31,13 @@ struct member_share {
     struct partition_set target;
 };
 void member_share_close(struct member_share *s);
+/* Returns true if the member owns exactly its target assignment. */
+bool member_share_is_settled(const struct member_share *s);
+
+/* Returns a heap copy. Returns NULL if the encoded value fails to decode, because it would then be unreadable
+ * in the log. */
+Flotilla__MemberValue *member_value_copy(const Flotilla__MemberValue *value);
+bool member_value_equal(const Flotilla__MemberValue *a, const Flotilla__MemberValue *b);
 
 struct consumer_member {
     char *id;

@@ -24,6 +24,8 @@ void kafka_join_group(struct request *r);
 void kafka_sync_group(struct request *r);
 void kafka_heartbeat(struct request *r);
 void kafka_leave_group(struct request *r);
+void kafka_consumer_heartbeat(struct request *r);
+void kafka_consumer_describe(struct request *r);
 void kafka_describe_groups(struct request *r);
 void kafka_list_groups(struct request *r);
 void kafka_delete_groups(struct request *r);

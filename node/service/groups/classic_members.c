@@ -2,6 +2,7 @@
 #include "node/service/groups/classic_members.h"
 #include "node/base/memory.h"
 #include "node/service/groups/group_op.h"
+#include "proto/error.h"
 #include "proto/kafka/errors.h"
 
 static void abandon(struct group_req *req, struct coordinator *coordinator)
@@ -89,10 +90,44 @@ void group_classic_heartbeat(const struct session *session, struct classic_membe
     group_req_start(session, &req->base, &op, cb);
 }
 
+/* Kafka's tools remove the members of a native group with the same request. The members are removed one after
+ * the other, because each removal must commit. */
+static void remove_next_native(struct classic_members_req *req, struct coordinator *coordinator)
+{
+    while (req->removed < req->count && req->members[req->removed].member_id == NULL)
+        req->members[req->removed++].error = KAFKA_ERR_UNKNOWN_MEMBER_ID;
+    if (req->removed == req->count) {
+        group_req_finish(&req->base, 0);
+        return;
+    }
+    const struct classic_member_ref *m = &req->members[req->removed];
+    coordinator_leave(coordinator, req->base.group, m->member_id,
+                      m->instance_id != NULL ? m->instance_id : "", &req->base);
+}
+
+static void on_native_removed(struct group_req *base, int status, const char *message, int64_t epoch)
+{
+    struct classic_members_req *req = container_of(base, struct classic_members_req, base);
+    struct partition *partition = group_req_partition(base);
+    (void)message, (void)epoch;
+    if (status != 0 && status != ERR_UNKNOWN_MEMBER) {
+        group_req_finish(base, status);
+    } else if (partition == NULL) {
+        group_req_finish(base, ERR_NOT_LEADER);
+    } else {
+        req->members[req->removed++].error = kafka_error_from(status);
+        remove_next_native(req, coordinator_of(partition));
+    }
+}
+
 static void run_leave(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
 {
     struct classic_members_req *req = container_of(base, struct classic_members_req, base);
     (void)partition;
+    if (coordinator_is_native(coordinator, base->group)) {
+        remove_next_native(req, coordinator);
+        return;
+    }
     for (size_t i = 0; i < req->count; i++) {
         struct classic_member_ref *m = &req->members[i];
         m->error = KAFKA_ERR_UNKNOWN_MEMBER_ID;
@@ -105,6 +140,7 @@ static void run_leave(struct group_req *base, struct partition *partition, struc
 
 void group_classic_leave(const struct session *session, struct classic_members_req *req, group_cb cb)
 {
-    static const struct group_op op = {.operation = ACL_READ, .run = run_leave};
+    static const struct group_op op = {
+        .operation = ACL_READ, .run = run_leave, .responded = on_native_removed};
     group_req_start(session, &req->base, &op, cb);
 }

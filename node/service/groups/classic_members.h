@@ -40,8 +40,10 @@ struct classic_members_req {
     struct group_req base;
     struct classic_member_ref *members;
     size_t count;
+    size_t removed; /* Private. */
 };
 void group_classic_heartbeat(const struct session *session, struct classic_members_req *req, group_cb cb);
+/* Also removes members of a native group. */
 void group_classic_leave(const struct session *session, struct classic_members_req *req, group_cb cb);
 
 #endif

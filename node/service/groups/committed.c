@@ -46,10 +46,27 @@ static struct offsets_commit_req *create_commit(struct group_req *base)
     return commit;
 }
 
+/* Returns Kafka's error code if the status rejects a Kafka client of a native group, and otherwise none. */
+static int16_t poller_error(const struct group_commit_req *req, int status)
+{
+    if (status == ERR_UNKNOWN_MEMBER || status == ERR_GROUP_NOT_EMPTY)
+        return KAFKA_ERR_UNKNOWN_MEMBER_ID;
+    if (status != ERR_FENCED_MEMBER && status != ERR_FENCED_EPOCH)
+        return KAFKA_ERR_NONE;
+    /* Producers know only the errors of classic groups. */
+    return is_transactional(req) ? KAFKA_ERR_ILLEGAL_GENERATION : KAFKA_ERR_STALE_MEMBER_EPOCH;
+}
+
 static void on_committed(struct offsets_commit_req *commit, int status)
 {
     struct group_req *base = commit->data;
+    struct group_commit_req *req = container_of(base, struct group_commit_req, base);
     base->message = commit->message;
+    if (req->classic_member != NULL && poller_error(req, status) != KAFKA_ERR_NONE) {
+        req->classic_member->error = poller_error(req, status);
+        req->accepted = false;
+        status = 0;
+    }
     group_req_finish(base, status);
     free(commit);
 }
@@ -67,32 +84,38 @@ static void run_native_commit(struct group_req *base, struct partition *partitio
                           req->offsets, req->count, on_committed);
 }
 
-static int16_t check_classic_member(const struct group_commit_req *req, struct coordinator *coordinator)
+static int16_t check_kafka_member(const struct group_commit_req *req, struct coordinator *coordinator,
+                                  bool is_native)
 {
     const struct classic_member_ref *m = req->classic_member;
     if (m->member_id == NULL)
         return KAFKA_ERR_UNKNOWN_MEMBER_ID;
     if (is_transactional(req) && m->generation < 0 && m->member_id[0] == '\0' && m->instance_id == NULL)
         return KAFKA_ERR_NONE;
+    if (is_native && (m->generation >= 0 || m->member_id[0] != '\0'))
+        return poller_error(
+            req, coordinator_check_poller(coordinator, req->base.group, m->member_id, m->generation));
     int16_t error = classic_coordinator_check_commit(coordinator_classic(coordinator), req->base.group,
                                                      m->member_id, m->instance_id, m->generation);
     /* A producer cannot rejoin the group. The next owner waits for the outcome of the transaction. */
     return is_transactional(req) && error == KAFKA_ERR_REBALANCE_IN_PROGRESS ? KAFKA_ERR_NONE : error;
 }
 
-static void run_classic_commit(struct group_req *base, struct partition *partition,
-                               struct coordinator *coordinator)
+static void run_kafka_commit(struct group_req *base, struct partition *partition,
+                             struct coordinator *coordinator)
 {
     struct group_commit_req *req = container_of(base, struct group_commit_req, base);
     struct classic_member_ref *member = req->classic_member;
-    member->error = check_classic_member(req, coordinator);
+    bool is_native = coordinator_is_native(coordinator, base->group);
+    member->error = check_kafka_member(req, coordinator, is_native);
     req->accepted = member->error == KAFKA_ERR_NONE;
     if (!req->accepted || req->count == 0)
         group_req_finish(base, 0);
     else if (req->count > OFFSETS_COMMIT_MAX)
         group_req_finish(base, ERR_TOO_LARGE);
     else
-        offsets_commit(partition, create_commit(base), base->group, req->offsets, req->count, on_committed);
+        offsets_commit_as(partition, create_commit(base), base->group, is_native ? member->member_id : "",
+                          member->generation, req->offsets, req->count, on_committed);
 }
 
 void group_commit_offsets(const struct session *session, struct group_commit_req *req, group_cb cb)
@@ -102,7 +125,7 @@ void group_commit_offsets(const struct session *session, struct group_commit_req
     static const struct group_op classic = {.operation = ACL_READ,
                                             .authorize_topics = authorize_commit,
                                             .name_rule = GROUP_NAME_MAY_BE_EMPTY,
-                                            .run = run_classic_commit};
+                                            .run = run_kafka_commit};
     int denial = is_transactional(req)
                      ? authorize(session, ACL_WRITE, ACL_TRANSACTIONAL_ID, req->transaction.transactional_id)
                      : 0;
@@ -165,8 +188,13 @@ static bool selects_pending_offset(const struct group_read_req *req)
 
 static void read_offsets(struct group_read_req *req)
 {
-    group_req_finish(&req->base,
-                     req->requires_stable && selects_pending_offset(req) ? ERR_UNSTABLE_OFFSET : 0);
+    const struct coordinator *coordinator = coordinator_of(req->partition);
+    int status = 0;
+    if (req->member_id != NULL && coordinator_is_native(coordinator, req->base.group))
+        status = coordinator_check_poller(coordinator, req->base.group, req->member_id, req->member_epoch);
+    if (status == 0 && req->requires_stable && selects_pending_offset(req))
+        status = ERR_UNSTABLE_OFFSET;
+    group_req_finish(&req->base, status);
 }
 
 static int authorize_read(struct group_req *base)

@@ -15,8 +15,8 @@ struct group_commit_req {
     /* Set by the caller. */
     const struct offset_commit *offsets;
     size_t count;
-    /* The committing member of a classic group, or NULL. If the member is rejected, its `error` is set,
-     * nothing is committed, and the callback's status is 0. */
+    /* The committing Kafka client, or NULL. In a native group, its generation is its member epoch. If the
+     * member is rejected, its `error` is set, nothing is committed, and the callback's status is 0. */
     struct classic_member_ref *classic_member;
     /* Used if `classic_member` is NULL: the id of a native member, or "" for a client outside the group. */
     const char *member_id;
@@ -50,6 +50,10 @@ struct group_read_req {
      * selected offsets. A consumer that takes over a partition needs this, or it would process records twice.
      */
     bool requires_stable;
+    /* Set by a member that polls, to fail with ERR_UNKNOWN_MEMBER or ERR_FENCED_EPOCH if its membership has
+     * ended. NULL for other callers. */
+    const char *member_id;
+    int64_t member_epoch;
     const struct group_description *description; /* The result of group_describe (inspect.h). */
 
     /* Private. */

@@ -25,6 +25,8 @@ struct group_op {
     bool defers_start;
     /* Executes the call, and ends it with group_req_finish, immediately or later. */
     void (*run)(struct group_req *req, struct partition *partition, struct coordinator *coordinator);
+    /* Receives the result of coordinator_join or coordinator_leave, if the call uses one of them. */
+    void (*responded)(struct group_req *req, int status, const char *message, int64_t epoch);
     /* Makes the coordinator drop its reference to a request that waits there. NULL if the call never waits at
      * the coordinator. */
     void (*abandon)(struct group_req *req, struct coordinator *coordinator);
@@ -53,7 +55,8 @@ void group_confirm_read(struct group_req *base, struct partition *partition, str
 
 /* The callbacks through which the coordinators respond and push assignments (struct groups_options). */
 bool native_members_push(void *data, struct engine_connection *connection, const struct engine_push *push);
-void native_members_respond(void *data, void *request, int status, const char *message, int64_t epoch);
+void group_req_responded(void *data, void *request, int status, const char *message, int64_t epoch);
+void polling_members_polled(void *data, struct engine_poll *poll, int status, const char *message);
 void classic_members_joined(void *data, void *request, const struct classic_joined *result);
 void classic_members_synced(void *data, void *request, const struct classic_synced *result);
 

@@ -72,6 +72,13 @@ void group_req_finish(struct group_req *req, int status)
     router_finish(&req->call, status);
 }
 
+void group_req_responded(void *data, void *request, int status, const char *message, int64_t epoch)
+{
+    struct group_req *req = request;
+    (void)data;
+    req->op->responded(req, status, message, epoch);
+}
+
 bool group_req_found_loading_coordinator(const struct group_req *req)
 {
     return req->call.route.leader_id == req->service->config->node_id;

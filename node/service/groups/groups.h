@@ -8,6 +8,7 @@
  *   committed.h        commit and fetch offsets; delete offsets and groups
  *   inspect.h          list and describe groups
  *   native_members.h   membership with server-side assignment
+ *   polling_members.h  the same in Kafka's ConsumerGroupHeartbeat protocol
  *   classic_members.h  membership in Kafka's JoinGroup and SyncGroup protocol
  *
  * The caller owns the request, which starts out zeroed. The request and everything that it points to stay in

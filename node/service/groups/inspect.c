@@ -191,7 +191,9 @@ static void describe_native(struct group_read_req *req, const struct coordinator
             .rack = m->value->rack,
             .topics = (const char *const *)m->value->topics,
             .topic_count = m->value->n_topics,
-            .pattern = m->value->pattern,
+            .pattern = m->value->polls ? m->value->regex : m->value->pattern,
+            .polls = m->value->polls,
+            .is_away = m->value->is_away,
             .assigned = &m->share.assigned,
             .target = &m->share.target};
     }

@@ -43,7 +43,9 @@ struct group_member_view {
     const char *rack;
     const char *const *topics;
     size_t topic_count;
-    const char *pattern;
+    const char *pattern; /* A glob, or the regular expression of a member that polls. */
+    bool polls;
+    bool is_away; /* True if a static member has stopped, and its partitions wait for its successor. */
     const struct partition_set *assigned;
     const struct partition_set *target;
 

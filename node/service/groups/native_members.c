@@ -5,14 +5,12 @@
 #include "node/coordinator/native/assignor.h"
 #include "node/service/groups/coordinators.h"
 #include "node/service/groups/group_op.h"
+#include "node/service/groups/member_rules.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
 
 enum {
-    LABEL_MAX_BYTES = 255, /* Limit on an instance id or a rack name. */
-    SUBSCRIPTION_TOPICS_MAX = 1000,
-    SUBSCRIPTION_MAX_BYTES = 64 * 1024,
     TIMEOUT_MIN_MS = 100,
     TIMEOUT_MAX_MS = 60 * 60 * 1000,
 };
@@ -45,10 +43,9 @@ bool native_members_push(void *data, struct engine_connection *connection, const
     return channel->push(channel, &denial);
 }
 
-void native_members_respond(void *data, void *request, int status, const char *message, int64_t epoch)
+static void on_responded(struct group_req *base, int status, const char *message, int64_t epoch)
 {
-    struct member_req *req = request;
-    (void)data;
+    struct member_req *req = container_of(base, struct member_req, base);
     snprintf(req->message, sizeof(req->message), "%s", message != NULL ? message : "");
     req->base.message = req->message;
     req->epoch = epoch;
@@ -56,15 +53,6 @@ void native_members_respond(void *data, void *request, int status, const char *m
 }
 
 /* ---- join ---- */
-
-static bool member_id_is_valid(const char *id)
-{
-    size_t size = strlen(id);
-    for (size_t i = 0; i < size; i++)
-        if (id[i] < '!' || id[i] > '~')
-            return false;
-    return size >= 1 && size <= GROUP_MEMBER_ID_MAX;
-}
 
 static bool timeout_is_valid(uint32_t ms)
 {
@@ -74,17 +62,14 @@ static bool timeout_is_valid(uint32_t ms)
 /* Returns an error message, or NULL if the subscription is valid. */
 static const char *check_subscription(const struct member_spec *spec)
 {
-    size_t bytes = 0;
     if (spec->topic_count == 0 && spec->pattern[0] == '\0')
         return "topics or a pattern must be given";
-    if (spec->topic_count > SUBSCRIPTION_TOPICS_MAX || strlen(spec->pattern) > TOPIC_NAME_MAX)
-        return "a member subscribes to at most 1000 topics, and a pattern of at most 249 bytes";
-    for (size_t i = 0; i < spec->topic_count; i++) {
+    if (strlen(spec->pattern) > TOPIC_NAME_MAX)
+        return "a pattern has at most 249 bytes";
+    for (size_t i = 0; i < spec->topic_count; i++)
         if (topic_name_check(spec->topics[i]) != 0)
             return "a topic's name is invalid";
-        bytes += strlen(spec->topics[i]);
-    }
-    return bytes <= SUBSCRIPTION_MAX_BYTES ? NULL : "the topic names exceed 64 KiB in total";
+    return member_check_topics(spec->topics, spec->topic_count);
 }
 
 /* Returns an error message, or NULL if the request is valid. */
@@ -98,7 +83,7 @@ static const char *check_join(const struct member_req *req)
         return problem;
     if (req->epoch < 0)
         return "member_epoch is negative";
-    if (strlen(spec->instance_id) > LABEL_MAX_BYTES || strlen(spec->rack) > LABEL_MAX_BYTES)
+    if (strlen(spec->instance_id) > MEMBER_LABEL_MAX_BYTES || strlen(spec->rack) > MEMBER_LABEL_MAX_BYTES)
         return "instance_id and rack have at most 255 bytes";
     if (assignor_find(spec->assignor) == NULL)
         return "assignor must be sticky, range or round-robin";
@@ -108,8 +93,7 @@ static const char *check_join(const struct member_req *req)
     return NULL;
 }
 
-/* Returns a heap copy of the member's record. Returns NULL if the encoded record fails to decode, because it
- * would then be unreadable in the log. */
+/* Returns a heap copy of the member's record, or NULL as member_value_copy does. */
 static Flotilla__MemberValue *create_member_value(const struct session *session,
                                                   const struct member_spec *spec)
 {
@@ -129,14 +113,7 @@ static Flotilla__MemberValue *create_member_value(const struct session *session,
     value.session_timeout_ms = spec->session_timeout_ms;
     value.grace_ms = spec->grace_ms;
     value.revocation_timeout_ms = spec->revocation_timeout_ms;
-
-    struct bytes packed;
-    bytes_init(&packed);
-    size_t size = flotilla__member_value__get_packed_size(&value);
-    flotilla__member_value__pack(&value, bytes_extend(&packed, size));
-    Flotilla__MemberValue *copy = flotilla__member_value__unpack(NULL, size, packed.data);
-    bytes_close(&packed);
-    return copy;
+    return member_value_copy(&value);
 }
 
 static void run_join(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
@@ -147,7 +124,7 @@ static void run_join(struct group_req *base, struct partition *partition, struct
                                .epoch = req->epoch,
                                .value = create_member_value(base->session, &req->spec),
                                .connection = &req->channel->connection,
-                               .request = req};
+                               .request = base};
     (void)partition;
     if (join.value == NULL) {
         base->message = "a string is not valid UTF-8";
@@ -172,17 +149,16 @@ static uint32_t heartbeat_interval_ms(const struct node_config *config, const st
 static int authorize_subscription(struct group_req *base)
 {
     const struct member_spec *spec = &container_of(base, struct member_req, base)->spec;
-    int denial = 0;
-    for (size_t i = 0; i < spec->topic_count && denial == 0; i++)
-        denial = authorize(base->session, ACL_DESCRIBE, ACL_TOPIC, spec->topics[i]);
-    return denial;
+    return member_authorize_topics(base->session, spec->topics, spec->topic_count);
 }
 
 void group_join(const struct session *session, struct member_req *req, struct member_channel *channel,
                 group_cb cb)
 {
-    static const struct group_op op = {
-        .operation = ACL_READ, .authorize_topics = authorize_subscription, .run = run_join};
+    static const struct group_op op = {.operation = ACL_READ,
+                                       .authorize_topics = authorize_subscription,
+                                       .run = run_join,
+                                       .responded = on_responded};
     const char *problem = check_join(req);
     if (problem != NULL) {
         group_req_reject(session, &req->base, ERR_INVALID_ARGUMENT, problem, cb);
@@ -214,12 +190,12 @@ static void run_leave(struct group_req *base, struct partition *partition, struc
 {
     struct member_req *req = container_of(base, struct member_req, base);
     (void)partition;
-    coordinator_leave(coordinator, base->group, req->member_id, req->spec.instance_id, req);
+    coordinator_leave(coordinator, base->group, req->member_id, req->spec.instance_id, base);
 }
 
 void group_leave(const struct session *session, struct member_req *req, group_cb cb)
 {
-    static const struct group_op op = {.operation = ACL_READ, .run = run_leave};
+    static const struct group_op op = {.operation = ACL_READ, .run = run_leave, .responded = on_responded};
     if (req->member_id[0] == '\0' && req->spec.instance_id[0] == '\0')
         group_req_reject(session, &req->base, ERR_INVALID_ARGUMENT, "member_id or instance_id must be given",
                          cb);

@@ -84,7 +84,8 @@ static bool should_yield(void *data)
     return ((struct world *)data)->should_yield;
 }
 
-static const struct engine_effects effects = {on_replicate, on_response, on_push, on_note, should_yield};
+static const struct engine_effects effects = {on_replicate, on_response,  on_push,
+                                              on_note,      should_yield, NULL};
 
 /* ---- the world ---- */
 

@@ -25,9 +25,6 @@ static void check_type(const struct kafka_type *type, int depth)
             assert_true(f->tag > last_tag);
             last_tag = f->tag;
         }
-        /* An optional field must be tagged or nullable, because otherwise its absence cannot be encoded. */
-        if (f->kind == KAFKA_KIND_OPTIONAL)
-            assert_true(kafka_field_is_tagged(f) || f->nullable_since <= f->since);
         if (f->of != NULL)
             check_type(f->of(), depth + 1);
     }

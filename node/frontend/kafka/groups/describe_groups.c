@@ -8,11 +8,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-static struct kafka_string copy(struct request *r, const char *text)
-{
-    return kafka_string_of(arena_strndup(&r->arena, text, strlen(text)));
-}
-
 static struct kafka_bytes copy_bytes(struct request *r, struct classic_bytes b)
 {
     const char *data = arena_strndup(&r->arena, b.size > 0 ? b.data : "", b.size);
@@ -79,10 +74,11 @@ static void encode_member(struct request *r, const struct group_summary *group,
                           const struct group_member_view *from,
                           struct kafka_describe_groups_response_member *m)
 {
-    m->member_id = copy(r, from->id);
-    m->group_instance_id = from->instance_id != NULL ? copy(r, from->instance_id) : kafka_string_null();
-    m->client_id = copy(r, from->client_id);
-    m->client_host = copy(r, from->host);
+    m->member_id = kafka_copy_text(r, from->id);
+    m->group_instance_id =
+        from->instance_id != NULL ? kafka_copy_text(r, from->instance_id) : kafka_string_null();
+    m->client_id = kafka_copy_text(r, from->client_id);
+    m->client_host = kafka_copy_text(r, from->host);
     if (group->kind != GROUP_KIND_CLASSIC) {
         m->member_metadata = encode_subscription(r, from);
         m->member_assignment = encode_assignment(r, from->assigned);
@@ -98,9 +94,11 @@ static void encode_group(struct request *r, const struct group_description *desc
                          struct kafka_describe_groups_response_group *g)
 {
     const struct group_summary *group = &description->summary;
-    g->group_state = kafka_string_of(kafka_group_state(group->phase));
-    g->protocol_type = copy(r, kafka_group_protocol_type(group));
-    g->protocol_data = copy(r, has_protocol(group) ? group->assignor : "");
+    /* Clients of this API know only the states of classic groups. */
+    enum group_phase phase = group->phase == GROUP_PHASE_RECONCILING ? GROUP_PHASE_PREPARING : group->phase;
+    g->group_state = kafka_string_of(kafka_group_state(phase));
+    g->protocol_type = kafka_copy_text(r, kafka_group_protocol_type(group));
+    g->protocol_data = kafka_copy_text(r, has_protocol(group) ? group->assignor : "");
     g->members.items = KAFKA_NEW(&r->arena, describe_groups_response_member, group->member_count);
     for (size_t i = 0; i < group->member_count && g->members.items != NULL; i++)
         encode_member(r, group, &description->members[i], &g->members.items[g->members.count++]);

@@ -105,10 +105,42 @@ struct classic_member_ref kafka_member_ref(struct request *r, struct kafka_strin
     return ref;
 }
 
+struct kafka_string kafka_copy_text(struct request *r, const char *text)
+{
+    return kafka_string_of(arena_strndup(&r->arena, text, strlen(text)));
+}
+
+static size_t partitions_of_topic(const struct partition_set *set, size_t first)
+{
+    size_t end = first + 1;
+    while (end < set->count &&
+           memcmp(set->items[end].topic_id, set->items[first].topic_id, TOPIC_ID_SIZE) == 0)
+        end++;
+    return end - first;
+}
+
+int32_t *kafka_copy_partitions(struct request *r, const struct partition_set *set, size_t first,
+                               int32_t *count)
+{
+    *count = (int32_t)partitions_of_topic(set, first);
+    int32_t *numbers = arena_alloc(&r->arena, (size_t)*count * sizeof(*numbers));
+    for (size_t i = 0; numbers != NULL && i < (size_t)*count; i++)
+        numbers[i] = (int32_t)set->items[first + i].partition;
+    return numbers;
+}
+
+size_t kafka_count_topics(const struct partition_set *set)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < set->count; i += partitions_of_topic(set, i))
+        count++;
+    return count;
+}
+
 const char *kafka_group_state(enum group_phase phase)
 {
     static const char *const states[] = {[GROUP_PHASE_EMPTY] = "Empty",
-                                         [GROUP_PHASE_RECONCILING] = "PreparingRebalance",
+                                         [GROUP_PHASE_RECONCILING] = "Reconciling",
                                          [GROUP_PHASE_PREPARING] = "PreparingRebalance",
                                          [GROUP_PHASE_COMPLETING] = "CompletingRebalance",
                                          [GROUP_PHASE_STABLE] = "Stable"};

@@ -45,8 +45,14 @@ void group_batch_release(struct group_batch *batch);
 struct classic_member_ref kafka_member_ref(struct request *r, struct kafka_string member_id,
                                            struct kafka_string instance_id, int32_t generation);
 
-/* Kafka's tools see every group as a classic one. These functions return its state, such as "Stable", and its
- * protocol type. */
+/* These two functions copy into the arena. The caller must check whether it has run out. */
+struct kafka_string kafka_copy_text(struct request *r, const char *text);
+/* Returns the partition numbers of the topic that begins at `set->items[first]`, and stores their count. */
+int32_t *kafka_copy_partitions(struct request *r, const struct partition_set *set, size_t first,
+                               int32_t *count);
+size_t kafka_count_topics(const struct partition_set *set);
+
+/* These functions return Kafka's names for a group's state, such as "Stable", and for its protocol type. */
 const char *kafka_group_state(enum group_phase phase);
 const char *kafka_group_protocol_type(const struct group_summary *group);
 

@@ -5,11 +5,10 @@
 #include <string.h>
 #include <strings.h>
 
-static const char group_type[] = "classic"; /* Every group is reported with this type. */
-
 struct listing {
     struct request *request;
-    bool wants[GROUP_PHASE_STABLE + 1]; /* True for each phase that passes the request's filters. */
+    bool wants[GROUP_PHASE_STABLE + 1]; /* True for each phase that passes the request's filter. */
+    bool wants_classic, wants_consumer;
     struct kafka_list_groups_response_group *groups; /* Allocated in the arena. */
     size_t count, capacity;
     bool full;
@@ -40,7 +39,8 @@ static bool is_in(const struct kafka_string *list, int32_t count, const char *va
 static void add_group(void *data, const struct group_summary *group)
 {
     struct listing *l = data;
-    if (!l->wants[group->phase])
+    bool is_consumer = group->kind == GROUP_KIND_NATIVE;
+    if (!l->wants[group->phase] || !(is_consumer ? l->wants_consumer : l->wants_classic))
         return;
     l->full = l->full || (l->count == l->capacity && !grow(l));
     if (l->full)
@@ -49,7 +49,7 @@ static void add_group(void *data, const struct group_summary *group)
     g->group_id = kafka_string_of(group->name);
     g->protocol_type = kafka_string_of(kafka_group_protocol_type(group));
     g->group_state = kafka_string_of(kafka_group_state(group->phase));
-    g->group_type = kafka_string_of(group_type);
+    g->group_type = kafka_string_of(is_consumer ? "consumer" : "classic");
 }
 
 void kafka_list_groups(struct request *r)
@@ -57,10 +57,10 @@ void kafka_list_groups(struct request *r)
     const struct kafka_list_groups_request *m = r->message;
     struct kafka_list_groups_response response = kafka_list_groups_response_default;
     struct listing l = {.request = r};
-    bool wants_type = is_in(m->types_filter.items, m->types_filter.count, group_type);
+    l.wants_classic = is_in(m->types_filter.items, m->types_filter.count, "classic");
+    l.wants_consumer = is_in(m->types_filter.items, m->types_filter.count, "consumer");
     for (enum group_phase phase = GROUP_PHASE_EMPTY; phase <= GROUP_PHASE_STABLE; phase++)
-        l.wants[phase] =
-            wants_type && is_in(m->states_filter.items, m->states_filter.count, kafka_group_state(phase));
+        l.wants[phase] = is_in(m->states_filter.items, m->states_filter.count, kafka_group_state(phase));
 
     if (group_list(request_session(r), add_group, &l) != 0)
         response.error_code = KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;

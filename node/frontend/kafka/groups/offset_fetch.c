@@ -239,9 +239,21 @@ static void on_fetched(struct group_req *base, int status)
     if (status == 0)
         read_offsets(g);
     else
-        set_error(g, kafka_group_error(base, status));
+        set_error(g, status == ERR_FENCED_EPOCH ? KAFKA_ERR_STALE_MEMBER_EPOCH
+                                                : kafka_group_error(base, status));
     batch->full |= g->full;
     group_batch_release(batch);
+}
+
+/* Only the consumers of KIP-848 identify themselves. */
+static void name_member(struct fetch_group *g)
+{
+    struct kafka_string id = g->requested->member_id;
+    if (kafka_string_is_empty(id) && g->requested->member_epoch < 0)
+        return;
+    const char *text = kafka_string_is_empty(id) ? NULL : kafka_request_text(g->request, id);
+    g->req.member_id = text != NULL ? text : "";
+    g->req.member_epoch = g->requested->member_epoch;
 }
 
 void kafka_offset_fetch(struct request *r)
@@ -266,6 +278,8 @@ void kafka_offset_fetch(struct request *r)
         g->requested = requested;
         g->result = &call->results[i];
         g->result->group_id = requested->group_id;
+        if (!is_single)
+            name_member(g);
         group_fetch_offsets(request_session(r), &g->req, on_fetched);
     }
     group_batch_release(&call->batch);

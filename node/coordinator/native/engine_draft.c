@@ -1,0 +1,278 @@
+/* The draft of a transition: a working copy of a group, and the effect of each event on its membership. */
+#include "node/base/memory.h"
+#include "node/coordinator/native/engine_internal.h"
+#include "proto/error.h"
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- the draft ---- */
+
+static struct draft_member *draft_add(struct draft *d, const char *id, const Flotilla__MemberValue *value)
+{
+    if (d->count == d->capacity) {
+        d->capacity = d->capacity == 0 ? 8 : d->capacity * 2;
+        d->members = memory_realloc(d->members, d->capacity * sizeof(d->members[0]));
+    }
+    struct draft_member *m = &d->members[d->count++];
+    *m = (struct draft_member){.id = id, .value = value};
+    return m;
+}
+
+static void share_copy(struct member_share *to, const struct member_share *from)
+{
+    *to = *from;
+    partition_set_copy(&to->assigned, &from->assigned);
+    partition_set_copy(&to->revoking, &from->revoking);
+    partition_set_copy(&to->target, &from->target);
+}
+
+static int compare_sequence(const void *a, const void *b)
+{
+    const struct draft_member *x = a, *y = b;
+    if (x->value->sequence != y->value->sequence)
+        return x->value->sequence < y->value->sequence ? -1 : 1;
+    return strcmp(x->id, y->id);
+}
+
+void draft_begin(struct draft *d, struct engine_group *g)
+{
+    const struct consumer_group *previous = group_table_find(g->engine->table, g->name);
+    *d = (struct draft){.group = g,
+                        .previous = previous,
+                        .epoch = (previous != NULL ? previous->epoch : 0) + 1,
+                        .retarget = g->retarget};
+    for (const struct consumer_member *m = previous != NULL ? previous->members : NULL; m != NULL;
+         m = m->hh.next) {
+        if (m->value == NULL)
+            continue;
+        struct draft_member *to = draft_add(d, m->id, m->value);
+        to->previous = m;
+        to->session = session_find(g, m->id);
+        share_copy(&to->share, &m->share);
+    }
+    if (d->count > 0)
+        qsort(d->members, d->count, sizeof(d->members[0]), compare_sequence);
+}
+
+void draft_end(struct draft *d)
+{
+    for (size_t i = 0; i < d->count; i++)
+        member_share_close(&d->members[i].share);
+    free(d->members);
+}
+
+struct draft_member *draft_find(struct draft *d, const char *id)
+{
+    for (size_t i = 0; i < d->count; i++)
+        if (strcmp(d->members[i].id, id) == 0)
+            return &d->members[i];
+    return NULL;
+}
+
+static struct draft_member *draft_find_instance(struct draft *d, const char *instance_id)
+{
+    for (size_t i = 0; i < d->count && instance_id[0] != '\0'; i++)
+        if (strcmp(d->members[i].value->instance_id, instance_id) == 0)
+            return &d->members[i];
+    return NULL;
+}
+
+void draft_remove(struct draft *d, struct draft_member *m)
+{
+    member_share_close(&m->share);
+    size_t after = (size_t)(&d->members[d->count] - (m + 1));
+    memmove(m, m + 1, after * sizeof(*m));
+    d->count--;
+    d->retarget = true;
+}
+
+/* ---- events ---- */
+
+static void reject(struct event *event, int status, const char *message)
+{
+    event->status = status;
+    event->message = message;
+}
+
+void draft_keep_owned(struct draft_member *m, const struct partition_set *owned)
+{
+    struct partition_set kept = {0};
+    partition_set_common(&m->share.revoking, owned, &kept);
+    partition_set_move(&m->share.revoking, &kept);
+}
+
+/* Updates a member from a join request. `seen` is the last epoch that the member has received. If that
+ * predates the latest revocation, its list of owned partitions is ignored, because an assignment still in
+ * flight may give it more. */
+static void describe(struct draft *d, struct draft_member *m, struct event *event, uint64_t sequence,
+                     int64_t seen)
+{
+    event->value->sequence = sequence;
+    d->added_bytes += growth(member_value_bytes(m->value), member_value_bytes(event->value));
+    m->id = event->member_id;
+    m->value = event->value;
+    m->described = true;
+    if (seen >= m->share.revoked_epoch)
+        draft_keep_owned(m, &event->owned);
+    d->retarget = true;
+}
+
+static uint64_t next_sequence(const struct draft *d)
+{
+    return d->count > 0 ? d->members[d->count - 1].value->sequence + 1 : 1;
+}
+
+static void join_again(struct draft *d, struct draft_member *m, struct draft_member *same_instance,
+                       struct event *event)
+{
+    const char *id = m->id;
+    event->change = MEMBER_RETURNED;
+    if (same_instance != NULL && same_instance != m) {
+        event->replaced = memory_strdup(same_instance->id);
+        draft_remove(d, same_instance);
+        m = draft_find(d, id);
+    }
+    event->value->joined_epoch = m->value->joined_epoch;
+    if (event->poll != NULL)
+        m->held = &event->owned;
+    describe(d, m, event, m->value->sequence, event->epoch);
+}
+
+/* Lets a restarted static member inherit its predecessor's partitions, without affecting other members. */
+static void replace_static_member(struct draft *d, struct draft_member *m, struct event *event)
+{
+    uint64_t sequence = m->value->sequence;
+    event->change = MEMBER_JOINED;
+    event->replaced = memory_strdup(m->id);
+    m->previous = NULL;
+    m->session = NULL;
+    m->held = &event->owned;
+    event->value->joined_epoch = d->epoch;
+    /* Trust the new process's list of owned partitions, because it cannot receive assignments that were sent
+     * to the old one. */
+    describe(d, m, event, sequence, INT64_MAX);
+}
+
+bool draft_has_other_protocol(const struct draft *d)
+{
+    return d->previous != NULL && d->previous->members != NULL &&
+           strcmp(d->previous->protocol, ENGINE_PROTOCOL) != 0;
+}
+
+static bool engine_is_full(const struct engine *e)
+{
+    return e->settings.groups_max != 0 && HASH_COUNT(e->table->groups) >= e->settings.groups_max;
+}
+
+/* Returns true if the join fits within the table's size limit. A join that is no larger than the member entry
+ * it updates or replaces always fits. */
+static bool has_capacity(const struct draft *d, const struct draft_member *existing,
+                         const struct event *event)
+{
+    const struct engine *e = d->group->engine;
+    size_t more = growth(member_value_bytes(existing != NULL ? existing->value : NULL),
+                         member_value_bytes(event->value));
+    return more == 0 || e->settings.table_bytes_max == 0 ||
+           e->table->bytes + e->in_flight_bytes + d->added_bytes + more <= e->settings.table_bytes_max;
+}
+
+/* A native member takes over an instance id at any time. Kafka's protocol requires a release first. */
+static bool may_take_instance(const struct draft_member *holder, const struct event *event)
+{
+    return event->poll == NULL || holder->value->is_away || strcmp(holder->id, event->member_id) == 0;
+}
+
+static void reject_for_size(struct event *event)
+{
+    reject(event, ERR_GROUP_FULL,
+           "the group's coordinator is at its size limit for members: stop consumers and delete unused "
+           "groups, or subscribe by pattern");
+}
+
+static void on_join(struct draft *d, struct event *event)
+{
+    struct draft_member *m = draft_find(d, event->member_id);
+    struct draft_member *same_instance = draft_find_instance(d, event->value->instance_id);
+    if (event->mixed || draft_has_other_protocol(d)) {
+        reject(event, ERR_MIXED_PROTOCOLS, NULL);
+    } else if (m == NULL && event->epoch > 0) {
+        reject(event, ERR_UNKNOWN_MEMBER, NULL);
+    } else if (m != NULL && m->value->polls != event->value->polls) {
+        reject(event, ERR_INVALID_ARGUMENT, "a member that uses another protocol has this member id");
+    } else if (same_instance != NULL && !may_take_instance(same_instance, event)) {
+        reject(event, ERR_INSTANCE_IN_USE, NULL);
+    } else if (!has_capacity(d, m != NULL ? m : same_instance, event)) {
+        reject_for_size(event);
+    } else if (m != NULL) {
+        join_again(d, m, same_instance, event);
+    } else if (same_instance != NULL) {
+        replace_static_member(d, same_instance, event);
+    } else if (d->previous == NULL && engine_is_full(d->group->engine)) {
+        reject(event, ERR_INVALID_GROUP, GROUPS_FULL_MESSAGE);
+    } else if (d->count >= d->group->engine->settings.members_max) {
+        reject(event, ERR_GROUP_FULL, NULL);
+    } else {
+        uint64_t sequence = next_sequence(d);
+        event->change = MEMBER_JOINED;
+        event->value->joined_epoch = d->epoch;
+        describe(d, draft_add(d, event->member_id, NULL), event, sequence, INT64_MAX);
+    }
+}
+
+static void on_leave(struct draft *d, struct event *event)
+{
+    struct draft_member *m = event->member_id[0] != '\0' ? draft_find(d, event->member_id)
+                                                         : draft_find_instance(d, event->instance_id);
+    if (m == NULL || draft_has_other_protocol(d)) {
+        reject(event, ERR_UNKNOWN_MEMBER, NULL);
+        return;
+    }
+    event->change = MEMBER_LEFT;
+    draft_remove(d, m);
+}
+
+/* Checks that the sender of a poll other than a join is the member `m`, which may be NULL. */
+static int check_poll(struct draft *d, const struct draft_member *m, const struct event *event)
+{
+    const struct engine_poll *poll = event->poll;
+    if (event->mixed)
+        return ERR_MIXED_PROTOCOLS;
+    if (d->previous == NULL && d->count == 0)
+        return ERR_UNKNOWN_GROUP;
+    const struct draft_member *named =
+        poll->instance_id != NULL ? draft_find_instance(d, poll->instance_id) : m;
+    if (named != NULL && named != m)
+        return ERR_FENCED_MEMBER;
+    if (named == NULL || !m->value->polls || draft_has_other_protocol(d))
+        return ERR_UNKNOWN_MEMBER;
+    return poll->epoch < 0 || poller_has_epoch(m->value, &m->share, poll->epoch) ? 0 : ERR_FENCED_EPOCH;
+}
+
+/* Applies the changes that a heartbeat or POLL_STEP_AWAY makes to the member's value. */
+static void on_update(struct draft *d, struct draft_member *m, struct event *event)
+{
+    /* The member joined after this poll arrived, so the poll belongs to an earlier membership. */
+    if (event->value->joined_epoch != m->value->joined_epoch)
+        reject(event, ERR_FENCED_EPOCH, NULL);
+    else if (!has_capacity(d, m, event))
+        reject_for_size(event);
+    else if (!member_value_equal(event->value, m->value))
+        describe(d, m, event, m->value->sequence, -1);
+}
+
+void draft_apply(struct draft *d, struct event *event)
+{
+    if (event->kind == EVENT_JOIN) {
+        on_join(d, event);
+        return;
+    }
+    struct draft_member *m = draft_find(d, event->member_id);
+    if (event->poll != NULL && (event->status = check_poll(d, m, event)) != 0)
+        return;
+    if (event->kind == EVENT_LEAVE)
+        on_leave(d, event);
+    else if (event->value != NULL)
+        on_update(d, m, event);
+    else if (event->poll->epoch == POLL_STEP_AWAY) /* The poll arrived before the member's join committed. */
+        reject(event, ERR_UNKNOWN_MEMBER, NULL);
+}

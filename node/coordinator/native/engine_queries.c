@@ -1,0 +1,90 @@
+/* Implements the engine's queries, including the check of offset commits. */
+#include "node/coordinator/native/engine_internal.h"
+#include "proto/error.h"
+
+static int check_owner(const struct consumer_member *m, const struct topic_partition *partitions,
+                       size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (!partition_set_has(&m->share.assigned, &partitions[i]) &&
+            !partition_set_has(&m->share.revoking, &partitions[i]))
+            return ERR_FENCED_MEMBER;
+    return 0;
+}
+
+int engine_check_commit(struct engine *e, const char *group, const char *member_id, int64_t epoch,
+                        const struct topic_partition *partitions, size_t count, struct engine_time time,
+                        struct engine_waiter *waiter, void (*cb)(struct engine_waiter *w))
+{
+    struct engine_group *g = engine_group_find(e, group);
+    if (g != NULL && g->transition != NULL) {
+        waiter->cb = cb;
+        list_push(&g->waiters, &waiter->node);
+        return ENGINE_WAIT;
+    }
+    const struct consumer_group *stored = group_table_find(e->table, group);
+    if (member_id[0] == '\0')
+        return stored != NULL && stored->members != NULL ? ERR_GROUP_NOT_EMPTY : 0;
+    const struct consumer_member *m = stored != NULL ? consumer_group_member(stored, member_id) : NULL;
+    if (m == NULL)
+        return ERR_UNKNOWN_MEMBER;
+    struct session *s = g != NULL ? session_find(g, member_id) : NULL;
+    if (s != NULL)
+        s->last_seen_ms = time.now_ms;
+    /* The commit is from an earlier membership, and other members may have owned the partitions since. */
+    if (epoch < m->value->joined_epoch)
+        return ERR_FENCED_MEMBER;
+    return m->value->polls && epoch == m->share.epoch ? 0 : check_owner(m, partitions, count);
+}
+
+int engine_check_poller(const struct engine *e, const char *group, const char *member_id, int64_t epoch)
+{
+    const struct consumer_member *m = engine_find_member(e, group, member_id);
+    if (m == NULL || !m->value->polls)
+        return ERR_UNKNOWN_MEMBER;
+    return poller_has_epoch(m->value, &m->share, epoch) ? 0 : ERR_FENCED_EPOCH;
+}
+
+static bool has_join(const struct list *events)
+{
+    LIST_FOR_EACH (node, events) {
+        const struct event *event = LIST_ITEM(node, struct event, node);
+        if (event->kind == EVENT_JOIN && !event->mixed)
+            return true;
+    }
+    return false;
+}
+
+bool engine_has_members(const struct engine *e, const char *group)
+{
+    const struct consumer_group *stored = group_table_find(e->table, group);
+    const struct engine_group *g = engine_group_find(e, group);
+    if (stored != NULL && stored->members != NULL)
+        return true;
+    return g != NULL && (has_join(&g->events) || (g->transition != NULL && has_join(&g->transition->events)));
+}
+
+bool engine_is_idle(const struct engine *e, const char *group)
+{
+    const struct engine_group *g = engine_group_find(e, group);
+    return g == NULL || engine_group_is_idle(g);
+}
+
+uint64_t engine_heartbeat_age_ms(const struct engine *e, const char *group, const char *member_id,
+                                 struct engine_time time)
+{
+    const struct engine_group *g = engine_group_find(e, group);
+    const struct session *s = g != NULL ? session_find(g, member_id) : NULL;
+    if (s == NULL)
+        return 0;
+    uint64_t since_ms = s->last_seen_ms > 0 ? s->last_seen_ms : s->lost_ms;
+    return time.now_ms > since_ms ? time.now_ms - since_ms : 0;
+}
+
+size_t engine_member_count(const struct engine *e)
+{
+    size_t count = 0;
+    for (const struct engine_group *g = e->groups; g != NULL; g = g->hh.next)
+        count += HASH_COUNT(g->sessions);
+    return count;
+}

@@ -1,0 +1,146 @@
+/* Compiles and matches the regular expressions of subscriptions with PCRE2. */
+#include "node/coordinator/native/topic_regex.h"
+
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define PCRE2_CODE_UNIT_WIDTH 8
+#include <pcre2.h>
+
+enum {
+    COMPILED_BYTES_MAX = 16 * 1024, /* PCRE2 copies a group for each of its counted repetitions. */
+    /* The work per character is quadratic in the number of states. Each open alternative is one state. */
+    STATES_MAX = 256,
+    /* The matcher keeps a header of two integers and two lists with three integers per state. */
+    WORKSPACE_INTS = 2 + 2 * 3 * STATES_MAX,
+};
+
+struct topic_regex {
+    pcre2_code *code;
+    pcre2_match_data *match;
+};
+
+/* ---- syntax ---- */
+
+static bool is_one_of(char c, const char *set)
+{
+    return c != '\0' && strchr(set, c) != NULL;
+}
+
+/* Returns true if the text after "(?" begins a named group, a plain group or a change of flags. */
+static bool is_re2_group(const char *at)
+{
+    if (at[0] == '<' || strncmp(at, "P<", 2) == 0)
+        return !is_one_of(at[1], "=!*");
+    return is_one_of(at[strspn(at, "imsU-")], ":)");
+}
+
+/* Returns true if the construct that begins at `at`, outside a character class, is an extension of PCRE2. */
+static bool is_extension(const char *at)
+{
+    if (at[0] == '\\')
+        return is_one_of(at[1], "123456789gkGKRXZ");
+    return is_one_of(at[0], "*+?}") && at[1] == '+';
+}
+
+/* Returns the position after the character, escape sequence or quotation that begins at `at`. */
+static const char *skip_atom(const char *at)
+{
+    if (at[0] != '\\' || at[1] == '\0')
+        return at + 1;
+    const char *end = at[1] == 'Q' ? "\\E" : is_one_of(at[1], "pPx") && at[2] == '{' ? "}" : NULL;
+    if (end == NULL)
+        return at + 2;
+    const char *found = strstr(at + 2, end);
+    return found != NULL ? found + strlen(end) : at + strlen(at);
+}
+
+static const char *skip_class(const char *at)
+{
+    at += at[1] == '^' ? 2 : 1;
+    at += at[0] == ']';
+    while (at[0] != '\0' && at[0] != ']')
+        at = skip_atom(at);
+    return at;
+}
+
+/* Returns the first construct that RE2 lacks, or NULL. Groups are checked even inside classes and quotations,
+ * so that no difference between this scan and PCRE2's parser can hide one. No topic name contains "(". */
+static const char *find_extension(const char *text)
+{
+    for (const char *at = strchr(text, '('); at != NULL; at = strchr(at + 1, '('))
+        if (at[1] == '*' || (at[1] == '?' && !is_re2_group(at + 2)))
+            return at;
+    for (const char *at = text; at[0] != '\0'; at = at[0] == '[' ? skip_class(at) : skip_atom(at))
+        if (is_extension(at))
+            return at;
+    return NULL;
+}
+
+/* ---- compiling and matching ---- */
+
+static pcre2_code *compile(const char *text, char *problem, size_t problem_size)
+{
+    int error;
+    size_t offset, size = 0;
+    pcre2_code *code = pcre2_compile((PCRE2_SPTR)text, PCRE2_ZERO_TERMINATED,
+                                     PCRE2_ANCHORED | PCRE2_NO_AUTO_POSSESS, &error, &offset, NULL);
+    if (code == NULL) {
+        PCRE2_UCHAR reason[120];
+        (void)pcre2_get_error_message(error, reason, sizeof(reason));
+        snprintf(problem, problem_size, "%s at offset %zu", (const char *)reason, offset);
+        return NULL;
+    }
+    (void)pcre2_pattern_info(code, PCRE2_INFO_SIZE, &size);
+    if (size <= COMPILED_BYTES_MAX)
+        return code;
+    snprintf(problem, problem_size, "it is too complex; use fewer counted repetitions");
+    pcre2_code_free(code);
+    return NULL;
+}
+
+struct topic_regex *topic_regex_create(const char *text, char *problem, size_t problem_size)
+{
+    if (strlen(text) > TOPIC_REGEX_MAX) {
+        snprintf(problem, problem_size, "it is longer than %d bytes", TOPIC_REGEX_MAX);
+        return NULL;
+    }
+    const char *extension = find_extension(text);
+    if (extension != NULL) {
+        snprintf(problem, problem_size, "the construct at offset %td is not part of RE2's syntax",
+                 extension - text);
+        return NULL;
+    }
+    pcre2_code *code = compile(text, problem, problem_size);
+    if (code == NULL)
+        return NULL;
+    struct topic_regex *r = memory_alloc(sizeof(*r));
+    *r = (struct topic_regex){code, pcre2_match_data_create(1, NULL)};
+    ASSERT(r->match != NULL);
+    return r;
+}
+
+void topic_regex_destroy(struct topic_regex *r)
+{
+    if (r == NULL)
+        return;
+    pcre2_match_data_free(r->match);
+    pcre2_code_free(r->code);
+    free(r);
+}
+
+enum topic_regex_result topic_regex_match(struct topic_regex *r, const char *name)
+{
+    int workspace[WORKSPACE_INTS];
+    size_t size = strlen(name);
+    int status =
+        pcre2_dfa_match(r->code, (PCRE2_SPTR)name, size, 0, 0, r->match, NULL, workspace, WORKSPACE_INTS);
+    if (status < 0)
+        return status == PCRE2_ERROR_NOMATCH ? TOPIC_REGEX_DIFFERS : TOPIC_REGEX_TOO_COMPLEX;
+    /* The first match that the matcher reports is the longest. */
+    return pcre2_get_ovector_pointer(r->match)[1] == size ? TOPIC_REGEX_MATCHES : TOPIC_REGEX_DIFFERS;
+}

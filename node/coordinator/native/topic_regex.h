@@ -1,0 +1,26 @@
+/* Regular expressions that select topics. They have RE2's syntax and must match the whole name, as in Kafka.
+ *
+ * PCRE2's DFA matcher runs them. It reads a name once and never backtracks, and it tracks a limited number of
+ * states, so a match takes limited time and memory. PCRE2's own extensions of the syntax are rejected,
+ * because some of them (lookaround, recursion) would read the name again. */
+#ifndef COORDINATOR_NATIVE_TOPIC_REGEX_H
+#define COORDINATOR_NATIVE_TOPIC_REGEX_H
+
+#include <stddef.h>
+
+enum { TOPIC_REGEX_MAX = 2048 }; /* Length in bytes. */
+
+struct topic_regex;
+
+/* Compiles an expression. If it is invalid, returns NULL and writes the reason to `problem`. */
+struct topic_regex *topic_regex_create(const char *text, char *problem, size_t problem_size);
+void topic_regex_destroy(struct topic_regex *r); /* Accepts NULL. */
+
+enum topic_regex_result {
+    TOPIC_REGEX_DIFFERS,
+    TOPIC_REGEX_MATCHES,
+    TOPIC_REGEX_TOO_COMPLEX, /* The match exceeded the limit on states, so its outcome is unknown. */
+};
+enum topic_regex_result topic_regex_match(struct topic_regex *r, const char *name);
+
+#endif
