@@ -30,8 +30,13 @@ enum { KAFKA_NEVER = INT8_MAX }; /* A version number greater than every real ver
     X(CREATE_TOPICS, create_topics, "CreateTopics", 19, 2, 7, 5)                                             \
     X(DELETE_TOPICS, delete_topics, "DeleteTopics", 20, 1, 6, 4)                                             \
     X(DELETE_RECORDS, delete_records, "DeleteRecords", 21, 0, 2, 2)                                          \
-    X(INIT_PRODUCER_ID, init_producer_id, "InitProducerId", 22, 0, 4, 2)                                     \
+    X(INIT_PRODUCER_ID, init_producer_id, "InitProducerId", 22, 0, 5, 2)                                     \
     X(OFFSET_FOR_LEADER_EPOCH, offset_for_leader_epoch, "OffsetForLeaderEpoch", 23, 2, 4, 4)                 \
+    X(ADD_PARTITIONS_TO_TXN, add_partitions_to_txn, "AddPartitionsToTxn", 24, 0, 3, 3)                       \
+    X(ADD_OFFSETS_TO_TXN, add_offsets_to_txn, "AddOffsetsToTxn", 25, 0, 4, 3)                                \
+    X(END_TXN, end_txn, "EndTxn", 26, 0, 5, 3)                                                               \
+    X(WRITE_TXN_MARKERS, write_txn_markers, "WriteTxnMarkers", 27, 1, 1, 1)                                  \
+    X(TXN_OFFSET_COMMIT, txn_offset_commit, "TxnOffsetCommit", 28, 0, 5, 3)                                  \
     X(DESCRIBE_ACLS, describe_acls, "DescribeAcls", 29, 1, 3, 2)                                             \
     X(CREATE_ACLS, create_acls, "CreateAcls", 30, 1, 3, 2)                                                   \
     X(DELETE_ACLS, delete_acls, "DeleteAcls", 31, 1, 3, 2)                                                   \
@@ -49,6 +54,9 @@ enum { KAFKA_NEVER = INT8_MAX }; /* A version number greater than every real ver
     X(DESCRIBE_USERS, describe_users, "DescribeUserScramCredentials", 50, 0, 0, 0)                           \
     X(ALTER_USERS, alter_users, "AlterUserScramCredentials", 51, 0, 0, 0)                                    \
     X(DESCRIBE_CLUSTER, describe_cluster, "DescribeCluster", 60, 0, 2, 0)                                    \
+    X(DESCRIBE_PRODUCERS, describe_producers, "DescribeProducers", 61, 0, 0, 0)                              \
+    X(DESCRIBE_TRANSACTIONS, describe_transactions, "DescribeTransactions", 65, 0, 0, 0)                     \
+    X(LIST_TRANSACTIONS, list_transactions, "ListTransactions", 66, 0, 1, 0)                                 \
     X(CONSUMER_GROUP_HEARTBEAT, consumer_heartbeat, "ConsumerGroupHeartbeat", 68, 0, 1, 0)                   \
     X(CONSUMER_GROUP_DESCRIBE, consumer_describe, "ConsumerGroupDescribe", 69, 0, 1, 0)                      \
     X(DESCRIBE_TOPIC_PARTITIONS, describe_topic_partitions, "DescribeTopicPartitions", 75, 0, 0, 0)

@@ -128,7 +128,7 @@ public class MakeKafkaMessages {
         if (type == byte.class) return (byte) number;
         if (type == short.class || type == Short.class) return (short) number;
         if (type == int.class || type == Integer.class) return (int) number;
-        if (type == long.class) return number << 32 | number;
+        if (type == long.class || type == Long.class) return number << 32 | number;
         if (type == double.class) return Double.longBitsToDouble(number << 32 | number);
         if (type == String.class) return name;
         if (type == Uuid.class) return new Uuid(number << 32 | number, number);

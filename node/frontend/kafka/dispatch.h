@@ -30,7 +30,18 @@ void kafka_describe_groups(struct request *r);
 void kafka_list_groups(struct request *r);
 void kafka_delete_groups(struct request *r);
 void kafka_offset_delete(struct request *r);
+
+/* ---- transactions ---- */
+
 void kafka_init_producer_id(struct request *r);
+void kafka_add_partitions_to_txn(struct request *r);
+void kafka_add_offsets_to_txn(struct request *r);
+void kafka_end_txn(struct request *r);
+void kafka_write_txn_markers(struct request *r);
+void kafka_txn_offset_commit(struct request *r);
+void kafka_describe_producers(struct request *r);
+void kafka_describe_transactions(struct request *r);
+void kafka_list_transactions(struct request *r);
 
 /* ---- authentication ---- */
 

@@ -16,6 +16,7 @@ static bool describes_cluster(int16_t key)
     case KAFKA_API_METADATA:
     case KAFKA_API_FIND_COORDINATOR:
     case KAFKA_API_LIST_GROUPS:
+    case KAFKA_API_LIST_TRANSACTIONS:
     case KAFKA_API_DESCRIBE_CONFIGS:
     case KAFKA_API_DESCRIBE_ACLS:
     case KAFKA_API_DELETE_ACLS:

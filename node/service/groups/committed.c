@@ -2,6 +2,7 @@
  * here, so that committed.h does not expose those layers to the frontends. */
 #include "node/service/groups/committed.h"
 #include "node/base/memory.h"
+#include "node/partition/transactions/transactions.h"
 #include "node/service/groups/group_op.h"
 #include "node/service/metadata_view.h"
 #include "proto/error.h"
@@ -118,14 +119,52 @@ static void run_kafka_commit(struct group_req *base, struct partition *partition
                           member->generation, req->offsets, req->count, on_committed);
 }
 
+static void check_and_commit(struct group_req *base, struct partition *partition)
+{
+    if (container_of(base, struct group_commit_req, base)->classic_member != NULL)
+        run_kafka_commit(base, partition, coordinator_of(partition));
+    else
+        run_native_commit(base, partition, coordinator_of(partition));
+}
+
+static void on_transaction_joined(struct transaction_join_req *join, int status)
+{
+    struct group_req *base = join->data;
+    struct partition *partition = group_req_partition(base);
+    free(join);
+    if (status == 0)
+        status = partition != NULL ? group_req_authorize(base) : ERR_NOT_LEADER;
+    if (status == 0)
+        check_and_commit(base, partition);
+    else
+        group_req_finish(base, status);
+}
+
+/* A transaction is verified before the member is checked. Otherwise the group could give the partitions to
+ * another member while the batch waits for the verification, and that member would not find the pending
+ * offsets. */
+static void run_commit(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
+{
+    const struct group_commit_req *req = container_of(base, struct group_commit_req, base);
+    (void)coordinator;
+    if (!is_transactional(req) || req->count == 0) {
+        check_and_commit(base, partition);
+        return;
+    }
+    struct transaction_join_req *join = memory_zalloc(sizeof(*join));
+    join->data = base;
+    join->claim = req->transaction;
+    partition_join_transaction(partition, join, on_transaction_joined);
+}
+
 void group_commit_offsets(const struct session *session, struct group_commit_req *req, group_cb cb)
 {
     static const struct group_op native = {
-        .operation = ACL_READ, .authorize_topics = authorize_commit, .run = run_native_commit};
+        .operation = ACL_READ, .authorize_topics = authorize_commit, .run = run_commit};
     static const struct group_op classic = {.operation = ACL_READ,
                                             .authorize_topics = authorize_commit,
                                             .name_rule = GROUP_NAME_MAY_BE_EMPTY,
-                                            .run = run_kafka_commit};
+                                            .run = run_commit};
     int denial = is_transactional(req)
                      ? authorize(session, ACL_WRITE, ACL_TRANSACTIONAL_ID, req->transaction.transactional_id)
                      : 0;

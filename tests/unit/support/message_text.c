@@ -180,7 +180,7 @@ static int16_t first_error(const struct kafka_type *type, const char *message)
     int16_t error = 0;
     for (const struct kafka_field *f = type->fields; f < type->fields + type->field_count && error == 0;
          f++) {
-        if (strcmp(f->name, "error_code") == 0)
+        if (strcmp(f->name, "error_code") == 0 || strcmp(f->name, "partition_error_code") == 0)
             memcpy(&error, message + f->offset, sizeof(error));
         if (f->kind != KAFKA_KIND_ARRAY || f->of == NULL)
             continue;

@@ -1,6 +1,8 @@
-/* Handles FindCoordinator. A group's coordinator is the leader of its __consumer_offsets partition. */
+/* Handles FindCoordinator. The coordinator of a group is the leader of its __consumer_offsets partition, and
+ * that of a transactional id is the leader of its __transaction_state partition. */
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
+#include "node/frontend/kafka/transactions/transactions.h"
 #include "node/service/discovery.h"
 #include "node/service/groups/groups.h"
 #include "proto/error.h"
@@ -11,34 +13,38 @@ enum {
     OLDEST_WITH_BATCH = 4,
 };
 
+static int find_node(struct request *r, struct kafka_string key, int8_t key_type, uint32_t *node_id)
+{
+    const char *name = kafka_request_text(r, key);
+    if (key_type == KEY_TRANSACTION)
+        return transaction_find_coordinator(request_session(r), name, node_id);
+    if (key_type != KEY_GROUP)
+        return ERR_INVALID_ARGUMENT;
+    return name != NULL ? group_find_coordinator(request_session(r), name, node_id) : ERR_INVALID_GROUP;
+}
+
+static const char *describe_error(int status, int8_t key_type)
+{
+    if (status == ERR_UNSUPPORTED)
+        return "transactions need a higher feature level: run `flotilla cluster upgrade`";
+    if (status == ERR_INVALID_ARGUMENT)
+        return key_type == KEY_TRANSACTION ? "the transactional id is empty or too long" : "unknown key type";
+    return NULL;
+}
+
 static void find(struct request *r, struct kafka_string key, int8_t key_type,
                  struct kafka_find_coordinator_response_coordinator *c)
 {
-    const char *group = kafka_request_text(r, key);
+    uint32_t node_id = 0;
+    int status = find_node(r, key, key_type, &node_id);
+    struct node_address address = kafka_node_address(r, node_id);
     c->key = key;
     c->node_id = c->port = -1;
-    if (key_type == KEY_TRANSACTION) {
-        /* This is the only error that makes every client give up. librdkafka retries all other errors
-         * indefinitely. */
-        c->error_code = KAFKA_ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
-        c->error_message = kafka_string_of("transactions are not supported");
-        return;
-    }
-    if (key_type != KEY_GROUP) {
-        c->error_code = KAFKA_ERR_INVALID_REQUEST;
-        c->error_message = kafka_string_of("unknown key type");
-        return;
-    }
-    if (group == NULL) {
-        c->error_code = KAFKA_ERR_INVALID_GROUP_ID;
-        return;
-    }
-    uint32_t node_id;
-    int status = group_find_coordinator(request_session(r), group, &node_id);
-    struct node_address address = kafka_node_address(r, node_id);
     if (status != 0 || address.port == 0) {
-        c->error_code = status == ERR_GROUP_DENIED ? KAFKA_ERR_GROUP_AUTHORIZATION_FAILED
-                                                   : KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
+        const char *message = describe_error(status, key_type);
+        c->error_code = kafka_transaction_error(r, status != 0 ? status : ERR_LEADER_NOT_AVAILABLE);
+        if (message != NULL)
+            c->error_message = kafka_string_of(message);
         return;
     }
     c->node_id = (int32_t)node_id;
@@ -102,18 +108,22 @@ void kafka_find_coordinator(struct request *r)
     bool is_batch = r->version >= OLDEST_WITH_BATCH;
     const struct kafka_string *keys = is_batch ? m->coordinator_keys.items : &m->key;
     size_t count = is_batch ? (size_t)m->coordinator_keys.count : 1;
-    if (m->key_type != KEY_GROUP || count > DISCOVERY_NAMES_MAX)
+    if ((m->key_type != KEY_GROUP && m->key_type != KEY_TRANSACTION) || count > DISCOVERY_NAMES_MAX)
         count = 0;
-    const char **groups = arena_alloc(&r->arena, count * sizeof(*groups));
-    if (groups == NULL) {
+    const char **names = arena_alloc(&r->arena, count * sizeof(*names));
+    if (names == NULL) {
         kafka_reject_too_large(r);
         return;
     }
     for (size_t i = 0; i < count; i++)
-        groups[i] = kafka_request_text(r, keys[i]);
+        names[i] = kafka_request_text(r, keys[i]);
 
     struct discovery *discovery = request_state(r, sizeof(*discovery));
     discovery->data = r;
     r->cancel = cancel_discovery;
-    discovery_await_coordinators(request_session(r), discovery, groups, count, on_coordinators_known);
+    if (m->key_type == KEY_TRANSACTION)
+        discovery_await_transaction_coordinators(request_session(r), discovery, names, count,
+                                                 on_coordinators_known);
+    else
+        discovery_await_coordinators(request_session(r), discovery, names, count, on_coordinators_known);
 }

@@ -1,5 +1,5 @@
-/* Handles OffsetCommit. The valid offsets are written as one batch to the coordinator's log, and each invalid
- * one gets its own error. */
+/* Handles OffsetCommit and TxnOffsetCommit. The valid offsets are written as one batch to the coordinator's
+ * log, and each invalid one gets its own error. */
 #include "node/base/memory.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/groups/groups.h"
@@ -7,6 +7,8 @@
 #include "node/frontend/kafka/lookup.h"
 #include "proto/error.h"
 #include <string.h>
+
+enum { OLDEST_THAT_ADDS_PARTITION = 5 }; /* Of TxnOffsetCommit (KIP-890). */
 
 struct commit_call {
     struct group_commit_req req;
@@ -46,19 +48,25 @@ static int16_t commit_error(const struct commit_call *call, int status)
 {
     if (status == ERR_TOO_LARGE)
         return KAFKA_ERR_INVALID_COMMIT_OFFSET_SIZE;
+    if (status ==
+        ERR_TRANSACTION_UNVERIFIED) /* Clients retry this without looking for another coordinator. */
+        return KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;
     return status != 0 ? kafka_group_error(&call->req.base, status) : call->member.error;
 }
 
 static void respond(struct group_req *base, int status)
 {
     struct commit_call *call = container_of(base, struct commit_call, req.base);
-    struct kafka_offset_commit_response response = kafka_offset_commit_response_default;
     if (!call->req.accepted) /* An error of the group or the member takes precedence. */
         offset_results_clear(&call->results);
     offset_results_set_error(&call->results, commit_error(call, status));
-    response.topics.items = call->results.topics;
-    response.topics.count = call->results.count;
-    kafka_respond(call->request, &response);
+    const struct offset_results *results = &call->results;
+    if (kafka_request_key(call->request) == KAFKA_API_TXN_OFFSET_COMMIT)
+        kafka_respond(call->request, &(struct kafka_txn_offset_commit_response){
+                                         .topics = {results->topics, results->count}});
+    else
+        kafka_respond(call->request,
+                      &(struct kafka_offset_commit_response){.topics = {results->topics, results->count}});
 }
 
 /* Returns the error for an unknown partition. kafka_unknown_topic is unsuitable, because Java's consumer
@@ -102,9 +110,9 @@ static void collect_all(struct commit_call *call, const struct kafka_offset_comm
     }
 }
 
-void kafka_offset_commit(struct request *r)
+static void start_commit(struct request *r, const struct kafka_offset_commit_request *m,
+                         struct transaction_claim transaction)
 {
-    const struct kafka_offset_commit_request *m = r->message;
     struct commit_call *call = kafka_group_call(r, sizeof(*call), m->group_id);
     call->request = r;
     if (!prepare(call, m)) {
@@ -115,5 +123,52 @@ void kafka_offset_commit(struct request *r)
     call->member = kafka_member_ref(r, m->member_id, m->group_instance_id, m->generation_id);
     call->req.classic_member = &call->member;
     call->req.offsets = call->commits;
+    call->req.transaction = transaction;
     group_commit_offsets(request_session(r), &call->req, respond);
+}
+
+void kafka_offset_commit(struct request *r)
+{
+    start_commit(r, r->message, (struct transaction_claim){0});
+}
+
+/* ---- TxnOffsetCommit, whose offsets differ from OffsetCommit's only in their encoding ---- */
+
+static void convert_topic(struct request *r, const struct kafka_txn_offset_commit_request_topic *from,
+                          struct kafka_offset_commit_request_topic *to)
+{
+    to->name = from->name;
+    to->partitions.count = from->partitions.count;
+    to->partitions.items =
+        KAFKA_NEW(&r->arena, offset_commit_request_partition, (size_t)from->partitions.count);
+    for (int32_t i = 0; i < from->partitions.count && to->partitions.items != NULL; i++) {
+        const struct kafka_txn_offset_commit_request_partition *p = &from->partitions.items[i];
+        to->partitions.items[i] = (struct kafka_offset_commit_request_partition){
+            p->partition_index, p->committed_offset, p->committed_leader_epoch, p->committed_metadata};
+    }
+}
+
+void kafka_txn_offset_commit(struct request *r)
+{
+    const struct kafka_txn_offset_commit_request *m = r->message;
+    const struct kafka_offset_commit_request offsets = {
+        .group_id = m->group_id,
+        .generation_id = m->generation_id,
+        .member_id = m->member_id,
+        .group_instance_id = m->group_instance_id,
+        .topics = {KAFKA_NEW(&r->arena, offset_commit_request_topic, (size_t)m->topics.count),
+                   m->topics.count},
+    };
+    const char *id = kafka_request_text(r, m->transactional_id);
+    for (int32_t i = 0; i < m->topics.count && !r->arena.ran_out; i++)
+        convert_topic(r, &m->topics.items[i], &offsets.topics.items[i]);
+    if (r->arena.ran_out) {
+        kafka_reject_too_large(r);
+        return;
+    }
+    start_commit(r, &offsets,
+                 (struct transaction_claim){.transactional_id = id != NULL ? id : "",
+                                            .producer_id = m->producer_id,
+                                            .producer_epoch = m->producer_epoch,
+                                            .adds_partition = r->version >= OLDEST_THAT_ADDS_PARTITION});
 }

@@ -28,7 +28,7 @@
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* Most rows set only the first columns. */
 
-enum { RIGHTS_MAX = 2, RULES_MAX = 96, ARENA_BYTES = 1 << 20, NEWEST = 0 };
+enum { RIGHTS_MAX = 3, RULES_MAX = 96, ARENA_BYTES = 1 << 20, NEWEST = 0 };
 
 struct right {
     enum acl_operation operation;
@@ -41,6 +41,7 @@ struct right {
 #define CLUSTER(operation) {ACL_##operation, ACL_CLUSTER}
 #define QUEUE(operation)   {ACL_##operation, ACL_QUEUE}
 #define EXCHANGE(operation) {ACL_##operation, ACL_EXCHANGE}
+#define TRANSACTION(operation) {ACL_##operation, ACL_TRANSACTIONAL_ID}
 #define LOGIN_ONLY         {{0}}
 /* clang-format on */
 
@@ -154,6 +155,8 @@ static const struct rule_row native_rows[] = {
 #define KAFKA_FILTER(p) p "resource_type_filter=2 " p "pattern_type_filter=3 " p "resource_name_filter=other " \
                         p "principal_filter=User:bob " p "host_filter=* " p "operation=3 " p "permission_type=3"
 
+#define NO_PRODUCER KAFKA_ERR_INVALID_PRODUCER_ID_MAPPING
+
 static const struct rule_row kafka_rows[] = {
     {KAFKA_API_API_VERSIONS, NULL, LOGIN_ONLY},
     {KAFKA_API_SASL_HANDSHAKE, NULL, LOGIN_ONLY},
@@ -170,6 +173,22 @@ static const struct rule_row kafka_rows[] = {
      .result = KAFKA_ERR_UNSUPPORTED_FOR_MESSAGE_FORMAT},
     {KAFKA_API_PRODUCE, PRODUCE_FIELDS, {TOPIC(WRITE)}, .since = 3},
     {KAFKA_API_INIT_PRODUCER_ID, "transactional_id=null", {CLUSTER(IDEMPOTENT_WRITE)}, TOPIC(WRITE)},
+    /* In the rows for transactions, $TOPIC is also the transactional id. */
+    {KAFKA_API_FIND_COORDINATOR, "key=$TOPIC coordinator_keys=$TOPIC key_type=1", {TRANSACTION(DESCRIBE)}, .since = 1},
+    {KAFKA_API_INIT_PRODUCER_ID, "transactional_id=$TOPIC transaction_timeout_ms=9000", {TRANSACTION(WRITE)}},
+    {KAFKA_API_ADD_PARTITIONS_TO_TXN, "v3_and_below_transactional_id=$TOPIC v3_and_below_topics.name=$TOPIC "
+     "v3_and_below_topics.partitions=0", {TRANSACTION(WRITE), TOPIC(WRITE)}, .result = NO_PRODUCER},
+    {KAFKA_API_ADD_OFFSETS_TO_TXN, "transactional_id=$TOPIC group_id=$GROUP", {TRANSACTION(WRITE), GROUP(READ)},
+     .result = NO_PRODUCER},
+    {KAFKA_API_END_TXN, "transactional_id=$TOPIC", {TRANSACTION(WRITE)}, .result = NO_PRODUCER},
+    {KAFKA_API_TXN_OFFSET_COMMIT, "transactional_id=$TOPIC group_id=$GROUP topics.name=$TOPIC "
+     "topics.partitions.committed_offset=0", {TRANSACTION(WRITE), GROUP(READ), TOPIC(READ)}, .result = NO_PRODUCER},
+    {KAFKA_API_WRITE_TXN_MARKERS, "markers.topics.name=$TOPIC markers.topics.partition_indexes=0",
+     {CLUSTER(ALTER), TOPIC(DESCRIBE)}, .result = KAFKA_ERR_INVALID_TXN_STATE},
+    {KAFKA_API_DESCRIBE_PRODUCERS, "topics.name=$TOPIC topics.partition_indexes=0", {TOPIC(READ)}},
+    {KAFKA_API_DESCRIBE_TRANSACTIONS, "transactional_ids=$TOPIC", {TRANSACTION(DESCRIBE)},
+     .result = KAFKA_ERR_TRANSACTIONAL_ID_NOT_FOUND},
+    {KAFKA_API_LIST_TRANSACTIONS, "", {TRANSACTION(DESCRIBE)}, .reveals = "$TOPIC"},
     {KAFKA_API_FETCH, "topics.topic=$TOPIC topics.partitions.partition=0", {TOPIC(READ)}, .until = 12},
     {KAFKA_API_FETCH, "topics.topic_id=$ID topics.partitions.partition=0", {TOPIC(READ)}, .since = 13},
     {KAFKA_API_LIST_OFFSETS, "topics.name=$TOPIC topics.partitions.timestamp=-1", {TOPIC(DESCRIBE)}},
@@ -437,11 +456,10 @@ static void check_anonymous(struct trial *t)
 
 static void check_denied(struct trial *t, struct right missing, const char *client)
 {
-    static const int denials[] = {[ACL_TOPIC] = ERR_TOPIC_DENIED,
-                                  [ACL_GROUP] = ERR_GROUP_DENIED,
-                                  [ACL_CLUSTER] = ERR_CLUSTER_DENIED,
-                                  [ACL_QUEUE] = ERR_QUEUE_DENIED,
-                                  [ACL_EXCHANGE] = ERR_EXCHANGE_DENIED};
+    static const int denials[] = {
+        [ACL_TOPIC] = ERR_TOPIC_DENIED,     [ACL_GROUP] = ERR_GROUP_DENIED,
+        [ACL_CLUSTER] = ERR_CLUSTER_DENIED, [ACL_TRANSACTIONAL_ID] = ERR_TRANSACTIONAL_ID_DENIED,
+        [ACL_QUEUE] = ERR_QUEUE_DENIED,     [ACL_EXCHANGE] = ERR_EXCHANGE_DENIED};
     int denial = t->is_kafka ? kafka_error_from(denials[missing.resource]) : denials[missing.resource];
     int error = call(t);
     expect(t, error == denial || (error == 0 && t->row->reveals != NULL), client, "it was not denied", error);
@@ -462,6 +480,18 @@ static int change_as_admin(struct trial *t, const char *fields)
                                                        t->variables));
 }
 
+static void create_transactional_id(struct trial *t)
+{
+    static const struct rule_row init = {KAFKA_API_INIT_PRODUCER_ID,
+                                         "transactional_id=$TOPIC transaction_timeout_ms=9000"};
+    const struct rule_row *row = t->row;
+    access_node_add_rule(&node, alice_may(ACL_WRITE, ACL_TRANSACTIONAL_ID, t->topic));
+    t->row = &init;
+    assert_int_equal(call(t), 0);
+    t->row = row;
+    access_node_delete_rules(&node, NULL);
+}
+
 static void create_resources(struct trial *t)
 {
     if (is_about_queues(t)) {
@@ -472,6 +502,8 @@ static void create_resources(struct trial *t)
     }
     create_topic(&node.admin, t->topic, 1, 1, t->id);
     access_node_commit(&node, t->group, t->id);
+    if (t->is_kafka && t->row->type == KAFKA_API_LIST_TRANSACTIONS)
+        create_transactional_id(t);
 }
 
 /* Checks that the denial is the same before and after the topic and the group are created. */

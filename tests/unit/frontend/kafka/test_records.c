@@ -302,19 +302,6 @@ static void test_list_offsets_uses_record_timestamps_when_max_timestamp_is_unset
     assert_int_equal(response.topics.items[0].partitions.items[0].timestamp, 1777);
 }
 
-/* On any other error librdkafka retries until the application's timeout expires. */
-static void test_transaction_coordinator_lookup_returns_fatal_error(void **state)
-{
-    struct kafka_node *n = *state;
-    struct kafka_find_coordinator_request request = kafka_find_coordinator_request_default;
-    struct kafka_find_coordinator_response response;
-    request.key = kafka_string_of("payments");
-    request.key_type = 1;
-    kafka_client_call(&n->client, KAFKA_API_FIND_COORDINATOR, 3, &request, &response);
-    assert_int_equal(response.error_code, KAFKA_ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED);
-    assert_kafka_string(response.error_message, "transactions are not supported");
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -324,7 +311,6 @@ int main(void)
         cmocka_unit_test(test_responses_follow_request_order),
         cmocka_unit_test(test_produce_with_invalid_batch_is_rejected),
         cmocka_unit_test(test_idempotent_retry_returns_original_offset),
-        cmocka_unit_test(test_transaction_coordinator_lookup_returns_fatal_error),
         cmocka_unit_test(test_list_offsets_finds_offset_by_timestamp),
         cmocka_unit_test(test_list_offsets_uses_record_timestamps_when_max_timestamp_is_unset),
     };

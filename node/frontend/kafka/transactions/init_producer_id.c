@@ -1,5 +1,6 @@
-/* Handles InitProducerId for idempotent producers. */
+/* Handles InitProducerId for idempotent and transactional producers. */
 #include "node/frontend/kafka/dispatch.h"
+#include "node/frontend/kafka/transactions/transactions.h"
 #include "node/service/data/produce.h"
 
 static void respond(struct request *r, int16_t error, int64_t producer_id, int16_t epoch)
@@ -22,19 +23,39 @@ static void on_allocated(struct producer_id_call *call, int status)
 /* Always allocates a new producer id. A producer requests a new epoch for its existing id when it has lost
  * track of its sequence numbers. A new id serves that purpose too: batches with the old id count as another
  * producer's. */
-void kafka_init_producer_id(struct request *r)
+static void init_idempotent(struct request *r)
 {
-    const struct kafka_init_producer_id_request *m = r->message;
-    if (!kafka_string_is_null(m->transactional_id)) {
-        /* Transactions are not supported; FindCoordinator returns the same error. */
-        bool is_valid = m->transactional_id.size > 0;
-        respond(r, is_valid ? KAFKA_ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED : KAFKA_ERR_INVALID_REQUEST, -1,
-                -1);
-        return;
-    }
     struct producer_id_call *call = request_state(r, sizeof(*call));
     call->data = r;
     int denial = service_new_producer_id(request_session(r), call, on_allocated);
     if (denial != 0)
         respond(r, kafka_error_from(denial), -1, -1);
+}
+
+static void on_initialized(struct transaction_req *req, int status)
+{
+    if (status == 0)
+        respond(req->data, KAFKA_ERR_NONE, req->producer_id, req->producer_epoch);
+    else
+        respond(req->data, kafka_transaction_error(req->data, status), -1, -1);
+}
+
+static void init_transactional(struct request *r, const struct kafka_init_producer_id_request *m)
+{
+    if ((m->producer_id == -1) != (m->producer_epoch == -1)) {
+        respond(r, KAFKA_ERR_INVALID_REQUEST, -1, -1);
+        return;
+    }
+    struct transaction_req *req =
+        kafka_transaction_call(r, sizeof(*req), m->transactional_id, m->producer_id, m->producer_epoch);
+    transaction_init(request_session(r), req, m->transaction_timeout_ms, on_initialized);
+}
+
+void kafka_init_producer_id(struct request *r)
+{
+    const struct kafka_init_producer_id_request *m = r->message;
+    if (kafka_string_is_null(m->transactional_id))
+        init_idempotent(r);
+    else
+        init_transactional(r, m);
 }

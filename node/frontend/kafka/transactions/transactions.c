@@ -1,0 +1,54 @@
+/* Call tracking and error translation for Kafka's transaction requests. */
+#include "node/frontend/kafka/transactions/transactions.h"
+#include "proto/error.h"
+
+static void cancel_call(struct request *r)
+{
+    transaction_req_cancel(r->state);
+}
+
+void *kafka_transaction_call(struct request *r, size_t size, struct kafka_string transactional_id,
+                             int64_t producer_id, int16_t producer_epoch)
+{
+    struct transaction_req *req = request_state(r, size);
+    req->data = r;
+    req->transactional_id = kafka_request_text(r, transactional_id);
+    req->producer_id = producer_id;
+    req->producer_epoch = producer_epoch;
+    r->cancel = cancel_call;
+    return req;
+}
+
+/* Returns true if the client knows PRODUCER_FENCED (KIP-588). Older ones treat INVALID_PRODUCER_EPOCH so. */
+static bool knows_producer_fenced(const struct request *r)
+{
+    return r->version >= (kafka_request_key(r) == KAFKA_API_INIT_PRODUCER_ID ? 4 : 2);
+}
+
+int16_t kafka_transaction_error(const struct request *r, int status)
+{
+    switch (status) {
+    case ERR_FENCED_PRODUCER:
+        return knows_producer_fenced(r) ? KAFKA_ERR_PRODUCER_FENCED : KAFKA_ERR_INVALID_PRODUCER_EPOCH;
+    case ERR_NOT_LEADER:
+    case ERR_NOT_REPLICA:
+    case ERR_SHUTTING_DOWN:
+    case ERR_OUTCOME_UNKNOWN: /* Every request to the coordinator may be repeated. */
+    case ERR_CANCELED:
+        return KAFKA_ERR_NOT_COORDINATOR;
+    case ERR_LEADER_NOT_AVAILABLE:
+    case ERR_OVERLOADED:
+    case ERR_NOT_ENOUGH_REPLICAS:
+    case ERR_READ_ONLY:
+    case ERR_TIMED_OUT:
+        return KAFKA_ERR_COORDINATOR_NOT_AVAILABLE;
+    case ERR_UNSUPPORTED:
+        /* This is the only error that makes every client give up. librdkafka retries all other errors
+         * indefinitely. */
+        return KAFKA_ERR_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+    case ERR_TOO_LARGE:
+        return KAFKA_ERR_POLICY_VIOLATION;
+    default:
+        return kafka_error_from(status);
+    }
+}
