@@ -6,6 +6,7 @@
 #ifndef BASE_BUF_H
 #define BASE_BUF_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -19,6 +20,11 @@ struct buf {
 struct buf *buf_create(size_t capacity);
 struct buf *buf_ref(struct buf *b);
 void buf_unref(struct buf *b); /* Accepts NULL. */
+/* Returns true if the caller's reference is the only one, so that it may change the bytes. */
+static inline bool buf_is_exclusive(const struct buf *b)
+{
+    return b != NULL && b->references == 1;
+}
 
 /* A view that holds one reference on `owner`. `owner` may be NULL for static bytes, which need no reference.
  */

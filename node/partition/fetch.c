@@ -72,7 +72,7 @@ static void finish(struct fetch_req *req, int status)
     req->status = status;
     list_remove(&req->throttled_node);
     throttle_release(p->broker->options.throttle, &req->permit, 0);
-    req->high_watermark = p->high_watermark;
+    req->readable_end = partition_readable_end(p, req->isolation);
     req->start_offset = partition_start_offset(p);
     count_result(p, req);
     env_defer(env, &req->task, on_done);
@@ -105,8 +105,10 @@ static void after_read(struct fetch_req *req, int status)
     throttle_release(req->broker->options.throttle, &req->permit, req->read.size);
     if (status == 0 && req->read.needs_disk && !req->canceled)
         read_disk(req);
+    else if (req->canceled)
+        finish(req, ERR_CANCELED);
     else
-        finish(req, req->canceled ? ERR_CANCELED : status);
+        finish(req, status == 0 ? isolation_apply(req) : status);
 }
 
 static void on_read(struct log_read_req *read, int status)
@@ -121,11 +123,11 @@ static void on_read(struct log_read_req *read, int status)
 }
 
 /* Returns the offset up to which consumers may read. They must see only committed records. */
-static int64_t served_end(const struct partition *p)
+static int64_t served_end(const struct partition *p, struct isolation isolation)
 {
     if (env_sabotaged(p->broker->env, SABOTAGE_UNCOMMITTED_SERVED))
         return log_end_offset(raft_group_log(p->group));
-    return p->high_watermark;
+    return partition_readable_end(p, isolation);
 }
 
 static void on_confirmed(struct read_index_req *read_index, int status)
@@ -206,7 +208,7 @@ static void read_more(struct fetch_req *req)
     req->read.n = 0;
     req->read.size = 0;
     req->read.next_offset = req->offset;
-    req->limit_offset = served_end(p);
+    req->limit_offset = served_end(p, req->isolation);
     struct log *log = raft_group_log(p->group);
     bool beyond = !req->on_follower && req->offset > log_end_offset(log);
     if (beyond && !req->confirmed) {
@@ -241,6 +243,7 @@ static void start(struct partition *p, struct fetch_req *req, int64_t offset, si
     req->offset = offset;
     req->max_bytes = max_bytes;
     req->held_bytes = 0;
+    req->hidden_bytes = 0;
     req->confirmed = false;
     req->canceled = false;
     p->broker->metrics.fetches++;

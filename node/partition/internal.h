@@ -156,6 +156,12 @@ bool watch_wake(struct partition *p, unsigned limit);
 bool watch_fail(struct partition *p, unsigned limit);
 bool fetch_fail_throttled(struct partition *p, unsigned limit);
 
+/* ---- transactions/isolation.c ---- */
+
+/* Filters the result of a successful read, or lists its aborted transactions. Returns 0 or
+ * ERR_OFFSET_OUT_OF_RANGE. */
+int isolation_apply(struct fetch_req *req);
+
 /* ---- produce.c ---- */
 
 /* Calls the callbacks of all finished produce requests. */

@@ -33,7 +33,7 @@ static void on_end_confirmed(struct read_index_req *read_index, int status)
     struct partition *p = req->partition;
     status = translate(p, status);
     if (status == 0)
-        req->offset = req->end_offset = p->high_watermark;
+        req->offset = req->end_offset = partition_readable_end(p, req->isolation);
     finish(req, status);
     partition_unref(p);
 }
@@ -46,7 +46,8 @@ static void store_result(const struct partition *p, struct list_offset_req *req,
     bool deleted = find->offset >= 0 && find->offset < start;
     req->offset = deleted ? start : find->offset;
     req->timestamp_ms = find->timestamp_ms;
-    if (deleted && (start >= p->high_watermark || find->target_ms == OFFSET_MAX_TIMESTAMP))
+    if (deleted &&
+        (start >= partition_readable_end(p, req->isolation) || find->target_ms == OFFSET_MAX_TIMESTAMP))
         req->offset = req->timestamp_ms = -1;
 }
 
@@ -91,11 +92,11 @@ static int search(struct list_offset_req *req)
     struct partition *p = req->partition;
     if (!partition_is_running(p))
         return ERR_NOT_LEADER;
-    req->end_offset = p->high_watermark;
+    req->end_offset = partition_readable_end(p, req->isolation);
     /* Search from the start offset, because deleted records stay in the log until their segment is
      * removed. */
     int status = log_find_timestamp(raft_group_log(p->group), &req->find, req->target_ms,
-                                    partition_start_offset(p), p->high_watermark, on_found);
+                                    partition_start_offset(p), req->end_offset, on_found);
     p->broker->searching += status == 0;
     return status;
 }
@@ -123,7 +124,7 @@ static int start_lookup(struct partition *p, struct list_offset_req *req, int64_
     switch (timestamp_ms) {
     case OFFSET_START:
         req->offset = partition_start_offset(p);
-        req->end_offset = p->high_watermark;
+        req->end_offset = partition_readable_end(p, req->isolation);
         return 1;
     case OFFSET_END:
         return raft_group_read_index(p->group, &req->read_index, on_end_confirmed);

@@ -15,6 +15,7 @@
 
 #include "node/cluster/cluster.h"
 #include "node/partition/produce_req.h"
+#include "node/partition/transactions/isolation.h"
 #include "node/storage/throttle.h"
 
 struct partition;
@@ -87,6 +88,8 @@ void *partition_state(const struct partition *p); /* Returns the state machine's
 bool partition_is_internal(const struct partition *p);
 /* Returns the offset after the last committed record. It never decreases on a ready leader. */
 int64_t partition_high_watermark(const struct partition *p);
+/* Returns the high watermark or the last stable offset, whichever ends the partition for the reader. */
+int64_t partition_readable_end(const struct partition *p, struct isolation isolation);
 int64_t partition_start_offset(const struct partition *p);
 int64_t partition_end_offset(const struct partition *p);
 /* Returns the proposed but uncommitted bytes. */
@@ -148,9 +151,15 @@ enum fetch_state { FETCH_READING = 1, FETCH_CONFIRMING, FETCH_THROTTLED, FETCH_D
 
 struct fetch_req {
     void *data;
-    /* The result is in read.slices, read.size and read.next_offset. The callback must release the slices. */
+    struct isolation isolation; /* Set by the caller. */
+    /* Set by the caller with read_committed and no filter. If the result has transactional batches, the fetch
+     * adds the aborted transactions that overlap it. */
+    struct aborted_list *aborted;
+    /* The result is in read.slices, read.size and read.next_offset. The callback must release the slices.
+     * With a filter, next_offset can advance although there are none. */
     struct log_read_req read;
-    int64_t high_watermark;
+    size_t hidden_bytes;  /* Bytes that were read and removed by the filter. */
+    int64_t readable_end; /* See partition_readable_end. */
     int64_t start_offset;
     void (*cb)(struct fetch_req *req, int status);
 
@@ -165,7 +174,7 @@ struct fetch_req {
     int64_t offset;
     size_t max_bytes;
     size_t held_bytes;    /* This request's share of broker.reading_bytes. */
-    int64_t limit_offset; /* The high watermark at the time the read started. */
+    int64_t limit_offset; /* The readable end at the time the read started. */
     enum fetch_state state;
     int status;
     bool confirmed; /* A majority has confirmed this node's leadership (ReadIndex). */
@@ -173,7 +182,7 @@ struct fetch_req {
     bool on_follower;
 };
 /* Reads committed records starting at `offset`: up to `max_bytes`, but at least one batch. An offset between
- * the high watermark and the log end offset succeeds with no slices. An offset below the log start offset or
+ * the readable end and the log end offset succeeds with no slices. An offset below the log start offset or
  * above the log end offset fails with ERR_OFFSET_OUT_OF_RANGE. In the second case the leader first confirms
  * its leadership with ReadIndex, because a deposed leader's log may be shorter than its successor's.
  *
@@ -199,9 +208,10 @@ enum { OFFSET_END = -1, OFFSET_START = -2, OFFSET_MAX_TIMESTAMP = -3 };
 
 struct list_offset_req {
     void *data;
-    int64_t offset; /* The offset that was found, or -1 if there is no such record. */
+    struct isolation isolation; /* Set by the caller. */
+    int64_t offset;             /* The offset that was found, or -1 if there is no such record. */
     int64_t timestamp_ms;
-    int64_t end_offset; /* The high watermark at the time of the lookup. */
+    int64_t end_offset; /* The readable end at the time of the lookup. */
     int32_t leader_epoch;
     void (*cb)(struct list_offset_req *req, int status);
 
@@ -215,7 +225,7 @@ struct list_offset_req {
     int status;
 };
 /* Finds the offset of the first committed record with a timestamp at or after `timestamp_ms`. The special
- * values OFFSET_END, OFFSET_START and OFFSET_MAX_TIMESTAMP select the high watermark, the log start offset
+ * values OFFSET_END, OFFSET_START and OFFSET_MAX_TIMESTAMP select the readable end, the log start offset
  * and the record with the highest timestamp.
  *
  * The result is linearizable. Results that a deposed leader could get wrong (the end offset, the highest

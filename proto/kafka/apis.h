@@ -12,7 +12,7 @@ enum { KAFKA_NEVER = INT8_MAX }; /* A version number greater than every real ver
 /* Each row is X(ENUM, message, name, key, oldest version, newest version, first flexible version). Rows are
  * sorted by key. */
 #define KAFKA_API_TABLE(X)                                                                                   \
-    X(PRODUCE, produce, "Produce", 0, 0, 11, 9)                                                              \
+    X(PRODUCE, produce, "Produce", 0, 0, 12, 9)                                                              \
     X(FETCH, fetch, "Fetch", 1, 4, 17, 12)                                                                   \
     X(LIST_OFFSETS, list_offsets, "ListOffsets", 2, 1, 8, 6)                                                 \
     X(METADATA, metadata, "Metadata", 3, 0, 12, 9)                                                           \

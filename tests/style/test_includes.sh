@@ -21,6 +21,7 @@ frontend_headers=(
     node/coordinator/partition_set.h
     node/partition/produce_req.h
     node/partition/transactions/claim.h
+    node/partition/transactions/isolation.h
     node/partition/transactions/producer_view.h
     node/transaction/transaction_view.h
 )

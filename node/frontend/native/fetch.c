@@ -16,7 +16,7 @@ static void respond_fetched(struct request *r, const struct fetch_call *call)
     Flotilla__Status status = status_make(0, NULL);
     Flotilla__FetchResponse response = FLOTILLA__FETCH_RESPONSE__INIT;
     response.status = &status;
-    response.high_watermark = call->partitions->high_watermark;
+    response.high_watermark = call->partitions->readable_end;
     response.log_start_offset = call->partitions->log_start_offset;
     response.next_offset = call->partitions->next_offset;
     histogram_record(&native_frontend(r->server)->fetch_ns, env_clock_ns(r->server->env) - r->started_ns);
@@ -62,6 +62,7 @@ static void start_fetch(struct request *r)
         (struct fetch_call){.partitions = &fetch->partition,
                             .partition_count = 1,
                             .max_bytes = max_bytes,
+                            .isolation = {.read_committed = !m->read_uncommitted, .is_filtered = true},
                             .min_bytes = m->min_bytes,
                             .max_wait_ms = m->max_wait_ms < WAIT_MAX_MS ? m->max_wait_ms : WAIT_MAX_MS};
     request_fetch(r, &fetch->call, on_fetched);
@@ -113,6 +114,7 @@ void native_list_offset(struct request *r, const ProtobufCMessage *message)
     partition_call_init(&call->partition, partition_id_of(m->topic_id.data, m->partition));
     call->data = r;
     call->target_ms = m->timestamp_ms;
+    call->isolation.read_committed = !m->read_uncommitted;
     r->cancel = cancel_list;
     service_list_offset(request_session(r), call, on_listed);
 }

@@ -118,7 +118,7 @@ static void send_push(struct subscription *s, Flotilla__Status *status, struct s
     Flotilla__Push push = FLOTILLA__PUSH__INIT;
     push.status = status;
     push.subscription = s->id;
-    push.high_watermark = position->high_watermark;
+    push.high_watermark = position->readable_end;
     push.log_start_offset = position->log_start_offset;
     push.next_offset = s->pushed_offset = position->next_offset;
     native_send(s->connection, FRAME_PUSH, 0, 0, &push.base, chunks, count);
@@ -158,7 +158,7 @@ static void on_opened(void *data, int error)
     Flotilla__Status status = status_routed(error, NULL, &position->route);
     Flotilla__SubscribeResponse response = FLOTILLA__SUBSCRIBE_RESPONSE__INIT;
     response.status = &status;
-    response.high_watermark = position->high_watermark;
+    response.high_watermark = position->readable_end;
     response.log_start_offset = position->log_start_offset;
     native_frontend(r->server)->failed[FRAME_SUBSCRIBE] += error != 0;
     s->request = NULL;
@@ -186,7 +186,7 @@ static void on_read(void *data, const struct cursor_records *records)
         native_frontend(c->base.server)->pushed_bytes += records->size_bytes;
         send_push(s, &status, records->chunks, records->chunk_count);
     }
-    read_or_enqueue(s); /* The high watermark may have advanced during the read. */
+    read_or_enqueue(s); /* The readable end may have advanced during the read. */
     subscription_resume(c);
 }
 
@@ -241,7 +241,7 @@ void native_subscribe(struct request *r, const ProtobufCMessage *message)
     *(struct subscription **)request_state(r, sizeof(s)) = s;
     r->cancel = cancel_subscribe;
     s->cursor = cursor_open(&c->base.session, partition_id_of(m->topic_id.data, m->partition), m->offset,
-                            &callbacks, s);
+                            !m->read_uncommitted, &callbacks, s);
     add_credit(s, m->credit_bytes);
 }
 

@@ -42,12 +42,17 @@ static void fail(struct cursor *c, int status)
     c->callbacks->failed(c->data, status);
 }
 
+static int64_t readable_end(const struct cursor *c, const struct partition *partition)
+{
+    return partition_readable_end(partition, c->fetch.isolation);
+}
+
 static void on_watch(struct partition_watcher *w, int status)
 {
     struct cursor *c = container_of(w, struct cursor, watcher);
     if (status != 0)
         fail(c, status);
-    else
+    else if (c->position.next_offset < readable_end(c, c->partition))
         c->callbacks->readable(c->data);
 }
 
@@ -76,7 +81,7 @@ static int start_watching(struct cursor *c)
     int status = check_access(c); /* The observer would miss a change since the call was routed. */
     if (status != 0)
         return status;
-    c->position.high_watermark = partition_high_watermark(partition);
+    c->position.readable_end = readable_end(c, partition);
     c->position.log_start_offset = partition_start_offset(partition);
     if (c->position.next_offset < c->position.log_start_offset)
         return ERR_OFFSET_OUT_OF_RANGE;
@@ -106,13 +111,14 @@ static void on_routed(struct partition_call *call, int status)
 }
 
 struct cursor *cursor_open(const struct session *session, struct partition_id id, int64_t offset,
-                           const struct cursor_callbacks *callbacks, void *data)
+                           bool read_committed, const struct cursor_callbacks *callbacks, void *data)
 {
     static const struct partition_call_ops ops = {.operation = ACL_READ, .done = on_routed};
     struct cursor *c = memory_zalloc(sizeof(*c));
     c->callbacks = callbacks;
     c->data = data;
     c->position.next_offset = offset;
+    c->fetch.isolation = (struct isolation){.read_committed = read_committed, .is_filtered = true};
     c->opening = true;
     partition_call_init(&c->call, id);
     router_start(&c->call, session, &ops);
@@ -138,13 +144,13 @@ const struct cursor_position *cursor_position(const struct cursor *c)
     return &c->position;
 }
 
-/* A cursor between the high watermark and the log end offset is not readable yet. A cursor beyond the log end
+/* A cursor between the readable end and the log end offset is not readable yet. A cursor beyond the log end
  * counts as readable, so that the read reports the error. */
 bool cursor_is_readable(const struct cursor *c)
 {
     int64_t offset = c->position.next_offset;
     return c->partition != NULL && !c->reading &&
-           (offset < partition_high_watermark(c->partition) || offset > partition_end_offset(c->partition));
+           (offset < readable_end(c, c->partition) || offset > partition_end_offset(c->partition));
 }
 
 static void on_read(struct fetch_req *fetch, int status)
@@ -163,7 +169,7 @@ static void on_read(struct fetch_req *fetch, int status)
         fail(c, denial);
         return;
     }
-    c->position.high_watermark = fetch->high_watermark;
+    c->position.readable_end = fetch->readable_end;
     c->position.log_start_offset = fetch->start_offset;
     if (status != 0) {
         fail(c, status);

@@ -11,20 +11,22 @@
 #define SERVICE_DATA_CURSOR_H
 
 #include "node/base/buf.h"
+#include "node/partition/transactions/isolation.h"
 #include "node/service/partition_call.h"
 
 struct cursor;
 
 struct cursor_position {
     int64_t next_offset;
-    int64_t high_watermark; /* The high watermark at the time of the last read. */
+    /* The high watermark or, with read_committed, the last stable offset at the time of the last read. */
+    int64_t readable_end;
     int64_t log_start_offset;
     struct route route;
 };
 
 struct cursor_records {
     /* Complete batches, back to back. The callback takes ownership of the references, but not of the
-     * array. */
+     * array. There are none if the cursor has passed only hidden batches. */
     struct slice *chunks;
     unsigned chunk_count;
     size_t size_bytes;
@@ -36,7 +38,7 @@ struct cursor_callbacks {
     /* Called when opening completes. `status` is 0, an error from partition_call.h, or
      * ERR_OFFSET_OUT_OF_RANGE for an offset below the log start offset. */
     void (*opened)(void *data, int status);
-    /* Called when the high watermark has advanced. */
+    /* Called when the readable end has advanced. */
     void (*readable)(void *data);
     void (*read)(void *data, const struct cursor_records *records);
     /* Called when a read has failed, this node no longer leads the partition, or the right was revoked. */
@@ -46,10 +48,10 @@ struct cursor_callbacks {
     size_t (*limit_read)(void *data, size_t wanted_bytes);
 };
 
-/* Opens a cursor at `offset`. `session` and `callbacks` must remain valid until cursor_close, which must also
- * be called after an error. */
+/* Opens a cursor at `offset`. Its reads are filtered (struct isolation). `session` and `callbacks` must
+ * remain valid until cursor_close, which must also be called after an error. */
 struct cursor *cursor_open(const struct session *session, struct partition_id id, int64_t offset,
-                           const struct cursor_callbacks *callbacks, void *data);
+                           bool read_committed, const struct cursor_callbacks *callbacks, void *data);
 void cursor_close(struct cursor *cursor);
 
 const struct cursor_position *cursor_position(const struct cursor *cursor);

@@ -16,10 +16,18 @@ static void stop_watching(struct fetch_op *f)
     env_timer_stop(f->service->env, &f->follower_check);
     env_task_cancel(f->service->env, &f->pass);
     for (unsigned i = 0; i < f->call->partition_count; i++) {
-        if (f->items[i].watching)
+        if (f->items[i].watched != NULL)
             partition_unwatch(&f->items[i].watcher);
-        f->items[i].watching = false;
+        f->items[i].watched = NULL;
     }
+}
+
+static void report_aborted(struct fetch_item *item)
+{
+    struct fetch_partition *p = item->partition;
+    aborted_list_finish(&item->aborted, p->next_offset);
+    p->aborted = item->aborted.items;
+    p->aborted_count = p->size_bytes > 0 ? item->aborted.count : 0;
 }
 
 static void complete(struct fetch_op *f)
@@ -36,7 +44,12 @@ static void complete(struct fetch_op *f)
     call->chunk_count = f->chunk_count;
     struct slice *chunks = call->chunks = fetch_take_chunks(f);
     call->op = NULL;
+    unsigned count = call->partition_count; /* The callback may free the call. */
+    for (unsigned i = 0; i < count; i++)
+        report_aborted(&f->items[i]);
     f->cb(call, canceled ? ERR_CANCELED : 0);
+    for (unsigned i = 0; i < count; i++)
+        free(f->items[i].aborted.items);
     free(chunks);
     free(f);
 }
@@ -74,7 +87,9 @@ static void on_partition_changed(struct partition_watcher *w, int status)
     struct fetch_item *item = container_of(w, struct fetch_item, watcher);
     struct fetch_op *f = item->fetch;
     if (status != 0)
-        item->watching = false;
+        item->watched = NULL;
+    else if (partition_readable_end(item->watched, f->call->isolation) == item->partition->readable_end)
+        return; /* The new records are behind an open transaction. */
     if ((status != 0 && !item->on_follower) || f->min_bytes <= 1)
         schedule_pass(f);
     else if (!env_timer_running(&f->delayed_pass))
@@ -87,7 +102,6 @@ static void watch_follower(struct fetch_item *item, struct partition *partition)
 {
     struct fetch_op *f = item->fetch;
     partition_watch_follower(partition, &item->watcher, on_partition_changed);
-    item->watching = true;
     if (!env_timer_running(&f->follower_check))
         env_timer_start(f->service->env, &f->follower_check, RAFT_GROUP_READER_INTERVAL_MS * NS_PER_MS,
                         on_follower_check);
@@ -98,13 +112,14 @@ static bool watch(struct fetch_item *item)
 {
     struct partition *partition;
     if (fetch_resolve(item, &partition) != 0 ||
-        partition_high_watermark(partition) != item->partition->high_watermark)
+        partition_readable_end(partition, item->fetch->call->isolation) != item->partition->readable_end)
         return false;
     if (item->on_follower)
         watch_follower(item, partition);
-    else
-        item->watching = partition_watch(partition, &item->watcher, on_partition_changed) == 0;
-    return item->watching;
+    else if (partition_watch(partition, &item->watcher, on_partition_changed) != 0)
+        return false;
+    item->watched = partition;
+    return true;
 }
 
 /* Ends the wait if a right was revoked. The next pass reports the denial. */

@@ -15,6 +15,7 @@
 #define SERVICE_DATA_FETCH_H
 
 #include "node/base/buf.h"
+#include "node/partition/transactions/isolation.h"
 #include "node/service/data/read_replica.h"
 #include "node/service/partition_call.h"
 
@@ -37,11 +38,17 @@ struct fetch_partition {
     int status;
     struct route route;
     uint32_t read_replica; /* If not 0, there are no records, and the client should read from this node. */
-    /* This field and log_start_offset are -1 if this node does not serve the partition. */
+    /* These four offsets are -1 if this node does not serve the partition. */
     int64_t high_watermark;
+    int64_t last_stable_offset;
+    int64_t readable_end; /* One of the two above, depending on the isolation. */
     int64_t log_start_offset;
-    int64_t next_offset;
+    int64_t next_offset; /* With a filter, it passes the hidden batches. */
     size_t size_bytes;
+    /* With read_committed and no filter: the aborted transactions that overlap the records, sorted by first
+     * offset. The array is valid only during the callback. */
+    const struct aborted_transaction *aborted;
+    size_t aborted_count;
 };
 
 /* The caller's memory limits. They change with the load, so the fetch queries them whenever it needs them. */
@@ -65,6 +72,7 @@ struct fetch_call {
     size_t max_bytes; /* Must be at least 1. */
     size_t min_bytes;
     uint64_t max_wait_ms;
+    struct isolation isolation;
     struct client_rack rack; /* See read_replica.h. The name must stay valid until the callback. */
 
     /* Results. */

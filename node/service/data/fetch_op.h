@@ -13,9 +13,10 @@ struct fetch_item {
     struct topic_access access;
     struct slice *chunks;
     unsigned chunk_count, chunk_capacity;
+    struct aborted_list aborted;
     struct partition_watcher watcher;
-    bool watching;
-    bool on_follower; /* True if the last fetch_resolve chose a follower. */
+    const struct partition *watched; /* NULL unless `watcher` is registered. */
+    bool on_follower;                /* True if the last fetch_resolve chose a follower. */
 };
 
 struct fetch_op {
@@ -37,14 +38,14 @@ struct fetch_op {
 
     /* The state of the current pass over the partitions. */
     bool failed; /* True if a partition has an error or a redirect. */
-    bool full;   /* True if more records exist than fit into the result. */
+    bool full;   /* True if more records exist than fit into the result, or if it passes only hidden ones. */
     uint64_t started_ms;
     unsigned next_item;
     struct list reads; /* Reads in flight. */
     unsigned read_count;
     size_t reserved_bytes; /* Bytes reserved for the reads in flight. */
     size_t size_bytes;     /* Total size of the chunks. It is also counted in the service's fetched_bytes. */
-    /* Bytes that were read and dropped because they exceeded a limit of the caller. */
+    /* Bytes that were read and dropped because they were hidden or exceeded a limit of the caller. */
     size_t discarded_bytes;
     unsigned chunk_count;
 

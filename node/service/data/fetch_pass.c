@@ -5,6 +5,7 @@
  * The log returns at least one batch of any size, but only the first batch of a result may exceed the
  * caller's limits. The first read therefore runs alone, and a later read that is too large is discarded. */
 #include "node/base/memory.h"
+#include "node/partition/transactions/transactions.h"
 #include "node/service/data/fetch_op.h"
 #include "node/service/router.h"
 #include "proto/batch.h"
@@ -136,6 +137,8 @@ static int check_item(struct fetch_item *item, int64_t offset, struct partition 
     if (status != 0)
         return status;
     p->high_watermark = partition_high_watermark(*partition);
+    p->last_stable_offset = partition_last_stable_offset(*partition);
+    p->readable_end = partition_readable_end(*partition, item->fetch->call->isolation);
     p->log_start_offset = partition_start_offset(*partition);
     if (item->on_follower)
         return check_on_follower(item, *partition, offset);
@@ -193,6 +196,8 @@ static void start_read(struct fetch_item *item, struct partition *partition, int
     read->item = item;
     read->offset = offset;
     read->reserved_bytes = max_bytes;
+    read->req.isolation = f->call->isolation;
+    read->req.aborted = &item->aborted;
     f->reserved_bytes += max_bytes;
     f->read_count++;
     list_push(&f->reads, &read->node);
@@ -202,11 +207,11 @@ static void start_read(struct fetch_item *item, struct partition *partition, int
         partition_fetch(partition, &read->req, offset, max_bytes, limit_read, on_read);
 }
 
-/* Returns true if the offset is between the high watermark and the log end offset. An offset beyond the log
+/* Returns true if the offset is between the readable end and the log end offset. An offset beyond the log
  * end is still read, so the read reports the error. */
-static bool has_nothing_to_read(const struct partition *p, int64_t offset)
+static bool has_nothing_to_read(const struct fetch_item *item, const struct partition *p, int64_t offset)
 {
-    return offset >= partition_high_watermark(p) && offset <= partition_end_offset(p);
+    return offset >= item->partition->readable_end && offset <= partition_end_offset(p);
 }
 
 /* Starts a read for the item if it has records and the limits allow it. Returns false if the item must be
@@ -220,7 +225,7 @@ static bool read_item(struct fetch_item *item, int64_t offset, size_t batch_byte
     if (status != 0)
         fail_item(item, status);
     if (status != 0 || item->partition->status != 0 || redirect(item, partition, offset) ||
-        has_nothing_to_read(partition, offset))
+        has_nothing_to_read(item, partition, offset))
         return true;
     if (exceeds_caller_limits(item, batch_bytes)) {
         f->full = true;
@@ -249,7 +254,7 @@ static void discard(struct fetch_op *f, struct log_read_req *read)
  * reading a batch that would exceed the partition's limit and be discarded. */
 static size_t estimate_next_batch(const struct log_read_req *read)
 {
-    return BATCH_LENGTH_OFFSET + (size_t)load_be32(read->slices[0].data + sizeof(int64_t));
+    return read->n == 0 ? 0 : BATCH_LENGTH_OFFSET + (size_t)load_be32(read->slices[0].data + sizeof(int64_t));
 }
 
 static void handle_read(struct fetch_read *read, int status)
@@ -269,7 +274,11 @@ static void handle_read(struct fetch_read *read, int status)
         discard(item->fetch, result);
     } else {
         add_chunks(item, result);
-        bool advanced = result->n > 0 && result->next_offset > read->offset;
+        item->fetch->discarded_bytes += read->req.hidden_bytes;
+        bool advanced = result->next_offset > read->offset;
+        /* The new position is a result too. A fetch that waited would read the hidden batches again. */
+        if (advanced && item->partition->size_bytes == 0 && read->req.isolation.is_filtered)
+            item->fetch->full = true;
         if (advanced && !read_item(item, result->next_offset, estimate_next_batch(result)))
             item->fetch->full = true;
     }
@@ -312,7 +321,8 @@ void fetch_pass_start(struct fetch_op *f)
         struct fetch_partition *p = &f->call->partitions[i];
         p->status = 0;
         p->read_replica = 0;
-        p->high_watermark = -1;
+        f->items[i].aborted.count = 0;
+        p->high_watermark = p->last_stable_offset = p->readable_end = -1;
         p->log_start_offset = -1;
         p->next_offset = p->offset;
         p->size_bytes = 0;

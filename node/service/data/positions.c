@@ -29,6 +29,7 @@ static void run_list(struct partition_call *base, struct partition *partition)
     struct list_offset_call *call = container_of(base, struct list_offset_call, partition);
     struct list_offset_req *req = memory_zalloc(sizeof(*req));
     req->data = call;
+    req->isolation = call->isolation;
     partition_list_offset(partition, req, call->target_ms, on_listed);
 }
 

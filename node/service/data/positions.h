@@ -3,6 +3,7 @@
 #ifndef SERVICE_DATA_POSITIONS_H
 #define SERVICE_DATA_POSITIONS_H
 
+#include "node/partition/transactions/isolation.h"
 #include "node/service/partition_call.h"
 
 /* Special values of `target_ms`. They equal the values of both client protocols. */
@@ -13,11 +14,12 @@ struct list_offset_call {
     void *data;
     struct partition_call partition;
     int64_t target_ms;
+    struct isolation isolation;
 
     /* Results. */
     int64_t offset; /* -1 if there is no such record. */
     int64_t timestamp_ms;
-    int64_t end_offset; /* The high watermark that the result is based on. */
+    int64_t end_offset; /* The high watermark or last stable offset that the result is based on. */
     int32_t leader_epoch;
 
     void (*cb)(struct list_offset_call *call, int status); /* Private. */

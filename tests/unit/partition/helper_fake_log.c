@@ -1,5 +1,7 @@
 /* Implements the log functions that the broker calls, on the batches of a fake_group. */
 #include "node/base/memory.h"
+#include "node/storage/log/log_aborts.h"
+#include "proto/marker.h"
 #include "tests/unit/partition/helper_fake_group.h"
 #include <assert.h>
 
@@ -43,6 +45,31 @@ void log_configure(struct log *log, uint64_t segment_bytes, uint64_t segment_ms)
 {
     (void)segment_ms;
     of_log(log)->configured_segment_bytes = segment_bytes;
+}
+
+void log_each_abort(const struct log *log, int64_t from_offset, int64_t to_offset,
+                    void (*each)(void *data, const struct log_abort *abort), void *data)
+{
+    const struct fake_group *g = of_log(log);
+    for (unsigned i = g->deleted; i < g->count; i++) {
+        const struct fake_batch *b = &g->batches[i];
+        struct marker m;
+        if (b->header.base_offset >= from_offset && marker_decode(b->bytes.data, b->bytes.size, &m) == 0 &&
+            !m.commits && m.first_offset >= 0 && m.first_offset < to_offset)
+            each(data, &(struct log_abort){m.producer_id, m.first_offset, b->header.base_offset});
+    }
+}
+
+static void match_abort(void *producer_id, const struct log_abort *abort)
+{
+    if (abort->producer_id == *(int64_t *)producer_id)
+        *(int64_t *)producer_id = -1;
+}
+
+bool log_is_aborted(const struct log *log, int64_t producer_id, int64_t offset)
+{
+    log_each_abort(log, offset, offset + 1, match_abort, &producer_id);
+    return producer_id == -1;
 }
 
 static void fill_read(struct fake_group *g, struct log_read_req *req)

@@ -25,7 +25,7 @@ static void on_fetched(struct fetch_req *req, int status)
 
 static void fetch(struct fixture *f, struct fetch *t, int64_t offset, size_t max_bytes)
 {
-    t->responses = 0;
+    *t = (struct fetch){0};
     partition_fetch(f->partition, &t->req, offset, max_bytes, NULL, on_fetched);
     assert_int_equal(t->responses, 0); /* The callback must not run inside the call. */
     fixture_run(f);
@@ -62,10 +62,10 @@ static void test_fetch_starts_at_batch_containing_offset(void **state)
     struct fixture *f = *state;
     for (int i = 0; i < 3; i++)
         append_committed(f, 10);
-    struct fetch t;
+    struct fetch t = {0};
     fetch(f, &t, 0, MAX_BYTES);
     assert_fetched(&t, 3, 30);
-    assert_int_equal(t.req.high_watermark, 30);
+    assert_int_equal(t.req.readable_end, 30);
     assert_int_equal(t.req.start_offset, 0);
     fetch(f, &t, 15, MAX_BYTES); /* An offset inside the second batch returns that whole batch. */
     assert_int_equal(t.responses, 1);
@@ -84,11 +84,11 @@ static void test_fetch_below_start_offset_is_out_of_range(void **state)
     append_committed(f, 10);
     append_committed(f, 10);
     f->group->start_offset = 10;
-    struct fetch t;
+    struct fetch t = {0};
     fetch(f, &t, 9, MAX_BYTES);
     assert_failed_with(&t, ERR_OFFSET_OUT_OF_RANGE);
     assert_int_equal(t.req.start_offset, 10);
-    assert_int_equal(t.req.high_watermark, 20);
+    assert_int_equal(t.req.readable_end, 20);
     fetch(f, &t, -1, MAX_BYTES);
     assert_failed_with(&t, ERR_OFFSET_OUT_OF_RANGE);
 }
@@ -99,7 +99,7 @@ static void test_fetch_beyond_end_is_rejected_only_after_leadership_check(void *
 {
     struct fixture *f = *state;
     append_committed(f, 20);
-    struct fetch t;
+    struct fetch t = {0};
     fetch(f, &t, 21, MAX_BYTES);
     assert_int_equal(t.responses, 0);
     fixture_confirm(f, ERR_NOT_LEADER);
@@ -109,13 +109,13 @@ static void test_fetch_beyond_end_is_rejected_only_after_leadership_check(void *
     assert_int_equal(t.responses, 0);
     fixture_confirm(f, 0);
     assert_failed_with(&t, ERR_OFFSET_OUT_OF_RANGE);
-    assert_int_equal(t.req.high_watermark, 20);
+    assert_int_equal(t.req.readable_end, 20);
 }
 
 static void test_fetch_beyond_log_end_succeeds_if_log_grows_during_leadership_check(void **state)
 {
     struct fixture *f = *state;
-    struct fetch t;
+    struct fetch t = {0};
     fetch(f, &t, 5, MAX_BYTES);
     append_committed(f, 5);
     fixture_confirm(f, 0);
@@ -125,7 +125,7 @@ static void test_fetch_beyond_log_end_succeeds_if_log_grows_during_leadership_ch
 static void test_cancel_or_stop_fails_fetch_that_awaits_leadership_check(void **state)
 {
     struct fixture *f = *state;
-    struct fetch t;
+    struct fetch t = {0};
     fetch(f, &t, 5, MAX_BYTES);
     partition_fetch_cancel(&t.req);
     fixture_run(f);
@@ -145,7 +145,7 @@ static void test_uncommitted_records_are_not_served(void **state)
     append_committed(f, 10);
     struct produce p;
     append_uncommitted(f, &p, 10);
-    struct fetch t;
+    struct fetch t = {0};
     fetch(f, &t, 0, MAX_BYTES);
     assert_fetched(&t, 1, 10);
     fetch(f, &t, 10, MAX_BYTES);
@@ -163,7 +163,7 @@ static void test_fetch_of_many_batches_stops_at_slice_limit(void **state)
     struct fixture *f = *state;
     for (int i = 0; i < LOG_READ_MAX_SLICES + 1; i++)
         append_committed(f, 1);
-    struct fetch t;
+    struct fetch t = {0};
     fetch(f, &t, 0, MAX_BYTES);
     assert_fetched(&t, LOG_READ_MAX_SLICES, LOG_READ_MAX_SLICES);
 }
@@ -252,7 +252,7 @@ static void test_thousands_of_watchers_are_notified_over_several_iterations(void
 static void test_canceled_fetch_releases_its_buffers(void **state)
 {
     struct fixture *f = *state;
-    struct fetch t;
+    struct fetch t = {0};
     append_committed(f, 1);
     /* First case: the read has finished but the callback is pending. Canceling must release the slices. */
     t.responses = 0;
@@ -278,7 +278,7 @@ static void test_fetch_returns_batch_when_read_is_asynchronous(void **state)
     struct fixture *f = *state;
     f->group->async_reads = true;
     append_committed(f, 10);
-    struct fetch t;
+    struct fetch t = {0};
     fetch(f, &t, 0, MAX_BYTES);
     assert_fetched(&t, 1, 10);
 }
@@ -289,7 +289,7 @@ static void test_fetch_of_corrupt_data_returns_replica_failed(void **state)
     append_committed(f, 1);
     f->group->async_reads = true;
     f->group->read_status = ERR_CORRUPT;
-    struct fetch t;
+    struct fetch t = {0};
     fetch(f, &t, 0, MAX_BYTES);
     assert_failed_with(&t, ERR_REPLICA_FAILED);
 }
@@ -301,7 +301,7 @@ static void test_fetch_on_follower_returns_not_leader(void **state)
     struct fixture *f = *state;
     append_committed(f, 1);
     fake_group_lose(f->group, 2, 0);
-    struct fetch t;
+    struct fetch t = {0};
     fetch(f, &t, 0, MAX_BYTES);
     assert_failed_with(&t, ERR_NOT_LEADER);
 }
@@ -320,7 +320,7 @@ static void test_stop_fails_watchers_and_pending_fetches(void **state)
 {
     struct fixture *f = *state;
     struct watch waiting;
-    struct fetch reading;
+    struct fetch reading = {0};
     append_committed(f, 1);
     watch(f, &waiting);
     f->group->async_reads = true;
@@ -365,7 +365,7 @@ static void test_fetch_from_disk_waits_for_the_throttle(void **state)
 static void test_fetch_from_memory_is_not_throttled(void **state)
 {
     struct fixture *f = *state;
-    struct fetch t;
+    struct fetch t = {0};
     append_committed(f, 1);
     make_busy(f);
     uint64_t charged = f->throttle.buckets[THROTTLE_NORMAL].total_bytes;
@@ -390,7 +390,7 @@ static size_t memory_for_one_batch(struct fetch_req *req, size_t wanted)
 static void test_fetch_from_disk_is_limited_by_available_memory(void **state)
 {
     struct fixture *f = *state;
-    struct fetch t;
+    struct fetch t = {0};
     append_committed(f, 1);
     append_committed(f, 1);
     make_busy(f);

@@ -21,7 +21,7 @@ static void on_listed(struct list_offset_req *req, int status)
 
 static void list(struct fixture *f, struct listing *t, int64_t timestamp_ms)
 {
-    t->responses = 0;
+    *t = (struct listing){0};
     partition_list_offset(f->partition, &t->req, timestamp_ms, on_listed);
     assert_int_equal(t->responses, 0); /* The callback must not run inside the call. */
     fixture_run(f);

@@ -344,7 +344,7 @@ static void test_canceled_requests_stop_waiting_for_leader(void **state)
     static const struct cursor_callbacks callbacks = {.opened = fail_on_open};
     struct read r;
     unsigned node = lose_majority();
-    struct cursor *cursor = cursor_open(&sessions[node], partition, 0, &callbacks, NULL);
+    struct cursor *cursor = cursor_open(&sessions[node], partition, 0, true, &callbacks, NULL);
     start_read(&r, node, MAX_BYTES, 1, 0);
     assert_waits(&r);
     cursor_close(cursor);

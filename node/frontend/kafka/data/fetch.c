@@ -2,10 +2,12 @@
  * response is reduced at the end. `replica_id` is ignored: replicas do not use this API, so every sender is a
  * consumer. */
 #include "node/service/data/fetch.h"
+#include "node/base/memory.h"
 #include "node/frontend/kafka/data/leader_hints.h"
 #include "node/frontend/kafka/data/partitions.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "proto/error.h"
+#include <stdlib.h>
 #include <string.h>
 
 enum {
@@ -37,14 +39,34 @@ static void encode_partition(struct request *r, const struct fetch_partition *re
     p->partition_index = (int32_t)result->id.index;
     p->error_code = fetch_error(r, result);
     p->high_watermark = result->high_watermark;
-    p->last_stable_offset = result->high_watermark;
+    p->last_stable_offset = result->last_stable_offset;
     p->log_start_offset = result->log_start_offset;
     p->preferred_read_replica = result->read_replica != 0 ? (int32_t)result->read_replica : -1;
     p->records = (struct kafka_bytes){NULL, (int32_t)result->size_bytes};
     p->aborted_transactions.count = KAFKA_NULL;
 }
 
-static void encode_partitions(struct request *r, struct kafka_fetch *fetch)
+/* Stores the aborted transactions at `*next`, and advances it. */
+static void encode_aborted(const struct fetch_partition *result, struct kafka_fetch_response_partition *p,
+                           struct kafka_fetch_response_aborted_transaction **next)
+{
+    p->aborted_transactions.items = *next;
+    p->aborted_transactions.count = (int32_t)result->aborted_count;
+    for (size_t i = 0; i < result->aborted_count; i++)
+        *(*next)++ = (struct kafka_fetch_response_aborted_transaction){
+            .producer_id = result->aborted[i].producer_id, .first_offset = result->aborted[i].first_offset};
+}
+
+static size_t count_aborted(const struct fetch_call *call)
+{
+    size_t count = 0;
+    for (unsigned i = 0; i < call->partition_count; i++)
+        count += call->partitions[i].aborted_count;
+    return count;
+}
+
+static void encode_partitions(struct request *r, struct kafka_fetch *fetch,
+                              struct kafka_fetch_response_aborted_transaction *aborted)
 {
     const struct fetch_partition *result = fetch->partitions;
     struct leader_hints hints;
@@ -53,6 +75,8 @@ static void encode_partitions(struct request *r, struct kafka_fetch *fetch)
         struct kafka_fetch_response_topic *t = &fetch->response.responses.items[i];
         for (int32_t k = 0; k < t->partitions.count; k++, result++) {
             encode_partition(r, result, &t->partitions.items[k]);
+            if (fetch->call.isolation.read_committed && result->status == 0)
+                encode_aborted(result, &t->partitions.items[k], &aborted);
             if (r->version >= OLDEST_WITH_HINTS)
                 LEADER_HINTS_SET(&hints, &t->partitions.items[k], fetch_response_current_leader,
                                  &result->route);
@@ -81,11 +105,16 @@ static void on_fetched(struct fetch_call *call, int status)
     }
     kafka_connection_mute(kafka_connection_of(r->connection), call->throttle_ms);
     fetch->response.throttle_time_ms = (int32_t)call->throttle_ms;
-    encode_partitions(r, fetch);
+    /* The list does not use the arena, whose limit must not fail a fetch that has its records. */
+    size_t aborted_count = count_aborted(call);
+    struct kafka_fetch_response_aborted_transaction *aborted =
+        aborted_count > 0 ? memory_alloc(aborted_count * sizeof(*aborted)) : NULL;
+    encode_partitions(r, fetch, aborted);
     if (fetch->response.session_id != 0)
         update_session(r, fetch);
     histogram_record(&kafka_frontend(r->server)->fetch_ns, env_clock_ns(r->server->env) - r->started_ns);
     kafka_respond_with_records(r, &fetch->response, call->chunks, call->chunk_count);
+    free(aborted);
 }
 
 /* Allocates the response before the fetch waits, so that its memory is counted. Returns false if the arena is
@@ -166,6 +195,7 @@ static void start_fetch(struct request *r, const struct kafka_fetch_request *m,
     fetch->call = (struct fetch_call){.partitions = fetch->partitions,
                                       .partition_count = count,
                                       .max_bytes = at_least_one(m->max_bytes),
+                                      .isolation = kafka_isolation(m->isolation_level),
                                       .min_bytes = m->min_bytes > 0 ? (size_t)m->min_bytes : 0,
                                       .max_wait_ms = wait_ms > 0 ? (uint64_t)wait_ms : 0};
     if (m->rack_id.size > 0)

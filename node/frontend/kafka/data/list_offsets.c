@@ -84,6 +84,7 @@ static void start_call(struct request *r, struct kafka_string topic,
                        const struct kafka_list_offsets_request_partition *requested,
                        struct kafka_list_offsets_response_partition *result)
 {
+    const struct kafka_list_offsets_request *m = r->message;
     struct kafka_list *list = r->state;
     result->partition_index = requested->partition_index;
     if (is_search(target_of(requested)) && !list->may_search) {
@@ -101,6 +102,7 @@ static void start_call(struct request *r, struct kafka_string topic,
     call->partition.may_wait = !list->has_failed;
     call->data = r;
     call->target_ms = target_of(requested);
+    call->isolation = kafka_isolation(m->isolation_level);
     list->pending++;
     list->searching += is_search(call->target_ms);
     service_list_offset(request_session(r), call, on_listed);

@@ -3,6 +3,7 @@
 #define FRONTEND_KAFKA_DATA_PARTITIONS_H
 
 #include "node/frontend/kafka/kafka_request.h"
+#include "node/partition/transactions/isolation.h"
 #include "node/service/partition_call.h"
 
 /* Returns the id of a partition; see partition_id_by_name. */
@@ -10,5 +11,11 @@ struct partition_id kafka_partition_id(const struct request *r, enum acl_operati
                                        struct kafka_string topic, int32_t index);
 /* Returns Kafka's error code for the status of a call to a partition. */
 int16_t kafka_partition_error(int status, const struct route *route, int32_t expected_epoch);
+
+/* Converts the isolation level of a request. An unknown level gets the stricter isolation. */
+static inline struct isolation kafka_isolation(int8_t level)
+{
+    return (struct isolation){.read_committed = level != 0};
+}
 
 #endif

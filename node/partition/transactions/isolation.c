@@ -1,0 +1,149 @@
+/* Applies a reader's isolation to the result of a fetch (see isolation.h). */
+#include "node/base/memory.h"
+#include "node/env/sabotage.h"
+#include "node/partition/internal.h"
+#include "node/storage/log/log_aborts.h"
+#include <stdlib.h>
+#include <string.h>
+
+int64_t partition_readable_end(const struct partition *p, struct isolation isolation)
+{
+    if (!isolation.read_committed)
+        return p->high_watermark;
+    int64_t stable = partition_last_stable_offset(p);
+    return stable < p->high_watermark && !env_sabotaged(p->broker->env, SABOTAGE_UNSTABLE_SERVED)
+               ? stable
+               : p->high_watermark;
+}
+
+/* Decodes the batch at byte `at` of a slice that the log has validated. Returns false at the slice's end. */
+static bool batch_at(const struct slice *slice, size_t at, struct batch_header *header)
+{
+    return batch_header_decode(slice->data + at, slice->size - at, slice->size - at, header) == 0;
+}
+
+static bool has_transactional_batch(const struct log_read_req *read)
+{
+    struct batch_header header;
+    for (unsigned i = 0; i < read->n; i++)
+        for (size_t at = 0; batch_at(&read->slices[i], at, &header); at += header.size)
+            if (batch_is_transactional(&header))
+                return true;
+    return false;
+}
+
+/* ---- listing aborted transactions ---- */
+
+static void add_aborted(void *data, const struct log_abort *abort)
+{
+    struct aborted_list *list = data;
+    if (list->count == list->capacity) {
+        list->capacity = list->capacity * 2 + 8;
+        list->items = memory_realloc(list->items, list->capacity * sizeof *list->items);
+    }
+    list->items[list->count++] = (struct aborted_transaction){abort->producer_id, abort->first_offset};
+}
+
+static int compare_aborted(const void *left, const void *right)
+{
+    const struct aborted_transaction *a = left, *b = right;
+    if (a->first_offset != b->first_offset)
+        return a->first_offset < b->first_offset ? -1 : 1;
+    return (a->producer_id > b->producer_id) - (a->producer_id < b->producer_id);
+}
+
+void aborted_list_finish(struct aborted_list *list, int64_t end_offset)
+{
+    if (list->count == 0)
+        return;
+    qsort(list->items, list->count, sizeof *list->items, compare_aborted);
+    size_t kept = 0;
+    for (size_t i = 0; i < list->count && list->items[i].first_offset < end_offset; i++)
+        if (kept == 0 || compare_aborted(&list->items[kept - 1], &list->items[i]) != 0)
+            list->items[kept++] = list->items[i];
+    list->count = kept;
+}
+
+/* ---- filtering ---- */
+
+struct filter {
+    const struct log *log;
+    bool hides_aborted;
+    struct slice kept[LOG_READ_MAX_SLICES];
+    unsigned n;
+    size_t size;
+    int64_t next_offset;
+};
+
+static bool is_hidden(const struct filter *f, const struct batch_header *header)
+{
+    return batch_is_marker(header) || (f->hides_aborted && batch_is_transactional(header) &&
+                                       log_is_aborted(f->log, header->producer_id, header->base_offset));
+}
+
+/* Adds the batch at byte `at` of `from` to the result. Returns false if the result has no slice left. */
+static bool keep(struct filter *f, const struct slice *from, size_t at, size_t size, bool may_move)
+{
+    struct slice *last = f->n > 0 && f->kept[f->n - 1].owner == from->owner ? &f->kept[f->n - 1] : NULL;
+    if (last != NULL && last->data + last->size == from->data + at) {
+        last->size += size;
+    } else if (last != NULL && may_move) {
+        memmove(last->data + last->size, from->data + at, size);
+        last->size += size;
+    } else if (f->n < LOG_READ_MAX_SLICES) {
+        f->kept[f->n++] = slice_sub(*from, at, size);
+    } else {
+        return false;
+    }
+    f->size += size;
+    return true;
+}
+
+/* Returns false if the result became full. Bytes from the tail cache are shared, and are only referenced. A
+ * file read has a buffer of its own, with thousands of small transactions at worst, so its batches are moved
+ * together instead of taking one slice each. */
+static bool filter_slice(struct filter *f, const struct slice *slice)
+{
+    bool may_move = buf_is_exclusive(slice->owner);
+    struct batch_header header;
+    for (size_t at = 0; batch_at(slice, at, &header); at += header.size) {
+        if (!is_hidden(f, &header) && !keep(f, slice, at, header.size, may_move)) {
+            f->next_offset = header.base_offset;
+            return false;
+        }
+    }
+    return true;
+}
+
+static void filter_result(struct fetch_req *req, const struct log *log, bool hides_aborted)
+{
+    struct log_read_req *read = &req->read;
+    struct filter f = {.log = log, .hides_aborted = hides_aborted, .next_offset = read->next_offset};
+    for (unsigned i = 0; i < read->n && filter_slice(&f, &read->slices[i]);)
+        i++;
+    for (unsigned i = 0; i < read->n; i++)
+        slice_unref(&read->slices[i]);
+    memcpy(read->slices, f.kept, f.n * sizeof f.kept[0]);
+    req->hidden_bytes = read->size - f.size;
+    read->n = f.n;
+    read->size = f.size;
+    read->next_offset = f.next_offset;
+}
+
+int isolation_apply(struct fetch_req *req)
+{
+    const struct partition *p = req->partition;
+    struct isolation isolation = req->isolation;
+    if ((!isolation.read_committed && !isolation.is_filtered) || !has_transactional_batch(&req->read))
+        return 0;
+    const struct log *log = raft_group_log(p->group);
+    /* Retention may have deleted the batches during the read, and their markers with them. */
+    if (req->offset < log_start_offset(log))
+        return ERR_OFFSET_OUT_OF_RANGE;
+    bool skips_aborted = isolation.read_committed && !env_sabotaged(p->broker->env, SABOTAGE_ABORT_UNLISTED);
+    if (isolation.is_filtered)
+        filter_result(req, log, skips_aborted);
+    else if (skips_aborted)
+        log_each_abort(log, req->offset, req->read.next_offset, add_aborted, req->aborted);
+    return 0;
+}
