@@ -202,6 +202,12 @@ int raft_group_propose_command(struct raft_group *group, struct proposal *p, enu
     return status;
 }
 
+bool raft_group_is_readable_follower(const struct raft_group *group)
+{
+    (void)group;
+    return false;
+}
+
 int raft_group_check_proposal(const struct raft_group *group, size_t size)
 {
     (void)size;

@@ -96,6 +96,18 @@ void fixture_confirm(struct fixture *f, int status)
     fixture_run(f);
 }
 
+void fixture_snapshot_and_restore(struct fixture *f)
+{
+    struct bytes state;
+    bytes_init(&state);
+    f->group->callbacks->snapshot(f->group->data, &state);
+    int64_t next_offset = partition_high_watermark(f->partition);
+    assert_int_equal(f->group->callbacks->restore(f->group->data, NULL, 0, 0), 0);
+    assert_int_equal(f->group->callbacks->restore(f->group->data, state.data, state.size, next_offset), 0);
+    assert_int_equal(partition_high_watermark(f->partition), next_offset);
+    bytes_close(&state);
+}
+
 /* ---- batches and requests ---- */
 
 struct slice make_batch(const struct batch_spec *spec)
@@ -110,7 +122,8 @@ struct slice make_batch(const struct batch_spec *spec)
     struct batch_options options = {.codec = spec->codec,
                                     .producer_id = spec->producer_id,
                                     .producer_epoch = spec->epoch,
-                                    .base_sequence = spec->sequence};
+                                    .base_sequence = spec->sequence,
+                                    .attributes = spec->transactional_id != NULL ? BATCH_TRANSACTIONAL : 0};
     struct bytes out;
     bytes_init(&out);
     int status = batch_builder_finish(&builder, &options, &out);
@@ -139,7 +152,8 @@ static void on_produced(struct produce_req *req, int status)
 void produce(struct fixture *f, struct produce *p, const struct batch_spec *spec, int acks)
 {
     p->responses = 0;
-    p->req = (struct produce_req){.data = f};
+    p->req = (struct produce_req){
+        .data = f, .transactional_id = spec->transactional_id, .adds_partition = spec->adds_partition};
     struct slice batch = make_batch(spec);
     partition_produce(f->partition, &p->req, &batch, acks, on_produced);
     slice_unref(&batch);

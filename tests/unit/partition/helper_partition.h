@@ -44,6 +44,8 @@ int fixture_teardown(void **state);
 void fixture_run(struct fixture *f);
 /* Completes the pending ReadIndex request with `status`, and runs the event loop. */
 void fixture_confirm(struct fixture *f, int status);
+/* Replaces the partition's state with its own snapshot. */
+void fixture_snapshot_and_restore(struct fixture *f);
 
 /* ---- batches ---- */
 
@@ -55,6 +57,8 @@ struct batch_spec {
     int64_t timestamp_ms; /* Timestamp of every record; 0 means the fake wall clock's initial time. */
     size_t value_size;
     enum batch_codec codec;
+    const char *transactional_id; /* If set, the batch is transactional. */
+    bool adds_partition;
 };
 struct slice make_batch(const struct batch_spec *spec);
 static inline struct slice plain_batch(int32_t count)

@@ -115,18 +115,6 @@ static void test_produce_returns_outcome_unknown_when_leadership_is_lost(void **
 
 /* ---- snapshots ---- */
 
-static void snapshot_and_restore(struct fixture *f)
-{
-    struct bytes state;
-    bytes_init(&state);
-    f->group->callbacks->snapshot(f->group->data, &state);
-    int64_t next_offset = partition_high_watermark(f->partition);
-    assert_int_equal(f->group->callbacks->restore(f->group->data, NULL, 0, 0), 0);
-    assert_int_equal(f->group->callbacks->restore(f->group->data, state.data, state.size, next_offset), 0);
-    assert_int_equal(partition_high_watermark(f->partition), next_offset);
-    bytes_close(&state);
-}
-
 static void test_snapshot_restore_keeps_producer_state(void **state)
 {
     struct fixture *f = *state;
@@ -137,7 +125,7 @@ static void test_snapshot_restore_keeps_producer_state(void **state)
         fake_group_commit(f->group, 1);
         fixture_run(f);
     }
-    snapshot_and_restore(f);
+    fixture_snapshot_and_restore(f);
     struct batch_spec repeat = idempotent_batch(10, 5), gap = idempotent_batch(36, 1),
                       next = idempotent_batch(35, 1);
     produce(f, &p, &repeat, ACKS_ALL);
@@ -269,7 +257,7 @@ static void test_random_retries_store_each_record_once(void **state)
             unsigned uncommitted = f->group->count - f->group->committed;
             fake_group_lose(f->group, 2, (unsigned)prng_below(&random, uncommitted + 1));
             if (prng_below(&random, 2) == 0)
-                snapshot_and_restore(f);
+                fixture_snapshot_and_restore(f);
             changes++;
         } else if (!f->group->ready && prng_below(&random, 4) == 0) {
             fake_group_lead(f->group);

@@ -158,7 +158,7 @@ static void test_stop_fails_pending_lookups(void **state)
     append_committed(f, 1);
     struct listing end, time;
     list(f, &end, OFFSET_END);
-    time.responses = 0;
+    time = (struct listing){0};
     partition_list_offset(f->partition, &time.req, 0, on_listed);
     broker_replica_callbacks.stop(f->broker, f->meta.raft_group_id, false);
     fixture_run(f);
@@ -174,7 +174,7 @@ enum { LISTS = 15 };
 static void search_all(struct fixture *f, struct listing lists[LISTS])
 {
     for (unsigned i = 0; i < LISTS; i++) {
-        lists[i].responses = 0;
+        lists[i] = (struct listing){0};
         partition_list_offset(f->partition, &lists[i].req, 1000, on_listed);
     }
 }
