@@ -336,14 +336,16 @@ static void take_entries(struct catchup *u, struct log_entry *entries, unsigned 
     }
 }
 
-static void take_payload(struct catchup *u, const struct slice *payload)
+/* `first_index` is below the requested index if that lies inside a gap. */
+static void take_payload(struct catchup *u, uint64_t first_index, const struct slice *payload)
 {
     struct raft_group *g = u->group;
     struct log_entry *entries;
-    bool appends = u->next == log_last_index(g->log) + 1;
-    int n = catchup_parse(payload, u->next, appends ? log_end_offset(g->log) : -1,
+    bool appends = first_index == log_last_index(g->log) + 1;
+    int n = catchup_parse(payload, first_index, appends ? log_end_offset(g->log) : -1,
                           g->consensus->options.max_batch_bytes, &entries);
-    if (n <= 0 || !entries_are_valid(u, entries, (unsigned)n) || !fit_to_snapshot(u, &entries[n - 1]))
+    if (n <= 0 || log_entry_end_index(&entries[0]) <= u->next ||
+        !entries_are_valid(u, entries, (unsigned)n) || !fit_to_snapshot(u, &entries[n - 1]))
         reject_batches(u);
     else
         take_entries(u, entries, (unsigned)n, payload->size);
@@ -404,7 +406,7 @@ void catchup_receive_response(struct consensus *c, uint32_t from, const struct f
         catchup_abort(u->group, response->error ? error_name(response->error)
                                                 : "the response is for a different range");
     else
-        take_payload(u, &frame->payload);
+        take_payload(u, response->first_index, &frame->payload);
 }
 
 /* ---- starting ---- */

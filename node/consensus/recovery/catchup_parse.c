@@ -8,12 +8,10 @@ struct parser {
     uint32_t max_batch_bytes;
 };
 
-/* The first gap of a response may begin before the requested entry. */
-static int parse_gap(struct parser *p, const struct batch_gap *gap, struct slice batch, bool is_first,
+static int parse_gap(struct parser *p, const struct batch_gap *gap, struct slice batch,
                      struct log_entry *entry)
 {
-    bool is_inside = is_first && gap->index < p->index && p->index < gap->end_index;
-    if (!is_inside && (gap->index != p->index || (p->next_offset >= 0 && gap->offset != p->next_offset)))
+    if (gap->index != p->index || (p->next_offset >= 0 && gap->offset != p->next_offset))
         return ERR_CORRUPT;
     p->next_offset = gap->end_offset;
     *entry = (struct log_entry){gap->index, gap->term, LOG_GAP, slice_ref(batch)};
@@ -65,8 +63,7 @@ static int parse_batch(struct parser *p, const struct slice *bytes, size_t at, s
     entry->index = p->index;
     struct batch_gap gap;
     if (batch_gap_decode(data, header.size, &gap))
-        return parse_gap(p, &gap, (struct slice){bytes->owner, bytes->data + at, header.size}, at == 0,
-                         entry);
+        return parse_gap(p, &gap, (struct slice){bytes->owner, bytes->data + at, header.size}, entry);
     return batch_is_control(&header) ? parse_control(p, bytes, at, header.size, entry)
                                      : parse_data(p, &header, bytes, at, entry);
 }

@@ -172,9 +172,36 @@ static void test_data_batch_cannot_be_decoded_as_control_batch(void **state)
     bytes_close(&b);
 }
 
+static void test_gap_decodes_only_if_it_advances(void **state)
+{
+    static const struct {
+        uint64_t end_index;
+        int64_t end_offset;
+        bool is_valid;
+    } cases[] = {{8, 100, true}, {900, 5000, true},        {7, 100, false},      {6, 200, false},
+                 {8, 99, false}, {UINT64_MAX, 100, false}, {8, INT64_MAX, false}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        const struct batch_gap gap = {7, cases[i].end_index, 3, 100, cases[i].end_offset};
+        struct batch_gap decoded;
+        struct batch_control control;
+        struct bytes b;
+        bytes_init(&b);
+        batch_gap_encode(&b, &gap);
+        assert_int_equal(b.size, BATCH_GAP_SIZE);
+        assert_int_equal(batch_control_decode(b.data, b.size, &control) == 0, cases[i].is_valid);
+        assert_int_equal(batch_gap_decode(b.data, b.size, &decoded), cases[i].is_valid);
+        if (cases[i].is_valid)
+            assert_memory_equal(&decoded, &gap, sizeof gap);
+        bytes_close(&b);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_gap_decodes_only_if_it_advances),
         cmocka_unit_test(test_decode_after_encode_returns_same_fields),
         cmocka_unit_test(test_control_batch_with_empty_payload_is_accepted),
         cmocka_unit_test(test_corruption_of_any_byte_is_detected),

@@ -1,5 +1,6 @@
 /* Tests a log's list of aborted transactions against the markers in the fixture's model. */
 #include "node/storage/log/log_aborts.h"
+#include "node/storage/log/log_rewrite.h"
 #include "tests/unit/storage/helper_log.h"
 
 enum { ABORTS_MAX = 8192 };
@@ -152,12 +153,50 @@ static void test_corrupt_or_missing_index_is_rebuilt_with_its_aborts(void **stat
     }
 }
 
+static enum log_verdict drop_even_producers(void *data, const struct batch_header *header, const void *batch,
+                                            struct bytes *replacement)
+{
+    (void)data, (void)batch, (void)replacement;
+    return header->producer_id % 2 == 0 ? LOG_DROP : LOG_KEEP;
+}
+
+static void on_rewritten(struct log_rewrite_req *req, int status)
+{
+    assert_int_equal(status, 0);
+    *(bool *)req->data = true;
+}
+
+static void test_abort_disappears_exactly_when_rewrite_removes_its_marker(void **state)
+{
+    struct fixture *f = *state;
+    bool done = false;
+    struct log_rewrite_req req = {
+        .data = &done, .below_offset = INT64_MAX, .limit_index = UINT64_MAX, .filter = drop_even_producers};
+
+    open_log(f, 1024);
+    for (int64_t id = 0; id < 50; id++) {
+        fixture_data(f, 1, 10);
+        fixture_marker(f, &(struct marker){.producer_id = id, .first_offset = 2 * id});
+    }
+    fixture_sync(f);
+    int64_t sealed = log_rewritable_offset(f->log, UINT64_MAX);
+    log_configure(f->log, 4096, 0);
+    log_rewrite(f->log, &req, on_rewritten);
+    RUN_UNTIL(f->env, done);
+    for (int opens = 0; opens < 2; opens++) {
+        for (int64_t id = 0; id < 50; id++)
+            assert_int_equal(log_is_aborted(f->log, id, 2 * id), id % 2 == 1 || 2 * id + 1 >= sealed);
+        fixture_reopen(f, true);
+    }
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
     const struct CMUnitTest tests[] = {
         TEST(test_batch_is_aborted_only_between_first_offset_and_marker),
         TEST(test_aborts_follow_random_changes_of_the_log),
+        TEST(test_abort_disappears_exactly_when_rewrite_removes_its_marker),
         TEST(test_restart_loads_many_aborts_without_a_scan),
         TEST(test_corrupt_or_missing_index_is_rebuilt_with_its_aborts),
     };

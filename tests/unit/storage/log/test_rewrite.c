@@ -260,7 +260,7 @@ static void test_swap_before_sync_loses_records_in_power_loss(void **state)
     assert_true(summary.corruptions > 0);
 }
 
-/* ---- errors ---- */
+/* ---- a full disk ---- */
 
 static void test_full_disk_ends_rewrite_but_not_log(void **state)
 {
@@ -282,6 +282,76 @@ static void test_full_disk_ends_rewrite_but_not_log(void **state)
         rewriting_close(w);
     }
 }
+
+static bool is_prepared(void *data)
+{
+    (void)data;
+    return rewriting_count_files(w, ".new") == 2;
+}
+
+static void on_abandoned(struct log_append_req *req, int status)
+{
+    (void)req;
+    assert_int_equal(status, ERR_NO_SPACE);
+}
+
+static void test_swap_overtakes_append_that_waits_for_space(void **state)
+{
+    static const unsigned char payload[100000];
+    struct log_append_req append = {.data = NULL};
+
+    (void)state;
+    rewriting_init(w, unit_seed());
+    rewriting_append(w, 200);
+    uint64_t size = log_size_bytes(w->log);
+    rewriting_doom(w, 100);
+    rewriting_start(w, 0, 1);
+    assert_true(sim_run_until(w->sim, UINT64_C(1000000000), is_prepared, NULL));
+    sim_disk_capacity(w->host, 1);
+    struct log_entry entry = {w->end_index, w->term, LOG_BARRIER, slice_copy(payload, sizeof(payload))};
+    log_append(w->log, &append, &entry, 1, on_abandoned);
+    slice_unref(&entry.bytes);
+    assert_int_equal(rewriting_await(w), 0);
+    assert_int_equal(log_durable_index(w->log), w->end_index - 1);
+    assert_true(log_size_bytes(w->log) - sizeof(payload) < size);
+    rewriting_close(w);
+}
+
+/* ---- gaps from a catch-up ---- */
+
+static void on_appended(struct log_append_req *req, int status)
+{
+    (void)req;
+    assert_int_equal(status, 0);
+}
+
+static void test_read_of_unwritten_gap_waits_and_advances(void **state)
+{
+    struct log_append_req append = {.data = NULL};
+    struct log_read_req read;
+    struct bytes gap;
+
+    (void)state;
+    rewriting_init(w, unit_seed());
+    bytes_init(&gap);
+    batch_gap_encode(&gap, &(struct batch_gap){2, 1000, w->term, 0, INT64_C(1) << 40});
+    struct log_entry entry = {2, w->term, LOG_GAP, slice_copy(gap.data, gap.size)};
+    log_append(w->log, &append, &entry, 1, on_appended);
+    slice_unref(&entry.bytes);
+    bytes_close(&gap);
+    assert_int_equal(rewriting_read(w, &read, 5, INT64_MAX, 1000), 0);
+    assert_int_equal(log_durable_index(w->log), 999);
+    assert_int_equal(read.size, BATCH_HEADER_SIZE);
+    assert_int_equal(read.next_offset, INT64_C(1) << 40);
+    slice_unref(&read.slices[0]);
+    log_truncate_suffix(w->log, 500);
+    assert_int_equal(log_last_index(w->log), 1);
+    rewriting_append(w, 10);
+    rewriting_check(w);
+    rewriting_close(w);
+}
+
+/* ---- limits and corruption ---- */
 
 static void test_rewrite_does_not_use_up_disk_reserve(void **state)
 {
@@ -341,6 +411,8 @@ int main(void)
         cmocka_unit_test(test_segments_further_apart_than_merge_span_stay_separate),
         cmocka_unit_test(test_rewrite_leaves_segments_above_limit_index_alone),
         cmocka_unit_test(test_full_disk_ends_rewrite_but_not_log),
+        cmocka_unit_test(test_swap_overtakes_append_that_waits_for_space),
+        cmocka_unit_test(test_read_of_unwritten_gap_waits_and_advances),
         cmocka_unit_test(test_rewrite_does_not_use_up_disk_reserve),
         cmocka_unit_test(test_corrupt_source_fails_log_and_is_not_replaced),
         cmocka_unit_test(test_close_cancels_rewrite_that_waits_for_throttle),

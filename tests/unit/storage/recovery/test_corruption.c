@@ -260,10 +260,45 @@ static void test_recovery_invalidates_index_when_it_truncates_corrupt_segment(vo
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_create, fixture_destroy)
 
+static void on_gap_appended(struct log_append_req *req, int status)
+{
+    (void)req;
+    assert_int_equal(status, 0);
+}
+
+/* Counting the gap as one entry would give an end that is too low, and the replica would vote too freely. */
+static void test_end_of_log_is_unknown_after_corrupt_gap(void **state)
+{
+    struct fixture *f = *state;
+    struct log_append_req req = {.data = NULL};
+    char path[HELPER_PATH_MAX];
+    struct bytes gap;
+
+    fixture_open_filled(f, 1, 1, 10);
+    uint64_t position = log_size_bytes(f->log);
+    bytes_init(&gap);
+    batch_gap_encode(&gap, &(struct batch_gap){3, 10, 1, 1, 1});
+    struct log_entry entries[] = {{3, 1, LOG_GAP, slice_copy(gap.data, gap.size)},
+                                  {10, 1, LOG_DATA, helper_batch(f, 1, 1, 1, 10, 0)}};
+    log_append(f->log, &req, entries, 2, on_gap_appended);
+    slice_unref(&entries[0].bytes);
+    slice_unref(&entries[1].bytes);
+    bytes_close(&gap);
+    fixture_sync(f);
+    fixture_crash(f);
+    journal_put_durable_index(f->journal, f->options.raft_group_id, 3);
+    fixture_segment_path(f, 1, ".log", path);
+    helper_flip(path, position + BATCH_GAP_SIZE - 1, 1);
+    fixture_open(f);
+    assert_true(f->recovery.corrupt);
+    assert_int_equal(f->recovery.known_end_index, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_recovery_reports_bit_flip_below_durable_index_as_corruption),
+        TEST(test_end_of_log_is_unknown_after_corrupt_gap),
         TEST(test_recovery_truncates_corrupt_data_even_on_full_disk),
         TEST(test_recovery_reports_log_end_as_unknown_if_batch_size_is_corrupt),
         TEST(test_recovery_reports_log_end_as_unknown_if_durable_tail_is_missing),
