@@ -40,11 +40,21 @@ void native_commit_offsets(struct request *r, const ProtobufCMessage *message)
                          : "a committed offset needs a topic id of 16 bytes and an offset >= 0");
         return;
     }
+    bool is_transactional = m->transactional_id[0] != '\0';
+    if (is_transactional && (m->producer_id < 0 || m->producer_epoch < 0 || m->producer_epoch > INT16_MAX)) {
+        request_fail(r, ERR_INVALID_ARGUMENT, "a producer needs an id >= 0 and an epoch from 0 to 32767");
+        return;
+    }
     struct group_commit_req *req = native_group_call(r, sizeof(*req), m->group);
     req->offsets = commits;
     req->count = m->n_offsets;
     req->member_id = m->member_id;
     req->member_epoch = m->member_epoch;
+    if (is_transactional)
+        req->transaction = (struct transaction_claim){.transactional_id = m->transactional_id,
+                                                      .producer_id = m->producer_id,
+                                                      .producer_epoch = (int16_t)m->producer_epoch,
+                                                      .adds_partition = true};
     group_commit_offsets(request_session(r), req, native_group_respond);
 }
 
@@ -97,12 +107,24 @@ int offset_list_build(struct offset_list *list, const struct group_read_req *req
 
 /* ---- fetch ---- */
 
+/* Lists the requested partitions that have a pending offset. Other members' transactions, which may be open
+ * almost all the time, therefore do not delay a consumer. The response reuses the request's array. */
+static void list_unstable(const struct group_read_req *req, const Flotilla__FetchOffsetsRequest *m,
+                          Flotilla__FetchOffsetsResponse *response)
+{
+    response->unstable_partitions = m->stable_partitions;
+    for (size_t i = 0; i < m->n_stable_partitions; i++)
+        if (group_offset_is_pending(req, req->topic_id, m->stable_partitions[i]))
+            response->unstable_partitions[response->n_unstable_partitions++] = m->stable_partitions[i];
+}
+
 static void on_fetched(struct group_req *base, int error)
 {
+    const struct group_read_req *req = container_of(base, struct group_read_req, base);
     struct request *r = base->data;
     struct offset_list list;
     if (error == 0)
-        error = offset_list_build(&list, container_of(base, struct group_read_req, base));
+        error = offset_list_build(&list, req);
     if (error != 0) {
         native_group_respond(base, error);
         return;
@@ -112,13 +134,14 @@ static void on_fetched(struct group_req *base, int error)
     response.status = &status;
     response.n_offsets = list.count;
     response.offsets = list.items;
+    list_unstable(req, r->message, &response);
     request_respond(r, &response.base);
 }
 
 void native_fetch_offsets(struct request *r, const ProtobufCMessage *message)
 {
     const Flotilla__FetchOffsetsRequest *m = (const Flotilla__FetchOffsetsRequest *)message;
-    if (m->topic_id.len != 0 && m->topic_id.len != TOPIC_ID_SIZE) {
+    if ((m->topic_id.len != 0 || m->n_stable_partitions > 0) && m->topic_id.len != TOPIC_ID_SIZE) {
         request_fail(r, ERR_INVALID_ARGUMENT, "a topic id has 16 bytes");
         return;
     }

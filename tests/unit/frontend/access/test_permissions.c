@@ -61,6 +61,7 @@ struct rule_row {
 #define NATIVE_ACL(p) p "resource=2 " p "pattern=3 " p "name=other " p "principal=User:bob " p "host=* " \
                       p "operation=3 " p "permission=3"
 
+#define INIT_FIELDS "transactional_id=$TOPIC transaction_timeout_ms=9000"
 #define BINDING "vhost=/ binding.source=$TOPIC binding.destination=$TOPIC"
 #define SCAN "vhost=/ queue=$TOPIC max_messages=1 timeout_ms=9000 "
 
@@ -120,6 +121,17 @@ static const struct rule_row native_rows[] = {
      {CLUSTER(ALTER_CONFIGS)}},
     {FRAME_DESCRIBE_QUOTAS, "", {CLUSTER(DESCRIBE_CONFIGS)}},
     {FRAME_DESCRIBE_SESSION, "", LOGIN_ONLY},
+    /* In the rows for transactions, $TOPIC is also the transactional id. */
+    {FRAME_TRANSACTION_INIT, INIT_FIELDS, {TRANSACTION(WRITE)}},
+    {FRAME_METADATA, "topics=__transaction_state", LOGIN_ONLY},
+    {FRAME_TRANSACTION_END, "transactional_id=$TOPIC producer.id=1", {TRANSACTION(WRITE)}, .result = ERR_UNKNOWN_PRODUCER},
+    {FRAME_COMMIT_OFFSETS, "transactional_id=$TOPIC group=$GROUP offsets.topic_id=$ID",
+     {TRANSACTION(WRITE), GROUP(READ), TOPIC(READ)}, .result = ERR_UNKNOWN_PRODUCER},
+    {FRAME_TRANSACTION_LIST, "", {TRANSACTION(DESCRIBE)}, .reveals = "$TOPIC"},
+    {FRAME_TRANSACTION_DESCRIBE, "transactional_id=$TOPIC", {TRANSACTION(DESCRIBE)}, .result = ERR_UNKNOWN_TRANSACTION},
+    {FRAME_TRANSACTION_DESCRIBE, "topic_id=$ID", {TOPIC(READ)}},
+    {FRAME_TRANSACTION_ABORT, "transactional_id=$TOPIC", {TRANSACTION(WRITE)}, .result = ERR_UNKNOWN_TRANSACTION},
+    {FRAME_TRANSACTION_ABORT, "topic_id=$ID producer.id=1", {CLUSTER(ALTER)}, .result = ERR_INVALID_TRANSACTION_STATE},
     {FRAME_QUEUE_CHANGE, "action=1 vhost=/ name=$TOPIC", {QUEUE(CREATE)}, .topic_is_new = true},
     {FRAME_QUEUE_CHANGE, "action=2 vhost=/ name=$TOPIC settings.name=paused settings.value=true", {QUEUE(ALTER)}},
     {FRAME_QUEUE_CHANGE, "action=3 vhost=/ name=$TOPIC", {QUEUE(DELETE)}},
@@ -469,7 +481,7 @@ static void check_denied(struct trial *t, struct right missing, const char *clie
 
 static bool is_about_queues(const struct trial *t)
 {
-    return !t->is_kafka && t->row->type >= FRAME_QUEUE_CHANGE;
+    return !t->is_kafka && t->row->type >= FRAME_QUEUE_CHANGE && t->row->type <= FRAME_QUEUE_SETTLE;
 }
 
 static int change_as_admin(struct trial *t, const char *fields)
@@ -482,8 +494,8 @@ static int change_as_admin(struct trial *t, const char *fields)
 
 static void create_transactional_id(struct trial *t)
 {
-    static const struct rule_row init = {KAFKA_API_INIT_PRODUCER_ID,
-                                         "transactional_id=$TOPIC transaction_timeout_ms=9000"};
+    const struct rule_row init = {t->is_kafka ? KAFKA_API_INIT_PRODUCER_ID : FRAME_TRANSACTION_INIT,
+                                  INIT_FIELDS};
     const struct rule_row *row = t->row;
     access_node_add_rule(&node, alice_may(ACL_WRITE, ACL_TRANSACTIONAL_ID, t->topic));
     t->row = &init;
@@ -502,7 +514,7 @@ static void create_resources(struct trial *t)
     }
     create_topic(&node.admin, t->topic, 1, 1, t->id);
     access_node_commit(&node, t->group, t->id);
-    if (t->is_kafka && t->row->type == KAFKA_API_LIST_TRANSACTIONS)
+    if (t->row->type == (t->is_kafka ? KAFKA_API_LIST_TRANSACTIONS : FRAME_TRANSACTION_LIST))
         create_transactional_id(t);
 }
 
