@@ -1,7 +1,7 @@
 /* Implements the administration calls for consumer groups: their offsets, members and deletion. */
-#include "client/api/client.h"
+#include "client/api/admin_coordinators.h"
 
-enum { MAX_GROUP_SIZE = 249, NODE_TIMEOUT_MS = 2000, LIST_RETRY_MS = 100 };
+enum { MAX_GROUP_SIZE = 249 };
 
 static int check_group(const char *group, char *error, size_t error_size)
 {
@@ -240,115 +240,42 @@ static int compare_groups(const void *a, const void *b)
                   (*(const struct flotilla_group_info *const *)b)->group);
 }
 
-static int groups_request(struct flotilla_client *client, uint32_t node_id, int timeout_ms,
-                          struct flotilla_groups *list, Flotilla__ListGroupsResponse **response, char *error,
-                          size_t error_size)
+static void groups_fill(struct flotilla_groups *list, const struct coordinator_query *query)
 {
-    int limit_ms = timeout_ms >= 0 && timeout_ms < NODE_TIMEOUT_MS ? timeout_ms : NODE_TIMEOUT_MS;
-    Flotilla__ListGroupsRequest m = FLOTILLA__LIST_GROUPS_REQUEST__INIT;
-    struct client_request request = {
-        .call = {.target = CORE_NODE,
-                 .node_id = node_id,
-                 .type = FRAME_LIST_GROUPS,
-                 .timeout_ns = client_timeout_ns(limit_ms)},
-        .message = &m.base,
-    };
+    Flotilla__ListGroupsResponse *const *responses = (void *)query->responses;
+    size_t total = 0;
 
-    return client_request_run(client, &request, client_result_arena(list),
-                              &flotilla__list_groups_response__descriptor, response, NULL, error, error_size);
-}
-
-static bool leader_seen_earlier(const struct flotilla_topic_info *topic, size_t partition)
-{
-    for (size_t i = 0; i < partition; i++)
-        if (topic->partitions[i]->leader_id == topic->partitions[partition]->leader_id)
-            return true;
-    return false;
-}
-
-static int check_leaders(const struct flotilla_topic_info *offsets, char *error, size_t error_size)
-{
-    size_t leaderless = 0;
-
-    for (size_t i = 0; i < offsets->partition_count; i++)
-        leaderless += offsets->partitions[i]->leader_id == 0;
-    if (leaderless == 0)
-        return 0;
-    return client_error(error, error_size, ERR_LEADER_NOT_AVAILABLE,
-                        "%zu of %zu partitions of %s have no leader, so the group list would be incomplete",
-                        leaderless, offsets->partition_count, offsets->name);
-}
-
-/* Collects the groups from the leader of every partition of the offsets topic. Returns an error if any leader
- * fails to respond, because the list would be incomplete. */
-static int groups_query_leaders(struct flotilla_client *client, const struct flotilla_topic_info *offsets,
-                                int timeout_ms, struct flotilla_groups *list, char *error, size_t error_size)
-{
-    Flotilla__ListGroupsResponse **responses =
-        core_alloc((offsets->partition_count + 1) * sizeof(*responses));
-    size_t total = 0, response_count = 0;
-    int rc = check_leaders(offsets, error, error_size);
-
-    for (size_t i = 0; i < offsets->partition_count && rc == 0; i++) {
-        if (leader_seen_earlier(offsets, i))
-            continue;
-        rc = groups_request(client, offsets->partitions[i]->leader_id, timeout_ms, list,
-                            &responses[response_count], error, error_size);
-        if (rc == 0)
-            total += responses[response_count++]->n_groups;
-    }
+    for (size_t i = 0; i < query->count; i++)
+        total += responses[i]->n_groups;
     struct flotilla_group_info **groups = client_result_alloc(list, (total + 1) * sizeof(*groups));
-    for (size_t i = 0; i < response_count; i++)
+    for (size_t i = 0; i < query->count; i++)
         for (size_t j = 0; j < responses[i]->n_groups; j++)
             groups_add(list, groups, responses[i]->groups[j]);
     qsort(groups, list->count, sizeof(*groups), compare_groups);
     list->groups = (const struct flotilla_group_info *const *)groups;
-    free(responses);
-    return rc;
-}
-
-static int groups_try(struct flotilla_client *client, int timeout_ms, const struct flotilla_groups **out,
-                      char *error, size_t error_size)
-{
-    const struct flotilla_topic_info *offsets = NULL;
-    int rc = flotilla_topic_describe(client, "__consumer_offsets", timeout_ms, &offsets, error, error_size);
-
-    if (rc != 0)
-        return rc;
-    struct flotilla_groups *list = client_result_create(sizeof(*list));
-    if (list == NULL)
-        rc = client_error(error, error_size, ERR_OUT_OF_MEMORY, "out of memory");
-    else
-        rc = groups_query_leaders(client, offsets, timeout_ms, list, error, error_size);
-    flotilla_result_free(offsets);
-    if (rc == 0)
-        *out = list;
-    else
-        flotilla_result_free(list);
-    return rc;
-}
-
-/* Returns true if the error may be transient: a leader may be changing, or a new cluster may not have created
- * the offsets topic yet. */
-static bool groups_may_retry(int rc)
-{
-    return rc == ERR_LEADER_NOT_AVAILABLE || rc == ERR_TIMED_OUT || rc == ERR_UNKNOWN_TOPIC;
 }
 
 int flotilla_group_list(struct flotilla_client *client, int timeout_ms, const struct flotilla_groups **out,
                         char *error, size_t error_size)
 {
-    const struct timespec pause = {.tv_nsec = LIST_RETRY_MS * 1000000};
-    uint64_t deadline_ns = client_now_ns() + client_timeout_ns(timeout_ms);
-    int rc;
+    Flotilla__ListGroupsRequest m = FLOTILLA__LIST_GROUPS_REQUEST__INIT;
+    struct coordinator_query query = {.topic = CORE_OFFSETS_TOPIC,
+                                      .type = FRAME_LIST_GROUPS,
+                                      .request = &m.base,
+                                      .response = &flotilla__list_groups_response__descriptor};
+    struct flotilla_groups *list = client_result_create(sizeof(*list));
 
     *out = NULL;
-    while ((rc = groups_try(client, timeout_ms, out, error, error_size)) != 0 && groups_may_retry(rc) &&
-           client_now_ns() + client_timeout_ns(2 * LIST_RETRY_MS) < deadline_ns) {
-        nanosleep(&pause, NULL);
-        timeout_ms = (int)((deadline_ns - client_now_ns()) / 1000000);
+    if (list == NULL)
+        return client_error(error, error_size, ERR_OUT_OF_MEMORY, "out of memory");
+    int rc = client_query_coordinators(client, &query, list, timeout_ms, error, error_size);
+    if (rc != 0) {
+        flotilla_result_free(list);
+        return rc;
     }
-    return rc;
+    groups_fill(list, &query);
+    *out = list;
+    return 0;
 }
 
 static const struct flotilla_partition **partitions_fill(void *result, Flotilla__GroupPartitions *const *from,

@@ -27,6 +27,7 @@ int flotilla_offset_list(struct flotilla_client *client, const char *topic, int3
                             partition);
     m.partition = (uint32_t)partition;
     m.timestamp_ms = timestamp_ms;
+    m.read_uncommitted = client->settings.read_uncommitted != 0;
     arena_init(&arena, 1024 * 1024);
     rc = client_request_run(client, &request, &arena, &flotilla__list_offset_response__descriptor, &response,
                             NULL, error, error_size);

@@ -51,6 +51,12 @@ int flotilla_consumer_create(struct flotilla_consumer **out, struct flotilla_cli
     consumer->settings = client->settings;
     if (options != NULL)
         client_settings_from(&consumer->settings, options);
+    if (consumer->settings.processing == EXACTLY_ONCE &&
+        (consumer->settings.group[0] == '\0' || consumer->settings.read_uncommitted)) {
+        free(consumer);
+        return client_error(error, error_size, ERR_INVALID_ARGUMENT,
+                            "processing=exactly-once needs the group option and isolation=read-committed");
+    }
     consumer->source.run = on_woken;
     consumer->source.data = consumer;
     consumer->inbox = inbox_create(&hooks);

@@ -1,5 +1,5 @@
 /* Defines struct flotilla_consumer, which connects the shared inbox to the core consumer. This header is
- * private to client/api/consumer*.c. */
+ * private to client/api. */
 #ifndef CLIENT_API_CONSUMER_H
 #define CLIENT_API_CONSUMER_H
 

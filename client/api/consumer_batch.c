@@ -103,6 +103,7 @@ static bool start_reading(struct flotilla_batch *batch)
     if (rc != 0)
         batch_set_error(batch, rc);
     batch->is_reading = rc == 0;
+    batch->records_left = rc == 0 ? batch->reader.header.record_count : 0;
     return batch->is_reading;
 }
 
@@ -119,6 +120,7 @@ const struct flotilla_record *flotilla_batch_next(struct flotilla_batch *batch)
     /* Skips records before the requested offset. */
     do {
         rc = batch_reader_next(&batch->reader, &record);
+        batch->records_left -= rc > 0;
     } while (rc > 0 && record.offset < batch->first_offset);
     if (rc > 0)
         return use_record(batch, &record);

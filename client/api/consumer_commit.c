@@ -28,6 +28,14 @@ int consumer_check_group(const struct flotilla_consumer *consumer, char *error, 
     return 0;
 }
 
+static int check_may_commit(const struct flotilla_consumer *consumer, char *error, size_t error_size)
+{
+    if (consumer->settings.processing != EXACTLY_ONCE)
+        return consumer_check_group(consumer, error, error_size);
+    return client_error(error, error_size, ERR_INVALID_ARGUMENT,
+                        "with processing=exactly-once, only flotilla_transaction_commit commits offsets");
+}
+
 static int commit_and_wait(struct flotilla_consumer *consumer, struct core_commit *commit, int timeout_ms,
                            char *error, size_t error_size)
 {
@@ -52,7 +60,7 @@ int flotilla_consumer_commit(struct flotilla_consumer *consumer, int timeout_ms,
                              size_t error_size)
 {
     struct core_commit commit = {0};
-    int rc = consumer_check_group(consumer, error, error_size);
+    int rc = check_may_commit(consumer, error, error_size);
 
     /* With at-most-once, poll has already committed every batch. */
     if (rc != 0 || consumer->settings.processing == AT_MOST_ONCE)
@@ -65,7 +73,7 @@ int flotilla_consumer_commit_offset(struct flotilla_consumer *consumer, const ch
                                     size_t error_size)
 {
     struct core_commit commit = {.partition = partition, .offset = offset};
-    int rc = consumer_check_group(consumer, error, error_size);
+    int rc = check_may_commit(consumer, error, error_size);
 
     if (rc == 0)
         rc = client_check_topic(topic, error, error_size);
@@ -107,7 +115,7 @@ static void start_async(struct core *core, void *data)
 
 int flotilla_consumer_commit_async(struct flotilla_consumer *consumer, flotilla_commit_cb cb, void *data)
 {
-    int rc = consumer_check_group(consumer, NULL, 0);
+    int rc = check_may_commit(consumer, NULL, 0);
     struct async_commit *async = rc == 0 ? calloc(1, sizeof(*async)) : NULL;
 
     if (async == NULL)

@@ -1,16 +1,8 @@
 /* Implements the public producer, which copies records into the accumulator and manages the core producer. */
-#include "client/api/client.h"
-#include "client/core/producer/accumulator.h"
+#include "client/api/producer.h"
+#include "client/include/flotilla_transactions.h"
 
-enum { HEADERS_ON_STACK = 16 };
-
-struct flotilla_producer {
-    struct flotilla_client *client;
-    struct client_settings settings;
-    struct accumulator *accumulator;
-    struct core_producer *core; /* Used only on the background thread. */
-    struct driver_source source;
-};
+enum { HEADERS_ON_STACK = 16, CLOSE_TIMEOUT_MS = 3000 };
 
 static void wake(void *data)
 {
@@ -61,6 +53,12 @@ int flotilla_producer_create(struct flotilla_producer **out, struct flotilla_cli
     producer->settings = client->settings;
     if (options != NULL)
         client_settings_from(&producer->settings, options);
+    if (producer->settings.transactional_id[0] != '\0' &&
+        (producer->settings.acks != ACKS_OPTION_ALL || !producer->settings.idempotence)) {
+        free(producer);
+        return client_error(error, error_size, ERR_INVALID_ARGUMENT,
+                            "a producer with a transactional.id needs acks=all and idempotence=true");
+    }
     producer->source.run = on_woken;
     producer->source.data = producer;
     producer->accumulator = accumulator_create(&producer->settings, &hooks, cb, data, client_now_ns());
@@ -73,6 +71,9 @@ void flotilla_producer_destroy(struct flotilla_producer *producer)
 {
     if (producer == NULL || client_check_process(producer->client, NULL, 0) != 0)
         return;
+    /* An open transaction would hold back the partitions' readers until its timeout. */
+    if (producer->settings.transactional_id[0] != '\0')
+        flotilla_transaction_abort(producer, CLOSE_TIMEOUT_MS, NULL, 0);
     driver_call(producer->client->driver, stop, producer);
     accumulator_poll(producer->accumulator, 0);
     accumulator_destroy(producer->accumulator);

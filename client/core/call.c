@@ -2,8 +2,6 @@
  * until its deadline. */
 #include "client/core/internal.h"
 
-enum { MAX_GROUP_SIZE = 249 };
-
 struct core_call {
     struct core_work work;
     TAILQ_ENTRY(core_call) link;
@@ -13,7 +11,8 @@ struct core_call {
     struct core_topic *topic;        /* The topic whose id the request needs, or NULL. */
     struct core_topic *leader_topic; /* The topic of the partition whose leader is the target, or NULL. */
     uint32_t leader_partition;
-    char group[MAX_GROUP_SIZE + 1];
+    const char *coordinators; /* The internal topic whose leaders are the possible targets, or NULL. */
+    char key[CORE_TRANSACTIONAL_ID_MAX + 1]; /* The group or transactional id that selects one of them. */
     uint64_t started_ns;
     uint64_t deadline_ns;
     uint64_t retry_ns;
@@ -60,8 +59,8 @@ static int call_describe_no_response(struct core *core, const struct core_call *
     }
     if (call->leader_topic != NULL) {
         core_describe_unreachable_leader(core, call->leader_topic, call->leader_partition, why, sizeof(why));
-        /* For a group request, name the partition of the offsets topic, which the caller does not know. */
-        if (call->options.target == CORE_COORDINATOR)
+        /* For a coordinator, name the partition of the internal topic, which the caller does not know. */
+        if (call->coordinators != NULL)
             snprintf(out, size, "%s/%u: %s", call->leader_topic->name, call->leader_partition, why);
         else
             snprintf(out, size, "%s", why);
@@ -157,9 +156,9 @@ static void call_on_response(struct core *core, struct core_request *request, in
 
 static struct core_endpoint *call_endpoint(struct core *core, struct core_call *call)
 {
-    if (call->options.target == CORE_COORDINATOR)
-        return core_coordinator_endpoint(core, call->group, call->rotation, &call->leader_topic,
-                                         &call->leader_partition);
+    if (call->coordinators != NULL)
+        return core_coordinator_endpoint(core, call->coordinators, call->key, call->rotation,
+                                         &call->leader_topic, &call->leader_partition);
     if (call->leader_topic != NULL)
         return core_leader_endpoint(core, call->leader_topic, call->leader_partition);
     if (call->options.target != CORE_NODE)
@@ -287,10 +286,13 @@ void core_call_start(struct core *core, const struct core_call_options *options)
         call->leader_topic = call->topic;
         call->leader_partition = options->partition;
     }
-    if (options->group != NULL)
-        snprintf(call->group, sizeof(call->group), "%s", options->group);
+    if (options->target == CORE_COORDINATOR || options->target == CORE_TRANSACTION_COORDINATOR) {
+        bool is_group = options->target == CORE_COORDINATOR;
+        call->coordinators = is_group ? CORE_OFFSETS_TOPIC : CORE_TRANSACTIONS_TOPIC;
+        snprintf(call->key, sizeof(call->key), "%s", is_group ? options->group : options->transactional_id);
+    }
     call->options.topic = NULL; /* These strings belong to the caller and were copied above. */
-    call->options.group = NULL;
+    call->options.group = call->options.transactional_id = NULL;
     if (core->stopping)
         call_end(core, call, ERR_CANCELED, "the client is being destroyed", NULL);
     else

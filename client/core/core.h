@@ -33,7 +33,12 @@ enum {
     CORE_MESSAGE_SIZE = 512,
     CORE_METADATA_SIZE = 4097,
     CORE_MEMBER_ID_SIZE = 37,
+    CORE_TRANSACTIONAL_ID_MAX = 1024,
 };
+
+/* The internal topics whose leaders are the coordinators. */
+#define CORE_OFFSETS_TOPIC      "__consumer_offsets"
+#define CORE_TRANSACTIONS_TOPIC "__transaction_state"
 
 /* The I/O operations that the core requests from its driver. A connection is identified by a number below
  * CORE_MAX_CONNECTIONS, which is reused only after core_disconnected. */
@@ -114,7 +119,7 @@ uint64_t core_deadline(const struct core *core);
 
 /* ---- calls: single requests with retries until a deadline ---- */
 
-enum core_target { CORE_ANY, CORE_NODE, CORE_LEADER, CORE_COORDINATOR };
+enum core_target { CORE_ANY, CORE_NODE, CORE_LEADER, CORE_COORDINATOR, CORE_TRANSACTION_COORDINATOR };
 
 struct core_call_options {
     enum core_target target;
@@ -124,7 +129,8 @@ struct core_call_options {
     /* The topic for CORE_LEADER. With other targets, an optional topic whose id `pack` needs. */
     const char *topic;
     uint32_t partition;
-    const char *group; /* The consumer group for CORE_COORDINATOR. */
+    const char *group;            /* The consumer group for CORE_COORDINATOR. */
+    const char *transactional_id; /* The id for CORE_TRANSACTION_COORDINATOR. */
     uint16_t type;
     uint64_t timeout_ns;
     /* Appends the packed request header to `out` before each attempt. `topic_id` is the id of `topic`, or all
@@ -157,6 +163,20 @@ struct core_producer *core_producer_create(struct core *core, const struct clien
 void core_producer_wake(struct core_producer *producer);
 /* Destroys a producer. Unacknowledged batches fail with ERR_CANCELED or ERR_OUTCOME_UNKNOWN. */
 void core_producer_destroy(struct core_producer *producer);
+
+/* One step in the life of a transaction. flotilla_transactions.h describes the steps and their errors. */
+enum core_step_kind { CORE_BEGIN, CORE_COMMIT, CORE_ABORT };
+struct core_transaction_step {
+    enum core_step_kind kind;
+    /* With CORE_BEGIN: NULL, or a consumer of the same core with processing=exactly-once. */
+    struct core_consumer *consumer;
+    uint64_t timeout_ns;
+    /* Runs exactly once, possibly inside core_transaction_step. It must not call the core. */
+    void (*cb)(void *data, int status, const char *message);
+    void *data;
+};
+/* Starts a step. The producer must have a transactional id. */
+void core_transaction_step(struct core_producer *producer, const struct core_transaction_step *step);
 
 /* ---- consumers (see consumer/inbox.h for the state shared with application threads) ---- */
 

@@ -235,12 +235,13 @@ struct core_endpoint *core_leader_endpoint(struct core *core, struct core_topic 
  * leader. */
 bool core_leader_learn(struct core *core, struct core_topic *topic, uint32_t partition, uint32_t from_node,
                        const Flotilla__Status *status);
-/* Returns the endpoint of a group's coordinator, like core_leader_endpoint. The coordinator leads partition
- * crc32c(group) % partition count of the offsets topic; `topic` and `partition` receive that partition. If
- * the offsets topic does not exist yet, `topic` receives NULL and any node is returned, because the request
- * makes that node create the topic. */
-struct core_endpoint *core_coordinator_endpoint(struct core *core, const char *group, unsigned rotation,
-                                                struct core_topic **topic, uint32_t *partition);
+/* Returns the endpoint of a coordinator, like core_leader_endpoint. The coordinator of a group or a
+ * transactional id (`key`) leads partition crc32c(key) % partition count of `internal_topic`; `topic` and
+ * `partition` receive that partition. If the topic does not exist yet, `topic` receives NULL and any node is
+ * returned, because the request makes that node create the topic. */
+struct core_endpoint *core_coordinator_endpoint(struct core *core, const char *internal_topic,
+                                                const char *key, unsigned rotation, struct core_topic **topic,
+                                                uint32_t *partition);
 struct core_endpoint *core_node_endpoint(struct core *core, uint32_t node_id);
 /* Returns a READY endpoint, selected round-robin by `rotation`. If there is none, starts connecting and
  * returns NULL. */
@@ -347,6 +348,8 @@ void core_calls_wake(struct core *core);
 void core_calls_cancel(struct core *core);
 void core_producers_wake(struct core *core);
 void core_producer_on_topic(struct core *core, struct core_topic *topic);
+/* Detaches a consumer that is being destroyed from its transaction, which fails. */
+void core_transactions_drop_consumer(struct core *core, const struct core_consumer *consumer);
 void core_consumers_wake(struct core *core);
 /* Handles a PUSH frame. */
 void core_consumer_on_push(struct core_endpoint *e, const struct core_frame *frame);

@@ -2,7 +2,6 @@
 #include "client/core/internal.h"
 
 enum { MAX_PARTITIONS = 1000000, MAX_CONCURRENT_CONNECTS = 8 };
-static const char offsets_topic[] = "__consumer_offsets";
 
 static void metadata_tick(struct core *core, struct core_timer *timer);
 
@@ -414,20 +413,19 @@ struct core_endpoint *core_leader_endpoint(struct core *core, struct core_topic 
     return NULL;
 }
 
-struct core_endpoint *core_coordinator_endpoint(struct core *core, const char *group, unsigned rotation,
-                                                struct core_topic **topic, uint32_t *partition)
+struct core_endpoint *core_coordinator_endpoint(struct core *core, const char *internal_topic,
+                                                const char *key, unsigned rotation, struct core_topic **topic,
+                                                uint32_t *partition)
 {
-    struct core_topic *offsets = core_topic_get(core, offsets_topic);
+    struct core_topic *t = core_topic_get(core, internal_topic);
 
-    *topic = offsets->known ? offsets : NULL;
-    if (offsets->known) {
-        *partition = (uint32_t)flotilla_group_partition(group, (int32_t)offsets->partition_count);
-        return core_leader_endpoint(core, offsets, *partition);
+    *topic = t->known ? t : NULL;
+    if (t->known) {
+        *partition = (uint32_t)flotilla_group_partition(key, (int32_t)t->partition_count);
+        return core_leader_endpoint(core, t, *partition);
     }
-    if (core_topic_missing(core, offsets) != 0)
-        return core_any_endpoint(core, rotation);
     core_metadata_need(core);
-    return NULL;
+    return t->missing_since_ns != 0 ? core_any_endpoint(core, rotation) : NULL;
 }
 
 bool core_leader_learn(struct core *core, struct core_topic *topic, uint32_t partition, uint32_t from_node,

@@ -73,7 +73,10 @@ static const struct option option_table[] = {
     {"prefetch.bytes", OPTION_SIZE, AT(prefetch_bytes), "8m", 64 * KIB, GIB, NULL},
     {"prefetch.total.bytes", OPTION_SIZE, AT(prefetch_total_bytes), "64m", 64 * KIB, 16 * GIB, NULL},
     {"commit.interval.ms", OPTION_NUMBER, AT(commit_interval_ms), "1000", 0, HOUR_MS, NULL},
-    {"processing", OPTION_CHOICE, AT(processing), "at-least-once", 0, 0, "at-least-once at-most-once"},
+    {"processing", OPTION_CHOICE, AT(processing), "at-least-once", 0, 0,
+     "at-least-once at-most-once exactly-once"},
+    {"isolation", OPTION_CHOICE, AT(read_uncommitted), "read-committed", 0, 0,
+     "read-committed read-uncommitted"},
     FLAG("report.end", report_end, "false"),
     {"group.instance.id", OPTION_TEXT, AT(instance_id), "", 0, 64, NULL},
     {"client.rack", OPTION_TEXT, AT(rack), "", 0, 64, NULL},
@@ -86,6 +89,8 @@ static const struct option option_table[] = {
     {"prefetch.messages", OPTION_NUMBER, AT(prefetch_messages), "100", 1, 65535, NULL},
     {"lease.ms", OPTION_NUMBER, AT(lease_ms), "0", 0, 12 * HOUR_MS, NULL},
     {"max.messages", OPTION_NUMBER, AT(max_messages), "0", 0, 2000000000, NULL},
+    {"transactional.id", OPTION_TEXT, AT(transactional_id), "", 0, 255, NULL},
+    {"transaction.timeout.ms", OPTION_NUMBER, AT(transaction_timeout_ms), "60000", 100, HOUR_MS, NULL},
 };
 enum { OPTION_COUNT = sizeof(option_table) / sizeof(option_table[0]) };
 

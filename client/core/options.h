@@ -10,7 +10,7 @@
 enum { OPTION_TEXT_SIZE = 256, OPTION_PATH_SIZE = 1024, OPTION_PASSWORD_SIZE = 1025 };
 enum { ACKS_OPTION_ALL, ACKS_OPTION_LEADER, ACKS_OPTION_NONE }; /* Values of `acks`. */
 enum { RESET_EARLIEST, RESET_LATEST, RESET_ERROR };             /* Values of `reset`. */
-enum { AT_LEAST_ONCE, AT_MOST_ONCE };                           /* Values of `processing`. */
+enum { AT_LEAST_ONCE, AT_MOST_ONCE, EXACTLY_ONCE };             /* Values of `processing`. */
 enum { DELIVER_FROM_POLL, DELIVER_FROM_IO };                    /* Values of `delivery_thread`. */
 
 struct client_settings {
@@ -33,6 +33,8 @@ struct client_settings {
     int64_t buffer_bytes;
     int64_t block_ms;
     int64_t delivery_thread;
+    char transactional_id[OPTION_TEXT_SIZE];
+    int64_t transaction_timeout_ms;
 
     char group[OPTION_TEXT_SIZE];
     int64_t reset;
@@ -40,6 +42,7 @@ struct client_settings {
     int64_t prefetch_total_bytes;
     int64_t commit_interval_ms;
     int64_t processing;
+    int64_t read_uncommitted; /* The option `isolation`. */
     int64_t report_end;
 
     char instance_id[OPTION_TEXT_SIZE];

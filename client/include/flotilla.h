@@ -1,10 +1,11 @@
 /* libflotilla is the C client library of Flotilla, a distributed, replicated log cluster.
  *
- * Queues are in flotilla_queues.h. All long-lived types are opaque. The library starts one background thread
- * per client, keeps no global state, installs no signal handler and prints nothing. Any thread may call any
- * function, but an object must not be destroyed while another thread uses it. After fork(), only the parent
- * may use its clients. In the child, their functions immediately return FLOTILLA_ERR_UNSUPPORTED
- * (flotilla_consumer_poll returns NULL), and destroying them does nothing.
+ * Queues are in flotilla_queues.h, and transactions in flotilla_transactions.h. All long-lived types are
+ * opaque. The library starts one background thread per client, keeps no global state, installs no signal
+ * handler and prints nothing. Any thread may call any function, but an object must not be destroyed while
+ * another thread uses it. After fork(), only the parent may use its clients. In the child, their functions
+ * immediately return FLOTILLA_ERR_UNSUPPORTED (flotilla_consumer_poll returns NULL), and destroying them does
+ * nothing.
  *
  * Functions return 0 or a count on success, and a negative FLOTILLA_ERR_* code on failure. A function that
  * takes `error` and `error_size` writes a NUL-terminated message there, which names the affected topic,
@@ -212,10 +213,14 @@ const char *flotilla_version(void);
  *     prefetch.total.bytes  64m       64k..16g      Limit on prefetched data over all partitions of a consumer.
  *     commit.interval.ms    1000      0..3600000    Processed records are committed at this interval and on
  *                                                   destroy. 0: only flotilla_consumer_commit commits.
- *     processing            at-least-once  at-least-once, at-most-once
+ *     processing            at-least-once  at-least-once, at-most-once, exactly-once
  *                                                   at-most-once commits a batch's end offset before
  *                                                   flotilla_consumer_poll returns it, so a crash loses
- *                                                   unprocessed records instead of repeating them.
+ *                                                   unprocessed records instead of repeating them. exactly-once
+ *                                                   commits only through transactions (flotilla_transactions.h).
+ *     isolation             read-committed  read-committed, read-uncommitted
+ *                                                   read-uncommitted also returns the records of aborted and open
+ *                                                   transactions. flotilla_offset_list uses the client's value.
  *     report.end            false     flag          Delivers FLOTILLA_BATCH_END events.
  *   membership, for flotilla_consumer_join
  *     group.instance.id     (none)    0..64 chars   Makes the member static: if it restarts within
@@ -408,7 +413,11 @@ int32_t flotilla_partition_for_key(const void *key, size_t key_size, int32_t par
 /* ---- consumer ----
  *
  * A consumer reads committed records in offset order per partition. Leaders push records ahead of the
- * application, within the prefetch limits. The consumer handles leader changes transparently. */
+ * application, within the prefetch limits. The consumer handles leader changes transparently.
+ *
+ * Offsets can have holes, which transaction markers, aborted transactions and compaction leave. Positions and
+ * committed offsets pass them. With isolation=read-committed, a partition ends before its oldest open
+ * transaction, and that offset is reported as the high watermark. */
 
 struct flotilla_consumer;
 struct flotilla_batch;
@@ -525,7 +534,8 @@ const char *flotilla_batch_message(const struct flotilla_batch *batch);
 const char *flotilla_batch_topic(const struct flotilla_batch *batch);
 /* Returns -1 for an error that affects the whole topic. */
 int32_t flotilla_batch_partition(const struct flotilla_batch *batch);
-/* Returns the first record's offset, or the end offset for FLOTILLA_BATCH_END. */
+/* Returns the offset at which the batch begins, or the end offset for FLOTILLA_BATCH_END. In a compacted
+ * topic, the first record may have a higher offset. */
 int64_t flotilla_batch_offset(const struct flotilla_batch *batch);
 int64_t flotilla_batch_high_watermark(const struct flotilla_batch *batch);
 int32_t flotilla_batch_leader_epoch(const struct flotilla_batch *batch);
@@ -561,7 +571,7 @@ void flotilla_batch_release(struct flotilla_batch *batch);
  * share a consumer, each must commit before it releases its batch. */
 
 /* Commits the offsets of all records processed since the last commit, and waits for the result. Requires the
- * `group` option. */
+ * `group` option. The three functions for commits are not available with processing=exactly-once. */
 int flotilla_consumer_commit(struct flotilla_consumer *consumer, int timeout_ms, char *error,
                              size_t error_size);
 /* Commits without waiting. `cb` may be NULL. It runs once, on the background thread, before

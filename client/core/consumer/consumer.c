@@ -156,6 +156,7 @@ void core_consumer_destroy(struct core_consumer *consumer)
     struct core *core = consumer->core;
     struct core_consumer_topic *t;
 
+    core_transactions_drop_consumer(core, consumer);
     core_consumer_commits_cancel(consumer);
     core_member_destroy(consumer->member);
     for (uint64_t i = 0; i < consumer->partition_count; i++)

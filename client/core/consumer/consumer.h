@@ -33,6 +33,7 @@ struct core_consumer_find {
     struct core_consumer_partition *partition; /* NULL if the result is no longer needed. */
     uint32_t index;
     int64_t timestamp_ms;
+    bool read_uncommitted;
 };
 
 enum { CONSUMER_SLOTS = 1 << 20 }; /* Maximum number of partitions per consumer. */
@@ -77,6 +78,8 @@ struct core_consumer_fetch {
     struct core_consumer_topic *topic;
     uint64_t number;
     char group[OPTION_TEXT_SIZE];
+    size_t partition_count;
+    uint32_t partitions[]; /* The partitions that wait for their offsets. */
 };
 
 struct core_consumer_topic {
@@ -116,6 +119,8 @@ void core_consumer_partition_destroy(struct core_consumer_partition *p);
 void core_consumer_partition_begin(struct core_consumer_partition *p, enum flotilla_start start,
                                    int64_t value);
 void core_consumer_partition_end(struct core_consumer_partition *p);
+/* Reads the partition again from `offset`, an earlier position in the same log. */
+void core_consumer_partition_rewind(struct core_consumer_partition *p, int64_t offset);
 /* Stops reading, but lets the application process and commit the batches that it already holds. */
 void core_consumer_partition_drain(struct core_consumer_partition *p);
 /* Returns a partition, creating it if necessary. Returns NULL if the consumer has CONSUMER_SLOTS
@@ -127,10 +132,12 @@ void core_consumer_push_topic_error(struct core_consumer *consumer, const char *
 /* Queues an error event that concerns the whole consumer instead of one topic. */
 void core_consumer_push_group_error(struct core_consumer *consumer, int status, const char *message);
 /* Fetches the group's committed offsets for all partitions of a topic in one call. Each partition gets its
- * result through one of the next two functions. */
+ * result through one of the next three functions. */
 void core_consumer_find_committed(struct core_consumer *consumer, struct core_topic *topic);
 /* `offset` is -1 if the group has no committed offset. */
 void core_consumer_committed_found(struct core_consumer_partition *p, int64_t offset);
+/* Asks again after a pause, because an open transaction may still change the committed offset. */
+void core_consumer_committed_unstable(struct core_consumer_partition *p);
 void core_consumer_stop_committed(struct core_consumer_partition *p, int status, const char *why);
 struct core_consumer_partition *core_consumer_partition_find(struct core_consumer *consumer,
                                                              const struct core_topic *topic, uint32_t index);

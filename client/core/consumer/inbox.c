@@ -1,56 +1,9 @@
 /* Implements the inbox, which passes batches and rebalance events to application threads; see inbox.h. */
-#include "client/core/consumer/inbox.h"
-#include "client/core/notify.h"
-#include "client/core/wait.h"
+#include "client/core/consumer/inbox_internal.h"
 
 /* When the application has released all batches of a partition, and at least this many bytes, the core is
  * woken to grant credit. The leader then has enough credit for a large batch. */
 enum { WAKE_WHEN_EMPTY_BYTES = 64 * 1024 };
-
-struct inbox_partition {
-    TAILQ_ENTRY(inbox_partition) link;
-    TAILQ_ENTRY(inbox_partition) ready_link;
-    TAILQ_ENTRY(inbox_partition) released_link;
-    char topic[CORE_TOPIC_SIZE];
-    int32_t index;
-    void *owner;
-    uint64_t generation;
-    bool paused;
-    bool is_ready;    /* In the ready list, which means that it has batches and is not paused. */
-    bool is_released; /* In the released list. */
-    bool is_draining;
-    unsigned
-        pending_callbacks; /* Number of revocation events that the application has not finished handling. */
-    struct flotilla_batch_list queued;
-    /* Batches of this generation that the application holds, in offset order. */
-    struct flotilla_batch_list handed_out;
-    size_t held_bytes;
-    size_t released_bytes; /* Bytes released since the last inbox_collect. */
-    size_t wake_bytes;     /* The core is woken when released_bytes reaches this value. */
-    int64_t start_offset;  /* The offset at which reading began, or -1. */
-    int64_t position;      /* The offset after the last batch given to the application. */
-    int64_t high_watermark;
-    int64_t released_to; /* The offset after the last processed record of the released batches, or -1. */
-    int64_t committing;  /* The highest offset that is committed or being committed. */
-    int64_t committed;
-};
-TAILQ_HEAD(inbox_partition_list, inbox_partition);
-
-struct inbox {
-    struct inbox_hooks hooks;
-    pthread_mutex_t lock; /* Protects all fields below. */
-    pthread_cond_t changed;
-    struct inbox_partition_list partitions;
-    TAILQ_HEAD(, inbox_partition) ready; /* Partitions with batches, served round-robin. */
-    TAILQ_HEAD(, inbox_partition) released;
-    TAILQ_HEAD(, inbox_rebalance) rebalances;
-    struct notify notify;
-    unsigned pollers;           /* Number of threads in inbox_poll. */
-    bool was_polled;            /* The application has polled since the last inbox_was_polled. */
-    unsigned pending_callbacks; /* Number of threads that are running a rebalance callback. */
-    unsigned finish_waiters;
-    bool wake_on_poll; /* The next poll must wake the core. */
-};
 
 struct inbox *inbox_create(const struct inbox_hooks *hooks)
 {
@@ -112,7 +65,7 @@ void inbox_destroy(struct inbox *inbox)
     free(inbox);
 }
 
-static struct inbox_partition *partition_find(struct inbox *inbox, const char *topic, int32_t index)
+struct inbox_partition *inbox_partition_find(struct inbox *inbox, const char *topic, int32_t index)
 {
     struct inbox_partition *p = TAILQ_FIRST(&inbox->partitions);
 
@@ -128,6 +81,7 @@ static struct inbox_partition *partition_create(struct inbox *inbox, const char 
     snprintf(p->topic, sizeof(p->topic), "%s", topic);
     p->index = index;
     p->start_offset = p->position = p->high_watermark = p->released_to = p->committing = p->committed = -1;
+    p->staged = -1;
     TAILQ_INIT(&p->queued);
     TAILQ_INIT(&p->handed_out);
     TAILQ_INSERT_TAIL(&inbox->partitions, p, link);
@@ -137,7 +91,7 @@ static struct inbox_partition *partition_create(struct inbox *inbox, const char 
 struct inbox_partition *inbox_partition_get(struct inbox *inbox, const char *topic, int32_t index)
 {
     pthread_mutex_lock(&inbox->lock);
-    struct inbox_partition *p = partition_find(inbox, topic, index);
+    struct inbox_partition *p = inbox_partition_find(inbox, topic, index);
     if (p == NULL)
         p = partition_create(inbox, topic, index);
     pthread_mutex_unlock(&inbox->lock);
@@ -215,7 +169,10 @@ void inbox_partition_reset(struct inbox *inbox, struct inbox_partition *p, int64
     while ((batch = TAILQ_FIRST(&p->handed_out)) != NULL)
         TAILQ_REMOVE(&p->handed_out, batch, link);
     p->start_offset = p->position = position;
-    p->released_to = p->committing = -1;
+    p->released_to = p->committing = p->staged = -1;
+    p->hole_start = p->hole_end = 0;
+    inbox->has_loss |= p->has_unstaged;
+    p->has_unstaged = false;
     if (inbox->finish_waiters > 0)
         pthread_cond_broadcast(&inbox->changed);
     pthread_mutex_unlock(&inbox->lock);
@@ -311,57 +268,6 @@ void inbox_collect(struct inbox *inbox, void (*released)(void *data, void *owner
     pthread_mutex_unlock(&inbox->lock);
 }
 
-/* ---- offsets of processed records ---- */
-
-/* Returns the offset before which all records are processed, or -1. Batches may be released in any order, so
- * the oldest batch that the application still holds determines it. */
-static int64_t partition_finished(const struct inbox_partition *p)
-{
-    const struct flotilla_batch *first = TAILQ_FIRST(&p->handed_out);
-
-    return first != NULL ? (int64_t)atomic_load(&first->finished) : p->released_to;
-}
-
-static bool partition_has_finished(const struct inbox_partition *p)
-{
-    int64_t finished = partition_finished(p);
-
-    return finished >= 0 && finished > p->committing && finished != p->committed;
-}
-
-void inbox_take_finished(struct inbox *inbox, void (*finished)(void *data, void *owner, int64_t offset),
-                         void *data)
-{
-    pthread_mutex_lock(&inbox->lock);
-    for (struct inbox_partition *p = TAILQ_FIRST(&inbox->partitions); p != NULL; p = TAILQ_NEXT(p, link)) {
-        if (p->owner == NULL || !partition_has_finished(p))
-            continue;
-        p->committing = partition_finished(p);
-        finished(data, p->owner, p->committing);
-    }
-    pthread_mutex_unlock(&inbox->lock);
-}
-
-void inbox_untake_finished(struct inbox *inbox)
-{
-    pthread_mutex_lock(&inbox->lock);
-    for (struct inbox_partition *p = TAILQ_FIRST(&inbox->partitions); p != NULL; p = TAILQ_NEXT(p, link))
-        p->committing = p->committed;
-    pthread_mutex_unlock(&inbox->lock);
-}
-
-bool inbox_has_finished(struct inbox *inbox)
-{
-    bool start_offset = false;
-
-    pthread_mutex_lock(&inbox->lock);
-    for (struct inbox_partition *p = TAILQ_FIRST(&inbox->partitions); p != NULL && !start_offset;
-         p = TAILQ_NEXT(p, link))
-        start_offset = partition_has_finished(p);
-    pthread_mutex_unlock(&inbox->lock);
-    return start_offset;
-}
-
 /* ---- application threads ---- */
 
 static struct flotilla_batch *take_next(struct inbox *inbox)
@@ -376,6 +282,9 @@ static struct flotilla_batch *take_next(struct inbox *inbox)
     if (batch->kind == FLOTILLA_BATCH_RECORDS) {
         TAILQ_INSERT_TAIL(&p->handed_out, batch, link);
         p->position = batch->next_offset;
+        p->has_unstaged = true;
+        inbox->batches_out++;
+        inbox_pass_hole(p);
     }
     TAILQ_REMOVE(&inbox->ready, p, ready_link);
     p->is_ready = false;
@@ -420,15 +329,20 @@ void inbox_release(struct flotilla_batch *batch)
     struct inbox_partition *p = batch->partition;
     bool wake = false;
 
-    if (batch->record.topic != NULL) /* Releasing also marks the last returned record as processed. */
-        atomic_store(&batch->finished, batch->record.offset + 1);
+    /* Releasing also marks the last returned record as processed. Compaction may have removed those after it.
+     */
+    if (batch->record.topic != NULL)
+        atomic_store(&batch->finished,
+                     batch->records_left == 0 ? batch->next_offset : batch->record.offset + 1);
     pthread_mutex_lock(&inbox->lock);
+    inbox->batches_out -= batch->kind == FLOTILLA_BATCH_RECORDS;
     p->held_bytes -= batch->size;
     if (batch->kind == FLOTILLA_BATCH_RECORDS && batch->generation == p->generation) {
         int64_t finished = (int64_t)atomic_load(&batch->finished);
         TAILQ_REMOVE(&p->handed_out, batch, link);
         if (finished > p->released_to)
             p->released_to = finished;
+        inbox_pass_hole(p);
     }
     p->released_bytes += batch->size;
     if (!p->is_released && (p->released_bytes >= p->wake_bytes ||
@@ -449,7 +363,7 @@ void inbox_release(struct flotilla_batch *batch)
 bool inbox_pause(struct inbox *inbox, const char *topic, int32_t index, bool paused)
 {
     pthread_mutex_lock(&inbox->lock);
-    struct inbox_partition *p = partition_find(inbox, topic, index);
+    struct inbox_partition *p = inbox_partition_find(inbox, topic, index);
     if (p != NULL) {
         p->paused = paused;
         ready_update(inbox, p);
@@ -461,7 +375,7 @@ bool inbox_pause(struct inbox *inbox, const char *topic, int32_t index, bool pau
 bool inbox_progress(struct inbox *inbox, const char *topic, int32_t index, struct inbox_progress *progress)
 {
     pthread_mutex_lock(&inbox->lock);
-    const struct inbox_partition *p = partition_find(inbox, topic, index);
+    const struct inbox_partition *p = inbox_partition_find(inbox, topic, index);
     if (p != NULL)
         *progress = (struct inbox_progress){p->position, p->high_watermark, p->committed};
     pthread_mutex_unlock(&inbox->lock);
@@ -537,27 +451,6 @@ void inbox_wake_on_poll(struct inbox *inbox)
     pthread_mutex_lock(&inbox->lock);
     inbox->wake_on_poll = true;
     pthread_mutex_unlock(&inbox->lock);
-}
-
-/* ---- waiting until records are processed ---- */
-
-bool inbox_wait_finished(struct inbox *inbox, const char *topic, int32_t index, int64_t offset,
-                         int timeout_ms)
-{
-    struct wait_deadline deadline = wait_deadline_after(timeout_ms);
-    bool done;
-
-    pthread_mutex_lock(&inbox->lock);
-    inbox->finish_waiters++;
-    for (;;) {
-        const struct inbox_partition *p = partition_find(inbox, topic, index);
-        done = p != NULL && (partition_finished(p) >= offset || p->start_offset >= offset);
-        if (done || timeout_ms == 0 || !wait_until(&inbox->changed, &inbox->lock, &deadline))
-            break;
-    }
-    inbox->finish_waiters--;
-    pthread_mutex_unlock(&inbox->lock);
-    return done;
 }
 
 int inbox_fd(struct inbox *inbox)

@@ -39,6 +39,7 @@ struct flotilla_batch {
 
     struct batch_reader reader;
     bool is_reading;
+    int32_t records_left; /* Number of records that the reader has not returned. */
     struct flotilla_record record;
     struct flotilla_header *headers;
     size_t header_capacity;
@@ -71,6 +72,9 @@ void inbox_partition_set_window(struct inbox *inbox, struct inbox_partition *p, 
  * and takes ownership of it. */
 struct flotilla_batch *inbox_batch_create(enum flotilla_batch_kind kind, struct core_buffer *buffer);
 void inbox_push(struct inbox *inbox, struct inbox_partition *p, struct flotilla_batch *batch);
+/* [io] Records that the offsets from `start`, which follows the last queued batch, up to `end` have no
+ * records. They count as processed once all earlier records do. */
+void inbox_push_hole(struct inbox *inbox, struct inbox_partition *p, int64_t start, int64_t end);
 /* [io] Records the partition's high watermark for inbox_progress. */
 void inbox_set_high_watermark(struct inbox *inbox, struct inbox_partition *p, int64_t high_watermark);
 /* [io] Records the partition's committed offset. */
@@ -87,6 +91,18 @@ void inbox_take_finished(struct inbox *inbox, void (*finished)(void *data, void 
 /* [io] Reverts inbox_take_finished after a failed commit, so the next commit includes those offsets. */
 void inbox_untake_finished(struct inbox *inbox);
 bool inbox_has_finished(struct inbox *inbox); /* [app] Returns true if there is an offset to commit. */
+
+/* The next five functions serve transactions. staged.h defines "unsettled". */
+
+/* [io] Returns true if the application holds a batch of records, even a stale one. */
+bool inbox_has_batches_out(struct inbox *inbox);
+/* [io] Works like inbox_take_finished for a transaction that is about to commit. Returns false, without any
+ * call, if records were lost: their partition was reset before their offsets were staged. */
+bool inbox_stage(struct inbox *inbox, void (*finished)(void *data, void *owner, int64_t offset), void *data);
+void inbox_settle(struct inbox *inbox);     /* [io] Records the staged offsets as committed. */
+void inbox_clear_loss(struct inbox *inbox); /* [io] Lets inbox_stage succeed again. */
+/* [io] Returns the offset from which an unsettled partition must be read again, or -1 if it is settled. */
+int64_t inbox_partition_unsettled_from(struct inbox *inbox, const struct inbox_partition *p);
 
 /* [io] Drops the queued batches of a revoked partition. The application can still process and commit the
  * batches that it holds. */

@@ -292,8 +292,8 @@ static void member_join(struct core_member *m)
 
     if (m->join.endpoint != NULL || core->now < m->retry_ns)
         return;
-    struct core_endpoint *e =
-        core_coordinator_endpoint(core, s->group, m->rotation, &m->coordinator, &m->coordinator_partition);
+    struct core_endpoint *e = core_coordinator_endpoint(core, CORE_OFFSETS_TOPIC, s->group, m->rotation,
+                                                        &m->coordinator, &m->coordinator_partition);
     if (e == NULL) {
         const char *why;
         int status = core_access_error(

@@ -157,6 +157,17 @@ static void on_last_commit(void *data, int status, const char *message)
     assignment_release(m);
 }
 
+/* Returns true if the application has finished with a revoked partition. A member that leaves does not wait
+ * for an open transaction, which then fails. */
+static bool is_drained(const struct core_member *m, const struct core_consumer_partition *p)
+{
+    struct inbox *inbox = m->consumer->inbox;
+
+    return inbox_partition_is_drained(inbox, p->shared) &&
+           (m->consumer->settings.processing != EXACTLY_ONCE || m->is_leaving ||
+            inbox_partition_unsettled_from(inbox, p->shared) < 0);
+}
+
 static void assignment_commit_drained(struct core_member *m)
 {
     struct core_commit commit = {
@@ -168,7 +179,7 @@ static void assignment_commit_drained(struct core_member *m)
 
     for (uint64_t i = 0; !m->is_committing && i < m->consumer->partition_count; i++) {
         struct core_consumer_partition *p = m->consumer->partitions[i];
-        if (p->hold != HOLD_REVOKING || !inbox_partition_is_drained(m->consumer->inbox, p->shared))
+        if (p->hold != HOLD_REVOKING || !is_drained(m, p))
             continue;
         p->hold = HOLD_COMMITTING;
         any = true;

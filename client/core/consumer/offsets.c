@@ -1,5 +1,5 @@
 /* Fetches a group's committed offsets. One call covers all partitions of a topic that need them as their
- * start position. */
+ * start position. A partition whose offset is part of an open transaction waits for its outcome. */
 #include "client/core/consumer/consumer.h"
 
 enum { GROUP_TIMEOUT_MS = 60000 };
@@ -12,6 +12,8 @@ static void pack_fetch(void *data, const uint8_t *topic_id, struct bytes *out)
     m.group = (char *)fetch->group;
     m.topic_id.data = (uint8_t *)topic_id;
     m.topic_id.len = CORE_TOPIC_ID_SIZE;
+    m.stable_partitions = (uint32_t *)fetch->partitions;
+    m.n_stable_partitions = fetch->partition_count;
     protobuf_c_message_pack(&m.base, bytes_extend(out, protobuf_c_message_get_packed_size(&m.base)));
 }
 
@@ -25,6 +27,14 @@ static int64_t fetched_offset(const Flotilla__FetchOffsetsResponse *m,
             return o->offset;
     }
     return -1;
+}
+
+static bool is_unstable(const Flotilla__FetchOffsetsResponse *m, const struct core_consumer_partition *p)
+{
+    for (size_t i = 0; i < m->n_unstable_partitions; i++)
+        if (m->unstable_partitions[i] == p->index)
+            return true;
+    return false;
 }
 
 static void on_fetch(void *data, int status, const char *message, const uint8_t *header, size_t size,
@@ -51,6 +61,8 @@ static void on_fetch(void *data, int status, const char *message, const uint8_t 
         if (p->fetch_number != number)
             /* This partition started after the request, so the response may be stale for it. */
             core_work_queue(consumer->core, &p->work);
+        else if (m != NULL && is_unstable(m, p))
+            core_consumer_committed_unstable(p);
         else if (m != NULL)
             core_consumer_committed_found(p, fetched_offset(m, p));
         else if (again)
@@ -75,13 +87,17 @@ void core_consumer_find_committed(struct core_consumer *consumer, struct core_to
 
     if (t->fetch != NULL || consumer->core->stopping)
         return;
-    t->fetch = core_alloc(sizeof(*t->fetch));
+    t->fetch = core_alloc(sizeof(*t->fetch) + consumer->partition_count * sizeof(uint32_t));
     t->fetch->consumer = consumer;
     t->fetch->topic = t;
     t->fetch->number = ++consumer->fetches;
-    for (uint64_t i = 0; i < consumer->partition_count; i++)
-        if (consumer->partitions[i]->topic == topic)
-            consumer->partitions[i]->fetch_number = consumer->fetches;
+    for (uint64_t i = 0; i < consumer->partition_count; i++) {
+        struct core_consumer_partition *p = consumer->partitions[i];
+        if (p->topic != topic || p->state != CONSUMER_FINDING)
+            continue;
+        p->fetch_number = consumer->fetches;
+        t->fetch->partitions[t->fetch->partition_count++] = p->index;
+    }
     memcpy(t->fetch->group, consumer->settings.group, sizeof(t->fetch->group));
     call.data = t->fetch;
     core_call_start(consumer->core, &call);

@@ -162,6 +162,7 @@ static void pack_list_offset(void *data, const uint8_t *topic_id, struct bytes *
     m.topic_id.len = CORE_TOPIC_ID_SIZE;
     m.partition = find->index;
     m.timestamp_ms = find->timestamp_ms;
+    m.read_uncommitted = find->read_uncommitted;
     protobuf_c_message_pack(&m.base, bytes_extend(out, protobuf_c_message_get_packed_size(&m.base)));
 }
 
@@ -209,6 +210,7 @@ static void partition_list_offset(struct core_consumer_partition *p, int64_t tim
     find->partition = p;
     find->index = p->index;
     find->timestamp_ms = timestamp_ms;
+    find->read_uncommitted = p->consumer->settings.read_uncommitted;
     p->find = find;
     core_call_start(core_of(p), &call);
 }
@@ -222,8 +224,15 @@ void core_consumer_committed_found(struct core_consumer_partition *p, int64_t of
         partition_reset_position(p, "the group has no committed offset for this partition");
         return;
     }
+    p->retry_ns = 0;
     partition_found(p, offset);
     inbox_set_committed(p->consumer->inbox, p->shared, offset);
+}
+
+void core_consumer_committed_unstable(struct core_consumer_partition *p)
+{
+    if (p->state == CONSUMER_FINDING && p->start == FLOTILLA_START_COMMITTED)
+        partition_back_off(p, false);
 }
 
 void core_consumer_stop_committed(struct core_consumer_partition *p, int status, const char *why)
@@ -406,6 +415,23 @@ static void partition_halt(struct core_consumer_partition *p)
     p->state = CONSUMER_STOPPED;
     core_timer_clear(&core_of(p)->timers, &p->timer);
     core_work_cancel(core_of(p), &p->work);
+}
+
+void core_consumer_partition_rewind(struct core_consumer_partition *p, int64_t offset)
+{
+    struct inbox_progress progress;
+
+    partition_halt(p);
+    inbox_partition_reset(p->consumer->inbox, p->shared, offset);
+    if (p->is_new_to_group &&
+        inbox_progress(p->consumer->inbox, p->topic->name, (int32_t)p->index, &progress) &&
+        progress.committed < 0)
+        inbox_partition_finish_before(p->consumer->inbox, p->shared, offset);
+    p->position = offset;
+    p->end_reported_at = -1;
+    p->is_before_log_start = false;
+    p->state = CONSUMER_SUBSCRIBING;
+    core_work_queue(core_of(p), &p->work);
 }
 
 void core_consumer_partition_drain(struct core_consumer_partition *p)

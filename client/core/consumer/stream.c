@@ -102,6 +102,7 @@ void core_consumer_stream_begin(struct core_consumer_partition *p, struct core_e
     m.partition = p->index;
     m.offset = p->position;
     m.credit_bytes = (uint64_t)p->credit;
+    m.read_uncommitted = p->consumer->settings.read_uncommitted != 0;
     core_endpoint_request(e, &p->request, FRAME_SUBSCRIBE, &m.base, NULL);
 }
 
@@ -173,7 +174,8 @@ static void partition_deliver(struct core_consumer_partition *p, const struct ba
 }
 
 /* Validates the pushed batches and queues them. The first may begin before the position; batches entirely
- * before it are duplicates and are skipped. Returns 0 or ERR_CORRUPT. */
+ * before it are duplicates and are skipped, as are those that compaction has emptied. Returns 0 or
+ * ERR_CORRUPT. */
 static int partition_accept(struct core_consumer_partition *p, const uint8_t *data, size_t size,
                             struct core_buffer *buffer)
 {
@@ -184,7 +186,8 @@ static int partition_accept(struct core_consumer_partition *p, const uint8_t *da
             header.size > size || header.base_offset < 0 || header.last_offset_delta < -1 ||
             header.base_offset > INT64_MAX - INT32_MAX || !batch_crc_ok(data, &header))
             return ERR_CORRUPT;
-        if (!batch_is_control(&header) && batch_next_offset(&header) > p->position)
+        if (!batch_is_control(&header) && header.record_count != 0 &&
+            batch_next_offset(&header) > p->position)
             partition_deliver(p, &header, data, buffer);
         data += header.size;
         size -= header.size;
@@ -266,9 +269,12 @@ void core_consumer_on_push(struct core_endpoint *e, const struct core_frame *fra
     if (frame->payload_size > 0)
         partition_on_data(p, e, frame);
     if (p->state == CONSUMER_STREAMING && e->state == ENDPOINT_READY) {
-        /* Skips offsets that the leader has no records for, such as those removed by compaction. */
-        if (m->next_offset > p->position && m->next_offset <= p->high_watermark)
+        /* Skips offsets that the leader has no records for, such as markers and aborted or compacted batches.
+         */
+        if (m->next_offset > p->position && m->next_offset <= p->high_watermark) {
+            inbox_push_hole(p->consumer->inbox, p->shared, p->position, m->next_offset);
             p->position = m->next_offset;
+        }
         partition_report_end(p);
         core_consumer_give_credit(p);
     }

@@ -145,7 +145,11 @@ bool accumulator_is_flushing(struct accumulator *a);
 /* [io] Takes back a completed batch and reports its records. The caller must fill in the report fields
  * first. */
 void accumulator_complete(struct accumulator *a, struct core_batch *batch);
-/* [io] Makes all current and future appends fail with `status`. */
+/* [io] Returns true if the core has completed every batch. */
+bool accumulator_is_complete(struct accumulator *a);
+/* [io] Makes all current and future appends fail with `status`, until accumulator_resume. */
 void accumulator_fail(struct accumulator *a, int status, const char *message);
+/* [io] Accepts appends again, and clears the failure that the next flush would return. */
+void accumulator_resume(struct accumulator *a);
 
 #endif

@@ -45,6 +45,7 @@ struct accumulator {
     atomic_ullong pending;                  /* Number of unreported records. Also read without the lock. */
     struct core_batch_list pending_batches; /* Unreported batches, oldest first. */
     uint64_t batches;                       /* Number of batches created so far. */
+    uint64_t completed;                     /* Number of batches that the core has completed. */
     unsigned flushing;
     struct core_batch_list done;
     struct notify notify; /* Readable while `done` is not empty. */

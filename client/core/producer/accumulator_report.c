@@ -224,6 +224,7 @@ void accumulator_complete(struct accumulator *a, struct core_batch *batch)
         batch_report(a, batch);
     pthread_mutex_lock(&a->lock);
     batch->partition->taken--;
+    a->completed++;
     complete_waiters(batch);
     if (batch->status != 0 && a->first_failure == 0) {
         a->first_failure = batch->status;
@@ -242,11 +243,27 @@ void accumulator_complete(struct accumulator *a, struct core_batch *batch)
         pthread_cond_broadcast(&a->changed);
 }
 
+bool accumulator_is_complete(struct accumulator *a)
+{
+    pthread_mutex_lock(&a->lock);
+    bool is_complete = a->completed == a->batches;
+    pthread_mutex_unlock(&a->lock);
+    return is_complete;
+}
+
 void accumulator_fail(struct accumulator *a, int status, const char *message)
 {
     pthread_mutex_lock(&a->lock);
     a->fatal = status;
     snprintf(a->message, sizeof(a->message), "%s", message);
     broadcast_changed(a);
+    pthread_mutex_unlock(&a->lock);
+}
+
+void accumulator_resume(struct accumulator *a)
+{
+    pthread_mutex_lock(&a->lock);
+    a->fatal = a->first_failure = 0;
+    a->message[0] = '\0';
     pthread_mutex_unlock(&a->lock);
 }

@@ -25,7 +25,7 @@ static void batch_end(struct core_producer_partition *p, struct core_batch *batc
         p->producer->core->totals.records_failed += (uint64_t)batch->builder.count;
     batch->status = status;
     snprintf(batch->message, sizeof(batch->message), "%s", message);
-    accumulator_complete(p->producer->accumulator, batch);
+    core_producer_complete(p->producer, batch);
 }
 
 void core_producer_batch_fail(struct core *core, struct core_producer_partition *p, struct core_batch *batch,
@@ -67,6 +67,8 @@ void core_producer_batch_send(struct core *core, struct core_producer_partition 
     m.topic_id.len = CORE_TOPIC_ID_SIZE;
     m.partition = p->index;
     m.acks = p->producer->acks;
+    if (p->producer->transaction != NULL)
+        m.transactional_id = p->producer->settings.transactional_id;
     m.timeout_ms =
         left_ms < PRODUCER_REQUEST_TIMEOUT_MS ? (uint32_t)left_ms + 1 : PRODUCER_REQUEST_TIMEOUT_MS;
     if (p->sent == 0)
@@ -159,7 +161,8 @@ static void batch_on_error(struct core *core, struct core_batch *batch, const Fl
 {
     struct core_producer_partition *p = batch->owner;
 
-    if (status->error == ERR_FENCED_PRODUCER)
+    /* A transactional producer is also fenced by its transaction's timeout, from which it can recover. */
+    if (status->error == ERR_FENCED_PRODUCER && p->producer->transaction == NULL)
         core_producer_fail(p->producer, status->error, status->message);
     else if (status->error == ERR_OUT_OF_ORDER_SEQUENCE && p->producer->idempotent)
         batch_out_of_order(core, p, batch, status->message);

@@ -21,7 +21,7 @@ void core_producer_partition_fail_all(struct core *core, struct core_producer_pa
     while ((batch = accumulator_take(a, p->shared)) != NULL) {
         batch->status = status;
         snprintf(batch->message, sizeof(batch->message), "%s/%u: %s", p->topic->name, p->index, why);
-        accumulator_complete(a, batch);
+        core_producer_complete(p->producer, batch);
     }
 }
 
@@ -62,7 +62,7 @@ static void partition_expire_waiting(struct core *core, struct core_producer_par
                  batch->status != ERR_LEADER_NOT_AVAILABLE
                      ? error_text(batch->status)
                      : core_describe_unreachable_leader(core, p->topic, p->index, reason, sizeof(reason)));
-        accumulator_complete(p->producer->accumulator, batch);
+        core_producer_complete(p->producer, batch);
     }
 }
 
@@ -116,7 +116,7 @@ static uint64_t partition_pull(struct core *core, struct core_producer_partition
         if (waiting == WAITING_NONE)
             return UINT64_MAX;
         uint64_t due = partition_due(p, waiting, created);
-        if (due > core->now && !accumulator_is_flushing(producer->accumulator))
+        if (due > core->now && !core_producer_is_flushing(producer))
             return due;
         partition_adopt(p, accumulator_take(producer->accumulator, p->shared));
     }

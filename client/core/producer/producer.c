@@ -9,8 +9,10 @@
  * - On each new connection, only the oldest batch is sent until it is acknowledged, because a leader without
  *   state for the producer accepts any batch as the first.
  * - A batch that fails may leave a gap in the sequence, so the partition starts a new sequence in the next
- *   epoch. Batches that may have been written in the old epoch fail with ERR_OUTCOME_UNKNOWN. */
+ *   epoch. Batches that may have been written in the old epoch fail with ERR_OUTCOME_UNKNOWN. A
+ *   transactional producer fails its transaction instead (transaction.c). */
 #include "client/core/producer/producer.h"
+#include "client/core/producer/transaction.h"
 
 void core_producer_fail(struct core_producer *producer, int status, const char *message)
 {
@@ -38,7 +40,9 @@ struct core_producer *core_producer_create(struct core *core, const struct clien
     producer->idempotent = settings->idempotence && producer->acks != 0;
     TAILQ_INIT(&producer->partitions);
     TAILQ_INSERT_TAIL(&core->producers, producer, link);
-    if (producer->idempotent)
+    if (settings->transactional_id[0] != '\0')
+        core_transaction_create(producer);
+    else if (producer->idempotent)
         /* Requests the id early, so the first record need not wait for it. */
         core_producer_request_id(producer);
     core_run(core);
@@ -67,11 +71,41 @@ static void wake_partition(void *data, struct accumulator_partition *shared)
     core_work_queue(producer->core, &core_producer_partition_get(producer, shared)->work);
 }
 
+void core_producer_wake_partitions(struct core_producer *producer)
+{
+    accumulator_collect(producer->accumulator, want_topic, wake_partition, producer);
+    for (struct core_producer_partition *p = TAILQ_FIRST(&producer->partitions); p != NULL;
+         p = TAILQ_NEXT(p, link))
+        core_work_queue(producer->core, &p->work);
+}
+
+void core_producer_fail_batches(struct core_producer *producer, int status, const char *message)
+{
+    core_producer_wake_partitions(producer);
+    for (struct core_producer_partition *p = TAILQ_FIRST(&producer->partitions); p != NULL;
+         p = TAILQ_NEXT(p, link))
+        core_producer_partition_fail_all(producer->core, p, status, message);
+}
+
+void core_producer_complete(struct core_producer *producer, struct core_batch *batch)
+{
+    if (producer->transaction != NULL)
+        core_transaction_on_batch(producer->transaction, batch->status, batch->message);
+    accumulator_complete(producer->accumulator, batch);
+}
+
+bool core_producer_is_flushing(struct core_producer *producer)
+{
+    return core_transaction_is_flushing(producer->transaction) ||
+           accumulator_is_flushing(producer->accumulator);
+}
+
 void core_producer_destroy(struct core_producer *producer)
 {
     struct core *core = producer->core;
     struct core_producer_partition *p;
 
+    core_transaction_destroy(producer);
     /* Rejects appends first, because a delivery callback may try to produce the canceled records again. */
     accumulator_fail(producer->accumulator, ERR_CANCELED, "the producer was destroyed");
     /* Picks up partitions that the core has not seen yet, so their batches are reported too. */
@@ -85,6 +119,7 @@ void core_producer_destroy(struct core_producer *producer)
     TAILQ_REMOVE(&core->producers, producer, link);
     free(producer->wanted);
     free(producer);
+    core_run(core);
 }
 
 /* Returns 0 if the needed partitions exist, ERR_INTERRUPTED while metadata is being fetched, or an error and

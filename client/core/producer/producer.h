@@ -67,6 +67,8 @@ struct core_producer {
     int64_t producer_id;
     int16_t producer_epoch;
     struct producer_id_call *id_call;
+    /* NULL without a transactional id. Otherwise the transactions provide the producer id and the epoch. */
+    struct core_transaction *transaction;
     /* After INIT_PRODUCER is denied, batches fail with this error until `id_retry_ns`. */
     int id_denial;
     char id_denial_message[CORE_MESSAGE_SIZE];
@@ -76,6 +78,14 @@ struct core_producer {
 /* ---- producer.c ---- */
 /* Fails the producer permanently. All unacknowledged batches fail, and new records are rejected. */
 void core_producer_fail(struct core_producer *producer, int status, const char *message);
+/* Fails all unacknowledged batches, including those that wait in the accumulator. */
+void core_producer_fail_batches(struct core_producer *producer, int status, const char *message);
+/* Passes a batch whose report fields are filled in to the accumulator, and its result to the transaction. */
+void core_producer_complete(struct core_producer *producer, struct core_batch *batch);
+/* Returns true if batches are due without waiting for linger.ms. */
+bool core_producer_is_flushing(struct core_producer *producer);
+/* Queues the work of all partitions, including those that only the accumulator knows so far. */
+void core_producer_wake_partitions(struct core_producer *producer);
 
 /* ---- partition.c ---- */
 struct core_producer_partition *core_producer_partition_get(struct core_producer *producer,

@@ -79,10 +79,10 @@ void core_producer_cancel_id_request(struct core_producer *producer)
 }
 
 /* Increments the epoch, so the leader rejects delayed batches of the old sequence. If the producer has a
- * newer id, the partition adopts that id instead. */
+ * newer id, or takes its epochs from transactions, the partition adopts the producer's instead. */
 static void partition_renew_id(struct core_producer_partition *p)
 {
-    if (p->producer_id == p->producer->producer_id) {
+    if (p->producer_id == p->producer->producer_id && p->producer->transaction == NULL) {
         p->producer_epoch++;
         return;
     }
@@ -116,6 +116,18 @@ static void partition_begin_sequence(struct core *core, struct core_producer_par
     }
 }
 
+/* A transaction has one sequence in each partition, because only the coordinator can start a new epoch. */
+static bool partition_joins_transaction(struct core *core, struct core_producer_partition *p)
+{
+    if (p->producer_id != p->producer->producer_id || p->producer_epoch != p->producer->producer_epoch)
+        partition_begin_sequence(core, p);
+    if (!p->renew)
+        return true;
+    core_producer_partition_fail_all(core, p, ERR_TRANSACTION_FAILED,
+                                     "the partition lacks earlier records of the transaction");
+    return false;
+}
+
 bool core_producer_partition_has_id(struct core *core, struct core_producer_partition *p)
 {
     struct core_producer *producer = p->producer;
@@ -124,6 +136,8 @@ bool core_producer_partition_has_id(struct core *core, struct core_producer_part
         return true;
     if (memcmp(p->topic_id, p->topic->id, CORE_TOPIC_ID_SIZE) != 0 && p->producer_id >= 0)
         p->renew = true; /* The topic was deleted and re-created. */
+    if (producer->transaction != NULL)
+        return partition_joins_transaction(core, p);
     if (p->producer_id >= 0 && !p->renew)
         return true;
     if (p->sent > 0)
@@ -171,6 +185,7 @@ int core_producer_batch_finish(struct core_batch *batch, struct core_producer_pa
         .producer_id = producer->idempotent ? p->producer_id : -1,
         .producer_epoch = producer->idempotent ? p->producer_epoch : (int16_t)-1,
         .base_sequence = producer->idempotent ? batch->sequence : -1,
+        .attributes = producer->transaction != NULL ? BATCH_TRANSACTIONAL : 0,
     };
 
     if (batch->wire != NULL) {

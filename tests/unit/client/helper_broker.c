@@ -5,13 +5,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-static const char offsets_topic[] = "__consumer_offsets";
+static const char offsets_topic[] = "__consumer_offsets", transactions_topic[] = "__transaction_state";
 
 static void partition_init(struct broker_partition *p, uint32_t leader)
 {
     memset(p, 0, sizeof(*p));
     p->leader = leader;
     p->epoch = 1;
+    p->pending = -1;
     for (int i = 0; i < 4; i++)
         p->committed[i] = -1;
 }
@@ -100,6 +101,27 @@ void broker_append(struct broker *b, uint32_t partition, int first, int count, s
     bytes_close(&out);
     batch_builder_close(&builder);
     free(value);
+}
+
+void broker_append_hole(struct broker *b, uint32_t partition, int count)
+{
+    b->partitions[partition].next_offset += count;
+}
+
+void broker_thin_last_batch(struct broker *b, uint32_t partition, int kept)
+{
+    enum { CRC_AT = 17, CRC_BEGIN = 21, LENGTH_AT = 8, LENGTH_END = 12, RECORD_COUNT_AT = 57 };
+    struct broker_partition *p = &b->partitions[partition];
+    struct bytes *bytes = &p->batches[p->batch_count - 1].bytes;
+    struct reader r;
+
+    reader_init(&r, bytes->data + BATCH_HEADER_SIZE, bytes->size - BATCH_HEADER_SIZE);
+    for (int i = 0; i < kept; i++)
+        reader_bytes(&r, (size_t)reader_varint(&r));
+    bytes->size -= reader_left(&r);
+    store_be32(bytes->data + LENGTH_AT, (uint32_t)(bytes->size - LENGTH_END));
+    store_be32(bytes->data + RECORD_COUNT_AT, (uint32_t)kept);
+    store_be32(bytes->data + CRC_AT, crc32c(0, bytes->data + CRC_BEGIN, bytes->size - CRC_BEGIN));
 }
 
 /* ---- sessions ---- */
@@ -225,7 +247,8 @@ static void on_metadata(struct broker_session *s, const struct frame_head *head,
         topics[i].id.len = 16;
         topics[i].partitions = partition_list;
         topics[i].n_partitions = b->partition_count;
-        if (strcmp(request->topics[i], offsets_topic) == 0) {
+        if (strcmp(request->topics[i], offsets_topic) == 0 ||
+            strcmp(request->topics[i], transactions_topic) == 0) {
             topics[i].partitions = &offsets_list;
             topics[i].n_partitions = 1;
             topics[i].id.data = b->offsets_id;
@@ -437,8 +460,11 @@ static void on_commit(struct broker_session *s, const struct frame_head *head, c
     for (size_t i = 0; status.error == 0 && i < request->n_offsets; i++) {
         if (memcmp(request->offsets[i]->topic_id.data, s->broker->topic_id, 16) != 0)
             continue; /* Ignores offsets of a deleted topic. */
-        s->broker->partitions[request->offsets[i]->partition].committed[request->group[1] - '0'] =
-            request->offsets[i]->offset;
+        struct broker_partition *p = &s->broker->partitions[request->offsets[i]->partition];
+        if (request->transactional_id[0] != '\0')
+            p->pending = request->offsets[i]->offset;
+        else
+            p->committed[request->group[1] - '0'] = request->offsets[i]->offset;
         snprintf(s->broker->metadata, sizeof(s->broker->metadata), "%s", request->offsets[i]->metadata);
         s->broker->metadata_size += strlen(request->offsets[i]->metadata);
     }
@@ -471,6 +497,10 @@ static void on_fetch_offsets(struct broker_session *s, const struct frame_head *
             o->offset = b->partitions[i].committed[request->group[1] - '0'];
             list[m.n_offsets++] = o;
         }
+        m.unstable_partitions = request->stable_partitions;
+        for (size_t i = 0; i < request->n_stable_partitions; i++)
+            if (b->partitions[request->stable_partitions[i]].pending >= 0)
+                m.unstable_partitions[m.n_unstable_partitions++] = request->stable_partitions[i];
     }
     send_response(s, head, &m.base);
     flotilla__fetch_offsets_request__free_unpacked(request, NULL);
@@ -613,7 +643,10 @@ static void push_subscription(struct broker_session *s, struct broker_subscripti
     for (size_t i = 0; i < p->batch_count && sub->credit > 0; i++)
         if (p->batches[i].base_offset + p->batches[i].count > sub->offset)
             push_batch(s, sub, p, &p->batches[i]);
-    if (sub->sent_high_watermark != p->next_offset)
+    bool ends_in_hole = sub->credit > 0 && sub->offset < p->next_offset;
+    if (ends_in_hole)
+        sub->offset = p->next_offset;
+    if (ends_in_hole || sub->sent_high_watermark != p->next_offset)
         push_batch(s, sub, p, NULL);
 }
 

@@ -38,6 +38,7 @@ struct broker_partition {
     uint32_t leader; /* The leader's node id, or 0 if there is no leader. */
     int32_t epoch;
     int64_t committed[4]; /* Committed offsets of the groups "g0" to "g3", or -1. */
+    int64_t pending;      /* The offset that an open transaction has committed, or -1. */
 };
 
 struct broker;
@@ -113,7 +114,8 @@ struct broker {
     uint16_t unknown_type;
     bool is_newer;                 /* Adds fields to each message that this client does not know. */
     broker_produce_cb *on_produce; /* NULL accepts all batches. */
-    /* Receives the requests for queues, which the model does not implement. `data` follows the head. */
+    /* Receives the requests for queues and transactions, which the model does not implement. `data` follows
+     * the head. */
     void (*on_queue_frame)(struct broker_session *s, const struct frame_head *head, const uint8_t *data);
     void *data;
     unsigned produce_requests;
@@ -152,6 +154,11 @@ void broker_on_produce(struct broker *b, broker_produce_cb *on_produce, void *da
 void broker_move_leader(struct broker *b, uint32_t partition, uint32_t node);
 /* Appends a batch of `count` records whose values are the decimal numbers from `first` upwards. */
 void broker_append(struct broker *b, uint32_t partition, int first, int count, size_t value_size);
+
+/* Appends `count` offsets that readers do not receive, such as markers. */
+void broker_append_hole(struct broker *b, uint32_t partition, int count);
+/* Removes the records of the last batch from index `kept` on, as compaction does. */
+void broker_thin_last_batch(struct broker *b, uint32_t partition, int kept);
 
 struct broker_subscription {
     bool active;

@@ -122,7 +122,10 @@ void network_open_producer(struct network *n, flotilla_delivery_cb cb, void *dat
     if (!n->broker.topic_exists)
         return;
     /* The first append to a topic fails, but triggers the metadata request. */
-    assert_int_equal(accumulator_append(n->accumulator, &record), ERR_OVERLOADED);
+    bool is_transactional = n->settings.transactional_id[0] != '\0';
+    assert_int_equal(accumulator_append(n->accumulator, &record),
+                     is_transactional ? ERR_INVALID_TRANSACTION_STATE : ERR_OVERLOADED);
+    wake_producer(n);
     network_run(n, 50 * MS);
 }
 

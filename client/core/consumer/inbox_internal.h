@@ -1,0 +1,66 @@
+/* Defines the inbox's state. This header is private to inbox.c and inbox_offsets.c. */
+#ifndef CLIENT_CORE_CONSUMER_INBOX_INTERNAL_H
+#define CLIENT_CORE_CONSUMER_INBOX_INTERNAL_H
+
+#include "client/core/consumer/inbox.h"
+#include "client/core/notify.h"
+#include "client/core/wait.h"
+
+struct inbox_partition {
+    TAILQ_ENTRY(inbox_partition) link;
+    TAILQ_ENTRY(inbox_partition) ready_link;
+    TAILQ_ENTRY(inbox_partition) released_link;
+    char topic[CORE_TOPIC_SIZE];
+    int32_t index;
+    void *owner;
+    uint64_t generation;
+    bool paused;
+    bool is_ready;    /* In the ready list, which means that it has batches and is not paused. */
+    bool is_released; /* In the released list. */
+    bool is_draining;
+    unsigned
+        pending_callbacks; /* Number of revocation events that the application has not finished handling. */
+    struct flotilla_batch_list queued;
+    /* Batches of this generation that the application holds, in offset order. */
+    struct flotilla_batch_list handed_out;
+    size_t held_bytes;
+    size_t released_bytes; /* Bytes released since the last inbox_collect. */
+    size_t wake_bytes;     /* The core is woken when released_bytes reaches this value. */
+    int64_t
+        start_offset; /* The offset at which reading began or which a transaction last committed, or -1. */
+    int64_t position; /* The offset after the last batch given to the application. */
+    int64_t high_watermark;
+    int64_t released_to; /* The offset after the last processed record of the released batches, or -1. */
+    int64_t committing;  /* The highest offset that is committed or being committed. */
+    int64_t committed;
+    int64_t hole_start, hole_end; /* The latest range without records, or an empty range. */
+    bool has_unstaged;            /* The application has received records since the last inbox_stage. */
+    int64_t staged;               /* The offset that a transaction is committing, or -1. */
+};
+TAILQ_HEAD(inbox_partition_list, inbox_partition);
+
+struct inbox {
+    struct inbox_hooks hooks;
+    pthread_mutex_t lock; /* Protects all fields below. */
+    pthread_cond_t changed;
+    struct inbox_partition_list partitions;
+    TAILQ_HEAD(, inbox_partition) ready; /* Partitions with batches, served round-robin. */
+    TAILQ_HEAD(, inbox_partition) released;
+    TAILQ_HEAD(, inbox_rebalance) rebalances;
+    struct notify notify;
+    unsigned pollers;           /* Number of threads in inbox_poll. */
+    bool was_polled;            /* The application has polled since the last inbox_was_polled. */
+    unsigned pending_callbacks; /* Number of threads that are running a rebalance callback. */
+    unsigned finish_waiters;
+    unsigned batches_out; /* Number of batches of records that the application holds. */
+    bool has_loss;        /* A partition was reset while `has_unstaged` was set. */
+    bool wake_on_poll;    /* The next poll must wake the core. */
+};
+
+/* Returns NULL if the partition is not known. The caller holds the lock. */
+struct inbox_partition *inbox_partition_find(struct inbox *inbox, const char *topic, int32_t index);
+/* Moves the position and the processed offset past the hole if they have reached it. The caller holds the
+ * lock. */
+void inbox_pass_hole(struct inbox_partition *p);
+
+#endif

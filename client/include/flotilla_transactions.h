@@ -1,0 +1,142 @@
+/* Transactions in libflotilla: atomic writes to several partitions, together with a consumer's offsets. The
+ * conventions of flotilla.h apply. docs/how-to/transactions.md describes the guarantees and their limits. */
+#ifndef FLOTILLA_TRANSACTIONS_H
+#define FLOTILLA_TRANSACTIONS_H
+
+#include "flotilla.h"
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+/* clang-format off */
+/* ---- producing in transactions ----
+ *
+ * These options make a producer transactional. It needs acks=all and idempotence, which are the defaults.
+ *
+ *     transactional.id        (none)  0..255 chars   Identifies the producer across restarts. A new producer
+ *                                                    fences the earlier ones with the same id, and aborts
+ *                                                    their open transaction.
+ *     transaction.timeout.ms  60000   100..3600000   The cluster aborts a transaction that is still open this
+ *                                                    long after its first write.
+ *
+ * A transactional producer accepts records only between flotilla_transaction_begin and the commit or abort.
+ * A delivery report shows that a record was stored; only the commit makes it visible. A record that
+ * flotilla_produce rejects is not part of the transaction. If an accepted record fails, so does the
+ * transaction, and flotilla_produce then returns FLOTILLA_ERR_TRANSACTION_FAILED.
+ *
+ * The loop for exactly-once processing (client/examples/exactly_once.c) is:
+ *
+ *     flotilla_transaction_begin(producer, consumer, ...);
+ *     poll, process, produce and release any number of batches;
+ *     if (flotilla_transaction_commit(producer, ...) == FLOTILLA_ERR_TRANSACTION_FAILED)
+ *         flotilla_transaction_abort(producer, ...);
+ *
+ * The three functions retry after node failures until timeout_ms. Their result determines the next step:
+ *
+ *     FLOTILLA_ERR_TIMED_OUT            Call the same function again. A commit may already have taken effect,
+ *                                       and the repetition reports that.
+ *     FLOTILLA_ERR_TRANSACTION_FAILED   The transaction has not committed and never will. Call
+ *                                       flotilla_transaction_abort; the producer can then begin the next one.
+ *     FLOTILLA_ERR_FENCED_PRODUCER      Another producer has taken the id. Destroy this one, and do not
+ *                                       create it again, which would fence the other.
+ *     any other error                   A right is missing, or an option or the order of the calls is wrong.
+ *                                       The call can be repeated once the cause is removed.
+ *
+ * Only one of these functions may run at a time for a producer. flotilla_producer_destroy aborts an open
+ * transaction, waiting a few seconds at most. */
+/* clang-format on */
+
+/* Begins a transaction. The first call registers the transactional id; later ones need no request.
+ *
+ * `consumer` is NULL, or the source of the transaction's input. It must belong to the same client and have
+ * the options `group` and processing=exactly-once, with which it commits offsets only through transactions.
+ * Begin before the first poll: until the id is registered, the consumer may have to wait for a transaction
+ * that an earlier producer has left open. */
+int flotilla_transaction_begin(struct flotilla_producer *producer, struct flotilla_consumer *consumer,
+                               int timeout_ms, char *error, size_t error_size);
+
+/* Delivers the buffered records, and commits them atomically with the offsets of the records that the
+ * consumer has processed. Release all batches first. A transaction without records and offsets needs no
+ * request.
+ *
+ * A revoked partition stays with the consumer until the transaction that has read from it ends. The
+ * transaction fails if such a partition is lost, unsubscribed or repositioned, because its records will be
+ * processed again. */
+int flotilla_transaction_commit(struct flotilla_producer *producer, int timeout_ms, char *error,
+                                size_t error_size);
+
+/* Aborts the transaction, and rewinds the consumer to its committed offsets, so that it returns the same
+ * records again. Release all batches first. Undelivered records are reported as failed. Returns
+ * FLOTILLA_ERR_INVALID_TRANSACTION_STATE if a commit has timed out and may have taken effect. */
+int flotilla_transaction_abort(struct flotilla_producer *producer, int timeout_ms, char *error,
+                               size_t error_size);
+
+/* ---- administration ----
+ *
+ * These calls also cover the transactions of Kafka clients. Free each result with flotilla_result_free. */
+
+struct flotilla_transaction_info {
+    const char *transactional_id;
+    /* "Empty" before the first transaction, "Ongoing", then "PrepareCommit" or "PrepareAbort" while the
+     * outcome is written to the partitions, and finally "CompleteCommit" or "CompleteAbort". */
+    const char *state;
+    int64_t producer_id;
+    int32_t producer_epoch;
+    int32_t timeout_ms;
+    int64_t start_time_ms; /* Start of the current or last transaction, or -1. */
+    int64_t age_ms;        /* Time since the start of an unfinished transaction; otherwise -1. */
+    size_t total_partitions;
+    /* Only flotilla_transaction_describe fills these, sorted by topic and partition. It omits deleted topics
+     * and those that the user may not describe. */
+    const struct flotilla_partition *const *partitions;
+    size_t partition_count;
+};
+struct flotilla_transactions {
+    const struct flotilla_transaction_info *const *transactions; /* Sorted by id. */
+    size_t count;
+};
+
+/* Lists the transactional ids that are in one of `states`, or in any state if `state_count` is 0. If
+ * `min_age_ms` is positive, it lists only unfinished transactions with at least that age. If a coordinator is
+ * unavailable, the call waits for it and fails instead of returning an incomplete list. */
+int flotilla_transaction_list(struct flotilla_client *client, const char *const *states, size_t state_count,
+                              int64_t min_age_ms, int timeout_ms, const struct flotilla_transactions **list,
+                              char *error, size_t error_size);
+/* Describes one id, or returns FLOTILLA_ERR_UNKNOWN_TRANSACTION. */
+int flotilla_transaction_describe(struct flotilla_client *client, const char *transactional_id,
+                                  int timeout_ms, const struct flotilla_transaction_info **info, char *error,
+                                  size_t error_size);
+/* Aborts another producer's ongoing transaction, as its timeout would. Returns
+ * FLOTILLA_ERR_INVALID_TRANSACTION_STATE if the id has none. */
+int flotilla_transaction_terminate(struct flotilla_client *client, const char *transactional_id,
+                                   int timeout_ms, char *error, size_t error_size);
+
+/* A transaction that has written to a partition and has not ended there. */
+struct flotilla_open_transaction {
+    int64_t producer_id;
+    int32_t producer_epoch;
+    int64_t first_offset;
+    int64_t last_timestamp_ms; /* Of the producer's last batch, or -1. */
+};
+struct flotilla_open_transactions {
+    /* Sorted by first offset. The first one's offset is the partition's last stable offset. */
+    const struct flotilla_open_transaction *const *transactions;
+    size_t count;
+};
+
+int flotilla_partition_transactions(struct flotilla_client *client, const char *topic, int32_t partition,
+                                    int timeout_ms, const struct flotilla_open_transactions **list,
+                                    char *error, size_t error_size);
+/* Aborts a producer's open transaction in one partition, without its coordinator. If the coordinator commits
+ * that transaction elsewhere, it is no longer atomic. Use this only for a transaction that no coordinator
+ * knows. It needs the right to alter the cluster. */
+int flotilla_partition_force_abort(struct flotilla_client *client, const char *topic, int32_t partition,
+                                   int64_t producer_id, int32_t producer_epoch, int timeout_ms, char *error,
+                                   size_t error_size);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

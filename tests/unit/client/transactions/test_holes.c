@@ -1,0 +1,117 @@
+/* Tests that positions and commits pass the offsets for which a consumer receives no records. */
+// clang-format off
+#include <stdarg.h>
+#include <setjmp.h>
+#include <stddef.h>
+#include <cmocka.h>
+// clang-format on
+#include "tests/unit/client/helper_consumer.h"
+
+static struct consumer *start(void)
+{
+    static const char *const options[] = {"group", "g1", "report.end", "true", NULL};
+    struct consumer *c = consumer_start(1, options);
+
+    core_consumer_subscribe(c->n.consumer, "orders", 0, FLOTILLA_START_COMMITTED, 0);
+    return c;
+}
+
+static int64_t position(struct consumer *c)
+{
+    struct inbox_progress progress;
+
+    assert_true(inbox_progress(c->n.inbox, "orders", 0, &progress));
+    return progress.position;
+}
+
+static int64_t commit(struct consumer *c)
+{
+    consumer_commit(c);
+    return c->n.broker.partitions[0].committed[1];
+}
+
+static struct flotilla_batch *next_batch(struct consumer *c)
+{
+    network_run(&c->n, 100 * MS);
+    struct flotilla_batch *batch = inbox_poll(c->n.inbox, 0);
+    assert_non_null(batch);
+    return batch;
+}
+
+static void test_hole_after_unprocessed_records_is_passed_only_with_them(void **state)
+{
+    struct consumer *c = start();
+
+    (void)state;
+    consumer_append(c, 0, 3);
+    broker_append_hole(&c->n.broker, 0, 2);
+    network_run(&c->n, 100 * MS);
+    assert_int_equal(position(c), 0);
+    assert_int_equal(commit(c), 0);
+    struct flotilla_batch *batch = next_batch(c);
+    broker_append_hole(&c->n.broker, 0, 1);
+    assert_int_equal(commit(c), 0);
+    assert_int_equal(position(c), 6);
+    consumer_take(c, batch);
+    assert_int_equal(commit(c), 6);
+    assert_true(inbox_wait_finished(c->n.inbox, "orders", 0, 6, 0));
+    consumer_stop(c);
+}
+
+static void test_hole_after_skipped_records_is_not_committed(void **state)
+{
+    struct consumer *c = start();
+
+    (void)state;
+    consumer_append(c, 0, 3);
+    broker_append_hole(&c->n.broker, 0, 1);
+    struct flotilla_batch *batch = next_batch(c);
+    assert_non_null(flotilla_batch_next(batch));
+    flotilla_batch_release(batch);
+    assert_int_equal(commit(c), 1);
+    consumer_stop(c);
+}
+
+static void test_partition_without_visible_records_reaches_its_end(void **state)
+{
+    struct consumer *c = start();
+
+    (void)state;
+    consumer_append(c, 0, 4);
+    broker_thin_last_batch(&c->n.broker, 0, 0);
+    broker_append_hole(&c->n.broker, 0, 3);
+    struct flotilla_batch *batch = next_batch(c);
+    assert_int_equal(flotilla_batch_kind(batch), FLOTILLA_BATCH_END);
+    assert_int_equal(flotilla_batch_offset(batch), 7);
+    flotilla_batch_release(batch);
+    assert_int_equal(position(c), 7);
+    assert_int_equal(commit(c), 7);
+    consumer_stop(c);
+}
+
+static void test_thinned_batch_released_at_its_last_record_is_committed_completely(void **state)
+{
+    struct consumer *c = start();
+
+    (void)state;
+    consumer_append(c, 0, 5);
+    broker_thin_last_batch(&c->n.broker, 0, 2);
+    struct flotilla_batch *batch = next_batch(c);
+    assert_int_equal(flotilla_batch_next(batch)->offset, 0);
+    assert_int_equal(flotilla_batch_next(batch)->offset, 1);
+    flotilla_batch_release(batch);
+    assert_int_equal(commit(c), 5);
+    consumer_stop(c);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_hole_after_unprocessed_records_is_passed_only_with_them),
+        cmocka_unit_test(test_hole_after_skipped_records_is_not_committed),
+        cmocka_unit_test(test_partition_without_visible_records_reaches_its_end),
+        cmocka_unit_test(test_thinned_batch_released_at_its_last_record_is_committed_completely),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
