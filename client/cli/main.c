@@ -13,7 +13,7 @@ static void print_overview(FILE *out)
 {
     fprintf(out, "Flotilla: a replicated log and message broker.\n\nUsage: flotilla COMMAND [OPTIONS]\n\n");
     for (size_t i = 0; cli_commands[i] != NULL; i++) {
-        fprintf(out, "  %-19s %s\n", cli_commands[i]->name, cli_commands[i]->summary);
+        fprintf(out, "  %-20s %s\n", cli_commands[i]->name, cli_commands[i]->summary);
     }
     fprintf(
         out,
@@ -49,7 +49,7 @@ static bool print_group(const char *prefix)
             if (!any) {
                 printf("Usage: flotilla %s COMMAND\n\n", prefix);
             }
-            printf("  %-19s %s\n", cli_commands[i]->name, cli_commands[i]->summary);
+            printf("  %-20s %s\n", cli_commands[i]->name, cli_commands[i]->summary);
             any = true;
         }
     }

@@ -30,7 +30,9 @@ struct consume {
     size_t topic_count;
     const char *pattern; /* Topic pattern to subscribe to, or NULL. */
     const char *format;
-    const char *group; /* Consumer group, or NULL. */
+    const char *isolation;
+    const char *null_text; /* Printed in place of a null value, or NULL. */
+    const char *group;     /* Consumer group, or NULL. */
     int64_t partition;
     int64_t count; /* Number of records to print, or 0 for no limit. */
     bool exit_at_end;
@@ -90,6 +92,15 @@ static bool reached_count(const struct consume *c)
     return c->count > 0 && c->printed >= c->count;
 }
 
+static void print_text(const struct consume *c, struct flotilla_record record)
+{
+    if (record.value == NULL && c->null_text != NULL) {
+        record.value = c->null_text;
+        record.value_size = strlen(c->null_text);
+    }
+    format_record(stdout, c->format, &record);
+}
+
 static void print_batch(struct consume *c, struct flotilla_batch *batch)
 {
     const struct flotilla_record *record;
@@ -98,7 +109,7 @@ static void print_batch(struct consume *c, struct flotilla_batch *batch)
         if (c->target->json) {
             record_json_write(stdout, record);
         } else {
-            format_record(stdout, c->format, record);
+            print_text(c, *record);
         }
         c->printed++;
     }
@@ -419,7 +430,8 @@ static bool set_options(const struct consume *c, struct flotilla_options *librar
     const char *reset = c->start == FLOTILLA_START_OFFSET ? "error"
                         : c->group_begins_at_end          ? "latest"
                                                           : "earliest";
-    return cli_set(c->command, library, "report.end", c->exit_at_end ? "true" : "false") &&
+    return cli_set(c->command, library, "isolation", c->isolation) &&
+           cli_set(c->command, library, "report.end", c->exit_at_end ? "true" : "false") &&
            cli_set(c->command, library, "offset.reset", reset) &&
            cli_set(c->command, library, "commit.interval.ms", "0") &&
            (c->group == NULL || cli_set(c->command, library, "group", c->group));
@@ -428,8 +440,11 @@ static bool set_options(const struct consume *c, struct flotilla_options *librar
 static int run(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_target target = CLI_TARGET_DEFAULT;
-    struct consume c = {
-        .command = self, .target = &target, .format = "%s\\n", .partition = FLOTILLA_PARTITION_ALL};
+    struct consume c = {.command = self,
+                        .target = &target,
+                        .format = "%s\\n",
+                        .isolation = "read-committed",
+                        .partition = FLOTILLA_PARTITION_ALL};
     const char *from = NULL;
     struct cli_list settings = {NULL, 0};
     struct cli_option options[] = {
@@ -445,6 +460,10 @@ static int run(const struct cli_command *self, int argc, char **argv)
          0, 0},
         {"format", 'f', CLI_TEXT, &c.format, "TEMPLATE",
          "%s value %k key %o offset %p partition %t topic %T time %h headers", 0, 0},
+        {"null", 0, CLI_TEXT, &c.null_text, "TEXT",
+         "print this for a null value (a tombstone) instead of nothing", 0, 0},
+        {"isolation", 0, CLI_TEXT, &c.isolation, "LEVEL",
+         "read-committed, or read-uncommitted to include aborted and open transactions", 0, 0},
         {"set", 'X', CLI_LIST, &settings, "NAME=VALUE",
          "set a client library option, such as group.instance.id=till-7; repeatable", 0, 0},
         CLI_TARGET_OPTIONS(target),

@@ -70,11 +70,6 @@ static int list_groups(const struct cli_command *self, int argc, char **argv)
 
 /* ---- describe ---- */
 
-static json_t *number_or_null(int64_t number)
-{
-    return number >= 0 ? json_integer((json_int_t)number) : json_null();
-}
-
 static void print_lag_json(const struct flotilla_group_description *d, const struct group_lag *lag)
 {
     json_t *root = info_json(d->info), *partitions = json_array();
@@ -83,8 +78,8 @@ static void print_lag_json(const struct flotilla_group_description *d, const str
         json_array_append_new(
             partitions, json_pack("{s:s, s:I, s:o, s:o, s:o, s:o, s:o, s:s, s:I, s:o}", "topic", r->topic,
                                   "partition", (json_int_t)r->partition, "committed",
-                                  number_or_null(r->committed), "end", number_or_null(r->end), "lag",
-                                  number_or_null(group_lag_records(r)), "lag_ms", number_or_null(r->lag_ms),
+                                  cli_json_number(r->committed), "end", cli_json_number(r->end), "lag",
+                                  cli_json_number(group_lag_records(r)), "lag_ms", cli_json_number(r->lag_ms),
                                   "member", cli_json_text(r->owner != NULL ? r->owner->member_id : ""),
                                   "host", r->owner != NULL ? r->owner->host : "", "commit_time_ms",
                                   (json_int_t)r->commit_time_ms, "metadata", cli_json_text(r->metadata)));
@@ -96,23 +91,6 @@ static void print_lag_json(const struct flotilla_group_description *d, const str
 static void number_cell(struct cli_table *table, int64_t number)
 {
     cli_table_cell(table, number >= 0 ? "%" PRId64 : "-", number);
-}
-
-/* Formats a duration as "0.4 s", "12 s", "3 min", "5 h" or "9 d". Returns `out`. */
-static const char *duration_text(char *out, size_t size, int64_t milliseconds)
-{
-    double seconds = (double)milliseconds / 1000;
-    if (milliseconds < 0) {
-        snprintf(out, size, "-");
-    } else if (seconds < 120) {
-        snprintf(out, size, seconds < 10 ? "%.1f s" : "%.0f s", seconds);
-    } else if (seconds < 7200) {
-        snprintf(out, size, "%.0f min", seconds / 60);
-    } else {
-        snprintf(out, size, seconds < 172800 ? "%.0f h" : "%.0f d",
-                 seconds < 172800 ? seconds / 3600 : seconds / 86400);
-    }
-    return out;
 }
 
 static bool ends_with_uuid(const char *text, size_t size)
@@ -146,11 +124,11 @@ static void lag_row(struct cli_table *table, const struct group_lag_row *r, int6
     cli_table_cell(table, "%" PRIu32, r->partition);
     number_cell(table, r->committed);
     cli_table_cell(table, "%s",
-                   r->commit_time_ms > 0 ? duration_text(text, sizeof(text), now_ms - r->commit_time_ms)
+                   r->commit_time_ms > 0 ? cli_duration(text, sizeof(text), now_ms - r->commit_time_ms)
                                          : "-");
     number_cell(table, r->end);
     number_cell(table, group_lag_records(r));
-    cli_table_cell(table, "%s", duration_text(text, sizeof(text), r->lag_ms));
+    cli_table_cell(table, "%s", cli_duration(text, sizeof(text), r->lag_ms));
     owner_cell(table, r->owner);
     cli_table_cell(table, "%s", r->owner != NULL ? or_dash(r->owner->host) : "-");
     cli_table_cell(table, "%s", r->metadata);

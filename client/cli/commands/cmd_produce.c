@@ -3,6 +3,7 @@
 #include "client/cli/util/connect.h"
 #include "client/cli/util/interrupt.h"
 #include "client/cli/util/record_json.h"
+#include "flotilla_transactions.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -23,6 +24,8 @@ struct produce {
     const struct cli_command *command;
     const char *topic;
     const char *separator;
+    const char *null_text;        /* The value that stands for null, or NULL. */
+    const char *transactional_id; /* NULL unless the input is one transaction. */
     int64_t partition;
     int64_t rate;
     struct flotilla_header headers[HEADERS_MAX];
@@ -126,6 +129,11 @@ static int send_text(struct produce *p, struct flotilla_producer *producer, cons
         r.key_size = (size_t)(at - line);
         r.value = at + strlen(p->separator);
         r.value_size = size - r.key_size - strlen(p->separator);
+    }
+    if (p->null_text != NULL && r.value_size == strlen(p->null_text) &&
+        memcmp(r.value, p->null_text, r.value_size) == 0) {
+        r.value = NULL;
+        r.value_size = 0;
     }
     return send_record(p, producer, &r);
 }
@@ -231,13 +239,37 @@ static int report(struct produce *p, const struct cli_target *target, struct flo
     return CLI_OK;
 }
 
+/* Commits the transaction if all input was stored, which `status` reports. Otherwise
+ * flotilla_producer_destroy aborts it. Returns the exit status. */
+static int commit(struct produce *p, const struct cli_target *target, struct flotilla_producer *producer,
+                  int status)
+{
+    char error[ERROR_SIZE] = "";
+    int rc = status == CLI_OK
+                 ? flotilla_transaction_commit(producer, (int)target->timeout_ms, error, sizeof(error))
+                 : 0;
+    if (rc != 0) {
+        status = cli_failed(p->command, target, rc, error);
+    }
+    if (rc == FLOTILLA_ERR_TIMED_OUT || rc == FLOTILLA_ERR_FENCED_PRODUCER) {
+        cli_error(p->command, "the transaction may or may not have committed");
+    } else if (status != CLI_OK) {
+        cli_error(p->command, "the transaction has not committed, so consumers receive none of the records");
+    }
+    return status;
+}
+
 static int produce_from(struct produce *p, const struct cli_target *target, struct flotilla_client *client,
                         const struct flotilla_options *options, FILE *in)
 {
     char error[ERROR_SIZE] = "";
     struct flotilla_producer *producer = NULL;
     int status = flotilla_producer_create(&producer, client, options, on_delivery, p, error, sizeof(error));
+    if (status == 0 && p->transactional_id != NULL) {
+        status = flotilla_transaction_begin(producer, NULL, (int)target->timeout_ms, error, sizeof(error));
+    }
     if (status != 0) {
+        flotilla_producer_destroy(producer);
         return cli_failed(p->command, target, status, error);
     }
     if (cli_is_terminal(in)) {
@@ -247,6 +279,9 @@ static int produce_from(struct produce *p, const struct cli_target *target, stru
                     INTERRUPT_BREAKS_IO);
     p->started_ns = p->progress_ns = cli_now_ns();
     status = report(p, target, producer, send_all(p, producer, in));
+    if (p->transactional_id != NULL) {
+        status = commit(p, target, producer, status);
+    }
     flotilla_producer_destroy(producer);
     return status;
 }
@@ -267,18 +302,34 @@ static int produce(struct produce *p, struct cli_target *target, struct flotilla
     return status;
 }
 
+/* Returns false after printing an error. `timeout_ms` is 0 if the option is not given. */
+static bool set_transaction(const struct produce *p, struct flotilla_options *library, int64_t timeout_ms)
+{
+    char timeout[32];
+    snprintf(timeout, sizeof(timeout), "%" PRId64, timeout_ms);
+    if (p->transactional_id != NULL ? p->transactional_id[0] == 0 : timeout_ms != 0) {
+        cli_error(p->command, "a transaction needs a --transactional-id that is not empty");
+        return false;
+    }
+    return p->transactional_id == NULL ||
+           (cli_set(p->command, library, "transactional.id", p->transactional_id) &&
+            (timeout_ms == 0 || cli_set(p->command, library, "transaction.timeout.ms", timeout)));
+}
+
 static int run(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_target target = CLI_TARGET_DEFAULT;
     struct produce p = {.command = self, .partition = FLOTILLA_PARTITION_ANY};
     const char *file = NULL, *acks = "all", *compression = "none";
-    int64_t delivery_timeout_ms = 120000;
+    int64_t delivery_timeout_ms = 120000, transaction_timeout_ms = 0;
     char delivery_timeout[32];
     struct cli_list headers = {NULL, 0};
     struct cli_option options[] = {
         {"file", 'f', CLI_TEXT, &file, "PATH", "read lines from this file instead of standard input", 0, 0},
         {"key-separator", 'K', CLI_TEXT, &p.separator, "TEXT",
          "split each line into key and value at this text", 0, 0},
+        {"null", 0, CLI_TEXT, &p.null_text, "TEXT",
+         "send a null value (a tombstone) in place of a value with this text", 0, 0},
         {"header", 'H', CLI_LIST, &headers, "NAME=VALUE", "add this header to every record; repeatable", 0,
          0},
         {"from-json", 'J', CLI_FLAG, &p.from_json, NULL,
@@ -293,6 +344,10 @@ static int run(const struct cli_command *self, int argc, char **argv)
         {"compression", 'z', CLI_TEXT, &compression, "CODEC", "none, gzip, snappy, lz4 or zstd", 0, 0},
         {"delivery-timeout", 0, CLI_DURATION, &delivery_timeout_ms, "TIME",
          "fail a record that is not acknowledged within this time", 100, 3600000},
+        {"transactional-id", 0, CLI_TEXT, &p.transactional_id, "ID",
+         "send all input in one transaction, which commits at its end", 0, 0},
+        {"transaction-timeout", 0, CLI_DURATION, &transaction_timeout_ms, "TIME",
+         "abort the transaction if it takes longer than this (default: 1m)", 100, 3600000},
         {"create", 0, CLI_FLAG, &p.create, NULL,
          "create the topic with the default settings if it is missing", 0, 0},
         CLI_TARGET_OPTIONS(target),
@@ -303,9 +358,10 @@ static int run(const struct cli_command *self, int argc, char **argv)
     if (status >= 0) {
         return status;
     }
-    if (p.from_json && (p.separator != NULL || headers.count > 0)) {
-        cli_error(self, "--from-json takes keys and headers from the records: omit --key-separator and "
-                        "--header");
+    if (p.from_json && (p.separator != NULL || p.null_text != NULL || headers.count > 0)) {
+        cli_error(self,
+                  "--from-json takes keys and headers from the records: omit --key-separator, --null and "
+                  "--header");
         cli_list_free(&headers);
         return CLI_USAGE;
     }
@@ -318,8 +374,8 @@ static int run(const struct cli_command *self, int argc, char **argv)
     snprintf(delivery_timeout, sizeof(delivery_timeout), "%" PRId64, delivery_timeout_ms);
     struct flotilla_options *library = flotilla_options_create();
     status = CLI_USAGE;
-    if (parse_headers(&p, &headers) && cli_set(self, library, "acks", acks) &&
-        cli_set(self, library, "compression", compression) &&
+    if (parse_headers(&p, &headers) && set_transaction(&p, library, transaction_timeout_ms) &&
+        cli_set(self, library, "acks", acks) && cli_set(self, library, "compression", compression) &&
         cli_set(self, library, "auto.create.topics", p.create ? "true" : "false") &&
         cli_set(self, library, "delivery.timeout.ms", delivery_timeout)) {
         status = produce(&p, &target, library, in);
@@ -339,6 +395,9 @@ const struct cli_command cmd_produce = {
     .examples =
         "  seq 1000 | flotilla produce order.created\n"
         "  echo 'customer-7:hello' | flotilla produce order.created --key-separator :\n"
+        "  echo 'customer-7:' | flotilla produce customers --key-separator : --null ''      # deletes the "
+        "key\n"
+        "  flotilla produce prices --file prices.txt --transactional-id import      # all lines or none\n"
         "  flotilla produce logs --file app.log --compression zstd --rate 5000\n"
         "  flotilla consume orders --from beginning --exit-at-end --json | flotilla produce orders-copy "
         "--from-json",

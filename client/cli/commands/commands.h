@@ -9,6 +9,7 @@ extern const struct cli_command cmd_topic_create, cmd_topic_list, cmd_topic_desc
 extern const struct cli_command cmd_produce, cmd_consume;
 extern const struct cli_command cmd_group_list, cmd_group_describe, cmd_group_members, cmd_group_reset,
     cmd_group_remove, cmd_group_delete;
+extern const struct cli_command cmd_transaction_list, cmd_transaction_describe, cmd_transaction_abort;
 extern const struct cli_command cmd_queue_create, cmd_queue_list, cmd_queue_describe, cmd_queue_alter,
     cmd_queue_send, cmd_queue_receive, cmd_queue_peek, cmd_queue_work, cmd_queue_pause, cmd_queue_resume,
     cmd_queue_purge, cmd_queue_delete;

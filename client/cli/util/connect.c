@@ -393,6 +393,11 @@ json_t *cli_json_text(const char *text)
     return string;
 }
 
+json_t *cli_json_number(int64_t number)
+{
+    return number >= 0 ? json_integer((json_int_t)number) : json_null();
+}
+
 void cli_print_json(json_t *root)
 {
     json_dumpf(root, stdout, JSON_COMPACT);

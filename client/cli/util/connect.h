@@ -102,6 +102,8 @@ int cli_find_topic(const struct cli_command *command, const struct cli_target *t
 /* Returns a JSON string for client-supplied text, such as an id. Clients may send any bytes, but JSON
  * requires UTF-8. If the text is not valid UTF-8, each non-ASCII byte is replaced with '?'. */
 json_t *cli_json_text(const char *text);
+/* Returns a JSON integer, or null if the number is negative. */
+json_t *cli_json_number(int64_t number);
 /* Prints `root` to stdout as one line and frees it. */
 void cli_print_json(json_t *root);
 /* Resolves the target and creates a client. The TLS and login options are added to `options`, which may be

@@ -113,7 +113,7 @@ static unsigned begin_reading(struct group_lag *lag, struct flotilla_consumer *c
 }
 
 /* Reads the first uncommitted record of each lagging partition and derives the time lag from its
- * timestamp. */
+ * timestamp. The time lag is 0 if only markers, aborted or undecided records remain. */
 static void fetch_time_lags(struct group_lag *lag, struct flotilla_consumer *consumer)
 {
     unsigned left = begin_reading(lag, consumer);
@@ -125,13 +125,14 @@ static void fetch_time_lags(struct group_lag *lag, struct flotilla_consumer *con
             continue;
         }
         const struct flotilla_record *record = flotilla_batch_next(batch);
-        if (record != NULL) {
-            struct group_lag_row *row =
-                row_get(lag, flotilla_batch_topic(batch), (uint32_t)record->partition);
-            row->lag_ms = now_ms > record->timestamp_ms ? now_ms - record->timestamp_ms : 0;
-            flotilla_consumer_unsubscribe(consumer, row->topic, record->partition);
+        if (record != NULL || flotilla_batch_kind(batch) == FLOTILLA_BATCH_END) {
+            int32_t partition = flotilla_batch_partition(batch);
+            struct group_lag_row *row = row_get(lag, flotilla_batch_topic(batch), (uint32_t)partition);
+            row->lag_ms = record != NULL && now_ms > record->timestamp_ms ? now_ms - record->timestamp_ms : 0;
+            flotilla_consumer_unsubscribe(consumer, row->topic, partition);
         }
-        left--;
+        left -= record != NULL || flotilla_batch_kind(batch) != FLOTILLA_BATCH_RECORDS ||
+                flotilla_batch_status(batch) != 0;
         flotilla_batch_release(batch);
     }
 }
@@ -145,6 +146,7 @@ void group_lag_measure(struct group_lag *lag, struct flotilla_client *client,
     collect(lag, d);
     fetch_log_ranges(lag, client, timeout_ms);
     flotilla_options_set(options, "prefetch.bytes", "64k", NULL, 0);
+    flotilla_options_set(options, "report.end", "true", NULL, 0);
     if (flotilla_consumer_create(&consumer, client, options, NULL, 0) == 0) {
         fetch_time_lags(lag, consumer);
     }

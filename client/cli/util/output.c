@@ -247,6 +247,22 @@ const char *cli_bytes(char *out, size_t size, uint64_t bytes)
     return out;
 }
 
+const char *cli_duration(char *out, size_t size, int64_t milliseconds)
+{
+    double seconds = (double)milliseconds / 1000;
+    if (milliseconds < 0) {
+        snprintf(out, size, "-");
+    } else if (seconds < 120) {
+        snprintf(out, size, seconds < 10 ? "%.1f s" : "%.0f s", seconds);
+    } else if (seconds < 7200) {
+        snprintf(out, size, "%.0f min", seconds / 60);
+    } else {
+        snprintf(out, size, seconds < 172800 ? "%.0f h" : "%.0f d",
+                 seconds < 172800 ? seconds / 3600 : seconds / 86400);
+    }
+    return out;
+}
+
 const char *cli_count(char *out, size_t size, uint64_t count)
 {
     char digits[32];
