@@ -3,7 +3,7 @@
 #define FRONTEND_KAFKA_DATA_PARTITIONS_H
 
 #include "node/frontend/kafka/kafka_request.h"
-#include "node/partition/transactions/isolation.h"
+#include "node/service/data/positions.h"
 #include "node/service/partition_call.h"
 
 /* Returns the id of a partition; see partition_id_by_name. */
