@@ -70,6 +70,16 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit"}
+      - alert: FlotillaTransactionStuck
+        expr: flotilla_transaction_overdue_seconds > 5
+        for: 1m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} has been unable to finish a transaction for {{ $value | humanizeDuration }}"}
+      # Adapt the threshold to the longest transactions of your applications.
+      - alert: FlotillaTransactionOpenTooLong
+        expr: flotilla_transaction_oldest_open_seconds > 900
+        labels: {severity: warning}
+        annotations: {summary: "a transaction that {{ $labels.instance }} coordinates has been open for {{ $value | humanizeDuration }}"}
       # Adapt the threshold to the traffic of your topics. ">= 0" drops partitions whose lag is not known (NaN).
       - alert: FlotillaConsumerLag
         expr: sum by (group, topic) (flotilla_consumer_lag_records >= 0) > 10000

@@ -95,6 +95,7 @@ endforeach()
 target_sources(unit_queue_link PRIVATE unit/rpc/helper_nodes.c)
 unit_tests(coordinator coordinator sim_env)
 target_sources(unit_coordinator_single_node PRIVATE unit/coordinator/single_node.c)
+unit_tests(transaction transaction)
 # Complete nodes in one process, and clients for both protocols.
 file(GLOB SUPPORT_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/support/*.c)
 list(FILTER SUPPORT_SOURCES EXCLUDE REGEX "/certificates\\.c$")

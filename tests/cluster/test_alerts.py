@@ -283,6 +283,44 @@ def provoke_lag(before):
     expect(before, "FlotillaConsumerLag")
 
 
+def call_kafka(node, api_key, body):
+    """Sends a request in version 0, and returns the response after its throttle time."""
+    with socket.create_connection(("127.0.0.1", ports[node]["kafka"]), timeout=30) as s:
+        s.sendall(struct.pack(">ihhih", 10 + len(body), api_key, 0, 1, -1) + body)
+        return s.recv(struct.unpack(">i", s.recv(4, socket.MSG_WAITALL))[0], socket.MSG_WAITALL)[8:]
+
+
+def kafka_string(text):
+    return struct.pack(">h", len(text)) + text.encode()
+
+
+def begin_transaction():
+    """Begins a transaction that node 1 coordinates, in a topic with one partition on each node. Returns the
+    start of its requests."""
+    init_producer_id, add_partitions = 22, 24
+    flotilla("topic", "create", "single", "--partitions", "3", "--replicas", "1", "--bootstrap", bootstrap)
+    for name in (kafka_string(f"alerts-{n}") for n in range(100)):
+        if (response := call_kafka(1, init_producer_id, name + struct.pack(">i", 600000)))[:2] == b"\0\0":
+            break
+    producer = name + response[2:]
+    call_kafka(1, add_partitions, producer + struct.pack(">i", 1) + kafka_string("single") + struct.pack(">4i", 3, 0, 1, 2))
+    now = Samples()
+    if not now.value(1, "flotilla_transactions_open") == 1 or is_firing(rules["FlotillaTransactionOpenTooLong"], now, now):
+        fail("the metrics do not show one young transaction")
+    if not is_firing(rules["FlotillaTransactionOpenTooLong"], now, now.substitute(1, "flotilla_transaction_oldest_open_seconds", 901)):
+        fail("FlotillaTransactionOpenTooLong does not fire after 15 minutes")
+    seen.add("FlotillaTransactionOpenTooLong")
+    return producer
+
+
+def provoke_stuck_transaction(before, producer):
+    """Commits the transaction while node 3 is down."""
+    end_transaction = 26
+    call_kafka(1, end_transaction, producer + b"\1")
+    expect(before, "FlotillaTransactionStuck")
+    flotilla("topic", "delete", "single", "--bootstrap", bootstrap)
+
+
 def check_certificates():
     """Checks the certificate alerts on a separate node with TLS. Returns that node's metrics."""
     alerts = ["FlotillaCertificateExpiring", "FlotillaCertificateExpiryImminent", "FlotillaCertificateReloadFailing",
@@ -421,7 +459,8 @@ preload = {"LD_PRELOAD": f"{build}/disk_fault.so", "DISK_FAULT_TRIGGER": trigger
 local("start", "--nodes", "3", "--node-option", "--max-connections=20", environment=preload)
 try:
     layout = json.load(open(f"{directory}/c/cluster.json"))
-    ports = {n["id"] if "id" in n else i + 1: {"client": n["client_port"], "peer": n["peer_port"], "http": n["http_port"]}
+    ports = {n["id"] if "id" in n else i + 1: {"client": n["client_port"], "peer": n["peer_port"], "http": n["http_port"],
+                                               "kafka": n["kafka_port"]}
              for i, n in enumerate(layout["nodes"])}
     bootstrap = ",".join(f"127.0.0.1:{ports[n]['client']}" for n in NODES)
     flotilla("topic", "create", "alerts", "--partitions", "3", "--replicas", "3", "--bootstrap", bootstrap)
@@ -440,8 +479,10 @@ try:
     for s in crowd:
         s.close()
 
+    transaction = begin_transaction()
     local("kill", "3")
     expect(healthy, "FlotillaNodeDown", "FlotillaNodesMissing", "FlotillaUnderReplicated")
+    provoke_stuck_transaction(healthy, transaction)
     send_garbage_as_peer(1, layout["cluster_id"].encode(), peer=3)
     expect(healthy, "FlotillaCorruptMessages")
     local("kill", "2")
