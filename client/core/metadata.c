@@ -425,7 +425,12 @@ struct core_endpoint *core_coordinator_endpoint(struct core *core, const char *i
         return core_leader_endpoint(core, t, *partition);
     }
     core_metadata_need(core);
-    return t->missing_since_ns != 0 ? core_any_endpoint(core, rotation) : NULL;
+    /* Only a request creates the transactions' topic. The offsets' topic is about to appear, and a member
+     * that joined without it could not follow its coordinator. */
+    bool asks_any_node = strcmp(internal_topic, CORE_TRANSACTIONS_TOPIC) == 0
+                             ? t->missing_since_ns != 0
+                             : core_topic_missing(core, t) != 0;
+    return asks_any_node ? core_any_endpoint(core, rotation) : NULL;
 }
 
 bool core_leader_learn(struct core *core, struct core_topic *topic, uint32_t partition, uint32_t from_node,
