@@ -41,6 +41,13 @@ bool cluster_clock_trusted(const struct cluster *c)
     return true;
 }
 
+const struct metadata *cluster_metadata(const struct cluster *c)
+{
+    (void)c;
+    fail_msg("the node has no cluster metadata");
+    return NULL;
+}
+
 uint32_t cluster_self(const struct cluster *c)
 {
     (void)c;
