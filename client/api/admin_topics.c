@@ -1,4 +1,5 @@
-/* Implements the administration calls for topics: create, alter, delete, list and describe. */
+/* Implements the administration calls for topics: create, alter, delete, list and describe. It also has those
+ * for the cluster-wide defaults of their settings. */
 #include "client/api/client.h"
 
 /* If a leader does not respond within this time, flotilla_topic_describe reports its offsets as unknown. */
@@ -14,6 +15,21 @@ static Flotilla__ConfigEntry **config_pack(const char *const *config, size_t cou
         flotilla__config_entry__init(&entries[i]);
         entries[i].name = (char *)config[2 * i];
         entries[i].value = (char *)config[2 * i + 1];
+        pointers[i] = &entries[i];
+    }
+    return pointers;
+}
+
+/* Converts ConfigEntry messages to entries that belong to `result`. */
+static const struct flotilla_config_entry *const *config_unpack(void *result, Flotilla__ConfigEntry **config,
+                                                                size_t count)
+{
+    const struct flotilla_config_entry **pointers =
+        client_result_alloc(result, (count + 1) * sizeof(*pointers));
+    struct flotilla_config_entry *entries = client_result_alloc(result, (count + 1) * sizeof(*entries));
+
+    for (size_t i = 0; i < count; i++) {
+        entries[i] = (struct flotilla_config_entry){config[i]->name, config[i]->value, config[i]->is_default};
         pointers[i] = &entries[i];
     }
     return pointers;
@@ -213,22 +229,16 @@ static struct flotilla_partition_info **describe_fill(struct flotilla_topic_info
 {
     struct flotilla_partition_info **partitions =
         client_result_alloc(topic, (m->n_partitions + 1) * sizeof(*partitions));
-    struct flotilla_config_entry **config = client_result_alloc(topic, (m->n_config + 1) * sizeof(*config));
 
     for (size_t i = 0; i < m->n_partitions; i++) {
         partitions[i] = client_result_alloc(topic, sizeof(**partitions));
         partition_from_status(partitions[i], m->partitions[i]);
     }
-    for (size_t i = 0; i < m->n_config; i++) {
-        config[i] = client_result_alloc(topic, sizeof(**config));
-        *config[i] =
-            (struct flotilla_config_entry){m->config[i]->name, m->config[i]->value, m->config[i]->is_default};
-    }
     topic->name = m->name;
     copy_id(topic->id, &m->id);
     topic->partitions = (const struct flotilla_partition_info *const *)partitions;
     topic->partition_count = m->n_partitions;
-    topic->config = (const struct flotilla_config_entry *const *)config;
+    topic->config = config_unpack(topic, m->config, m->n_config);
     topic->config_count = m->n_config;
     return partitions;
 }
@@ -284,4 +294,54 @@ int flotilla_topic_describe(struct flotilla_client *client, const char *topic, i
     describe_query_leaders(client, info, partitions, deadline_ns);
     *out = info;
     return 0;
+}
+
+/* ---- cluster-wide defaults ---- */
+
+int flotilla_cluster_config_describe(struct flotilla_client *client, int timeout_ms,
+                                     const struct flotilla_cluster_config **out, char *error,
+                                     size_t error_size)
+{
+    Flotilla__ClusterSettingsRequest m = FLOTILLA__CLUSTER_SETTINGS_REQUEST__INIT;
+    Flotilla__ClusterSettingsResponse *response = NULL;
+    struct client_request request = {
+        .call = {.type = FRAME_CLUSTER_SETTINGS, .timeout_ns = client_timeout_ns(timeout_ms)},
+        .message = &m.base,
+    };
+    struct flotilla_cluster_config *config = client_result_create(sizeof(*config));
+
+    *out = NULL;
+    if (config == NULL)
+        return client_error(error, error_size, ERR_OUT_OF_MEMORY, "out of memory");
+    int rc = client_request_run(client, &request, client_result_arena(config),
+                                &flotilla__cluster_settings_response__descriptor, &response, NULL, error,
+                                error_size);
+    if (rc != 0) {
+        flotilla_result_free(config);
+        return rc;
+    }
+    config->entries = config_unpack(config, response->config, response->n_config);
+    config->count = response->n_config;
+    *out = config;
+    return 0;
+}
+
+int flotilla_cluster_config_alter(struct flotilla_client *client, const char *const *config,
+                                  size_t config_count, const char *const *reset, size_t reset_count,
+                                  int timeout_ms, char *error, size_t error_size)
+{
+    Flotilla__ClusterSettingsRequest m = FLOTILLA__CLUSTER_SETTINGS_REQUEST__INIT;
+    struct client_request request = {
+        .call = {.type = FRAME_CLUSTER_SETTINGS, .timeout_ns = client_timeout_ns(timeout_ms)},
+        .message = &m.base,
+    };
+
+    m.timeout_ms = client_node_timeout_ms(timeout_ms);
+    m.config = config_pack(config, config_count);
+    m.n_config = config_count;
+    m.reset = (char **)(uintptr_t)reset;
+    m.n_reset = reset_count;
+    int rc = client_request_run(client, &request, NULL, NULL, NULL, NULL, error, error_size);
+    free(m.config);
+    return rc;
 }

@@ -742,6 +742,20 @@ int flotilla_cluster_drain(struct flotilla_client *client, uint32_t node_id, int
  * FLOTILLA_ERR_TIMED_OUT, some nodes may already reject the old version: repeat the call. */
 int flotilla_cluster_upgrade(struct flotilla_client *client, int dry_run, int timeout_ms,
                              uint32_t *previous_level, uint32_t *level, char *error, size_t error_size);
+/* The cluster-wide defaults apply to all topics without a value of their own. They have the names of Kafka's
+ * broker settings, such as log.retention.ms. `is_default` marks those that have not been set. */
+struct flotilla_cluster_config {
+    const struct flotilla_config_entry *const *entries;
+    size_t count;
+};
+int flotilla_cluster_config_describe(struct flotilla_client *client, int timeout_ms,
+                                     const struct flotilla_cluster_config **out, char *error,
+                                     size_t error_size);
+/* Sets the `config_count` name and value pairs in `config`, and restores the built-in values of the names in
+ * `reset`. Either all changes take effect, or none. */
+int flotilla_cluster_config_alter(struct flotilla_client *client, const char *const *config,
+                                  size_t config_count, const char *const *reset, size_t reset_count,
+                                  int timeout_ms, char *error, size_t error_size);
 /* Reads or changes a node's limits for background I/O, in bytes per second. Nonzero values in `*min` and
  * `*max` replace the limits until the node restarts. On success, both receive the limits in effect. `rate`
  * (may be NULL) receives the rate that the node currently allows, which lies between the two. */

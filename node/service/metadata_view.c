@@ -6,6 +6,8 @@
 #include "node/storage/log/log.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -208,6 +210,25 @@ bool view_local_replica(const struct service *s, const struct partition_meta *pa
                                   .end_offset = partition_end_offset(p),
                                   .size_bytes = log_size_bytes(raft_group_log(raft_group))};
     return true;
+}
+
+/* ---- settings ---- */
+
+struct setting_view view_setting(const struct service *s, const struct topic_meta *topic,
+                                 const struct topic_config_key *key)
+{
+    const struct node_config *config = s->config;
+    struct setting_view view = {.own = topic != NULL ? topic_setting(topic, key->name) : NULL,
+                                .cluster = topic_cluster_default(view_metadata(s), topic, key)};
+    if (key == defaults_creation_key(DEFAULT_PARTITIONS))
+        snprintf(view.fallback, sizeof(view.fallback), "%" PRIu32, config->default_partitions);
+    else if (key == defaults_creation_key(DEFAULT_REPLICAS))
+        snprintf(view.fallback, sizeof(view.fallback), "%" PRIu32, config->default_replicas);
+    else if (key == defaults_creation_key(DEFAULT_AUTO_CREATE))
+        snprintf(view.fallback, sizeof(view.fallback), "%s", config->auto_create_topics ? "true" : "false");
+    else
+        snprintf(view.fallback, sizeof(view.fallback), "%s", key->default_value);
+    return view;
 }
 
 /* ---- nodes ---- */

@@ -111,6 +111,25 @@ struct replica_view {
 bool view_local_replica(const struct service *s, const struct partition_meta *partition,
                         struct replica_view *view);
 
+/* ---- settings ---- */
+
+/* The values of one setting, in the order of their precedence. */
+struct setting_view {
+    const char *own;     /* The topic's own value, or NULL. */
+    const char *cluster; /* The cluster-wide default, or NULL. */
+    /* The built-in default. For a creation default (defaults.h), it is this node's setting instead. */
+    char fallback[24];
+};
+/* Looks up a setting of the topic. With a NULL `topic`, it looks up the default, and `key` may also come from
+ * defaults_next_key. The caller must have checked the right to describe the settings. */
+struct setting_view view_setting(const struct service *s, const struct topic_meta *topic,
+                                 const struct topic_config_key *key);
+
+static inline const char *setting_view_value(const struct setting_view *view)
+{
+    return view->own != NULL ? view->own : view->cluster != NULL ? view->cluster : view->fallback;
+}
+
 /* ---- nodes ---- */
 
 /* Returns the record of a registered node, or NULL. */

@@ -14,7 +14,7 @@ enum { KAFKA_NEVER = INT8_MAX }; /* A version number greater than every real ver
 #define KAFKA_API_TABLE(X)                                                                                   \
     X(PRODUCE, produce, "Produce", 0, 0, 12, 9)                                                              \
     X(FETCH, fetch, "Fetch", 1, 4, 17, 12)                                                                   \
-    X(LIST_OFFSETS, list_offsets, "ListOffsets", 2, 1, 8, 6)                                                 \
+    X(LIST_OFFSETS, list_offsets, "ListOffsets", 2, 1, 10, 6)                                                \
     X(METADATA, metadata, "Metadata", 3, 0, 12, 9)                                                           \
     X(OFFSET_COMMIT, offset_commit, "OffsetCommit", 8, 2, 9, 8)                                              \
     X(OFFSET_FETCH, offset_fetch, "OffsetFetch", 9, 1, 9, 6)                                                 \
@@ -48,6 +48,7 @@ enum { KAFKA_NEVER = INT8_MAX }; /* A version number greater than every real ver
     X(DELETE_GROUPS, delete_groups, "DeleteGroups", 42, 0, 2, 2)                                             \
     X(ELECT_LEADERS, elect_leaders, "ElectLeaders", 43, 0, 2, 2)                                             \
     X(INCREMENTAL_ALTER_CONFIGS, incremental_alter_configs, "IncrementalAlterConfigs", 44, 0, 1, 1)          \
+    X(LIST_REASSIGNMENTS, list_reassignments, "ListPartitionReassignments", 46, 0, 0, 0)                     \
     X(OFFSET_DELETE, offset_delete, "OffsetDelete", 47, 0, 0, KAFKA_NEVER)                                   \
     X(DESCRIBE_CLIENT_QUOTAS, describe_client_quotas, "DescribeClientQuotas", 48, 0, 1, 1)                   \
     X(ALTER_CLIENT_QUOTAS, alter_client_quotas, "AlterClientQuotas", 49, 0, 1, 1)                            \

@@ -147,6 +147,11 @@ static void cluster_round(struct worker *w)
     uint64_t min = 0, max = 0;
     CALL(w, flotilla_node_throttle, w->client, node, &min, &max, NULL, TIMEOUT_MS, ERROR_OF(w));
     CALL(w, flotilla_node_control, w->client, node, "info", NULL, 0, TIMEOUT_MS, ERROR_OF(w));
+    const char *const reset[] = {"log.roll.ms"};
+    CALL(w, flotilla_cluster_config_alter, w->client, NULL, 0, reset, 1, TIMEOUT_MS, ERROR_OF(w));
+    const struct flotilla_cluster_config *config = NULL;
+    CALL(w, flotilla_cluster_config_describe, w->client, TIMEOUT_MS, &config, ERROR_OF(w));
+    flotilla_result_free(config);
     const struct flotilla_session_info *session = NULL;
     CALL(w, flotilla_session_describe, w->client, TIMEOUT_MS, &session, ERROR_OF(w));
     flotilla_result_free(session);

@@ -154,6 +154,13 @@ expect 1 'unknown group.*group list' flotilla group describe solo
 expect 0 'already at feature level 5' flotilla cluster upgrade
 expect 0 '"previous_feature_level":5,"feature_level":5,"dry_run":true' flotilla cluster upgrade --dry-run --json
 expect 0 '"max_feature_level":5.*"feature_level":5' flotilla cluster status --json
+expect 0 'changed 2 cluster-wide defaults' flotilla cluster config set log.roll.ms=86400000 num.partitions=4
+expect 0 '"log.roll.ms":\{"value":"86400000","set":true' flotilla cluster config get log.roll.ms --json
+expect 1 'did you mean log.retention.ms' flotilla cluster config set retention.ms=1
+expect 1 'num.partitions=0: out of range' flotilla cluster config set num.partitions=0
+expect 2 'expected NAME=VALUE' flotilla cluster config set num.partitions
+expect 0 'changed 2' flotilla cluster config unset log.roll.ms num.partitions
+expect 0 'log.roll.ms +604800000 +default' flotilla cluster config get
 expect 0 'draining and leads 0' flotilla cluster drain 1 --timeout 20s
 expect 0 'may lead again' flotilla cluster drain 1 --undo
 expect 1 'no node 9' flotilla cluster drain 9

@@ -11,6 +11,8 @@
 #include "tests/sim/counters.h"
 #include "tests/sim/env/env_sim.h"
 
+#define CLUSTER_RACK_FORMAT "rack%u" /* Each node has its own rack, which is named after its id. */
+
 enum {
     CLUSTER_MAX_NODES = 7,
     CLUSTER_KAFKA_PORT = 9092,

@@ -10,9 +10,11 @@ layers=(base env net storage config security rpc consensus cluster partition coo
 frontend_headers=(
     node/cluster/cluster_op.h
     node/cluster/health.h
+    node/cluster/metadata/defaults.h
     node/cluster/metadata/metadata.h
     node/cluster/metadata/metadata_access.h
     node/cluster/metadata/metadata_queues.h
+    node/cluster/metadata/settings.h
     node/cluster/metadata/topic_config.h
     node/coordinator/classic/classic_messages.h
     node/coordinator/native/engine_poll.h

@@ -24,7 +24,8 @@ extern const struct cli_command cmd_user_create, cmd_user_list, cmd_user_describ
 extern const struct cli_command cmd_acl_grant, cmd_acl_deny, cmd_acl_revoke, cmd_acl_list, cmd_acl_explain;
 extern const struct cli_command cmd_quota_set, cmd_quota_list, cmd_quota_delete;
 extern const struct cli_command cmd_cluster_status, cmd_cluster_drain, cmd_cluster_upgrade,
-    cmd_cluster_log_level, cmd_cluster_throttle;
+    cmd_cluster_log_level, cmd_cluster_throttle, cmd_cluster_config_get, cmd_cluster_config_set,
+    cmd_cluster_config_unset;
 extern const struct cli_command cmd_context_create, cmd_context_import, cmd_context_list, cmd_context_show,
     cmd_context_use, cmd_context_delete;
 extern const struct cli_command cmd_local_start, cmd_local_status, cmd_local_env, cmd_local_kill,

@@ -60,7 +60,8 @@ bool controller_needs_placement(const Flotilla__ControllerRequest *request)
         return needs_private_topics(request->change_queues);
     }
     return request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC ||
-           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC;
+           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC ||
+           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_DEFAULTS;
 }
 
 static void on_applied(struct metadata_log_proposal *p, int status)
@@ -113,6 +114,19 @@ static bool propose_queue_changes(struct controller_request *r)
     return propose(r, &command);
 }
 
+static enum plan_result make_plan(struct controller_request *r, struct plan *plan,
+                                  Flotilla__MetadataCommand *command)
+{
+    switch (r->request->request_case) {
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC:
+        return plan_create(r, plan, command);
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC:
+        return plan_alter(r, plan, command);
+    default:
+        return plan_defaults(r, plan, command);
+    }
+}
+
 static bool propose_planned(struct controller_request *r)
 {
     if (r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_QUEUES) {
@@ -120,9 +134,8 @@ static bool propose_planned(struct controller_request *r)
         return propose_queue_changes(r);
     }
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
-    bool is_create = r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC;
     struct plan plan = {0};
-    enum plan_result result = is_create ? plan_create(r, &plan, &command) : plan_alter(r, &plan, &command);
+    enum plan_result result = make_plan(r, &plan, &command);
     bool proposed = false;
     if (result == PLAN_PROPOSE) {
         proposed = propose(r, &command);

@@ -32,6 +32,8 @@ __attribute__((format(printf, 3, 4))) int controller_reject(struct controller_re
 struct plan {
     Flotilla__CreateTopic create;
     Flotilla__AlterTopic alter;
+    Flotilla__SetDefaults defaults;
+    struct settings default_settings;
     Flotilla__TopicRecord topic;
     uint8_t topic_id[TOPIC_ID_SIZE];
     struct partition_meta *partitions;
@@ -56,5 +58,10 @@ void plan_private_topics(struct controller_request *r);
 int plan_internal_topic(struct cluster *c, const char *name, uint32_t partitions, struct plan *plan,
                         Flotilla__MetadataCommand *command);
 void plan_free(struct plan *plan);
+
+/* ---- plan_defaults.c ---- */
+
+enum plan_result plan_defaults(struct controller_request *r, struct plan *plan,
+                               Flotilla__MetadataCommand *command);
 
 #endif

@@ -19,6 +19,7 @@ enum operation_kind {
     OPERATION_DRAIN,
     OPERATION_RAISE_LEVEL,
     OPERATION_CHANGE_ACCESS,
+    OPERATION_ALTER_DEFAULTS,
 };
 
 struct operation {
@@ -172,6 +173,7 @@ static void check(struct operation *o, bool is_late)
     case OPERATION_DELETE_RECORDS:
     case OPERATION_RAISE_LEVEL:
     case OPERATION_CHANGE_ACCESS:
+    case OPERATION_ALTER_DEFAULTS:
         finish(o, 0, "%s", "");
         break;
     case OPERATION_DRAIN:
@@ -268,11 +270,13 @@ static void on_rejected(struct env_timer *timer)
 static int check_request(const struct operation *o, const Flotilla__ControllerRequest *request)
 {
     uint32_t level = metadata_feature_level(o->cluster->metadata_log.metadata);
-    if (o->kind == OPERATION_CHANGE_ACCESS && level < FEATURE_ACCESS_CONTROL) {
+    bool is_access = o->kind == OPERATION_CHANGE_ACCESS;
+    uint32_t needed = is_access ? FEATURE_ACCESS_CONTROL : FEATURE_CLUSTER_SETTINGS;
+    if ((is_access || o->kind == OPERATION_ALTER_DEFAULTS) && level < needed) {
         (void)snprintf(o->op->message, sizeof o->op->message,
-                       "users, ACLs and quotas need feature level %d, but the cluster is at level %" PRIu32
+                       "%s need feature level %" PRIu32 ", but the cluster is at level %" PRIu32
                        ": run flotilla cluster upgrade",
-                       FEATURE_ACCESS_CONTROL, level);
+                       is_access ? "users, ACLs and quotas" : "cluster-wide defaults", needed, level);
         return ERR_UNSUPPORTED;
     }
     return request_check_size(request, o->op->message, sizeof o->op->message);
@@ -302,7 +306,7 @@ static void begin(struct cluster *c, struct cluster_op *op, enum operation_kind 
 }
 
 /* The settings that a request sets and resets, as protobuf structs that point to the caller's strings. */
-struct settings {
+struct setting_changes {
     Flotilla__TopicConfigRecord *records;
     Flotilla__TopicConfigRecord **set;
     char **reset;
@@ -310,9 +314,9 @@ struct settings {
     size_t reset_count;
 };
 
-static void settings_fill(struct settings *s, const struct topic_config_entry *config, size_t count)
+static void changes_fill(struct setting_changes *s, const struct topic_config_entry *config, size_t count)
 {
-    *s = (struct settings){
+    *s = (struct setting_changes){
         .records = memory_zalloc((count + 1) * sizeof *s->records),
         .set = memory_zalloc((count + 1) * sizeof *s->set),
         .reset = memory_zalloc((count + 1) * sizeof *s->reset),
@@ -333,7 +337,7 @@ static void settings_fill(struct settings *s, const struct topic_config_entry *c
     }
 }
 
-static void settings_free(struct settings *s)
+static void changes_free(struct setting_changes *s)
 {
     free(s->records);
     free(s->set);
@@ -346,8 +350,8 @@ void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *
 {
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     Flotilla__CreateTopicPlan plan = FLOTILLA__CREATE_TOPIC_PLAN__INIT;
-    struct settings settings;
-    settings_fill(&settings, config, config_count);
+    struct setting_changes settings;
+    changes_fill(&settings, config, config_count);
     topic_id_generate(c->env, op->topic_id);
     plan.name = (char *)name;
     plan.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, op->topic_id};
@@ -360,7 +364,7 @@ void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC;
     request.create_topic = &plan;
     begin(c, op, OPERATION_CREATE, name, &request, timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
-    settings_free(&settings);
+    changes_free(&settings);
 }
 
 void cluster_create_internal_topic(struct cluster *c, struct cluster_op *op, const char *name,
@@ -397,8 +401,8 @@ void cluster_alter_topic(struct cluster *c, struct cluster_op *op, const char *n
 {
     Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
     Flotilla__AlterTopicPlan plan = FLOTILLA__ALTER_TOPIC_PLAN__INIT;
-    struct settings settings;
-    settings_fill(&settings, config, config_count);
+    struct setting_changes settings;
+    changes_fill(&settings, config, config_count);
     plan.name = (char *)name;
     plan.partitions = partitions;
     plan.only_check = op->only_check;
@@ -409,7 +413,28 @@ void cluster_alter_topic(struct cluster *c, struct cluster_op *op, const char *n
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC;
     request.alter_topic = &plan;
     begin(c, op, OPERATION_ALTER, name, &request, timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
-    settings_free(&settings);
+    changes_free(&settings);
+}
+
+void cluster_alter_defaults(struct cluster *c, struct cluster_op *op, const struct topic_config_entry *config,
+                            size_t config_count, bool replace, uint64_t timeout_ms,
+                            void (*cb)(struct cluster_op *op))
+{
+    Flotilla__ControllerRequest request = FLOTILLA__CONTROLLER_REQUEST__INIT;
+    Flotilla__AlterDefaultsPlan plan = FLOTILLA__ALTER_DEFAULTS_PLAN__INIT;
+    struct setting_changes settings;
+    changes_fill(&settings, config, config_count);
+    plan.replace = replace;
+    plan.only_check = op->only_check;
+    plan.n_set = settings.set_count;
+    plan.set = settings.set;
+    plan.n_reset = settings.reset_count;
+    plan.reset = settings.reset;
+    request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_DEFAULTS;
+    request.alter_defaults = &plan;
+    begin(c, op, OPERATION_ALTER_DEFAULTS, "", &request, timeout_ms, cb,
+          memory_zalloc(sizeof(struct operation)));
+    changes_free(&settings);
 }
 
 void cluster_delete_records(struct cluster *c, struct cluster_op *op, const uint8_t topic_id[TOPIC_ID_SIZE],

@@ -155,6 +155,7 @@ void plan_free(struct plan *plan)
     free(plan->record_list);
     free(plan->settings);
     free(plan->setting_list);
+    settings_clear(&plan->default_settings);
 }
 
 /* ---- checks ---- */
@@ -180,6 +181,13 @@ static int check_settings(struct controller_request *r, struct topic_config *con
             r, ERR_INVALID_CONFIG,
             "cleanup.policy=compact needs feature level %d: run flotilla cluster upgrade",
             FEATURE_COMPACTION);
+    }
+    if ((config->wants_remote_storage || config->wants_unclean_election) &&
+        metadata_feature_level(r->cluster->metadata_log.metadata) < FEATURE_CLUSTER_SETTINGS) {
+        return controller_reject(r, ERR_INVALID_CONFIG,
+                                 "remote.storage.enable and unclean.leader.election.enable have no effect, "
+                                 "and must be false below feature level %d",
+                                 FEATURE_CLUSTER_SETTINGS);
     }
     return 0;
 }
@@ -219,6 +227,21 @@ static uint32_t default_replicas(const struct cluster *c, uint32_t wanted)
     return wanted > nodes ? (uint32_t)nodes : wanted;
 }
 
+static uint32_t requested_partitions(const struct cluster *c, uint32_t requested)
+{
+    const struct defaults *defaults = metadata_defaults(c->metadata_log.metadata);
+    return requested != 0
+               ? requested
+               : defaults_for_creation(defaults, DEFAULT_PARTITIONS, c->options.default_partitions);
+}
+
+static uint32_t requested_replicas(const struct cluster *c, uint32_t requested)
+{
+    const struct defaults *defaults = metadata_defaults(c->metadata_log.metadata);
+    uint32_t usual = defaults_for_creation(defaults, DEFAULT_REPLICAS, c->options.default_replicas);
+    return requested != 0 ? requested : default_replicas(c, usual);
+}
+
 /* Returns true if this request created the existing topic, and is being retried after a lost response. */
 static bool is_repeat(const struct topic_meta *topic, const Flotilla__CreateTopicPlan *request)
 {
@@ -242,8 +265,7 @@ static int check_create(struct controller_request *r, const Flotilla__CreateTopi
     if (request->id.len != TOPIC_ID_SIZE) {
         return controller_reject(r, ERR_PROTOCOL, "the topic's id has %zu bytes", request->id.len);
     }
-    struct topic_config config;
-    topic_config_defaults(&config);
+    struct topic_config config = metadata_defaults(r->cluster->metadata_log.metadata)->topic;
     return check_settings(r, &config, request->config, request->n_config);
 }
 
@@ -320,9 +342,8 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
     if (existing != NULL) {
         return respond_to_existing(r, existing);
     }
-    uint32_t partitions = request->partitions != 0 ? request->partitions : c->options.default_partitions;
-    uint32_t replicas =
-        request->replicas != 0 ? request->replicas : default_replicas(c, c->options.default_replicas);
+    uint32_t partitions = requested_partitions(c, request->partitions);
+    uint32_t replicas = requested_replicas(c, request->replicas);
     if (check_partition_count(r, partitions, partitions) != 0 || check_replica_count(r, replicas) != 0) {
         return PLAN_RESPOND;
     }
@@ -370,8 +391,7 @@ static int place_private_topic(struct controller_request *r, struct candidates *
                                Flotilla__CreateQueue *create)
 {
     const struct cluster *c = r->cluster;
-    uint32_t replicas =
-        create->replicas != 0 ? create->replicas : default_replicas(c, c->options.default_replicas);
+    uint32_t replicas = requested_replicas(c, create->replicas);
     struct plan plan = {0};
     if (check_partition_count(r, create->partitions, create->partitions) != 0 ||
         check_replica_count(r, replicas) != 0) {
@@ -413,6 +433,15 @@ struct planned_setting {
     char value[TOPIC_CONFIG_VALUE_MAX + 1];
 };
 
+/* Returns the value that the setting has in the topic once the topic's own is reset; NULL for the built-in
+ * one. */
+static const char *inherited_value(const struct controller_request *r, const struct topic_meta *topic,
+                                   const char *name)
+{
+    const struct topic_config_key *key = topic_config_key(name);
+    return key != NULL ? topic_cluster_default(r->cluster->metadata_log.metadata, topic, key) : NULL;
+}
+
 /* Fills plan->setting_list and checks the configuration that the topic would have. List operations are
  * resolved here because only the controller is certain to know the current value. */
 static int plan_settings(struct controller_request *r, const struct topic_meta *topic, struct plan *plan)
@@ -433,11 +462,13 @@ static int plan_settings(struct controller_request *r, const struct topic_meta *
         planned->record.name = asked->name;
         planned->record.value = planned->value;
         plan->setting_list[i] = &planned->record;
-        rc = topic_config_resolve(asked->name, topic_setting(topic, asked->name), asked->operation,
-                                  asked->value, planned->value, reason, sizeof reason);
+        const char *own = topic_setting(topic, asked->name);
+        rc = topic_config_resolve(asked->name, own != NULL ? own : inherited_value(r, topic, asked->name),
+                                  asked->operation, asked->value, planned->value, reason, sizeof reason);
     }
     for (size_t i = 0; i < request->n_reset && rc == 0; i++) {
-        rc = topic_config_set(&config, request->reset[i], NULL, reason, sizeof reason);
+        rc = topic_config_set(&config, request->reset[i], inherited_value(r, topic, request->reset[i]),
+                              reason, sizeof reason);
     }
     if (rc != 0) {
         return controller_reject(r, rc, "%s", reason);

@@ -38,7 +38,7 @@ static int check_settings(Flotilla__TopicConfigRecord *const *set, size_t set_co
                           size_t reset_count, char *reason, size_t reason_size)
 {
     if (set_count + reset_count > TOPIC_CONFIG_ENTRIES_MAX) {
-        (void)snprintf(reason, reason_size, "%zu settings for one topic, allowed: at most %d; name each once",
+        (void)snprintf(reason, reason_size, "%zu settings in one change, allowed: at most %d; name each once",
                        set_count + reset_count, TOPIC_CONFIG_ENTRIES_MAX);
         return ERR_INVALID_CONFIG;
     }
@@ -63,6 +63,11 @@ static int check_alter(const Flotilla__AlterTopicPlan *plan, char *reason, size_
     int rc = check_topic_name(plan->name, ERR_UNKNOWN_TOPIC, reason, reason_size);
     return rc != 0 ? rc
                    : check_settings(plan->set, plan->n_set, plan->reset, plan->n_reset, reason, reason_size);
+}
+
+static int check_defaults(const Flotilla__AlterDefaultsPlan *plan, char *reason, size_t reason_size)
+{
+    return check_settings(plan->set, plan->n_set, plan->reset, plan->n_reset, reason, reason_size);
 }
 
 static int check_access(const Flotilla__ChangeAccessPlan *plan, char *reason, size_t reason_size)
@@ -102,6 +107,8 @@ int request_check_size(const Flotilla__ControllerRequest *request, char *reason,
         return check_create(request->create_topic, reason, reason_size);
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC:
         return check_alter(request->alter_topic, reason, reason_size);
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_DEFAULTS:
+        return check_defaults(request->alter_defaults, reason, reason_size);
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_DELETE_TOPIC:
         return check_topic_name(request->delete_topic, ERR_UNKNOWN_TOPIC, reason, reason_size);
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_ACCESS:

@@ -12,6 +12,7 @@ struct metadata *metadata_create(void)
     struct metadata *m = memory_zalloc(sizeof *m);
     m->feature_level = FEATURE_BASE;
     m->next_group_id = METADATA_GROUP_ID + 1;
+    defaults_init(&m->defaults);
     access_tables_init(&m->access);
     queue_tables_init(&m->queues);
     return m;
@@ -147,7 +148,7 @@ static void topic_destroy(void *item)
 {
     struct topic_entry *topic = item;
     sorted_set_clear(&topic->queues, NULL);
-    settings_clear(&topic->meta);
+    settings_clear(&topic->meta.settings);
     free(topic->meta.partitions);
     free(topic);
 }
@@ -277,30 +278,6 @@ static int check_topic(const struct metadata *m, const Flotilla__TopicRecord *re
     return tables_check_partitions(m, record->partitions, record->n_partitions, 0);
 }
 
-static int read_settings(struct topic_meta *meta, const Flotilla__TopicRecord *record)
-{
-    for (size_t i = 0; i < record->n_config; i++) {
-        int rc = settings_set(meta, record->config[i]->name, record->config[i]->value);
-        if (rc != 0) {
-            return rc;
-        }
-    }
-    return 0;
-}
-
-/* The configuration of a private topic is not stored, because all of them have the same. The queue deletes
- * its records, and the leader's timestamps decide when they expire. */
-static void configure_private(struct topic_config *config)
-{
-    /* A dead letter or a batch adds headers to a message of the largest size. */
-    enum { OVERHEAD_BYTES = 1 << 20 };
-    config->log_append_time = true;
-    config->cleanup = TOPIC_CLEANUP_DELETE;
-    config->retention_ms = config->retention_bytes = -1;
-    config->segment_bytes = 16 << 20;
-    config->max_message_bytes = MESSAGE_BODY_MAX + MESSAGE_HEADER_BYTES_MAX + OVERHEAD_BYTES;
-}
-
 static void index_name(struct metadata *m, struct topic_entry *topic)
 {
     bool found;
@@ -323,16 +300,14 @@ int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record)
     topic->meta.internal = record->internal;
     topic->meta.queue_id = record->queue_id;
     topic->meta.inherited_producer_ids = record->inherited_producer_ids;
-    topic_config_defaults(&topic->meta.config);
-    rc = read_settings(&topic->meta, record);
+    rc = tables_put_settings(&topic->meta.settings, record->config, record->n_config);
     if (rc != 0) {
         topic_destroy(topic);
         return rc;
     }
+    topic->meta.config = topic_effective_config(&topic->meta, &topic->meta.settings, &m->defaults);
     if (record->queue_id == 0) {
         index_name(m, topic);
-    } else {
-        configure_private(&topic->meta.config);
     }
     HASH_ADD(by_id, m->topics_by_id, meta.id, TOPIC_ID_SIZE, topic);
     tables_add_partitions(m, topic, record->partitions, record->n_partitions);
@@ -379,6 +354,7 @@ void metadata_destroy(struct metadata *m)
     }
     free(m->topics);
     free(m->nodes);
+    defaults_close(&m->defaults);
     access_tables_close(&m->access);
     queue_tables_close(&m->queues);
     free(m);

@@ -8,7 +8,7 @@
 #define CLUSTER_METADATA_METADATA_H
 
 #include "node/base/feature_level.h"
-#include "node/cluster/metadata/topic_config.h"
+#include "node/cluster/metadata/defaults.h"
 #include "node/config/listener.h"
 #include "proto/bytes.h"
 #include "proto/metadata.pb-c.h"
@@ -46,9 +46,7 @@ struct topic_meta {
     struct partition_meta *partitions;
     uint32_t partition_count;
     struct topic_config config;
-    char **config_names; /* Names of the settings that were set explicitly, in sorted order. */
-    char **config_values;
-    size_t config_count;
+    struct settings settings; /* The settings that were set for this topic. */
     /* Producers with an id below this may have written to a deleted topic of the same name. Kafka clients
      * continue their sequences in the new topic, so these producers need not start at sequence 0. */
     int64_t inherited_producer_ids;
@@ -143,6 +141,14 @@ size_t metadata_partition_count(const struct metadata *m); /* With those of the 
 
 /* Returns the value that was set for the topic, or NULL if the default applies. */
 const char *topic_setting(const struct topic_meta *topic, const char *name);
+/* Returns the cluster-wide default that applies to the topic if it has no value of its own, or NULL. A NULL
+ * `topic` stands for a new one. */
+const char *topic_cluster_default(const struct metadata *m, const struct topic_meta *topic,
+                                  const struct topic_config_key *key);
+/* Returns the configuration that the topic would have with these settings and defaults. */
+struct topic_config topic_effective_config(const struct topic_meta *topic, const struct settings *settings,
+                                           const struct defaults *defaults);
+const struct defaults *metadata_defaults(const struct metadata *m);
 int topic_name_check(const char *name); /* Returns 0 or ERR_INVALID_TOPIC. */
 /* Returns true for the names of the topics that only the cluster creates and writes. */
 bool topic_name_is_internal(const char *name);

@@ -97,19 +97,22 @@ static int apply_delete_topic(struct metadata *m, const Flotilla__MetadataComman
     return 0;
 }
 
-/* Applies the setting changes to a copy of the topic, so that one invalid setting leaves the original
- * unchanged. Returns 0 or ERR_INVALID_CONFIG. */
-static int alter_settings(struct topic_meta *copy, const Flotilla__AlterTopic *command)
+/* Changes the topic's settings. Returns 0, or ERR_INVALID_CONFIG with nothing changed. */
+static int alter_settings(const struct metadata *m, struct topic_meta *topic,
+                          const Flotilla__AlterTopic *command)
 {
+    struct settings settings = settings_copy(&topic->settings);
     for (size_t i = 0; i < command->n_reset; i++) {
-        settings_reset(copy, command->reset[i]);
+        settings_remove(&settings, command->reset[i]);
     }
-    for (size_t i = 0; i < command->n_set; i++) {
-        int rc = settings_set(copy, command->set[i]->name, command->set[i]->value);
-        if (rc != 0) {
-            return rc;
-        }
+    int rc = tables_put_settings(&settings, command->set, command->n_set);
+    if (rc != 0) {
+        settings_clear(&settings);
+        return rc;
     }
+    settings_clear(&topic->settings);
+    topic->settings = settings;
+    topic->config = topic_effective_config(topic, &settings, &m->defaults);
     return 0;
 }
 
@@ -130,21 +133,12 @@ static int apply_alter_topic(struct metadata *m, const Flotilla__MetadataCommand
     }
     uint64_t next;
     int rc = check_growth(m, &topic->meta, command, &next);
+    if (rc == 0) {
+        rc = alter_settings(m, &topic->meta, command);
+    }
     if (rc != 0) {
         return rc;
     }
-    struct topic_meta copy;
-    settings_copy(&copy, &topic->meta);
-    rc = alter_settings(&copy, command);
-    if (rc != 0) {
-        settings_clear(&copy);
-        return rc;
-    }
-    settings_clear(&topic->meta);
-    topic->meta.config = copy.config;
-    topic->meta.config_names = copy.config_names;
-    topic->meta.config_values = copy.config_values;
-    topic->meta.config_count = copy.config_count;
     if (command->n_add_partitions > 0) {
         tables_add_partitions(m, topic, command->add_partitions, command->n_add_partitions);
         m->next_group_id = next;
@@ -212,6 +206,11 @@ static int apply_raise_feature_level(struct metadata *m, const Flotilla__Metadat
     return 0;
 }
 
+static int apply_set_defaults(struct metadata *m, const Flotilla__MetadataCommand *message)
+{
+    return tables_set_defaults(m, message->set_defaults->settings, message->set_defaults->n_settings);
+}
+
 /* All command types, each with the lowest feature level at which it may be proposed. */
 static const struct command_type {
     Flotilla__MetadataCommand__CommandCase command_case;
@@ -230,6 +229,7 @@ static const struct command_type {
     {FLOTILLA__METADATA_COMMAND__COMMAND_RAISE_FEATURE_LEVEL, FEATURE_BASE, apply_raise_feature_level},
     {FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_ACCESS, FEATURE_ACCESS_CONTROL, access_apply},
     {FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_QUEUES, FEATURE_QUEUES, queues_apply},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_SET_DEFAULTS, FEATURE_CLUSTER_SETTINGS, apply_set_defaults},
 };
 
 static const struct command_type *find_type(const Flotilla__MetadataCommand *command)

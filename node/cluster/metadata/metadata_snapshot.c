@@ -36,8 +36,6 @@ struct topic_pack {
     Flotilla__TopicRecord record;
     Flotilla__PartitionRecord *partitions;
     Flotilla__PartitionRecord **partition_list;
-    Flotilla__TopicConfigRecord *config;
-    Flotilla__TopicConfigRecord **config_list;
 };
 
 static void fill_partitions(struct topic_pack *pack, const struct topic_meta *topic)
@@ -58,20 +56,6 @@ static void fill_partitions(struct topic_pack *pack, const struct topic_meta *to
     pack->record.partitions = pack->partition_list;
 }
 
-static void fill_config(struct topic_pack *pack, const struct topic_meta *topic)
-{
-    pack->config = memory_alloc((topic->config_count + 1) * sizeof *pack->config);
-    pack->config_list = memory_alloc((topic->config_count + 1) * sizeof(void *));
-    for (size_t i = 0; i < topic->config_count; i++) {
-        flotilla__topic_config_record__init(&pack->config[i]);
-        pack->config[i].name = topic->config_names[i];
-        pack->config[i].value = topic->config_values[i];
-        pack->config_list[i] = &pack->config[i];
-    }
-    pack->record.n_config = topic->config_count;
-    pack->record.config = pack->config_list;
-}
-
 static void topic_pack_fill(struct topic_pack *pack, struct topic_meta *topic)
 {
     flotilla__topic_record__init(&pack->record);
@@ -81,15 +65,15 @@ static void topic_pack_fill(struct topic_pack *pack, struct topic_meta *topic)
     pack->record.queue_id = topic->queue_id;
     pack->record.inherited_producer_ids = topic->inherited_producer_ids;
     fill_partitions(pack, topic);
-    fill_config(pack, topic);
+    pack->record.n_config = topic->settings.count;
+    pack->record.config = settings_records(&topic->settings);
 }
 
 static void topic_pack_free(struct topic_pack *pack)
 {
     free(pack->partitions);
     free(pack->partition_list);
-    free(pack->config);
-    free(pack->config_list);
+    free(pack->record.config);
 }
 
 struct deleted_pack {
@@ -153,6 +137,8 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     snapshot.nodes = node_list;
     snapshot.n_topics = topic_count;
     snapshot.topics = topic_list;
+    snapshot.n_defaults = m->defaults.settings.count;
+    snapshot.defaults = settings_records(&m->defaults.settings);
     struct deleted_pack deleted;
     fill_deleted(&snapshot, &deleted, &m->deleted_topics);
     struct access_pack access;
@@ -172,6 +158,7 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     for (size_t i = 0; i < topic_count; i++) {
         topic_pack_free(&topics[i]);
     }
+    free(snapshot.defaults);
     free(topic_list);
     free(topics);
     free(listeners);
@@ -220,6 +207,9 @@ static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *s
     m->deleted = snapshot->version + 1;
     m->next_group_id = snapshot->next_group_id;
     m->next_producer_id = snapshot->next_producer_id;
+    if (tables_set_defaults(m, snapshot->defaults, snapshot->n_defaults) != 0) {
+        return ERR_CORRUPT;
+    }
     for (size_t i = 0; i < snapshot->n_nodes; i++) {
         if (tables_node(m, snapshot->nodes[i]->id) != NULL ||
             tables_put_node(m, snapshot->nodes[i], false) != 0) {

@@ -59,6 +59,7 @@ struct metadata {
     size_t partition_count;
     struct topic_entry *topics_by_id;
     struct group_entry *groups;
+    struct defaults defaults;
     struct access_tables access;
     struct queue_tables queues;
 };
@@ -85,12 +86,11 @@ void tables_add_partitions(struct metadata *m, struct topic_entry *topic,
                            Flotilla__PartitionRecord *const *records, size_t count);
 bool tables_has_group(const struct metadata *m, uint64_t raft_group_id);
 
-/* Stores a setting in the topic's sorted list and updates the effective configuration. Returns
- * ERR_INVALID_CONFIG for an invalid value. A key that this version does not know is stored as text, so that
- * nodes of different versions keep identical metadata. */
-int settings_set(struct topic_meta *topic, const char *name, const char *value);
-void settings_reset(struct topic_meta *topic, const char *name);
-void settings_copy(struct topic_meta *to, const struct topic_meta *from);
-void settings_clear(struct topic_meta *topic);
+/* Validates topic settings and adds them to `settings`. Returns 0, or ERR_INVALID_CONFIG with some of them
+ * added. A key that this version does not know is stored unchecked. */
+int tables_put_settings(struct settings *settings, Flotilla__TopicConfigRecord *const *records, size_t count);
+/* Replaces all cluster-wide defaults and reconfigures the topics. Returns 0, or ERR_INVALID_CONFIG with
+ * nothing changed. */
+int tables_set_defaults(struct metadata *m, Flotilla__TopicConfigRecord *const *records, size_t count);
 
 #endif

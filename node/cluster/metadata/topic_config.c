@@ -186,7 +186,6 @@ static const char *parse_format_version(const char *text, int64_t *value)
 
 #define LONG_MAX_TEXT       "9223372036854775807"
 #define BOOLEAN(text)       .type = TOPIC_CONFIG_BOOLEAN, .default_value = (text), .max = true
-#define FALSE_ONLY(reason)  .type = TOPIC_CONFIG_BOOLEAN, .default_value = "false", .range_reason = (reason)
 #define INT(text, from, to) .type = TOPIC_CONFIG_INT, .default_value = (text), .min = (from), .max = (to)
 #define LONG(text, from)    .type = TOPIC_CONFIG_LONG, .default_value = (text), .min = (from), .max = INT64_MAX
 #define PARSED(kind, text, parser)                                                                           \
@@ -264,7 +263,8 @@ static const struct topic_config_key keys[] = {
      NO_EFFECT("segments are always preallocated in steps")},
     {"remote.log.copy.disable", NULL, BOOLEAN("false"), NO_EFFECT(NO_REMOTE_STORAGE)},
     {"remote.log.delete.on.disable", NULL, BOOLEAN("false"), NO_EFFECT(NO_REMOTE_STORAGE)},
-    {"remote.storage.enable", NULL, FALSE_ONLY(NO_REMOTE_STORAGE), NO_EFFECT("only false is allowed")},
+    {"remote.storage.enable", NULL, BOOLEAN("false"), FIELD(wants_remote_storage),
+     NO_EFFECT(NO_REMOTE_STORAGE)},
     {"retention.bytes", "log.retention.bytes", LONG("-1", INT64_MIN),
      SUPPORTED(retention_bytes,
                "Size of a partition above which its oldest segments are deleted; -1: no limit")},
@@ -277,9 +277,9 @@ static const struct topic_config_key keys[] = {
      NO_EFFECT("segments roll at exactly segment.ms")},
     {"segment.ms", "log.roll.ms", LONG("604800000", 1),
      SUPPORTED(segment_ms, "Age at which a new segment file is started")},
-    {"unclean.leader.election.enable", "unclean.leader.election.enable",
-     FALSE_ONLY("a replica that lacks acknowledged records never becomes leader"),
-     NO_EFFECT("only false is allowed")},
+    {"unclean.leader.election.enable", "unclean.leader.election.enable", BOOLEAN("false"),
+     FIELD(wants_unclean_election),
+     NO_EFFECT("a replica that lacks acknowledged records never becomes leader")},
 };
 
 enum { KEY_COUNT = sizeof keys / sizeof keys[0] };
@@ -353,6 +353,13 @@ static void store(struct topic_config *config, const struct topic_config_key *ke
     }
 }
 
+int topic_config_parse(const struct topic_config_key *key, const char *text, int64_t *value, char *reason,
+                       size_t reason_size)
+{
+    const char *problem = parse(key, text, value);
+    return problem != NULL ? reject_value(key, text, problem, reason, reason_size) : 0;
+}
+
 int topic_config_set(struct topic_config *config, const char *name, const char *value, char *reason,
                      size_t reason_size)
 {
@@ -360,14 +367,13 @@ int topic_config_set(struct topic_config *config, const char *name, const char *
     if (key == NULL) {
         return reject_unknown(name, reason, reason_size);
     }
-    const char *text = value != NULL ? value : key->default_value;
     int64_t parsed;
-    const char *problem = parse(key, text, &parsed);
-    if (problem != NULL) {
-        return reject_value(key, text, problem, reason, reason_size);
+    int rc =
+        topic_config_parse(key, value != NULL ? value : key->default_value, &parsed, reason, reason_size);
+    if (rc == 0) {
+        store(config, key, parsed);
     }
-    store(config, key, parsed);
-    return 0;
+    return rc;
 }
 
 void topic_config_defaults(struct topic_config *config)

@@ -1,7 +1,7 @@
 /* Parses and validates topic settings. One table lists all topic settings of Kafka 4.3, with Kafka's names,
  * types and syntax, and serves both protocols.
  *
- * The metadata stores values as text, exactly as they were set (topic_settings.c); `struct topic_config`
+ * The metadata stores values as text, exactly as they were set (settings.h); `struct topic_config`
  * holds the parsed result. All functions are pure and may be called on any thread. */
 #ifndef CLUSTER_METADATA_TOPIC_CONFIG_H
 #define CLUSTER_METADATA_TOPIC_CONFIG_H
@@ -20,7 +20,8 @@ enum {
 /* The items of cleanup.policy. */
 enum topic_cleanup { TOPIC_CLEANUP_DELETE = 1 << 0, TOPIC_CLEANUP_COMPACT = 1 << 1 };
 
-/* The effective configuration of a topic: the defaults, overridden by the topic's own settings. */
+/* The effective configuration of a topic: the built-in defaults, overridden by the cluster-wide ones
+ * (defaults.h) and then by the topic's own settings. */
 struct topic_config {
     uint32_t cleanup;        /* Bits of enum topic_cleanup. The retention limits apply only with DELETE. */
     int64_t retention_ms;    /* -1 means no limit. */
@@ -40,6 +41,9 @@ struct topic_config {
     int64_t max_compaction_lag_ms; /* INT64_MAX means no limit. */
     int64_t delete_retention_ms;
     uint32_t min_dirty_ratio; /* From 0 to TOPIC_RATIO_ONE. */
+    /* These have no effect. Binaries below FEATURE_CLUSTER_SETTINGS accept only false. */
+    bool wants_remote_storage;
+    bool wants_unclean_election;
 };
 
 static inline bool topic_config_deletes(const struct topic_config *config)
@@ -93,6 +97,9 @@ const struct topic_config_key *topic_config_keys(size_t *count);
 const struct topic_config_key *topic_config_key(const char *name);
 
 void topic_config_defaults(struct topic_config *config);
+/* Parses and validates a value. Returns 0, or ERR_INVALID_CONFIG with a reason. */
+int topic_config_parse(const struct topic_config_key *key, const char *text, int64_t *value, char *reason,
+                       size_t reason_size);
 /* Parses `value` and sets one key; a NULL value selects the default. Returns 0, or ERR_INVALID_CONFIG with
  * `config` unchanged. The reason names the key, the value and the allowed values; for an unknown key, it
  * suggests the most similar name. */

@@ -1,117 +1,98 @@
-/* Stores a topic's explicit settings as text, sorted by name, and keeps its parsed configuration in sync with
- * them. */
-#include "node/base/memory.h"
+/* Derives a topic's configuration from its own settings and the cluster-wide defaults. */
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
-#include <stdlib.h>
 #include <string.h>
-
-/* Returns the setting's index in topic->config_names, or the index at which to insert it. */
-static size_t position(const struct topic_meta *topic, const char *name, bool *found)
-{
-    size_t i = 0;
-    while (i < topic->config_count && strcmp(topic->config_names[i], name) < 0) {
-        i++;
-    }
-    *found = i < topic->config_count && strcmp(topic->config_names[i], name) == 0;
-    return i;
-}
 
 const char *topic_setting(const struct topic_meta *topic, const char *name)
 {
-    bool found;
-    size_t at = position(topic, name, &found);
-    if (found) {
-        return topic->config_values[at];
-    }
+    const char *value = settings_get(&topic->settings, name);
     /* Kafka's tools expect this value. An internal topic does keep the latest state of each key, but in its
      * snapshot (partition/internal_topic.h). */
-    return topic->internal && strcmp(name, "cleanup.policy") == 0 ? "compact" : NULL;
+    return value == NULL && topic->internal && strcmp(name, "cleanup.policy") == 0 ? "compact" : value;
 }
 
-static void insert(struct topic_meta *topic, size_t at, const char *name, const char *value)
+static bool follows_defaults(const struct topic_meta *topic)
 {
-    size_t after = topic->config_count - at;
-    size_t size = (topic->config_count + 1) * sizeof(char *);
-    topic->config_names = memory_realloc(topic->config_names, size);
-    topic->config_values = memory_realloc(topic->config_values, size);
-    memmove(topic->config_names + at + 1, topic->config_names + at, after * sizeof(char *));
-    memmove(topic->config_values + at + 1, topic->config_values + at, after * sizeof(char *));
-    topic->config_names[at] = memory_strdup(name);
-    topic->config_values[at] = memory_strdup(value);
-    topic->config_count++;
+    return topic == NULL || (!topic->internal && topic->queue_id == 0);
 }
 
-int settings_set(struct topic_meta *topic, const char *name, const char *value)
+const char *topic_cluster_default(const struct metadata *m, const struct topic_meta *topic,
+                                  const struct topic_config_key *key)
 {
-    char reason[256];
-    size_t name_size = strlen(name);
-    if (name_size == 0 || name_size > TOPIC_NAME_MAX || strlen(value) > TOPIC_CONFIG_VALUE_MAX ||
-        (topic_config_key(name) != NULL &&
-         topic_config_set(&topic->config, name, value, reason, sizeof reason) != 0)) {
-        return ERR_INVALID_CONFIG;
-    }
-    bool found;
-    size_t at = position(topic, name, &found);
-    if (found) {
-        free(topic->config_values[at]);
-        topic->config_values[at] = memory_strdup(value);
-        return 0;
-    }
-    if (topic->config_count == TOPIC_CONFIG_ENTRIES_MAX) {
-        return ERR_INVALID_CONFIG;
-    }
-    insert(topic, at, name, value);
-    return 0;
+    return key->broker_name != NULL && follows_defaults(topic)
+               ? settings_get(&m->defaults.settings, key->broker_name)
+               : NULL;
 }
 
-static void recompute(struct topic_meta *topic)
+/* The configuration of a private topic is not stored, because all of them have the same. The queue deletes
+ * its records, and the leader's timestamps decide when they expire. */
+static void configure_private(struct topic_config *config)
+{
+    /* A dead letter or a batch adds headers to a message of the largest size. */
+    enum { OVERHEAD_BYTES = 1 << 20 };
+    config->log_append_time = true;
+    config->cleanup = TOPIC_CLEANUP_DELETE;
+    config->retention_ms = config->retention_bytes = -1;
+    config->segment_bytes = 16 << 20;
+    config->max_message_bytes = MESSAGE_BODY_MAX + MESSAGE_HEADER_BYTES_MAX + OVERHEAD_BYTES;
+}
+
+struct topic_config topic_effective_config(const struct topic_meta *topic, const struct settings *settings,
+                                           const struct defaults *defaults)
 {
     char reason[256];
-    topic_config_defaults(&topic->config);
-    for (size_t i = 0; i < topic->config_count; i++) {
+    struct topic_config config = defaults->topic;
+    if (!follows_defaults(topic)) {
+        topic_config_defaults(&config);
+    }
+    for (size_t i = 0; i < settings->count; i++) {
         /* This fails only for keys from a newer version, which this binary ignores. */
-        (void)topic_config_set(&topic->config, topic->config_names[i], topic->config_values[i], reason,
-                               sizeof reason);
+        (void)topic_config_set(&config, settings->names[i], settings->values[i], reason, sizeof reason);
     }
+    if (topic->queue_id != 0) {
+        configure_private(&config);
+    }
+    return config;
 }
 
-void settings_reset(struct topic_meta *topic, const char *name)
+int tables_put_settings(struct settings *settings, Flotilla__TopicConfigRecord *const *records, size_t count)
 {
-    bool found;
-    size_t at = position(topic, name, &found);
-    if (!found) {
-        return;
+    char reason[256];
+    int rc = 0;
+    for (size_t i = 0; i < count && rc == 0; i++) {
+        const struct topic_config_key *key = topic_config_key(records[i]->name);
+        int64_t value;
+        rc = key != NULL ? topic_config_parse(key, records[i]->value, &value, reason, sizeof reason) : 0;
+        if (rc == 0) {
+            rc = settings_put(settings, records[i]->name, records[i]->value);
+        }
     }
-    free(topic->config_names[at]);
-    free(topic->config_values[at]);
-    topic->config_count--;
-    size_t after = (topic->config_count - at) * sizeof(char *);
-    memmove(topic->config_names + at, topic->config_names + at + 1, after);
-    memmove(topic->config_values + at, topic->config_values + at + 1, after);
-    recompute(topic);
+    return rc;
 }
 
-void settings_copy(struct topic_meta *to, const struct topic_meta *from)
+const struct defaults *metadata_defaults(const struct metadata *m)
 {
-    to->config = from->config;
-    to->config_names = NULL;
-    to->config_values = NULL;
-    to->config_count = 0;
-    for (size_t i = 0; i < from->config_count; i++) {
-        insert(to, i, from->config_names[i], from->config_values[i]);
-    }
+    return &m->defaults;
 }
 
-void settings_clear(struct topic_meta *topic)
+int tables_set_defaults(struct metadata *m, Flotilla__TopicConfigRecord *const *records, size_t count)
 {
-    for (size_t i = 0; i < topic->config_count; i++) {
-        free(topic->config_names[i]);
-        free(topic->config_values[i]);
+    char reason[256];
+    struct defaults defaults;
+    defaults_init(&defaults);
+    for (size_t i = 0; i < count; i++) {
+        if (defaults_set(&defaults, records[i]->name, records[i]->value, reason, sizeof reason) != 0) {
+            defaults_close(&defaults);
+            return ERR_INVALID_CONFIG;
+        }
     }
-    free(topic->config_names);
-    free(topic->config_values);
-    topic->config_names = NULL;
-    topic->config_values = NULL;
-    topic->config_count = 0;
+    defaults_close(&m->defaults);
+    m->defaults = defaults;
+    /* All topics count as changed, so their order stays the same and tables_note_change is not needed. */
+    for (size_t i = 0; i < m->stored_topics.count; i++) {
+        struct topic_meta *topic = &((struct topic_entry *)m->stored_topics.items[i])->meta;
+        topic->config = topic_effective_config(topic, &topic->settings, &m->defaults);
+        topic->changed = m->version + 1;
+    }
+    return 0;
 }

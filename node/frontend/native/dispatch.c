@@ -32,6 +32,7 @@ static const struct handler handlers[NATIVE_REQUEST_TYPES] = {
     [FRAME_DRAIN_NODE] = {&flotilla__drain_node_request__descriptor, native_drain_node},
     [FRAME_PING] = {&flotilla__ping_request__descriptor, native_ping},
     [FRAME_NODE_CONTROL] = {&flotilla__node_control_request__descriptor, native_node_control},
+    [FRAME_CLUSTER_SETTINGS] = {&flotilla__cluster_settings_request__descriptor, native_cluster_settings},
     [FRAME_THROTTLE] = {&flotilla__throttle_request__descriptor, native_throttle},
     [FRAME_JOIN_GROUP] = {&flotilla__join_group_request__descriptor, native_join_group},
     [FRAME_GROUP_HEARTBEAT] = {&flotilla__group_heartbeat_request__descriptor, native_group_heartbeat},

@@ -91,14 +91,17 @@ static void audit_change(const struct session *session, struct admin_req *req, c
 /* ---- topics ---- */
 
 static void audit_spec(const struct session *session, struct admin_req *req, const char *operation,
-                       const struct topic_spec *spec)
+                       const char *resource, const struct topic_spec *spec)
 {
     static const char *const signs[] = {
         [TOPIC_CONFIG_SET] = "=", [TOPIC_CONFIG_APPEND] = "+=", [TOPIC_CONFIG_SUBTRACT] = "-="};
     char detail[AUDITED_DETAIL_SIZE] = "";
     size_t used = 0;
+    if (spec->reset_other_settings)
+        used += (size_t)snprintf(detail, sizeof(detail), "*=default ");
     if (spec->partitions > 0)
-        used += (size_t)snprintf(detail, sizeof(detail), "partitions=%" PRIu32 " ", spec->partitions);
+        used += (size_t)snprintf(detail + used, sizeof(detail) - used, "partitions=%" PRIu32 " ",
+                                 spec->partitions);
     if (spec->replicas > 0)
         used +=
             (size_t)snprintf(detail + used, sizeof(detail) - used, "replicas=%" PRIu32 " ", spec->replicas);
@@ -109,7 +112,7 @@ static void audit_spec(const struct session *session, struct admin_req *req, con
     }
     if (used > 0 && used < sizeof(detail))
         detail[used - 1] = '\0';
-    audit_change(session, req, operation, "topic", spec->name, detail);
+    audit_change(session, req, operation, resource, spec->name, detail);
 }
 
 static void on_created(struct cluster_op *op)
@@ -128,7 +131,7 @@ void admin_create_topic(const struct session *session, struct admin_req *req, co
     struct service *s = session->service;
     if (!begin(session, req, ACL_CREATE, ACL_TOPIC, spec->name, cb))
         return;
-    audit_spec(session, req, "create-topic", spec);
+    audit_spec(session, req, "create-topic", "topic", spec);
     cluster_create_topic(s->cluster, &req->op, spec->name, spec->partitions, spec->replicas, spec->config,
                          spec->config_count, admin_timeout_ms(req->timeout_ms), on_created);
 }
@@ -153,12 +156,12 @@ static bool spec_has_setting(const struct topic_spec *spec, const char *name)
 static void add_resets(struct admin_req *req, struct topic_spec *spec, const struct topic_meta *topic)
 {
     struct topic_config_entry *entries =
-        memory_alloc((spec->config_count + topic->config_count) * sizeof(*entries));
+        memory_alloc((spec->config_count + topic->settings.count) * sizeof(*entries));
     size_t count = 0;
     for (; count < spec->config_count; count++)
         entries[count] = spec->config[count];
-    for (size_t i = 0; i < topic->config_count; i++) {
-        const struct topic_config_key *key = topic_config_key(topic->config_names[i]);
+    for (size_t i = 0; i < topic->settings.count; i++) {
+        const struct topic_config_key *key = topic_config_key(topic->settings.names[i]);
         if (key != NULL && !spec_has_setting(spec, key->name))
             entries[count++] = (struct topic_config_entry){.name = key->name};
     }
@@ -177,11 +180,25 @@ void admin_alter_topic(const struct session *session, struct admin_req *req, con
         return;
     const struct topic_meta *topic = metadata_topic(view_metadata(s), spec->name);
     struct topic_spec change = *spec;
-    if (spec->reset_other_settings && topic != NULL && topic->config_count > 0)
+    if (spec->reset_other_settings && topic != NULL && topic->settings.count > 0)
         add_resets(req, &change, topic);
-    audit_spec(session, req, "alter-topic", &change);
+    change.reset_other_settings = false; /* The change names each of them. */
+    audit_spec(session, req, "alter-topic", "topic", &change);
     cluster_alter_topic(s->cluster, &req->op, change.name, change.partitions, change.config,
                         change.config_count, admin_timeout_ms(req->timeout_ms), on_done);
+}
+
+void admin_alter_defaults(const struct session *session, struct admin_req *req,
+                          const struct topic_config_entry *config, size_t config_count, bool reset_others,
+                          admin_cb cb)
+{
+    const struct topic_spec spec = {
+        .name = "", .config = config, .config_count = config_count, .reset_other_settings = reset_others};
+    if (!begin(session, req, ACL_ALTER_CONFIGS, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+        return;
+    audit_spec(session, req, "alter-defaults", "cluster", &spec);
+    cluster_alter_defaults(session->service->cluster, &req->op, config, config_count, reset_others,
+                           admin_timeout_ms(req->timeout_ms), on_done);
 }
 
 void admin_delete_topic(const struct session *session, struct admin_req *req, const char *name, admin_cb cb)

@@ -72,6 +72,10 @@ void admin_probe_topic(const struct session *session, struct admin_req *req, con
 /* Changes settings and adds partitions. Completes once every partition has a leader. */
 void admin_alter_topic(const struct session *session, struct admin_req *req, const struct topic_spec *spec,
                        admin_cb cb);
+/* Changes cluster-wide defaults, which have the names of Kafka's broker settings. */
+void admin_alter_defaults(const struct session *session, struct admin_req *req,
+                          const struct topic_config_entry *config, size_t config_count, bool reset_others,
+                          admin_cb cb);
 void admin_delete_topic(const struct session *session, struct admin_req *req, const char *name, admin_cb cb);
 
 enum { DELETE_TO_HIGH_WATERMARK = -1 };

@@ -25,13 +25,14 @@ void auto_create_init(struct auto_create_req *req, const struct session *session
                       bool client_allows_creation)
 {
     struct service *service = session->service;
-    *req =
-        (struct auto_create_req){.data = req->data,
-                                 .service = service,
-                                 .session = session,
-                                 .arena = arena,
-                                 .client_allows_creation = client_allows_creation,
-                                 .may_create = client_allows_creation && service->config->auto_create_topics};
+    bool is_enabled = defaults_for_creation(metadata_defaults(view_metadata(service)), DEFAULT_AUTO_CREATE,
+                                            service->config->auto_create_topics) != 0;
+    *req = (struct auto_create_req){.data = req->data,
+                                    .service = service,
+                                    .session = session,
+                                    .arena = arena,
+                                    .client_allows_creation = client_allows_creation,
+                                    .may_create = client_allows_creation && is_enabled};
     list_init(&req->topics);
 }
 

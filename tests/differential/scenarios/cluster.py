@@ -127,6 +127,14 @@ def describe_log_dirs(s):
     s.check("all topics", {"topics": None}, view=lambda r: own_topics(s)(r["results"][0]))
 
 
+@scenario("ListPartitionReassignments")
+def list_reassignments(s):
+    topic = create_topic(s).name
+    s.check("all topics", {"topics": None})
+    s.check("known and unknown partitions", {"topics": [{"name": topic, "partition_indexes": [0, 1]},
+                                                        {"name": s.name("unknown"), "partition_indexes": [0]}]})
+
+
 @scenario("ElectLeaders")
 def elect_leaders(s):
     def check(label, name, *partitions, **fields):

@@ -115,6 +115,31 @@ def alter_configs(s):
     s.observe("no settings, result", topic_configs(s, topic))
 
 
+@scenario("AlterConfigs", "IncrementalAlterConfigs")
+def cluster_defaults(s):
+    def check(label, configs, **fields):
+        kept = config_list({"min.insync.replicas": "1"})  # Kafka does not allow a request to remove this default.
+        s.check(f"defaults, {label}", {"resources": [resource("", BROKER_RESOURCE, configs=configs + kept)], **fields})
+
+    def describe(label):
+        for what, name, resource_type, key in (("topic", topic, TOPIC_RESOURCE, "segment.jitter.ms"),
+                                               ("broker", "1", BROKER_RESOURCE, default),
+                                               ("cluster", "", BROKER_RESOURCE, default)):
+            request = {"resources": [resource(name, resource_type, configuration_keys=[key])], "include_synonyms": True}
+            (result,) = s.call("DescribeConfigs", request)["results"]
+            # Kafka also lists log.roll.jitter.hours as the last synonym.
+            s.observe(f"defaults, {label}, {what}", [config | {"synonyms": config["synonyms"][:1]} for config in result["configs"]])
+
+    topic, default = create_topic(s).name, "log.roll.jitter.ms"
+    check("valid", config_list({default: "7"}))
+    check("validate only", config_list({default: "8"}), validate_only=True)
+    check("invalid value", config_list({default: "x"}))
+    check("static setting", config_list({"log.dirs": "/"}))
+    describe("set")
+    check("reset", [] if s.api == "AlterConfigs" else [{"name": default, "config_operation": DELETE, "value": None}])
+    s.observe("defaults, reset, result", topic_configs(s, topic))
+
+
 @scenario("IncrementalAlterConfigs")
 def config_operations(s):
     def check(label, operation, name, value=None):

@@ -46,6 +46,40 @@ def fetch_requests(s):
     s.observe("waiting for a zstd batch", receive())
 
 
+@scenario("Fetch", since=7)
+def fetch_sessions(s):
+    def check(label, epoch, *partitions, forget=(), **fields):
+        request = fetch_request(topic, *partitions, session_id=session, session_epoch=epoch, **fields)
+        if not partitions:
+            request["topics"] = []
+        if forget:
+            request["forgotten_topics_data"] = [{"topic": topic.name, "topic_id": topic.id, "partitions": list(forget)}]
+        return s.check(label, request, view=lambda r: r | {"session_id": "set" if r["session_id"] else 0})["session_id"]
+
+    topic, session = create_topic(s, partitions=3), 0
+    first, second, third = (fetch_partition(partition=index) for index in range(3))
+    for partition in range(3):
+        produce_values(s, topic, b"a", partition=partition)
+    session = check("session, full", 0, first, second, max_bytes=1)
+    for epoch in 1, 2:
+        check(f"session, rotation {epoch}", epoch, max_bytes=1)
+    check("session, at the end", 3, fetch_partition(1), fetch_partition(1, partition=1))
+    check("session, repeated epoch", 3)
+    produce_values(s, topic, b"b", partition=1)
+    check("session, new record", 4)
+    check("session, add and forget", 5, third, forget=[1])
+    check("session, error", 6, fetch_partition(9, partition=2))
+    check("session, error repeats", 7)
+    check("session, error ends", 8, fetch_partition(1, partition=2))
+    check("session, forget all", 9, forget=[0, 2])
+    check("session, after forgetting all", 10)
+    session = check("session, second", 0, first)
+    check("session, close", -1, first)
+    check("session, after closing", 1)
+    session = 0
+    check("session, epoch without id", 1, first)
+
+
 @scenario("ListOffsets")
 def list_offsets(s):
     def check(label, *partitions, target=None, **fields):

@@ -35,8 +35,15 @@ static void add_user(void *crc, const struct user_meta *user)
     *(uint32_t *)crc = crc32c(*(uint32_t *)crc, text, strlen(text));
 }
 
-/* The snapshot alone would not reveal a table that snapshots omit, so the checksum also covers the users and
- * the sizes of the other tables, as lookups report them. */
+/* Adds the values that workload_churn_defaults changes. */
+static void add_topic_config(void *crc, const struct topic_meta *topic)
+{
+    const uint64_t values[] = {topic->config.segment_ms, topic->config.max_message_bytes};
+    *(uint32_t *)crc = crc32c(*(uint32_t *)crc, values, sizeof(values));
+}
+
+/* The snapshot alone would not reveal a table that snapshots omit, so the checksum also covers the users, the
+ * topics' effective settings and the sizes of the other tables, as lookups report them. */
 static uint32_t crc_of(const struct metadata *m)
 {
     struct bytes snapshot;
@@ -47,6 +54,7 @@ static uint32_t crc_of(const struct metadata *m)
     const size_t sizes[] = {acl_table_text_bytes(metadata_acls(m)), metadata_quota_count(m)};
     crc = crc32c(crc, sizes, sizeof(sizes));
     metadata_each_user(m, add_user, &crc);
+    metadata_each_topic(m, add_topic_config, &crc);
     return crc;
 }
 

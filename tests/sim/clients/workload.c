@@ -272,6 +272,38 @@ void workload_churn_topic(struct workload *w)
         churn_delete(w, slot, a);
 }
 
+static void on_defaults_changed(void *data, int status, const uint8_t *header, size_t size,
+                                bool maybe_applied)
+{
+    struct admin_call *a = data;
+    (void)header, (void)size, (void)maybe_applied;
+    counters_add(a->workload->history->counters, "defaults_changed", status == 0);
+    free(a);
+}
+
+void workload_churn_defaults(struct workload *w)
+{
+    static const char *const names[] = {"log.roll.ms", "message.max.bytes"};
+    Flotilla__ClusterSettingsRequest m = FLOTILLA__CLUSTER_SETTINGS_REQUEST__INIT;
+    Flotilla__ConfigEntry entry = FLOTILLA__CONFIG_ENTRY__INIT, *entries = &entry;
+    char value[16];
+    snprintf(value, sizeof(value), "%u", 2000000 + (unsigned)sim_random(w->sim, 1000000));
+    entry.name = (char *)(uintptr_t)names[sim_random(w->sim, 2)];
+    entry.value = value;
+    m.config = &entries;
+    m.reset = &entry.name;
+    m.n_reset = sim_random(w->sim, 4) == 0;
+    m.n_config = 1 - m.n_reset;
+    m.timeout_ms = CALL_MS;
+    const struct client_call call = {.target = CORE_ANY,
+                                     .type = FRAME_CLUSTER_SETTINGS,
+                                     .timeout_ns = CALL_MS * (uint64_t)MS,
+                                     .message = &m.base,
+                                     .cb = on_defaults_changed,
+                                     .data = admin_call(w)};
+    client_call(w->admin, &call);
+}
+
 static void on_drained(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied)
 {
     struct admin_call *a = data;

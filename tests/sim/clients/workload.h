@@ -98,6 +98,8 @@ void workload_slow_client(struct workload *w);
 void workload_heal_clients(struct workload *w);
 void workload_grow_topic(struct workload *w);
 void workload_churn_topic(struct workload *w);
+/* Sets or resets a cluster-wide default that the checked properties do not depend on. */
+void workload_churn_defaults(struct workload *w);
 void workload_drain(struct workload *w, uint32_t node, bool drain);
 
 /* ---- the audit ---- */

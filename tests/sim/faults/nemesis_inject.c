@@ -229,6 +229,7 @@ static void churn_topic(struct nemesis *n, struct sim_node *v)
 {
     (void)v;
     workload_churn_topic(n->workload);
+    workload_churn_defaults(n->workload);
 }
 
 static void drain(struct nemesis *n, struct sim_node *v)

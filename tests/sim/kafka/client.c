@@ -129,7 +129,12 @@ static struct model_broker *find_broker(struct model_client *c, int32_t id)
 
 struct model_connection *model_client_leader(struct model_client *c, unsigned topic, unsigned partition)
 {
-    struct model_broker *b = find_broker(c, c->topics[topic].leaders[partition].id);
+    return model_client_broker(c, c->topics[topic].leaders[partition].id);
+}
+
+struct model_connection *model_client_broker(struct model_client *c, int32_t id)
+{
+    struct model_broker *b = find_broker(c, id);
     if (b != NULL && b->is_known)
         return model_connection_ensure(&b->connection) ? &b->connection : NULL;
     model_client_refresh_metadata(c);

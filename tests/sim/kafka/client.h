@@ -75,6 +75,8 @@ struct model_connection *model_client_any_broker(struct model_client *c);
 /* Returns the ready connection to a partition's leader, or NULL while the leader is unknown or the client is
  * still connecting. */
 struct model_connection *model_client_leader(struct model_client *c, unsigned topic, unsigned partition);
+/* Works like model_client_leader, for the broker with this node id. */
+struct model_connection *model_client_broker(struct model_client *c, int32_t id);
 void model_client_refresh_metadata(struct model_client *c);
 /* Adds or updates a broker that a response lists. */
 void model_client_add_broker(struct model_client *c, int32_t id, struct kafka_string host, int32_t port);

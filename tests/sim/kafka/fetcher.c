@@ -17,7 +17,8 @@ struct position_request {
 
 struct fetch_request {
     struct model_fetcher *fetcher;
-    unsigned broker; /* The broker's node id - 1. */
+    unsigned broker;                     /* The broker's node id - 1. */
+    unsigned partitions[HISTORY_TOPICS]; /* A bit mask for each topic. */
 };
 
 static struct model_leader leader_of(const struct model_fetcher *f, unsigned topic, unsigned partition)
@@ -27,6 +28,7 @@ static struct model_leader leader_of(const struct model_fetcher *f, unsigned top
 
 static void retry_with_new_metadata(struct model_fetcher *f, struct model_position *position)
 {
+    position->read_replica = 0;
     position->retry_ms = model_backoff_deadline_ms(f->client);
     model_client_refresh_metadata(f->client);
 }
@@ -198,6 +200,10 @@ static void handle_partition(struct model_fetcher *f, unsigned topic,
             (struct model_leader){result->current_leader->leader_id, result->current_leader->leader_epoch});
     switch (result->error_code) {
     case KAFKA_ERR_NONE:
+        if (position->read_replica != 0 && result->records.size > 0)
+            model_count(f->client, "model_follower_fetches");
+        if (result->preferred_read_replica > 0)
+            position->read_replica = result->preferred_read_replica;
         consume_records(f, topic, partition, result->records);
         break;
     case KAFKA_ERR_OFFSET_OUT_OF_RANGE:
@@ -239,7 +245,8 @@ static void handle_fetch(struct fetch_request *r, const struct kafka_fetch_respo
         int topic = model_client_find_topic(f->client, t->topic, t->topic_id);
         for (int32_t k = 0; k < t->partitions.count; k++) {
             const struct kafka_fetch_response_partition *result = &t->partitions.items[k];
-            if (topic < 0 || result->partition_index < 0 || result->partition_index >= HISTORY_PARTITIONS)
+            if (topic < 0 || result->partition_index < 0 || result->partition_index >= HISTORY_PARTITIONS ||
+                (r->partitions[topic] >> result->partition_index & 1) == 0)
                 model_fail(f->client, "Fetch returns a partition that was not requested");
             else if (f->positions[topic][result->partition_index].request == r)
                 handle_partition(f, (unsigned)topic, result);
@@ -247,16 +254,29 @@ static void handle_fetch(struct fetch_request *r, const struct kafka_fetch_respo
     }
 }
 
+static bool uses_sessions(const struct model_fetcher *f)
+{
+    return f->client->profile->family == MODEL_JAVA;
+}
+
 static void on_fetch(void *data, const void *response)
 {
     struct fetch_request *r = data;
     struct model_fetcher *f = r->fetcher;
-    if (response != NULL)
+    bool lost_session =
+        uses_sessions(f) && model_session_handle(&f->sessions[r->broker], f->client, response);
+    if (response != NULL && !lost_session)
         handle_fetch(r, response);
-    for (unsigned t = 0; t < HISTORY_TOPICS; t++)
-        for (unsigned p = 0; p < HISTORY_PARTITIONS; p++)
-            if (f->positions[t][p].request == r)
-                f->positions[t][p].request = NULL;
+    for (unsigned t = 0; t < HISTORY_TOPICS; t++) {
+        for (unsigned p = 0; p < HISTORY_PARTITIONS; p++) {
+            struct model_position *position = &f->positions[t][p];
+            if (position->request != r)
+                continue;
+            position->request = NULL;
+            if (response == NULL)
+                position->read_replica = 0;
+        }
+    }
     f->fetch_in_flight[r->broker] = false;
     free(r);
 }
@@ -268,7 +288,9 @@ static void fetch(struct model_fetcher *f, unsigned broker, const unsigned due[H
     struct kafka_fetch_request_topic topics[HISTORY_TOPICS];
     struct kafka_fetch_request_partition partitions[HISTORY_TOPICS][HISTORY_PARTITIONS];
     struct fetch_request *r = memory_alloc(sizeof(*r));
-    *r = (struct fetch_request){f, broker};
+    *r = (struct fetch_request){.fetcher = f, .broker = broker};
+    memcpy(r->partitions, due, sizeof(r->partitions));
+    request.rack_id = kafka_string_of(f->rack);
     request.max_wait_ms = FETCH_WAIT_MS;
     request.min_bytes = 1;
     request.max_bytes = FETCH_MAX_BYTES;
@@ -294,6 +316,8 @@ static void fetch(struct model_fetcher *f, unsigned broker, const unsigned due[H
             f->positions[t][p].request = r;
         }
     }
+    if (uses_sessions(f))
+        model_session_prepare(&f->sessions[broker], f->client, &request);
     f->fetch_in_flight[broker] = true;
     model_connection_send(&f->client->brokers[broker].connection, KAFKA_API_FETCH, &request, FETCH_WAIT_MS,
                           on_fetch, r);
@@ -315,15 +339,29 @@ static bool prepare_position(struct model_fetcher *f, unsigned topic, unsigned p
     return position->request == NULL;
 }
 
+/* Returns the node from which to fetch the partition, or 0 while the client is connecting to it. */
+static int32_t choose_broker(struct model_fetcher *f, unsigned topic, unsigned partition)
+{
+    struct model_position *position = &f->positions[topic][partition];
+    int32_t follower = position->read_replica;
+    if (follower == 0)
+        return leader_of(f, topic, partition).id;
+    if (model_client_broker(f->client, follower) != NULL)
+        return follower;
+    position->read_replica = 0; /* The leader redirects again if the follower is alive. */
+    position->retry_ms = model_backoff_deadline_ms(f->client);
+    return 0;
+}
+
 void model_fetcher_poll(struct model_fetcher *f)
 {
     unsigned due[CLUSTER_MAX_NODES][HISTORY_TOPICS] = {{0}};
     bool any_due[CLUSTER_MAX_NODES] = {false};
     for (unsigned t = 0; t < HISTORY_TOPICS; t++) {
         for (unsigned p = 0; p < HISTORY_PARTITIONS; p++) {
-            if (!prepare_position(f, t, p))
+            int32_t broker = prepare_position(f, t, p) ? choose_broker(f, t, p) - 1 : -1;
+            if (broker < 0)
                 continue;
-            int32_t broker = leader_of(f, t, p).id - 1;
             due[broker][t] |= 1u << p;
             any_due[broker] = true;
         }
@@ -353,6 +391,9 @@ void model_fetcher_init(struct model_fetcher *f, struct model_client *client, mo
     *f = (struct model_fetcher){.client = client, .on_record = on_record, .data = data};
     /* The limit is sometimes smaller than a batch. */
     f->partition_max_bytes = 4096 << model_random(client, 6);
+    if (model_random(client, 2) == 0)
+        snprintf(f->rack, sizeof(f->rack), CLUSTER_RACK_FORMAT,
+                 1 + (unsigned)model_random(client, client->options.nodes));
     snprintf(f->name, sizeof(f->name), "%s on %s", client->profile->name,
              sim_host_name(client->options.host));
 }

@@ -1,6 +1,7 @@
 /* The part of a model consumer that reads partitions. It sends ListOffsets if it has no position,
  * OffsetForLeaderEpoch after a leader change (KIP-320), and one Fetch at a time per broker. It reports every
- * record to the history.
+ * record to the history. Half of the fetchers state a rack and follow redirects to a follower (KIP-392), and
+ * those that model Java use fetch sessions.
  *
  * Each of the following fails the run:
  * - a gap or a repetition in the offsets
@@ -10,7 +11,7 @@
 #ifndef SIM_KAFKA_FETCHER_H
 #define SIM_KAFKA_FETCHER_H
 
-#include "tests/sim/kafka/client.h"
+#include "tests/sim/kafka/fetch_session.h"
 
 /* Special timestamps of ListOffsets. They also represent a position that is not resolved yet. */
 enum { MODEL_LATEST = -1, MODEL_EARLIEST = -2 };
@@ -25,7 +26,8 @@ struct model_position {
     int32_t validated_epoch;
     int64_t out_of_range; /* The last offset that was out of range, or 0. */
     uint64_t retry_ms;
-    const void *request; /* The request in flight for this position, or NULL. */
+    int32_t read_replica; /* The follower to fetch from, or 0 for the leader. */
+    const void *request;  /* The request in flight for this position, or NULL. */
 };
 
 struct model_fetcher {
@@ -34,6 +36,8 @@ struct model_fetcher {
     char name[48];
     int32_t partition_max_bytes;
     bool fetch_in_flight[CLUSTER_MAX_NODES]; /* Indexed by node id - 1. */
+    struct model_session sessions[CLUSTER_MAX_NODES];
+    char rack[16];
     model_record_cb on_record;
     void *data;
 };

@@ -379,13 +379,13 @@ static void test_topic_settings_change_atomically(void **state)
     add_config(&change, "segment.ms", "never");
     assert_int_equal(alter(m, &change, "segment.bytes"), ERR_INVALID_CONFIG);
     const struct topic_meta *topic = metadata_topic(m, "orders");
-    assert_int_equal(topic->config_count, 1);
+    assert_int_equal(topic->settings.count, 1);
     assert_int_equal(topic->config.segment_bytes, 65536);
     change.config[1].value = "9000";
     assert_int_equal(alter(m, &change, "segment.bytes"), 0);
     topic = metadata_topic(m, "orders");
-    assert_int_equal(topic->config_count, 2);
-    assert_string_equal(topic->config_names[0], "retention.ms");
+    assert_int_equal(topic->settings.count, 2);
+    assert_string_equal(topic->settings.names[0], "retention.ms");
     assert_int_equal(topic->config.segment_bytes, 256 << 20);
     assert_int_equal(topic->config.segment_ms, 9000);
     metadata_destroy(m);
@@ -401,7 +401,7 @@ static void test_unknown_setting_from_newer_version_is_kept(void **state)
     add_config(&b, "tiering.enable", "true");
     assert_int_equal(create(m, &b), 0);
     struct metadata *copy = restored_copy(m);
-    assert_string_equal(metadata_topic(copy, "orders")->config_values[0], "true");
+    assert_string_equal(metadata_topic(copy, "orders")->settings.values[0], "true");
     metadata_destroy(copy);
     metadata_destroy(m);
 }

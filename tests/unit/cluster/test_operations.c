@@ -529,7 +529,7 @@ static void test_alter_topic_reconfigures_replicas_and_adds_partitions(void **st
     cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 0, &reset, 1, 0, on_done);
     RUN_UNTIL(f, o.is_done);
     assert_int_equal(o.op.status, 0);
-    assert_int_equal(topic_on(f, 1, "t")->config_count, 0);
+    assert_int_equal(topic_on(f, 1, "t")->settings.count, 0);
     o = (struct operation){0};
     cluster_alter_topic(cluster_of(f, 1), &o.op, "t", 4, NULL, 0, 0, on_done);
     RUN_UNTIL(f, o.is_done);

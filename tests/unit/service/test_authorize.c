@@ -209,6 +209,8 @@ static void test_audit_has_the_outcome_of_changes(void **state)
     access_node_commit(&node, "g", orders);
     call_as_admin(FRAME_ALTER_TOPIC, &flotilla__alter_topic_request__descriptor,
                   "name=orders partitions=2 config.name=retention.ms config.value=60000");
+    call_as_admin(FRAME_CLUSTER_SETTINGS, &flotilla__cluster_settings_request__descriptor,
+                  "config.name=log.roll.ms config.value=60000");
     call_as_admin(FRAME_DELETE_GROUP, &flotilla__delete_group_request__descriptor, "group=g");
     call_as_admin(FRAME_DELETE_TOPIC, &flotilla__delete_topic_request__descriptor, "name=missing");
     call_as_admin(FRAME_THROTTLE, &flotilla__throttle_request__descriptor, "max=1000000000");
@@ -217,6 +219,7 @@ static void test_audit_has_the_outcome_of_changes(void **state)
     assert_int_equal(count_audited("\"ok\"", "\"create-topic\",\"resource\":\"topic\",\"name\":\"orders\""),
                      1);
     assert_int_equal(count_audited("\"alter-topic\"", "\"partitions=2 retention.ms=60000\""), 1);
+    assert_int_equal(count_audited("\"alter-defaults\"", "\"log.roll.ms=60000\""), 1);
     assert_int_equal(count_audited("\"ok\"", "\"delete-group\""), 1);
     assert_int_equal(count_audited("\"failed\"", "\"name\":\"missing\",\"detail\":\"error=unknown_topic\""),
                      1);

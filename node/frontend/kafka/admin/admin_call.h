@@ -15,7 +15,7 @@ struct admin_item {
     struct kafka_string
         key;          /* Identifies the topic within the request, even if its name is invalid. May be null. */
     bool is_repeat;   /* True if an earlier item has the same key. */
-    const char *name; /* Validated topic name in the arena, or NULL. */
+    const char *name; /* Validated topic name in the arena; NULL if the item is no topic. */
     int16_t error;    /* Kafka error code. An item that already has an error is not started. */
     const char *message; /* Error message, or NULL. */
 };

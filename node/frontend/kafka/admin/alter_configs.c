@@ -1,5 +1,5 @@
-/* Handles AlterConfigs, which replaces all settings of a topic, and IncrementalAlterConfigs, which changes
- * only the listed ones. */
+/* Handles AlterConfigs, which replaces all settings of a topic or all cluster-wide defaults, and
+ * IncrementalAlterConfigs, which changes only the listed ones. */
 #include "node/frontend/kafka/admin/config_change.h"
 #include "node/frontend/kafka/admin/config_view.h"
 #include "node/frontend/kafka/dispatch.h"
@@ -10,9 +10,6 @@ enum config_operation { CONFIG_SET = 0, CONFIG_DELETE = 1, CONFIG_APPEND = 2, CO
 
 /* These requests carry no timeout, so use one well below the 30 s after which clients give up. */
 enum { ALTER_TIMEOUT_MS = 15000 };
-
-static const char not_a_topic[] =
-    "only topics can be altered; a node's settings are in its configuration file";
 
 /* Returns the array of results, which has one entry per resource, in request order. */
 static struct kafka_alter_configs_response_resource *results_of(const struct admin_call *call)
@@ -37,8 +34,16 @@ static void set_resource(struct admin_call *call, size_t index, int8_t type, str
     struct admin_item *item = &call->items[index];
     results_of(call)[index].resource_type = type;
     results_of(call)[index].resource_name = name;
+    if (type == CONFIG_RESOURCE_BROKER && kafka_string_is_empty(name)) {
+        item->key = kafka_string_of("<defaults>"); /* No topic can have this name. */
+        return;
+    }
     if (type != CONFIG_RESOURCE_TOPIC) {
-        admin_reject(item, KAFKA_ERR_INVALID_REQUEST, not_a_topic);
+        admin_reject(item, KAFKA_ERR_INVALID_REQUEST,
+                     type == CONFIG_RESOURCE_BROKER
+                         ? "a node's own settings are in its configuration file; to change a default for all "
+                           "nodes, leave the broker's name empty (--entity-default)"
+                         : "only topics and the defaults of brokers can be altered");
         return;
     }
     admin_item_set_topic(item, name,
@@ -92,7 +97,11 @@ static void alter(const struct config_change *c, bool reset_others, bool validat
                                     .reset_other_settings = reset_others};
     item->req.validate_only = validate_only;
     item->req.timeout_ms = ALTER_TIMEOUT_MS;
-    admin_alter_topic(&item->call->session, &item->req, &spec, admin_item_done);
+    if (item->name == NULL)
+        admin_alter_defaults(&item->call->session, &item->req, c->entries, c->count, reset_others,
+                             admin_item_done);
+    else
+        admin_alter_topic(&item->call->session, &item->req, &spec, admin_item_done);
 }
 
 /* ---- AlterConfigs ---- */

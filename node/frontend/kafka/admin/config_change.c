@@ -34,7 +34,7 @@ bool config_change_reset(struct config_change *c, struct kafka_string name)
     const char *text = kafka_request_text(c->item->call->request, name);
     if (text == NULL)
         return reject(c, "a setting contains a zero byte or is too large");
-    if (topic_config_key(text) != NULL)
+    if (c->item->name == NULL || topic_config_key(text) != NULL)
         c->entries[c->count++] = (struct topic_config_entry){.name = text};
     return true;
 }

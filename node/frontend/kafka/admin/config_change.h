@@ -15,7 +15,7 @@ struct config_change {
 bool config_change_init(struct config_change *c, struct admin_item *item, size_t capacity);
 bool config_change_add(struct config_change *c, struct kafka_string name,
                        enum topic_config_operation operation, struct kafka_string value);
-/* Adds an entry that restores the default. Like Kafka, it ignores an unknown name. */
+/* Adds an entry that restores the default. Like Kafka, it ignores an unknown name for a topic. */
 bool config_change_reset(struct config_change *c, struct kafka_string name);
 
 #endif

@@ -54,20 +54,21 @@ static void begin(struct admin_item *item, size_t index)
 
 /* ---- the response ---- */
 
-/* Returns the setting's value from the request, or its default, and sets `is_explicit` accordingly. The
+/* Returns the setting's value from the request, or its default, and sets `source` accordingly. The topic's
  * metadata cannot be used, because a topic that was only validated does not exist. */
 static const char *requested_value(struct request *r,
                                    const struct kafka_create_topics_request_topic *requested,
-                                   const struct topic_config_key *key, bool *is_explicit)
+                                   const struct topic_config_key *key, enum config_source *source)
 {
     /* The last value of a repeated setting applies. */
     for (int32_t i = requested->configs.count - 1; i >= 0; i--)
         if (kafka_string_is(requested->configs.items[i].name, key->name)) {
-            *is_explicit = true;
+            *source = CONFIG_SOURCE_TOPIC;
             return kafka_request_text(r, requested->configs.items[i].value);
         }
-    *is_explicit = false;
-    return key->default_value;
+    const char *cluster_default = view_setting(r->server->service, NULL, key).cluster;
+    *source = cluster_default != NULL ? CONFIG_SOURCE_CLUSTER : CONFIG_SOURCE_DEFAULT;
+    return cluster_default != NULL ? cluster_default : key->default_value;
 }
 
 static bool fill_configs(struct request *r, const struct kafka_create_topics_request_topic *requested,
@@ -80,14 +81,14 @@ static bool fill_configs(struct request *r, const struct kafka_create_topics_req
         return false;
     t->configs.count = 0;
     for (size_t i = 0; i < count; i++) {
-        bool is_explicit;
-        const char *value = requested_value(r, requested, &keys[i], &is_explicit);
-        if (!is_explicit && keys[i].support == TOPIC_CONFIG_UNLISTED)
+        enum config_source source;
+        const char *value = requested_value(r, requested, &keys[i], &source);
+        if (source != CONFIG_SOURCE_TOPIC && keys[i].support == TOPIC_CONFIG_UNLISTED)
             continue;
         struct kafka_create_topics_response_config *c = &t->configs.items[t->configs.count++];
         c->name = kafka_string_of(keys[i].name);
         c->value = kafka_string_of(value);
-        c->config_source = is_explicit ? CONFIG_SOURCE_TOPIC : CONFIG_SOURCE_DEFAULT;
+        c->config_source = (int8_t)source;
     }
     return true;
 }

@@ -1,4 +1,5 @@
-/* Handles DescribeConfigs, which returns the settings of topics and of this node. */
+/* Handles DescribeConfigs, which returns the settings of topics, of this node, and the cluster-wide defaults.
+ */
 #include "node/frontend/kafka/admin/config_view.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"
@@ -10,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { BROKER_SETTINGS_MAX = 32, VALUE_SIZE = 1100, SYNONYMS_MAX = 2 };
+enum { BROKER_SETTINGS_MAX = 32, VALUE_SIZE = 1100, SYNONYMS_MAX = 3 };
 
 /* Admin tools describe all topics in one request, and each topic takes about 4 KiB. */
 enum { DESCRIBE_ARENA_BYTES = 64 * 1024 * 1024 };
@@ -58,26 +59,44 @@ static struct kafka_describe_configs_response_config *add(struct description *d,
     return c;
 }
 
-/* ---- topics ---- */
-
-static void add_synonyms(struct description *d, struct kafka_describe_configs_response_config *c,
-                         const struct topic_config_key *key)
+/* Adds a setting of the topic or, if that is NULL, a default. Its synonyms are all of its values in the order
+ * of their precedence, and the first one applies. */
+static void add_layered(struct description *d, const struct topic_meta *topic,
+                        const struct topic_config_key *key, bool with_fallback)
 {
-    if (!d->message->include_synonyms)
+    struct arena *arena = &d->request->arena;
+    struct setting_view view = view_setting(d->request->server->service, topic, key);
+    struct kafka_describe_configs_response_synonym layers[SYNONYMS_MAX];
+    struct kafka_string broker_name = kafka_string_of(key->broker_name);
+    /* A key without a built-in default falls back on a node setting. */
+    const char *fallback =
+        key->name != NULL ? key->default_value : arena_strndup(arena, view.fallback, strlen(view.fallback));
+    int32_t count = 0;
+    if (view.own != NULL)
+        layers[count++] = (struct kafka_describe_configs_response_synonym){
+            kafka_string_of(key->name), kafka_string_of(view.own), CONFIG_SOURCE_TOPIC};
+    if (view.cluster != NULL)
+        layers[count++] = (struct kafka_describe_configs_response_synonym){
+            broker_name, kafka_string_of(view.cluster), CONFIG_SOURCE_CLUSTER};
+    layers[count] = (struct kafka_describe_configs_response_synonym){
+        broker_name, kafka_string_of(fallback),
+        key->name != NULL ? CONFIG_SOURCE_DEFAULT : CONFIG_SOURCE_BROKER};
+    count += with_fallback && key->broker_name != NULL;
+
+    struct kafka_describe_configs_response_config *c =
+        add(d, topic != NULL ? key->name : key->broker_name, layers[0].value.data, config_view_type(key),
+            (enum config_source)layers[0].source);
+    c->documentation = d->message->include_documentation ? kafka_string_of(key->help) : kafka_string_null();
+    d->full = fallback == NULL;
+    if (!d->message->include_synonyms || d->full)
         return;
-    c->synonyms.items = KAFKA_NEW(&d->request->arena, describe_configs_response_synonym, SYNONYMS_MAX);
-    if (c->synonyms.items == NULL) {
-        d->full = true;
-        return;
-    }
-    if (c->config_source == CONFIG_SOURCE_TOPIC)
-        c->synonyms.items[c->synonyms.count++] =
-            (struct kafka_describe_configs_response_synonym){c->name, c->value, CONFIG_SOURCE_TOPIC};
-    if (key->broker_name == NULL)
-        return;
-    c->synonyms.items[c->synonyms.count++] = (struct kafka_describe_configs_response_synonym){
-        kafka_string_of(key->broker_name), kafka_string_of(key->default_value), CONFIG_SOURCE_DEFAULT};
+    c->synonyms.items = KAFKA_NEW(arena, describe_configs_response_synonym, (size_t)count);
+    d->full = c->synonyms.items == NULL;
+    for (; !d->full && c->synonyms.count < count; c->synonyms.count++)
+        c->synonyms.items[c->synonyms.count] = layers[c->synonyms.count];
 }
+
+/* ---- topics ---- */
 
 static void describe_topic(struct description *d)
 {
@@ -97,15 +116,10 @@ static void describe_topic(struct description *d)
     if (!allocate_configs(d, count))
         return;
     for (size_t i = 0; i < count && !d->full; i++) {
-        const char *value = topic_setting(topic, keys[i].name);
-        if (!is_wanted(d, keys[i].name) || (value == NULL && keys[i].support == TOPIC_CONFIG_UNLISTED))
-            continue;
-        struct kafka_describe_configs_response_config *c =
-            add(d, keys[i].name, value != NULL ? value : keys[i].default_value, config_view_type(&keys[i]),
-                value != NULL ? CONFIG_SOURCE_TOPIC : CONFIG_SOURCE_DEFAULT);
-        c->documentation =
-            d->message->include_documentation ? kafka_string_of(keys[i].help) : kafka_string_null();
-        add_synonyms(d, c, &keys[i]);
+        bool is_listed =
+            keys[i].support != TOPIC_CONFIG_UNLISTED || topic_setting(topic, keys[i].name) != NULL;
+        if (is_listed && is_wanted(d, keys[i].name))
+            add_layered(d, topic, &keys[i], true);
     }
 }
 
@@ -128,13 +142,11 @@ __attribute__((format(printf, 4, 5))) static void add_setting(struct description
         add(d, name, copy, type, CONFIG_SOURCE_BROKER)->read_only = true;
 }
 
-/* Lists the node settings that tools commonly read, under Kafka's names. They are read-only, because they
- * come from the node's configuration. */
+/* Lists the node settings that tools commonly read, under Kafka's names, and the defaults. The former are
+ * read-only, because they come from the node's configuration. */
 static void describe_node(struct description *d, const struct node_config *config)
 {
-    size_t count;
-    const struct topic_config_key *keys = topic_config_keys(&count);
-    if (!allocate_configs(d, BROKER_SETTINGS_MAX + count))
+    if (!allocate_configs(d, BROKER_SETTINGS_MAX + DEFAULTS_MAX))
         return;
     add_setting(d, "broker.id", CONFIG_TYPE_INT, "%" PRIu32, config->node_id);
     add_setting(d, "node.id", CONFIG_TYPE_INT, "%" PRIu32, config->node_id);
@@ -146,21 +158,27 @@ static void describe_node(struct description *d, const struct node_config *confi
                 address_format(address.host, address.port, text));
     add_setting(d, "inter.broker.protocol.version", CONFIG_TYPE_STRING, KAFKA_RELEASE);
     add_setting(d, "log.dirs", CONFIG_TYPE_STRING, "%s", config->data_dir);
-    add_setting(d, "num.partitions", CONFIG_TYPE_INT, "%" PRIu32, config->default_partitions);
-    add_setting(d, "default.replication.factor", CONFIG_TYPE_INT, "%" PRIu32, config->default_replicas);
-    add_setting(d, "auto.create.topics.enable", CONFIG_TYPE_BOOLEAN, "%s",
-                config->auto_create_topics ? "true" : "false");
     add_setting(d, "delete.topic.enable", CONFIG_TYPE_BOOLEAN, "true");
     add_setting(d, "auto.leader.rebalance.enable", CONFIG_TYPE_BOOLEAN, "true");
     add_setting(d, "offsets.topic.num.partitions", CONFIG_TYPE_INT, "%" PRIu32, config->offsets_partitions);
     add_setting(d, "max.connections", CONFIG_TYPE_INT, "%" PRIu32, config->max_connections);
-    for (size_t i = 0; i < count; i++)
-        if (keys[i].broker_name != NULL)
-            add_setting(d, keys[i].broker_name, config_view_type(&keys[i]), "%s", keys[i].default_value);
+    for (const struct topic_config_key *key = NULL; !d->full && (key = defaults_next_key(key)) != NULL;)
+        if (is_wanted(d, key->broker_name))
+            add_layered(d, NULL, key, true);
 }
 
-/* Describes a broker resource. An empty name requests the cluster-wide dynamic settings, of which there are
- * none. */
+/* Lists the cluster-wide defaults that are set. */
+static void describe_defaults(struct description *d)
+{
+    if (!allocate_configs(d, DEFAULTS_MAX))
+        return;
+    for (const struct topic_config_key *key = NULL; !d->full && (key = defaults_next_key(key)) != NULL;)
+        if (is_wanted(d, key->broker_name) &&
+            view_setting(d->request->server->service, NULL, key).cluster != NULL)
+            add_layered(d, NULL, key, false);
+}
+
+/* Describes a broker resource. An empty name requests the cluster-wide defaults. */
 static void describe_broker(struct description *d)
 {
     char self[16];
@@ -172,8 +190,8 @@ static void describe_broker(struct description *d)
     }
     (void)snprintf(self, sizeof(self), "%" PRIu32, config->node_id);
     if (kafka_string_is_empty(d->requested->resource_name))
-        return;
-    if (kafka_string_is(d->requested->resource_name, self))
+        describe_defaults(d);
+    else if (kafka_string_is(d->requested->resource_name, self))
         describe_node(d, config);
     else
         reject(d, KAFKA_ERR_INVALID_REQUEST,

@@ -264,7 +264,7 @@ static struct session_partition *note_topic(struct fetch_session *s, struct sess
     for (int32_t i = 0; i < topic->partitions.count; i++) {
         const struct kafka_fetch_response_partition *result = &topic->partitions.items[i];
         struct session_partition *next = p->hh.next;
-        if (result->records.size > 0)
+        if (is_incremental && result->records.size > 0)
             move_to_end(s, p);
         if (note_result(p, result) || !is_incremental)
             topic->partitions.items[kept++] = *result;

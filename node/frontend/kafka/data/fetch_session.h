@@ -10,7 +10,7 @@
 #define FRONTEND_KAFKA_DATA_FETCH_SESSION_H
 
 #include "node/base/metrics.h"
-#include "node/cluster/metadata/metadata_access.h"
+#include "node/service/metadata_view.h"
 #include "proto/kafka/codec.h"
 
 enum {
@@ -84,9 +84,9 @@ int16_t fetch_sessions_apply(struct fetch_sessions *all, const struct fetch_sess
 /* Returns the session if request `request_number` is still its last one, otherwise NULL. Its partitions are
  * then unchanged. */
 struct fetch_session *fetch_sessions_resume(struct fetch_sessions *all, int32_t id, uint64_t request_number);
-/* Stores the offsets of a complete response, which lists the session's partitions in their order. Moves the
- * partitions with records to the end, so that size limits cannot starve the others. If `is_incremental`,
- * removes everything from the response that the client already knows. */
+/* Stores the offsets of a complete response, which lists the session's partitions in their order. If
+ * `is_incremental`, removes everything from the response that the client already knows, and moves the
+ * partitions with records to the end, so that size limits cannot starve the others. */
 void fetch_session_note_response(struct fetch_session *session, struct kafka_fetch_response *response,
                                  bool is_incremental);
 

@@ -8,6 +8,8 @@
 
 enum {
     EARLIEST_LOCAL = -4, /* Without tiered storage, this equals the log start offset. */
+    LATEST_TIERED = -5,  /* Without tiered storage, there is no such offset. */
+    OLDEST_WITH_TIERED = 9,
     OLDEST_WITH_NOT_AVAILABLE = 5,
     /* All timestamp lookups on a node share one queue. This limit per request caps the delay for other
      * clients, and the work that is wasted when a client disconnects. */
@@ -17,6 +19,7 @@ enum {
 struct list_item {
     struct list_offset_call call;
     struct kafka_list_offsets_response_partition *result; /* NULL if the item is free. */
+    bool is_tiered;
     struct list_item *next_free;
 };
 
@@ -68,7 +71,7 @@ static void on_listed(struct list_offset_call *call, int status)
     struct list_item *item = container_of(call, struct list_item, call);
     struct kafka_list_offsets_response_partition *p = item->result;
     p->error_code = list_error(r, status, &call->partition);
-    if (status == 0) {
+    if (status == 0 && !item->is_tiered) {
         p->offset = call->offset;
         p->timestamp = is_search(call->target_ms) ? call->timestamp_ms : -1;
         p->leader_epoch = call->offset >= 0 ? call->leader_epoch : -1;
@@ -101,7 +104,9 @@ static void start_call(struct request *r, struct kafka_string topic,
     /* After one failure, later partitions do not wait for a leader, so the delays cannot add up. */
     call->partition.may_wait = !list->has_failed;
     call->data = r;
-    call->target_ms = target_of(requested);
+    /* The call for LATEST_TIERED only checks the client's right and the leadership. */
+    item->is_tiered = requested->timestamp == LATEST_TIERED && r->version >= OLDEST_WITH_TIERED;
+    call->target_ms = item->is_tiered ? POSITION_START : target_of(requested);
     call->isolation = kafka_isolation(m->isolation_level);
     list->pending++;
     list->searching += is_search(call->target_ms);

@@ -114,27 +114,58 @@ void native_cluster_status(struct request *r, const ProtobufCMessage *message)
 
 /* ---- one topic ---- */
 
-/* Lists the settings that have an effect, and any others that were set for the topic. */
+/* Appends a setting of the topic, or a default if `topic` is NULL, unless it has no effect and was not set.
+ * Returns false if the arena is full. */
+static bool add_setting(struct request *r, const struct topic_meta *topic, const struct topic_config_key *key,
+                        Flotilla__ConfigEntry **list, size_t *count)
+{
+    struct setting_view *view = request_array(r, 1, sizeof(*view));
+    Flotilla__ConfigEntry *entry = request_array(r, 1, sizeof(*entry));
+    if (view == NULL || entry == NULL)
+        return false;
+    *view = view_setting(r->server->service, topic, key);
+    flotilla__config_entry__init(entry);
+    entry->name = (char *)(uintptr_t)(topic != NULL ? key->name : key->broker_name);
+    entry->value = (char *)(uintptr_t)setting_view_value(view);
+    entry->is_default = (topic != NULL ? view->own : view->cluster) == NULL;
+    if (!entry->is_default || key->support == TOPIC_CONFIG_SUPPORTED)
+        list[(*count)++] = entry;
+    return true;
+}
+
 static bool fill_config(struct request *r, const struct topic_meta *topic,
                         Flotilla__DescribeTopicResponse *response)
 {
     size_t count;
     const struct topic_config_key *keys = topic_config_keys(&count);
-    Flotilla__ConfigEntry *entries = request_array(r, count, sizeof(*entries));
     response->config = request_array(r, count, sizeof(*response->config));
-    if (entries == NULL || response->config == NULL)
-        return false;
-    for (size_t i = 0; i < count; i++) {
-        const char *value = topic_setting(topic, keys[i].name);
-        if (value == NULL && keys[i].support != TOPIC_CONFIG_SUPPORTED)
-            continue;
-        flotilla__config_entry__init(&entries[i]);
-        entries[i].name = (char *)(uintptr_t)keys[i].name;
-        entries[i].is_default = value == NULL;
-        entries[i].value = (char *)(uintptr_t)(value != NULL ? value : keys[i].default_value);
-        response->config[response->n_config++] = &entries[i];
+    bool fits = response->config != NULL;
+    for (size_t i = 0; i < count && fits; i++)
+        fits = add_setting(r, topic, &keys[i], response->config, &response->n_config);
+    return fits;
+}
+
+void native_describe_defaults(struct request *r)
+{
+    const struct node_config *config;
+    Flotilla__ClusterSettingsResponse response = FLOTILLA__CLUSTER_SETTINGS_RESPONSE__INIT;
+    int error = view_node_config(request_session(r), &config);
+    if (error == 0 && !view_is_loaded(r->server->service))
+        error = ERR_LEADER_NOT_AVAILABLE;
+    if (error != 0) {
+        request_fail(r, error, NULL);
+        return;
     }
-    return true;
+    Flotilla__Status status = status_make(0, NULL);
+    response.status = &status;
+    response.config = request_array(r, DEFAULTS_MAX, sizeof(*response.config));
+    bool fits = response.config != NULL;
+    for (const struct topic_config_key *key = NULL; fits && (key = defaults_next_key(key)) != NULL;)
+        fits = add_setting(r, NULL, key, response.config, &response.n_config);
+    if (fits)
+        request_respond(r, &response.base);
+    else
+        request_fail(r, ERR_TOO_LARGE, NULL);
 }
 
 static Flotilla__PartitionStatus *partition_status(struct request *r, const struct partition_meta *meta,

@@ -1,4 +1,5 @@
-/* Handles CREATE_TOPIC, DELETE_TOPIC and ALTER_TOPIC. */
+/* Handles CREATE_TOPIC, DELETE_TOPIC, ALTER_TOPIC, and CLUSTER_SETTINGS, which changes the defaults of
+ * topics. */
 #include "node/frontend/native/dispatch.h"
 #include "node/service/admin/admin.h"
 #include "proto/error.h"
@@ -73,4 +74,18 @@ void native_alter_topic(struct request *r, const ProtobufCMessage *message)
         request_fail(r, ERR_TOO_LARGE, NULL);
     else
         admin_alter_topic(request_session(r), create_call(r, m->timeout_ms), &spec, on_done);
+}
+
+void native_cluster_settings(struct request *r, const ProtobufCMessage *message)
+{
+    const Flotilla__ClusterSettingsRequest *m = (const Flotilla__ClusterSettingsRequest *)message;
+    size_t count = m->n_config + m->n_reset;
+    const struct topic_config_entry *config = decode_config(r, m->config, m->n_config, m->reset, m->n_reset);
+    if (count == 0)
+        native_describe_defaults(r);
+    else if (config == NULL)
+        request_fail(r, ERR_TOO_LARGE, NULL);
+    else
+        admin_alter_defaults(request_session(r), create_call(r, m->timeout_ms), config, count, false,
+                             on_done);
 }

@@ -2,6 +2,7 @@
 #include "node/cluster/metadata/topic_config.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/kafka_node.h"
+#include <ctype.h>
 #include <setjmp.h>
 #include <stdarg.h>
 
@@ -36,17 +37,18 @@ static void assert_setting(struct kafka_node *n, const char *topic, const char *
     assert_kafka_string(result.configs.items[0].value, value);
     assert_int_equal(result.configs.items[0].config_source, source);
     assert_int_equal(result.configs.items[0].synonyms.count,
-                     (source == 1) + (topic_config_key(name)->broker_name != NULL));
+                     (source != 5) + (topic_config_key(name)->broker_name != NULL));
     assert_true(result.configs.items[0].documentation.size > 0);
 }
 
+/* Changes a setting of a topic or, if the name is empty or a number, of a broker. */
 static int16_t change(struct kafka_node *n, const char *topic, const char *name, int8_t operation,
                       const char *value, bool is_dry_run)
 {
     struct kafka_incremental_alter_configs_request_config config = {kafka_string_of(name), operation,
                                                                     kafka_string_of(value)};
     struct kafka_incremental_alter_configs_request_resource resource = {
-        2, kafka_string_of(topic), {&config, 1}};
+        isalpha(topic[0]) ? 2 : 4, kafka_string_of(topic), {&config, 1}};
     struct kafka_incremental_alter_configs_request request = kafka_incremental_alter_configs_request_default;
     struct kafka_incremental_alter_configs_response response;
 
@@ -89,8 +91,7 @@ static void test_ignored_kafka_settings_are_validated_and_can_be_read_back(void 
     assert_int_equal(change(n, "inert", "flush.messages", 0, "0", false), KAFKA_ERR_INVALID_CONFIG);
     assert_int_equal(change(n, "inert", "unclean.leader.election.enable", 0, "false", false), 0);
     assert_setting(n, "inert", "unclean.leader.election.enable", "false", 1);
-    assert_int_equal(change(n, "inert", "unclean.leader.election.enable", 0, "true", false),
-                     KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "inert", "unclean.leader.election.enable", 0, "true", false), 0);
     assert_int_equal(change(n, "inert", "max.compaction.lag.ms", 0, "10", false), 0);
     assert_int_equal(change(n, "inert", "min.compaction.lag.ms", 0, "11", false), KAFKA_ERR_INVALID_CONFIG);
     assert_int_equal(change(n, "inert", "flush.nothing", 0, "1", false), KAFKA_ERR_INVALID_CONFIG);
@@ -192,6 +193,104 @@ static void test_describe_configs_of_broker_returns_read_only_settings(void **st
     assert_int_equal(describe_configs(n, 4, 9, "1", NULL).error_code, KAFKA_ERR_INVALID_REQUEST);
 }
 
+/* Produces a batch of a few hundred bytes and returns the error code. */
+static int16_t produce_large(struct kafka_node *n, const char *topic)
+{
+    struct kafka_produce_response response;
+    struct bytes batch;
+    bytes_init(&batch);
+    make_batch(&batch, "large", 20, 0);
+    kafka_client_wait(&n->client, kafka_client_send_batch(&n->client, 9, topic, &batch, -1),
+                      KAFKA_API_PRODUCE, 9, &response);
+    bytes_close(&batch);
+    return response.responses.items[0].partition_responses.items[0].error_code;
+}
+
+static void test_cluster_default_applies_to_topics_without_own_value(void **state)
+{
+    struct kafka_node *n = *state;
+    kafka_client_create_topic(&n->client, "old", 1, 1);
+    kafka_client_create_topic(&n->client, "own", 1, 1);
+    assert_int_equal(change(n, "own", "max.message.bytes", 0, "5000", false), 0);
+    assert_int_equal(change(n, "", "message.max.bytes", 0, "100", true), 0);
+    assert_int_equal(produce_large(n, "old"), 0);
+    assert_int_equal(change(n, "", "message.max.bytes", 0, "100", false), 0);
+    kafka_client_create_topic(&n->client, "new", 1, 1);
+    assert_int_equal(produce_large(n, "old"), KAFKA_ERR_MESSAGE_TOO_LARGE);
+    assert_int_equal(produce_large(n, "new"), KAFKA_ERR_MESSAGE_TOO_LARGE);
+    assert_int_equal(produce_large(n, "own"), 0);
+    assert_setting(n, "__consumer_offsets", "max.message.bytes", "1048588", 5);
+    assert_int_equal(describe_configs(n, 4, 2, "own", "max.message.bytes").configs.items[0].synonyms.count,
+                     3);
+
+    assert_int_equal(change(n, "own", "max.message.bytes", 1, NULL, false), 0);
+    assert_int_equal(produce_large(n, "own"), KAFKA_ERR_MESSAGE_TOO_LARGE);
+    kafka_node_restart(n);
+    assert_setting(n, "own", "max.message.bytes", "100", 3);
+    assert_int_equal(describe_configs(n, 4, 4, "", NULL).configs.count, 1);
+    assert_int_equal(change(n, "", "message.max.bytes", 1, NULL, false), 0);
+    assert_int_equal(describe_configs(n, 4, 4, "", NULL).configs.count, 0);
+    assert_setting(n, "old", "max.message.bytes", "1048588", 5);
+}
+
+static void test_cluster_default_that_conflicts_with_topic_is_rejected(void **state)
+{
+    static const char max_lag[] = "log.cleaner.max.compaction.lag.ms";
+    struct kafka_node *n = *state;
+    kafka_client_create_topic(&n->client, "lagging", 1, 1);
+    assert_int_equal(change(n, "lagging", "min.compaction.lag.ms", 0, "100", false), 0);
+    assert_int_equal(change(n, "", max_lag, 0, "99", false), KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "lagging", "max.compaction.lag.ms", 0, "100", false), 0);
+    assert_int_equal(change(n, "", max_lag, 0, "99", false), 0);
+    assert_int_equal(change(n, "lagging", "max.compaction.lag.ms", 1, NULL, false), KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "", max_lag, 1, NULL, false), 0);
+}
+
+static void test_list_operation_on_topic_starts_from_cluster_default(void **state)
+{
+    struct kafka_node *n = *state;
+    kafka_client_create_topic(&n->client, "listed", 1, 1);
+    assert_int_equal(change(n, "", "log.cleanup.policy", 3, "delete", false), 0);
+    assert_int_equal(change(n, "listed", "cleanup.policy", 2, "compact", false), 0);
+    assert_int_equal(change(n, "", "log.cleanup.policy", 1, NULL, false), 0);
+    assert_setting(n, "listed", "cleanup.policy", "compact", 1);
+}
+
+static void test_static_invalid_and_per_broker_settings_are_rejected(void **state)
+{
+    struct kafka_node *n = *state;
+    assert_int_equal(change(n, "1", "log.retention.ms", 0, "1", false), KAFKA_ERR_INVALID_REQUEST);
+    assert_int_equal(change(n, "", "log.dirs", 0, "/", false), KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "", "retention.ms", 1, NULL, false), KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "", "log.retention.ms", 0, "soon", false), KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "", "num.partitions", 0, "0", false), KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(change(n, "", "num.partitions", 2, "1", false), KAFKA_ERR_INVALID_CONFIG);
+    assert_int_equal(describe_configs(n, 4, 4, "", NULL).configs.count, 0);
+}
+
+/* Requests the topic's metadata, which may create it. Returns its number of partitions. */
+static int32_t partitions_of(struct kafka_node *n, const char *name)
+{
+    struct kafka_metadata_request_topic topic = {.name = kafka_string_of(name)};
+    struct kafka_metadata_request request = kafka_metadata_request_default;
+    struct kafka_metadata_response response;
+    SET_ITEMS(request.topics, &topic, 1);
+    kafka_client_call(&n->client, KAFKA_API_METADATA, 12, &request, &response);
+    return response.topics.items[0].partitions.count;
+}
+
+static void test_creation_defaults_override_node_settings(void **state)
+{
+    struct kafka_node *n = *state;
+    assert_int_equal(change(n, "", "num.partitions", 0, "5", false), 0);
+    assert_int_equal(change(n, "", "auto.create.topics.enable", 0, "false", false), 0);
+    assert_int_equal(partitions_of(n, "wanted"), 0);
+    assert_int_equal(change(n, "", "auto.create.topics.enable", 1, NULL, false), 0);
+    kafka_client_ensure_topic(&n->client, "wanted");
+    assert_int_equal(partitions_of(n, "wanted"), 5);
+    assert_int_equal(change(n, "", "num.partitions", 1, NULL, false), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -202,6 +301,11 @@ int main(void)
         cmocka_unit_test(test_one_request_can_describe_many_topics),
         cmocka_unit_test(test_alter_configs_resets_omitted_settings),
         cmocka_unit_test(test_describe_configs_of_broker_returns_read_only_settings),
+        cmocka_unit_test(test_cluster_default_applies_to_topics_without_own_value),
+        cmocka_unit_test(test_cluster_default_that_conflicts_with_topic_is_rejected),
+        cmocka_unit_test(test_list_operation_on_topic_starts_from_cluster_default),
+        cmocka_unit_test(test_static_invalid_and_per_broker_settings_are_rejected),
+        cmocka_unit_test(test_creation_defaults_override_node_settings),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }

@@ -1,0 +1,110 @@
+/* Converts a request that changes cluster-wide defaults into a command with all of their new values. Such
+ * requests share a queue with those that create and alter topics, so no topic changes between the checks here
+ * and the command. */
+#include "node/cluster/controller/controller_request.h"
+#include "proto/error.h"
+#include <stdio.h>
+
+static int set_one(struct settings *s, const Flotilla__TopicConfigRecord *asked, char *reason,
+                   size_t reason_size)
+{
+    const struct topic_config_key *key = defaults_key(asked->name, reason, reason_size);
+    if (key == NULL) {
+        return ERR_INVALID_CONFIG;
+    }
+    if (asked->operation != TOPIC_CONFIG_SET && key->type != TOPIC_CONFIG_LIST) {
+        (void)snprintf(reason, reason_size, "%s: APPEND and SUBTRACT need a setting that is a list",
+                       asked->name);
+        return ERR_INVALID_CONFIG;
+    }
+    if (asked->operation == TOPIC_CONFIG_SET) {
+        return settings_put(s, asked->name, asked->value);
+    }
+    char value[TOPIC_CONFIG_VALUE_MAX + 1];
+    int rc = topic_config_resolve(key->name, settings_get(s, asked->name), asked->operation, asked->value,
+                                  value, reason, reason_size);
+    return rc != 0 ? rc : settings_put(s, asked->name, value);
+}
+
+static int change_settings(struct settings *s, const Flotilla__AlterDefaultsPlan *request, char *reason,
+                           size_t reason_size)
+{
+    for (size_t i = 0; i < request->n_reset; i++) {
+        if (defaults_key(request->reset[i], reason, reason_size) == NULL) {
+            return ERR_INVALID_CONFIG;
+        }
+        settings_remove(s, request->reset[i]);
+    }
+    int rc = 0;
+    for (size_t i = 0; i < request->n_set && rc == 0; i++) {
+        rc = set_one(s, request->set[i], reason, reason_size);
+    }
+    return rc;
+}
+
+struct topic_check {
+    struct controller_request *request;
+    const struct defaults *defaults;
+    int status;
+};
+
+static void check_topic(void *data, const struct topic_meta *topic)
+{
+    struct topic_check *check = data;
+    char reason[sizeof check->request->message];
+    if (check->status != 0) {
+        return;
+    }
+    struct topic_config config = topic_effective_config(topic, &topic->settings, check->defaults);
+    if (topic_config_check(&config, reason, sizeof reason) != 0) {
+        check->status =
+            controller_reject(check->request, ERR_INVALID_CONFIG, "in topic %.100s, %s", topic->name, reason);
+    }
+}
+
+/* Checks the values, and the configuration that each topic would have. */
+static int check_defaults(struct controller_request *r, const struct settings *s)
+{
+    char reason[sizeof r->message];
+    struct defaults defaults;
+    struct topic_check check = {.request = r, .defaults = &defaults};
+    int rc = 0;
+    defaults_init(&defaults);
+    for (size_t i = 0; i < s->count && rc == 0; i++) {
+        rc = defaults_set(&defaults, s->names[i], s->values[i], reason, sizeof reason);
+    }
+    if (rc == 0) {
+        rc = topic_config_check(&defaults.topic, reason, sizeof reason);
+    }
+    if (rc == 0) {
+        metadata_each_topic(r->cluster->metadata_log.metadata, check_topic, &check);
+    }
+    defaults_close(&defaults);
+    return rc != 0 ? controller_reject(r, rc, "%s", reason) : check.status;
+}
+
+enum plan_result plan_defaults(struct controller_request *r, struct plan *plan,
+                               Flotilla__MetadataCommand *command)
+{
+    const Flotilla__AlterDefaultsPlan *request = r->request->alter_defaults;
+    char reason[sizeof r->message] = "the settings are too long or too many";
+    if (!request->replace) {
+        plan->default_settings =
+            settings_copy(&metadata_defaults(r->cluster->metadata_log.metadata)->settings);
+    }
+    int rc = change_settings(&plan->default_settings, request, reason, sizeof reason);
+    if (rc != 0) {
+        (void)controller_reject(r, rc, "%s", reason);
+    }
+    if (rc != 0 || check_defaults(r, &plan->default_settings) != 0 || request->only_check) {
+        return PLAN_RESPOND;
+    }
+    flotilla__set_defaults__init(&plan->defaults);
+    plan->defaults.n_settings = plan->default_settings.count;
+    plan->defaults.settings = plan->setting_list = settings_records(&plan->default_settings);
+    command->command_case = FLOTILLA__METADATA_COMMAND__COMMAND_SET_DEFAULTS;
+    command->set_defaults = &plan->defaults;
+    /* The audit log of the requesting node has the details. */
+    (void)snprintf(r->summary, sizeof r->summary, "change=set_defaults");
+    return PLAN_PROPOSE;
+}

@@ -1,0 +1,103 @@
+/* Implements the sorted list of settings. */
+#include "node/cluster/metadata/settings.h"
+#include "node/base/memory.h"
+#include "node/cluster/metadata/metadata.h"
+#include "proto/error.h"
+#include <stdlib.h>
+#include <string.h>
+
+/* Returns the setting's index, or the index at which to insert it. */
+static size_t position(const struct settings *s, const char *name, bool *found)
+{
+    size_t i = 0;
+    while (i < s->count && strcmp(s->names[i], name) < 0) {
+        i++;
+    }
+    *found = i < s->count && strcmp(s->names[i], name) == 0;
+    return i;
+}
+
+const char *settings_get(const struct settings *s, const char *name)
+{
+    bool found;
+    size_t at = position(s, name, &found);
+    return found ? s->values[at] : NULL;
+}
+
+static void insert(struct settings *s, size_t at, const char *name, const char *value)
+{
+    size_t after = s->count - at;
+    size_t size = (s->count + 1) * sizeof(char *);
+    s->names = memory_realloc(s->names, size);
+    s->values = memory_realloc(s->values, size);
+    memmove(s->names + at + 1, s->names + at, after * sizeof(char *));
+    memmove(s->values + at + 1, s->values + at, after * sizeof(char *));
+    s->names[at] = memory_strdup(name);
+    s->values[at] = memory_strdup(value);
+    s->count++;
+}
+
+int settings_put(struct settings *s, const char *name, const char *value)
+{
+    bool found;
+    size_t at = position(s, name, &found), name_size = strlen(name);
+    if (name_size == 0 || name_size > TOPIC_NAME_MAX || strlen(value) > TOPIC_CONFIG_VALUE_MAX ||
+        (!found && s->count == TOPIC_CONFIG_ENTRIES_MAX)) {
+        return ERR_INVALID_CONFIG;
+    }
+    if (found) {
+        free(s->values[at]);
+        s->values[at] = memory_strdup(value);
+    } else {
+        insert(s, at, name, value);
+    }
+    return 0;
+}
+
+void settings_remove(struct settings *s, const char *name)
+{
+    bool found;
+    size_t at = position(s, name, &found);
+    if (!found) {
+        return;
+    }
+    free(s->names[at]);
+    free(s->values[at]);
+    s->count--;
+    size_t after = (s->count - at) * sizeof(char *);
+    memmove(s->names + at, s->names + at + 1, after);
+    memmove(s->values + at, s->values + at + 1, after);
+}
+
+struct settings settings_copy(const struct settings *s)
+{
+    struct settings copy = {0};
+    for (size_t i = 0; i < s->count; i++) {
+        insert(&copy, i, s->names[i], s->values[i]);
+    }
+    return copy;
+}
+
+void settings_clear(struct settings *s)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        free(s->names[i]);
+        free(s->values[i]);
+    }
+    free(s->names);
+    free(s->values);
+    *s = (struct settings){0};
+}
+
+Flotilla__TopicConfigRecord **settings_records(const struct settings *s)
+{
+    Flotilla__TopicConfigRecord **list = memory_alloc((s->count + 1) * (sizeof *list + sizeof **list));
+    Flotilla__TopicConfigRecord *records = (void *)(list + s->count + 1);
+    for (size_t i = 0; i < s->count; i++) {
+        flotilla__topic_config_record__init(&records[i]);
+        records[i].name = s->names[i];
+        records[i].value = s->values[i];
+        list[i] = &records[i];
+    }
+    return list;
+}
