@@ -73,6 +73,8 @@ const struct acl *accounts_rules(size_t *count)
         ALLOW("operator", CREATE, TOPIC, "churn"),
         ALLOW("operator", DELETE, TOPIC, "churn"),
         {ACL_CLUSTER, ACL_LITERAL, ACL_CLUSTER_NAME, "User:operator", ACL_WILDCARD, ACL_ALTER, ACL_ALLOW},
+        {ACL_CLUSTER, ACL_LITERAL, ACL_CLUSTER_NAME, "User:operator", ACL_WILDCARD, ACL_ALTER_CONFIGS,
+         ACL_ALLOW},
         ALLOW("operator", READ, TOPIC, "topic"),
         ALLOW("operator", WRITE, TOPIC, "topicq"),
         ALLOW("operator", ALL, QUEUE, "q"),
