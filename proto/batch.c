@@ -288,6 +288,37 @@ bool batch_gap_decode(const void *data, size_t size, struct batch_gap *gap)
            control.type == BATCH_CONTROL_GAP && batch_gap_of(&control, gap);
 }
 
+void batch_compact_encode(struct bytes *out, uint64_t index, uint64_t term, int64_t next_offset,
+                          const struct batch_compact *compact)
+{
+    unsigned char payload[32];
+    store_be64(payload, (uint64_t)compact->target_offset);
+    store_be64(payload + 8, (uint64_t)compact->horizon_offset);
+    store_be64(payload + 16, (uint64_t)compact->checkpoint_offset);
+    store_be64(payload + 24, (uint64_t)compact->time_ms);
+    const struct batch_control control = {.type = BATCH_CONTROL_COMPACT,
+                                          .index = index,
+                                          .term = term,
+                                          .next_offset = next_offset,
+                                          .payload = payload,
+                                          .payload_size = sizeof payload};
+    batch_control_encode(out, &control);
+}
+
+static bool batch_compact_decode(struct batch_control *control)
+{
+    struct batch_compact *c = &control->compact;
+
+    if (control->payload_size != 32)
+        return false;
+    *c = (struct batch_compact){.target_offset = (int64_t)load_be64(control->payload),
+                                .horizon_offset = (int64_t)load_be64(control->payload + 8),
+                                .checkpoint_offset = (int64_t)load_be64(control->payload + 16),
+                                .time_ms = (int64_t)load_be64(control->payload + 24)};
+    return c->horizon_offset >= 0 && c->horizon_offset <= c->target_offset && c->checkpoint_offset >= 0 &&
+           c->checkpoint_offset <= c->target_offset && c->target_offset <= control->next_offset;
+}
+
 static bool batch_control_header_ok(const struct batch_header *h)
 {
     return batch_is_control(h) && batch_codec_of(h) == BATCH_NONE && h->last_offset_delta == -1 &&
@@ -303,6 +334,8 @@ static bool batch_control_payload_ok(struct batch_control *control)
         return true;
     case BATCH_CONTROL_GAP:
         return batch_gap_of(control, &(struct batch_gap){0});
+    case BATCH_CONTROL_COMPACT:
+        return batch_compact_decode(control);
     case BATCH_CONTROL_START:
     case BATCH_CONTROL_EXPIRE_PRODUCERS:
         if (control->payload_size != sizeof control->offset)

@@ -31,8 +31,9 @@
  *        81    8 nextOffset            offset of the next data batch (equals baseOffset)
  *        89      payload               BARRIER, CHANGE: opaque libraft bytes. START: the offset (8) of the
  *                                      first record kept. EXPIRE_PRODUCERS: an offset (8); producers whose
- *                                      last batch begins below it expire. Both are at most nextOffset. STATE:
- * a state entry, which only the queue engine interprets.
+ *                                      last batch begins below it expire. Both are at most nextOffset.
+ *                                      STATE: a state entry, which only the queue engine interprets.
+ *                                      COMPACT: the four numbers (8 each) of struct batch_compact.
  *
  * Compaction leaves two kinds of batches behind. A thinned batch has lost some or all of its records but
  * keeps its range of offsets. A GAP replaces a run of entries of one term. Its index and nextOffset are those
@@ -55,6 +56,7 @@ enum {
     BATCH_CONTROL_BODY_SIZE = 28, /* Size of a control batch's body without its payload. */
     BATCH_COMMAND_SIZE = BATCH_HEADER_SIZE + BATCH_CONTROL_BODY_SIZE + 8,
     BATCH_GAP_SIZE = BATCH_HEADER_SIZE + BATCH_CONTROL_BODY_SIZE + 16,
+    BATCH_COMPACT_SIZE = BATCH_HEADER_SIZE + BATCH_CONTROL_BODY_SIZE + 32,
     /* The limit for a stored batch, and for its records after decompression. */
     BATCH_MAX_SIZE = 64 * 1024 * 1024,
     BATCH_NO_TIMESTAMP = -1,
@@ -171,6 +173,16 @@ void batch_seal(void *data, const struct batch_header *header);
 void batch_stamp(void *data, int64_t base_offset, int32_t leader_epoch);
 void batch_set_log_append_time(void *data, size_t size, int64_t timestamp_ms);
 
+/* The arguments of a COMPACT command. The target is at most nextOffset, and the other offsets are at most the
+ * target. */
+struct batch_compact {
+    int64_t target_offset;  /* Replicas keep only the latest record of each key below this offset. */
+    int64_t horizon_offset; /* Replicas remove the tombstones and markers below this offset. */
+    /* Every replica had compacted below this offset at the cluster time `time_ms`; 0 if there is no news. */
+    int64_t checkpoint_offset;
+    int64_t time_ms;
+};
+
 /* The decoded body of a control batch. */
 struct batch_control {
     enum batch_control_type type;
@@ -180,19 +192,23 @@ struct batch_control {
     const unsigned char *payload; /* Points into the batch. */
     size_t payload_size;
     int64_t offset; /* The argument of START or EXPIRE_PRODUCERS; set by batch_control_decode. */
+    struct batch_compact compact; /* The arguments of COMPACT; set by batch_control_decode. */
 };
 /* Returns true for the types that a leader proposes and the state machine applies. The other types store
  * libraft's own entries. */
 static inline bool batch_control_is_command(enum batch_control_type type)
 {
     return type == BATCH_CONTROL_START || type == BATCH_CONTROL_EXPIRE_PRODUCERS ||
-           type == BATCH_CONTROL_STATE;
+           type == BATCH_CONTROL_STATE || type == BATCH_CONTROL_COMPACT;
 }
 /* Appends a complete control batch to `out`. */
 void batch_control_encode(struct bytes *out, const struct batch_control *control);
 /* Appends a START or EXPIRE_PRODUCERS command, of BATCH_COMMAND_SIZE bytes, with its argument `offset`. */
 void batch_command_encode(struct bytes *out, enum batch_control_type type, uint64_t index, uint64_t term,
                           int64_t next_offset, int64_t offset);
+/* Appends a COMPACT command, of BATCH_COMPACT_SIZE bytes. */
+void batch_compact_encode(struct bytes *out, uint64_t index, uint64_t term, int64_t next_offset,
+                          const struct batch_compact *compact);
 /* Decodes a complete control batch whose CRC the caller has checked. Returns 0 or ERR_CORRUPT. */
 int batch_control_decode(const void *data, size_t size, struct batch_control *control);
 

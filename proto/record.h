@@ -1,4 +1,5 @@
-/* Parses one record within a batch. Private to batch*.c and queue/message.c. The encoding is:
+/* Parses one record within a batch. Private to batch*.c, queue/message.c and the cleaner's thinner.c. The
+ * encoding is:
  *
  *    length          varint   size of the remaining fields
  *    attributes      int8     unused

@@ -209,7 +209,23 @@ static int describe_request(struct flotilla_client *client, const char *topic, e
                               error_size);
 }
 
-static void partition_from_status(struct flotilla_partition_info *p, const Flotilla__PartitionStatus *m)
+static const struct flotilla_compaction_info *compaction_from_status(void *result,
+                                                                     const Flotilla__CompactionStatus *m)
+{
+    struct flotilla_compaction_info *info = client_result_alloc(result, sizeof(*info));
+
+    *info = (struct flotilla_compaction_info){.target_offset = m->target_offset,
+                                              .cleaned_offset = m->cleaned_offset,
+                                              .horizon_offset = m->horizon_offset,
+                                              .dirty_bytes = m->dirty_bytes,
+                                              .cleaning = m->cleaning,
+                                              .error = m->error,
+                                              .held_by = m->held_by};
+    return info;
+}
+
+static void partition_from_status(void *result, struct flotilla_partition_info *p,
+                                  const Flotilla__PartitionStatus *m)
 {
     p->index = m->index;
     p->leader_id = m->leader_id;
@@ -222,6 +238,7 @@ static void partition_from_status(struct flotilla_partition_info *p, const Floti
     p->high_watermark = m->high_watermark;
     p->end_offset = m->end_offset;
     p->size_bytes = m->log_start_offset >= 0 ? (int64_t)m->size_bytes : -1;
+    p->compaction = m->compaction != NULL ? compaction_from_status(result, m->compaction) : NULL;
 }
 
 static struct flotilla_partition_info **describe_fill(struct flotilla_topic_info *topic,
@@ -232,7 +249,7 @@ static struct flotilla_partition_info **describe_fill(struct flotilla_topic_info
 
     for (size_t i = 0; i < m->n_partitions; i++) {
         partitions[i] = client_result_alloc(topic, sizeof(**partitions));
-        partition_from_status(partitions[i], m->partitions[i]);
+        partition_from_status(topic, partitions[i], m->partitions[i]);
     }
     topic->name = m->name;
     copy_id(topic->id, &m->id);
@@ -268,7 +285,7 @@ static void describe_query_leaders(struct flotilla_client *client, struct flotil
         for (size_t j = 0; j < m->n_partitions && j < topic->partition_count; j++)
             if (m->partitions[j]->leader_id == leader && m->partitions[j]->log_start_offset >= 0 &&
                 m->partitions[j]->index == partitions[j]->index)
-                partition_from_status(partitions[j], m->partitions[j]);
+                partition_from_status(topic, partitions[j], m->partitions[j]);
     }
 }
 

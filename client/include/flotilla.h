@@ -612,6 +612,16 @@ struct flotilla_config_entry {
     const char *value;
     int is_default;
 };
+/* How far a partition of a topic with cleanup.policy=compact has been compacted. */
+struct flotilla_compaction_info {
+    int64_t target_offset;  /* Compaction is due below this offset. */
+    int64_t cleaned_offset; /* There is at most one record per key below this offset. */
+    int64_t horizon_offset; /* The tombstones below this offset have been removed. */
+    uint64_t dirty_bytes;   /* Estimated size of the records from cleaned_offset on. */
+    int cleaning;           /* Nonzero while a pass is running. */
+    int error;              /* The error of the last pass, or 0. */
+    uint32_t held_by;       /* A node whose replica is down or behind and so delays the horizon, or 0. */
+};
 struct flotilla_partition_info {
     uint32_t index;
     uint32_t leader_id; /* 0 while the partition has no leader. */
@@ -625,6 +635,8 @@ struct flotilla_partition_info {
     int64_t high_watermark;
     int64_t end_offset;
     int64_t size_bytes;
+    /* Only flotilla_topic_describe fills this. It is NULL if unknown, or if the topic is not compacted. */
+    const struct flotilla_compaction_info *compaction;
 };
 struct flotilla_topic_info {
     const char *name;

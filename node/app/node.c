@@ -482,6 +482,16 @@ static void abort_start(struct node *n)
         env_run_once(env, true);
 }
 
+static int start_cleaner(struct start *s)
+{
+    struct node *n = s->node;
+    n->cleaner = cleaner_create(&(struct cleaner_options){.broker = n->broker,
+                                                          .rpc = n->rpc,
+                                                          .check_ms = n->config.cleaner_check_ms,
+                                                          .memory_bytes = n->config.cleaner_memory_bytes});
+    return 0;
+}
+
 static void log_started(struct node *n)
 {
     char directory[1100];
@@ -498,10 +508,10 @@ int node_start(struct env *env, const struct node_config *config, struct node **
                size_t message_size)
 {
     static int (*const steps[])(struct start * s) = {
-        check_file_limit,  open_keyring, read_initial_users, open_data_dir, check_feature_level,
-        open_disk_reserve, divide_files, open_audit_log,     open_oauth,    listen_clients,
-        open_journal,      start_rpc,    start_consensus,    create_broker, create_transaction_host,
-        create_queue_host, start_cluster};
+        check_file_limit,  open_keyring,  read_initial_users, open_data_dir, check_feature_level,
+        open_disk_reserve, divide_files,  open_audit_log,     open_oauth,    listen_clients,
+        open_journal,      start_rpc,     start_consensus,    create_broker, create_transaction_host,
+        create_queue_host, start_cluster, start_cleaner};
     struct start s = {create(env, config), message, message_size};
     int rv = config_complete(&s.node->config, message, message_size);
     for (size_t i = 0; rv == 0 && i < sizeof(steps) / sizeof(steps[0]); i++)

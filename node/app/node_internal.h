@@ -9,6 +9,7 @@
 #include "node/frontend/common/file_budget.h"
 #include "node/frontend/common/server.h"
 #include "node/frontend/http/endpoints.h"
+#include "node/partition/cleaner/cleaner.h"
 #include "node/partition/partition.h"
 #include "node/security/audit.h"
 #include "node/security/keyring.h"
@@ -44,6 +45,7 @@ struct node {
     struct server server;
     bool server_open;
     struct consumer_lag consumer_lag;
+    struct cleaner *cleaner;
     struct listener_list listeners; /* The resolved listeners, with the ports in use. */
     struct endpoint advertised[LISTENERS_MAX];
     struct http *http[LISTENERS_MAX];

@@ -33,6 +33,8 @@ static void free_node(void *data)
         queue_host_destroy(n->service.queue_host);
     if (n->service.transaction_host != NULL)
         transaction_host_destroy(n->service.transaction_host);
+    if (n->cleaner != NULL)
+        cleaner_destroy(n->cleaner);
     initial_users_close(&n->initial_users);
     keyring_close(n->keyring);
     metrics_close(&n->metrics);
@@ -104,6 +106,8 @@ static void close_cluster(void *data)
     struct node *n = data;
     n->endpoints.service = NULL;
     consumer_lag_stop(&n->consumer_lag);
+    if (n->cleaner != NULL)
+        cleaner_stop(n->cleaner);
     if (n->serves_queues)
         queue_router_stop(n->service.queue_router);
     n->serves_queues = false;

@@ -130,6 +130,8 @@ struct node_config {
     uint64_t producer_state_bytes;
     uint64_t disk_reserve_bytes;
     uint64_t retention_check_ms;
+    uint64_t cleaner_check_ms;
+    uint64_t cleaner_memory_bytes;
     uint64_t scrub_interval_ms; /* 0 disables scrubbing. */
     uint64_t scrub_bytes_per_s;
     uint64_t group_initial_delay_ms;

@@ -235,6 +235,11 @@ static const struct setting table[] = {
     {"retention-check", SETTING_DURATION, FIELD(retention_check_ms), 100, DAY, "1min", NULL,
      "Interval at which leaders apply the retention limits and replicas delete the segments below the log "
      "start offset."},
+    {"cleaner-check", SETTING_DURATION, FIELD(cleaner_check_ms), 100, HOUR, "5s", NULL,
+     "Interval at which leaders decide whether to compact a partition, and replicas start to do so."},
+    {"cleaner-memory-bytes", SETTING_SIZE, FIELD(cleaner_memory_bytes), 64 * KIB, 64 * GIB, "96MiB", NULL,
+     "Limit on the memory for the keys of a compaction pass, which needs up to 45 bytes per key. A partition "
+     "with more new keys than fit takes several passes."},
     {"scrub-interval", SETTING_DURATION, FIELD(scrub_interval_ms), 0, 365 * DAY, "168h", NULL,
      "Interval at which the node verifies all stored records, to find and repair corruption in data that no "
      "client reads. The first scrub starts a tenth of the interval after startup. 0 disables scrubbing."},

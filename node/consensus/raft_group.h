@@ -27,6 +27,8 @@ struct raft_group_callbacks {
     /* Applies a committed command (raft_group_propose_command), in order with the data batches. NULL if the
      * state machine has no commands. */
     void (*command)(void *data, enum batch_control_type type, int64_t offset);
+    /* Applies a committed COMPACT command, in order with the data batches. May be NULL. */
+    void (*compact)(void *data, const struct batch_compact *command);
     /* Applies a committed state entry (raft_group_propose_state), in order with the data batches. `entry` is
      * valid during the call. NULL if the state machine has no state entries. */
     void (*state)(void *data, uint64_t index, const void *entry, size_t size);
@@ -112,6 +114,8 @@ uint64_t raft_group_term(const struct raft_group *g);
 uint64_t raft_group_commit_index(const struct raft_group *g);
 uint64_t raft_group_applied_index(const struct raft_group *g);
 uint64_t raft_group_snapshot_index(const struct raft_group *g);
+/* Returns the index of the newest snapshot that would survive a crash, or 0. */
+uint64_t raft_group_durable_snapshot_index(struct raft_group *g);
 size_t raft_group_inflight_bytes(const struct raft_group *g);
 uint32_t raft_group_leader(const struct raft_group *g); /* Returns 0 if the leader is unknown. */
 const uint32_t *raft_group_replicas(const struct raft_group *g, unsigned *count);
@@ -197,6 +201,10 @@ int raft_group_check_proposal(const struct raft_group *g, size_t size);
  * and the callback are those of raft_group_propose. */
 int raft_group_propose_command(struct raft_group *g, struct proposal *p, enum batch_control_type type,
                                int64_t offset, void (*cb)(struct proposal *p, int status));
+/* Proposes a COMPACT command, like raft_group_propose_command. Every replica rolls its active segment if that
+ * has records below the target, and takes a snapshot. */
+int raft_group_propose_compact(struct raft_group *g, struct proposal *p, const struct batch_compact *command,
+                               void (*cb)(struct proposal *p, int status));
 /* Proposes a state entry: a command with opaque content, which is copied. State entries record
  * acknowledgements, which must not wait behind new records, so they neither count as bytes in flight nor are
  * subject to that limit. The errors and the callback are otherwise those of raft_group_propose. An entry that

@@ -129,6 +129,14 @@ void raft_group_tick(struct raft_group *g)
     raft_group_advance(g);
 }
 
+void raft_group_await_record(struct raft_group *g, uint64_t sequence)
+{
+    if (sequence == 0)
+        return;
+    g->hard_sequence = sequence;
+    raft_group_wait_journal(g);
+}
+
 void raft_group_wait_journal(struct raft_group *g)
 {
     if (list_empty(&g->waiting))

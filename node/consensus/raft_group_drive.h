@@ -26,6 +26,9 @@ void raft_group_advance(struct raft_group *g);
 void raft_group_tick(struct raft_group *g);
 /* Requests one call of raft_group_journal_durable when the journal's durable position advances. */
 void raft_group_wait_journal(struct raft_group *g);
+/* Holds back appends and messages until the journal's newest record, at `sequence`, is durable. Does nothing
+ * if `sequence` is 0. */
+void raft_group_await_record(struct raft_group *g, uint64_t sequence);
 void raft_group_journal_durable(struct raft_group *g, uint64_t sequence);
 
 #endif

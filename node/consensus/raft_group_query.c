@@ -54,6 +54,11 @@ uint64_t raft_group_snapshot_index(const struct raft_group *g)
     return libraft_snapshot_index(g->libraft);
 }
 
+uint64_t raft_group_durable_snapshot_index(struct raft_group *g)
+{
+    return libraft_durable_snapshot_index(g->libraft);
+}
+
 size_t raft_group_inflight_bytes(const struct raft_group *g)
 {
     return g->proposals.inflight_bytes;

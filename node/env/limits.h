@@ -18,7 +18,8 @@
     X(METADATA_LOG, "metadata_log_trims")                                                                    \
     X(PRIVATE_LOG, "private_log_trims")                                                                      \
     X(SIDE_RUN, "side_runs_sealed")                                                                          \
-    X(OPEN_MESSAGES, "queue_states_full")
+    X(OPEN_MESSAGES, "queue_states_full")                                                                    \
+    X(KEY_MAP, "key_maps_full")
 
 enum scaled_limit {
 #define X(name, text) SCALED_LIMIT_##name,

@@ -4,6 +4,7 @@
 
 #include "node/base/hash.h"
 #include "node/base/log_limit.h"
+#include "node/partition/cleaner/replica.h"
 #include "node/partition/extension.h"
 #include "node/partition/metrics.h"
 #include "node/partition/partition.h"
@@ -76,6 +77,7 @@ struct partition {
     bool is_private;             /* The topic belongs to a queue, and keeps only the records that it holds. */
     struct env_timer trim_timer; /* Runs while a private partition applies entries. */
     uint64_t trim_checked_index; /* The applied index at the last check of a private partition. */
+    struct cleaner_replica cleaner;
     int64_t high_watermark;
     /* The high watermark at the time this replica last became the ready leader. */
     int64_t leader_start_offset;
@@ -193,6 +195,8 @@ void producers_expire_idle(struct partition *p);
 
 /* ---- retention.c ---- */
 
+/* Returns the offset below which the partition's queues need no record; at most the high watermark. */
+int64_t retention_held_offset(const struct partition *p);
 void retention_start(struct broker *b);
 void retention_stop(struct broker *b);
 /* Trims the log to the partition's start offset. A leader also proposes that offset if it is not committed

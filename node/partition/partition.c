@@ -132,6 +132,12 @@ static void on_command(void *data, enum batch_control_type type, int64_t offset)
     wake_later(p);
 }
 
+static void on_compact(void *data, const struct batch_compact *command)
+{
+    struct partition *p = data;
+    compaction_apply(&p->cleaner.state, command);
+}
+
 static void on_role_changed(void *data, enum raft_group_role role, uint64_t term, bool ready)
 {
     struct partition *p = data;
@@ -164,6 +170,8 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
         /* In a partition with only one replica, recovery may have truncated the log to below the start offset
          * (consensus/recovery/only_replica.c). */
         p->start_offset = next_offset;
+    compaction_truncate(&p->cleaner.state, next_offset);
+    cleaner_replica_cancel(&p->cleaner);
     wake_later(p);
     return 0;
 }
@@ -193,6 +201,7 @@ static void on_failed(void *data, int status, const char *message)
 static const struct raft_group_callbacks partition_group_callbacks = {
     .apply = on_apply,
     .command = on_command,
+    .compact = on_compact,
     .state = on_state,
     .before_append = on_before_append,
     .role_changed = on_role_changed,
@@ -235,6 +244,13 @@ static uint64_t segment_bytes(const struct partition *p)
 {
     uint64_t usual = p->config.segment_bytes;
     return p->is_private ? env_limit(p->broker->env, SCALED_LIMIT_PRIVATE_LOG, usual, 16 * 1024) : usual;
+}
+
+/* As in Kafka, a segment of a compacted topic rolls in time for max.compaction.lag.ms. */
+static uint64_t segment_ms(const struct partition *p)
+{
+    uint64_t lag_ms = (uint64_t)p->config.max_compaction_lag_ms;
+    return topic_config_compacts(&p->config) && lag_ms < p->config.segment_ms ? lag_ms : p->config.segment_ms;
 }
 
 void partition_destroy(struct partition *p)
@@ -280,7 +296,7 @@ int partition_open(struct partition *p, const struct partition_meta *meta, struc
         .replicas = meta->replicas,
         .replica_count = meta->replica_count,
         .segment_bytes = segment_bytes(p),
-        .segment_ms = p->config.segment_ms,
+        .segment_ms = segment_ms(p),
         .cache_bytes = b->options.cache_bytes,
         .campaign_immediately = start.campaign_immediately,
         .callbacks = &partition_group_callbacks,
@@ -301,7 +317,9 @@ void partition_configure(struct partition *p, const struct topic_config *config)
     if (p->machine != NULL)
         internal_topic_configure(p->broker->env, &p->config);
     if (partition_is_running(p))
-        log_configure(raft_group_log(p->group), segment_bytes(p), p->config.segment_ms);
+        log_configure(raft_group_log(p->group), segment_bytes(p), segment_ms(p));
+    if (!topic_config_compacts(&p->config))
+        cleaner_replica_cancel(&p->cleaner);
 }
 
 void partition_delete_below(struct partition *p, int64_t offset)
@@ -335,6 +353,7 @@ void partition_close(struct partition *p, void (*closed)(struct partition *p))
     env_task_cancel(p->broker->env, &p->wake);
     env_timer_stop(p->broker->env, &p->more_wakes);
     env_timer_stop(p->broker->env, &p->trim_timer);
+    cleaner_replica_cancel(&p->cleaner);
     if (p->machine != NULL)
         p->machine->leading(p->state, false, 0);
     report_role(p);

@@ -26,8 +26,7 @@ enum { PRIVATE_TRIM_MIN_BYTES = 1 << 20 };
 /* Longer than the journal delays a snapshot, so that each check can complete the previous one's trim. */
 static const uint64_t private_check_ns = 2 * NS_PER_S;
 
-/* Returns the offset below which the partition's queues need no record. */
-static int64_t held_offset(const struct partition *p)
+int64_t retention_held_offset(const struct partition *p)
 {
     int64_t held = p->extension != NULL ? p->extension->held_offset(p->extension_state) : INT64_MAX;
     return held < p->high_watermark ? held : p->high_watermark;
@@ -54,7 +53,7 @@ static int64_t wanted_start(const struct partition *p, int64_t oldest_ms)
     if (env_sabotaged(p->broker->env, SABOTAGE_RETENTION_TOO_EARLY))
         return p->high_watermark;
     const struct log *log = raft_group_log(p->group);
-    int64_t held = held_offset(p);
+    int64_t held = retention_held_offset(p);
     int64_t limit = log_retention_offset(log, p->config.retention_bytes, oldest_ms, held);
     if (held < p->high_watermark && p->config.retention_bytes >= 0) {
         int64_t by_size = log_retention_offset(log, p->config.retention_bytes, -1, p->high_watermark);
@@ -145,7 +144,7 @@ static void check_private(struct partition *p)
     p->trim_checked_index = applied_index;
     if (!is_idle)
         retention_note_change(p);
-    int64_t start = partition_start_offset(p), held = held_offset(p);
+    int64_t start = partition_start_offset(p), held = retention_held_offset(p);
     int64_t to = held > start ? held : start;
     bool is_full = raft_group_disk_is_full(p->group);
     trim(p, is_full ? to : start);

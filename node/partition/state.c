@@ -1,5 +1,5 @@
-/* Encodes and decodes the partition's snapshot state: the producer table, the log start offset, and the state
- * of the state machine or the extension. */
+/* Encodes and decodes the partition's snapshot state: the producer table, the log start offset, the progress
+ * of compaction, and the state of the state machine or the extension. */
 #include "node/partition/internal.h"
 
 #include "node/base/memory.h"
@@ -100,6 +100,8 @@ void partition_state_encode(const struct partition *p, struct bytes *out)
     state.max_expired_producer_id = producer_table_max_expired_id(p->producers);
     state.tracks_expired_producers = true;
     state.log_start_offset = p->start_offset;
+    struct compaction_encoder compaction;
+    state.compaction = compaction_encode(&p->cleaner.state, &compaction);
     state.application.data = application.data;
     state.application.len = application.size;
     state.queues.data = queues.data;
@@ -166,6 +168,8 @@ static int restore(struct partition *p, const Flotilla__PartitionState *state)
 {
     int status = state->log_start_offset >= 0 ? decode_producers(p, state) : ERR_CORRUPT;
     p->start_offset = state->log_start_offset;
+    if (status == 0)
+        status = compaction_decode(&p->cleaner.state, state->compaction);
     if (status == 0 && p->machine != NULL)
         status = p->machine->restore(p->state, state->application.data, state->application.len);
     if (status == 0 && p->extension != NULL)

@@ -1,6 +1,7 @@
 /* Implements the metadata view on top of the cluster module and the local replicas. */
 #include "node/service/metadata_view.h"
 #include "node/config/config.h"
+#include "node/partition/cleaner/cleaner.h"
 #include "node/partition/partition.h"
 #include "node/service/access/authorize.h"
 #include "node/storage/log/log.h"
@@ -209,6 +210,7 @@ bool view_local_replica(const struct service *s, const struct partition_meta *pa
                                   .high_watermark = partition_high_watermark(p),
                                   .end_offset = partition_end_offset(p),
                                   .size_bytes = log_size_bytes(raft_group_log(raft_group))};
+    view->is_compacted = cleaner_describe(p, &view->cleaner);
     return true;
 }
 

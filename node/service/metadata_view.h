@@ -16,6 +16,7 @@
 
 #include "node/cluster/health.h"
 #include "node/cluster/metadata/metadata.h"
+#include "node/partition/cleaner/cleaner_view.h"
 #include "node/service/service.h"
 
 /* Returns the metadata without any check. Frontends must not call it (tests/style/test_includes.sh). */
@@ -106,6 +107,8 @@ struct replica_view {
     int64_t high_watermark;
     int64_t end_offset;
     uint64_t size_bytes;
+    bool is_compacted;
+    struct cleaner_view cleaner; /* Valid if is_compacted. */
 };
 /* Describes this node's replica of the partition. Returns false if it has no open one. */
 bool view_local_replica(const struct service *s, const struct partition_meta *partition,

@@ -63,7 +63,7 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     snprintf(c->rack, sizeof(c->rack), CLUSTER_RACK_FORMAT, n->id);
     c->max_fetch_sessions = 2 * n->id; /* Some clients get no session. */
     c->shutdown_timeout_ms = 2000;
-    c->retention_check_ms = 200;
+    c->retention_check_ms = c->cleaner_check_ms = 200;
     c->disk_reserve_bytes = 256 * 1024; /* The reserve file of a simulated disk takes real memory. */
     c->scrub_interval_ms = 3000;
     c->inflight_bytes = options->inflight_bytes;

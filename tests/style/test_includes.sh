@@ -21,6 +21,7 @@ frontend_headers=(
     node/coordinator/native/engine_push.h
     node/coordinator/offsets/offset_commit.h
     node/coordinator/partition_set.h
+    node/partition/cleaner/cleaner_view.h
     node/partition/produce_req.h
     node/partition/transactions/claim.h
     node/partition/transactions/isolation.h

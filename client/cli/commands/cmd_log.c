@@ -71,6 +71,8 @@ static const char *control_name(const struct inspect_batch *b)
         return "expire-producers";
     case BATCH_CONTROL_GAP:
         return "gap";
+    case BATCH_CONTROL_COMPACT:
+        return "compact";
     case BATCH_CONTROL_STATE:
         return "state";
     default:

@@ -148,6 +148,30 @@ static json_t *topic_json(const struct flotilla_topic_info *topic)
                      partitions);
 }
 
+static const char *compaction_state(const struct flotilla_compaction_info *c)
+{
+    if (c->cleaning) {
+        return "cleaning";
+    }
+    if (c->error != 0) {
+        return "failed";
+    }
+    if (c->cleaned_offset < c->target_offset) {
+        return "due";
+    }
+    return c->held_by != 0 ? "held" : "idle";
+}
+
+static json_t *compaction_json(const struct flotilla_compaction_info *c)
+{
+    return json_pack("{s:s, s:I, s:I, s:I, s:I, s:s?, s:o}", "state", compaction_state(c), "target_offset",
+                     (json_int_t)c->target_offset, "cleaned_offset", (json_int_t)c->cleaned_offset,
+                     "horizon_offset", (json_int_t)c->horizon_offset, "dirty_bytes",
+                     (json_int_t)c->dirty_bytes, "error",
+                     c->error != 0 ? flotilla_error_name(c->error) : NULL, "held_by",
+                     c->held_by != 0 ? json_integer(c->held_by) : json_null());
+}
+
 static json_t *description_json(const struct flotilla_topic_info *topic)
 {
     json_t *root = topic_json(topic), *config = json_object();
@@ -159,6 +183,10 @@ static json_t *description_json(const struct flotilla_topic_info *topic)
                                          (json_int_t)p->log_start_offset, "high_watermark",
                                          (json_int_t)p->high_watermark, "end_offset",
                                          (json_int_t)p->end_offset, "size_bytes", (json_int_t)p->size_bytes));
+        if (p->compaction != NULL) {
+            json_object_set_new(json_array_get(json_object_get(root, "partitions"), i), "compaction",
+                                compaction_json(p->compaction));
+        }
     }
     for (size_t i = 0; i < topic->config_count; i++) {
         json_object_set_new(config, topic->config[i]->name, json_string(topic->config[i]->value));
@@ -228,6 +256,47 @@ static void offset_cell(struct cli_table *table, int64_t offset)
     cli_table_cell(table, offset >= 0 ? "%" PRId64 : "-", offset);
 }
 
+static void print_compaction_row(struct cli_table *table, uint32_t index,
+                                 const struct flotilla_compaction_info *c)
+{
+    const char *state = compaction_state(c);
+    char bytes[32];
+    cli_table_cell(table, "%" PRIu32, index);
+    offset_cell(table, c->horizon_offset);
+    offset_cell(table, c->cleaned_offset);
+    offset_cell(table, c->target_offset);
+    cli_table_cell(table, "%s", cli_bytes(bytes, sizeof(bytes), c->dirty_bytes));
+    if (strcmp(state, "failed") == 0) {
+        cli_table_cell(table, "failed: %s", flotilla_error_name(c->error));
+    } else if (strcmp(state, "held") == 0) {
+        cli_table_cell(table, "held by node %" PRIu32, c->held_by);
+    } else {
+        cli_table_cell(table, "%s", state);
+    }
+}
+
+/* Prints nothing unless the topic is compacted. */
+static void print_compaction(const struct flotilla_topic_info *topic)
+{
+    static const char *const headings[] = {"PARTITION", "HORIZON", "CLEANED",
+                                           "TARGET",    "DIRTY",   "COMPACTION"};
+    static const bool right[] = {true, true, true, true, true, false};
+    struct cli_table *table = cli_table_create(headings, right, 6);
+    bool has_rows = false;
+    for (size_t i = 0; i < topic->partition_count; i++) {
+        const struct flotilla_partition_info *p = topic->partitions[i];
+        if (p->compaction != NULL) {
+            print_compaction_row(table, p->index, p->compaction);
+            has_rows = true;
+        }
+    }
+    if (has_rows) {
+        cli_table_print(table, stdout);
+        putchar('\n');
+    }
+    cli_table_destroy(table);
+}
+
 static void print_description(const struct flotilla_topic_info *topic)
 {
     static const char *const headings[] = {"PARTITION", "LEADER", "EPOCH",          "REPLICAS",
@@ -252,6 +321,7 @@ static void print_description(const struct flotilla_topic_info *topic)
     cli_table_print(table, stdout);
     cli_table_destroy(table);
     putchar('\n');
+    print_compaction(topic);
     if (topic->config_count == 0) { /* Every topic has settings, so the node has withheld them. */
         puts("Showing the settings needs the right describe-configs on this topic.");
         return;

@@ -152,6 +152,21 @@ int raft_group_propose_command(struct raft_group *g, struct proposal *p, enum ba
     return 0;
 }
 
+int raft_group_propose_compact(struct raft_group *g, struct proposal *p, const struct batch_compact *command,
+                               void (*cb)(struct proposal *p, int status))
+{
+    struct bytes encoded;
+    int rv = raft_group_check_proposal(g, BATCH_COMPACT_SIZE);
+    if (rv != 0)
+        return rv;
+    assign_position(g, p, cb);
+    bytes_init(&encoded);
+    batch_compact_encode(&encoded, p->index, g->leader.term, p->base_offset, command);
+    add_to_batch(g, p, slice_copy(encoded.data, encoded.size), 0, encoded.size);
+    bytes_close(&encoded);
+    return 0;
+}
+
 int raft_group_propose_state(struct raft_group *g, struct proposal *p, const void *entry, size_t size,
                              void (*cb)(struct proposal *p, int status))
 {

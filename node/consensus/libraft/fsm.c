@@ -17,9 +17,9 @@ static void limit_memory(struct libraft *lr, size_t size)
         raft_set_snapshot_threshold(&lr->raft, 1);
 }
 
-/* Applies a command. START and EXPIRE_PRODUCERS also request a snapshot: they free disk space only once a
- * snapshot covers them, and an idle Raft group would otherwise never take one. State entries are as frequent
- * as data batches, and only count towards the next snapshot. */
+/* Applies a command. START, EXPIRE_PRODUCERS and COMPACT also request a snapshot: they free disk space only
+ * once a snapshot covers them, and an idle Raft group would otherwise never take one. State entries are as
+ * frequent as data batches, and only count towards the next snapshot. */
 static void apply_command(struct libraft *lr, const struct slice *bytes)
 {
     struct batch_control control;
@@ -31,8 +31,12 @@ static void apply_command(struct libraft *lr, const struct slice *bytes)
                                         control.payload_size);
         return;
     }
-    if (lr->group->callbacks->command)
+    if (control.type == BATCH_CONTROL_COMPACT) {
+        if (lr->group->callbacks->compact)
+            lr->group->callbacks->compact(lr->group->data, &control.compact);
+    } else if (lr->group->callbacks->command) {
         lr->group->callbacks->command(lr->group->data, control.type, control.offset);
+    }
     raft_set_snapshot_threshold(&lr->raft, 1); /* Requests a snapshot. */
 }
 

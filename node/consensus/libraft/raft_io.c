@@ -164,6 +164,7 @@ static void append_to_log(struct libraft *lr, struct append_op *op, const struct
         op->began_ns = env_clock_ns(lr->env);
         for (unsigned i = 0; i < n; i++)
             op->bytes += converted[i].bytes.size;
+        raft_group_await_record(lr->group, log_prepare_append(lr->group->log));
         /* A term must be durable in the journal before its entries are written to the log. */
         op->req.journal_sequence = lr->group->hard_sequence;
         op->req.drop_behind = lr->raft.state != RAFT_LEADER && !follower_reads_are_active(lr->group);

@@ -3,6 +3,7 @@
 #include "node/consensus/libraft/guards.h"
 #include "node/consensus/raft_group_internal.h"
 #include "node/env/limits.h"
+#include "node/env/sabotage.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +16,7 @@ struct catchup_append {
     struct log_append_req req;
     struct catchup *catchup; /* NULL after an abort. */
     size_t bytes;
+    bool is_first; /* The log had no records before. */
 };
 
 /* ---- scheduling: one chunk at a time, for the partition with the fewest spare replicas ---- */
@@ -215,6 +217,7 @@ static void on_append_durable(struct log_append_req *req, int status)
     struct catchup_append *append = container_of(req, struct catchup_append, req);
     struct catchup *u = append->catchup;
     uint64_t bytes = append->bytes;
+    bool is_first = append->is_first;
     free(append);
     if (!u)
         return;
@@ -223,6 +226,8 @@ static void on_append_durable(struct log_append_req *req, int status)
         catchup_abort(u->group, "the log failed");
         return;
     }
+    if (is_first)
+        log_inherit_cleaning(u->group->log, u->source);
     /* Schedule this catch-up first, so it is back in the queue before end_chunk lets the next one be
      * chosen. */
     advance_after(u, 0);
@@ -240,6 +245,8 @@ static void append_range(struct catchup *u, const struct log_entry *entries, uns
     if (u->next <= target_index(u))
         env_limit_exceeded(raft_group_env(u->group), SCALED_LIMIT_CATCHUP_CHUNK);
     u->group->consensus->counts.catchup_bytes += bytes;
+    append->is_first = !log_has_records(u->group->log);
+    raft_group_await_record(u->group, log_prepare_copy(u->group->log, u->source));
     append->req.journal_sequence = u->group->hard_sequence;
     append->req.drop_behind = true;
     log_append(u->group->log, &append->req, entries, n, on_append_durable);
@@ -313,6 +320,34 @@ static bool fit_to_snapshot(const struct catchup *u, struct log_entry *last)
     return fits;
 }
 
+/* Discards the log and continues at the given position. The discarded entries may have been acknowledged, so
+ * the replica is marked as corrupt until it has caught up. */
+static void start_over(struct catchup *u, uint64_t index, uint64_t previous_term, int64_t offset,
+                       const char *why)
+{
+    struct raft_group *g = u->group;
+    if (libraft_last_index(g->libraft) == 0) {
+        log_reset(g->log, index, previous_term, offset);
+        u->next = index;
+        end_chunk(u, 0);
+        queue_chunk(u);
+        return;
+    }
+    catchup_abort(g, why);
+    uint64_t last = libraft_last_index(g->libraft);
+    repair_note_end(g, libraft_term_at(g->libraft, last), last);
+    g->reload.discards_all = true;
+    g->reload.from_index = 1;
+    raft_group_wait_journal(g);
+    raft_group_advance(g);
+}
+
+static bool would_revive_keys(const struct catchup *u)
+{
+    return !log_can_copy(u->group->log, u->source) &&
+           !env_sabotaged(raft_group_env(u->group), SABOTAGE_HORIZON_BY_TIME);
+}
+
 /* Compares the entries that libraft already has, and appends the others. */
 static void take_entries(struct catchup *u, struct log_entry *entries, unsigned n, size_t bytes)
 {
@@ -329,6 +364,8 @@ static void take_entries(struct catchup *u, struct log_entry *entries, unsigned 
         advance(u);
     } else if (u->next <= libraft_last_index(g->libraft)) {
         roll_back(u, u->next);
+    } else if (would_revive_keys(u)) {
+        start_over(u, FIRST_INDEX, 0, 0, "the leader has removed tombstones that this replica needs");
     } else if (fit_to_log(u, entries + skip, n - skip)) {
         append_range(u, entries + skip, n - skip, bytes);
     } else {
@@ -355,33 +392,12 @@ static void take_payload(struct catchup *u, uint64_t first_index, const struct s
         free(entries);
 }
 
-/* Restarts from the leader's first entry, because retention has deleted the entries that this replica needs
- * next. The discarded entries may have been acknowledged, so the replica is marked as corrupt until it has
- * caught up. */
-static void start_over(struct catchup *u, const Flotilla__CatchupResponse *response)
-{
-    struct raft_group *g = u->group;
-    if (libraft_last_index(g->libraft) == 0) {
-        log_reset(g->log, response->first_index, response->first_term, response->first_offset);
-        u->next = response->first_index;
-        end_chunk(u, 0);
-        queue_chunk(u);
-        return;
-    }
-    catchup_abort(g, "the leader has deleted the requested range");
-    uint64_t last = libraft_last_index(g->libraft);
-    repair_note_end(g, libraft_term_at(g->libraft, last), last);
-    g->reload.discards_all = true;
-    g->reload.from_index = 1;
-    raft_group_wait_journal(g);
-    raft_group_advance(g);
-}
-
 static bool response_is_in_range(const struct catchup *u, const Flotilla__CatchupResponse *r)
 {
     uint64_t term_max = u->install.term + MESSAGE_TERM_JUMP_MAX;
     return r->error <= 0 && r->first_index <= MESSAGE_INDEX_MAX && r->first_term <= term_max &&
-           r->first_term <= MESSAGE_TERM_MAX && r->first_offset >= 0 && r->first_offset <= MESSAGE_OFFSET_MAX;
+           r->first_term <= MESSAGE_TERM_MAX && r->first_offset >= 0 &&
+           r->first_offset <= MESSAGE_OFFSET_MAX && r->cleaned_offset >= 0 && r->horizon_offset >= 0;
 }
 
 void catchup_receive_response(struct consensus *c, uint32_t from, const struct frame *frame)
@@ -398,10 +414,13 @@ void catchup_receive_response(struct consensus *c, uint32_t from, const struct f
         return; /* The catch-up was aborted already, or its deadline will abort it. */
     list_remove(&u->node);
     env_timer_stop(c->options.env, &u->timer);
+    u->source = (struct log_cleaning){.cleaned_offset = response->cleaned_offset,
+                                      .horizon_offset = response->horizon_offset};
     if (!response_is_in_range(u, response))
         reject_response(u, "catch-up response out of range");
     else if (response->error == ERR_NOT_FOUND && response->first_index > u->next)
-        start_over(u, response);
+        start_over(u, response->first_index, response->first_term, response->first_offset,
+                   "the leader has deleted the requested range");
     else if (response->error != 0 || response->first_index > u->next)
         catchup_abort(u->group, response->error ? error_name(response->error)
                                                 : "the response is for a different range");

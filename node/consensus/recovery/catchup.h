@@ -9,6 +9,7 @@
 #define CONSENSUS_RECOVERY_CATCHUP_H
 
 #include "node/consensus/consensus_internal.h"
+#include "node/storage/log/log_cleaning.h"
 
 /* Entries that a catch-up has appended to the log and that libraft does not know yet. They were never
  * acknowledged, so they are not loaded after a restart. Mirrors a record in the journal. */
@@ -31,6 +32,7 @@ struct catchup {
     uint64_t correlation;
     uint64_t next;                 /* The next index to request. */
     uint64_t bytes;                /* Bytes fetched so far. */
+    struct log_cleaning source;    /* The leader's progress of compaction, from its last response. */
     struct env_timer timer;        /* Fires for the next step, or at the response's deadline. */
     struct catchup_append *append; /* The append in flight, or NULL. It outlives an abort. */
 };

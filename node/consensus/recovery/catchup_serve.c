@@ -10,6 +10,8 @@ enum { MAX_CHUNK_BYTES = 8 << 20 };
 struct range_read {
     struct log_range_req req;
     struct consensus *consensus;
+    const struct log *log;
+    int64_t cleaned_offset; /* From before the read, which may still get a file that is being replaced. */
     uint32_t to;
     uint64_t correlation;
 };
@@ -34,6 +36,8 @@ static void on_range(struct log_range_req *req, int status)
     if (status == 0) {
         response.first_index = req->first_index;
         response.last_index = req->last_index;
+        response.cleaned_offset = s->cleaned_offset;
+        response.horizon_offset = log_cleaning(s->log).horizon_offset;
         response.first_term = req->previous_term;
         response.first_offset = req->first_offset;
     }
@@ -71,6 +75,8 @@ static int serve(struct raft_group *g, uint32_t from, uint64_t correlation,
         return ERR_INVALID_ARGUMENT;
     struct range_read *s = memory_zalloc(sizeof *s);
     s->consensus = g->consensus;
+    s->log = g->log;
+    s->cleaned_offset = log_cleaning(g->log).cleaned_offset;
     s->to = from;
     s->correlation = correlation;
     bool gone = request->from_index < first;

@@ -500,6 +500,20 @@ uint64_t journal_put_mark(struct journal *j, uint64_t raft_group_id, enum journa
     return journal_put_numbers(j, JOURNAL_MARK, raft_group_id, mark, 0, 8, false);
 }
 
+uint64_t journal_put_cleaning(struct journal *j, uint64_t raft_group_id, struct log_cleaning cleaning)
+{
+    unsigned char payload[JOURNAL_CLEANING_SIZE];
+
+    journal_cleaning_encode(payload, cleaning);
+    struct journal_record record = {JOURNAL_CLEANING,
+                                    raft_group_id,
+                                    payload,
+                                    sizeof payload,
+                                    {(uint64_t)cleaning.cleaned_offset, (uint64_t)cleaning.horizon_offset,
+                                     (uint64_t)cleaning.purged_offset}};
+    return journal_put(j, &record, false);
+}
+
 uint64_t journal_delete_group(struct journal *j, uint64_t raft_group_id)
 {
     struct journal_record record = {JOURNAL_DELETE, raft_group_id, NULL, 0, {0}};

@@ -56,6 +56,16 @@ enum journal_mark {
     JOURNAL_MARK_RECOVER = 3,
 };
 
+/* The progress of compaction in a log (log_cleaning.h). All offsets are 0 in a log that was never compacted.
+ * They can lie beyond the end of a log that has been truncated or is being copied, and then describe the part
+ * that exists. */
+struct log_cleaning {
+    /* The log has no record that a record below this offset supersedes, and no aborted record below it. */
+    int64_t cleaned_offset;
+    int64_t horizon_offset; /* Tombstones and markers below this offset may be missing. */
+    int64_t purged_offset;  /* Their removal is complete below this offset. */
+};
+
 /* The journal's state for one Raft group. All fields are zero or empty for an unknown group. */
 struct journal_group {
     uint64_t term;
@@ -82,6 +92,7 @@ struct journal_group {
     uint64_t commit_index;
     uint64_t commit_term;
     enum journal_mark mark;
+    struct log_cleaning cleaning;
     /* A packed SnapshotRecord, owned by the journal and valid until the next put for the group. */
     struct slice snapshot;
 };
@@ -114,6 +125,7 @@ uint64_t journal_put_corrupt_frozen(struct journal *j, uint64_t raft_group_id, u
 uint64_t journal_put_fetched(struct journal *j, uint64_t raft_group_id, uint64_t from, uint64_t after_term);
 void journal_put_commit_lazy(struct journal *j, uint64_t raft_group_id, uint64_t index, uint64_t term);
 uint64_t journal_put_mark(struct journal *j, uint64_t raft_group_id, enum journal_mark mark);
+uint64_t journal_put_cleaning(struct journal *j, uint64_t raft_group_id, struct log_cleaning cleaning);
 uint64_t journal_delete_group(struct journal *j,
                               uint64_t raft_group_id); /* Deletes all state of the group. */
 uint64_t journal_durable(const struct journal *j);

@@ -78,6 +78,15 @@ static int journal_record_numbers(struct journal_record *record)
         record->numbers[1] = record->payload_size == JOURNAL_KNOWN_END_SIZE ? load_be64(p + 1) : 0;
         record->numbers[2] = record->payload_size == JOURNAL_KNOWN_END_SIZE ? load_be64(p + 9) : 0;
         return 1;
+    case JOURNAL_CLEANING:
+        if (record->payload_size != JOURNAL_CLEANING_SIZE)
+            return ERR_CORRUPT;
+        for (unsigned i = 0; i < 3; i++) {
+            record->numbers[i] = load_be64(p + 8 * i);
+            if (record->numbers[i] > INT64_MAX)
+                return ERR_CORRUPT;
+        }
+        return 1;
     case JOURNAL_SNAPSHOT:
     case JOURNAL_DELETE:
         return 1;

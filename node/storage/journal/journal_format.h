@@ -37,7 +37,10 @@ enum journal_record_type {
     JOURNAL_FETCHED = 6,
     JOURNAL_COMMIT = 7, /* Payload: index and term. Since version 5. */
     JOURNAL_MARK = 8,   /* Payload: enum journal_mark as u64. Since version 5. */
+    /* Payload: the three offsets of struct log_cleaning. Written only from feature level 5 on. */
+    JOURNAL_CLEANING = 9,
 };
+enum { JOURNAL_CLEANING_SIZE = 24 };
 
 struct journal_record {
     enum journal_record_type type;

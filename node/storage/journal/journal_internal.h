@@ -73,6 +73,7 @@ void journal_apply(struct journal *j, const struct journal_record *record);
  * NULL if all are done. */
 const struct journal_entry *journal_encode_groups(const struct journal_entry *e, size_t enough,
                                                   struct bytes *out);
+void journal_cleaning_encode(unsigned char payload[JOURNAL_CLEANING_SIZE], struct log_cleaning cleaning);
 void journal_free_state(struct journal *j);
 
 /* ---- journal_open.c ---- */

@@ -4,8 +4,11 @@
 #include <stdlib.h>
 
 /* The maximum size of one group in a compacted file, excluding its snapshot payload. The records are hard
- * state, snapshot, durable index, corrupt, fetched, commit and mark. */
-enum { GROUP_BYTES = JOURNAL_RECORD_HEADER_SIZE * 7 + 16 + 8 + JOURNAL_KNOWN_END_SIZE + 16 + 16 + 8 };
+ * state, snapshot, durable index, corrupt, fetched, commit, mark and cleaning. */
+enum {
+    GROUP_BYTES =
+        JOURNAL_RECORD_HEADER_SIZE * 8 + 16 + 8 + JOURNAL_KNOWN_END_SIZE + 16 + 16 + 8 + JOURNAL_CLEANING_SIZE
+};
 
 static struct journal_entry *journal_find(const struct journal *j, uint64_t raft_group_id)
 {
@@ -81,6 +84,10 @@ void journal_apply(struct journal *j, const struct journal_record *record)
     case JOURNAL_MARK:
         e->state.mark = (enum journal_mark)record->numbers[0];
         break;
+    case JOURNAL_CLEANING:
+        e->state.cleaning = (struct log_cleaning){(int64_t)record->numbers[0], (int64_t)record->numbers[1],
+                                                  (int64_t)record->numbers[2]};
+        break;
     case JOURNAL_DELETE:
         journal_drop(j, e);
         break;
@@ -98,9 +105,16 @@ static unsigned char corruption_flags(const struct journal_group *state)
     return (unsigned char)flags;
 }
 
+void journal_cleaning_encode(unsigned char payload[JOURNAL_CLEANING_SIZE], struct log_cleaning cleaning)
+{
+    store_be64(payload, (uint64_t)cleaning.cleaned_offset);
+    store_be64(payload + 8, (uint64_t)cleaning.horizon_offset);
+    store_be64(payload + 16, (uint64_t)cleaning.purged_offset);
+}
+
 static void encode_group(struct bytes *out, const struct journal_entry *e)
 {
-    unsigned char numbers[JOURNAL_KNOWN_END_SIZE];
+    unsigned char numbers[JOURNAL_CLEANING_SIZE];
 
     store_be64(numbers, e->state.term);
     store_be64(numbers + 8, e->state.vote);
@@ -127,6 +141,9 @@ static void encode_group(struct bytes *out, const struct journal_entry *e)
     store_be64(numbers, e->state.mark);
     if (e->state.mark != JOURNAL_MARK_NONE)
         journal_record_encode(out, JOURNAL_MARK, e->raft_group_id, numbers, 8);
+    journal_cleaning_encode(numbers, e->state.cleaning);
+    if (e->state.cleaning.cleaned_offset != 0 || e->state.cleaning.horizon_offset != 0)
+        journal_record_encode(out, JOURNAL_CLEANING, e->raft_group_id, numbers, JOURNAL_CLEANING_SIZE);
 }
 
 const struct journal_entry *journal_encode_groups(const struct journal_entry *e, size_t enough,

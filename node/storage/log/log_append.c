@@ -49,13 +49,25 @@ static bool log_batch_deletes_all(const struct log *log, const struct segment *s
            control.type == BATCH_CONTROL_START && control.offset >= log->end.offset;
 }
 
+/* Returns true if the batch orders the compaction of records in the segment. Only sealed segments can be
+ * rewritten. */
+static bool log_batch_compacts(const struct segment *s, const struct slice *batch)
+{
+    struct batch_control control;
+
+    return batch->size == BATCH_COMPACT_SIZE &&
+           batch_control_decode(batch->data, batch->size, &control) == 0 &&
+           control.type == BATCH_CONTROL_COMPACT && control.compact.target_offset > s->header.base_offset;
+}
+
 static bool log_must_roll(const struct log *log, const struct segment *s, const struct slice *batch)
 {
     if (s == NULL)
         return true;
     if (segment_is_empty(s))
         return false;
-    if (s->end.position + batch->size > log->options.segment_bytes || log_batch_deletes_all(log, s, batch))
+    if (s->end.position + batch->size > log->options.segment_bytes || log_batch_deletes_all(log, s, batch) ||
+        log_batch_compacts(s, batch))
         return true;
     /* The local clock is good enough here, because rolling deletes nothing. The age is an absolute
      * difference: otherwise a segment created while the clock was set too far ahead would not be rolled for a

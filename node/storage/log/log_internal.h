@@ -52,6 +52,8 @@ struct log {
     uint64_t recorded_durable_index;
     struct env_timer durable_index_timer;
 
+    struct log_cleaning cleaning; /* A copy of the journal's record. */
+
     /* Failure handling. */
     int status; /* 0, or the error that failed the log. */
     bool no_space;

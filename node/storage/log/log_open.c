@@ -24,6 +24,7 @@ static size_t log_max_batch(const struct log_options *options)
 static struct log *log_create(struct opening *o)
 {
     struct log *log = memory_zalloc(sizeof(*log));
+    struct journal_group recorded = {0};
     const struct segment *oldest;
 
     log->options = o->options;
@@ -43,6 +44,9 @@ static struct log *log_create(struct opening *o)
     log->marker_valid = o->recovery.marker_valid;
     log->directory_missing = o->recovery.directory_missing;
     log->recorded_durable_index = o->recovery.recorded_durable_index;
+    if (o->options.journal != NULL)
+        journal_get(o->options.journal, o->options.raft_group_id, &recorded);
+    log->cleaning = recorded.cleaning;
     return log;
 }
 

@@ -168,6 +168,23 @@ void native_describe_defaults(struct request *r)
         request_fail(r, ERR_TOO_LARGE, NULL);
 }
 
+static bool fill_compaction(struct request *r, const struct cleaner_view *view,
+                            Flotilla__PartitionStatus *status)
+{
+    Flotilla__CompactionStatus *m = status->compaction = request_array(r, 1, sizeof(*m));
+    if (m == NULL)
+        return false;
+    flotilla__compaction_status__init(m);
+    m->target_offset = view->target_offset;
+    m->cleaned_offset = view->cleaned_offset;
+    m->horizon_offset = view->horizon_offset;
+    m->dirty_bytes = view->dirty_bytes;
+    m->cleaning = view->is_cleaning;
+    m->error = view->status;
+    m->held_by = view->held_by;
+    return true;
+}
+
 static Flotilla__PartitionStatus *partition_status(struct request *r, const struct partition_meta *meta,
                                                    bool with_replica)
 {
@@ -193,7 +210,7 @@ static Flotilla__PartitionStatus *partition_status(struct request *r, const stru
     status->high_watermark = replica.high_watermark;
     status->end_offset = replica.end_offset;
     status->size_bytes = replica.size_bytes;
-    return status;
+    return !replica.is_compacted || fill_compaction(r, &replica.cleaner, status) ? status : NULL;
 }
 
 static bool fill_partitions(struct request *r, const struct topic_meta *topic,

@@ -1,0 +1,44 @@
+/* One pass of the cleaner over one replica. It reads the dirty records to learn their keys, rewrites the log
+ * from its start, and records the new progress (storage/log/log_cleaning.h). If the key map fills up, the
+ * pass ends below the target, and the next pass continues from there.
+ *
+ * The progress advances only after the rewrite is durable. A pass that fails or is interrupted by a crash has
+ * removed only records that its repetition would remove too. */
+#ifndef PARTITION_CLEANER_PASS_H
+#define PARTITION_CLEANER_PASS_H
+
+#include "node/partition/cleaner/filter.h"
+#include "node/partition/partition.h"
+#include "node/storage/log/log_cleaning.h"
+
+struct pass {
+    void *data;
+    /* Read-only. */
+    struct partition *partition;
+    struct log_cleaning progress; /* The log's progress, as the pass has found or last set it. */
+    uint64_t scanned_bytes;
+    size_t map_bytes;
+    struct log_rewrite_req rewrite;
+    struct filter filter; /* Belongs to a worker until the callback. */
+
+    void (*cb)(struct pass *pass, int status); /* private from here */
+    enum { PASS_WORKING, PASS_THROTTLED, PASS_JOURNALING, PASS_REWRITING } phase;
+    bool is_canceled;
+    int64_t next_offset; /* The next offset to scan. */
+    struct throttle_req permit;
+    struct log_read_req read;
+    struct env_work job;
+    struct journal_wait journal_wait;
+    struct env_task task;
+};
+
+/* Returns true if the replica lags behind its partition's target or horizon, and a pass can start. */
+bool pass_is_due(const struct partition *p);
+/* Starts a pass that is due, and holds a reference to the partition. `cb` runs exactly once, never from
+ * inside this call, with 0, ERR_CANCELED if the replica has closed or changed, or another error. It must call
+ * pass_close. */
+void pass_start(struct pass *pass, struct partition *p, size_t map_limit_bytes,
+                void (*cb)(struct pass *pass, int status));
+void pass_close(struct pass *pass);
+
+#endif

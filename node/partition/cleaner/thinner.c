@@ -1,0 +1,109 @@
+/* Copies some of a batch's records into a new batch (see thinner.h). */
+#include "node/partition/cleaner/thinner.h"
+
+#include "proto/codec.h"
+#include "proto/error.h"
+#include "proto/record.h"
+
+static bool records_are_valid(const struct batch_header *header, struct reader records)
+{
+    int64_t last_delta = -1;
+    for (int32_t i = 0; i < header->record_count; i++) {
+        struct record_fields f;
+        if (!record_read(&records, &f) || f.offset_delta <= last_delta ||
+            f.offset_delta > header->last_offset_delta)
+            return false;
+        last_delta = f.offset_delta;
+    }
+    return reader_left(&records) == 0;
+}
+
+int thinner_start(struct thinner *t, const struct batch_header *header, const void *batch)
+{
+    const unsigned char *records = (const unsigned char *)batch + BATCH_HEADER_SIZE;
+    size_t size = header->size - BATCH_HEADER_SIZE;
+    if (batch_codec_of(header) != BATCH_NONE) {
+        bytes_clear(&t->uncompressed);
+        int status =
+            codec_decompress(batch_codec_of(header), records, size, BATCH_MAX_SIZE, &t->uncompressed, NULL);
+        if (status != 0)
+            return status == ERR_OUT_OF_MEMORY ? status : ERR_CORRUPT;
+        records = t->uncompressed.data;
+        size = t->uncompressed.size;
+    }
+    t->header = *header;
+    reader_init(&t->unread, records, size);
+    bytes_clear(&t->kept);
+    t->kept_count = 0;
+    t->kept_max_timestamp_ms = BATCH_NO_TIMESTAMP;
+    return records_are_valid(header, t->unread) ? 0 : ERR_CORRUPT;
+}
+
+bool thinner_next(struct thinner *t, struct record *record)
+{
+    struct record_fields f;
+    t->current = t->unread.at;
+    if (reader_left(&t->unread) == 0 || !record_read(&t->unread, &f))
+        return false;
+    t->current_timestamp_ms = record_create_time(&t->header, &f);
+    *record = (struct record){.offset = t->header.base_offset + f.offset_delta,
+                              .key = f.key,
+                              .key_size = f.key_size,
+                              .value = f.value,
+                              .value_size = f.value_size};
+    return true;
+}
+
+void thinner_keep(struct thinner *t)
+{
+    bytes_append(&t->kept, t->current, (size_t)(t->unread.at - t->current));
+    t->kept_count++;
+    if (t->current_timestamp_ms > t->kept_max_timestamp_ms)
+        t->kept_max_timestamp_ms = t->current_timestamp_ms;
+}
+
+static int append_records(struct thinner *t, int level, struct bytes *out)
+{
+    enum batch_codec codec = batch_codec_of(&t->header);
+    if (codec == BATCH_NONE) {
+        bytes_append(out, t->kept.data, t->kept.size);
+        return 0;
+    }
+    if (t->encoder == NULL)
+        t->encoder = codec_encoder_create();
+    return codec_compress(t->encoder, codec, level, t->kept.data, t->kept.size, out);
+}
+
+int thinner_finish(struct thinner *t, int level, struct bytes *out)
+{
+    bytes_extend(out, BATCH_HEADER_SIZE);
+    int status = append_records(t, level, out);
+    if (status != 0 || out->size > BATCH_MAX_SIZE)
+        return status != 0 ? status : ERR_TOO_LARGE;
+    struct batch_header header = t->header;
+    header.size = (uint32_t)out->size;
+    header.record_count = t->kept_count;
+    /* A search by timestamp expects a record with the batch's maximum timestamp. */
+    if (!batch_is_log_append_time(&header))
+        header.max_timestamp_ms = t->kept_max_timestamp_ms;
+    batch_seal(out->data, &header);
+    return 0;
+}
+
+void thinner_encode_empty(const struct batch_header *header, struct bytes *out)
+{
+    struct batch_header empty = *header;
+    empty.size = BATCH_HEADER_SIZE;
+    empty.attributes = (uint16_t)(header->attributes - batch_codec_of(header));
+    empty.record_count = 0;
+    empty.base_timestamp_ms = empty.max_timestamp_ms = BATCH_NO_TIMESTAMP;
+    batch_seal(bytes_extend(out, BATCH_HEADER_SIZE), &empty);
+}
+
+void thinner_close(struct thinner *t)
+{
+    bytes_close(&t->uncompressed);
+    bytes_close(&t->kept);
+    codec_encoder_destroy(t->encoder);
+    *t = (struct thinner){0};
+}

@@ -1,0 +1,38 @@
+/* Reads the records of a batch, and builds a copy of the batch that has only some of them. The copy keeps the
+ * base offset, the last offset delta, the leader epoch, the producer's fields and the codec. Its records are
+ * copied byte for byte, so their offsets and timestamps stay the same.
+ *
+ * A zeroed thinner is ready for use, and reuses its buffers from batch to batch. It belongs to one thread at
+ * a time, which may be a worker. */
+#ifndef PARTITION_CLEANER_THINNER_H
+#define PARTITION_CLEANER_THINNER_H
+
+#include "proto/batch.h"
+
+struct thinner {
+    int32_t kept_count;         /* Read-only: number of records kept so far. */
+    struct batch_header header; /* private from here */
+    struct bytes uncompressed;
+    struct reader unread;
+    const unsigned char *current; /* Start of the record that was read last. */
+    int64_t current_timestamp_ms;
+    struct bytes kept;
+    int64_t kept_max_timestamp_ms;
+    struct codec_encoder *encoder;
+};
+
+/* Starts on a complete batch, which must stay valid until thinner_finish. Returns 0, ERR_OUT_OF_MEMORY, or
+ * ERR_CORRUPT if any of its records cannot be decoded or they exceed BATCH_MAX_SIZE. */
+int thinner_start(struct thinner *t, const struct batch_header *header, const void *batch);
+/* Reads the next record, without its timestamp and headers. Returns false at the end of the batch. */
+bool thinner_next(struct thinner *t, struct record *record);
+/* Adds the record that was read last to the copy. */
+void thinner_keep(struct thinner *t);
+/* Appends the sealed copy to the empty `out`. `level` is as for codec_compress. Returns 0, ERR_OUT_OF_MEMORY,
+ * or ERR_TOO_LARGE if the copy compresses so much worse that it exceeds BATCH_MAX_SIZE. */
+int thinner_finish(struct thinner *t, int level, struct bytes *out);
+/* Appends a sealed copy without any records to the empty `out`. */
+void thinner_encode_empty(const struct batch_header *header, struct bytes *out);
+void thinner_close(struct thinner *t);
+
+#endif
