@@ -140,11 +140,12 @@ void engine_leave(struct engine *e, const char *group, const char *member_id, co
  * completes inside the call. `mixed` is as in struct engine_join. Returns true if engine_run has work to do.
  * A poll can fail with:
  *
- * - ERR_UNKNOWN_GROUP or ERR_UNKNOWN_MEMBER, unless it is a join.
+ * - ERR_UNKNOWN_MEMBER, also if the group does not exist.
  * - ERR_FENCED_EPOCH if the epoch does not belong to the member's current membership.
  * - ERR_FENCED_MEMBER if another member has taken over the instance id.
  * - ERR_INSTANCE_IN_USE if a join names the instance id of a member that has not stepped away.
  * - ERR_INVALID_PATTERN if the regular expression is too complex for the name of some topic.
+ * - ERR_COORDINATOR_LOADING if the engine needs the member to repeat all fields.
  * - The errors of engine_join. */
 bool engine_poll(struct engine *e, const char *group, struct engine_poll *poll, bool mixed,
                  struct engine_time time);

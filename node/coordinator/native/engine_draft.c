@@ -237,8 +237,6 @@ static int check_poll(struct draft *d, const struct draft_member *m, const struc
     const struct engine_poll *poll = event->poll;
     if (event->mixed)
         return ERR_MIXED_PROTOCOLS;
-    if (d->previous == NULL && d->count == 0)
-        return ERR_UNKNOWN_GROUP;
     const struct draft_member *named =
         poll->instance_id != NULL ? draft_find_instance(d, poll->instance_id) : m;
     if (named != NULL && named != m)

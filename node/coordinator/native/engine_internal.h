@@ -19,12 +19,12 @@ enum {
 
 /* The coordinator's knowledge of a member that polls; see engine_poll.c. */
 struct poller {
-    struct partition_set sent; /* The assignment in the last response that had one. */
-    int64_t sent_epoch;
+    struct partition_set sent;     /* The assignment in the last response that had one. */
+    int64_t sent_epoch;            /* The epoch with which `sent` was first sent. */
     struct partition_set may_hold; /* The partitions that the member may be reading, or may start to read. */
     struct partition_set report;   /* The partitions that the member last reported as owned. */
-    bool has_report;
-    int64_t seen_epoch; /* The highest epoch in the member's heartbeats. */
+    bool lacks_report;             /* True if only an earlier coordinator has received a report. */
+    int64_t seen_epoch;            /* The highest epoch in the member's heartbeats. */
 };
 
 /* The volatile state of a member, which only the current coordinator has. */

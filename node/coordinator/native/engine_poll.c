@@ -16,6 +16,7 @@
 
 void poller_load(struct poller *p, const struct member_share *share)
 {
+    p->lacks_report = true;
     p->sent_epoch = share->epoch;
     partition_set_copy(&p->sent, &share->assigned);
     partition_set_copy(&p->may_hold, &share->assigned);
@@ -45,27 +46,28 @@ static void store_report(struct poller *p, const struct member_share *share,
     partition_set_common(&share->revoking, owned, &revoking);
     partition_set_add(&p->report, &revoking);
     partition_set_close(&revoking);
-    p->has_report = true;
+    p->lacks_report = false;
 }
 
 static void accept_report(struct poller *p, int64_t epoch)
 {
+    /* Until the last assignment has reached the member, it may take up any earlier one. */
+    if (epoch < p->sent_epoch)
+        return;
     partition_set_close(&p->may_hold);
     partition_set_copy(&p->may_hold, &p->report);
-    /* The member may still be taking up the last assignment. An older epoch shows that it never arrived. */
-    if (epoch >= p->sent_epoch)
-        partition_set_add(&p->may_hold, &p->sent);
+    partition_set_add(&p->may_hold, &p->sent);
 }
 
-/* Returns true if the member's last report counts again. A member that loses a partition before it has taken
- * it up sees no change, and sends no new report. A member that is only slow looks the same, so the engine
- * first waits for as long as it would wait for a silent member. */
-static bool report_stands(const struct session *s, const struct consumer_member *m, uint64_t now_ms)
+/* Returns true if the member's last report should count again. A member that loses a partition before it has
+ * taken it up sees no change, and sends no new report. A member that is only slow looks the same, so the
+ * engine first waits for as long as it would wait for a silent member. */
+static bool report_is_overdue(const struct session *s, const struct consumer_member *m, uint64_t now_ms)
 {
     uint64_t wait_ms = m->value->revocation_timeout_ms / 2;
     if (wait_ms > m->value->session_timeout_ms)
         wait_ms = m->value->session_timeout_ms;
-    return s->poller.has_report && m->share.revoking.count > 0 && now_ms >= s->revoking_since_ms + wait_ms;
+    return m->share.revoking.count > 0 && now_ms >= s->revoking_since_ms + wait_ms;
 }
 
 static void record_heartbeat(struct session *s, const struct consumer_member *m,
@@ -78,7 +80,7 @@ static void record_heartbeat(struct session *s, const struct consumer_member *m,
     p->seen_epoch = poll->epoch;
     if (poll->has_owned)
         store_report(p, &m->share, &poll->owned);
-    if (poll->has_owned || report_stands(s, m, now_ms))
+    if (poll->has_owned || (!p->lacks_report && report_is_overdue(s, m, now_ms)))
         accept_report(p, poll->epoch);
 }
 
@@ -103,6 +105,8 @@ static void send_assignment(struct poller *p, const struct member_share *share, 
 {
     poll->has_assignment = true;
     partition_set_copy(&poll->assigned, &share->assigned);
+    if (partition_set_equal(&p->sent, &share->assigned))
+        return;
     partition_set_close(&p->sent);
     partition_set_copy(&p->sent, &share->assigned);
     partition_set_add(&p->may_hold, &share->assigned);
@@ -244,6 +248,11 @@ bool engine_poll(struct engine *e, const char *group, struct engine_poll *poll, 
         return queue(e, group, poll, NULL, mixed, time.now_ms);
 
     record_heartbeat(s, m, poll, time.now_ms);
+    if (poll->epoch > 0 && s->poller.lacks_report && report_is_overdue(s, m, time.now_ms)) {
+        /* The member did not notice that its coordinator restarted. An error makes it repeat its report. */
+        e->effects.polled(e->data, poll, ERR_COORDINATOR_LOADING, NULL);
+        return false;
+    }
     const Flotilla__MemberValue value = updated(*m->value, poll);
     bool has_fields = may_update(m->value, poll);
     if (poll->epoch == POLL_STEP_AWAY || g->transition != NULL || !list_empty(&g->events) ||

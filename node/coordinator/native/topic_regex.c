@@ -13,8 +13,9 @@
 
 enum {
     COMPILED_BYTES_MAX = 16 * 1024, /* PCRE2 copies a group for each of its counted repetitions. */
-    /* The work per character is quadratic in the number of states. Each open alternative is one state. */
-    STATES_MAX = 256,
+    /* The work per character is quadratic in the number of states. Each open alternative is one state, and
+     * so is each position at which a "+" may have begun. */
+    STATES_MAX = 512,
     /* The matcher keeps a header of two integers and two lists with three integers per state. */
     WORKSPACE_INTS = 2 + 2 * 3 * STATES_MAX,
 };

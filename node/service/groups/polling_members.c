@@ -65,8 +65,7 @@ static void send_rejection(struct group_read_req *read)
 /* Returns true if the status makes a client give up its partitions. */
 static bool ends_membership(int status)
 {
-    return status == ERR_UNKNOWN_GROUP || status == ERR_UNKNOWN_MEMBER || status == ERR_FENCED_EPOCH ||
-           status == ERR_FENCED_MEMBER;
+    return status == ERR_UNKNOWN_MEMBER || status == ERR_FENCED_EPOCH || status == ERR_FENCED_MEMBER;
 }
 
 void polling_members_polled(void *data, struct engine_poll *poll, int status, const char *message)

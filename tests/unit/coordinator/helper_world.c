@@ -84,8 +84,17 @@ static bool should_yield(void *data)
     return ((struct world *)data)->should_yield;
 }
 
+static void on_polled(void *data, struct engine_poll *poll, int status, const char *message)
+{
+    struct world_poll *p = container_of(poll, struct world_poll, poll);
+    (void)data, (void)message;
+    assert_false(p->is_done);
+    p->is_done = true;
+    p->status = status;
+}
+
 static const struct engine_effects effects = {on_replicate, on_response,  on_push,
-                                              on_note,      should_yield, NULL};
+                                              on_note,      should_yield, on_polled};
 
 /* ---- the world ---- */
 
@@ -93,8 +102,12 @@ void world_open(struct world *w)
 {
     memset(w, 0, sizeof(*w));
     w->time = (struct engine_time){.now_ms = 1000000, .wall_ms = 1700000000000};
-    w->settings = (struct engine_settings){
-        .session_timeout_ms = 10000, .grace_ms = 1000, .revocation_timeout_ms = 60000, .members_max = 1000};
+    w->settings = (struct engine_settings){.session_timeout_ms = 10000,
+                                           .grace_ms = 1000,
+                                           .revocation_timeout_ms = 60000,
+                                           .poll_session_timeout_ms = 10000,
+                                           .poll_interval_ms = 250,
+                                           .members_max = 1000};
     w->engine = engine_create(&w->table, &w->settings, &effects, w, w->time);
 }
 

@@ -44,6 +44,13 @@ struct client {
     unsigned moved_in, moved_out; /* Partitions gained and lost since the test reset the counters. */
 };
 
+/* A poll and its outcome. */
+struct world_poll {
+    struct engine_poll poll;
+    bool is_done;
+    int status;
+};
+
 struct world {
     struct group_table table;
     struct engine *engine;

@@ -4,7 +4,7 @@
  * table must survive a snapshot round trip. */
 #include "node/base/prng.h"
 #include "proto/error.h"
-#include "tests/unit/coordinator/helper_world.h"
+#include "tests/unit/coordinator/helper_pollers.h"
 #include "tests/unit/seed.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-enum { RUNS = 60, EVENTS = 400 };
+enum { RUNS = 60, EVENTS = 400, POLLERS = 4, POLLER_EVENTS = 1500 };
 
 static const char *const groups[WORLD_GROUPS] = {"email", "audit"};
 static const char *const topic_names[] = {"orders", "clicks", "returns", "audit", "__internal"};
@@ -208,19 +208,126 @@ static void run(uint64_t seed)
     free(w);
 }
 
-static void test_engine_keeps_invariants_under_random_events(void **state)
+/* ---- members that poll, in one group with native ones ---- */
+
+static void poller_event(struct polling_client *c, struct prng *random)
 {
-    (void)state;
+    unsigned choice = (unsigned)prng_below(random, 100);
+    if (choice < 20)
+        polling_take_up(c);
+    else if (c->in_flight && c->call.is_done)
+        polling_receive(c, prng_below(random, 5) == 0);
+    else if (!c->in_flight && choice < 24)
+        polling_send(c, c->instance_id != NULL && choice < 22 ? POLL_STEP_AWAY : POLL_LEAVE);
+    else if (!c->in_flight)
+        polling_send(c, c->epoch);
+}
+
+/* No timeout passes during a run, so a member that has joined must still be one, and must own all partitions
+ * that it reads or may take up. */
+static void check_poller(const struct polling_client *c)
+{
+    const struct consumer_member *m = polling_member(c);
+    if (c->epoch == POLL_JOIN)
+        return;
+    assert_non_null(m);
+    for (size_t i = 0; i < c->reading.count; i++)
+        assert_true(partition_set_has(&m->share.assigned, &c->reading.items[i]) ||
+                    partition_set_has(&m->share.revoking, &c->reading.items[i]));
+    for (size_t i = 0; i < c->target.count && !c->in_flight; i++)
+        assert_true(partition_set_has(&m->share.assigned, &c->target.items[i]) ||
+                    partition_set_has(&m->share.revoking, &c->target.items[i]));
+}
+
+static void native_event(struct world *w, struct prng *random)
+{
+    struct client *c = &w->clients[prng_below(random, 2)];
+    if (c->joined && prng_below(random, 20) == 0)
+        client_leave(c);
+    else if (!c->joined && !c->joining)
+        client_join(c);
+    else
+        client_read(c, true);
+}
+
+static void settle_pollers(struct world *w, struct polling_client *pollers)
+{
+    size_t reading = 0;
+    world_settle(w, 5);
+    for (unsigned i = 0; i < POLLERS; i++)
+        if (pollers[i].in_flight)
+            polling_receive(&pollers[i], false);
+    for (unsigned s = 0; s < 25; s++) { /* A report may count only after a session timeout. */
+        polling_settle(pollers, POLLERS);
+        world_settle(w, 1000);
+    }
+    assert_true(consumer_group_is_stable(group_table_find(&w->table, GROUP)));
+    for (unsigned i = 0; i < POLLERS; i++) {
+        assert_true(partition_set_equal(&pollers[i].reading, &polling_member(&pollers[i])->share.assigned));
+        reading += pollers[i].reading.count;
+    }
+    assert_int_equal(reading + w->clients[0].reading.count + w->clients[1].reading.count, 12);
+}
+
+static void run_with_pollers(uint64_t seed)
+{
+    struct polling_client pollers[POLLERS];
+    struct prng random;
+    void *state;
+    members_set_up(&state);
+    struct world *w = state;
+    prng_init(&random, seed);
+    join_many(w, 2);
+    for (unsigned i = 0; i < POLLERS; i++)
+        polling_init(&pollers[i], w, i);
+    pollers[0].instance_id = "static";
+    for (unsigned i = 0; i < POLLER_EVENTS; i++) {
+        if (prng_below(&random, 4) == 0)
+            native_event(w, &random);
+        else
+            poller_event(&pollers[prng_below(&random, POLLERS)], &random);
+        advance(w, prng_below(&random, 3));
+        if (prng_below(&random, 2) == 0)
+            world_run(w);
+        if (prng_below(&random, 3) == 0)
+            world_commit(w, prng_below(&random, 12) == 0 ? ERR_OVERLOADED : 0);
+        if (prng_below(&random, 120) == 0)
+            world_fail_over(w, prng_below(&random, w->transition_count + 1));
+        for (unsigned k = 0; k < POLLERS; k++)
+            check_poller(&pollers[k]);
+    }
+    settle_pollers(w, pollers);
+    check_snapshot(w);
+    for (unsigned i = 0; i < POLLERS; i++)
+        polling_close(&pollers[i]);
+    members_tear_down(&state);
+}
+
+static void run_seeds(void (*run_one)(uint64_t seed))
+{
     uint64_t first = unit_seed();
     for (unsigned i = 0; i < RUNS; i++) {
         fprintf(stderr, "\rSEED=%llu ", (unsigned long long)(first + i));
-        run(first + i);
+        run_one(first + i);
     }
     fprintf(stderr, "\n");
 }
 
+static void test_engine_keeps_invariants_under_random_events(void **state)
+{
+    (void)state;
+    run_seeds(run);
+}
+
+static void test_engine_keeps_invariants_with_members_that_poll(void **state)
+{
+    (void)state;
+    run_seeds(run_with_pollers);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_engine_keeps_invariants_under_random_events)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_engine_keeps_invariants_under_random_events),
+                                       cmocka_unit_test(test_engine_keeps_invariants_with_members_that_poll)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -89,6 +89,8 @@ static void on_described(struct group_req *base, int status)
     struct group_batch *batch = base->data;
     struct request *r = batch->request;
     const struct kafka_consumer_describe_request *m = r->message;
+    if (kafka_string_is_empty(g->group_id) && (status == 0 || status == ERR_UNKNOWN_GROUP))
+        status = ERR_INVALID_GROUP; /* Only a classic group can have the empty id. */
     if (status != 0) {
         g->error_code = kafka_group_error(base, status);
         g->error_message = kafka_string_of(error_text(status));

@@ -218,6 +218,39 @@ static void test_offsets_take_effect_with_the_commit(void **state)
     assert_int_equal(fetch_offset(true)->committed_offset, 5);
 }
 
+/* Sends a heartbeat of KIP-848 that subscribes to `topic` and reports no partitions. Returns the new epoch.
+ */
+static int32_t poll_group(int32_t epoch, const char *topic)
+{
+    struct kafka_consumer_heartbeat_request *request =
+        kafka_request_from_text(&arena, KAFKA_API_CONSUMER_GROUP_HEARTBEAT, 1,
+                                "group_id=g member_id=m rebalance_timeout_ms=9000", NULL);
+    struct kafka_consumer_heartbeat_response response;
+    request->member_epoch = epoch;
+    request->subscribed_topic_regex = kafka_string_of(topic);
+    request->topic_partitions.count = 0;
+    kafka_client_call(&client, KAFKA_API_CONSUMER_GROUP_HEARTBEAT, 1, request, &response);
+    assert_int_equal(response.error_code, 0);
+    return response.member_epoch;
+}
+
+static void test_offsets_of_polling_member_with_earlier_epoch_need_ownership(void **state)
+{
+    (void)state;
+    struct producer p = init();
+    assert_int_equal(poll_group(0, "t"), 1);
+    assert_int_equal(commit_offset(&p, 5, 1, "generation_id=1 member_id=m"), 0);
+    assert_int_equal(commit_offset(&p, 5, 2, "generation_id=2 member_id=m"), KAFKA_ERR_ILLEGAL_GENERATION);
+    assert_int_equal(commit_offset(&p, 5, 3, "generation_id=1 member_id=x"), KAFKA_ERR_UNKNOWN_MEMBER_ID);
+    assert_int_equal(commit_offset(&p, 5, 4, ""), 0);
+    assert_int_equal(poll_group(1, "none"), 2); /* The partition is revoked, but not released yet. */
+    assert_int_equal(commit_offset(&p, 5, 5, "generation_id=1 member_id=m"), 0);
+    assert_int_equal(poll_group(2, "none"), 3);
+    assert_int_equal(commit_offset(&p, 5, 6, "generation_id=1 member_id=m"), KAFKA_ERR_ILLEGAL_GENERATION);
+    assert_int_equal(end(&p, END_V2, true), 0);
+    assert_int_equal(fetch_offset(true)->committed_offset, 5);
+}
+
 static void test_deleted_offset_stays_deleted_after_commit(void **state)
 {
     (void)state;
@@ -296,6 +329,7 @@ int main(void)
         TEST(test_version_2_end_starts_new_epoch),
         TEST(test_fenced_producer_gets_the_error_of_its_version),
         TEST(test_offsets_take_effect_with_the_commit),
+        TEST(test_offsets_of_polling_member_with_earlier_epoch_need_ownership),
         TEST(test_deleted_offset_stays_deleted_after_commit),
         TEST(test_tools_show_open_transaction),
         TEST(test_operator_can_force_only_an_abort),

@@ -1,0 +1,295 @@
+/* Tests the engine with members that poll (KIP-848). */
+#include "proto/error.h"
+#include "tests/unit/coordinator/helper_pollers.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+enum { POLLERS = 3 };
+
+static struct polling_client pollers[POLLERS];
+static struct polling_client *const a = &pollers[0], *const b = &pollers[1], *const c = &pollers[2];
+
+static int set_up(void **state)
+{
+    members_set_up(state);
+    for (unsigned i = 0; i < POLLERS; i++)
+        polling_init(&pollers[i], *state, i);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    for (unsigned i = 0; i < POLLERS; i++)
+        polling_close(&pollers[i]);
+    return members_tear_down(state);
+}
+
+static void beat(struct polling_client *p)
+{
+    assert_int_equal(polling_call(p, p->epoch), 0);
+}
+
+/* Lets time pass while `a` and `b` send heartbeats. */
+static void beat_for(struct world *w, unsigned seconds)
+{
+    for (unsigned i = 0; i < seconds; i++) {
+        world_pass(w, 1000);
+        polling_call(a, a->epoch);
+        beat(b);
+    }
+}
+
+static int commit(struct world *w, const struct polling_client *p, int64_t epoch,
+                  struct topic_partition partition)
+{
+    struct engine_waiter waiter;
+    return engine_check_commit(w->engine, GROUP, p->id, epoch, &partition, 1, w->time, &waiter, NULL);
+}
+
+static void test_heartbeat_without_change_completes_immediately(void **state)
+{
+    struct world *w = *state;
+    polling_settle(a, 1);
+    size_t records = w->record_count;
+    polling_send(a, a->epoch);
+    assert_true(a->call.is_done);
+    assert_false(a->call.poll.has_assignment);
+    polling_receive(a, false);
+    a->needs_full = true;
+    polling_send(a, a->epoch);
+    assert_true(a->call.is_done);
+    assert_int_equal(a->call.poll.assigned.count, 12);
+    polling_receive(a, false);
+    assert_int_equal(w->record_count, records);
+}
+
+static void test_partition_moves_only_after_report(void **state)
+{
+    (void)state;
+    polling_settle(a, 1);
+    assert_int_equal(a->interval_ms, 250);
+    beat(b);
+    beat(a);
+    beat(a);
+    beat(b);
+    assert_int_equal(a->target.count, 6);
+    assert_int_equal(b->target.count, 0);
+    assert_int_equal(b->interval_ms, 50);
+    polling_take_up(a);
+    beat(a);
+    beat(b);
+    assert_int_equal(b->target.count, 6);
+    assert_int_equal(b->interval_ms, 250);
+}
+
+static void test_partition_never_sent_moves_immediately(void **state)
+{
+    polling_settle(a, 1);
+    world_add_topic(*state, "returns", 4);
+    a->regex = "orders|returns";
+    a->needs_full = true;
+    polling_settle(a, 1);
+    ((struct world *)*state)->topics[1].partition_count = 8;
+    engine_topics_changed(((struct world *)*state)->engine);
+    world_settle(*state, 5);
+    assert_int_equal(polling_member(a)->share.assigned.count, 20);
+    b->topic = "returns";
+    beat(b);
+    assert_int_equal(b->target.count + polling_member(a)->share.revoking.count, 4);
+    assert_int_not_equal(b->target.count, 0);
+}
+
+static void test_report_from_before_assignment_counts_only_after_session_timeout(void **state)
+{
+    beat(a); /* It reports no partitions, and has not taken up the 12 that it receives. */
+    beat(b);
+    beat_for(*state, 8);
+    assert_int_equal(b->target.count, 0);
+    beat_for(*state, 3);
+    assert_int_equal(b->target.count, 6);
+    assert_int_equal(a->fenced, 0);
+}
+
+static void test_member_that_keeps_revoked_partition_is_removed(void **state)
+{
+    polling_settle(a, 1);
+    beat(b);
+    beat_for(*state, POLLER_REVOCATION_TIMEOUT_MS / 1000 - 2);
+    assert_int_equal(b->target.count, 0);
+    beat_for(*state, 3);
+    assert_int_equal(a->fenced, 1);
+    assert_int_not_equal(b->target.count, 0);
+}
+
+static void test_silent_member_is_removed_after_session_timeout(void **state)
+{
+    polling_settle(a, 1);
+    world_settle(*state, 9000);
+    assert_non_null(polling_member(a));
+    world_settle(*state, 1500);
+    assert_int_equal(polling_call(a, a->epoch), ERR_UNKNOWN_MEMBER);
+}
+
+static void test_heartbeat_during_transition_waits_for_its_outcome(void **state)
+{
+    struct world *w = *state;
+    polling_settle(a, 1);
+    polling_send(b, POLL_JOIN);
+    world_pass(w, 5);
+    polling_send(a, a->epoch);
+    assert_false(a->call.is_done);
+    world_settle(w, 5);
+    polling_receive(a, false);
+    polling_receive(b, false);
+    assert_int_equal(a->target.count, 6);
+}
+
+static void test_lost_responses_and_failover_fence_no_member(void **state)
+{
+    struct world *w = *state;
+    polling_settle(pollers, 2);
+    beat(c);
+    for (unsigned i = 0; i < POLLERS; i++) {
+        polling_send(&pollers[i], pollers[i].epoch);
+        polling_receive(&pollers[i], true);
+    }
+    world_fail_over(w, 0);
+    world_settle(w, 9000);
+    polling_settle(pollers, POLLERS);
+    for (unsigned i = 0; i < POLLERS; i++) {
+        assert_int_equal(pollers[i].fenced, 0);
+        assert_int_equal(pollers[i].reading.count, 4);
+    }
+}
+
+static void test_heartbeat_with_foreign_epoch_is_fenced(void **state)
+{
+    (void)state;
+    assert_int_equal(polling_call(a, 1), ERR_UNKNOWN_MEMBER);
+    polling_settle(pollers, 2);
+    assert_int_equal(polling_call(c, 1), ERR_UNKNOWN_MEMBER);
+    assert_int_equal(polling_call(a, a->epoch + 1), ERR_FENCED_EPOCH);
+    assert_int_equal(polling_call(b, 1), ERR_FENCED_EPOCH); /* It joined in epoch 2. */
+}
+
+static void test_static_member_is_replaced_only_after_stepping_away(void **state)
+{
+    struct world *w = *state;
+    b->instance_id = c->instance_id = "till";
+    polling_settle(pollers, 2);
+    int32_t epoch = a->epoch, old_epoch = b->epoch;
+    assert_int_equal(polling_call(c, POLL_JOIN), ERR_INSTANCE_IN_USE);
+    assert_int_equal(polling_call(b, POLL_STEP_AWAY), 0);
+    world_fail_over(w, 0);
+    assert_int_equal(polling_call(b, old_epoch), ERR_FENCED_EPOCH);
+    beat(c);
+    assert_int_equal(c->target.count, 6);
+    assert_int_equal(polling_call(b, old_epoch), ERR_FENCED_MEMBER);
+    beat(a);
+    assert_int_equal(a->epoch, epoch);
+}
+
+static void test_member_that_is_away_delays_no_revocation(void **state)
+{
+    (void)state;
+    a->instance_id = "till";
+    polling_settle(a, 1);
+    assert_int_equal(polling_call(a, POLL_STEP_AWAY), 0);
+    beat(b);
+    assert_int_equal(b->target.count, 6);
+}
+
+static void test_commit_with_earlier_epoch_needs_ownership(void **state)
+{
+    polling_settle(a, 1);
+    int32_t first = a->epoch;
+    polling_settle(pollers, 2);
+    assert_int_equal(commit(*state, a, first, a->reading.items[0]), 0);
+    assert_int_equal(commit(*state, a, first, b->reading.items[0]), ERR_FENCED_MEMBER);
+    assert_int_equal(commit(*state, a, a->epoch, b->reading.items[0]), 0);
+}
+
+static void test_range_assignor_of_later_member_keeps_partition_numbers_together(void **state)
+{
+    world_add_topic(*state, "returns", 12);
+    a->regex = b->regex = "returns";
+    b->assignor = "range";
+    polling_settle(pollers, 2);
+    assert_string_equal(group_table_find(&((struct world *)*state)->table, GROUP)->assignor, "range");
+    assert_int_equal(a->reading.count, 12);
+    for (size_t i = 0; i < a->reading.count; i++)
+        assert_int_equal(a->reading.items[i].partition, i % 6);
+}
+
+static void test_regex_selects_later_topics_but_not_internal_ones(void **state)
+{
+    a->topic = NULL;
+    a->regex = "_*ret.*";
+    polling_settle(a, 1);
+    assert_int_equal(a->reading.count, 0);
+    world_add_topic(*state, "returns", 4);
+    world_add_topic(*state, "__returns", 2);
+    polling_settle(a, 1);
+    assert_int_equal(a->reading.count, 4);
+}
+
+static void test_regex_with_too_many_states_fails_heartbeat(void **state)
+{
+    char regex[2048] = "o";
+    (void)state;
+    for (unsigned i = 0; i < 600; i++)
+        strcat(regex, "|o");
+    a->regex = regex;
+    assert_int_equal(polling_call(a, POLL_JOIN), ERR_INVALID_PATTERN);
+    assert_int_equal(polling_call(a, POLL_LEAVE), 0);
+}
+
+static void test_native_and_polling_members_share_group(void **state)
+{
+    struct world *w = *state;
+    join_many(w, 1);
+    polling_settle(a, 1);
+    assert_int_equal(a->reading.count, 6);
+    assert_int_equal(w->clients[0].reading.count, 6);
+    snprintf(b->id, sizeof(b->id), "%.15s", w->clients[0].id);
+    assert_int_equal(polling_call(b, POLL_JOIN), ERR_INVALID_ARGUMENT);
+    assert_int_equal(polling_call(b, POLL_LEAVE), ERR_UNKNOWN_MEMBER);
+    assert_int_equal(polling_call(a, POLL_LEAVE), 0);
+    assert_int_equal(w->clients[0].reading.count, 12);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_heartbeat_without_change_completes_immediately, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_partition_moves_only_after_report, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_partition_never_sent_moves_immediately, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_report_from_before_assignment_counts_only_after_session_timeout,
+                                        set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_member_that_keeps_revoked_partition_is_removed, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_silent_member_is_removed_after_session_timeout, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_heartbeat_during_transition_waits_for_its_outcome, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_lost_responses_and_failover_fence_no_member, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_heartbeat_with_foreign_epoch_is_fenced, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_static_member_is_replaced_only_after_stepping_away, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_member_that_is_away_delays_no_revocation, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_commit_with_earlier_epoch_needs_ownership, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_range_assignor_of_later_member_keeps_partition_numbers_together,
+                                        set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_regex_selects_later_topics_but_not_internal_ones, set_up,
+                                        tear_down),
+        cmocka_unit_test_setup_teardown(test_regex_with_too_many_states_fails_heartbeat, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_native_and_polling_members_share_group, set_up, tear_down),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
