@@ -47,6 +47,7 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     c->http_off = true;
     configure_security(&c->security, options);
     c->guards_off = options->guards_off;
+    c->group_consumer_session_timeout_ms = 1500; /* Kafka members cannot choose their own. */
     if ((options->old_binaries >> (n->id - 1) & 1) != 0)
         c->max_feature_level = FEATURE_BASE;
     configure_listeners(c);

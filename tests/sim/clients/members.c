@@ -81,6 +81,17 @@ static void start_kafka_member(struct members *m, struct member_slot *slot)
     count(m, slot->is_static ? "model_members_static" : "model_members");
 }
 
+static void start_polling_member(struct members *m, struct member_slot *slot)
+{
+    const struct model_options options = workload_kafka_options(m->workload, slot->host, ACCOUNT_MEMBER);
+    const struct model_profile *profile =
+        model_profile_at(MODEL_FIRST_POLLING_PROFILE +
+                         (unsigned)sim_random(m->sim, MODEL_PROFILES - MODEL_FIRST_POLLING_PROFILE));
+    slot->kafka = model_member_create(&options, profile, &m->groups[slot->group], slot->is_static);
+    model_member_use_polling(slot->kafka, slot->group == GROUP_BY_PATTERN);
+    count(m, "model_members_polling");
+}
+
 static void start_native_member(struct members *m, struct member_slot *slot)
 {
     const char *options[sizeof(member_options) / sizeof(member_options[0])];
@@ -99,8 +110,11 @@ static void slot_start(struct members *m, struct member_slot *slot)
 {
     if (sim_host_env(slot->host) == NULL)
         sim_host_restart(slot->host);
+    slot->kafka = NULL;
     if (slot->group == MEMBERS_KAFKA_GROUP)
         start_kafka_member(m, slot);
+    else if (m->workload->kafka && sim_random(m->sim, 2) == 0)
+        start_polling_member(m, slot);
     else
         start_native_member(m, slot);
     slot->state = SLOT_RUNNING;

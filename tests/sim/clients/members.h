@@ -8,7 +8,8 @@
 #include "tests/sim/clients/workload.h"
 #include "tests/sim/kafka/member.h"
 
-/* There are up to two groups of native members, followed by one group of Kafka members. */
+/* There are up to two groups of native members, followed by one classic group of Kafka members. In a run with
+ * Kafka clients, a member of a native group uses the protocol of KIP-848 in half of its starts. */
 enum { MEMBERS_MAX = 6, MEMBERS_KAFKA_MAX = 3, MEMBERS_SLOTS = MEMBERS_MAX + MEMBERS_KAFKA_MAX };
 enum { MEMBERS_NATIVE_GROUPS = 2, MEMBERS_KAFKA_GROUP = 2, MEMBERS_GROUPS = 3, MEMBERS_ZOMBIES = 4 };
 
@@ -17,8 +18,8 @@ enum slot_state { SLOT_DOWN, SLOT_RUNNING, SLOT_FROZEN, SLOT_LEAVING };
 struct member_slot {
     struct sim_host *host; /* NULL if this run does not use the slot. */
     struct sim_client *client;
-    struct sim_member *member;  /* Set if the slot belongs to a native group. */
-    struct model_member *kafka; /* Set if the slot belongs to MEMBERS_KAFKA_GROUP. */
+    struct sim_member *member;  /* Valid if `kafka` is NULL. */
+    struct model_member *kafka; /* Set if the member uses a Kafka protocol. */
     unsigned group;
     bool is_static;
     enum slot_state state;

@@ -380,6 +380,11 @@ void model_fetcher_assign(struct model_fetcher *f, unsigned topic, unsigned part
         .is_assigned = true, .offset = offset, .last_epoch = last_epoch, .validated_epoch = -1};
 }
 
+void model_fetcher_unassign(struct model_fetcher *f, unsigned topic, unsigned partition)
+{
+    f->positions[topic][partition] = (struct model_position){0};
+}
+
 void model_fetcher_unassign_all(struct model_fetcher *f)
 {
     memset(f->positions, 0, sizeof(f->positions));

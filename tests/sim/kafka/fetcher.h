@@ -48,6 +48,8 @@ void model_fetcher_init(struct model_fetcher *f, struct model_client *client, mo
 /* Starts reading a partition at `offset`, MODEL_LATEST or MODEL_EARLIEST. */
 void model_fetcher_assign(struct model_fetcher *f, unsigned topic, unsigned partition, int64_t offset,
                           int32_t last_epoch);
+/* Stops reading a partition, and discards its part of the responses to requests in flight. */
+void model_fetcher_unassign(struct model_fetcher *f, unsigned topic, unsigned partition);
 /* Stops reading all partitions, and discards the responses to requests in flight. */
 void model_fetcher_unassign_all(struct model_fetcher *f);
 /* Sends the requests that are due. Call it from the client's `poll`. */

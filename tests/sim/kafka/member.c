@@ -1,63 +1,19 @@
-/* Implements the classic consumer group protocol for a model Kafka consumer. */
+/* Implements a model Kafka consumer: its coordinator, its offsets, and the classic group protocol. */
 #include "tests/sim/kafka/member.h"
 #include "node/base/memory.h"
 #include "proto/util/units.h"
-#include "tests/sim/kafka/assignment.h"
-#include "tests/sim/kafka/fetcher.h"
+#include "tests/sim/kafka/member_internal.h"
 
 enum {
     SESSION_TIMEOUT_MS = 6000, /* This is the minimum that a broker accepts. */
-    REBALANCE_TIMEOUT_MS = 1000,
     HEARTBEAT_INTERVAL_MS = 200,
     COMMIT_INTERVAL_MS = 100,
     METADATA_MAX_AGE_MS = 1000,
     LEAVE_TIMEOUT_MS = 3000,
-    MAX_MEMBERS = 64, /* Limit for a JoinGroup response, which may also list dead members. */
-    MEMBER_ID_SIZE = 128,
 };
 
-enum member_state { MEMBER_JOINING, MEMBER_SYNCING, MEMBER_STABLE, MEMBER_LEFT, MEMBER_FENCED };
-enum coordinator_state { COORDINATOR_UNKNOWN, COORDINATOR_FOUND, COORDINATOR_CONTACTED };
-
-struct member_partition {
-    /* Number of this ownership period (group_history.h), or 0 if the partition is not owned. */
-    unsigned tenure;
-    int64_t processed;   /* Offset after the last record processed as the current owner, or 0. */
-    int64_t committed;   /* Offset of the last commit acknowledged to the current owner. */
-    int64_t committing;  /* Offset of the commit in flight, or 0. */
-    bool was_superseded; /* True if a later owner had committed when the commit in flight was sent. */
-};
-
-struct model_member {
-    struct model_client client;
-    struct model_fetcher fetcher;
-    struct group_history *group;
-    struct kafka_string instance_id; /* Null unless the member is static. */
-    char id[MEMBER_ID_SIZE];         /* Empty until the coordinator assigns an id. */
-    int32_t generation;
-    enum member_state state;
-    enum coordinator_state coordinator;
-    bool in_flight; /* True while FindCoordinator or a request to the coordinator is in flight. */
-    bool is_leader;
-    bool needs_rejoin;
-    bool needs_offsets;
-    bool final_commit_sent; /* True once the commit that precedes a revocation is sent. */
-    bool keeps_membership;
-    uint64_t leave_deadline_ms; /* 0 unless the member is leaving. */
-    uint64_t retry_ms, heartbeat_ms, commit_ms, hangs_until_ms, assigned_ms;
-    unsigned known_commits; /* The group's commit count when OffsetFetch was sent. */
-    struct model_assignment assignment;
-    unsigned assignee_count; /* Number of members to which the leader assigns partitions in SyncGroup. */
-    char assignees[MAX_MEMBERS][MEMBER_ID_SIZE];
-    struct member_partition partitions[GROUP_TOPICS][HISTORY_PARTITIONS];
-    /* Offset of the first commit whose connection was lost, or 0. Such a commit may still reach the
-     * coordinator and overwrite later commits of the same generation, because the protocol does not order
-     * them. */
-    int64_t stray_commits[GROUP_TOPICS][HISTORY_PARTITIONS];
-};
-
-static void send_request(struct model_member *m, int16_t api_key, const void *request, uint64_t wait_ms,
-                         model_response_cb cb)
+void model_member_send(struct model_member *m, int16_t api_key, const void *request, uint64_t wait_ms,
+                       model_response_cb cb)
 {
     m->in_flight = true;
     model_connection_send(&m->client.coordinator, api_key, request, wait_ms, cb, m);
@@ -67,6 +23,10 @@ static void revoke_partitions(struct model_member *m)
 {
     model_fetcher_unassign_all(&m->fetcher);
     memset(m->partitions, 0, sizeof(m->partitions));
+    if (m->polls) {
+        memset(m->stray_commits, 0, sizeof(m->stray_commits));
+        m->assignment = (struct model_assignment){.partitions = {0}};
+    }
     m->state = MEMBER_JOINING;
     m->needs_rejoin = m->final_commit_sent = false;
 }
@@ -79,8 +39,7 @@ static void reset_coordinator(struct model_member *m)
     model_connection_close(&m->client.coordinator);
 }
 
-/* Ends the request in flight and reacts to its error code. Returns true if it has succeeded. */
-static bool end_request(struct model_member *m, int16_t api_key, int16_t error)
+bool model_member_end_request(struct model_member *m, int16_t api_key, int16_t error)
 {
     bool is_rebalancing = api_key == KAFKA_API_JOIN_GROUP || api_key == KAFKA_API_SYNC_GROUP;
     m->in_flight = false;
@@ -94,14 +53,20 @@ static bool end_request(struct model_member *m, int16_t api_key, int16_t error)
         m->needs_rejoin = true;
         break;
     case KAFKA_ERR_UNKNOWN_MEMBER_ID:
-        m->id[0] = '\0';
+        if (!m->polls)
+            m->id[0] = '\0';
         revoke_partitions(m);
         break;
+    case KAFKA_ERR_STALE_MEMBER_EPOCH:
+        m->heartbeat_ms = 0;
+        break;
     case KAFKA_ERR_ILLEGAL_GENERATION:
+    case KAFKA_ERR_FENCED_MEMBER_EPOCH:
         revoke_partitions(m);
         break;
     /* A delayed JoinGroup of this instance has replaced the member. */
     case KAFKA_ERR_FENCED_INSTANCE_ID:
+    case KAFKA_ERR_UNRELEASED_INSTANCE_ID: /* The session of the previous process has not ended. */
         revoke_partitions(m);
         m->state = MEMBER_FENCED;
         break;
@@ -130,8 +95,7 @@ static bool end_request(struct model_member *m, int16_t api_key, int16_t error)
     return false;
 }
 
-/* Ends the request in flight and returns true if its connection was lost. */
-static bool end_if_lost(struct model_member *m, const void *response)
+bool model_member_end_if_lost(struct model_member *m, const void *response)
 {
     if (response != NULL)
         return false;
@@ -146,13 +110,13 @@ static void on_coordinator(void *data, const void *response)
 {
     struct model_member *m = data;
     const struct kafka_find_coordinator_response *r = response;
-    if (end_if_lost(m, response))
+    if (model_member_end_if_lost(m, response))
         return;
     struct kafka_find_coordinator_response_coordinator found = {
         .host = r->host, .port = r->port, .error_code = r->error_code};
     if (r->coordinators.count > 0)
         found = r->coordinators.items[0];
-    if (!end_request(m, KAFKA_API_FIND_COORDINATOR, found.error_code))
+    if (!model_member_end_request(m, KAFKA_API_FIND_COORDINATOR, found.error_code))
         return;
     model_connection_set_address(&m->client.coordinator, found.host, found.port);
     m->coordinator = COORDINATOR_FOUND;
@@ -197,11 +161,11 @@ static void on_join(void *data, const void *response)
 {
     struct model_member *m = data;
     const struct kafka_join_group_response *r = response;
-    if (end_if_lost(m, response))
+    if (model_member_end_if_lost(m, response))
         return;
     if (r->error_code == KAFKA_ERR_NONE || r->error_code == KAFKA_ERR_MEMBER_ID_REQUIRED)
         copy_member_id(m->id, r->member_id);
-    if (!end_request(m, KAFKA_API_JOIN_GROUP, r->error_code))
+    if (!model_member_end_request(m, KAFKA_API_JOIN_GROUP, r->error_code))
         return;
     if (r->generation_id != m->generation)
         memset(m->stray_commits, 0, sizeof(m->stray_commits));
@@ -234,7 +198,7 @@ static void join_group(struct model_member *m)
     request.protocol_type = kafka_string_of("consumer");
     request.protocols.items = &protocol;
     request.protocols.count = 1;
-    send_request(m, KAFKA_API_JOIN_GROUP, &request, REBALANCE_TIMEOUT_MS, on_join);
+    model_member_send(m, KAFKA_API_JOIN_GROUP, &request, REBALANCE_TIMEOUT_MS, on_join);
     bytes_close(&subscription);
 }
 
@@ -243,7 +207,8 @@ static void on_sync(void *data, const void *response)
     struct model_member *m = data;
     const struct kafka_sync_group_response *r = response;
     m->state = MEMBER_JOINING;
-    if (end_if_lost(m, response) || !end_request(m, KAFKA_API_SYNC_GROUP, r->error_code))
+    if (model_member_end_if_lost(m, response) ||
+        !model_member_end_request(m, KAFKA_API_SYNC_GROUP, r->error_code))
         return;
     if (!model_assignment_decode(r->assignment, &m->assignment))
         model_fail(&m->client, "SyncGroup returns an assignment that no leader has sent");
@@ -293,7 +258,7 @@ static void sync_group(struct model_member *m)
         .protocol_type = kafka_string_of("consumer"),
         .protocol_name = kafka_string_of("roundrobin"),
         .assignments = {assignments, (int32_t)m->assignee_count}};
-    send_request(m, KAFKA_API_SYNC_GROUP, &request, REBALANCE_TIMEOUT_MS, on_sync);
+    model_member_send(m, KAFKA_API_SYNC_GROUP, &request, REBALANCE_TIMEOUT_MS, on_sync);
     for (unsigned i = 0; i < m->assignee_count; i++)
         bytes_close(&encoded[i]);
 }
@@ -315,8 +280,8 @@ static void on_heartbeat(void *data, const void *response)
 {
     struct model_member *m = data;
     const struct kafka_heartbeat_response *r = response;
-    if (!end_if_lost(m, response))
-        end_request(m, KAFKA_API_HEARTBEAT, r->error_code);
+    if (!model_member_end_if_lost(m, response))
+        model_member_end_request(m, KAFKA_API_HEARTBEAT, r->error_code);
 }
 
 static void send_heartbeat(struct model_member *m)
@@ -326,7 +291,7 @@ static void send_heartbeat(struct model_member *m)
                                                     .member_id = kafka_string_of(m->id),
                                                     .group_instance_id = m->instance_id};
     m->heartbeat_ms = model_now_ms(&m->client) + HEARTBEAT_INTERVAL_MS;
-    send_request(m, KAFKA_API_HEARTBEAT, &request, 0, on_heartbeat);
+    model_member_send(m, KAFKA_API_HEARTBEAT, &request, 0, on_heartbeat);
 }
 
 /* The libraries do not retry LeaveGroup. */
@@ -348,7 +313,7 @@ static void leave_group(struct model_member *m)
     if (m->keeps_membership || m->id[0] == '\0')
         m->state = MEMBER_LEFT;
     else
-        send_request(m, KAFKA_API_LEAVE_GROUP, &request, 0, on_leave);
+        model_member_send(m, KAFKA_API_LEAVE_GROUP, &request, 0, on_leave);
 }
 
 /* ---- offsets ---- */
@@ -383,40 +348,42 @@ static void on_offsets(void *data, const void *response)
 {
     struct model_member *m = data;
     const struct kafka_offset_fetch_response *r = response;
-    if (end_if_lost(m, response))
+    if (model_member_end_if_lost(m, response))
         return;
     struct kafka_offset_fetch_response_group group = {.topics = {r->topics.items, r->topics.count},
                                                       .error_code = r->error_code};
     if (r->groups.count > 0)
         group = r->groups.items[0];
-    if (!end_request(m, KAFKA_API_OFFSET_FETCH, group.error_code))
+    if (!model_member_end_request(m, KAFKA_API_OFFSET_FETCH, group.error_code))
         return;
     m->needs_offsets = false;
     for (int32_t i = 0; i < group.topics.count; i++)
         start_fetching(m, &group.topics.items[i]);
 }
 
-static void fetch_offsets(struct model_member *m)
+void model_member_fetch_offsets(struct model_member *m)
 {
     struct kafka_offset_fetch_request_topic topics[GROUP_TOPICS];
     int32_t indexes[GROUP_TOPICS][HISTORY_PARTITIONS], count = 0;
     for (unsigned t = 0; t < GROUP_TOPICS; t++) {
         int32_t owned = 0;
-        for (int32_t p = 0; p < HISTORY_PARTITIONS; p++)
-            if (m->partitions[t][p].tenure != 0)
-                indexes[t][owned++] = p;
+        for (int32_t p = 0; p < HISTORY_PARTITIONS; p++) {
+            if (m->partitions[t][p].tenure == 0 || m->fetcher.positions[t][p].is_assigned)
+                continue;
+            m->partitions[t][p].known_commits = m->group->commits;
+            indexes[t][owned++] = p;
+        }
         if (owned > 0)
             topics[count++] = (struct kafka_offset_fetch_request_topic){
                 kafka_string_of(m->client.topics[t].name), {indexes[t], owned}};
     }
     struct kafka_offset_fetch_request_group group = {.group_id = kafka_string_of(m->group->name),
-                                                     .member_id = kafka_string_null(),
-                                                     .member_epoch = -1,
+                                                     .member_id = kafka_string_of(m->polls ? m->id : NULL),
+                                                     .member_epoch = m->polls ? m->generation : -1,
                                                      .topics = {topics, count}};
     const struct kafka_offset_fetch_request request = {
         .group_id = group.group_id, .topics = {topics, count}, .groups = {&group, 1}, .require_stable = true};
-    m->known_commits = m->group->commits;
-    send_request(m, KAFKA_API_OFFSET_FETCH, &request, 0, on_offsets);
+    model_member_send(m, KAFKA_API_OFFSET_FETCH, &request, 0, on_offsets);
 }
 
 static void on_record(void *data, unsigned topic, unsigned partition, int64_t offset)
@@ -424,7 +391,7 @@ static void on_record(void *data, unsigned topic, unsigned partition, int64_t of
     struct model_member *m = data;
     struct member_partition *p = &m->partitions[topic][partition];
     if (p->processed == 0)
-        group_history_first(m->group, m->fetcher.name, topic, partition, offset, m->known_commits);
+        group_history_first(m->group, m->fetcher.name, topic, partition, offset, p->known_commits);
     group_history_processed(m->group, topic, partition, offset);
     p->processed = offset + 1;
 }
@@ -450,7 +417,7 @@ static void on_commit(void *data, const void *response)
     const struct kafka_offset_commit_response *r = response;
     int16_t error = KAFKA_ERR_NONE;
     m->commit_ms = model_now_ms(&m->client) + 1 + model_random(&m->client, 2 * COMMIT_INTERVAL_MS);
-    if (end_if_lost(m, response)) {
+    if (model_member_end_if_lost(m, response)) {
         for (unsigned t = 0; t < GROUP_TOPICS; t++)
             for (unsigned p = 0; p < HISTORY_PARTITIONS; p++)
                 if (m->stray_commits[t][p] == 0)
@@ -466,11 +433,10 @@ static void on_commit(void *data, const void *response)
                 error = t->partitions.items[k].error_code;
         }
     }
-    end_request(m, KAFKA_API_OFFSET_COMMIT, error);
+    model_member_end_request(m, KAFKA_API_OFFSET_COMMIT, error);
 }
 
-/* Commits the partitions that have advanced. Returns false if there are none. */
-static bool commit_offsets(struct model_member *m)
+bool model_member_commit(struct model_member *m)
 {
     struct kafka_offset_commit_request request = kafka_offset_commit_request_default;
     struct kafka_offset_commit_request_topic topics[GROUP_TOPICS];
@@ -497,34 +463,36 @@ static bool commit_offsets(struct model_member *m)
     request.member_id = kafka_string_of(m->id);
     request.group_instance_id = m->instance_id;
     request.topics.items = topics;
-    send_request(m, KAFKA_API_OFFSET_COMMIT, &request, 0, on_commit);
+    model_member_send(m, KAFKA_API_OFFSET_COMMIT, &request, 0, on_commit);
     return true;
 }
 
 /* ---- the poll loop ---- */
 
-static bool is_hanging(const struct model_member *m)
+bool model_member_is_hanging(const struct model_member *m)
 {
     return model_now_ms(&m->client) < m->hangs_until_ms && m->leave_deadline_ms == 0;
 }
 
 static bool must_revoke(const struct model_member *m)
 {
+    if (m->polls)
+        return m->leave_deadline_ms != 0 || m->final_commit_sent;
     return m->needs_rejoin || m->leave_deadline_ms != 0 || must_assign_new_partitions(m);
 }
 
 static void poll_stable(struct model_member *m)
 {
     uint64_t now_ms = model_now_ms(&m->client);
-    bool polls = !is_hanging(m);
+    bool polls = !model_member_is_hanging(m);
     if (polls && must_revoke(m)) {
-        if (m->final_commit_sent || !commit_offsets(m))
+        if (m->final_commit_sent || !model_member_commit(m))
             revoke_partitions(m);
         else
             m->final_commit_sent = true;
     } else if (polls && m->needs_offsets) {
-        fetch_offsets(m);
-    } else if (polls && now_ms >= m->commit_ms && commit_offsets(m)) {
+        model_member_fetch_offsets(m);
+    } else if (polls && now_ms >= m->commit_ms && model_member_commit(m)) {
         return;
     } else if (now_ms >= m->heartbeat_ms) {
         send_heartbeat(m);
@@ -556,7 +524,7 @@ static void on_zombie_poll(void *data)
         !is_superseded(m) || !ensure_coordinator(m))
         return;
     model_count(&m->client, "model_zombie_commits");
-    commit_offsets(m);
+    model_member_commit(m);
 }
 
 static void on_poll(void *data)
@@ -567,17 +535,19 @@ static void on_poll(void *data)
         m->state = MEMBER_LEFT;
     if (m->state == MEMBER_LEFT || m->state == MEMBER_FENCED || !knows_topics(m))
         return;
-    if (m->state == MEMBER_STABLE && !is_hanging(m) && !must_revoke(m))
+    if (m->state == MEMBER_STABLE && !model_member_is_hanging(m) && !must_revoke(m))
         model_fetcher_poll(&m->fetcher);
     if (m->in_flight || now_ms < m->retry_ms || !ensure_coordinator(m))
         return;
-    if (m->state == MEMBER_STABLE)
+    if (m->polls)
+        polling_member_step(m);
+    else if (m->state == MEMBER_STABLE)
         poll_stable(m);
     else if (m->leave_deadline_ms != 0)
         leave_group(m);
     else if (m->state == MEMBER_SYNCING)
         sync_group(m);
-    else if (!is_hanging(m))
+    else if (!model_member_is_hanging(m))
         join_group(m);
 }
 
@@ -635,7 +605,8 @@ bool model_member_is_fenced(const struct model_member *m)
 
 bool model_member_is_stable(const struct model_member *m)
 {
-    return m->state == MEMBER_STABLE && !m->needs_offsets && !must_revoke(m);
+    return m->state == MEMBER_STABLE && !m->needs_offsets && !must_revoke(m) &&
+           (!m->polls || polling_member_is_reconciled(m));
 }
 
 bool model_member_owns(const struct model_member *m, unsigned topic, unsigned partition)

@@ -4,6 +4,8 @@
  *   JOINING --JoinGroup--> SYNCING --SyncGroup--> STABLE: OffsetFetch, Fetch, OffsetCommit, Heartbeat
  *      ^----------------------+---------------------/  rebalance, or the generation is lost
  *
+ * With KIP-848, the member stays STABLE while its assignment changes; see member_polling.c.
+ *
  * An error code that makes the Java consumer throw from poll() is a violation. The functions mirror those of
  * the native member in tests/sim/clients/member.h. */
 #ifndef SIM_KAFKA_MEMBER_H
@@ -18,6 +20,8 @@ struct model_member;
 struct model_member *model_member_create(const struct model_options *options,
                                          const struct model_profile *profile, struct group_history *group,
                                          bool is_static);
+/* Makes a new member use the protocol of KIP-848 instead, which needs a profile with topic ids. */
+void model_member_use_polling(struct model_member *m, bool by_pattern);
 /* Revives a killed member on `host`, as if it had only been suspended. The member waits until a later owner
  * of one of its partitions has committed. It then sends its own last commit, which the coordinator must
  * reject. */
@@ -27,7 +31,8 @@ void model_member_hang(struct model_member *m, uint64_t duration_ns);
 /* Commits, revokes all partitions and, unless `keeps_membership`, sends LeaveGroup. */
 void model_member_leave(struct model_member *m, bool keeps_membership);
 bool model_member_has_left(const struct model_member *m);
-/* Returns true if another member has taken over its instance id; the application must restart. */
+/* Returns true if another member has its instance id, or the cluster lacks its protocol; the application must
+ * restart. */
 bool model_member_is_fenced(const struct model_member *m);
 bool model_member_is_stable(const struct model_member *m);
 bool model_member_owns(const struct model_member *m, unsigned topic, unsigned partition);

@@ -22,10 +22,10 @@ struct model_profile {
     enum model_omitted_broker omitted_broker;
     /* API versions, indexed by API key. They determine whether the client gets leader epochs (KIP-320), topic
      * ids, leader hints (KIP-951) and session lifetimes (KIP-368). */
-    int16_t versions[KAFKA_API_SASL_AUTHENTICATE + 1];
+    int16_t versions[KAFKA_API_CONSUMER_GROUP_HEARTBEAT + 1];
 };
 
-enum { MODEL_PROFILES = 3 };
+enum { MODEL_PROFILES = 3, MODEL_FIRST_POLLING_PROFILE = 1 /* The first one with KIP-848. */ };
 
 /* Returns a profile. `index` must be less than MODEL_PROFILES. */
 const struct model_profile *model_profile_at(unsigned index);
