@@ -28,14 +28,15 @@ def parse_versions(text):
 
 
 class Field:
-    def __init__(self, spec):
+    def __init__(self, spec, common_structs):
         self.name = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", spec["name"]).lower()
         self.is_array = spec["type"].startswith("[]")
         self.type = spec["type"].removeprefix("[]")
         self.versions = parse_versions(spec["versions"])
         self.nullable_versions = parse_versions(spec.get("nullableVersions", "none"))
         self.tag = spec.get("tag")
-        self.fields = [Field(child) for child in spec["fields"]] if "fields" in spec else None
+        children = spec.get("fields", common_structs.get(self.type))
+        self.fields = None if children is None else [Field(child, common_structs) for child in children]
         self.default = self._default(str(spec.get("default", "")))
 
     def _default(self, text):
@@ -56,7 +57,8 @@ class Schema:
     def __init__(self, spec):
         self.api_key = spec.get("apiKey")
         self.flexible_versions = parse_versions(spec["flexibleVersions"])
-        self.fields = [Field(field) for field in spec.get("fields", [])]
+        common_structs = {common["name"]: common["fields"] for common in spec.get("commonStructs", [])}
+        self.fields = [Field(field, common_structs) for field in spec.get("fields", [])]
 
     def encode(self, version, message):
         return Encoder(version, version in self.flexible_versions).struct(self.fields, message)

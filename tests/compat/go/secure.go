@@ -81,6 +81,8 @@ func runCommand(c client, command string, arguments []string) error {
 		return c.produceForever(name, stop.Load, func(value string) { fmt.Println("acked", value) })
 	case "consume":
 		return consume(c, name, arguments[1], stop.Load)
+	case "member":
+		return runFranzMember(name, arguments[1], stop.Load)
 	case "add":
 		return c.(administrator).add(name, os.Getenv("COMPAT_NEW_PASSWORD"))
 	default:

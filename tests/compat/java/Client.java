@@ -258,6 +258,36 @@ public class Client {
         check(take(name, 10).get(0).offset() == 150, "the member did not resume at the committed offset");
     }
 
+    // Runs a member with group.protocol=consumer; ../consumer_protocol.py defines its behavior.
+    static void runMember(String topic, String group) {
+        String name = System.getenv("COMPAT_MEMBER");
+        var input = CompletableFuture.runAsync(() -> new Scanner(System.in).hasNext());
+        try (Consumer<String, String> consumer = new KafkaConsumer<>(settings("group.id", group, "group.protocol", "consumer",
+                "auto.offset.reset", "earliest"))) {
+            consumer.subscribe(List.of(topic), new ConsumerRebalanceListener() {
+                void report(String event, Collection<TopicPartition> partitions) {
+                    partitions.forEach(p -> System.out.print(name + " " + event + " " + p.partition() + "\n"));
+                }
+
+                public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
+                    report("assigned", partitions);
+                }
+
+                public void onPartitionsRevoked(Collection<TopicPartition> partitions) {
+                    consumer.commitSync();
+                    report("revoked", partitions);
+                }
+
+                public void onPartitionsLost(Collection<TopicPartition> partitions) {
+                    report("lost", partitions);
+                }
+            });
+            while (!input.isDone())
+                for (ConsumerRecord<String, String> r : consumer.poll(Duration.ofMillis(20)))
+                    System.out.print(name + " record " + r.partition() + " " + r.offset() + " " + r.value() + "\n");
+        }
+    }
+
     static void produceForever(String topic, AtomicBoolean stop, java.util.function.Consumer<String> acked) {
         try (Producer<String, String> producer = new KafkaProducer<>(settings())) {
             for (int n = 0; !stop.get(); n++) {
@@ -365,7 +395,10 @@ public class Client {
 
     public static void main(String[] arguments) throws Exception {
         if (arguments.length > 0) {
-            runCommand(arguments);
+            if (arguments[0].equals("member"))
+                runMember(arguments[1], arguments[2]);
+            else
+                runCommand(arguments);
             System.exit(0);
         }
         run("create", () -> topic(3));
