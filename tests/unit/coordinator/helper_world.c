@@ -155,7 +155,10 @@ void world_add_topic(struct world *w, const char *name, uint32_t partitions)
 
 void world_run(struct world *w)
 {
-    const struct engine_topics topics = {.items = w->topics, .count = w->topic_count, .in_rack = w->in_rack};
+    const struct engine_topics topics = {.items = w->topics,
+                                         .count = w->topic_count,
+                                         .in_rack = w->in_rack,
+                                         .may_describe_topic = w->may_describe_topic};
     engine_run(w->engine, &topics, w->time);
 }
 

@@ -59,6 +59,7 @@ struct world {
     uint8_t ids[WORLD_TOPICS][TOPIC_ID_SIZE];
     size_t topic_count;
     bool (*in_rack)(void *data, const struct engine_topic *topic, uint32_t partition, const char *rack);
+    bool (*may_describe_topic)(void *data, const Flotilla__MemberValue *member, const char *topic);
     /* Group changes (transitions) that are being replicated, oldest first. */
     struct engine_transition *transitions[WORLD_GROUPS * 4];
     size_t transition_count;

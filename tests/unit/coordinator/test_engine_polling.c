@@ -238,6 +238,23 @@ static void test_regex_selects_later_topics_but_not_internal_ones(void **state)
     assert_int_equal(a->reading.count, 4);
 }
 
+static bool may_describe_returns(void *data, const Flotilla__MemberValue *member, const char *topic)
+{
+    (void)data, (void)member;
+    return strcmp(topic, "returns") == 0;
+}
+
+static void test_regex_selects_only_topics_that_member_may_describe(void **state)
+{
+    struct world *w = *state;
+    w->may_describe_topic = may_describe_returns;
+    world_add_topic(w, "returns", 4);
+    a->topic = NULL;
+    a->regex = ".*";
+    polling_settle(a, 1);
+    assert_int_equal(a->reading.count, 4);
+}
+
 static void test_regex_with_too_many_states_fails_heartbeat(void **state)
 {
     char regex[2048] = "o";
@@ -290,6 +307,8 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_regex_with_too_many_states_fails_heartbeat, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_native_and_polling_members_share_group, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_regex_selects_only_topics_that_member_may_describe, set_up,
+                                        tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
