@@ -662,6 +662,38 @@ static void register_with_levels(struct metadata *m, uint32_t min, uint32_t max)
     assert_int_equal(apply_message(m, &command), 0);
 }
 
+static int set_default(struct metadata *m, const char *name, const char *value)
+{
+    Flotilla__TopicConfigRecord record = FLOTILLA__TOPIC_CONFIG_RECORD__INIT, *records = &record;
+    Flotilla__SetDefaults body = FLOTILLA__SET_DEFAULTS__INIT;
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    record.name = (char *)name;
+    record.value = (char *)value;
+    body.settings = &records;
+    body.n_settings = 1;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_SET_DEFAULTS;
+    command.set_defaults = &body;
+    return apply_message(m, &command);
+}
+
+static void test_defaults_survive_snapshot_and_invalid_command(void **state)
+{
+    (void)state;
+    struct metadata *m = metadata_create(), *restored = metadata_create();
+    struct bytes snapshot;
+    assert_int_equal(set_default(m, "from.a.newer.version", "1"), 0);
+    assert_int_equal(set_default(m, "log.retention.ms", "5"), 0);
+    assert_int_equal(set_default(m, "log.retention.ms", "soon"), ERR_INVALID_CONFIG);
+    bytes_init(&snapshot);
+    metadata_snapshot(m, &snapshot);
+    assert_int_equal(metadata_restore(restored, snapshot.data, snapshot.size), 0);
+    assert_int_equal(metadata_defaults(restored)->settings.count, 1);
+    assert_int_equal(metadata_defaults(restored)->topic.retention_ms, 5);
+    bytes_close(&snapshot);
+    metadata_destroy(restored);
+    metadata_destroy(m);
+}
+
 static void test_every_command_has_a_supported_feature_level(void **state)
 {
     (void)state;
@@ -729,6 +761,7 @@ int main(void)
         cmocka_unit_test(test_metadata_restored_from_snapshot_applies_commands_identically),
         cmocka_unit_test(test_corrupt_snapshot_or_command_is_rejected),
         cmocka_unit_test(test_every_command_has_a_supported_feature_level),
+        cmocka_unit_test(test_defaults_survive_snapshot_and_invalid_command),
         cmocka_unit_test(test_snapshot_omits_newer_fields_at_feature_level_1),
         cmocka_unit_test(test_feature_level_only_rises_and_survives_a_snapshot),
     };
