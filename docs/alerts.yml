@@ -41,6 +41,15 @@ groups:
         expr: flotilla_replicas_disk_full > 0 or flotilla_disk_reserve_in_use > 0
         labels: {severity: critical}
         annotations: {summary: "the disk of {{ $labels.instance }} is full, or only its reserve is left"}
+      - alert: FlotillaCompactionFailing
+        expr: increase(flotilla_cleaner_failures_total[5m]) > 0
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} cannot compact a partition"}
+      - alert: FlotillaTombstonesHeld
+        expr: flotilla_cleaner_held_partitions > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations: {summary: "{{ $value }} partitions keep their tombstones because a replica is down or has not compacted"}
       - alert: FlotillaClockSkewed
         expr: flotilla_clock_skewed > 0
         for: 1m

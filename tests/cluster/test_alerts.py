@@ -425,6 +425,28 @@ def provoke_queue_alerts():
         shutil.rmtree(f"{directory}/c")
 
 
+def provoke_compaction_alerts():
+    """Uses a cluster of its own, in which node 3 cannot write compacted segments."""
+    global ports
+    local("start", "--nodes", "3", "--node-option", "--cleaner-check=100ms")
+    try:
+        nodes = json.load(open(f"{directory}/c/cluster.json"))["nodes"]
+        ports = {n: {"http": node["http_port"]} for n, node in zip(NODES, nodes)}
+        environment = {"FLOTILLA_BOOTSTRAP": f"127.0.0.1:{nodes[0]['client_port']}"}
+        set_disk("full .log.new")
+        local("kill", "3")
+        flotilla(*"topic create table --partitions 1 --replicas 3 --config cleanup.policy=compact".split(),
+                 "--config", "max.compaction.lag.ms=100", environment=environment)
+        flotilla("produce", "table", "--key-separator", ":", environment=environment, input="key:old\nkey:new\n")
+        expect(Samples(), "FlotillaTombstonesHeld")
+        local("restart", "3", environment=preload)
+        expect(Samples(), "FlotillaCompactionFailing")
+        set_disk(None)
+    finally:
+        local("stop", "--now", check=False)
+        shutil.rmtree(f"{directory}/c")
+
+
 def write_metrics_page(text):
     page = ["# Metrics", "", "A node exports these metrics at `/metrics`. [Monitor a cluster](../how-to/monitor.md) explains which ones to watch.",
             "`tests/cluster/test_alerts.py BUILD_DIR --write` generates this page from the node's help texts.", "",
@@ -456,6 +478,7 @@ access_metrics = provoke_access_alerts()
 queue_metrics = provoke_queue_alerts()
 trigger = f"{directory}/disk"
 preload = {"LD_PRELOAD": f"{build}/disk_fault.so", "DISK_FAULT_TRIGGER": trigger}
+provoke_compaction_alerts()
 local("start", "--nodes", "3", "--node-option", "--max-connections=20", environment=preload)
 try:
     layout = json.load(open(f"{directory}/c/cluster.json"))

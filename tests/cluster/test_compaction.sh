@@ -48,3 +48,14 @@ holds with_tombstones
 flotilla local restart "$away" --dir c >/dev/null
 eventually described "\"leader\": ?$away,.*\"state\": ?\"idle\".*\"horizon_offset\": ?15000" --json
 holds live
+
+# A queue's unsettled messages are not compacted.
+flotilla queue create updates --topic prices >/dev/null
+for value in 1 2 3; do records 1 1 "\"$value\""; done | produce
+sleep 1 # Gives a wrong compaction time to happen.
+described ' 0 15000 15000 15000 '
+for value in 1 2 3; do
+    [ "$(flotilla queue receive updates --count 1 2>/dev/null)" = $value ] || fail "the queue lost message $value"
+done
+echo k1=3 >>live
+eventually holds live

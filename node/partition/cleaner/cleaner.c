@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 /* The wait after a failed pass doubles up to this many times. */
-enum { BACKOFF_DOUBLINGS_MAX = 6, CLEANER_METRICS = 8 };
+enum { BACKOFF_DOUBLINGS_MAX = 5, CLEANER_METRICS = 8 };
 
 struct cleaner {
     struct cleaner_options options;
@@ -155,7 +155,7 @@ static void note_failure(struct cleaner *c, struct partition *p, int status)
     uint64_t wait_ms = c->options.check_ms << p->cleaner.failures;
     postpone(c, p, wait_ms);
     LOG(c->logger, LOG_WARN,
-        "compaction pass failed and will be retried; it needs free disk space for one segment",
+        "compaction pass failed: it will be retried, and needs free disk space for one segment",
         "group=%s error=%s retry_ms=%" PRIu64, p->name, error_name(status), wait_ms);
 }
 

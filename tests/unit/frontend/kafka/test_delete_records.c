@@ -93,10 +93,40 @@ static void test_delete_records_advances_log_start_offset_durably(void **state)
     assert_int_equal(fetch_error(n, name, 4 * RECORDS), 0);
 }
 
+static void set_policy(struct kafka_node *n, const char *name, const char *policy)
+{
+    struct kafka_incremental_alter_configs_request_config config = {kafka_string_of("cleanup.policy"), 0,
+                                                                    kafka_string_of(policy)};
+    struct kafka_incremental_alter_configs_request_resource resource = {
+        2, kafka_string_of(name), {&config, 1}};
+    struct kafka_incremental_alter_configs_request request = kafka_incremental_alter_configs_request_default;
+    struct kafka_incremental_alter_configs_response response;
+
+    SET_ITEMS(request.resources, &resource, 1);
+    kafka_client_call(&n->client, KAFKA_API_INCREMENTAL_ALTER_CONFIGS, 1, &request, &response);
+    assert_int_equal(response.responses.items[0].error_code, 0);
+}
+
+static void test_delete_records_on_topic_that_only_compacts_violates_policy(void **state)
+{
+    struct kafka_node *n = *state;
+    const char *name = "table";
+
+    kafka_client_create_topic(&n->client, name, 1, 1);
+    kafka_node_produce(n, name, RECORDS);
+    set_policy(n, name, "compact");
+    assert_int_equal(delete_records(n, 1, name, 0, 1).error, KAFKA_ERR_POLICY_VIOLATION);
+    set_policy(n, name, "compact,delete");
+    assert_int_equal(delete_records(n, 1, name, 0, 1).low_watermark, 1);
+    set_policy(n, name, "");
+    assert_int_equal(delete_records(n, 1, name, 0, 2).low_watermark, 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_delete_records_advances_log_start_offset_durably),
+        cmocka_unit_test(test_delete_records_on_topic_that_only_compacts_violates_policy),
     };
     return cmocka_run_group_tests(tests, kafka_node_set_up, kafka_node_tear_down);
 }
