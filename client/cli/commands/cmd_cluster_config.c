@@ -89,7 +89,8 @@ static int finish_change(const struct cli_command *self, struct cli_session *s, 
     } else if (rc == 0) {
         printf("changed %d cluster-wide default%s\n", s->rest_count, s->rest_count == 1 ? "" : "s");
     }
-    return cli_end(self, s, rc);
+    int status = cli_end(self, s, rc);
+    return status >= 0 ? status : CLI_OK;
 }
 
 static int set(const struct cli_command *self, int argc, char **argv)
