@@ -154,9 +154,8 @@ static void note_failure(struct cleaner *c, struct partition *p, int status)
     p->cleaner.failures += p->cleaner.failures < BACKOFF_DOUBLINGS_MAX;
     uint64_t wait_ms = c->options.check_ms << p->cleaner.failures;
     postpone(c, p, wait_ms);
-    LOG(c->logger, LOG_WARN,
-        "compaction pass failed: it will be retried, and needs free disk space for one segment",
-        "group=%s error=%s retry_ms=%" PRIu64, p->name, error_name(status), wait_ms);
+    LOG(c->logger, LOG_WARN, "compaction pass failed", "group=%s error=%s retry_ms=%" PRIu64, p->name,
+        error_name(status), wait_ms);
 }
 
 static void start_next(struct env_task *task);

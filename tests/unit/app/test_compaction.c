@@ -7,6 +7,7 @@
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include <cmocka.h>
@@ -88,6 +89,7 @@ static bool is_caught_up(unsigned node)
 static void adjust(struct node_config *config)
 {
     config->cleaner_check_ms = 100;
+    config->scrub_interval_ms = 2000;
     config->entry_memory_bytes = config->cache_bytes = 64 * 1024; /* Followers soon need the files. */
 }
 
@@ -355,6 +357,37 @@ static void test_wiped_replica_inherits_progress_of_its_source(void **state)
     local_nodes_close(&cluster);
 }
 
+static void find_oldest_segment(void *oldest, const char *name)
+{
+    const char *suffix = strrchr(name, '.');
+    if (suffix != NULL && strcmp(suffix, ".log") == 0 && strcmp(name, oldest) < 0)
+        strcpy(oldest, name);
+}
+
+/* The repair truncates the log below its cleaned offset, and refills it from a leader without tombstones. */
+static void test_repaired_replica_converges_without_reviving_keys(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 5; seed++) {
+        char directory[256], oldest[256] = "~", path[520];
+        open_compacted(seed, "100");
+        write_keys(0, KEYS, false);
+        write_keys(50, 100, true);
+        assert_converges();
+        unsigned node = (leader() + (unsigned)seed) % NODES;
+        partition_directory(replica(node), directory, sizeof directory);
+        assert_int_equal(
+            env_dir_list(local_nodes_env(&cluster, node), directory, find_oldest_segment, oldest), 0);
+        snprintf(path, sizeof path, "%s/%s", directory, oldest);
+        assert_int_equal(sim_disk_flip(cluster.hosts[node], path, 3000 * seed), 0);
+        WAIT_UNTIL(replica(node) == NULL);
+        write_keys(0, 20, true);
+        assert_memory_equal(read_replica(node).table, model, sizeof model);
+        assert_converges();
+        local_nodes_close(&cluster);
+    }
+}
+
 static void test_full_disk_fails_pass_and_retry_succeeds(void **state)
 {
     (void)state;
@@ -487,6 +520,7 @@ int main(void)
         cmocka_unit_test(test_replica_that_missed_removed_tombstones_starts_over),
         cmocka_unit_test(test_horizon_by_time_alone_revives_keys),
         cmocka_unit_test(test_wiped_replica_inherits_progress_of_its_source),
+        cmocka_unit_test(test_repaired_replica_converges_without_reviving_keys),
         cmocka_unit_test(test_full_disk_fails_pass_and_retry_succeeds),
         cmocka_unit_test(test_pass_ends_when_policy_changes_or_topic_is_deleted_or_node_stops),
         cmocka_unit_test(test_replicas_match_model_after_crashes_and_wipes),
