@@ -58,6 +58,7 @@
     X(MOVE_REPEATED, "a target stores a moved message twice")                                                \
     X(DELIVERED_EARLY, "a delayed message is leased before it is due")                                       \
     X(PUBLISH_REPEATED, "a resent publish is appended twice")                                                \
+    X(ABORTED_QUEUED, "an attached queue takes aborted records for messages")                                \
     X(HORIZON_BY_TIME, "tombstones are removed before every replica has cleaned past them")                  \
     X(SWAP_BEFORE_SYNC, "a cleaned segment replaces the old one before it is synced")                        \
     X(ABORTED_SUPERSEDES, "the cleaner lets an aborted record supersede a committed one")                    \

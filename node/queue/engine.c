@@ -29,7 +29,6 @@ struct queue_engine {
 
     bool leads;
     uint64_t term;
-    int64_t end;           /* While it leads: the offset after the last proposed record. */
     struct leader *leader; /* NULL unless it leads and the log has had a queue or a move in this term. */
     struct list appends;
     struct append *screened;      /* An admitted append with verdicts, whose batch is proposed next. */
@@ -288,8 +287,7 @@ uint64_t queue_log_newest_queue(const struct queue_engine_host *host, uint64_t l
 static void start_leader(struct queue_engine *e)
 {
     struct queue_replica *r = &e->replica;
-    e->leader =
-        leader_create(r, e->term, e->end, e->kept_plan.queues.count > 0 ? &e->kept_plan : &r->committed);
+    e->leader = leader_create(r, e->term, e->kept_plan.queues.count > 0 ? &e->kept_plan : &r->committed);
     queue_table_clear(&e->kept_plan);
     mover_start(mover_of(e), e->leader->records);
 }
@@ -322,7 +320,8 @@ static void on_leading(void *data, bool leads, uint64_t term)
     e->term = term;
     e->screened = NULL;
     if (leads) {
-        e->end = e->replica.log->ops->high_watermark(e->replica.log);
+        e->replica.proposed_end = e->replica.undecided_end =
+            e->replica.log->ops->stable_offset(e->replica.log);
         queue_engine_definitions_changed(e);
     } else {
         stop_leader(e);
@@ -396,7 +395,12 @@ static int on_admit(void *data, struct produce_req *req, const struct batch_head
 static void on_batch_proposed(void *data, const struct batch_header *header, const struct slice *batch)
 {
     struct queue_engine *e = data;
-    e->end = batch_next_offset(header);
+    struct queue_replica *r = &e->replica;
+    if (batch_is_transactional(header))
+        r->undecided_end = batch_next_offset(header);
+    else if (header->base_offset > r->proposed_end) /* The term began with an open transaction. */
+        r->undecided_end = header->base_offset;
+    r->proposed_end = batch_next_offset(header);
     bool is_screened = e->screened != NULL && e->screened->verdicts.size == (size_t)header->record_count;
     if (e->leader != NULL)
         leader_batch_proposed(e->leader, header, batch, is_screened ? &e->screened->verdicts : NULL);

@@ -51,7 +51,7 @@ static const struct key keys[] = {
     {{"auto-delete", "false", "Deletes the queue when its last consumer leaves.", true},
      CHOICE, FIELD(auto_delete), BOOLEAN},
 
-    {{"hold", "true", "Unsettled messages of an attached queue suspend the topic's retention by age.", false},
+    {{"hold", "true", "Unsettled messages of an attached queue suspend the topic's retention by age and its compaction.", false},
      CHOICE, FIELD(hold), BOOLEAN},
     {{"lease", "30s", "The time that a consumer has to settle a message or to extend its lease.", false},
      DURATION, FIELD(lease_ms), RANGE(1, DURATION_MAX_MS)},

@@ -59,6 +59,22 @@ void backlog_skip(struct served_queue *q, int64_t offset, const struct message_f
 
 /* ---- cursors ---- */
 
+/* Moves a cursor that has passed `count` offsets of its level. Compaction can remove a record that only some
+ * cursors have passed, which is then counted twice or never. The sum is therefore kept between the cursors.
+ */
+static void advance(struct served_queue *q, unsigned level, int64_t next, int64_t count)
+{
+    const struct queue_state *s = q->state;
+    if (s->levels > 1 && q->leader->log->has_holes) {
+        int64_t lowest = next, highest = max_i64(next, queue_state_highest_cursor(s));
+        for (unsigned other = 0; other < s->levels; other++)
+            if (other != level)
+                lowest = min_i64(lowest, s->next[other]);
+        count = max_i64(0, min_i64(max_i64(count, lowest - s->passed), highest - s->passed));
+    }
+    PLAN(q, OPERATION_ADVANCE, .advance = {level, next, count});
+}
+
 static void unskip(struct served_queue *q, const struct passage *p)
 {
     if (p->skipped_first < p->skipped_end)
@@ -117,6 +133,11 @@ static bool move_cursor(struct served_queue *q, unsigned level, struct cached_re
             p.offset++;
             continue;
         }
+        if (result == READ_HOLE) { /* The lowest level counts it, as the side index expects. */
+            p.count += level == 0 ? record->hole_end - p.offset : 0;
+            p.offset = record->hole_end;
+            continue;
+        }
         if (result == READ_DELETED) {
             q->is_waiting = true;
             leader_wake_in(q->leader, 0);
@@ -131,7 +152,7 @@ static bool move_cursor(struct served_queue *q, unsigned level, struct cached_re
     if (p.offset > q->state->next[level]) {
         unskip(q, &p);
         timer_defer(q, &p.deferred);
-        PLAN(q, OPERATION_ADVANCE, .advance = {level, p.offset, p.count});
+        advance(q, level, p.offset, p.count);
     }
     return is_found;
 }
@@ -141,8 +162,10 @@ void backlog_note_losses(struct served_queue *q)
     const struct queue_state *s = q->state;
     int64_t start = q->leader->log->ops->start_offset(q->leader->log);
     const struct range *skipped = range_set_from(&s->skipped, 0);
-    if (skipped != NULL && skipped->first < start)
-        PLAN(q, OPERATION_UNSKIP, .unskip = {0, start});
+    /* A mark stays behind the backlog if compaction has removed its record. */
+    int64_t needed = max_i64(start, queue_state_backlog_offset(s));
+    if (skipped != NULL && skipped->first < needed)
+        PLAN(q, OPERATION_UNSKIP, .unskip = {0, needed});
     for (unsigned level = 0; level < s->levels; level++)
         if (s->next[level] < start) {
             PLAN(q, OPERATION_ADVANCE, .advance = {level, start, 0});
@@ -191,7 +214,9 @@ static bool find_in_range(struct served_queue *q, const struct range *r, struct 
     enum read_result result = served_queue_read(q, r->first, &run->record);
     if (result == READ_UNPARSABLE)
         PLAN(q, OPERATION_SETTLE, .settle = {r->first, r->first + 1, TOTAL_LOST});
-    if (result == READ_DELETED || result == READ_UNPARSABLE) {
+    if (result == READ_HOLE)
+        PLAN(q, OPERATION_SETTLE, .settle = {r->first, min_i64(r->end, run->record.hole_end), TOTAL_DROPPED});
+    if (result != READ_DONE && result != READ_LATER) {
         q->is_waiting = true;
         leader_wake_in(q->leader, 0);
         return false;
@@ -243,8 +268,7 @@ bool run_find_more(struct served_queue *q, struct run *run)
 void run_take(struct served_queue *q, const struct run *run)
 {
     if (!run->is_open)
-        PLAN(q, OPERATION_ADVANCE,
-             .advance = {run->range.level, run->range.end, (int64_t)range_count(&run->range)});
+        advance(q, run->range.level, run->range.end, (int64_t)range_count(&run->range));
 }
 
 /* ---- expiry ---- */

@@ -1,6 +1,6 @@
 /* Finds the messages at the head of a queue, among its ready ranges and at its cursors, and expires them. On
  * the way, a cursor passes the records that are not ready: those of other levels, those that the filter
- * excludes, skipped ones and delayed ones. */
+ * excludes, skipped ones and delayed ones. It also passes holes. */
 #ifndef QUEUE_LEADER_BACKLOG_H
 #define QUEUE_LEADER_BACKLOG_H
 

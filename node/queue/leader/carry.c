@@ -58,7 +58,7 @@ static int64_t prefix_end(const struct served_queue *q)
 {
     const struct queue_log *log = q->leader->log;
     return min_i64(min_i64(queue_state_lowest_cursor(q->state), q->state->keep_from),
-                   log->ops->high_watermark(log));
+                   log->ops->stable_offset(log));
 }
 
 /* Returns true if a wait is long enough for a carry. A copy starts behind the backlog, and a cursor should

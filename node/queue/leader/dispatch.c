@@ -56,7 +56,8 @@ static void resend(struct served_queue *q, struct holder *h)
         const struct range *r = range_set_at(&q->state->open, offset);
         if (r != NULL && r->state == MESSAGE_LEASED && holder_id_compare(&r->holder, &h->id) == 0) {
             if (result != READ_DONE) {
-                PLAN(q, OPERATION_SETTLE, .settle = {offset, offset + 1, TOTAL_LOST});
+                PLAN(q, OPERATION_SETTLE,
+                     .settle = {offset, offset + 1, result == READ_HOLE ? TOTAL_DROPPED : TOTAL_LOST});
             } else {
                 output_add_record(delivery_for(q, h), &record, r);
                 h->delivery->is_repeated = true;

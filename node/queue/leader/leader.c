@@ -51,6 +51,16 @@ bool leader_is_unused(const struct leader *l, uint64_t queue_id)
     return q != NULL && holders_queue_is_unused(q);
 }
 
+/* While no transaction is undecided, the queues include the proposed records, so that a lease can commit
+ * together with its message. */
+static void advance_end(struct leader *l)
+{
+    int64_t stable = l->log->ops->stable_offset(l->log);
+    l->end = max_i64(l->end, stable);
+    if (stable >= l->replica->undecided_end)
+        l->end = max_i64(l->end, l->replica->proposed_end);
+}
+
 static void read_clock(struct leader *l)
 {
     int64_t now_ms = l->log->ops->time_ms(l->log);
@@ -141,6 +151,7 @@ void leader_plan(struct leader *l)
     l->is_planning = true;
     l->wake_in_ns = UINT64_MAX;
     read_clock(l);
+    advance_end(l);
     /* The plan does not grow while the log rejects it. */
     int status = plan_propose_sealed(&l->plan);
     if (status == 0) {
@@ -174,14 +185,17 @@ int leader_propose_tied(struct leader *l, const struct state_entry *tied, const 
 
 /* ---- life cycle and definitions ---- */
 
-struct leader *leader_create(struct queue_replica *replica, uint64_t term, int64_t end,
-                             const struct queue_table *table)
+struct leader *leader_create(struct queue_replica *replica, uint64_t term, const struct queue_table *table)
 {
     struct leader *l = memory_zalloc(sizeof(*l));
     l->replica = replica;
     l->log = replica->log;
     l->term = term;
-    l->end = l->fresh_end = end;
+    advance_end(l);
+    /* A cursor can be beyond the stable offset if retention has deleted the start of an open transaction. */
+    for (size_t i = 0; i < table->queues.count; i++)
+        l->end = max_i64(l->end, queue_state_highest_cursor(table->queues.items[i]));
+    l->fresh_end = l->end;
     plan_init(&l->plan, l->log, table);
     outputs_init(&l->outputs, &l->plan, l->log, replica->host);
     l->records = record_cache_create(l->log, replica->host->records, on_records_loaded, l);
@@ -300,8 +314,8 @@ int leader_admit(struct leader *l, const struct batch_header *header, const stru
 void leader_batch_proposed(struct leader *l, const struct batch_header *header, const struct slice *batch,
                            const struct bytes *verdicts)
 {
-    l->end = batch_next_offset(header);
-    if (l->queues.count == 0)
+    advance_end(l);
+    if (l->queues.count == 0 || batch_is_transactional(header))
         return;
     record_cache_add(l->records, header, batch);
     if (verdicts != NULL)
@@ -312,6 +326,7 @@ void leader_batch_proposed(struct leader *l, const struct batch_header *header, 
 
 void leader_batch_committed(struct leader *l)
 {
+    advance_end(l);
     record_cache_committed(l->records);
     leader_wake(l);
 }

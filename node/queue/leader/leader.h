@@ -14,7 +14,7 @@ struct leader {
     struct queue_replica *replica;
     struct queue_log *log;
     uint64_t term;
-    int64_t end;       /* The offset after the last proposed record. */
+    int64_t end;       /* The queues end here: after the last proposed record, or at an open transaction. */
     int64_t fresh_end; /* The records from here on have not been offered to the consumers yet. */
     int64_t now_ms;    /* The log's time in the current pass or request. */
     bool clock_trusted;
@@ -32,9 +32,8 @@ struct leader {
     bool is_tying; /* The batch that is being proposed is the leader's own. */
 };
 
-/* `end` is the offset after the last proposed record. The plan starts from `table`. */
-struct leader *leader_create(struct queue_replica *replica, uint64_t term, int64_t end,
-                             const struct queue_table *table);
+/* The plan starts from `table`. */
+struct leader *leader_create(struct queue_replica *replica, uint64_t term, const struct queue_table *table);
 /* Fails the pending requests and detaches the holders. */
 void leader_destroy(struct leader *l);
 

@@ -17,8 +17,9 @@ struct length {
 };
 
 struct limits {
-    int64_t counted_end;   /* The backlog below this offset is counted. */
-    struct length backlog; /* Its records without a due time. */
+    int64_t counted_end;    /* The backlog below this offset is counted. */
+    struct length backlog;  /* Its records without a due time. */
+    int64_t recount_offset; /* A log with holes is counted again when the cursors have passed it. */
     struct recent_ids *ids;
     uint64_t next_keep_ns;
 };
@@ -105,16 +106,23 @@ static void count_from_index(struct served_queue *q)
 static bool count_backlog(struct served_queue *q)
 {
     struct limits *limits = q->limits;
+    /* Compaction may remove counted records. One more count for each turnover of the backlog corrects that.
+     */
+    if (q->leader->log->has_holes && queue_state_lowest_cursor(q->state) >= limits->recount_offset) {
+        limits_recount(q);
+        limits->recount_offset = q->leader->end;
+    }
     if (limits->counted_end == 0)
         count_from_index(q);
     limits->counted_end = max_i64(limits->counted_end, queue_state_lowest_cursor(q->state));
-    for (; limits->counted_end < q->leader->end; limits->counted_end++) {
+    while (limits->counted_end < q->leader->end) {
         struct cached_record record;
         enum read_result result = served_queue_read(q, limits->counted_end, &record);
-        if (result != READ_DONE && result != READ_UNPARSABLE)
+        if (result == READ_LATER || result == READ_DELETED)
             return false;
         if (result == READ_DONE && record.facts.due_ms == 0 && backlog_contains(q, &record))
             add(&limits->backlog, &record.facts, 1);
+        limits->counted_end = result == READ_HOLE ? record.hole_end : limits->counted_end + 1;
     }
     return true;
 }

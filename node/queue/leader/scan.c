@@ -131,8 +131,8 @@ static int visit(struct served_queue *q, const struct scan *scan, const struct c
 
 struct output *scan_step(struct served_queue *q, const struct scan *scan, const struct recipient *from)
 {
-    int64_t committed_end = q->leader->log->ops->high_watermark(q->leader->log);
-    int64_t end = scan->end_offset > 0 ? min_i64(scan->end_offset, committed_end) : committed_end;
+    int64_t stable_end = q->leader->log->ops->stable_offset(q->leader->log);
+    int64_t end = scan->end_offset > 0 ? min_i64(scan->end_offset, stable_end) : stable_end;
     int64_t first = next_candidate(q, scan->from_offset), offset = first;
     struct output *o = output_create(from, FLOTILLA__QUEUE_FRAME__BODY_RESULT);
     size_t examined_bytes = 0;
@@ -142,12 +142,12 @@ struct output *scan_step(struct served_queue *q, const struct scan *scan, const 
            examined_bytes < STEP_BYTES) {
         struct cached_record record;
         enum read_result result = served_queue_read(q, offset, &record);
-        if (result != READ_UNPARSABLE) {
+        if (result != READ_UNPARSABLE && result != READ_HOLE) {
             if (result != READ_DONE || (status = visit(q, scan, &record, o)) != 0)
                 break;
             examined_bytes += record.encoded.size;
         }
-        offset = next_candidate(q, offset + 1);
+        offset = next_candidate(q, result == READ_HOLE ? record.hole_end : offset + 1);
     }
     if (offset == first && offset < end) {
         if (status != ERR_QUEUE_STATE_FULL) {

@@ -156,6 +156,8 @@ enum read_result served_queue_read(struct served_queue *q, int64_t offset, struc
     int status = record_cache_get(l->records, offset, record);
     if (status == 0)
         return READ_DONE;
+    if (status == ERR_NOT_FOUND)
+        return READ_HOLE;
     if (status == ERR_OFFSET_OUT_OF_RANGE && offset < l->log->ops->start_offset(l->log))
         return READ_DELETED;
     if (status != ERR_CORRUPT) {

@@ -122,8 +122,9 @@ void served_queue_begin_step(struct served_queue *q, unsigned records);
 
 /* Counts one unit of work. Returns false, and schedules another pass, if the step has reached its limit. */
 bool served_queue_spend(struct served_queue *q);
-/* An unparsable record has a valid checksum, so no replica has a better copy. It counts as lost. */
-enum read_result { READ_DONE, READ_LATER, READ_DELETED, READ_UNPARSABLE };
+/* An unparsable record has a valid checksum, so no replica has a better copy. It counts as lost. After
+ * READ_HOLE, only record->hole_end is set. */
+enum read_result { READ_DONE, READ_LATER, READ_DELETED, READ_UNPARSABLE, READ_HOLE };
 enum read_result served_queue_read(struct served_queue *q, int64_t offset, struct cached_record *record);
 /* Returns false if the filter or HEADER_ONLY_QUEUE excludes the record, which is never so in a private log.
  */

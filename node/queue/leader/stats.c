@@ -74,7 +74,7 @@ void stats_collect(struct served_queue *q, struct queue_stats *stats)
         .in_flight = s->open.messages_in[MESSAGE_LEASED],
         .delayed = delayed_backlog + s->open.messages_in[MESSAGE_DELAYED],
         .moving = s->open.messages_in[MESSAGE_MOVING],
-        .is_estimate = q->filter != NULL && s->passed < q->leader->end,
+        .is_estimate = (q->filter != NULL || q->leader->log->has_holes) && s->passed < q->leader->end,
         .oldest_age_ms = age_ms,
         .consumers = q->holders->consumers,
         .acknowledged = s->totals[TOTAL_ACKNOWLEDGED],

@@ -169,6 +169,9 @@ void timer_advance(struct served_queue *q)
     }
     /* A predecessor with a full disk may have deleted records, and passed them without deferring them. */
     count = min_i64(count, (int64_t)s->deferred);
+    /* The table would count the deferred records that compaction has removed as lost. */
+    if (q->leader->log->has_holes && !due_position_before(at, last))
+        count = (int64_t)s->deferred;
     if (due_position_before(s->timer, at))
         PLAN(q, OPERATION_TIMER, .timer = {at.due_ms, at.offset, count});
 }
@@ -188,7 +191,7 @@ uint64_t timer_count_delayed(struct served_queue *q)
         q->is_waiting = true;
         return s->deferred < backlog ? s->deferred : backlog;
     }
-    if (side_index_end(index) < l->log->ops->high_watermark(l->log))
+    if (side_index_end(index) < l->log->ops->stable_offset(l->log))
         q->is_waiting = true;
     struct range probe = {.time_ms = l->now_ms, .first = INT64_MAX};
     for (const struct range *r = range_set_seek(&s->skipped, RANGES_BY_TIME, &probe); r != NULL;

@@ -416,7 +416,7 @@ static int64_t op_start_offset(const struct queue_log *log)
     return memory_log_of(log)->start_offset;
 }
 
-static int64_t op_high_watermark(const struct queue_log *log)
+static int64_t op_stable_offset(const struct queue_log *log)
 {
     return memory_log_of(log)->high_watermark;
 }
@@ -440,7 +440,7 @@ static const struct queue_log_ops ops = {
     .read = op_read,
     .cancel_read = op_cancel_read,
     .start_offset = op_start_offset,
-    .high_watermark = op_high_watermark,
+    .stable_offset = op_stable_offset,
     .time_ms = op_time_ms,
     .clock_trusted = op_clock_trusted,
 };

@@ -6,7 +6,11 @@
 
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include "node/env/sabotage.h"
 #include "node/partition/extension.h"
+#include "node/partition/transactions/transactions.h"
+#include "node/queue/log/holes.h"
+#include "node/storage/log/log_aborts.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -30,12 +34,15 @@ static struct partition *partition_of(const struct queue_log *log)
 /* A read has its own memory, because a worker may still use it after the caller has canceled the request. */
 struct pending_read {
     struct queue_read *read; /* NULL after a cancellation. */
+    struct queue_log *log;
     struct partition *partition;
     int64_t offset;
     size_t max_bytes;
     bool is_in_log; /* The log owns `req` until its callback. */
     int status;
     struct log_read_req req;
+    struct slice *filled; /* Replaces the slices of `req` unless it is NULL. */
+    unsigned filled_count;
     struct throttle_req permit;
     struct env_task task;
 };
@@ -44,6 +51,9 @@ static void read_destroy(struct pending_read *r)
 {
     for (unsigned i = 0; i < r->req.n; i++)
         slice_unref(&r->req.slices[i]);
+    for (unsigned i = 0; i < r->filled_count; i++)
+        slice_unref(&r->filled[i]);
+    free(r->filled);
     free(r);
 }
 
@@ -51,8 +61,36 @@ static void on_read_due(struct env_task *task)
 {
     struct pending_read *r = container_of(task, struct pending_read, task);
     r->read->private_ = NULL;
-    r->read->cb(r->read, r->status, r->req.slices, r->status == 0 ? r->req.n : 0);
+    if (r->filled != NULL)
+        r->read->cb(r->read, 0, r->filled, r->filled_count);
+    else
+        r->read->cb(r->read, r->status, r->req.slices, r->status == 0 ? r->req.n : 0);
     read_destroy(r);
+}
+
+static bool is_aborted(void *partition, const struct batch_header *header)
+{
+    return log_is_aborted(partition_storage(partition), header->producer_id, header->base_offset) &&
+           !env_sabotaged(partition_env(partition), SABOTAGE_ABORTED_QUEUED);
+}
+
+/* Runs as soon as the read completes, because compaction can remove the abort markers later. Returns 0, or an
+ * error if the log may have lost them already. */
+static int fill_holes(struct pending_read *r)
+{
+    const struct stable_read read = {r->offset, r->req.slices, r->req.n, is_aborted, r->partition};
+    if (r->log->is_private || !holes_are_possible(&read))
+        return 0;
+    const struct log *log = partition_storage(r->partition);
+    if (log == NULL)
+        return ERR_CANCELED;
+    if (r->offset < log_start_offset(log))
+        return ERR_OFFSET_OUT_OF_RANGE;
+    if (log_end_offset(log) < partition_high_watermark(r->partition))
+        return ERR_REPLICA_FAILED;
+    r->log->has_holes = true;
+    r->filled = holes_fill(&read, &r->filled_count);
+    return 0;
 }
 
 static void on_read_admitted(struct throttle_req *permit);
@@ -68,7 +106,7 @@ static void read_finish(struct pending_read *r, int status)
             on_read_admitted(&r->permit);
     } else {
         ASSERT(status != 0 || r->req.n > 0);
-        r->status = status;
+        r->status = status == 0 ? fill_holes(r) : status;
         env_defer(partition_env(r->partition), &r->task, on_read_due);
     }
 }
@@ -87,7 +125,7 @@ static int read_check(const struct partition *p, int64_t offset)
     const struct log *log = partition_storage(p);
     if (log == NULL)
         return ERR_CANCELED;
-    if (offset < partition_start_offset(p) || offset >= partition_high_watermark(p))
+    if (offset < partition_start_offset(p) || offset >= partition_last_stable_offset(p))
         return ERR_OFFSET_OUT_OF_RANGE;
     /* The log of a replica that is being repaired can end below its high watermark. */
     return offset < log_end_offset(log) ? 0 : ERR_REPLICA_FAILED;
@@ -98,8 +136,9 @@ static void read_start(struct pending_read *r, bool may_use_disk)
     struct partition *p = r->partition;
     int status = read_check(p, r->offset);
     if (status == 0)
-        status = (may_use_disk ? log_read : log_read_cached)(
-            partition_storage(p), &r->req, r->offset, partition_high_watermark(p), r->max_bytes, on_log_read);
+        status = (may_use_disk ? log_read : log_read_cached)(partition_storage(p), &r->req, r->offset,
+                                                             partition_last_stable_offset(p), r->max_bytes,
+                                                             on_log_read);
     if (status == 0)
         r->is_in_log = true;
     else
@@ -116,6 +155,7 @@ static void op_read(struct queue_log *log, struct queue_read *read, int64_t offs
 {
     struct pending_read *r = memory_zalloc(sizeof *r);
     r->read = read;
+    r->log = log;
     r->partition = partition_of(log);
     r->offset = offset;
     r->max_bytes = max_bytes;
@@ -161,9 +201,9 @@ static int64_t op_start_offset(const struct queue_log *log)
     return partition_start_offset(partition_of(log));
 }
 
-static int64_t op_high_watermark(const struct queue_log *log)
+static int64_t op_stable_offset(const struct queue_log *log)
 {
-    return partition_high_watermark(partition_of(log));
+    return partition_last_stable_offset(partition_of(log));
 }
 
 static int64_t op_time_ms(const struct queue_log *log)
@@ -183,7 +223,7 @@ static const struct queue_log_ops ops = {
     .read = op_read,
     .cancel_read = op_cancel_read,
     .start_offset = op_start_offset,
-    .high_watermark = op_high_watermark,
+    .stable_offset = op_stable_offset,
     .time_ms = op_time_ms,
     .clock_trusted = op_clock_trusted,
 };
@@ -218,6 +258,7 @@ static void on_apply_batch(void *state, uint64_t index, const struct batch_heade
 {
     struct partition_log *l = state;
     report_stop_if_deposed(l);
+    l->log.has_holes |= batch_is_transactional(header);
     if (!l->is_corrupt)
         l->log.listener->batch_applied(l->log.listener_data, index, header, batch);
 }
@@ -300,6 +341,7 @@ static void *on_create(void *data, struct partition *p, const struct topic_meta 
         .name = partition_name(p),
         .directory = l->directory,
         .is_private = topic->queue_id != 0,
+        .has_holes = topic_config_compacts(&topic->config),
     };
     l->owner->opened(l->owner->data, &l->log);
     ASSERT(l->log.listener != NULL);

@@ -2,6 +2,9 @@
  * memory of a transient queue (memory_log.h). It holds record batches and, in the same order, the engine's
  * state entries, which have an index but no offset.
  *
+ * Only records below the stable offset can be read, and some offsets have no message (holes.h). A reported
+ * batch that is transactional is a marker or still undecided, so the listener must not use its records.
+ *
  * The log reports to a listener, which is the engine. Only `plan` and `leading` may call back into the log's
  * propose, append and read operations; the accessors are always allowed. Everything runs on the event loop.
  */
@@ -53,9 +56,10 @@ struct queue_log_listener {
 /* The caller owns the request and keeps it in place until the callback. */
 struct queue_read {
     void *data;
-    /* Receives 0 and complete, consecutive batches, of which the first contains the requested offset. A slice
-     * may hold several batches. The slices are valid during the callback; use slice_ref to keep one. A log
-     * with `has_gaps` leaves out the batches that it has deleted behind its start. */
+    /* Receives 0 and complete, consecutive batches, of which the first contains the requested offset. A batch
+     * may be thinned, even to no records. A slice may hold several batches. The slices are valid during the
+     * callback; use slice_ref to keep one. A log with `has_gaps` leaves out the batches that it has deleted
+     * behind its start. */
     void (*cb)(struct queue_read *read, int status, const struct slice *slices, unsigned count);
     void *private_;
 };
@@ -75,7 +79,7 @@ struct queue_log_ops {
     void (*append)(struct queue_log *log, struct produce_req *req, const struct slice *batch,
                    void (*cb)(struct produce_req *req, int status));
     /* Reads committed batches, on any replica: about `max_bytes`, and at least one. `offset` must be below
-     * the high watermark. The callback runs exactly once unless the read is canceled, and never from inside
+     * the stable offset. The callback runs exactly once unless the read is canceled, and never from inside
      * this call. It receives ERR_OFFSET_OUT_OF_RANGE if the offset has been deleted. Only a background read
      * is subject to the node's throttle. */
     void (*read)(struct queue_log *log, struct queue_read *read, int64_t offset, size_t max_bytes,
@@ -84,7 +88,8 @@ struct queue_log_ops {
     void (*cancel_read)(struct queue_log *log, struct queue_read *read);
 
     int64_t (*start_offset)(const struct queue_log *log);
-    int64_t (*high_watermark)(const struct queue_log *log);
+    /* Returns the offset below which all records are committed and all transactions are decided. */
+    int64_t (*stable_offset)(const struct queue_log *log);
     /* These two return cluster_time_ms and cluster_clock_trusted. */
     int64_t (*time_ms)(const struct queue_log *log);
     bool (*clock_trusted)(const struct queue_log *log);
@@ -101,6 +106,7 @@ struct queue_log {
         *directory;  /* Where derived files may be kept. They are erased with the replica. May be NULL. */
     bool is_private; /* True if the log belongs to one queue, and uses log append time. */
     bool has_gaps;   /* True if the log also deletes batches behind its start, once they are not held. */
+    bool has_holes;  /* Becomes true once the log is known to be compacted or to have transactions. */
     /* The creator of the log sets these two before the log reports anything. */
     const struct queue_log_listener *listener;
     void *listener_data;

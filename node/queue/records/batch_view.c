@@ -2,6 +2,7 @@
 #include "node/queue/records/batch_view.h"
 
 #include "node/base/memory.h"
+#include "node/queue/log/batch_walk.h"
 #include <stdlib.h>
 
 /* A parsed record can be seven times the size of the encoded one, so a batch keeps only this much. */
@@ -14,7 +15,8 @@ static uint32_t page_count(const struct batch_view *view)
 
 static size_t table_bytes(const struct batch_view *view)
 {
-    return page_count(view) * sizeof *view->pages;
+    size_t deltas = view->deltas != NULL ? view->run.count : 0;
+    return page_count(view) * sizeof *view->pages + deltas * sizeof *view->deltas;
 }
 
 static void free_pages(struct batch_view *view)
@@ -30,6 +32,7 @@ void batch_view_close(struct batch_view *view)
 {
     free_pages(view);
     free(view->pages);
+    free(view->deltas);
     slice_unref(&view->bytes);
 }
 
@@ -59,16 +62,34 @@ static int locate_page(struct batch_view *view, uint32_t page)
     return 0;
 }
 
-int batch_view_parse(struct batch_view *view, int64_t offset)
+static int read_deltas(struct batch_view *view)
 {
-    if (view->run.count > view->bytes.size)
-        return ERR_CORRUPT;
-    if (view->pages == NULL) {
-        view->pages = memory_zalloc(table_bytes(view));
-        view->parsed_bytes = table_bytes(view);
-        view->located_pages = 1;
+    struct reader records;
+    reader_init(&records, view->bytes.data, view->bytes.size);
+    view->deltas = memory_alloc(view->run.count * sizeof *view->deltas);
+    int64_t previous = -1;
+    for (uint32_t i = 0; i < view->run.count; i++) {
+        int64_t delta = next_offset_delta(&records);
+        if (delta <= previous || delta >= view->offset_count)
+            return ERR_CORRUPT;
+        view->deltas[i] = (uint32_t)(previous = delta);
     }
-    uint32_t page = (uint32_t)(offset - view->run.first_offset) / VIEW_PAGE_RECORDS;
+    return 0;
+}
+
+static int create_tables(struct batch_view *view)
+{
+    if (view->run.count > view->bytes.size ||
+        (view->run.count < view->offset_count && read_deltas(view) != 0))
+        return ERR_CORRUPT;
+    view->pages = memory_zalloc(page_count(view) * sizeof *view->pages);
+    view->parsed_bytes = table_bytes(view);
+    view->located_pages = 1;
+    return 0;
+}
+
+static int parse_page(struct batch_view *view, uint32_t page)
+{
     if (locate_page(view, page) != 0)
         return ERR_CORRUPT;
     if (view->parsed_bytes - table_bytes(view) > PARSED_BYTES_MAX)
@@ -88,4 +109,35 @@ int batch_view_parse(struct batch_view *view, int64_t offset)
     view->pages[page].records = records;
     view->parsed_bytes += count * sizeof *records;
     return 0;
+}
+
+uint32_t batch_view_rank(const struct batch_view *view, uint64_t delta)
+{
+    uint32_t low = 0, high = view->run.count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (view->deltas[middle] < delta)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+int batch_view_load(struct batch_view *view, int64_t offset, struct cached_record *record)
+{
+    if (view->pages == NULL && view->run.count > 0 && create_tables(view) != 0)
+        return ERR_CORRUPT;
+    uint32_t delta = (uint32_t)(offset - view->run.first_offset), index = delta;
+    if (view->run.count < view->offset_count) {
+        index = batch_view_rank(view, delta);
+        uint32_t next = index < view->run.count ? view->deltas[index] : view->offset_count;
+        record->hole_end = view->run.first_offset + next;
+        if (next != delta)
+            return ERR_NOT_FOUND;
+    }
+    uint32_t page = index / VIEW_PAGE_RECORDS;
+    if (view->pages[page].records == NULL && parse_page(view, page) != 0)
+        return ERR_CORRUPT;
+    return batch_view_get(view, offset, record) ? 0 : ERR_CORRUPT;
 }

@@ -3,7 +3,7 @@
 
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include "node/queue/records/batch_walk.h"
+#include "node/queue/log/batch_walk.h"
 #include "proto/codec.h"
 #include <stdlib.h>
 

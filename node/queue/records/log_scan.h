@@ -22,7 +22,7 @@ struct log_scan {
 };
 
 /* Starts one step: a limited number of batches, of which the first contains `offset`. The offset must be
- * below the high watermark, and the scan must not be running. */
+ * below the stable offset, and the scan must not be running. */
 void log_scan_step(struct log_scan *scan, int64_t offset, bool is_background);
 /* Prevents further callbacks, after which the scan may be freed. It must not be called from `batch`. */
 void log_scan_stop(struct log_scan *scan);

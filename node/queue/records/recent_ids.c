@@ -161,7 +161,7 @@ static void load(struct recent_ids *ids)
     struct queue_log *log = ids->log;
     if (ids->end_offset < log->ops->start_offset(log))
         ids->end_offset = log->ops->start_offset(log);
-    if (ids->end_offset < log->ops->high_watermark(log))
+    if (ids->end_offset < log->ops->stable_offset(log))
         log_scan_step(&ids->scan, ids->end_offset, false);
     else if (ids->end_offset < ids->proposed_offset)
         env_timer_start(log->env, &ids->timer, COMMIT_POLL_MS * UINT64_C(1000000), on_timer);
@@ -228,8 +228,8 @@ int recent_ids_check(struct recent_ids *ids, const struct batch_header *header, 
                      bool *is_duplicate)
 {
     int64_t expired_ms = expire(ids);
-    int64_t high_watermark = ids->log->ops->high_watermark(ids->log);
-    if (ids->end_offset < high_watermark)
+    int64_t stable_offset = ids->log->ops->stable_offset(ids->log);
+    if (ids->end_offset < stable_offset)
         start_loading(ids);
 
     struct id_table new_ids = {0};
@@ -243,7 +243,7 @@ int recent_ids_check(struct recent_ids *ids, const struct batch_header *header, 
             is_duplicate[(uint64_t)id.offset - (uint64_t)header->base_offset] = true;
         else
             table_add(&new_ids, &id);
-        must_wait = is_loading(ids) || (is_recent && stored->offset >= high_watermark) ||
+        must_wait = is_loading(ids) || (is_recent && stored->offset >= stable_offset) ||
                     table_count(&ids->table) + table_count(&new_ids) > RECENT_IDS_MAX;
     }
     table_close(&new_ids);

@@ -8,8 +8,8 @@
 
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include "node/queue/log/batch_walk.h"
 #include "node/queue/records/batch_view.h"
-#include "node/queue/records/batch_walk.h"
 #include "proto/codec.h"
 #include <search.h>
 #include <stdlib.h>
@@ -102,7 +102,7 @@ size_t record_budget_used_bytes(const struct record_budget *budget)
 
 static int64_t end_of(const struct cached_batch *batch)
 {
-    return batch->view.run.first_offset + batch->view.run.count;
+    return batch->view.run.first_offset + batch->view.offset_count;
 }
 
 /* Batches that overlap are equal. */
@@ -202,13 +202,32 @@ static struct slice keep_records(const struct slice *batch)
     return slice_copy(batch->data + BATCH_HEADER_SIZE, size);
 }
 
+/* Makes space for a new batch. Reads report a hole from their own offset on, and compaction can turn a cached
+ * batch into a part of one. A cached hole is evicted, which invalidates no record, and a new hole is
+ * shortened. Only a batch that contains the new one's first offset can still overlap it. */
+static void resolve_overlaps(struct record_cache *cache, struct cached_batch *batch)
+{
+    struct batch_view *view = &batch->view;
+    for (struct cached_batch **slot; (slot = tfind(batch, &cache->batches, compare_batches)) != NULL;) {
+        struct cached_batch *other = *slot;
+        if (other->view.run.count == 0)
+            evict(other);
+        else if (view->run.count == 0 && other->view.run.first_offset > view->run.first_offset)
+            view->offset_count = (uint32_t)(other->view.run.first_offset - view->run.first_offset);
+        else
+            return;
+    }
+}
+
 /* Returns the cached batch, which may have existed before. */
 static struct cached_batch *insert(struct record_cache *cache, const struct batch_header *header,
                                    const struct slice *bytes)
 {
     struct cached_batch *batch = memory_zalloc(sizeof *batch);
     batch->view.run = record_run_of_batch(header);
-    batch->view.run.count = (uint32_t)header->last_offset_delta + 1;
+    batch->view.offset_count = (uint32_t)header->last_offset_delta + 1;
+    if (cache->log->has_holes)
+        resolve_overlaps(cache, batch);
     struct cached_batch **slot = tsearch(batch, &cache->batches, compare_batches);
     if (slot == NULL)
         abort();
@@ -219,7 +238,7 @@ static struct cached_batch *insert(struct record_cache *cache, const struct batc
     batch->view.bytes = keep_records(bytes);
     batch->cache = cache;
     batch->codec = batch_codec_of(header);
-    batch->is_corrupt = batch->view.run.count != (uint32_t)header->record_count;
+    batch->is_corrupt = batch->view.run.count > batch->view.offset_count;
     list_init(&batch->node);
     touch(batch);
     return batch;
@@ -354,7 +373,7 @@ static int load(struct record_cache *cache, int64_t offset)
     const struct queue_log *log = cache->log;
     if (offset < log->ops->start_offset(log))
         return ERR_OFFSET_OUT_OF_RANGE;
-    if (offset < log->ops->high_watermark(log))
+    if (offset < log->ops->stable_offset(log))
         start_read(cache, offset);
     else
         cache->awaits_commit = true;
@@ -367,7 +386,7 @@ static void read_ahead(struct record_cache *cache, struct cached_batch *batch)
 {
     int64_t offset = batch->read_ahead_offset;
     batch->read_ahead_offset = 0;
-    if (offset != 0 && offset < cache->log->ops->high_watermark(cache->log) &&
+    if (offset != 0 && offset < cache->log->ops->stable_offset(cache->log) &&
         find(cache, offset, match_containing) == NULL)
         start_read(cache, offset);
 }
@@ -395,12 +414,11 @@ static int get_slowly(struct record_cache *cache, int64_t offset, struct cached_
     read_ahead(cache, batch);
     if (batch->codec != BATCH_NONE)
         return await_decompression(cache, batch, offset);
-    if (!batch_view_get(&batch->view, offset, record))
-        batch->is_corrupt =
-            batch_view_parse(&batch->view, offset) != 0 || !batch_view_get(&batch->view, offset, record);
+    int status = batch_view_load(&batch->view, offset, record);
+    batch->is_corrupt = status == ERR_CORRUPT;
     touch(batch);
     cache->current = batch->is_corrupt ? NULL : batch;
-    return batch->is_corrupt ? ERR_CORRUPT : 0;
+    return status;
 }
 
 int record_cache_get(struct record_cache *cache, int64_t offset, struct cached_record *record)

@@ -23,10 +23,11 @@ struct record_cache *record_cache_create(struct queue_log *log, struct record_bu
 /* Cancels the reads. It may be called while a worker is busy for the cache. */
 void record_cache_destroy(struct record_cache *cache);
 
-/* Adds a proposed batch, which need not be committed. The cache must be destroyed when leadership ends. */
+/* Adds a proposed batch, which need not be committed and must not be transactional. The cache must be
+ * destroyed when leadership ends. */
 void record_cache_add(struct record_cache *cache, const struct batch_header *header,
                       const struct slice *batch);
-/* Reports that the high watermark has advanced, so evicted batches below it can be read again. */
+/* Reports that the stable offset may have advanced, so evicted batches below it can be read again. */
 void record_cache_committed(struct record_cache *cache);
 /* Evicts the batches that end at or below `offset`, because no queue needs them. */
 void record_cache_release_below(struct record_cache *cache, int64_t offset);
@@ -37,13 +38,15 @@ struct cached_record {
      * no reference of its own. */
     struct record_run run;
     struct slice encoded;
+    int64_t hole_end; /* Set instead of the other fields for an offset without a record. */
 };
 
 enum { RECORD_LOADING = 1 };
 
 /* Finds a record that has been proposed. Returns 0; RECORD_LOADING; ERR_OFFSET_OUT_OF_RANGE if it has been
- * deleted; or ERR_CORRUPT if its batch cannot be parsed. A batch that was loaded stays cached until `loaded`
- * has returned, whatever the budget, so a caller that retries there always makes progress. */
+ * deleted; ERR_NOT_FOUND if the offsets from it to before `hole_end` have no record; or ERR_CORRUPT if its
+ * batch cannot be parsed. A batch that was loaded stays cached until `loaded` has returned, whatever the
+ * budget, so a caller that retries there always makes progress. */
 int record_cache_get(struct record_cache *cache, int64_t offset, struct cached_record *record);
 /* Decodes a cached record. The header array is valid until the next call for this cache. */
 void record_cache_decode(struct record_cache *cache, const struct cached_record *cached,

@@ -4,6 +4,7 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/env/limits.h"
+#include "node/queue/log/batch_walk.h"
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -147,28 +148,53 @@ static void rebuild(struct side_index *index, const struct side_run *run, int st
 
 /* ---- indexing ---- */
 
-/* Indexes the records of a batch from the end of the open run on, if the batch contains that offset. */
+static void finish_addition(struct side_index *index, size_t entries_max)
+{
+    if (side_run_is_full(index->open, entries_max)) {
+        env_limit_exceeded(index->log->env, SCALED_LIMIT_SIDE_RUN);
+        seal(index);
+    }
+    extend(index);
+}
+
+/* Indexes the offsets from the end of the open run to `end`, which have no record. */
+static void add_hole(struct side_index *index, int64_t end, size_t entries_max)
+{
+    while (index->open->end_offset < end) {
+        int64_t next_run = index->active < index->run_count ? index->runs[index->active]->first_offset : end;
+        side_run_add_hole(index->open, next_run < end ? next_run : end);
+        finish_addition(index, entries_max);
+    }
+}
+
+/* Indexes a batch from the end of the open run on, if the batch contains that offset. */
 static void add_batch(struct side_index *index, const struct batch_header *header, const struct slice *batch)
 {
+    if (header->base_offset > index->open->end_offset)
+        return;
     struct record_run run = record_run_of_batch(header);
     struct run_reader reader = {0};
+    struct reader deltas;
     size_t size = batch_codec_of(header) == BATCH_NONE ? batch->size - BATCH_HEADER_SIZE : 0;
     run_reader_start(&reader, &run, batch->data + BATCH_HEADER_SIZE, size);
+    reader_init(&deltas, batch->data + BATCH_HEADER_SIZE, size);
     int64_t offset = header->base_offset, end = batch_next_offset(header);
     size_t entries_max = env_limit(index->log->env, SCALED_LIMIT_SIDE_RUN, SIDE_RUN_ENTRIES_MAX, 4);
-    for (; offset <= index->open->end_offset && index->open->end_offset < end; offset++) {
+    for (uint32_t i = 0; i < run.count && index->open->end_offset < end; i++, offset++) {
+        int64_t delta = batch_is_thinned(header) ? next_offset_delta(&deltas) : -1;
+        if (delta > offset - header->base_offset && delta <= header->last_offset_delta) {
+            offset = header->base_offset + delta;
+            add_hole(index, offset, entries_max);
+        }
         struct message_facts facts;
         const unsigned char *before = run_reader_position(&reader);
         bool is_valid = run_reader_next_facts(&reader, &facts) == 1;
         if (offset < index->open->end_offset)
             continue;
         side_run_add(index->open, is_valid ? &facts : NULL, (size_t)(run_reader_position(&reader) - before));
-        if (side_run_is_full(index->open, entries_max)) {
-            env_limit_exceeded(index->log->env, SCALED_LIMIT_SIDE_RUN);
-            seal(index);
-        }
-        extend(index);
+        finish_addition(index, entries_max);
     }
+    add_hole(index, end, entries_max);
 }
 
 static void on_scanned_batch(struct log_scan *scan, const struct batch_header *header,
@@ -313,15 +339,15 @@ static void load_files(struct side_job *job)
     job->unreadable_files = side_file_load_all(&job->directory, &job->runs, &job->run_count);
 }
 
-/* Leaves the job with the runs that are needed and do not overlap. A run above the high watermark is not
+/* Leaves the job with the runs that are needed and do not overlap. A run above the stable offset is not
  * trusted, because a log that has lost its end may receive other records at those offsets. */
 static void keep_usable_runs(struct side_index *index, struct side_job *job)
 {
-    int64_t high_watermark = index->log->ops->high_watermark(index->log);
+    int64_t stable_offset = index->log->ops->stable_offset(index->log);
     size_t count = 0;
     for (size_t i = 0; i < job->run_count; i++) {
         struct side_run *run = job->runs[i];
-        if (run->end_offset > index->open->end_offset && run->end_offset <= high_watermark &&
+        if (run->end_offset > index->open->end_offset && run->end_offset <= stable_offset &&
             (count == 0 || run->first_offset >= job->runs[count - 1]->end_offset)) {
             job->runs[count++] = run;
         } else {
@@ -364,7 +390,7 @@ static void on_task(struct env_task *task)
     if (index->start_offset < log->ops->start_offset(log))
         raise_start(index, log->ops->start_offset(log));
     if (!index->is_loading_files && !index->scan.is_running &&
-        index->open->end_offset < log->ops->high_watermark(log))
+        index->open->end_offset < log->ops->stable_offset(log))
         log_scan_step(&index->scan, index->open->end_offset, !index->is_queried);
     update_files(index);
     if (index->open->end_offset > end_before)
@@ -408,7 +434,7 @@ void side_index_destroy(struct side_index *index)
 
 void side_index_apply(struct side_index *index, const struct batch_header *header, const struct slice *batch)
 {
-    if (batch_codec_of(header) == BATCH_NONE)
+    if (batch_codec_of(header) == BATCH_NONE && !batch_is_transactional(header))
         add_batch(index, header, batch);
     if (index->open->end_offset < batch_next_offset(header))
         schedule(index);
@@ -422,14 +448,14 @@ void side_index_set_start(struct side_index *index, int64_t offset)
         raise_start(index, offset);
     else if (offset < index->start_offset)
         lower_start(index, offset);
-    if (index->open->end_offset < index->log->ops->high_watermark(index->log))
+    if (index->open->end_offset < index->log->ops->stable_offset(index->log))
         schedule(index);
 }
 
 int64_t side_index_end(struct side_index *index)
 {
-    /* A snapshot advances the high watermark without applying batches. */
-    if (index->end_offset < index->log->ops->high_watermark(index->log))
+    /* A snapshot advances the stable offset without applying batches. */
+    if (index->end_offset < index->log->ops->stable_offset(index->log))
         schedule(index);
     return index->end_offset;
 }

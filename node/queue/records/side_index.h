@@ -18,13 +18,13 @@ struct side_index *side_index_create(struct queue_log *log, struct logger *logge
 /* Keeps the files. It may be called while a worker is busy for the index. */
 void side_index_destroy(struct side_index *index);
 
-/* Passes an applied batch. If the index has caught up and the batch is not compressed, side_index_end
- * includes the batch when this returns. */
+/* Passes an applied batch. If the index has caught up and the batch is neither compressed nor transactional,
+ * side_index_end includes the batch when this returns. */
 void side_index_apply(struct side_index *index, const struct batch_header *header, const struct slice *batch);
 /* Sets the lowest offset of interest. A higher one frees entries and files. A lower one, or one above
  * side_index_end, may restart the indexing from there. */
 void side_index_set_start(struct side_index *index, int64_t offset);
-/* Returns the offset below which all records are indexed. If that is below the high watermark, `progress`
+/* Returns the offset below which all records are indexed. If that is below the stable offset, `progress`
  * follows. */
 int64_t side_index_end(struct side_index *index);
 

@@ -127,6 +127,12 @@ void side_run_add(struct side_run *run, const struct message_facts *facts, size_
     run->end_offset++;
 }
 
+void side_run_add_hole(struct side_run *run, int64_t end_offset)
+{
+    side_run_add(run, &(struct message_facts){.priority = 0}, 0);
+    run->end_offset = end_offset;
+}
+
 /* Returns the index of the mark that covers `offset`. */
 static size_t find_mark(const struct side_run *run, int64_t offset)
 {

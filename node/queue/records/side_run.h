@@ -76,6 +76,9 @@ void side_run_unref(struct side_run *run);
 
 /* Adds the record at run->end_offset. `facts` is NULL for a record that cannot be parsed. */
 void side_run_add(struct side_run *run, const struct message_facts *facts, size_t size);
+/* Adds the offsets up to `end_offset`, which have no record. They count as priority 0, because the cursor of
+ * the lowest level must visit them. */
+void side_run_add_hole(struct side_run *run, int64_t end_offset);
 /* Raises the first offset of a run that is being built, to at most its end. */
 void side_run_trim(struct side_run *run, int64_t offset);
 /* `entries_max` is at most SIDE_RUN_ENTRIES_MAX. */

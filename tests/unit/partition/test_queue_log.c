@@ -46,7 +46,7 @@ static void on_batch_applied(void *data, uint64_t index, const struct batch_head
 {
     struct world *w = data;
     (void)batch;
-    assert_int_equal(w->log->ops->high_watermark(w->log), batch_next_offset(header));
+    assert_int_equal(w->log->ops->stable_offset(w->log), batch_next_offset(header));
     note(w, "batch@%" PRIu64 " ", index);
 }
 

@@ -70,7 +70,7 @@ static int64_t op_start_offset(const struct queue_log *log)
     return array_log_of(log)->start_offset;
 }
 
-static int64_t op_high_watermark(const struct queue_log *log)
+static int64_t op_stable_offset(const struct queue_log *log)
 {
     return array_log_of(log)->high_watermark;
 }
@@ -85,7 +85,7 @@ void array_log_init(struct array_log *a, uint64_t seed)
     static const struct queue_log_ops ops = {.read = op_read,
                                              .cancel_read = op_cancel_read,
                                              .start_offset = op_start_offset,
-                                             .high_watermark = op_high_watermark,
+                                             .stable_offset = op_stable_offset,
                                              .time_ms = op_time_ms};
     *a = (struct array_log){.sim = sim_create(seed), .time_ms = 1000000};
     a->host = sim_host_create(a->sim, "node");

@@ -10,6 +10,7 @@
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/proto/helper_cmocka.h"
 
+enum { RIG_PRODUCERS = 2 };
 enum { RIG_REPLICAS = 3, RIG_QUEUES = 4, RIG_HOLDERS = 8, RIG_ROUTER_NODE = 9, RIG_ROUTER_BOOT = 77 };
 
 struct rig_entry {
@@ -17,6 +18,8 @@ struct rig_entry {
     struct slice bytes;
     struct batch_header header;
     struct produce_req *req;
+    bool commits;         /* Of a marker. */
+    struct slice thinned; /* Replaces `bytes` in reads once compaction has removed a record. */
 };
 
 struct rig_replica {
@@ -24,6 +27,7 @@ struct rig_replica {
     struct rig *rig;
     struct queue_engine *engine;
     int64_t high_watermark;
+    int64_t open_since[RIG_PRODUCERS]; /* The first offset of each open transaction, or INT64_MAX. */
 };
 
 struct rig_queue {
@@ -40,6 +44,7 @@ struct rig_delivery {
     bool is_repeated;
     int64_t timestamp_ms;
     size_t header_count;
+    int64_t id; /* The numeric message id, or -1. */
 };
 
 struct rig {
@@ -109,6 +114,14 @@ int64_t rig_held_offset(struct rig *r, unsigned replica);
 /* Returns the numeric message id of a committed record, or -1. */
 int64_t rig_id_at(struct rig *r, int64_t offset);
 const struct queue_state *rig_committed_state(struct rig *r);
+
+/* These two propose the staged messages as a batch of the producer's transaction, and its marker. */
+void rig_produce_staged(struct rig *r, int64_t producer);
+void rig_end_transaction(struct rig *r, int64_t producer, bool commits);
+/* Returns the state of a proposed record according to the committed markers. */
+enum rig_fate { RIG_VISIBLE, RIG_UNDECIDED, RIG_ABORTED } rig_fate_at(struct rig *r, int64_t offset);
+/* Removes a record below the stable offset, whether or not a queue holds it. */
+void rig_compact(struct rig *r, int64_t offset);
 
 /* ---- the router (helper_engine_router.c). Its requests do not let time pass. ---- */
 

@@ -2,7 +2,10 @@
 
 #include "node/base/memory.h"
 #include "node/env/env_ops.h"
+#include "node/queue/log/batch_walk.h"
+#include "node/queue/log/holes.h"
 #include "node/queue/records/record_cache.h"
+#include "proto/marker.h"
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -18,7 +21,25 @@ static struct rig *rig_of(const struct queue_log *log)
     return container_of(log, struct rig_replica, log)->rig;
 }
 
+static struct rig_entry *entry_at(struct rig *r, int64_t offset)
+{
+    struct rig_entry *entry = r->entries;
+    while (entry->kind != RIG_BATCH || batch_next_offset(&entry->header) <= offset)
+        entry++;
+    return entry;
+}
+
 /* ---- commits ---- */
+
+static void track_transaction(struct rig_replica *replica, const struct batch_header *header)
+{
+    int64_t *first = &replica->open_since[header->producer_id];
+    if (batch_is_marker(header))
+        *first = INT64_MAX;
+    else if (*first == INT64_MAX)
+        *first = header->base_offset;
+    replica->log.has_holes = true;
+}
 
 static void apply(struct rig_replica *replica, size_t position, const struct rig_entry *entry)
 {
@@ -26,6 +47,8 @@ static void apply(struct rig_replica *replica, size_t position, const struct rig
         assert_int_equal(REPORT(replica, state_applied, position + 1, entry->bytes.data, entry->bytes.size),
                          0);
     if (entry->kind == RIG_BATCH) {
+        if (batch_is_transactional(&entry->header))
+            track_transaction(replica, &entry->header);
         replica->high_watermark = batch_next_offset(&entry->header);
         REPORT(replica, batch_applied, position + 1, &entry->header, &entry->bytes);
     }
@@ -131,11 +154,83 @@ static void op_append(struct queue_log *log, struct produce_req *req, const stru
     schedule_commit(r);
 }
 
+/* ---- transactions and compaction ---- */
+
+void rig_produce_staged(struct rig *r, int64_t producer)
+{
+    struct slice batch = rig_take_staged(r);
+    struct batch_header header;
+    assert_int_equal(batch_header_decode(batch.data, batch.size, batch.size, &header), 0);
+    header.attributes |= BATCH_TRANSACTIONAL;
+    header.producer_id = producer;
+    batch_seal(batch.data, &header);
+    push_batch(r, &batch, NULL);
+    slice_unref(&batch);
+}
+
+void rig_end_transaction(struct rig *r, int64_t producer, bool commits)
+{
+    struct bytes marker = {0};
+    marker_encode(&marker, &(struct marker){.producer_id = producer, .commits = commits});
+    push_batch(r, &(struct slice){NULL, marker.data, marker.size}, NULL);
+    r->entries[r->entry_count - 1].commits = commits;
+    bytes_close(&marker);
+}
+
+enum rig_fate rig_fate_at(struct rig *r, int64_t offset)
+{
+    const struct rig_entry *entry = entry_at(r, offset);
+    if (!batch_is_transactional(&entry->header))
+        return RIG_VISIBLE;
+    for (const struct rig_entry *e = entry; e < r->entries + r->committed; e++)
+        if (batch_is_marker(&e->header) && e->header.producer_id == entry->header.producer_id)
+            return e->commits ? RIG_VISIBLE : RIG_ABORTED;
+    return RIG_UNDECIDED;
+}
+
+static struct slice stored_bytes(const struct rig_entry *entry)
+{
+    return entry->thinned.size > 0 ? entry->thinned : entry->bytes;
+}
+
+void rig_compact(struct rig *r, int64_t offset)
+{
+    struct rig_entry *entry = entry_at(r, offset);
+    struct slice old = stored_bytes(entry);
+    struct batch_header header = entry->header;
+    struct bytes kept = {0};
+    struct reader records;
+    bytes_extend(&kept, BATCH_HEADER_SIZE);
+    reader_init(&records, old.data + BATCH_HEADER_SIZE, old.size - BATCH_HEADER_SIZE);
+    for (header.record_count = 0; reader_left(&records) > 0;) {
+        const unsigned char *record = records.at;
+        if (header.base_offset + next_offset_delta(&records) != offset) {
+            bytes_append(&kept, record, (size_t)(records.at - record));
+            header.record_count++;
+        }
+    }
+    header.size = (uint32_t)kept.size;
+    batch_seal(kept.data, &header);
+    slice_unref(&entry->thinned);
+    entry->thinned = slice_copy(kept.data, kept.size);
+    bytes_close(&kept);
+    FOR_EACH_REPLICA(r, replica)
+    replica->log.has_holes = true;
+}
+
+static bool is_aborted(void *r, const struct batch_header *header)
+{
+    return rig_fate_at(r, header->base_offset) == RIG_ABORTED &&
+           !env_sabotaged(((struct rig *)r)->env, SABOTAGE_ABORTED_QUEUED);
+}
+
+/* ---- reads ---- */
+
 struct rig_read {
     struct env_timer timer;
     struct rig *rig;
     struct queue_read *read;
-    int64_t offset;
+    int64_t offset, end;
     size_t max_bytes;
 };
 
@@ -146,22 +241,36 @@ static void on_read(struct env_timer *timer)
     free(job.read->private_);
     struct slice slices[64];
     unsigned count = 0;
-    for (size_t i = 0, size = 0; i < r->committed && count < 64 && (count == 0 || size < job.max_bytes); i++)
-        if (r->entries[i].kind == RIG_BATCH && batch_next_offset(&r->entries[i].header) > job.offset) {
-            slices[count++] = r->entries[i].bytes;
-            size += r->entries[i].bytes.size;
+    for (size_t i = 0, size = 0; i < r->committed && count < 64 && (count == 0 || size < job.max_bytes);
+         i++) {
+        const struct rig_entry *entry = &r->entries[i];
+        int64_t end = batch_next_offset(&entry->header);
+        bool is_gap = entry->thinned.size == BATCH_HEADER_SIZE && end < job.end;
+        if (entry->kind == RIG_BATCH && end > job.offset && end <= job.end && !is_gap) {
+            slices[count] = stored_bytes(entry);
+            size += slices[count++].size;
         }
+    }
+    struct slice *filled =
+        holes_fill(&(struct stable_read){job.offset, slices, count, is_aborted, r}, &count);
     bool is_deleted = job.offset < r->start_offset;
-    job.read->cb(job.read, is_deleted ? ERR_OFFSET_OUT_OF_RANGE : 0, slices, is_deleted ? 0 : count);
+    job.read->cb(job.read, is_deleted ? ERR_OFFSET_OUT_OF_RANGE : 0, filled, is_deleted ? 0 : count);
+    while (count > 0)
+        slice_unref(&filled[--count]);
+    free(filled);
 }
 
 static void op_read(struct queue_log *log, struct queue_read *read, int64_t offset, size_t max_bytes,
                     bool is_background)
 {
     (void)is_background;
-    assert_true(offset < log->ops->high_watermark(log));
+    assert_true(offset < log->ops->stable_offset(log));
     struct rig_read *job = read->private_ = memory_alloc(sizeof(*job));
-    *job = (struct rig_read){.rig = rig_of(log), .read = read, .offset = offset, .max_bytes = max_bytes};
+    *job = (struct rig_read){.rig = rig_of(log),
+                             .read = read,
+                             .offset = offset,
+                             .end = log->ops->stable_offset(log),
+                             .max_bytes = max_bytes};
     env_timer_start(log->env, &job->timer, READ_NS, on_read);
 }
 
@@ -176,9 +285,15 @@ static int64_t op_start_offset(const struct queue_log *log)
     return rig_of(log)->start_offset;
 }
 
-static int64_t op_high_watermark(const struct queue_log *log)
+static int64_t op_stable_offset(const struct queue_log *log)
 {
-    return container_of(log, struct rig_replica, log)->high_watermark;
+    const struct rig_replica *replica = container_of(log, struct rig_replica, log);
+    int64_t stable = replica->high_watermark;
+    for (unsigned i = 0; i < RIG_PRODUCERS; i++)
+        stable = replica->open_since[i] < stable ? replica->open_since[i] : stable;
+    return stable > replica->rig->start_offset || stable == replica->high_watermark
+               ? stable
+               : replica->rig->start_offset;
 }
 
 int64_t rig_now_ms(struct rig *r)
@@ -196,9 +311,9 @@ static bool op_clock_trusted(const struct queue_log *log)
     return !rig_of(log)->clock_is_untrusted;
 }
 
-static const struct queue_log_ops ops = {op_propose,        op_propose_tied, op_append,
-                                         op_read,           op_cancel_read,  op_start_offset,
-                                         op_high_watermark, op_time_ms,      op_clock_trusted};
+static const struct queue_log_ops ops = {op_propose,       op_propose_tied, op_append,
+                                         op_read,          op_cancel_read,  op_start_offset,
+                                         op_stable_offset, op_time_ms,      op_clock_trusted};
 
 /* ---- the host ---- */
 
@@ -349,6 +464,8 @@ struct rig *rig_start_seeded(const char *settings, uint64_t seed)
     FOR_EACH_REPLICA(r, replica)
     {
         replica->rig = r;
+        for (unsigned i = 0; i < RIG_PRODUCERS; i++)
+            replica->open_since[i] = INT64_MAX;
         replica->log =
             (struct queue_log){.ops = &ops, .env = r->env, .id = 5, .name = "test", .is_private = is_private};
         replica->engine = queue_engine_create(&replica->log, &r->host);
@@ -386,8 +503,10 @@ void rig_stop(struct rig *r)
     queue_engine_destroy(replica->engine);
     env_timer_stop(r->env, &r->commit_timer);
     sim_run_for(r->sim, 1000000000); /* Lets the jobs of the workers finish. */
-    for (size_t i = 0; i < r->entry_count; i++)
+    for (size_t i = 0; i < r->entry_count; i++) {
         slice_unref(&r->entries[i].bytes);
+        slice_unref(&r->entries[i].thinned);
+    }
     if (r->result != NULL)
         flotilla__queue_frame__free_unpacked(r->result, NULL);
     free(r->entries);
@@ -417,9 +536,7 @@ int64_t rig_held_offset(struct rig *r, unsigned replica)
 
 int64_t rig_id_at(struct rig *r, int64_t offset)
 {
-    const struct rig_entry *entry = r->entries;
-    while (entry->kind != RIG_BATCH || batch_next_offset(&entry->header) <= offset)
-        entry++;
+    const struct rig_entry *entry = entry_at(r, offset);
     struct record_run run = record_run_of_batch(&entry->header);
     struct run_reader reader = {0};
     struct record record;

@@ -24,9 +24,10 @@ static void record_deliveries(struct rig *r, const Flotilla__QueueFrame *frame, 
         struct record record;
         for (uint32_t n = 0; n < run->count; n++) {
             assert_int_equal(run_reader_next(&reader, &record), 1);
-            struct rig_delivery d = {frame->holder,       frame->attachment,  record.offset,
-                                     run->deliveries,     run->failures,      frame->deliver->is_repeated,
-                                     record.timestamp_ms, record.header_count};
+            struct rig_delivery d = {frame->holder,       frame->attachment,   record.offset,
+                                     run->deliveries,     run->failures,       frame->deliver->is_repeated,
+                                     record.timestamp_ms, record.header_count, -1};
+            message_header_number(message_header(&record, HEADER_MESSAGE_ID), &d.id);
             if (r->on_delivery != NULL)
                 r->on_delivery(r, &d);
             else

@@ -1,6 +1,7 @@
 /* Drives the engines with random publishes, settlements, elections, snapshots and failed proposals, and
  * compares what a router sees with a model of each message. The log is trimmed to the held offset after every
- * entry, and carries are frequent. A message's id is the offset at which it was published. */
+ * entry, and carries are frequent. A message's id is the offset at which it was published. Some logs
+ * have transactions, and lose random records to a compaction that ignores the held offset. */
 #include "tests/unit/queue/helper_engine.h"
 
 #include "node/base/memory.h"
@@ -8,12 +9,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { MESSAGES_MAX = 4096, HOLDERS = 3, STEPS = 600, SEEDS = 40, KEYS = 5 };
+enum { MESSAGES_MAX = 4096, HOLDERS = 3, STEPS = 600, SEEDS = 40, SEEDS_WITH_HOLES = 60, KEYS = 5 };
 
 struct message {
     int64_t due_ms;
     int key;                      /* -1 if the message is unordered. */
     bool is_excluded;             /* The filter excludes the record, or it is a copy, or it does not exist. */
+    bool is_removed;              /* Compaction has removed the record, which may still be delivered. */
     int64_t offset;               /* That of the last delivery. */
     uint64_t holder;              /* The holder whose router has the lease, or 0. */
     uint32_t delivery;            /* The highest number seen. */
@@ -26,7 +28,7 @@ struct message {
 
 struct model {
     struct rig *rig;
-    bool is_ordered, is_filtered;
+    bool is_ordered, is_filtered, has_transactions, compacts;
     const char *violation;
     uint64_t carried; /* Deliveries of copies. */
     struct message messages[MESSAGES_MAX];
@@ -61,11 +63,18 @@ static struct model *create_model(const char *settings, uint64_t seed)
     return m;
 }
 
+/* Returns true if the queue must deliver the message, unless it is discarded. */
+static bool is_required(const struct model *m, int64_t id)
+{
+    return !m->messages[id].is_excluded && !m->messages[id].is_removed &&
+           (!m->has_transactions || rig_fate_at(m->rig, id) != RIG_ABORTED);
+}
+
 static uint64_t count_messages(const struct model *m)
 {
     uint64_t count = 0;
     for (int64_t i = 0; i < m->rig->end_offset; i++)
-        count += !m->messages[i].is_excluded;
+        count += is_required(m, i) || m->messages[i].is_ended;
     return count;
 }
 
@@ -75,6 +84,10 @@ static void on_delivery(struct rig *r, const struct rig_delivery *d)
     if (d->attachment != r->attachments[d->holder])
         return;
     int64_t id = rig_id_at(r, d->offset);
+    check(m, id >= 0 && id == d->id, "a delivery has a marker or the record of another offset");
+    if (id < 0)
+        return;
+    check(m, rig_fate_at(r, d->offset) == RIG_VISIBLE, "an aborted or undecided record is delivered");
     struct message *message = &m->messages[id];
     message->offset = d->offset;
     m->carried += d->offset != id;
@@ -85,7 +98,8 @@ static void on_delivery(struct rig *r, const struct rig_delivery *d)
     check(m, message->due_ms <= rig_now_ms(r), "a message is delivered early");
     check(m, d->offset < r->leader->high_watermark, "an uncommitted message is delivered");
     for (int64_t i = 0; i < id && message->key >= 0; i++)
-        check(m, m->messages[i].key != message->key || m->messages[i].is_ending, "a key is out of order");
+        check(m, m->messages[i].key != message->key || m->messages[i].is_ending || !is_required(m, i),
+              "a key is out of order");
     message->holder = d->holder;
     message->delivery = d->delivery;
 }
@@ -124,7 +138,25 @@ static void publish(struct model *m)
                              .due_in_ms = due_in_ms, .color = is_red ? "red" : "blue",
                              .body_size = draw(m, 4096)));
     }
-    rig_publish_staged(r);
+    if (m->has_transactions && draw(m, 2) == 0)
+        rig_produce_staged(r, (int64_t)draw(m, RIG_PRODUCERS));
+    else
+        rig_publish_staged(r);
+}
+
+static void make_holes(struct model *m)
+{
+    struct rig *r = m->rig;
+    if (m->has_transactions && draw(m, 6) == 0)
+        rig_end_transaction(r, (int64_t)draw(m, RIG_PRODUCERS), draw(m, 3) != 0);
+    int64_t stable = r->leader->log.ops->stable_offset(&r->leader->log);
+    if (!m->compacts || stable <= r->start_offset || draw(m, 12) != 0)
+        return;
+    int64_t offset = r->start_offset + (int64_t)draw(m, (uint64_t)(stable - r->start_offset));
+    for (uint64_t left = 1 + draw(m, 6); left > 0 && offset < stable; left--, offset++) {
+        rig_compact(r, offset);
+        m->messages[offset].is_removed = true;
+    }
 }
 
 static void send_settlement(struct model *m, int64_t id)
@@ -162,11 +194,13 @@ static void discard_one(struct model *m)
     if (r->holds_commits || r->propose_error != 0 || r->leader->high_watermark == 0)
         return;
     int64_t offset = (int64_t)draw(m, (uint64_t)r->leader->high_watermark);
-    struct message *message = &m->messages[rig_id_at(r, offset)];
+    struct message *message = &m->messages[r->leader->log.is_private ? rig_id_at(r, offset) : offset];
     bool was_ending = message->is_ending;
     message->is_ending = true;
     bool is_discarded =
         rig_scan(r, SCAN(DISCARD, .from_offset = offset, .end_offset = offset + 1))->count == 1;
+    check(m, !is_discarded || (!message->is_excluded && rig_fate_at(r, offset) == RIG_VISIBLE),
+          "a scan finds a record that is not a message");
     message->is_ending = was_ending || is_discarded;
     message->is_ended |= is_discarded;
 }
@@ -213,6 +247,7 @@ static void change_leader(struct model *m)
 static void step(struct model *m)
 {
     struct rig *r = m->rig;
+    make_holes(m);
     uint64_t choice = draw(m, 100);
     if (choice < 25)
         publish(m);
@@ -239,7 +274,7 @@ static void step(struct model *m)
 static bool is_drained(const struct model *m)
 {
     for (int64_t i = 0; i < m->rig->end_offset; i++)
-        if (!m->messages[i].is_ended && !m->messages[i].is_excluded)
+        if (!m->messages[i].is_ended && is_required(m, i))
             return false;
     return true;
 }
@@ -250,7 +285,9 @@ static void drain(struct model *m)
     r->holds_commits = false;
     r->propose_error = 0;
     rig_credit(r, 1, 2 * MESSAGES_MAX);
-    for (int round = 0; round < 1000 && !is_drained(m); round++) {
+    for (int64_t producer = 0; m->has_transactions && producer < RIG_PRODUCERS; producer++)
+        rig_end_transaction(r, producer, draw(m, 2) == 0);
+    for (int round = 0; round < 1000 && (!is_drained(m) || rig_held_offset(r, 0) < r->end_offset); round++) {
         for (int64_t i = 0; i < r->end_offset; i++)
             if (m->messages[i].holder != 0)
                 settle(m, i, OUTCOME_DONE);
@@ -270,13 +307,19 @@ static const char *run_model(uint64_t seed, enum sabotage sabotage, uint64_t *ca
 {
     static const char *const variants[] = {"", ";order=key", ";priorities=4", ";topic=t;filter=color = 'red'",
                                            ";priorities=3;max-bytes=1000000000;rate=2000"};
-    const char *variant = variants[seed % 5];
+    static const char *const variants_with_holes[] = {
+        ";topic=t", ";topic=t;order=key", ";topic=t;priorities=4", ";topic=t;filter=color = 'red'",
+        ";topic=t;priorities=3;max-bytes=1000000000"};
+    bool has_holes = seed >= SEEDS;
+    const char *variant = (has_holes ? variants_with_holes : variants)[seed % 5];
     char settings[200];
     snprintf(settings, sizeof(settings), "max-attempts=none;backoff-min=10ms;backoff-max=50ms%s", variant);
     struct model *m = create_model(settings, seed);
     struct rig *r = m->rig;
     m->is_ordered = strstr(variant, "order") != NULL;
     m->is_filtered = strstr(variant, "filter") != NULL;
+    m->has_transactions = has_holes && seed % 3 != 0;
+    m->compacts = has_holes && seed % 3 != 1;
     r->on_delivery = on_delivery;
     r->on_frame = on_frame;
     if (sabotage != SABOTAGES)
@@ -300,7 +343,7 @@ static void test_model_with_random_faults_keeps_the_invariants(void **state)
 {
     (void)state;
     uint64_t carried = 0;
-    for (uint64_t seed = 0; seed < SEEDS; seed++) {
+    for (uint64_t seed = 0; seed < SEEDS + SEEDS_WITH_HOLES; seed++) {
         const char *violation = run_model(seed, SABOTAGES, &carried);
         if (violation != NULL)
             fail_msg("seed %" PRIu64 ": %s", seed, violation);
@@ -313,12 +356,13 @@ static void test_model_with_a_sabotage_finds_a_violation(void **state)
 {
     (void)state;
     const enum sabotage sabotages[] = {SABOTAGE_LEASE_UNCOMMITTED, SABOTAGE_OPEN_RANGE_TRIMMED,
-                                       SABOTAGE_KEY_FREED_ON_RETRY, SABOTAGE_DELIVERED_EARLY};
+                                       SABOTAGE_KEY_FREED_ON_RETRY, SABOTAGE_DELIVERED_EARLY,
+                                       SABOTAGE_ABORTED_QUEUED};
     for (size_t i = 0; i < sizeof(sabotages) / sizeof(sabotages[0]); i++) {
         uint64_t seed = 0, carried = 0;
-        while (seed < SEEDS && run_model(seed, sabotages[i], &carried) == NULL)
+        while (seed < SEEDS + SEEDS_WITH_HOLES && run_model(seed, sabotages[i], &carried) == NULL)
             seed++;
-        if (seed == SEEDS)
+        if (seed == SEEDS + SEEDS_WITH_HOLES)
             fail_msg("sabotage %zu was not detected", i);
     }
 }

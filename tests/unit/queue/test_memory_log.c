@@ -201,7 +201,7 @@ static void test_commit_of_one_iteration_applies_entries_in_order(void **state)
     assert_string_equal(f.events, "+abbabpBSBBS");
     assert_int_equal(second.req.base_offset, 2);
     assert_int_equal(second.req.log_append_time_ms, NOW_MS);
-    assert_int_equal(f.log->ops->high_watermark(f.log), 3);
+    assert_int_equal(f.log->ops->stable_offset(f.log), 3);
     stop(&f);
 }
 

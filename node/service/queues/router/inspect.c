@@ -330,13 +330,21 @@ static bool may_redrive_to(struct inspect_op *op, uint64_t queue_id)
     const struct queue_meta *q = find_queue(op, queue_id);
     if (q == NULL)
         return false;
+    const struct topic_meta *topic =
+        q->storage == QUEUE_ATTACHED ? metadata_topic_by_id(router_metadata(op->router), q->topic_id) : NULL;
     int status = authorize_queue(op->session, NULL, ACL_WRITE, q->vhost, q->name);
-    if (status == 0 && q->storage == QUEUE_ATTACHED)
-        status = authorize(op->session, ACL_WRITE, ACL_TOPIC,
-                           metadata_topic_by_id(router_metadata(op->router), q->topic_id)->name);
-    if (status != 0)
+    if (status == 0 && topic != NULL)
+        status = authorize(op->session, ACL_WRITE, ACL_TOPIC, topic->name);
+    if (status != 0) {
         finish(op, status, "user '%s' may not write to %squeue '%s' in vhost '%s'", op->session->user,
                status == ERR_TOPIC_DENIED ? "the topic of " : "", q->name, q->vhost);
+    } else if (topic != NULL && topic_config_compacts(&topic->config)) {
+        status = ERR_INVALID_ARGUMENT;
+        finish(op, status,
+               "topic '%s', which stores queue '%s', is compacted, so a redriven message could replace the "
+               "latest record of its key; redrive to another queue",
+               topic->name, q->name);
+    }
     return status == 0;
 }
 

@@ -317,6 +317,12 @@ static int add_target(struct attempt *a, const struct queue_meta *q)
         int status = authorize_topic(a, q, topic);
         if (status != 0)
             return status;
+        /* The partition would reject the entire batch, which also has other publishers' messages. */
+        if (a->placement->record.key == NULL && topic_config_compacts(&topic->config))
+            return reject(
+                a, ERR_INVALID_ARGUMENT,
+                "the message needs a key, because topic '%s', which stores queue '%s', is compacted",
+                topic->name, q->name);
         target.max_batch_bytes = topic->config.max_message_bytes;
         if (BATCH_HEADER_SIZE + a->placement->size > target.max_batch_bytes)
             return reject(a, ERR_TOO_LARGE,

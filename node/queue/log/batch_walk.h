@@ -1,9 +1,10 @@
 /* Iterates over the batches in the slices that a read of a queue log returns. */
-#ifndef QUEUE_RECORDS_BATCH_WALK_H
-#define QUEUE_RECORDS_BATCH_WALK_H
+#ifndef QUEUE_LOG_BATCH_WALK_H
+#define QUEUE_LOG_BATCH_WALK_H
 
 #include "node/base/buf.h"
 #include "proto/batch.h"
+#include "proto/record.h"
 
 /* The caller sets `slices` and `count`, and zeroes the rest. */
 struct batch_walk {
@@ -31,6 +32,13 @@ static inline bool batch_walk_next(struct batch_walk *walk, struct batch_header 
             return true;
     }
     return false;
+}
+
+/* Passes over the next record of a batch, and returns its offset delta, or -1 if it is malformed. */
+static inline int64_t next_offset_delta(struct reader *records)
+{
+    struct record_fields fields;
+    return record_read(records, &fields) ? fields.offset_delta : -1;
 }
 
 #endif

@@ -1,0 +1,252 @@
+/* Tests queues that are attached to a topic with transactions or compaction, on three simulated nodes. */
+#include "tests/unit/support/router_fixture.h"
+#include "tests/unit/support/transaction_producer.h"
+
+#include "node/app/node_internal.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+enum { SEED = 28, CLEANING_MS = 20000, KEYS = 150, ROUNDS = 4, PADDING = 1000 };
+
+static struct router_fixture f;
+static struct local_nodes *const cluster = &f.cluster;
+static struct test_publisher *const p = &f.publishers[0];
+static struct test_receiver *const r = &f.receivers[0];
+static struct test_producer producer;
+
+static void adjust(struct node_config *config)
+{
+    config->cleaner_check_ms = 100;
+    config->entry_memory_bytes = config->cache_bytes = 64 * 1024; /* Reads soon need the files. */
+}
+
+static int set_up(void **state)
+{
+    struct client c;
+    uint8_t id[16];
+    memset(&f, 0, sizeof f);
+    local_nodes_open_simulated(cluster, SEED, LOCAL_NODES_MAX, adjust);
+    for (unsigned i = 0; i < LOCAL_NODES_MAX; i++)
+        visitor_init(&f.at[i], cluster, i, NULL);
+    local_nodes_connect(cluster, 0, &c);
+    create_topic(&c, "t", 1, LOCAL_NODES_MAX, id);
+    client_close(&c);
+    AWAIT(transactions_are_enabled(&cluster->nodes[0]->service));
+    *state = &f;
+    return 0;
+}
+
+static void assert_drained(uint64_t queue_id, unsigned acknowledged)
+{
+    test_settle(r, r->count - r->settled, OUTCOME_DONE);
+    test_receiver_flush(r);
+    struct queue_stats stats = visitor_describe(&f.at[f.follower], queue_id);
+    assert_int_equal(stats.acknowledged, acknowledged);
+    assert_int_equal(stats.ready + stats.in_flight + stats.delayed + stats.lost + stats.dropped, 0);
+}
+
+static void consume(uint64_t queue_id)
+{
+    test_consume(r, &f.at[f.follower], queue_id, 0);
+}
+
+/* ---- transactions ---- */
+
+static void send_records(unsigned count)
+{
+    if (producer.cluster == NULL) {
+        test_producer_open(&producer, cluster, "shop", TRANSACTION_V2);
+        assert_int_equal(test_producer_init(&producer, 600000), 0);
+    }
+    while (count-- > 0)
+        assert_int_equal(test_producer_send(&producer, "t", 0), 0);
+}
+
+static void end_transaction(bool commits)
+{
+    assert_int_equal(test_producer_end(&producer, commits), 0);
+    AWAIT(partition_outcome(cluster, "t", 0).last_stable_offset ==
+          partition_outcome(cluster, "t", 0).high_watermark);
+}
+
+static void expect_offsets(const int64_t *offsets, unsigned count)
+{
+    test_receiver_expect(r, count);
+    for (unsigned i = 0; i < count; i++)
+        assert_int_equal(r->messages[i].ref.offset, offsets[i]);
+}
+
+static int tear_down(void **state)
+{
+    producer.cluster = NULL;
+    return router_fixture_tear_down(state);
+}
+
+static void test_waiting_consumer_gets_only_committed_records_across_a_failover(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "topic=t");
+    consume(f.queue_id);
+    send_records(2);
+    test_publish(p, "q", 1);
+    test_publisher_confirm(p);
+    test_receiver_expect(r, 0);
+    end_transaction(false);
+    test_receiver_expect(r, 1);
+
+    send_records(2);
+    local_nodes_stop_node(cluster, f.leader, false);
+    send_records(1);
+    test_receiver_expect(r, 1);
+    end_transaction(true);
+    expect_offsets((int64_t[]){2, 4, 5, 6}, 4);
+    assert_drained(f.queue_id, 4);
+}
+
+static void test_backlog_after_a_restart_has_only_committed_records(void **state)
+{
+    (void)state;
+    router_fixture_declare(&f, "topic=t priorities=3");
+    for (unsigned i = 0; i < 4; i++) {
+        send_records(2);
+        end_transaction(i % 2 == 1);
+    }
+    send_records(1);
+    publisher_destroy(p->publisher);
+    p->publisher = NULL;
+    for (unsigned i = 0; i < LOCAL_NODES_MAX; i++)
+        local_nodes_stop_node(cluster, i, false);
+    for (unsigned i = 0; i < LOCAL_NODES_MAX; i++)
+        local_nodes_start_node(cluster, i);
+    visitor_init(&f.at[f.follower], cluster, f.follower, NULL);
+    await_partition_leader(cluster, "t", 0);
+    router_fixture_run(&f, 2000);
+    consume(f.queue_id);
+    expect_offsets((int64_t[]){3, 4, 9, 10}, 4);
+    end_transaction(false);
+    test_receiver_expect(r, 4);
+    assert_drained(f.queue_id, 4);
+}
+
+/* ---- compaction ---- */
+
+static void alter_topic(const char *name, const char *value)
+{
+    Flotilla__AlterTopicRequest request = FLOTILLA__ALTER_TOPIC_REQUEST__INIT;
+    Flotilla__ConfigEntry entry = FLOTILLA__CONFIG_ENTRY__INIT, *entries = &entry;
+    entry.name = (char *)(uintptr_t)name;
+    entry.value = (char *)(uintptr_t)value;
+    request.name = (char *)(uintptr_t) "t";
+    request.config = &entries;
+    request.n_config = 1;
+    struct client c;
+    local_nodes_connect(cluster, 0, &c);
+    assert_int_equal(client_call_status(&c, FRAME_ALTER_TOPIC, &request.base), 0);
+    client_close(&c);
+}
+
+static void compact_topic(void)
+{
+    alter_topic("segment.bytes", "65536");
+    alter_topic("max.compaction.lag.ms", "300");
+    alter_topic("cleanup.policy", "compact");
+}
+
+static void publish_key(unsigned key)
+{
+    test_publish_one(p,
+                     (struct publication){.routing_key = "q",
+                                          .record = {.key = (unsigned char *)&key, .key_size = sizeof key}});
+}
+
+/* Every 7th message of the first round has a key of its own, so compaction leaves thinned batches and gaps.
+ */
+static bool is_unique(unsigned number)
+{
+    return number < KEYS && number % 7 == 0;
+}
+
+static void test_compaction_waits_for_a_backlog_and_a_later_queue_gets_the_rest(void **state)
+{
+    (void)state;
+    compact_topic();
+    router_fixture_declare(&f, "topic=t");
+    p->padding = PADDING;
+    for (unsigned number = 0; number < ROUNDS * KEYS; number++) {
+        publish_key(is_unique(number) ? KEYS + number : number % KEYS);
+        if (number % 10 == 9)
+            test_publisher_confirm(p);
+    }
+    router_fixture_run(&f, CLEANING_MS);
+    consume(f.queue_id);
+    test_receiver_expect_in_order(r, ROUNDS * KEYS);
+    assert_drained(f.queue_id, ROUNDS * KEYS);
+    test_receiver_close(r);
+
+    router_fixture_run(&f, CLEANING_MS);
+    uint64_t late = visitor_declare(&f.at[0], "late", "topic=t start=earliest priorities=2");
+    consume(late);
+    AWAIT(r->count > 0 && r->messages[r->count - 1].number == ROUNDS * KEYS - 1);
+    unsigned latest = 0;
+    for (unsigned i = 0; i < r->count; i++) {
+        assert_int_equal(r->messages[i].number, r->messages[i].ref.offset);
+        latest += is_unique(r->messages[i].number) || r->messages[i].number >= (ROUNDS - 1) * KEYS;
+    }
+    assert_int_equal(latest, KEYS + (KEYS + 6) / 7);
+    assert_true(r->count < 2 * KEYS);
+    assert_drained(late, r->count);
+}
+
+static void test_publish_without_key_to_a_compacted_topic_fails_alone(void **state)
+{
+    (void)state;
+    compact_topic();
+    router_fixture_declare(&f, "topic=t");
+    publish_key(1);
+    test_publish(p, "q", 1);
+    publish_key(2);
+    assert_int_equal(test_publisher_await(p), 0);
+    assert_true(p->status[0] == 0 && p->status[1] == ERR_INVALID_ARGUMENT);
+}
+
+static void test_redrive_to_a_compacted_topic_is_rejected(void **state)
+{
+    (void)state;
+    compact_topic();
+    router_fixture_declare(&f, "topic=t");
+    uint64_t source = visitor_declare(&f.at[0], "source", "");
+    struct call_outcome outcome = {0};
+    struct inspect_req req = {.data = &outcome};
+    const struct scan scan = {.action = SCAN_REDRIVE, .target_queue_id = f.queue_id};
+    queue_scan(&f.at[0].session, &req, source, &scan, on_inspected);
+    assert_int_equal(await_call(cluster, &outcome), ERR_INVALID_ARGUMENT);
+}
+
+static void test_dead_letter_without_key_to_a_compacted_topic_is_delivered(void **state)
+{
+    (void)state;
+    compact_topic();
+    router_fixture_declare(&f, "topic=t");
+    visitor_declare(&f.at[0], "source", "ttl=1ms dead-letter-queue=q");
+    test_publish(p, "source", 1);
+    router_fixture_run(&f, CLEANING_MS);
+    consume(f.queue_id);
+    test_receiver_expect(r, 1);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_waiting_consumer_gets_only_committed_records_across_a_failover),
+        TEST(test_backlog_after_a_restart_has_only_committed_records),
+        TEST(test_compaction_waits_for_a_backlog_and_a_later_queue_gets_the_rest),
+        TEST(test_publish_without_key_to_a_compacted_topic_fails_alone),
+        TEST(test_redrive_to_a_compacted_topic_is_rejected),
+        TEST(test_dead_letter_without_key_to_a_compacted_topic_is_delivered),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
