@@ -211,13 +211,13 @@ void world_create_topic(struct world *w, const char *name)
           &COMMAND(CREATE_TOPIC, create_topic, &RECORD(CreateTopic, create_topic, .topic = &topic.record)));
 }
 
-struct settings {
+struct setting_list {
     char text[256];
     Flotilla__QueueSettingRecord records[SETTINGS_MAX], *pointers[SETTINGS_MAX];
     size_t count;
 };
 
-static void split_settings(struct settings *s, const char *text)
+static void split_settings(struct setting_list *s, const char *text)
 {
     char *rest;
     s->count = 0;
@@ -232,7 +232,7 @@ static void split_settings(struct settings *s, const char *text)
 
 void world_create_queue(struct world *w, const char *name, const char *settings)
 {
-    struct settings set;
+    struct setting_list set;
     split_settings(&set, settings);
     bool is_transient = strncmp(name, "tmp", 3) == 0;
     Flotilla__QueueRecord queue = RECORD(
@@ -260,7 +260,7 @@ uint64_t world_queue_id(const struct world *w, const char *queue)
 
 void world_alter_queue(struct world *w, const char *name, const char *settings)
 {
-    struct settings set;
+    struct setting_list set;
     split_settings(&set, settings);
     Flotilla__AlterQueue alter = RECORD(AlterQueue, alter_queue, .id = world_queue_id(w, name),
                                         .settings = set.pointers, .n_settings = set.count);
