@@ -57,6 +57,7 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     if (c->node_id == 1)
         c->throttle_min_bytes_per_s = c->throttle_max_bytes_per_s = CONFIG_THROTTLE_LOWEST;
     c->offsets_partitions = 1;
+    c->transaction_state_partitions = 1;
     c->heartbeat_ms = options->heartbeat_ms;
     c->election_timeout_ms = options->election_timeout_ms;
     c->entry_memory_bytes = options->entry_memory_bytes;

@@ -26,6 +26,8 @@ static const char help[] =
     "  --no-kafka         add Kafka clients to no run\n"
     "  --queues           add a queue workload to every run (default: half of the seeds)\n"
     "  --no-queues        add a queue workload to no run\n"
+    "  --transactions     add a transaction workload to every run (default: a third of the seeds)\n"
+    "  --no-transactions  add a transaction workload to no run\n"
     "  --secure           enforce access control in every run (default: about a third of the seeds)\n"
     "  --no-secure        enforce access control in no run\n"
     "  --faults LIST      allowed faults: all, none, or comma-separated names (see --faults help)\n"
@@ -127,6 +129,11 @@ static bool parse_switch(struct command *c, const char *name)
     }
     if (strcmp(name, "--queues") == 0 || strcmp(name, "--no-queues") == 0) {
         o->run.queues = strcmp(name, "--queues") == 0 ? RUN_QUEUES_ON : RUN_QUEUES_OFF;
+        return true;
+    }
+    if (strcmp(name, "--transactions") == 0 || strcmp(name, "--no-transactions") == 0) {
+        o->run.transactions =
+            strcmp(name, "--transactions") == 0 ? RUN_TRANSACTIONS_ON : RUN_TRANSACTIONS_OFF;
         return true;
     }
     if (strcmp(name, "--secure") == 0 || strcmp(name, "--no-secure") == 0) {

@@ -16,6 +16,7 @@
 #include "tests/sim/faults/upgrader.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/security/access_workload.h"
+#include "tests/sim/transactions/transaction_workload.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -31,6 +32,8 @@ enum {
 
 static const sabotage_mask QUEUE_SABOTAGES =
     2 * SABOTAGE_BIT(SABOTAGE_PUBLISH_REPEATED) - SABOTAGE_BIT(SABOTAGE_LEASE_UNCOMMITTED);
+static const sabotage_mask TRANSACTION_SABOTAGES =
+    2 * SABOTAGE_BIT(SABOTAGE_PENDING_OFFSET_VISIBLE) - SABOTAGE_BIT(SABOTAGE_BATCH_UNVERIFIED);
 
 struct run {
     const struct run_options *options;
@@ -40,7 +43,8 @@ struct run {
     struct history history;
     struct workload workload;
     struct members members;
-    struct queue_workload *queues; /* NULL if the run has no queues. */
+    struct queue_workload *queues;     /* NULL if the run has no queues. */
+    struct txn_workload *transactions; /* NULL if the run has no transactions. */
     struct nemesis nemesis;
     enum scenario_kind scenario;
     struct checks checks;
@@ -66,6 +70,7 @@ static bool step(struct run *r)
     workload_step(&r->workload);
     members_step(&r->members);
     queue_workload_step(r->queues);
+    txn_workload_step(r->transactions);
     checks_step(&r->checks);
     metadata_checks_step(&r->metadata_checks);
     votes_step(&r->votes, r->nemesis.faulty_disk);
@@ -120,6 +125,17 @@ static bool has_queues(const struct run_options *o)
     return o->seed / 4 % 2 == 0;
 }
 
+/* Returns true if the run has transactions. By default, they are in half of the runs that have neither a
+ * deliberate bug nor old binaries. */
+static bool has_transactions(const struct run_options *o)
+{
+    if (o->transactions != RUN_TRANSACTIONS_OF_SEED)
+        return o->transactions == RUN_TRANSACTIONS_ON;
+    if (o->sabotage != 0 || o->guards_off != 0)
+        return (o->sabotage & TRANSACTION_SABOTAGES) != 0;
+    return o->seed % 3 != 0 && o->seed / 8 % 2 == 0;
+}
+
 /* Returns true if access control is enforced. By default, it is in every third run without a deliberate
  * bug, and in every seventh upgrade run. */
 static bool is_secure(const struct run_options *o)
@@ -151,13 +167,14 @@ static unsigned small_limits(const struct run_options *o)
                                         : 0);
 }
 
-/* Returns the mask of nodes that start with a binary of feature level 1. It is nonzero in every third run. */
+/* Returns the mask of nodes that start with a binary of feature level 1. It is nonzero in every third run,
+ * unless that run is made to have transactions. */
 static unsigned old_binaries(struct run *r)
 {
     const struct run_options *o = r->options;
     bool is_upgrade_run = o->sabotage != 0 || o->guards_off != 0
                               ? (o->sabotage >> SABOTAGE_UPGRADE_UNPREPARED & 1) != 0
-                              : o->seed % 3 == 0;
+                              : o->seed % 3 == 0 && !has_transactions(o);
     return is_upgrade_run ? 1u << o->seed / 3 % 3 | (unsigned)sim_random(r->sim, 1u << CLUSTER_MAX_NODES) : 0;
 }
 
@@ -222,6 +239,8 @@ static void set_up(struct run *r, struct run_result *result)
         r->queues = queue_workload_create(&r->cluster, &r->workload);
         r->checks.queue_bytes = 1024 * 1024;
     }
+    if (has_transactions(r->options))
+        r->transactions = txn_workload_create(&r->cluster, &r->workload);
 }
 
 /* In every fourth run, nodes lose power while they bootstrap the cluster. */
@@ -301,6 +320,15 @@ static void await_queues(struct run *r)
     history_fail(&r->history, "no progress: the queues do not exist after %d s", START_MS / 1000);
 }
 
+static void await_transaction_topics(struct run *r)
+{
+    for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);)
+        if (txn_workload_set_up(r->transactions))
+            return;
+    history_fail(&r->history, "no progress: the topics for transactions do not exist after %d s",
+                 START_MS / 1000);
+}
+
 static void start(struct run *r)
 {
     r->workload.delays_topics = true;
@@ -321,6 +349,8 @@ static void start(struct run *r)
     /* A cluster with old binaries gets its queues during the faults, if an upgrade succeeds. */
     if (r->queues != NULL && (r->workload.is_secure || !r->upgrader.is_upgrade_run))
         await_queues(r);
+    if (r->transactions != NULL)
+        await_transaction_topics(r);
 }
 
 /* Crashes a voter whose vote has elected a leader but may not be durable yet. A correct node almost never
@@ -345,6 +375,7 @@ static void run_faults(struct run *r)
     workload_start(&r->workload);
     members_start(&r->members);
     queue_workload_start(r->queues);
+    txn_workload_start(r->transactions);
     access_workload_start(&r->security);
     nemesis_init(&r->nemesis, &r->cluster, &r->workload, r->options->faults, r->options->profile,
                  r->scenario);
@@ -392,6 +423,7 @@ static void heal(struct run *r)
     workload_end(&r->workload);
     members_end(&r->members);
     queue_workload_end(r->queues);
+    txn_workload_end(r->transactions);
 }
 
 /* Raises the throttle of all nodes for the rest of the run, as an operator would. At the lowest limit
@@ -429,9 +461,11 @@ static void converge(struct run *r)
                  checks_converged(&r->checks, why, sizeof(why)) &&
                  metadata_checks_listeners_published(&r->metadata_checks, why, sizeof(why)) &&
                  workload_kafka_is_idle(&r->workload, why, sizeof(why)) &&
-                 members_are_settled(&r->members, why, sizeof(why))) {
+                 members_are_settled(&r->members, why, sizeof(why)) &&
+                 txn_workload_is_settled(r->transactions, why, sizeof(why))) {
             counters_add(r->counters, "convergence_ms", now_ms(r) - begin_ms);
             checks_compare_replicas(&r->checks, r->nemesis.faulty_disk);
+            txn_workload_finish(r->transactions);
             return;
         }
     }

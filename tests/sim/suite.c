@@ -182,6 +182,8 @@ void suite_print_replay(const struct run_options *o)
         printf(o->kafka == RUN_KAFKA_ON ? " --kafka" : " --no-kafka");
     if (o->queues != RUN_QUEUES_OF_SEED)
         printf(o->queues == RUN_QUEUES_ON ? " --queues" : " --no-queues");
+    if (o->transactions != RUN_TRANSACTIONS_OF_SEED)
+        printf(o->transactions == RUN_TRANSACTIONS_ON ? " --transactions" : " --no-transactions");
     if (o->security != RUN_SECURITY_OF_SEED)
         printf(o->security == RUN_SECURITY_ON ? " --secure" : " --no-secure");
     if (o->profile != 0)

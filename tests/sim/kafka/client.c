@@ -150,7 +150,7 @@ void model_client_refresh_metadata(struct model_client *c)
 
 int model_client_find_topic(const struct model_client *c, struct kafka_string name, struct kafka_uuid id)
 {
-    for (int t = 0; t < HISTORY_TOPICS; t++)
+    for (int t = 0; t < (int)c->topic_count; t++)
         if (kafka_uuid_is_zero(id) ? kafka_string_is(name, c->topics[t].name)
                                    : memcmp(&id, &c->topics[t].id, sizeof(id)) == 0)
             return t;
@@ -271,12 +271,12 @@ static void request_metadata_if_due(struct model_client *c)
     struct model_connection *connection = model_client_any_broker(c);
     if (connection == NULL)
         return;
-    for (unsigned t = 0; t < HISTORY_TOPICS; t++) {
+    for (unsigned t = 0; t < c->topic_count; t++) {
         topics[t] = kafka_metadata_request_topic_default;
         topics[t].name = kafka_string_of(c->topics[t].name);
     }
     request.topics.items = topics;
-    request.topics.count = HISTORY_TOPICS;
+    request.topics.count = (int32_t)c->topic_count;
     request.allow_auto_topic_creation = false;
     c->metadata_in_flight = true;
     c->metadata_due_ms = now_ms + c->metadata_max_age_ms;
@@ -288,8 +288,10 @@ static void request_metadata_if_due(struct model_client *c)
 static void on_task(struct env_task *task)
 {
     struct model_client *c = container_of(task, struct model_client, task);
-    c->poll(c->poll_data);
-    request_metadata_if_due(c);
+    if (!c->is_closed)
+        c->poll(c->poll_data);
+    if (!c->is_closed)
+        request_metadata_if_due(c);
 }
 
 void model_client_wake(struct model_client *c)
@@ -327,10 +329,24 @@ void model_client_init(struct model_client *c, const struct model_options *optio
     model_connection_init(&c->coordinator, c);
     for (unsigned i = 0; i < CLUSTER_MAX_NODES; i++)
         model_connection_init(&c->brokers[i].connection, c);
-    for (unsigned t = 0; t < HISTORY_TOPICS; t++) {
-        history_topic_name(t, c->topics[t].name);
+    for (unsigned t = 0; t < HISTORY_TOPICS && (options->topics == NULL || options->topics[t] != NULL); t++) {
+        c->topic_count++;
+        if (options->topics != NULL)
+            snprintf(c->topics[t].name, sizeof(c->topics[t].name), "%s", options->topics[t]);
+        else
+            history_topic_name(t, c->topics[t].name);
         for (unsigned p = 0; p < HISTORY_PARTITIONS; p++)
             c->topics[t].leaders[p] = (struct model_leader){-1, -1};
     }
     env_timer_start(c->env, &c->tick, model_random(c, TICK_MS * NS_PER_MS), on_tick);
+}
+
+void model_client_close(struct model_client *c)
+{
+    c->is_closed = true;
+    env_timer_stop(c->env, &c->tick);
+    model_connection_close(&c->bootstrap);
+    model_connection_close(&c->coordinator);
+    for (unsigned i = 0; i < c->options.nodes; i++)
+        model_connection_close(&c->brokers[i].connection);
 }

@@ -21,7 +21,9 @@ struct model_options {
     struct history *history;
     unsigned nodes;       /* The bootstrap servers are "n1" to "n<nodes>". */
     enum account account; /* The client logs in with SCRAM, unless this is NO_ACCOUNT. */
-    bool verbose;         /* If true, the client traces its actions to stderr. */
+    /* The names of at most HISTORY_TOPICS topics, ending with NULL. NULL selects the history's topics. */
+    const char *const *topics;
+    bool verbose; /* If true, the client traces its actions to stderr. */
 };
 
 struct model_topic {
@@ -44,12 +46,14 @@ struct model_client {
     uint64_t backoff_ms;
     uint64_t metadata_max_age_ms; /* The code that uses the client may lower this. */
     struct model_topic topics[HISTORY_TOPICS];
+    unsigned topic_count;
     struct model_broker {
         bool is_known;
         struct model_connection connection;
     } brokers[CLUSTER_MAX_NODES];        /* Indexed by node id - 1. */
     struct model_connection bootstrap;   /* Used while no known broker is reachable. */
     struct model_connection coordinator; /* Used by a group member, which also sets its address. */
+    bool is_closed;
     bool metadata_in_flight;
     uint64_t metadata_due_ms;
     uint64_t metadata_backoff_until_ms;
@@ -67,6 +71,8 @@ struct model_client {
  * milliseconds. Requests may be sent only from `poll`. */
 void model_client_init(struct model_client *c, const struct model_options *options,
                        const struct model_profile *profile, void (*poll)(void *data), void *data);
+/* Closes all connections. `poll` is not called again. */
+void model_client_close(struct model_client *c);
 /* Schedules `poll` for the end of this loop iteration. */
 void model_client_wake(struct model_client *c);
 

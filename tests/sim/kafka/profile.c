@@ -21,6 +21,10 @@
     X(SASL_AUTHENTICATE, 0, 1, 2)                                                                            \
     X(API_VERSIONS, 3, 3, 4)                                                                                 \
     X(INIT_PRODUCER_ID, 4, 4, 4)                                                                             \
+    X(ADD_PARTITIONS_TO_TXN, 0, 0, 3)                                                                        \
+    X(ADD_OFFSETS_TO_TXN, 0, 0, 4)                                                                           \
+    X(END_TXN, 1, 1, 4)                                                                                      \
+    X(TXN_OFFSET_COMMIT, 3, 3, 4)                                                                            \
     X(OFFSET_FOR_LEADER_EPOCH, 2, 2, 4)
 
 #define OLD(api, old, current, java)     [KAFKA_API_##api] = old,

@@ -85,6 +85,7 @@ const struct acl *accounts_rules(size_t *count)
         ALLOW("application", WRITE, TOPIC, "topic"),
         ALLOW("application", READ, TOPIC, "topic"),
         ALLOW("application", READ, GROUP, "g"),
+        ALLOW("application", WRITE, TRANSACTIONAL_ID, "txn"),
         ALLOW("producer", WRITE, TOPIC, "topic"),
         ALLOW("reader", READ, TOPIC, "topic"),
         ALLOW("member", READ, TOPIC, "topic"),

@@ -1,0 +1,183 @@
+/* Verifies the outcomes of transactions; see transaction_history.h. */
+#include "tests/sim/transactions/transaction_history.h"
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include <inttypes.h>
+#include <string.h>
+
+enum { VALUE_MIN = 8 }; /* The number of the transaction, and the record's index in it. */
+
+const struct txn_partition txn_partitions[TXN_PARTITIONS] = {
+    {TXN_INPUT_TOPIC, 0}, {TXN_INPUT_TOPIC, 1}, {TXN_OUTPUT_TOPIC, 0}};
+const char *const txn_topic_names[TXN_TOPICS + 1] = {"topic-input", "topic-output", NULL};
+
+#define RECORD_FORMAT "the record of transaction %" PRIu32 " at offset %" PRId64 " of %s/%d"
+#define RECORD_ARGUMENTS(r)                                                                                  \
+    (r)->txn->number, (r)->offset, txn_topic_names[txn_partitions[(r)->partition].topic],                    \
+        txn_partitions[(r)->partition].index
+
+void txn_history_init(struct txn_history *h, struct history *history)
+{
+    *h = (struct txn_history){.history = history, .offsets_floor = -1};
+    for (unsigned p = 0; p < TXN_PARTITIONS; p++)
+        h->markers[p].producer_id = -1;
+}
+
+/* ---- outcomes ---- */
+
+/* `witness` describes the source of the outcome. An outcome that a delayed EndTxn may have caused proves
+ * nothing about the rest of the transaction. */
+static void observe(struct txn_history *h, struct txn *t, enum txn_outcome outcome, const char *witness)
+{
+    bool commits = outcome == TXN_COMMITTED;
+    if ((t->delayed_outcomes & outcome) != 0)
+        return;
+    if (commits && !t->is_commit_requested)
+        history_fail(h->history, "%s shows transaction %" PRIu32 " as committed, but it is open or aborted",
+                     witness, t->number);
+    if ((t->outcomes & ~(unsigned)outcome) != 0)
+        history_fail(h->history, "%s shows transaction %" PRIu32 " as %s, but it is known to be %s", witness,
+                     t->number, commits ? "committed" : "aborted", commits ? "aborted" : "committed");
+    t->outcomes |= outcome;
+    if (commits && t->has_offsets && t->number > h->offsets_floor)
+        h->offsets_floor = t->number;
+}
+
+/* ---- producers ---- */
+
+struct txn *txn_history_begin(struct txn_history *h)
+{
+    struct txn *t = memory_zalloc(sizeof(*t));
+    if ((h->count & (h->count - 1)) == 0)
+        h->txns = memory_realloc(h->txns, (2 * h->count + 1) * sizeof(*h->txns));
+    t->number = h->count;
+    h->txns[h->count++] = t;
+    return t;
+}
+
+struct txn_record *txn_add_record(struct txn *t, unsigned partition, size_t padding)
+{
+    ASSERT(t->record_count < TXN_RECORDS_MAX && VALUE_MIN + padding <= TXN_VALUE_MAX);
+    struct txn_record *r = &t->records[t->record_count++];
+    *r = (struct txn_record){.txn = t, .partition = partition, .size = VALUE_MIN + padding, .offset = -1};
+    return r;
+}
+
+void txn_record_value(const struct txn_record *r, unsigned char out[TXN_VALUE_MAX])
+{
+    store_be32(out, r->txn->number);
+    store_be32(out + 4, (uint32_t)(r - r->txn->records));
+    memset(out + VALUE_MIN, (int)(r->txn->number % 251), r->size - VALUE_MIN);
+}
+
+void txn_history_stored(struct txn_history *h, struct txn_record *r, int64_t offset)
+{
+    if (r->offset >= 0 && r->offset != offset)
+        history_fail(h->history, RECORD_FORMAT " is also at offset %" PRId64, RECORD_ARGUMENTS(r), offset);
+    r->offset = offset;
+}
+
+void txn_history_ended(struct txn_history *h, struct txn *t, enum txn_outcome outcome)
+{
+    observe(h, t, outcome, "EndTxn");
+}
+
+/* ---- readers ---- */
+
+static struct txn_record *identify(const struct txn_history *h, const struct record *record)
+{
+    unsigned char expected[TXN_VALUE_MAX];
+    if (record->value_size < VALUE_MIN)
+        return NULL;
+    uint32_t number = load_be32(record->value), index = load_be32(record->value + 4);
+    if (number >= h->count || index >= h->txns[number]->record_count)
+        return NULL;
+    struct txn_record *r = &h->txns[number]->records[index];
+    txn_record_value(r, expected);
+    return record->value_size == r->size && memcmp(record->value, expected, r->size) == 0 ? r : NULL;
+}
+
+struct txn_record *txn_history_fetched(struct txn_history *h, unsigned partition, const struct record *record)
+{
+    struct txn_record *r = identify(h, record);
+    if (r == NULL || r->partition != partition) {
+        history_fail(h->history, "offset %" PRId64 " of %s/%d has a record that was not sent there",
+                     record->offset, txn_topic_names[txn_partitions[partition].topic],
+                     txn_partitions[partition].index);
+        return NULL;
+    }
+    txn_history_stored(h, r, record->offset);
+    return r;
+}
+
+static void check_output(struct txn_history *h, struct txn_record *r)
+{
+    const struct txn_record *other = r->input->output;
+    if (other != NULL && other != r)
+        history_fail(h->history, RECORD_FORMAT " has two outputs, at offsets %" PRId64 " and %" PRId64,
+                     RECORD_ARGUMENTS(r->input), other->offset, r->offset);
+    r->input->output = r;
+}
+
+void txn_history_read(struct txn_history *h, struct txn_record *r, enum txn_outcome outcome)
+{
+    observe(h, r->txn, outcome, "a read_committed Fetch");
+    r->outcomes |= outcome;
+    if (r->outcomes != outcome)
+        history_fail(h->history, RECORD_FORMAT " is committed for one reader and aborted for another",
+                     RECORD_ARGUMENTS(r));
+    if (outcome == TXN_COMMITTED && r->input != NULL)
+        check_output(h, r);
+}
+
+void txn_history_offsets_fetched(struct txn_history *h, const int64_t offsets[TXN_INPUTS],
+                                 const int64_t numbers[TXN_INPUTS], int64_t floor)
+{
+    struct txn *t = numbers[0] >= 0 && numbers[0] < h->count ? h->txns[numbers[0]] : NULL;
+    for (unsigned p = 0; p < TXN_INPUTS; p++)
+        if (numbers[p] != numbers[0] || offsets[p] != (t != NULL && t->has_offsets ? t->offsets[p] : -1))
+            history_fail(h->history, "OffsetFetch returns offsets that no single transaction has committed");
+    if (numbers[0] < floor)
+        history_fail(h->history,
+                     "OffsetFetch returns the offsets of transaction %" PRId64 ", but %" PRId64
+                     " has committed",
+                     numbers[0], floor);
+    if (t != NULL)
+        observe(h, t, TXN_COMMITTED, "OffsetFetch");
+    counters_add(h->history->counters, "txn_offset_fetches_checked", 1);
+}
+
+/* ---- the end of a run ---- */
+
+const struct txn_record *txn_history_unprocessed(const struct txn_history *h)
+{
+    for (uint32_t i = 0; i < h->count; i++) {
+        const struct txn *t = h->txns[i];
+        for (const struct txn_record *r = t->records; r < t->records + t->record_count; r++)
+            if (r->partition < TXN_INPUTS && r->outcomes == TXN_COMMITTED && r->output == NULL)
+                return r;
+    }
+    return NULL;
+}
+
+static void check_complete(struct txn_history *h, const struct txn *t)
+{
+    struct counters *counters = h->history->counters;
+    unsigned outcomes = 0;
+    for (const struct txn_record *r = t->records; r < t->records + t->record_count; r++) {
+        /* A producer requests a commit only after all its records are acknowledged. */
+        if (r->outcomes == 0 && t->outcomes == TXN_COMMITTED)
+            history_fail(h->history, RECORD_FORMAT " is committed, but no reader has received it",
+                         RECORD_ARGUMENTS(r));
+        outcomes |= r->outcomes;
+        counters_add(counters, "txn_inputs_processed", r->output != NULL);
+    }
+    counters_add(counters, "txn_exposed_to_delayed_end", t->delayed_outcomes != 0);
+    counters_add(counters, "txn_torn_by_delayed_end", outcomes == (TXN_ABORTED | TXN_COMMITTED));
+}
+
+void txn_history_check_complete(struct txn_history *h)
+{
+    for (uint32_t i = 0; i < h->count; i++)
+        check_complete(h, h->txns[i]);
+}

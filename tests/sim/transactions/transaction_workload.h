@@ -1,0 +1,27 @@
+/* The transaction workload of a run: the applications (application.h) with their checkers
+ * (transaction_history.h, producer.h, replicas.h). It crashes and duplicates their instances, which share the
+ * machines of the topic workload and therefore their faults. The cluster must be at feature level 5. */
+#ifndef SIM_TRANSACTIONS_TRANSACTION_WORKLOAD_H
+#define SIM_TRANSACTIONS_TRANSACTION_WORKLOAD_H
+
+#include "tests/sim/clients/workload.h"
+
+struct txn_workload;
+
+/* All other functions accept NULL, which stands for a run without transactions. */
+struct txn_workload *txn_workload_create(struct sim_cluster *cluster, struct workload *workload);
+/* Continues to create the topics before the faults. Returns true once they exist. */
+bool txn_workload_set_up(struct txn_workload *w);
+void txn_workload_start(struct txn_workload *w);
+/* Call it between events, after workload_step. */
+void txn_workload_step(struct txn_workload *w);
+/* Lets the writers finish, and starts a new reader at the beginning of all partitions. */
+void txn_workload_end(struct txn_workload *w);
+/* Returns true if every transaction has ended, and everything is processed and read. Otherwise `why`
+ * describes the unmet condition. Call it only while checks_converged returns true. */
+bool txn_workload_is_settled(struct txn_workload *w, char *why, size_t why_size);
+/* Runs the final checks once the workload is settled, and stops it before any fault that loses committed
+ * entries. */
+void txn_workload_finish(struct txn_workload *w);
+
+#endif
