@@ -70,7 +70,7 @@ static uint64_t post_large(size_t body_size, size_t header_count)
     struct bytes batch = {0};
     void *zeros = calloc(1, body_size + header_count * sizeof(struct record_header));
     batch_builder_add(&builder, 0, NULL, 0, zeros, body_size, zeros, header_count);
-    assert_int_equal(batch_builder_finish(&builder, &(struct batch_options){0, 0, -1, -1, -1}, &batch), 0);
+    assert_int_equal(batch_builder_finish(&builder, &(struct batch_options){0, 0, -1, -1, -1, 0}, &batch), 0);
     uint64_t correlation = post(&client, FRAME_QUEUE_SEND, TO_JOBS "routes.count=1", &batch);
     batch_builder_close(&builder);
     bytes_close(&batch);
