@@ -293,6 +293,13 @@ add_test(NAME compat/fast COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/run --fast 
 add_test(NAME compat/amqp_fast COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/amqp/run --fast --build ${CMAKE_BINARY_DIR})
 set_tests_properties(compat/fast compat/amqp_fast PROPERTIES TIMEOUT 240 RUN_SERIAL ON SKIP_RETURN_CODE 77)
 
+# Kafka Streams, Kafka Connect, Debezium and MirrorMaker 2, which Maven downloads on the first run.
+foreach(scenario streams connect outbox mirror)
+    add_test(NAME compat/ecosystem_${scenario}
+             COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/compat/ecosystem/run --only ${scenario} --build ${CMAKE_BINARY_DIR})
+    set_tests_properties(compat/ecosystem_${scenario} PROPERTIES LABELS long TIMEOUT 1200 RUN_SERIAL ON SKIP_RETURN_CODE 77)
+endforeach()
+
 # Sends the same requests to Flotilla and to a real Kafka, which Maven downloads on the first run.
 add_test(NAME differential/kafka COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/differential/run --build ${CMAKE_BINARY_DIR})
 set_tests_properties(differential/kafka PROPERTIES LABELS long TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77)

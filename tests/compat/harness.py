@@ -25,12 +25,12 @@ def free_port():
 class Cluster:
     """Three local nodes. `environment` holds the given variables and those of `flotilla local env`."""
 
-    def __init__(self, build, variables, *options):
+    def __init__(self, build, variables, *options, retention_check="24h"):
         self.directory = tempfile.mkdtemp(prefix="flotilla-compat-")
         self.environment = dict(os.environ, PATH=os.path.abspath(build) + ":" + os.environ["PATH"],
                                 COMPAT_CLUSTER=os.path.join(self.directory, "c"), **variables)
         # Some scenarios write records with old timestamps, which retention would delete before they are read.
-        self.local("start", "--nodes", "3", "--node-option", "--retention-check=24h", *options)
+        self.local("start", "--nodes", "3", "--node-option", "--retention-check=" + retention_check, *options)
         evaluated = subprocess.check_output(["sh", "-c", self.local("env") + "env -0"], env=self.environment, text=True)
         self.environment = dict(variable.split("=", 1) for variable in evaluated.split("\0")[:-1])
 

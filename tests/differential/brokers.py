@@ -92,10 +92,10 @@ def kafka_version(jars):
     return re.fullmatch(r"kafka-clients-(.*)\.jar", next(jars.glob("kafka-clients-*.jar")).name).group(1)
 
 
-def kafka(jars, directory):
-    """Returns a context manager that runs Kafka and yields its Ports."""
-    port, sasl_port, controller_port = _free_ports(3)
-    settings = KAFKA_SETTINGS | {
+def kafka(jars, directory, more_settings=None, ports=None):
+    """Returns a context manager that runs Kafka and yields its Ports. It listens on the three `ports`, or on free ones."""
+    port, sasl_port, controller_port = ports or _free_ports(3)
+    settings = KAFKA_SETTINGS | (more_settings or {}) | {
         "listeners": f"PLAINTEXT://{HOST}:{port},SASL_PLAINTEXT://{HOST}:{sasl_port},CONTROLLER://{HOST}:{controller_port}",
         "controller.quorum.voters": f"1@{HOST}:{controller_port}",
         "log.dirs": directory / "kafka",
