@@ -77,9 +77,15 @@ void partition_set_sort(struct partition_set *s)
     s->count = kept;
 }
 
+const struct topic_partition *partition_set_find(const struct partition_set *s,
+                                                 const struct topic_partition *p)
+{
+    return s->count > 0 ? bsearch(p, s->items, s->count, sizeof(s->items[0]), compare_items) : NULL;
+}
+
 bool partition_set_has(const struct partition_set *s, const struct topic_partition *p)
 {
-    return s->count > 0 && bsearch(p, s->items, s->count, sizeof(s->items[0]), compare_items) != NULL;
+    return partition_set_find(s, p) != NULL;
 }
 
 bool partition_set_equal(const struct partition_set *a, const struct partition_set *b)

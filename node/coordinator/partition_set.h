@@ -27,6 +27,9 @@ void partition_set_move(struct partition_set *to, struct partition_set *from);
 /* Appends a partition without keeping the order. Call partition_set_sort after the last append. */
 void partition_set_append(struct partition_set *s, const uint8_t topic_id[TOPIC_ID_SIZE], uint32_t partition);
 void partition_set_sort(struct partition_set *s); /* Also removes duplicates. */
+/* Returns the set's item that equals `p`, or NULL. */
+const struct topic_partition *partition_set_find(const struct partition_set *s,
+                                                 const struct topic_partition *p);
 bool partition_set_has(const struct partition_set *s, const struct topic_partition *p);
 bool partition_set_equal(const struct partition_set *a, const struct partition_set *b);
 /* These two functions store the difference and the intersection in `out`, which must be empty. */

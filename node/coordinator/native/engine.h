@@ -177,7 +177,7 @@ struct engine_waiter {
  *
  * - 0 if the commit may be proposed.
  * - ERR_UNKNOWN_MEMBER if the member is not in the group.
- * - ERR_FENCED_MEMBER if the member does not own a partition, or `epoch` predates its current membership.
+ * - ERR_FENCED_MEMBER if the member does not own a partition, or `epoch` predates its ownership.
  *   As in Kafka (KIP-1251), a member that polls may commit any partition with its current epoch.
  * - ERR_GROUP_NOT_EMPTY if a non-member commits to a group with members.
  * - ENGINE_WAIT if a transition is in flight. Check again when `cb` runs, which also happens when the engine

@@ -21,6 +21,7 @@ static struct draft_member *draft_add(struct draft *d, const char *id, const Flo
 static void share_copy(struct member_share *to, const struct member_share *from)
 {
     *to = *from;
+    to->owned_since = NULL;
     partition_set_copy(&to->assigned, &from->assigned);
     partition_set_copy(&to->revoking, &from->revoking);
     partition_set_copy(&to->target, &from->target);

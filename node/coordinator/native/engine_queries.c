@@ -2,13 +2,15 @@
 #include "node/coordinator/native/engine_internal.h"
 #include "proto/error.h"
 
-static int check_owner(const struct consumer_member *m, const struct topic_partition *partitions,
-                       size_t count)
+/* Checks that the member has owned the partitions since `epoch` without interruption (KIP-1251). */
+static int check_owner(const struct consumer_member *m, int64_t epoch,
+                       const struct topic_partition *partitions, size_t count)
 {
-    for (size_t i = 0; i < count; i++)
-        if (!partition_set_has(&m->share.assigned, &partitions[i]) &&
-            !partition_set_has(&m->share.revoking, &partitions[i]))
+    for (size_t i = 0; i < count; i++) {
+        int64_t since = member_share_owned_since(&m->share, &partitions[i]);
+        if (since < 0 || since > epoch)
             return ERR_FENCED_MEMBER;
+    }
     return 0;
 }
 
@@ -34,7 +36,7 @@ int engine_check_commit(struct engine *e, const char *group, const char *member_
     /* The commit is from an earlier membership, and other members may have owned the partitions since. */
     if (epoch < m->value->joined_epoch)
         return ERR_FENCED_MEMBER;
-    return m->value->polls && epoch == m->share.epoch ? 0 : check_owner(m, partitions, count);
+    return m->value->polls && epoch == m->share.epoch ? 0 : check_owner(m, epoch, partitions, count);
 }
 
 int engine_check_poller(const struct engine *e, const char *group, const char *member_id, int64_t epoch)

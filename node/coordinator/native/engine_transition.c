@@ -209,6 +209,7 @@ static void write_member(struct draft *d, struct draft_member *m, struct group_r
         return;
     if (moved)
         m->share.epoch = d->epoch;
+    member_share_set_owned_since(&m->share, m->previous != NULL ? &m->previous->share : NULL);
     Flotilla__GroupKey key = key_of(d, FLOTILLA__GROUP_RECORD__GROUP_RECORD_ASSIGNMENT, m->id);
     struct packed_share packed;
     member_share_pack(&m->share, &packed);

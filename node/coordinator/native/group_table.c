@@ -11,6 +11,37 @@ void member_share_close(struct member_share *s)
     partition_set_close(&s->assigned);
     partition_set_close(&s->revoking);
     partition_set_close(&s->target);
+    free(s->owned_since);
+    s->owned_since = NULL;
+}
+
+static size_t owned_count(const struct member_share *s)
+{
+    return s->assigned.count + s->revoking.count;
+}
+
+int64_t member_share_owned_since(const struct member_share *s, const struct topic_partition *p)
+{
+    const struct topic_partition *found;
+    size_t index;
+    if ((found = partition_set_find(&s->assigned, p)) != NULL)
+        index = (size_t)(found - s->assigned.items);
+    else if ((found = partition_set_find(&s->revoking, p)) != NULL)
+        index = s->assigned.count + (size_t)(found - s->revoking.items);
+    else
+        return -1;
+    return s->owned_since != NULL ? s->owned_since[index] : 0;
+}
+
+void member_share_set_owned_since(struct member_share *s, const struct member_share *previous)
+{
+    s->owned_since = memory_realloc(s->owned_since, (owned_count(s) + 1) * sizeof(s->owned_since[0]));
+    for (size_t i = 0; i < owned_count(s); i++) {
+        const struct topic_partition *p =
+            i < s->assigned.count ? &s->assigned.items[i] : &s->revoking.items[i - s->assigned.count];
+        int64_t since = previous != NULL ? member_share_owned_since(previous, p) : -1;
+        s->owned_since[i] = since >= 0 ? since : s->epoch;
+    }
 }
 
 bool member_share_is_settled(const struct member_share *s)
@@ -68,8 +99,12 @@ size_t member_value_bytes(const Flotilla__MemberValue *value)
 
 size_t member_share_bytes(const struct member_share *s)
 {
+    size_t epoch_bytes =
+        1; /* No entry of `owned_since` exceeds the share's epoch. Each is a zigzag varint. */
+    for (uint64_t rest = (uint64_t)s->epoch >> 6; rest > 0; rest >>= 7)
+        epoch_bytes++;
     return partition_set_bytes(&s->assigned) + partition_set_bytes(&s->revoking) +
-           partition_set_bytes(&s->target);
+           partition_set_bytes(&s->target) + owned_count(s) * epoch_bytes;
 }
 
 /* ---- groups and members ---- */
@@ -174,12 +209,15 @@ static void group_set(struct consumer_group *g, const Flotilla__GroupValue *valu
 static int share_unpack(const Flotilla__AssignmentValue *value, struct member_share *out)
 {
     *out = (struct member_share){.epoch = value->epoch, .revoked_epoch = value->revoked_epoch};
-    if (partition_set_unpack(value->assigned, value->n_assigned, &out->assigned) == 0 &&
-        partition_set_unpack(value->revoking, value->n_revoking, &out->revoking) == 0 &&
-        partition_set_unpack(value->target, value->n_target, &out->target) == 0)
-        return 0;
-    member_share_close(out);
-    return ERR_CORRUPT;
+    if (partition_set_unpack(value->assigned, value->n_assigned, &out->assigned) != 0 ||
+        partition_set_unpack(value->revoking, value->n_revoking, &out->revoking) != 0 ||
+        partition_set_unpack(value->target, value->n_target, &out->target) != 0) {
+        member_share_close(out);
+        return ERR_CORRUPT;
+    }
+    if (value->n_owned_since > 0 && value->n_owned_since == owned_count(out))
+        out->owned_since = memory_dup(value->owned_since, owned_count(out) * sizeof(out->owned_since[0]));
+    return 0;
 }
 
 /* Replaces the member's value and takes ownership of `value`. */
@@ -293,6 +331,8 @@ void member_share_pack(const struct member_share *s, struct packed_share *out)
     out->value.n_revoking = out->revoking.count;
     out->value.target = out->target.pointers;
     out->value.n_target = out->target.count;
+    out->value.owned_since = s->owned_since;
+    out->value.n_owned_since = s->owned_since != NULL ? owned_count(s) : 0;
 }
 
 void packed_share_close(struct packed_share *p)

@@ -214,6 +214,23 @@ static void test_commit_with_earlier_epoch_needs_ownership(void **state)
     assert_int_equal(commit(*state, a, a->epoch, b->reading.items[0]), 0);
 }
 
+/* The other member may have processed the same records in between (KIP-1251). */
+static void test_commit_from_before_a_partition_was_regained_is_rejected(void **state)
+{
+    polling_settle(a, 1);
+    int32_t first = a->epoch;
+    polling_settle(pollers, 2);
+    struct topic_partition kept = a->reading.items[0], regained = b->reading.items[0];
+    assert_int_equal(polling_call(b, POLL_LEAVE), 0);
+    polling_settle(a, 1);
+    for (unsigned i = 0; i < 2; i++) {
+        assert_int_equal(commit(*state, a, first, regained), ERR_FENCED_MEMBER);
+        assert_int_equal(commit(*state, a, first, kept), 0);
+        assert_int_equal(commit(*state, a, a->epoch, regained), 0);
+        world_fail_over(*state, 0);
+    }
+}
+
 static void test_range_assignor_of_later_member_keeps_partition_numbers_together(void **state)
 {
     world_add_topic(*state, "returns", 12);
@@ -301,6 +318,8 @@ int main(void)
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_member_that_is_away_delays_no_revocation, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_commit_with_earlier_epoch_needs_ownership, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_commit_from_before_a_partition_was_regained_is_rejected, set_up,
+                                        tear_down),
         cmocka_unit_test_setup_teardown(test_range_assignor_of_later_member_keeps_partition_numbers_together,
                                         set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_regex_selects_later_topics_but_not_internal_ones, set_up,

@@ -108,7 +108,8 @@ static void on_wait_over(struct engine_waiter *waiter)
     (void)waiter;
 }
 
-/* Checks that a commit is accepted if and only if the table lists the client as the partition's owner. */
+/* Checks that a commit is accepted if and only if the table has listed the client as the partition's owner
+ * since the client's epoch. */
 static void commit_at_random(struct world *w, struct prng *random)
 {
     static struct engine_waiter waiter;
@@ -122,7 +123,11 @@ static void commit_at_random(struct world *w, struct prng *random)
     bool owns =
         m != NULL && (partition_set_has(&m->share.assigned, &p) || partition_set_has(&m->share.revoking, &p));
     bool is_current_membership = m != NULL && c->epoch >= m->value->joined_epoch;
-    int expected = owns && is_current_membership ? 0 : m != NULL ? ERR_FENCED_MEMBER : ERR_UNKNOWN_MEMBER;
+    bool is_current_ownership = owns && c->epoch >= member_share_owned_since(&m->share, &p);
+    assert_true(!owns || c->epoch < m->share.epoch || is_current_ownership);
+    int expected = is_current_ownership && is_current_membership ? 0
+                   : m != NULL                                   ? ERR_FENCED_MEMBER
+                                                                 : ERR_UNKNOWN_MEMBER;
     assert_int_equal(
         engine_check_commit(w->engine, c->group, c->id, c->epoch, &p, 1, w->time, &waiter, on_wait_over),
         expected);

@@ -30,6 +30,7 @@ static void test_offset_commit_waits_while_group_change_is_replicated(void **sta
         engine_check_commit(w->engine, GROUP, c->id, c->epoch, &mine, 1, w->time, &waiter, on_wait_over),
         ERR_UNKNOWN_MEMBER);
     struct client *other = &w->clients[0];
+    world_settle(w, 50); /* The other member receives the partition and its new epoch. */
     assert_int_equal(engine_check_commit(w->engine, GROUP, other->id, other->epoch, &mine, 1, w->time,
                                          &waiter, on_wait_over),
                      0);
