@@ -125,9 +125,9 @@ void catch_up_step(struct cluster *c)
         return;
     if (queues_are_enabled(c))
         request_version(c);
-    else if (queues_await_upgrade(
-                 c)) /* The controller may not know the request, and there are no definitions. */
-        complete_all(&u->unsent, 0);
+    else if (cluster_awaits_upgrade(c, FEATURE_QUEUES))
+        complete_all(&u->unsent,
+                     0); /* The controller may not know the request, and there are no definitions. */
 }
 
 void catch_up_init(struct catch_up *u)

@@ -146,6 +146,9 @@ bool cluster_partition_is_new(const struct cluster *c, const struct partition_me
  * announced as committed. Only then can the caller conclude that a topic missing from the local metadata does
  * not exist. Returns false just after startup and on a node that is cut off from the majority. */
 bool cluster_metadata_current(const struct cluster *c);
+/* Returns true if the cluster will stay below the feature level until the operator upgrades it. A low level
+ * alone does not mean that: the metadata may be stale, and a new cluster upgrades itself. */
+bool cluster_awaits_upgrade(const struct cluster *c, uint32_t level);
 /* Returns true if this node's metadata replica has failed in a multi-node cluster. The other nodes keep
  * changing the metadata, so the local copy stays stale until the replica is repaired. */
 bool cluster_metadata_failed(const struct cluster *c);

@@ -268,8 +268,6 @@ bool access_state_needs_upgrade(const struct cluster *c);
 /* Calls queues_changed, and then the two step functions below. */
 void queue_changes_step(struct cluster *c);
 bool queues_are_enabled(const struct cluster *c);
-/* Returns true if the cluster will stay below FEATURE_QUEUES until the operator upgrades it. */
-bool queues_await_upgrade(const struct cluster *c);
 void queue_batches_init(struct queue_batches *q);
 /* Copies the change, and calls `cb` later. */
 void queue_batches_add(struct cluster *c, struct cluster_op *op, const Flotilla__QueueChange *record,

@@ -229,12 +229,6 @@ bool queues_are_enabled(const struct cluster *c)
     return metadata_feature_level(c->metadata_log.metadata) >= FEATURE_QUEUES;
 }
 
-bool queues_await_upgrade(const struct cluster *c)
-{
-    return !queues_are_enabled(c) && metadata_topic(c->metadata_log.metadata, OFFSETS_TOPIC) != NULL &&
-           cluster_metadata_current(c);
-}
-
 void queue_batches_step(struct cluster *c)
 {
     complete_rejected(c);
@@ -244,7 +238,7 @@ void queue_batches_step(struct cluster *c)
         return;
     fail_waiting(c, env_now_ns(c->env),
                  cluster_metadata_current(c) ? ERR_OVERLOADED : ERR_LEADER_NOT_AVAILABLE);
-    if (queues_await_upgrade(c))
+    if (cluster_awaits_upgrade(c, FEATURE_QUEUES))
         fail_waiting(c, UINT64_MAX, ERR_UNSUPPORTED);
     else if (queues_are_enabled(c) && !list_empty(&c->queues.waiting))
         send_batch(c);

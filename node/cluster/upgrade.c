@@ -271,6 +271,14 @@ bool upgrade_is_incomplete(const struct cluster *c)
     return c->membership.is_loaded && c->prepared.wanted > metadata_feature_level(c->metadata_log.metadata);
 }
 
+/* A new cluster creates __consumer_offsets once its automatic upgrade is over (background_tasks.c). */
+bool cluster_awaits_upgrade(const struct cluster *c, uint32_t level)
+{
+    const struct metadata *m = c->metadata_log.metadata;
+    return cluster_metadata_current(c) && metadata_feature_level(m) < level &&
+           metadata_topic(m, OFFSETS_TOPIC) != NULL;
+}
+
 void cluster_upgrade(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms,
                      void (*cb)(struct cluster_op *op))
 {

@@ -94,13 +94,14 @@ int transaction_host_require_topic(struct transaction_host *host, const char **m
         return ERR_LEADER_NOT_AVAILABLE;
     if (transaction_host_topic(host) != NULL)
         return 0;
-    if (!cluster_metadata_loaded(host->cluster) || !cluster_metadata_current(host->cluster))
-        return ERR_LEADER_NOT_AVAILABLE;
-    const struct metadata *m = cluster_metadata(host->cluster);
-    if (metadata_feature_level(m) < FEATURE_TRANSACTIONS) {
+    if (cluster_awaits_upgrade(host->cluster, FEATURE_TRANSACTIONS)) {
         *message = "transactions need feature level 5: run flotilla cluster upgrade";
         return ERR_UNSUPPORTED;
     }
+    const struct metadata *m = cluster_metadata(host->cluster);
+    if (!cluster_metadata_loaded(host->cluster) || !cluster_metadata_current(host->cluster) ||
+        metadata_feature_level(m) < FEATURE_TRANSACTIONS)
+        return ERR_LEADER_NOT_AVAILABLE;
     /* Binaries without transactions let clients use the name. */
     if (metadata_topic(m, TRANSACTIONS_TOPIC) != NULL) {
         *message = "an ordinary topic is named " TRANSACTIONS_TOPIC ": delete it to enable transactions";

@@ -175,7 +175,6 @@ static void start_all(struct local_nodes *cluster, const uint16_t *ports,
         local_nodes_start_node(cluster, i);
     }
     bytes_close(&users);
-    wait_for_controller(cluster);
 }
 
 static void open_real(struct local_nodes *cluster, unsigned count, const char *const *users,
@@ -187,10 +186,11 @@ static void open_real(struct local_nodes *cluster, unsigned count, const char *c
     assert_non_null(mkdtemp(cluster->directory));
     find_free_ports(ports, count);
     start_all(cluster, ports, adjust);
+    wait_for_controller(cluster);
 }
 
-static void open_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count,
-                           const char *const *users, void (*adjust)(struct node_config *config))
+static void start_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count,
+                            const char *const *users, void (*adjust)(struct node_config *config))
 {
     static const uint16_t ports[LOCAL_NODES_MAX] = {9292, 9292, 9292};
     static const char *const names[LOCAL_NODES_MAX] = {"n1", "n2", "n3"};
@@ -202,6 +202,18 @@ static void open_simulated(struct local_nodes *cluster, uint64_t seed, unsigned 
     }
     cluster->env = local_nodes_env(cluster, 0);
     start_all(cluster, ports, adjust);
+}
+
+static void open_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count,
+                           const char *const *users, void (*adjust)(struct node_config *config))
+{
+    start_simulated(cluster, seed, count, users, adjust);
+    wait_for_controller(cluster);
+}
+
+void local_nodes_start_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count)
+{
+    start_simulated(cluster, seed, count, NULL, NULL);
 }
 
 void local_nodes_open(struct local_nodes *cluster, unsigned count, void (*adjust)(struct node_config *config))

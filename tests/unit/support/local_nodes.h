@@ -33,6 +33,8 @@ void local_nodes_open(struct local_nodes *cluster, unsigned count,
                       void (*adjust)(struct node_config *config));
 void local_nodes_open_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count,
                                 void (*adjust)(struct node_config *config));
+/* Starts simulated nodes, and returns before they have formed a cluster. */
+void local_nodes_start_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count);
 /* Starts nodes that enforce access control, unless `adjust` changes that. The users are LOCAL_NODES_ADMIN and
  * those in the NULL-terminated array `users`, which must outlive the cluster. Each has the password
  * test_password(name) for both SCRAM mechanisms. The nodes are simulated unless `seed` is 0. */

@@ -3,6 +3,7 @@
 #include "node/app/node_internal.h"
 #include "node/service/admin/admin.h"
 #include "node/service/discovery.h"
+#include "node/transaction/host.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/transaction_producer.h"
 #include <setjmp.h>
@@ -438,6 +439,21 @@ static void test_low_feature_level_rejects_transactions(void **state)
     assert_null(metadata_topic(cluster_metadata(cluster->nodes[0]->cluster), TRANSACTIONS_TOPIC));
 }
 
+/* A new cluster starts at level 1 and upgrades itself. ERR_UNSUPPORTED is fatal to clients. */
+static void test_new_cluster_never_reports_transactions_as_unsupported(void **state)
+{
+    (void)state;
+    local_nodes_start_simulated(cluster, 1, NODES);
+    int status = ERR_LEADER_NOT_AVAILABLE;
+    for (unsigned step = 0; step < 100000 && status == ERR_LEADER_NOT_AVAILABLE; step++) {
+        const char *message;
+        sim_run_for(cluster->sim, NS_PER_MS / 10);
+        status =
+            transaction_host_require_topic(cluster->nodes[step % NODES]->service.transaction_host, &message);
+    }
+    assert_int_equal(status, 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
@@ -458,6 +474,7 @@ int main(void)
         TEST(test_timeout_ignores_wrong_wall_clocks_after_failover),
         TEST(test_limits_reject_until_capacity_is_free),
         TEST(test_low_feature_level_rejects_transactions),
+        TEST(test_new_cluster_never_reports_transactions_as_unsupported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
