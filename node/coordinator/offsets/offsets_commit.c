@@ -11,11 +11,13 @@
 enum {
     /* Maximum size of one commit. The produce path also enforces the topic's max.message.bytes. */
     COMMIT_BYTES_MAX = 1024 * 1024,
-    /* Maximum size of all offsets in one partition. A snapshot is limited to 48 MiB and also holds the group
-     * tables. */
+    /* Maximum size of all offsets in one partition, including pending ones. A snapshot is limited to 48 MiB
+     * and also holds the group tables. */
     KEPT_BYTES_MAX = 32 * 1024 * 1024,
     /* Maximum size of the offsets that open transactions hold in one partition. */
     PENDING_BYTES_MAX = 4 * 1024 * 1024,
+    /* This much is allowed even if the table is full, so transactions can still update existing offsets. */
+    PENDING_BYTES_RESERVED = 256 * 1024,
 };
 
 bool offsets_metadata_fits(const char *metadata, size_t size)
@@ -79,13 +81,17 @@ static bool grows_table(const struct offsets_table *kept, const char *group,
     return false;
 }
 
-/* Checks the table's size limit, assuming that all records in flight add new offsets. */
+static size_t unsettled_bytes(const struct group_state *state)
+{
+    return state->pending.bytes + partition_in_flight_bytes(state->partition);
+}
+
+/* Checks the table's size limit, assuming that all pending offsets and records in flight add new offsets. */
 static int check_bytes(const struct group_state *state, const char *group,
                        const struct offset_commit *commits, size_t count, char *message, size_t message_size)
 {
     size_t kept = offsets_table_bytes(state->offsets);
-    if (kept + partition_in_flight_bytes(state->partition) < KEPT_BYTES_MAX ||
-        !grows_table(state->offsets, group, commits, count))
+    if (kept + unsettled_bytes(state) < KEPT_BYTES_MAX || !grows_table(state->offsets, group, commits, count))
         return 0;
     if (kept < KEPT_BYTES_MAX) {
         snprintf(message, message_size, "too many offsets are being committed at the group's coordinator");
@@ -118,7 +124,9 @@ static int check_capacity(const struct group_state *state, const char *group,
 
 static int check_pending_bytes(const struct group_state *state, char *message, size_t message_size)
 {
-    if (state->pending.bytes + partition_in_flight_bytes(state->partition) < PENDING_BYTES_MAX)
+    size_t bytes = unsettled_bytes(state);
+    if (bytes < PENDING_BYTES_RESERVED ||
+        (bytes < PENDING_BYTES_MAX && offsets_table_bytes(state->offsets) + bytes < KEPT_BYTES_MAX))
         return 0;
     snprintf(message, message_size, "open transactions hold too many offsets at the group's coordinator");
     return ERR_OVERLOADED;

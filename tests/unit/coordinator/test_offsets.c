@@ -697,6 +697,24 @@ static void test_pending_offsets_beyond_limit_are_rejected_until_marker(void **s
     assert_int_equal(fetch_offsets(p, "email", NULL).count, 0);
 }
 
+static void test_pending_offsets_count_toward_table_limit(void **state)
+{
+    struct partition *p = *state;
+    static char metadata[OFFSETS_METADATA_MAX + 1];
+    memset(metadata, 'm', OFFSETS_METADATA_MAX);
+    struct offset_commit offset = one(1, 0, 7, metadata);
+    while (commit_one(p, "email", offset) == 0)
+        offset.partition++;
+    for (offset.partition = 0; commit_in_transaction(p, 1, "email", &offset, 1) == 0;)
+        offset.partition++;
+    assert_true(offset.partition > 0); /* Transactions can still update offsets. */
+    struct bytes snapshot;
+    bytes_init(&snapshot);
+    offsets_state_machine.snapshot(p->state, &snapshot);
+    assert_in_range(snapshot.size, 0, 33 << 20); /* Members may take another 14 MiB. */
+    bytes_close(&snapshot);
+}
+
 static void test_group_maps_to_partition_by_crc32c(void **state)
 {
     (void)state;
@@ -724,6 +742,7 @@ int main(void)
         TEST(test_truncated_snapshot_leaves_table_empty),
         TEST(test_random_commits_match_model),
         TEST(test_group_with_commit_in_flight_is_not_expired),
+        TEST(test_pending_offsets_count_toward_table_limit),
         TEST(test_random_transactions_leave_latest_committed_offset),
         TEST(test_pending_offsets_beyond_limit_are_rejected_until_marker),
         TEST(test_group_maps_to_partition_by_crc32c),
