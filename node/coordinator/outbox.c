@@ -71,10 +71,7 @@ static void propose(struct outbox *o, const struct transaction_claim *transactio
     }
     struct outbox_batch *batch = memory_zalloc(sizeof(*batch));
     list_move(&o->waiting, &batch->waiting);
-    if (transaction != NULL) {
-        batch->produce.transactional_id = transaction->transactional_id;
-        batch->produce.adds_partition = transaction->adds_partition;
-    }
+    batch->produce.is_joined = transaction != NULL;
     int acks = env_sabotaged(o->env, SABOTAGE_COMMIT_IN_MEMORY) ? ACKS_NONE : ACKS_ALL;
     partition_produce(o->partition, &batch->produce, &bytes, acks, on_produced);
     slice_unref(&bytes);

@@ -190,6 +190,8 @@ void produce_report_proposed(struct partition *p, const struct slice *batch);
 /* Returns 0 if the leader may add a producer to this partition's table, else ERR_TOO_MANY_PRODUCERS with the
  * reason in `message`. */
 int producers_admit(struct partition *p, char *message, size_t message_size);
+/* Returns true if the leader may add a producer for a marker. */
+bool producers_admit_marker(const struct partition *p);
 /* On a leader, proposes the expiry of idle producers. Does nothing on other replicas. */
 void producers_expire_idle(struct partition *p);
 

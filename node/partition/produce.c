@@ -443,9 +443,10 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
 {
     if (header->producer_id < 0)
         return propose(p, req, batch, header);
-    /* A node writes to an internal topic for a producer, but not with the producer's sequence. */
-    if ((header->base_sequence == -1 && partition_is_internal(p) && batch_is_transactional(header)) ||
-        env_sabotaged(p->broker->env, SABOTAGE_RETRY_ACCEPTED))
+    /* A transaction could otherwise commit without a batch that the next leader lacks. */
+    if (batch_is_transactional(header) && req->acks != ACKS_ALL && !req->is_joined)
+        return produce_fail(req, ERR_INVALID_ARGUMENT, "a transactional batch needs acks=all");
+    if (req->is_joined || env_sabotaged(p->broker->env, SABOTAGE_RETRY_ACCEPTED))
         return append(p, req, batch, header);
     struct producer_check found;
     int verdict = check_sequence(p, req, header, &found);

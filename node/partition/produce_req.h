@@ -28,6 +28,9 @@ struct produce_req {
      * callback. */
     const char *transactional_id;
     bool adds_partition;
+    /* Set instead of the two fields above if the node writes for a producer, after
+     * partition_join_transaction. The batch has no sequence, and is never held for a verification. */
+    bool is_joined;
     int64_t base_offset;        /* The offset assigned to the first record, or -1 on an error. */
     int64_t log_append_time_ms; /* The timestamp that the broker assigned, or -1 if it assigned none. */
     int durability;             /* The acks level that the response guarantees. */

@@ -52,6 +52,14 @@ int producers_admit(struct partition *p, char *message, size_t message_size)
     return ERR_TOO_MANY_PRODUCERS;
 }
 
+/* Markers may exceed the limits by a quarter, so a producer whose batch was rejected can still abort. */
+bool producers_admit_marker(const struct partition *p)
+{
+    size_t limit = node_limit(p->broker);
+    return producer_table_count(p->producers) < PARTITION_PRODUCERS_MAX + PARTITION_PRODUCERS_MAX / 4 &&
+           p->broker->producer_count < limit + limit / 4;
+}
+
 /* Returns the idle time after which producers expire. Once half of a limit is used, they expire as early as
  * is safe, to free memory before it runs out. */
 static uint64_t max_idle_ms(const struct partition *p)

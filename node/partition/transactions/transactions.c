@@ -78,6 +78,9 @@ static void on_committed(struct proposal *proposal, int status)
 static int propose(struct partition *p, struct marker_req *req, struct marker marker)
 {
     struct producer_position before = producer_table_position(p->producers, marker.producer_id);
+    /* An unknown producer has no open transaction here, so the coordinator's retries delay no reader. */
+    if (before.epoch < 0 && !producers_admit_marker(p))
+        return ERR_TOO_MANY_PRODUCERS;
     marker.first_offset = before.first_offset;
     marker.timestamp_ms = partition_time_ms(p);
     struct bytes encoded;

@@ -51,10 +51,11 @@ struct transaction_join_req {
     uint64_t term;
 };
 /* Verifies a claim ahead of its batch; partition_produce does this by itself where necessary. `cb` receives
- * 0, an error of the question or of partition_check_leader, ERR_TOO_MANY_PRODUCERS, or ERR_UNSUPPORTED below
- * feature level 5. If the callback of a
- * success calls partition_produce, that batch is ordered like a batch without a transaction, and is rejected
- * if a marker has come in between. On an internal topic, a transactional batch has the base sequence -1. */
+ * 0, an error of the question or of partition_check_leader, or ERR_TOO_MANY_PRODUCERS.
+ *
+ * The batch, which has `is_joined` set, is then ordered like a batch without a transaction. The confirmation
+ * lasts only for the callback, so a later batch fails with ERR_TRANSACTION_UNVERIFIED unless the transaction
+ * is open in the partition. */
 void partition_join_transaction(struct partition *p, struct transaction_join_req *req,
                                 void (*cb)(struct transaction_join_req *req, int status));
 
@@ -69,8 +70,8 @@ struct marker_req {
     int status;
 };
 /* Appends a marker after the producer's proposed batches. The partition sets `first_offset` and
- * `timestamp_ms`. Markers may use the disk's reserve, and are exempt from min.insync.replicas and the limit
- * on producers.
+ * `timestamp_ms`. Markers may use the disk's reserve, and are exempt from min.insync.replicas. The marker of
+ * an open transaction is also exempt from the limit on producers.
  *
  * `cb` receives 0 once this marker, or an earlier copy of it, is committed and applied. It also receives 0 if
  * the marker is obsolete, because the partition has seen a later epoch or decision of the producer. A forced

@@ -58,15 +58,9 @@ bool verification_is_pending(const struct partition *p, int64_t producer_id)
 
 /* ---- the rules ---- */
 
-static bool accepts_transactions(const struct partition *p)
-{
-    const struct broker *b = p->broker;
-    return b->verifier.verify != NULL &&
-           metadata_feature_level(cluster_metadata(b->cluster)) >= FEATURE_TRANSACTIONS;
-}
-
 /* Returns 0 if the producer may write transactional batches in this epoch, VERIFICATION_NEEDED, or an
- * error. */
+ * error. The feature level needs no check, and may be stale here: only a cluster at level 5 has a
+ * coordinator. */
 static int check_claim(const struct partition *p, int64_t producer_id, int16_t epoch)
 {
     struct producer_position at = producer_table_position(p->producers, producer_id);
@@ -75,8 +69,8 @@ static int check_claim(const struct partition *p, int64_t producer_id, int16_t e
         return ERR_FENCED_PRODUCER;
     if (is_open && epoch == at.epoch)
         return 0;
-    if (!accepts_transactions(p))
-        return ERR_UNSUPPORTED;
+    if (p->broker->verifier.verify == NULL) /* The node is starting or stopping. */
+        return ERR_TRANSACTION_UNVERIFIED;
     const struct transaction_claim *confirmed = p->verifications.confirmed;
     if ((confirmed == NULL || confirmed->producer_id != producer_id || confirmed->producer_epoch != epoch) &&
         !env_sabotaged(p->broker->env, SABOTAGE_BATCH_UNVERIFIED))
@@ -90,9 +84,7 @@ static int check_claim(const struct partition *p, int64_t producer_id, int16_t e
 static int explain(struct produce_req *req, const struct batch_header *header, int status)
 {
     const char *reason = error_text(status);
-    if (status == ERR_UNSUPPORTED)
-        reason = "transactions need feature level 5; run `flotilla cluster upgrade`";
-    else if (status == ERR_INVALID_TRANSACTION_STATE)
+    if (status == ERR_INVALID_TRANSACTION_STATE)
         reason = "this partition is not part of an open transaction of that epoch";
     else if (status == ERR_TOO_LARGE)
         reason = "the transaction has too many partitions; abort it";
@@ -113,6 +105,8 @@ int verification_check(struct partition *p, struct produce_req *req, const struc
                             header->producer_id);
     }
     int status = check_claim(p, header->producer_id, header->producer_epoch);
+    if (status == VERIFICATION_NEEDED && req->is_joined)
+        return produce_fail(req, ERR_TRANSACTION_UNVERIFIED, "the transaction must be verified again");
     if (status == VERIFICATION_NEEDED && req->transactional_id == NULL)
         return produce_fail(req, ERR_INVALID_TRANSACTION_STATE,
                             "the batch is transactional, but the request has no transactional id");
@@ -151,14 +145,22 @@ static void detach(struct verification *v)
     v->partition = NULL;
 }
 
-/* Rejects the held batches of the question's epoch with `status` unless it is 0, and submits the others
+/* Returns true if the question was about this waiter's transaction. Any client can name a producer id, so the
+ * rejection of another transactional id must not fail the real producer. `transactional_id` may be NULL. */
+static bool is_about(const struct verification *v, const char *transactional_id, int16_t epoch)
+{
+    return epoch == v->question.claim.producer_epoch && transactional_id != NULL &&
+           strcmp(transactional_id, v->transactional_id) == 0;
+}
+
+/* Rejects the held batches of the question's transaction with `status` unless it is 0, and submits the others
  * again. */
 static void release_batches(struct partition *p, struct verification *v, int status)
 {
     while (!list_empty(&v->batches)) {
         struct held_batch *held = LIST_ITEM(list_first(&v->batches), struct held_batch, node);
         list_remove(&held->node);
-        if (status != 0 && held->header.producer_epoch == v->question.claim.producer_epoch)
+        if (status != 0 && is_about(v, held->req->transactional_id, held->header.producer_epoch))
             produce_reject(p, held->req, explain(held->req, &held->header, status));
         else
             produce_resubmit(p, held->req, &held->batch, &held->header);
@@ -185,7 +187,7 @@ static void release_waiters(struct verification *v)
         p->verifications.confirmed = &v->question.claim;
     release_batches(p, v, v->status);
     for (struct transaction_join_req *req; (req = pop_join(v)) != NULL;) {
-        if (v->status != 0 && req->claim.producer_epoch == v->question.claim.producer_epoch)
+        if (v->status != 0 && is_about(v, req->claim.transactional_id, req->claim.producer_epoch))
             complete_join(req, v->status);
         else
             attempt_join(req);

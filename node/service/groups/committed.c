@@ -142,7 +142,7 @@ static void on_transaction_joined(struct transaction_join_req *join, int status)
 
 /* A transaction is verified before the member is checked. Otherwise the group could give the partitions to
  * another member while the batch waits for the verification, and that member would not find the pending
- * offsets. */
+ * offsets. For the same reason, a commit that then has to wait for the group fails with a retriable error. */
 static void run_commit(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
 {
     const struct group_commit_req *req = container_of(base, struct group_commit_req, base);
@@ -211,28 +211,12 @@ static bool is_hidden(const struct group_read_req *req, const uint8_t *topic_id)
     return topic != NULL && !authorize_permits(req->base.session, ACL_DESCRIBE, ACL_TOPIC, topic->name);
 }
 
-static bool selects_pending_offset(const struct group_read_req *req)
-{
-    struct partition_set pending = {0};
-    bool found = false;
-    offsets_find_pending(req->partition, req->base.group, &pending);
-    for (size_t i = 0; i < pending.count && !found; i++) {
-        const uint8_t *topic_id = pending.items[i].topic_id;
-        found = req->topic_id != NULL ? memcmp(req->topic_id, topic_id, TOPIC_ID_SIZE) == 0
-                                      : !is_hidden(req, topic_id);
-    }
-    partition_set_close(&pending);
-    return found;
-}
-
 static void read_offsets(struct group_read_req *req)
 {
     const struct coordinator *coordinator = coordinator_of(req->partition);
     int status = 0;
     if (req->member_id != NULL && coordinator_is_native(coordinator, req->base.group))
         status = coordinator_check_poller(coordinator, req->base.group, req->member_id, req->member_epoch);
-    if (status == 0 && req->requires_stable && selects_pending_offset(req))
-        status = ERR_UNSTABLE_OFFSET;
     group_req_finish(&req->base, status);
 }
 

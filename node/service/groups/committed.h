@@ -46,10 +46,6 @@ struct partition;
 struct group_read_req {
     struct group_req base;
     const uint8_t *topic_id; /* Set by the caller to read the offsets of one topic; NULL selects all. */
-    /* Set by the caller to fail with ERR_UNSTABLE_OFFSET while an open transaction has committed one of the
-     * selected offsets. A consumer that takes over a partition needs this, or it would process records twice.
-     */
-    bool requires_stable;
     /* Set by a member that polls, to fail with ERR_UNKNOWN_MEMBER or ERR_FENCED_EPOCH if its membership has
      * ended. NULL for other callers. */
     const char *member_id;

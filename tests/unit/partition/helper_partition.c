@@ -152,8 +152,10 @@ static void on_produced(struct produce_req *req, int status)
 void produce(struct fixture *f, struct produce *p, const struct batch_spec *spec, int acks)
 {
     p->responses = 0;
-    p->req = (struct produce_req){
-        .data = f, .transactional_id = spec->transactional_id, .adds_partition = spec->adds_partition};
+    p->req = (struct produce_req){.data = f,
+                                  .transactional_id = spec->transactional_id,
+                                  .adds_partition = spec->adds_partition,
+                                  .is_joined = spec->is_joined};
     struct slice batch = make_batch(spec);
     partition_produce(f->partition, &p->req, &batch, acks, on_produced);
     slice_unref(&batch);

@@ -59,6 +59,7 @@ struct batch_spec {
     enum batch_codec codec;
     const char *transactional_id; /* If set, the batch is transactional. */
     bool adds_partition;
+    bool is_joined;
 };
 struct slice make_batch(const struct batch_spec *spec);
 static inline struct slice plain_batch(int32_t count)

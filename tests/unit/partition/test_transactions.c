@@ -1,5 +1,5 @@
 /* Tests a partition's part in transactions: verification, markers, the last stable offset and isolation. */
-#include "node/partition/transactions/transactions.h"
+#include "node/partition/internal.h"
 #include "tests/unit/partition/helper_partition.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -247,12 +247,51 @@ static void test_batches_outside_the_open_transaction_are_rejected(void **state)
     assert_int_equal(write_batch(f, spec_of(PRODUCER, 1, 0)), ERR_INVALID_TRANSACTION_STATE);
 }
 
-static void test_transactional_batch_below_level_5_is_rejected(void **state)
+/* Only a cluster at level 5 has a coordinator, so its confirmation is enough. */
+static void test_batch_on_node_with_stale_feature_level_is_verified(void **state)
 {
     struct fixture *f = *state;
     f->cluster.feature_level = FEATURE_TRANSACTIONS - 1;
-    assert_int_equal(write_batch(f, spec_of(PRODUCER, 0, 0)), ERR_UNSUPPORTED);
-    assert_int_equal(coordinator.asked, 0);
+    assert_int_equal(write_batch(f, spec_of(PRODUCER, 0, 0)), 0);
+    assert_int_equal(coordinator.asked, 1);
+}
+
+static void test_batch_on_stopping_node_gets_retriable_error(void **state)
+{
+    struct fixture *f = *state;
+    broker_set_verifier(f->broker, NULL, NULL);
+    assert_int_equal(write_batch(f, spec_of(PRODUCER, 0, 0)), ERR_TRANSACTION_UNVERIFIED);
+}
+
+/* The transaction could otherwise commit without a batch that the next leader lacks. */
+static void test_transactional_batch_without_acks_all_is_rejected(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(write_batch(f, spec_of(PRODUCER, 0, 0)), 0);
+    for (int acks = ACKS_NONE; acks <= ACKS_LEADER; acks++) {
+        struct produce p;
+        const struct batch_spec spec = spec_of(PRODUCER, 0, 1);
+        produce(f, &p, &spec, acks);
+        fixture_run(f);
+        commit_all(f);
+        assert_response(&p, ERR_INVALID_ARGUMENT, -1);
+    }
+}
+
+static void test_rejected_claim_of_another_id_does_not_fail_the_producer(void **state)
+{
+    struct fixture *f = *state;
+    struct produce forged, own;
+    struct batch_spec spec = spec_of(PRODUCER, 0, 0);
+    spec.transactional_id = "intruder";
+    send(f, &forged, spec);
+    send(f, &own, spec_of(PRODUCER, 0, 0));
+    respond(f, ERR_UNKNOWN_PRODUCER);
+    assert_response(&forged, ERR_UNKNOWN_PRODUCER, -1);
+    assert_int_equal(own.responses, 0);
+    respond(f, 0);
+    commit_all(f);
+    assert_response(&own, 0, 0);
 }
 
 static void test_batch_in_the_produce_queue_is_verified_after_an_overtaking_marker(void **state)
@@ -276,7 +315,8 @@ static struct produce joined_batch;
 
 static void produce_when_joined(struct transaction_join_req *req, int status)
 {
-    struct batch_spec spec = spec_of(PRODUCER, 0, 0);
+    struct batch_spec spec = spec_of(PRODUCER, 0, -1);
+    spec.is_joined = true;
     joined_batch.status = status;
     if (status == 0)
         produce(req->data, &joined_batch, &spec, ACKS_ALL);
@@ -297,7 +337,62 @@ static void test_join_lets_its_callback_propose_without_another_question(void **
     assert_response(&joined_batch, 0, 0);
 }
 
+static void on_joined(struct transaction_join_req *req, int status)
+{
+    *(int *)req->data = status;
+}
+
+static void test_rejected_join_of_another_id_does_not_fail_the_producer(void **state)
+{
+    struct fixture *f = *state;
+    int forged_status = 1, own_status = 1;
+    struct transaction_join_req forged = {.data = &forged_status, .claim = {"intruder", PRODUCER, 0, false}};
+    struct transaction_join_req own = {.data = &own_status, .claim = {"payments", PRODUCER, 0, false}};
+    partition_join_transaction(f->partition, &forged, on_joined);
+    partition_join_transaction(f->partition, &own, on_joined);
+    fixture_run(f);
+    respond(f, ERR_UNKNOWN_PRODUCER);
+    assert_int_equal(forged_status, ERR_UNKNOWN_PRODUCER);
+    assert_int_equal(own_status, 1);
+    respond(f, 0);
+    assert_int_equal(own_status, 0);
+}
+
+/* An offset commit may wait for its group's transition after the join. If its batch were then held, the next
+ * transition could move the partition to a member that does not find the pending offset. */
+static void test_joined_batch_after_its_callback_is_rejected_instead_of_held(void **state)
+{
+    struct fixture *f = *state;
+    int status = 1;
+    struct produce late;
+    struct transaction_join_req req = {.data = &status, .claim = {"payments", PRODUCER, 0, false}};
+    partition_join_transaction(f->partition, &req, on_joined);
+    fixture_run(f);
+    respond(f, 0);
+    assert_int_equal(status, 0);
+    struct batch_spec spec = spec_of(PRODUCER, 0, 0);
+    spec.is_joined = true;
+    send(f, &late, spec);
+    assert_response(&late, ERR_TRANSACTION_UNVERIFIED, -1);
+}
+
 /* ---- markers ---- */
+
+/* In version 1, a producer can have a marker written to any partition without sending a batch. */
+static void test_markers_of_unknown_producers_stop_above_the_limit(void **state)
+{
+    enum { LIMIT = 16 };
+    struct fixture *f = *state;
+    f->broker->options.producer_state_bytes = LIMIT * PRODUCER_ENTRY_BYTES;
+    assert_int_equal(write_batch(f, spec_of(PRODUCER, 0, 0)), 0);
+    int64_t count = 1;
+    while (count < 2 * LIMIT && write_marker(f, marker_of(100 + count, 0, false, 1)) == 0)
+        count++;
+    assert_int_equal(count, LIMIT + LIMIT / 4);
+    assert_int_equal(write_marker(f, marker_of(OTHER, 0, false, 1)), ERR_TOO_MANY_PRODUCERS);
+    assert_int_equal(write_marker(f, marker_of(PRODUCER, 0, true, 1)), 0);
+    assert_int_equal(stable(f), partition_high_watermark(f->partition));
+}
 
 static void test_marker_names_first_offset_of_uncommitted_batch(void **state)
 {
@@ -423,9 +518,15 @@ int main(void)
         TEST(test_held_batches_beyond_the_limit_are_rejected_as_overload),
         TEST(test_retry_of_stored_batch_is_a_duplicate_after_its_marker),
         TEST(test_batches_outside_the_open_transaction_are_rejected),
-        TEST(test_transactional_batch_below_level_5_is_rejected),
+        TEST(test_batch_on_node_with_stale_feature_level_is_verified),
+        TEST(test_batch_on_stopping_node_gets_retriable_error),
+        TEST(test_transactional_batch_without_acks_all_is_rejected),
+        TEST(test_rejected_claim_of_another_id_does_not_fail_the_producer),
         TEST(test_batch_in_the_produce_queue_is_verified_after_an_overtaking_marker),
         TEST(test_join_lets_its_callback_propose_without_another_question),
+        TEST(test_rejected_join_of_another_id_does_not_fail_the_producer),
+        TEST(test_joined_batch_after_its_callback_is_rejected_instead_of_held),
+        TEST(test_markers_of_unknown_producers_stop_above_the_limit),
         TEST(test_marker_names_first_offset_of_uncommitted_batch),
         TEST(test_copy_of_lost_marker_fails_with_it),
         TEST(test_late_marker_does_not_end_next_transaction_after_a_snapshot),

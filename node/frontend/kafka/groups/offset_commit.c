@@ -48,8 +48,8 @@ static int16_t commit_error(const struct commit_call *call, int status)
 {
     if (status == ERR_TOO_LARGE)
         return KAFKA_ERR_INVALID_COMMIT_OFFSET_SIZE;
-    if (status ==
-        ERR_TRANSACTION_UNVERIFIED) /* Clients retry this without looking for another coordinator. */
+    /* Clients retry this error without looking for another coordinator. */
+    if (status == ERR_TRANSACTION_UNVERIFIED)
         return KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;
     return status != 0 ? kafka_group_error(&call->req.base, status) : call->member.error;
 }
