@@ -28,6 +28,8 @@ static const char help[] =
     "  --no-queues        add a queue workload to no run\n"
     "  --transactions     add a transaction workload to every run (default: a third of the seeds)\n"
     "  --no-transactions  add a transaction workload to no run\n"
+    "  --compaction       add a compacted topic to every run (default: a third of the seeds)\n"
+    "  --no-compaction    add a compacted topic to no run\n"
     "  --secure           enforce access control in every run (default: about a third of the seeds)\n"
     "  --no-secure        enforce access control in no run\n"
     "  --faults LIST      allowed faults: all, none, or comma-separated names (see --faults help)\n"
@@ -134,6 +136,10 @@ static bool parse_switch(struct command *c, const char *name)
     if (strcmp(name, "--transactions") == 0 || strcmp(name, "--no-transactions") == 0) {
         o->run.transactions =
             strcmp(name, "--transactions") == 0 ? RUN_TRANSACTIONS_ON : RUN_TRANSACTIONS_OFF;
+        return true;
+    }
+    if (strcmp(name, "--compaction") == 0 || strcmp(name, "--no-compaction") == 0) {
+        o->run.compaction = strcmp(name, "--compaction") == 0 ? RUN_COMPACTION_ON : RUN_COMPACTION_OFF;
         return true;
     }
     if (strcmp(name, "--secure") == 0 || strcmp(name, "--no-secure") == 0) {

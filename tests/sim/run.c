@@ -11,6 +11,7 @@
 #include "tests/sim/checkers/metadata_checks.h"
 #include "tests/sim/checkers/votes.h"
 #include "tests/sim/clients/members.h"
+#include "tests/sim/compaction/compaction_workload.h"
 #include "tests/sim/faults/lost_majority.h"
 #include "tests/sim/faults/nemesis.h"
 #include "tests/sim/faults/upgrader.h"
@@ -34,6 +35,8 @@ static const sabotage_mask QUEUE_SABOTAGES =
     2 * SABOTAGE_BIT(SABOTAGE_PUBLISH_REPEATED) - SABOTAGE_BIT(SABOTAGE_LEASE_UNCOMMITTED);
 static const sabotage_mask TRANSACTION_SABOTAGES =
     2 * SABOTAGE_BIT(SABOTAGE_PENDING_OFFSET_VISIBLE) - SABOTAGE_BIT(SABOTAGE_BATCH_UNVERIFIED);
+static const sabotage_mask COMPACTION_SABOTAGES =
+    2 * SABOTAGE_BIT(SABOTAGE_TOMBSTONE_REMOVED_EARLY) - SABOTAGE_BIT(SABOTAGE_HORIZON_BY_TIME);
 
 struct run {
     const struct run_options *options;
@@ -43,8 +46,9 @@ struct run {
     struct history history;
     struct workload workload;
     struct members members;
-    struct queue_workload *queues;     /* NULL if the run has no queues. */
-    struct txn_workload *transactions; /* NULL if the run has no transactions. */
+    struct queue_workload *queues;          /* NULL if the run has no queues. */
+    struct txn_workload *transactions;      /* NULL if the run has no transactions. */
+    struct compaction_workload *compaction; /* NULL if the run has no compacted topic. */
     struct nemesis nemesis;
     enum scenario_kind scenario;
     struct checks checks;
@@ -71,6 +75,7 @@ static bool step(struct run *r)
     members_step(&r->members);
     queue_workload_step(r->queues);
     txn_workload_step(r->transactions);
+    compaction_workload_step(r->compaction);
     checks_step(&r->checks);
     metadata_checks_step(&r->metadata_checks);
     votes_step(&r->votes, r->nemesis.faulty_disk);
@@ -136,6 +141,17 @@ static bool has_transactions(const struct run_options *o)
     return o->seed % 3 != 0 && o->seed / 8 % 2 == 0;
 }
 
+/* Returns true if the run has a compacted topic. By default, half of the runs that have neither a deliberate
+ * bug nor old binaries do. */
+static bool has_compaction(const struct run_options *o)
+{
+    if (o->compaction != RUN_COMPACTION_OF_SEED)
+        return o->compaction == RUN_COMPACTION_ON;
+    if (o->sabotage != 0 || o->guards_off != 0)
+        return (o->sabotage & COMPACTION_SABOTAGES) != 0;
+    return o->seed % 3 != 0 && o->seed / 16 % 2 == 0;
+}
+
 /* Returns true if access control is enforced. By default, it is in every third run without a deliberate
  * bug, and in every seventh upgrade run. */
 static bool is_secure(const struct run_options *o)
@@ -152,29 +168,31 @@ static uint64_t session_lifetime_ms(struct run *r)
 }
 
 /* Returns the mask of limits to lower. Out of eight runs, three lower a single limit and one lowers all
- * limits. Runs with a deliberate bug use the normal limits. In addition, each limit of queues is lowered in
- * half of their runs. The choice comes from a hash of the seed, because drawing a random number would change
- * the run's other choices. */
+ * limits. Runs with a deliberate bug use the normal limits. In addition, each limit of queues and compaction
+ * is lowered in half of their runs. The choice comes from a hash of the seed, because drawing a random number
+ * would change the run's other choices. */
 static unsigned small_limits(const struct run_options *o)
 {
     const uint64_t mixed = o->seed * UINT64_C(0x9E3779B97F4A7C15) >> 32;
     const unsigned all = (1u << SCALED_LIMITS) - 1, others = (1u << SCALED_LIMIT_PRIVATE_LOG) - 1;
-    const unsigned of_queues = has_queues(o) ? (unsigned)(mixed >> 8) & all & ~others : 0;
+    const unsigned key_map = 1u << SCALED_LIMIT_KEY_MAP;
+    const unsigned of_workloads = (unsigned)(mixed >> 8) & ((has_queues(o) ? all & ~others & ~key_map : 0) |
+                                                            (has_compaction(o) ? key_map : 0));
     if (o->sabotage != 0 || o->guards_off != 0)
-        return of_queues;
-    return of_queues | (mixed % 8 == 0  ? all
-                        : mixed % 8 < 4 ? 1u << (mixed >> 3) % SCALED_LIMIT_PRIVATE_LOG
-                                        : 0);
+        return of_workloads;
+    return of_workloads | (mixed % 8 == 0  ? all
+                           : mixed % 8 < 4 ? 1u << (mixed >> 3) % SCALED_LIMIT_PRIVATE_LOG
+                                           : 0);
 }
 
 /* Returns the mask of nodes that start with a binary of feature level 1. It is nonzero in every third run,
- * unless that run is made to have transactions. */
+ * unless that run is made to have transactions or compaction. */
 static unsigned old_binaries(struct run *r)
 {
     const struct run_options *o = r->options;
     bool is_upgrade_run = o->sabotage != 0 || o->guards_off != 0
                               ? (o->sabotage >> SABOTAGE_UPGRADE_UNPREPARED & 1) != 0
-                              : o->seed % 3 == 0 && !has_transactions(o);
+                              : o->seed % 3 == 0 && !has_transactions(o) && !has_compaction(o);
     return is_upgrade_run ? 1u << o->seed / 3 % 3 | (unsigned)sim_random(r->sim, 1u << CLUSTER_MAX_NODES) : 0;
 }
 
@@ -241,6 +259,8 @@ static void set_up(struct run *r, struct run_result *result)
     }
     if (has_transactions(r->options))
         r->transactions = txn_workload_create(&r->cluster, &r->workload);
+    if (has_compaction(r->options))
+        r->compaction = compaction_workload_create(&r->cluster, &r->workload);
 }
 
 /* In every fourth run, nodes lose power while they bootstrap the cluster. */
@@ -329,6 +349,14 @@ static void await_transaction_topics(struct run *r)
                  START_MS / 1000);
 }
 
+static void await_compacted_topic(struct run *r)
+{
+    for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);)
+        if (compaction_workload_set_up(r->compaction))
+            return;
+    history_fail(&r->history, "no progress: the compacted topic does not exist after %d s", START_MS / 1000);
+}
+
 static void start(struct run *r)
 {
     r->workload.delays_topics = true;
@@ -351,6 +379,8 @@ static void start(struct run *r)
         await_queues(r);
     if (r->transactions != NULL)
         await_transaction_topics(r);
+    if (r->compaction != NULL)
+        await_compacted_topic(r);
 }
 
 /* Crashes a voter whose vote has elected a leader but may not be durable yet. A correct node almost never
@@ -376,6 +406,7 @@ static void run_faults(struct run *r)
     members_start(&r->members);
     queue_workload_start(r->queues);
     txn_workload_start(r->transactions);
+    compaction_workload_start(r->compaction);
     access_workload_start(&r->security);
     nemesis_init(&r->nemesis, &r->cluster, &r->workload, r->options->faults, r->options->profile,
                  r->scenario);
@@ -384,6 +415,7 @@ static void run_faults(struct run *r)
         if (r->changes_access)
             access_changes_step(&r->access_changes);
         crash_unsynced_voter(r);
+        compaction_workload_inject(r->compaction, &r->nemesis);
         nemesis_step(&r->nemesis);
         upgrader_step(&r->upgrader, &r->nemesis);
     }
@@ -416,6 +448,7 @@ static void heal(struct run *r)
     note(r, "heal");
     nemesis_heal(&r->nemesis);
     access_workload_end(&r->security);
+    compaction_workload_end(r->compaction);
     restart_failed(r);
     uint64_t end_ms = now_ms(r) + HEAL_MS;
     while (now_ms(r) < end_ms && step(r))
@@ -462,7 +495,8 @@ static void converge(struct run *r)
                  metadata_checks_listeners_published(&r->metadata_checks, why, sizeof(why)) &&
                  workload_kafka_is_idle(&r->workload, why, sizeof(why)) &&
                  members_are_settled(&r->members, why, sizeof(why)) &&
-                 txn_workload_is_settled(r->transactions, why, sizeof(why))) {
+                 txn_workload_is_settled(r->transactions, why, sizeof(why)) &&
+                 compaction_workload_is_settled(r->compaction, why, sizeof(why))) {
             counters_add(r->counters, "convergence_ms", now_ms(r) - begin_ms);
             checks_compare_replicas(&r->checks, r->nemesis.faulty_disk);
             txn_workload_finish(r->transactions);

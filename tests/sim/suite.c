@@ -184,6 +184,8 @@ void suite_print_replay(const struct run_options *o)
         printf(o->queues == RUN_QUEUES_ON ? " --queues" : " --no-queues");
     if (o->transactions != RUN_TRANSACTIONS_OF_SEED)
         printf(o->transactions == RUN_TRANSACTIONS_ON ? " --transactions" : " --no-transactions");
+    if (o->compaction != RUN_COMPACTION_OF_SEED)
+        printf(o->compaction == RUN_COMPACTION_ON ? " --compaction" : " --no-compaction");
     if (o->security != RUN_SECURITY_OF_SEED)
         printf(o->security == RUN_SECURITY_ON ? " --secure" : " --no-secure");
     if (o->profile != 0)

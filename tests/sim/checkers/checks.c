@@ -5,8 +5,8 @@
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/metadata_log.h"
 #include "node/partition/internal.h"
-#include "proto/crc32c.h"
 #include "proto/error.h"
+#include "tests/sim/checkers/compacted_logs.h"
 #include "tests/sim/checkers/probe.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -430,8 +430,10 @@ struct digest {
 };
 
 struct digests {
+    struct compacted_range compacted;
     struct digest *all;
     size_t count, capacity;
+    bool is_partial; /* True if corruption has ended the list early. */
 };
 
 static int add_digest(void *data, const struct log_entry *entry)
@@ -442,8 +444,9 @@ static int add_digest(void *data, const struct log_entry *entry)
         d->capacity = d->capacity == 0 ? 1024 : 2 * d->capacity;
         d->all = memory_realloc(d->all, d->capacity * sizeof(*d->all));
     }
-    d->all[d->count++] =
-        (struct digest){entry->index, entry->term, entry->kind, crc32c(0, bytes.data, bytes.size)};
+    struct digest *digest = &d->all[d->count];
+    *digest = (struct digest){entry->index, entry->term, entry->kind, 0};
+    d->count += compacted_range_digest(&d->compacted, entry, &digest->crc);
     slice_unref(&bytes);
     return 0;
 }
@@ -456,6 +459,7 @@ static bool load_digests(const struct replicas *r, unsigned i, uint64_t from, ui
         /* The entries before the corruption are still compared, except the last: a misdirected write can have
          * replaced its records, and recovery then discards it too ("Spliced batches" in disk-format.md). */
         d->count -= d->count > 0;
+        d->is_partial = true;
         return true;
     }
     if (rv != 0)
@@ -476,20 +480,24 @@ static void compare(const struct replicas *r, unsigned i, const struct digests *
                      r->name, r->index, r->nodes[0]->id, r->nodes[i]->id, x->index, x->term, y->term);
         return;
     }
+    if (a->count != b->count && !a->is_partial && !b->is_partial)
+        history_fail(r->checks->history, "%s/%u: nodes %u and %u have %zu and %zu entries", r->name, r->index,
+                     r->nodes[0]->id, r->nodes[i]->id, a->count, b->count);
 }
 
 static bool compare_replicas(struct replicas *r, void *data)
 {
     r->corrupt_node = data;
     uint64_t from = 1, to = log_last_index(raft_group_log(r->groups[0]));
+    struct digests reference = {0};
     for (unsigned i = 0; i < r->count; i++) {
+        compacted_range_add(&reference.compacted, r->partitions[i]);
         uint64_t first = log_first_index(raft_group_log(r->groups[i]));
         from = first > from ? first : from;
     }
-    struct digests reference = {0};
     bool ok = load_digests(r, 0, from, to, &reference);
     for (unsigned i = 1; i < r->count && ok; i++) {
-        struct digests other = {0};
+        struct digests other = {.compacted = reference.compacted};
         ok = load_digests(r, i, from, to, &other);
         compare(r, i, &reference, &other);
         free(other.all);

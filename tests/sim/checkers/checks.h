@@ -33,8 +33,9 @@ void checks_step(struct checks *c);
 /* Returns true if all nodes are running, every Raft group has one ready leader, and all its replicas have
  * stored and applied the same last index. Otherwise `why` describes the unmet condition. */
 bool checks_converged(struct checks *c, char *why, size_t why_size);
-/* Verifies that the replicas of each Raft group have identical entries. Call it once checks_converged has
- * returned true. `corrupt_node` is the node whose disk may have undetected corruption, or NULL. */
+/* Verifies that the replicas of each Raft group have identical entries, or identical records where they are
+ * compacted. Call it once checks_converged has returned true. `corrupt_node` is the node whose disk may have
+ * undetected corruption, or NULL. */
 void checks_compare_replicas(struct checks *c, const struct sim_node *corrupt_node);
 
 #endif

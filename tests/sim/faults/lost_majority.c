@@ -101,10 +101,13 @@ static void remember_log(void *data, struct sim_node *node, struct raft_group *g
     d->logs[d->log_count++] = k;
 }
 
+/* Compaction may have rewritten the entry since it was recorded. */
 static int compare_entry(void *data, const struct log_entry *entry)
 {
     const struct kept_log *k = data;
-    return crc_and_release(entry) == k->crcs[entry->index - k->first] ? 0 : ERR_CORRUPT;
+    bool is_rewritten = log_entry_is_rewritten(entry);
+    uint32_t crc = crc_and_release(entry);
+    return is_rewritten || crc == k->crcs[entry->index - k->first] ? 0 : ERR_CORRUPT;
 }
 
 /* Verifies that a replica still has its recorded entries, except those that retention has deleted since. */

@@ -20,6 +20,7 @@
     X(SASL_HANDSHAKE, 1, 1, 1)                                                                               \
     X(SASL_AUTHENTICATE, 0, 1, 2)                                                                            \
     X(API_VERSIONS, 3, 3, 4)                                                                                 \
+    X(DELETE_RECORDS, 1, 1, 2)                                                                               \
     X(INIT_PRODUCER_ID, 4, 4, 4)                                                                             \
     X(ADD_PARTITIONS_TO_TXN, 0, 0, 3)                                                                        \
     X(ADD_OFFSETS_TO_TXN, 0, 0, 4)                                                                           \

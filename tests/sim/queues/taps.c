@@ -300,7 +300,9 @@ static void tap_engine(void *data, struct hosted_engine *e)
     struct host_tap *h = data;
     struct queue_log *log = e->log;
     /* The other topics have no queues, and some have a single replica that a fault may wipe. */
-    if (!log->is_private && strncmp(log->name, "topic", strlen("topic")) != 0)
+    bool may_have_queues =
+        strncmp(log->name, "topic", strlen("topic")) == 0 && log->name[strlen("topic")] != '-';
+    if (!log->is_private && !may_have_queues)
         return;
     struct log_tap *t = memory_alloc(sizeof(*t));
     *t = (struct log_tap){*log->ops,     h, model_of(h->verifier, log), log, e->engine, log->ops,

@@ -84,6 +84,7 @@ const struct acl *accounts_rules(size_t *count)
         ALLOW("application", WRITE, EXCHANGE, "x"),
         ALLOW("application", WRITE, TOPIC, "topic"),
         ALLOW("application", READ, TOPIC, "topic"),
+        ALLOW("application", DELETE, TOPIC, "topic-compact"),
         ALLOW("application", READ, GROUP, "g"),
         ALLOW("application", WRITE, TRANSACTIONAL_ID, "txn"),
         ALLOW("producer", WRITE, TOPIC, "topic"),

@@ -1,0 +1,78 @@
+/* Computes checksums that do not depend on the layout of a compacted log; see compacted_logs.h. */
+#include "tests/sim/checkers/compacted_logs.h"
+#include "node/partition/internal.h"
+#include "node/storage/log/log_cleaning.h"
+#include "proto/crc32c.h"
+
+static void raise_to(int64_t *offset, int64_t other)
+{
+    if (other > *offset)
+        *offset = other;
+}
+
+bool compacted_log_is_current(const struct partition *p)
+{
+    struct log_cleaning progress = log_cleaning(raft_group_log(p->group));
+    return p->cleaner.pass == NULL && progress.cleaned_offset >= p->cleaner.state.target_offset &&
+           progress.purged_offset >= p->cleaner.state.horizon_offset;
+}
+
+void compacted_range_add(struct compacted_range *range, const struct partition *p)
+{
+    if (p == NULL || p->cleaner.state.target_offset == 0)
+        return;
+    raise_to(&range->target_offset, p->cleaner.state.target_offset);
+    raise_to(&range->start_offset,
+             compacted_log_is_current(p) ? partition_start_offset(p) : p->cleaner.state.target_offset);
+    if (partition_start_offset(p) > 0)
+        raise_to(&range->marker_offset, p->cleaner.state.horizon_offset);
+}
+
+static uint32_t add_record(uint32_t crc, const struct record *r)
+{
+    const int64_t numbers[] = {r->offset, r->timestamp_ms, r->value == NULL, (int64_t)r->header_count};
+    crc = crc32c(crc, numbers, sizeof(numbers));
+    crc = r->key != NULL ? crc32c(crc, r->key, r->key_size) : crc;
+    return r->value != NULL ? crc32c(crc, r->value, r->value_size) : crc;
+}
+
+/* A batch that cannot be decoded keeps the checksum of its bytes. */
+static bool digest_records(const struct compacted_range *range, const struct slice *batch, uint32_t *crc)
+{
+    struct batch_reader reader;
+    struct record record;
+    bool has_records = false;
+    if (batch_reader_init(&reader, batch->data, batch->size, BATCH_MAX_SIZE) != 0)
+        return true;
+    const int64_t producer[] = {reader.header.producer_id, reader.header.producer_epoch,
+                                reader.header.base_sequence, batch_is_transactional(&reader.header)};
+    *crc = crc32c(0, producer, sizeof(producer));
+    while (batch_reader_next(&reader, &record) > 0) {
+        if (record.offset < range->start_offset)
+            continue;
+        *crc = add_record(*crc, &record);
+        has_records = true;
+    }
+    batch_reader_close(&reader);
+    return has_records;
+}
+
+bool compacted_range_digest(const struct compacted_range *range, const struct log_entry *entry, uint32_t *crc)
+{
+    const struct slice *bytes = &entry->bytes;
+    struct batch_header header;
+    struct batch_gap gap;
+    *crc = crc32c(0, bytes->data, bytes->size);
+    if (range->target_offset == 0 || entry->kind == LOG_BARRIER || entry->kind == LOG_CHANGE ||
+        batch_header_decode(bytes->data, bytes->size, bytes->size, &header) != 0)
+        return true;
+    if (batch_gap_decode(bytes->data, bytes->size, &gap))
+        return gap.end_offset > range->target_offset;
+    if (batch_is_control(&header))
+        return header.base_offset > range->target_offset;
+    if (header.base_offset >= range->target_offset)
+        return true;
+    if (batch_is_marker(&header) && header.base_offset < range->marker_offset)
+        return false;
+    return digest_records(range, bytes, crc);
+}

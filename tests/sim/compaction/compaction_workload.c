@@ -1,0 +1,252 @@
+/* Creates the compacted topic and its clients, and injects the faults that are specific to compaction. */
+#include "tests/sim/compaction/compaction_workload.h"
+#include "node/base/memory.h"
+#include "node/cluster/cluster.h"
+#include "proto/error.h"
+#include "proto/util/units.h"
+#include "tests/sim/compaction/replicas.h"
+#include "tests/sim/compaction/scanner.h"
+#include "tests/sim/compaction/writer.h"
+#include <inttypes.h>
+
+enum {
+    CALL_MS = 8000,
+    WRITERS = 2, /* The second one is transactional. */
+    FAULT_GAP_MAX_MS = 4000,
+    ABSENCE_MIN_MS = 1000,
+    ABSENCE_SPREAD_MS = 1500,
+};
+
+struct compaction_workload {
+    struct sim_cluster *cluster;
+    struct workload *workload;
+    struct sim_host *host;
+    struct key_history history;
+    struct compacted_replicas replicas;
+    struct key_writer *writers[WRITERS];
+    struct key_scanner *scanner; /* NULL until the workload starts. */
+    bool deletes_records;
+    bool is_creating, has_topic;
+    bool has_stepped_clock;
+    bool is_finishing;
+    uint64_t fault_ns; /* Earliest time of the next fault. */
+};
+
+static uint64_t draw(const struct compaction_workload *w, uint64_t limit)
+{
+    return sim_random(w->cluster->sim, limit);
+}
+
+struct compaction_workload *compaction_workload_create(struct sim_cluster *cluster, struct workload *workload)
+{
+    struct compaction_workload *w = memory_zalloc(sizeof(*w));
+    w->cluster = w->replicas.cluster = cluster;
+    w->workload = workload;
+    w->host = sim_host_create(cluster->sim, "keys");
+    w->deletes_records = draw(w, 4) == 0;
+    w->history.history = workload->history;
+    /* The removal of a tombstone takes about 500 ms anyway, so only a longer retention has an effect. */
+    w->history.delete_retention_ms = (draw(w, 3) == 0 ? 800 : 0) + (int64_t)draw(w, 400);
+    w->history.min_lag_ms = draw(w, 3) == 0 ? 100 + (int64_t)draw(w, 400) : 0;
+    return w;
+}
+
+/* ---- the topic ---- */
+
+struct topic_entries {
+    size_t count;
+    Flotilla__ConfigEntry entries[8], *pointers[8];
+    char numbers[8][24];
+};
+
+static void set_text(struct topic_entries *s, const char *name, const char *value)
+{
+    Flotilla__ConfigEntry *entry = s->pointers[s->count] = &s->entries[s->count];
+    flotilla__config_entry__init(entry);
+    entry->name = (char *)(uintptr_t)name;
+    entry->value = (char *)(uintptr_t)value;
+    s->count++;
+}
+
+static void set_number(struct topic_entries *s, const char *name, int64_t value)
+{
+    snprintf(s->numbers[s->count], sizeof(s->numbers[0]), "%" PRId64, value);
+    set_text(s, name, s->numbers[s->count]);
+}
+
+/* A segment cannot be limited to less than 64 KiB, so most segments are rolled by their age. */
+static void draw_settings(const struct compaction_workload *w, struct topic_entries *s)
+{
+    int64_t roll_ms = 30 + (int64_t)draw(w, 300);
+    set_text(s, "cleanup.policy", w->deletes_records ? "compact,delete" : "compact");
+    set_text(s, "compression.type", draw(w, 8) == 0 ? "snappy" : "producer");
+    set_number(s, "delete.retention.ms", w->history.delete_retention_ms);
+    set_number(s, "min.compaction.lag.ms", w->history.min_lag_ms);
+    set_number(s, "segment.bytes", 65536);
+    if (draw(w, 2) == 0) {
+        set_number(s, "max.compaction.lag.ms", w->history.min_lag_ms + roll_ms);
+    } else {
+        set_number(s, "segment.ms", roll_ms);
+        set_text(s, "min.cleanable.dirty.ratio", draw(w, 2) == 0 ? "0.01" : "0.5");
+    }
+}
+
+static void on_topic_created(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied)
+{
+    struct compaction_workload *w = data;
+    (void)header, (void)size, (void)maybe_applied;
+    w->is_creating = false;
+    w->has_topic = status == 0 || status == ERR_TOPIC_EXISTS;
+}
+
+static void create_topic(struct compaction_workload *w)
+{
+    Flotilla__CreateTopicRequest m = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
+    struct topic_entries settings = {0};
+    draw_settings(w, &settings);
+    m.name = (char *)(uintptr_t)COMPACTED_TOPIC;
+    m.partitions = 1;
+    m.replicas = w->workload->replicas;
+    m.config = settings.pointers;
+    m.n_config = settings.count;
+    m.timeout_ms = CALL_MS;
+    const struct client_call call = {.target = CORE_ANY,
+                                     .type = FRAME_CREATE_TOPIC,
+                                     .timeout_ns = CALL_MS * NS_PER_MS,
+                                     .message = &m.base,
+                                     .cb = on_topic_created,
+                                     .data = w};
+    w->is_creating = true;
+    client_call(w->workload->admin, &call);
+}
+
+bool compaction_workload_set_up(struct compaction_workload *w)
+{
+    if (w == NULL || w->has_topic)
+        return true;
+    if (!w->is_creating)
+        create_topic(w);
+    return false;
+}
+
+/* ---- faults ---- */
+
+static bool is_enabled(const struct nemesis *n, enum fault f)
+{
+    return (n->faults >> f & 1) != 0;
+}
+
+/* Returns true if it has injected a fault. */
+static bool disturb(struct compaction_workload *w, const struct nemesis *nemesis, struct sim_node *n)
+{
+    if (!compacted_replica_is_cleaning(&w->replicas, n) || draw(w, 4) != 0)
+        return false;
+    bool stays_away = draw(w, 4) == 0 && nemesis_all_nodes_up(nemesis);
+    uint64_t down_ms = stays_away ? ABSENCE_MIN_MS + draw(w, ABSENCE_SPREAD_MS) : draw(w, 50);
+    if (nemesis->verbose)
+        fprintf(stderr, "[%7" PRIu64 " ms] node %u loses power during a pass, for %" PRIu64 " ms\n",
+                (uint64_t)(sim_now_ns(w->cluster->sim) / NS_PER_MS), n->id, down_ms);
+    counters_add(w->cluster->counters, stays_away ? "compaction_absences" : "compaction_passes_crashed", 1);
+    cluster_crash(n, down_ms * NS_PER_MS);
+    return true;
+}
+
+void compaction_workload_inject(struct compaction_workload *w, struct nemesis *nemesis)
+{
+    if (w == NULL || sim_now_ns(w->cluster->sim) < w->fault_ns || !is_enabled(nemesis, FAULT_CRASH) ||
+        nemesis->targeted.node != NULL)
+        return;
+    if (disturb(w, nemesis, &w->cluster->nodes[draw(w, w->cluster->count)]))
+        w->fault_ns = sim_now_ns(w->cluster->sim) + draw(w, FAULT_GAP_MAX_MS * NS_PER_MS);
+}
+
+/* ---- phases ---- */
+
+void compaction_workload_start(struct compaction_workload *w)
+{
+    static const char *const topics[] = {COMPACTED_TOPIC, NULL};
+    if (w == NULL)
+        return;
+    struct model_options options = workload_kafka_options(w->workload, w->host, ACCOUNT_APPLICATION);
+    options.topics = topics;
+    /* Large values make the compacted part span several catch-up chunks and index entries. */
+    int value_max = draw(w, 4) == 0 ? KEY_VALUE_MAX : 64;
+    for (unsigned i = 0; i < WRITERS; i++)
+        w->writers[i] = key_writer_create(
+            &options, &(struct key_writer_options){.history = &w->history,
+                                                   .is_transactional = i == 1,
+                                                   .deletes_records = i == 0 && w->deletes_records,
+                                                   .value_max = value_max});
+    w->scanner = key_scanner_create(&options, &w->history);
+}
+
+/* If the majority of the clocks is stepped, the cluster's time follows, and records age by that time. */
+static void measure_clock(struct compaction_workload *w, const struct sim_node *n)
+{
+    int64_t true_ms = env_wall_ms(sim_host_env(w->host));
+    if (env_wall_ms(n->node->env) == true_ms)
+        return;
+    w->has_stepped_clock = true;
+    if (n->node->cluster == NULL || !cluster_clock_trusted(n->node->cluster))
+        return;
+    int64_t error_ms = cluster_time_ms(n->node->cluster) - true_ms;
+    if (error_ms > w->history.ahead_ms)
+        w->history.ahead_ms = error_ms;
+    if (-error_ms > w->history.behind_ms)
+        w->history.behind_ms = -error_ms;
+}
+
+void compaction_workload_step(struct compaction_workload *w)
+{
+    if (w == NULL || w->scanner == NULL)
+        return;
+    compacted_replicas_step(&w->replicas);
+    for (unsigned i = 0; i < w->cluster->count; i++)
+        if (cluster_node_is_up(&w->cluster->nodes[i]))
+            measure_clock(w, &w->cluster->nodes[i]);
+}
+
+void compaction_workload_end(struct compaction_workload *w)
+{
+    for (unsigned i = 0; w != NULL && i < WRITERS; i++)
+        key_writer_stop(w->writers[i]);
+}
+
+static void read_all_replicas(struct compaction_workload *w, bool is_final)
+{
+    unsigned nodes = 0;
+    int64_t end_offset = w->history.end_offset;
+    for (unsigned i = 0; i < w->cluster->count; i++) {
+        const struct partition *p = compacted_replica_of(&w->replicas, &w->cluster->nodes[i]);
+        if (p == NULL)
+            continue;
+        nodes |= 1u << i;
+        if (partition_end_offset(p) > end_offset) /* The log can end with markers. */
+            end_offset = partition_end_offset(p);
+    }
+    counters_add(w->cluster->counters, "compaction_logs_completed", is_final);
+    key_scanner_finish(w->scanner, nodes, end_offset, is_final);
+    w->is_finishing = true;
+}
+
+bool compaction_workload_is_settled(struct compaction_workload *w, char *why, size_t why_size)
+{
+    if (w == NULL)
+        return true;
+    for (unsigned i = 0; i < WRITERS; i++) {
+        if (key_writer_has_stopped(w->writers[i]))
+            continue;
+        snprintf(why, why_size, "writer %u of %s has not finished", i, COMPACTED_TOPIC);
+        return false;
+    }
+    /* Clocks are never set right again. Nothing ages on a leader with a wrong one, or after a step back. */
+    bool must_complete = !w->has_stepped_clock;
+    if (!compacted_replicas_are_at_rest(&w->replicas, must_complete, why, why_size))
+        return false;
+    if (!w->is_finishing)
+        read_all_replicas(w, must_complete);
+    int32_t node = key_scanner_unfinished_node(w->scanner);
+    if (node != 0)
+        snprintf(why, why_size, "a reader has not reached the end of %s on node %d", COMPACTED_TOPIC, node);
+    return node == 0;
+}

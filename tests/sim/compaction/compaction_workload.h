@@ -1,0 +1,27 @@
+/* The compaction workload of a run: one compacted topic with its writers (writer.h), its readers (scanner.h)
+ * and their checker (key_history.h). The clients have their own machine, which no fault stops. The cluster
+ * must be at feature level 5. */
+#ifndef SIM_COMPACTION_COMPACTION_WORKLOAD_H
+#define SIM_COMPACTION_COMPACTION_WORKLOAD_H
+
+#include "tests/sim/faults/nemesis.h"
+
+struct compaction_workload;
+
+/* All other functions accept NULL, which stands for a run without compaction. */
+struct compaction_workload *compaction_workload_create(struct sim_cluster *cluster,
+                                                       struct workload *workload);
+/* Continues to create the topic before the faults. Returns true once it exists. */
+bool compaction_workload_set_up(struct compaction_workload *w);
+void compaction_workload_start(struct compaction_workload *w);
+/* Call it after each cluster_step. */
+void compaction_workload_step(struct compaction_workload *w);
+/* Sometimes cuts the power of a node during a pass, or keeps a replica down for several passes. */
+void compaction_workload_inject(struct compaction_workload *w, struct nemesis *nemesis);
+/* Lets the writers finish. */
+void compaction_workload_end(struct compaction_workload *w);
+/* Returns true once compaction has come to rest and every replica has been read since. Otherwise `why`
+ * describes the unmet condition. Call it only while checks_converged returns true. */
+bool compaction_workload_is_settled(struct compaction_workload *w, char *why, size_t why_size);
+
+#endif

@@ -1,0 +1,114 @@
+/* Counts merges, interrupted swaps and catch-ups of the compacted topic; see replicas.h. */
+#include "tests/sim/compaction/replicas.h"
+#include "node/partition/internal.h"
+#include "node/storage/log/log_cleaning.h"
+#include "tests/sim/checkers/compacted_logs.h"
+#include "tests/sim/compaction/key_history.h"
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+static void find_topic(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
+{
+    (void)n;
+    if (p != NULL && strcmp(partition_topic(p), COMPACTED_TOPIC) == 0)
+        *(uint64_t *)data = raft_group_id(g);
+}
+
+struct partition *compacted_replica_of(const struct compacted_replicas *r, const struct sim_node *n)
+{
+    struct partition *p = cluster_node_is_up(n) ? broker_partition(n->node->broker, r->raft_group_id) : NULL;
+    return p != NULL && partition_group(p) != NULL && raft_group_log(partition_group(p)) != NULL ? p : NULL;
+}
+
+static void count_leftover(void *counters, const char *name)
+{
+    const char *suffix = strchr(name, '.');
+    if (suffix != NULL && strcmp(suffix, ".log.new") == 0)
+        counters_add(counters, "compaction_rewrites_interrupted", 1);
+    if (suffix != NULL && strstr(suffix, ".swap") != NULL)
+        counters_add(counters, "compaction_swaps_interrupted", 1);
+}
+
+/* The node has just started, and has not recovered its partitions yet. */
+static void count_leftovers(struct compacted_replicas *r, struct sim_node *n)
+{
+    char directory[64];
+    snprintf(directory, sizeof(directory), "/data/groups/%016" PRIx64, r->raft_group_id);
+    env_dir_list(sim_host_env(n->host), directory, count_leftover, r->cluster->counters);
+}
+
+static void count_changes(struct compacted_replicas *r, const struct replica_view *before,
+                          const struct replica_view *now, const struct raft_group *g)
+{
+    struct counters *counters = r->cluster->counters;
+    if (now->first_index != before->first_index)
+        return;
+    if (now->segment_count != 0 && now->segment_count < before->segment_count)
+        counters_add(counters, "compaction_merges", 1);
+    if (raft_group_catching_up(g) && now->end_offset > before->end_offset &&
+        before->end_offset < r->leader_cleaned_offset)
+        counters_add(counters, "compaction_chunks_copied", 1);
+    if (now->end_offset == 0 && before->end_offset > 0 && r->leader_cleaned_offset > 0)
+        counters_add(counters, "compaction_logs_discarded", 1);
+}
+
+static void observe(struct compacted_replicas *r, struct replica_view *view, const struct partition *p)
+{
+    const struct log *log = raft_group_log(p->group);
+    struct replica_view now = {view->incarnation, true, log_first_index(log), log_end_offset(log), 0};
+    if (p->cleaner.pass != NULL)
+        free(log_summarize(log, &now.segment_count));
+    if (raft_group_is_ready_leader(p->group))
+        r->leader_cleaned_offset = log_cleaning(log).cleaned_offset;
+    if (view->is_open)
+        count_changes(r, view, &now, p->group);
+    *view = now;
+}
+
+void compacted_replicas_step(struct compacted_replicas *r)
+{
+    for (unsigned i = 0; i < r->cluster->count; i++) {
+        struct sim_node *n = &r->cluster->nodes[i];
+        if (!cluster_node_is_up(n) || !n->has_run)
+            continue;
+        if (r->raft_group_id == 0)
+            cluster_each_group(n, find_topic, &r->raft_group_id);
+        if (r->views[i].incarnation != n->incarnation) {
+            r->views[i] = (struct replica_view){.incarnation = n->incarnation};
+            count_leftovers(r, n);
+        }
+        const struct partition *p = compacted_replica_of(r, n);
+        if (p != NULL)
+            observe(r, &r->views[i], p);
+    }
+}
+
+bool compacted_replica_is_cleaning(const struct compacted_replicas *r, const struct sim_node *n)
+{
+    return cluster_node_is_up(n) && r->views[n->id - 1].segment_count != 0;
+}
+
+bool compacted_replicas_are_at_rest(const struct compacted_replicas *r, bool to_end, char *why,
+                                    size_t why_size)
+{
+    for (unsigned i = 0; i < r->cluster->count; i++) {
+        const struct partition *p = compacted_replica_of(r, &r->cluster->nodes[i]);
+        if (p == NULL)
+            continue;
+        const struct compaction *state = &p->cleaner.state;
+        int64_t end = partition_end_offset(p);
+        bool has_reached_end = state->horizon_offset == end || partition_start_offset(p) == end;
+        if (partition_last_stable_offset(p) == end && compacted_log_is_current(p) &&
+            (has_reached_end || !to_end))
+            continue;
+        struct log_cleaning progress = log_cleaning(raft_group_log(p->group));
+        snprintf(why, why_size,
+                 "%s on node %u is cleaned to %" PRId64 " of %" PRId64 ", purged to %" PRId64 " of %" PRId64
+                 ", and stable to %" PRId64 " of %" PRId64,
+                 COMPACTED_TOPIC, i + 1, progress.cleaned_offset, state->target_offset,
+                 progress.purged_offset, state->horizon_offset, partition_last_stable_offset(p), end);
+        return false;
+    }
+    return true;
+}
