@@ -116,11 +116,17 @@ static enum log_verdict judge_marker(struct filter *f, const struct batch_header
     return LOG_KEEP;
 }
 
+/* An earlier batch that cannot be decoded may hold the record that a tombstone deletes. */
+static bool is_expired_tombstone(const struct filter *f, const struct record *r)
+{
+    return r->value == NULL && r->offset < f->options.horizon_offset && f->undecodable_batches == 0;
+}
+
 static bool keeps_record(const struct filter *f, const struct record *r)
 {
     if (r->offset >= f->end_offset)
         return true;
-    if (r->key == NULL || (r->value == NULL && r->offset < f->options.horizon_offset))
+    if (r->key == NULL || is_expired_tombstone(f, r))
         return false;
     return key_map_get(&f->keys, r->key, r->key_size) <= r->offset;
 }

@@ -1,13 +1,13 @@
 /* Decides which records a pass of the cleaner keeps. The filter first learns the keys of the dirty records,
- * and then judges every batch from the start of the log. Below the end of the pass, it removes:
+ * and then judges every batch from the start of the log. Below end_offset, it removes:
  *
  * - records of aborted transactions, which never supersede another record;
- * - records without a key, and records whose key has a later record below the end of the pass;
+ * - records without a key, and records whose key has a later record below end_offset;
  * - tombstones below the horizon;
  * - markers below the horizon, once no batch of their transaction remains.
  *
- * A batch that cannot be decoded stays as it is. The last batch below the target stays even without records,
- * because a consumer's position must be able to reach the end of the log.
+ * A batch that cannot be decoded stays as it is, and so do all tombstones after it. The last batch below the
+ * target stays even without records, because a consumer's position must be able to reach the end of the log.
  *
  * The filter does no I/O. It belongs to one thread at a time, which may be a worker. */
 #ifndef PARTITION_CLEANER_FILTER_H
@@ -32,9 +32,8 @@ struct filter_options {
 struct filter {
     /* These fields are read-only. */
     struct filter_options options;
-    int64_t
-        end_offset; /* The end of the pass: the target, or the first record that the map had no space for. */
-    int status;     /* The first error. After it, the filter keeps all batches. */
+    int64_t end_offset; /* The target, or the first record that the map had no space for. */
+    int status;         /* The first error. After it, the filter keeps all batches. */
     uint64_t undecodable_batches;
     struct key_map keys;
 

@@ -365,20 +365,41 @@ static void test_marker_below_horizon_stays_while_its_transaction_has_records(vo
     log_destroy(log);
 }
 
+/* Adds a batch of three offsets, which has two records of the key and lacks its third. */
+static void add_undecodable(struct test_log *log, int key)
+{
+    size_t at = log->batches.size;
+    add_batch(log, (struct written[]){{.key = key}, {.key = key}}, 2, BATCH_NONE, NO_PRODUCER);
+    struct batch_header header = header_at(&log->batches, at);
+    header.record_count = ++header.last_offset_delta + 1;
+    batch_seal(log->batches.data + at, &header);
+    log->end_offset++;
+}
+
 static void test_undecodable_batch_stays_and_supersedes_nothing(void **state)
 {
     (void)state;
     struct test_log *log = log_create();
     add_record(log, 1, false, NO_PRODUCER);
-    size_t at = log->batches.size;
-    add_batch(log, (struct written[]){{.key = 1}, {.key = 1}}, 2, BATCH_NONE, NO_PRODUCER);
-    struct batch_header header = header_at(&log->batches, at);
-    header.record_count = ++header.last_offset_delta + 1; /* The third record is missing. */
-    batch_seal(log->batches.data + at, &header);
+    add_undecodable(log, 1);
     size_t size = log->batches.size;
     clean(log, 4, 0, LARGE_MAP);
     assert_int_equal(log->batches.size, size);
     assert_int_equal(log->undecodable_batches, 1);
+    log_destroy(log);
+}
+
+static void test_tombstone_after_undecodable_batch_stays_below_horizon(void **state)
+{
+    (void)state;
+    struct test_log *log = log_create();
+    add_undecodable(log, 1);
+    add_record(log, 1, true, NO_PRODUCER);
+    add_record(log, 2, false, NO_PRODUCER);
+    size_t size = log->batches.size;
+    clean(log, 5, 0, LARGE_MAP);
+    clean(log, 5, 5, LARGE_MAP);
+    assert_int_equal(log->batches.size, size);
     log_destroy(log);
 }
 
@@ -410,6 +431,7 @@ int main(void)
         cmocka_unit_test(test_marker_below_horizon_stays_while_its_transaction_has_records),
         cmocka_unit_test(test_undecodable_batch_stays_and_supersedes_nothing),
         cmocka_unit_test(test_key_map_grows_with_its_keys_within_limit),
+        cmocka_unit_test(test_tombstone_after_undecodable_batch_stays_below_horizon),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
