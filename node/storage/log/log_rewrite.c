@@ -153,11 +153,21 @@ static void swap(struct rewrite *r)
 
 /* ---- copying a run ---- */
 
+static enum disk_space free_space(const struct rewrite *r)
+{
+    const struct disk_reserve *reserve = r->log->options.reserve;
+
+    return reserve != NULL ? disk_reserve_space(reserve) : DISK_SPACE_OK;
+}
+
 static bool should_merge(const struct rewrite *r, const struct segment *next)
 {
     const struct copier *c = &r->copier;
     uint64_t size = c->output->end.position;
 
+    /* On a nearly full disk, a run of several segments could exceed a limit that each alone would meet. */
+    if (free_space(r) != DISK_SPACE_OK)
+        return false;
     if (r->run_segments == RUN_SEGMENTS_MAX || size + next->end.position > r->log->options.segment_bytes)
         return false;
     if (r->req->merge_span_ms > 0 && r->run_timestamp_ms >= 0 &&
@@ -245,11 +255,9 @@ static void on_admitted(struct throttle_req *permit)
 
 static bool has_space(const struct rewrite *r)
 {
-    const struct disk_reserve *reserve = r->log->options.reserve;
-    enum disk_space space = reserve != NULL ? disk_reserve_space(reserve) : DISK_SPACE_OK;
-
-    return space == DISK_SPACE_OK ||
-           (space == DISK_SPACE_LOW && r->run_written_bytes < disk_reserve_bytes(reserve) / RESERVE_PART);
+    if (free_space(r) == DISK_SPACE_LOW)
+        return r->run_written_bytes < disk_reserve_bytes(r->log->options.reserve) / RESERVE_PART;
+    return free_space(r) == DISK_SPACE_OK;
 }
 
 static void request_step(struct rewrite *r)
@@ -298,18 +306,15 @@ int64_t log_rewritable_offset(const struct log *log, uint64_t limit_index)
 
 static void select_segments(struct rewrite *r)
 {
-    struct log_rewrite_req *req = r->req;
+    const struct log_rewrite_req *req = r->req;
 
     LIST_FOR_EACH (node, &r->log->segments) {
         const struct segment *s = LIST_ITEM(node, struct segment, node);
         if (!is_rewritable(r->log, s, req->limit_index) || s->header.base_offset >= req->below_offset)
             return;
-        if (s->header.base_offset < req->from_offset && s->end.offset <= req->from_offset)
-            continue;
         if (r->next_index == 0)
             r->next_index = s->header.base_index;
         r->end_index = s->end.index;
-        req->total_bytes += s->end.position;
     }
 }
 
@@ -328,7 +333,7 @@ void log_rewrite(struct log *log, struct log_rewrite_req *req,
     r->req = req;
     req->cb = cb;
     req->private_ = log->rewrite = r;
-    req->total_bytes = req->read_bytes = req->written_bytes = 0;
+    req->read_bytes = req->written_bytes = 0;
     select_segments(r);
     log_read_begun(log);
     env_defer(log->options.env, &r->start_task, on_start);

@@ -17,8 +17,7 @@ enum log_verdict { LOG_KEEP, LOG_DROP, LOG_REPLACE };
 struct log_rewrite_req {
     /* Set by the caller. */
     void *data;
-    /* The rewrite covers the segments that have an offset in [from_offset, below_offset), oldest first. */
-    int64_t from_offset;
+    /* The rewrite covers the segments that begin below this offset, oldest first. */
     int64_t below_offset;
     /* Only sealed segments that end at or below this index are rewritten. It must not exceed the index of
      * the durable snapshot. */
@@ -28,7 +27,7 @@ struct log_rewrite_req {
      * Retention by time deletes entire segments, so unlimited merging could postpone it forever. */
     int64_t merge_span_ms;
     /* Decides about one data batch or marker, whose CRC has been checked. It is called in offset order for
-     * all batches of the covered segments, including those outside the range. For LOG_REPLACE it appends a
+     * all batches of the covered segments, even those above below_offset. For LOG_REPLACE it appends a
      * sealed batch with the same base offset, last offset delta and leader epoch to the empty `replacement`;
      * that batch must be thinned (batch_is_thinned), and its maximum timestamp must be that of the remaining
      * records, if any. Runs on a worker thread, never concurrently with itself. */
@@ -36,7 +35,6 @@ struct log_rewrite_req {
                                struct bytes *replacement);
 
     /* Progress. Updated on the event loop while the rewrite runs. */
-    uint64_t total_bytes; /* Size of the covered segments. */
     uint64_t read_bytes;
     uint64_t written_bytes;
 

@@ -261,10 +261,9 @@ static void on_rewritten(struct log_rewrite_req *req, int status)
             w->records[offset].state = RECORD_REMOVED;
 }
 
-void rewriting_start(struct rewriting *w, int64_t from_offset, int64_t below_offset)
+void rewriting_start(struct rewriting *w, int64_t below_offset)
 {
     w->req.data = w;
-    w->req.from_offset = from_offset;
     w->req.below_offset = below_offset;
     w->req.filter = filter;
     w->is_done = false;

@@ -53,7 +53,7 @@ void rewriting_truncate(struct rewriting *w, uint64_t index);
 
 /* Dooms about `percent` of the records, in runs. */
 void rewriting_doom(struct rewriting *w, unsigned percent);
-void rewriting_start(struct rewriting *w, int64_t from_offset, int64_t below_offset);
+void rewriting_start(struct rewriting *w, int64_t below_offset);
 int rewriting_await(struct rewriting *w); /* Returns the status of the rewrite. */
 
 /* Compares loads, reads, range reads and timestamp searches with the model. No rewrite may be running. */

@@ -19,7 +19,7 @@ static struct rewriting *const w = &world;
 static void rewrite_all(unsigned percent)
 {
     rewriting_doom(w, percent);
-    rewriting_start(w, 0, INT64_MAX);
+    rewriting_start(w, INT64_MAX);
     assert_int_equal(rewriting_await(w), 0);
 }
 
@@ -31,7 +31,7 @@ static void test_rewrite_removes_records_and_keeps_indexes(void **state)
     uint64_t size = log_size_bytes(w->log);
     rewrite_all(70);
     assert_true(log_size_bytes(w->log) < size * 2 / 3);
-    assert_int_equal(w->req.read_bytes, w->req.total_bytes);
+    assert_in_range(w->req.read_bytes, size - REWRITING_SEGMENT_BYTES, size);
     rewriting_check(w);
     rewriting_reopen(w);
     rewriting_check(w);
@@ -151,8 +151,7 @@ static void random_round(void)
 {
     rewriting_append(w, 20 + (unsigned)sim_random(w->sim, 80));
     rewriting_doom(w, (unsigned)sim_random(w->sim, 101));
-    int64_t from = sim_random(w->sim, 2) ? 0 : (int64_t)sim_random(w->sim, (uint64_t)log_end_offset(w->log));
-    rewriting_start(w, from, from + (int64_t)sim_random(w->sim, 2000));
+    rewriting_start(w, (int64_t)sim_random(w->sim, 2000));
     uint64_t ending = sim_random(w->sim, 6);
     for (uint64_t n = sim_random(w->sim, 60); n > 0 && !w->is_done; n--)
         disturb();
@@ -213,7 +212,7 @@ static bool crash_after(uint64_t seed, unsigned events, sabotage_mask sabotage)
     log_configure(w->log, 3 * REWRITING_SEGMENT_BYTES, 0);
     w->env->sabotage = sabotage;
     rewriting_doom(w, 40);
-    rewriting_start(w, 0, INT64_MAX);
+    rewriting_start(w, INT64_MAX);
     assert_true(sim_run_until(w->sim, UINT64_C(10000000000), count_down, &events));
     bool interrupted = !w->is_done;
     if (seed % 4 == 0) {
@@ -271,7 +270,7 @@ static void test_full_disk_ends_rewrite_but_not_log(void **state)
         sim_disk_thin(w->host, is_thin);
         sim_disk_capacity(w->host, 1);
         rewriting_doom(w, 30);
-        rewriting_start(w, 0, INT64_MAX);
+        rewriting_start(w, INT64_MAX);
         assert_int_equal(rewriting_await(w), ERR_NO_SPACE);
         sim_disk_capacity(w->host, UINT32_MAX);
         assert_int_equal(log_writable(w->log), 0);
@@ -305,7 +304,7 @@ static void test_swap_overtakes_append_that_waits_for_space(void **state)
     rewriting_append(w, 200);
     uint64_t size = log_size_bytes(w->log);
     rewriting_doom(w, 100);
-    rewriting_start(w, 0, 1);
+    rewriting_start(w, 1);
     assert_true(sim_run_until(w->sim, UINT64_C(1000000000), is_prepared, NULL));
     sim_disk_capacity(w->host, 1);
     struct log_entry entry = {w->end_index, w->term, LOG_BARRIER, slice_copy(payload, sizeof(payload))};
@@ -315,6 +314,77 @@ static void test_swap_overtakes_append_that_waits_for_space(void **state)
     assert_int_equal(log_durable_index(w->log), w->end_index - 1);
     assert_true(log_size_bytes(w->log) - sizeof(payload) < size);
     rewriting_close(w);
+}
+
+/* ---- too many open files ---- */
+
+/* Fails the calls that need a descriptor, from the call with the number `first` on. */
+static struct shortage {
+    struct env_ops ops;
+    const struct env_ops *real;
+    unsigned calls;
+    unsigned first;
+    unsigned count;
+} shortage;
+
+static bool lacks_descriptor(void)
+{
+    unsigned call = shortage.calls++;
+
+    return call >= shortage.first && call < shortage.first + shortage.count;
+}
+
+static int scarce_open(struct env *env, const char *path, int flags, struct env_file **file)
+{
+    return lacks_descriptor() ? ERR_TOO_MANY_FILES : shortage.real->file_open(env, path, flags, file);
+}
+
+static int scarce_sync(struct env *env, const char *path)
+{
+    return lacks_descriptor() ? ERR_TOO_MANY_FILES : shortage.real->dir_sync(env, path);
+}
+
+static int scarce_list(struct env *env, const char *path, void (*each)(void *data, const char *name),
+                       void *data)
+{
+    return lacks_descriptor() ? ERR_TOO_MANY_FILES : shortage.real->dir_list(env, path, each, data);
+}
+
+/* Returns false if the rewrite was complete before the shortage began. */
+static bool rewrite_with_shortage(uint64_t seed, unsigned first, unsigned count)
+{
+    rewriting_init(w, seed);
+    rewriting_append(w, 120);
+    log_configure(w->log, 3 * REWRITING_SEGMENT_BYTES, 0);
+    shortage = (struct shortage){*w->env->ops, w->env->ops, .first = first, .count = count};
+    shortage.ops.file_open = scarce_open;
+    shortage.ops.dir_sync = scarce_sync;
+    shortage.ops.dir_list = scarce_list;
+    w->env->ops = &shortage.ops;
+    rewriting_doom(w, 40);
+    rewriting_start(w, INT64_MAX);
+    int status = rewriting_await(w);
+    w->env->ops = shortage.real;
+    assert_true(status == 0 || status == ERR_TOO_MANY_FILES);
+    assert_int_equal(rewriting_count_files(w, ".new") + rewriting_count_files(w, ".swap"), 0);
+    rewriting_append(w, 3);
+    rewriting_check(w);
+    rewrite_all(0);
+    rewriting_reopen(w);
+    rewriting_check(w);
+    rewriting_close(w);
+    return shortage.calls > first;
+}
+
+static void test_too_many_files_at_any_step_leaves_log_usable(void **state)
+{
+    const uint64_t seed = unit_seed();
+    unsigned first = 0;
+
+    (void)state;
+    while (rewrite_with_shortage(seed, first, 1) && rewrite_with_shortage(seed, first, 3))
+        first++;
+    assert_true(first > 10);
 }
 
 /* ---- gaps from a catch-up ---- */
@@ -362,9 +432,25 @@ static void test_rewrite_does_not_use_up_disk_reserve(void **state)
     rewriting_reopen(w);
     disk_reserve_charge(w->reserve, UINT64_MAX / 2);
     rewriting_doom(w, 30);
-    rewriting_start(w, 0, INT64_MAX);
+    rewriting_start(w, INT64_MAX);
     assert_int_equal(rewriting_await(w), ERR_NO_SPACE);
     assert_int_equal(w->req.written_bytes, 0);
+    rewriting_close(w);
+}
+
+static void test_low_disk_space_prevents_merges_but_not_rewrite(void **state)
+{
+    (void)state;
+    rewriting_init(w, unit_seed());
+    rewriting_append(w, 400);
+    sim_disk_capacity(w->host, 64 << 20);
+    w->reserve = disk_reserve_open(w->env, NULL, "/", 256 << 10);
+    rewriting_reopen(w);
+    log_configure(w->log, 1 << 20, 0);
+    while (disk_reserve_space(w->reserve) == DISK_SPACE_OK)
+        disk_reserve_charge(w->reserve, 1024);
+    rewrite_all(40);
+    rewriting_check(w);
     rewriting_close(w);
 }
 
@@ -375,7 +461,7 @@ static void test_corrupt_source_fails_log_and_is_not_replaced(void **state)
     rewriting_append(w, 200);
     assert_int_equal(sim_disk_flip(w->host, "/log/00000000000000000001.log", 30), 0);
     rewriting_doom(w, 30);
-    rewriting_start(w, 0, INT64_MAX);
+    rewriting_start(w, INT64_MAX);
     assert_int_equal(rewriting_await(w), ERR_CORRUPT);
     assert_int_equal(log_writable(w->log), ERR_CORRUPT);
     assert_int_equal(w->req.written_bytes, 0);
@@ -391,7 +477,7 @@ static void test_close_cancels_rewrite_that_waits_for_throttle(void **state)
     rewriting_append(w, 200);
     throttle_init(&throttle, w->env, NULL, (struct throttle_limits){1, 1});
     w->req.throttle = &throttle;
-    rewriting_start(w, 0, INT64_MAX);
+    rewriting_start(w, INT64_MAX);
     sim_run_for(w->sim, 100000000);
     assert_false(w->is_done);
     rewriting_reopen(w);
@@ -419,6 +505,8 @@ int main(void)
         cmocka_unit_test(test_random_rewrites_reads_truncations_and_restarts_match_model),
         cmocka_unit_test(test_power_loss_at_any_step_leaves_old_or_new_segments),
         cmocka_unit_test(test_swap_before_sync_loses_records_in_power_loss),
+        cmocka_unit_test(test_low_disk_space_prevents_merges_but_not_rewrite),
+        cmocka_unit_test(test_too_many_files_at_any_step_leaves_log_usable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
