@@ -53,8 +53,7 @@ void catchup_receive_response(struct consensus *c, uint32_t from, const struct f
 
 /* Verifies the batches in `bytes` and converts them to log entries that start at `first_index` and
  * `next_offset`. A `next_offset` of -1 is not checked. Returns the number of entries or ERR_CORRUPT. The
- * caller frees `*entries` and releases their
- * slices. */
+ * caller frees `*entries` and releases their slices. */
 int catchup_parse(const struct slice *bytes, uint64_t first_index, int64_t next_offset,
                   uint32_t max_batch_bytes, struct log_entry **entries);
 /* These functions shorten a gap, so that it begins at, or ends before, the entry `index` with the given

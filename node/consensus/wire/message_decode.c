@@ -50,6 +50,13 @@ static bool is_command(const struct entries_decoder *d, const Flotilla__RaftEntr
            batch_control_is_command(control.type) && control.index == d->index && control.term == meta->term;
 }
 
+/* Returns true for a data batch or marker as it was proposed. libraft must never receive a thinned batch, and
+ * would fail to load it after a restart. */
+static bool is_original(const struct batch_header *header)
+{
+    return header->last_offset_delta >= 0 && !batch_is_thinned(header);
+}
+
 static int decode_batch(struct entries_decoder *d, const Flotilla__RaftEntryMeta *meta, struct slice bytes,
                         struct log_entry *entry)
 {
@@ -57,7 +64,7 @@ static int decode_batch(struct entries_decoder *d, const Flotilla__RaftEntryMeta
     d->reason = "malformed record batch";
     if (batch_header_decode(bytes.data, bytes.size, d->max_batch_bytes, &header) != 0 ||
         header.size != bytes.size ||
-        (batch_is_control(&header) ? !is_command(d, meta, bytes) : header.last_offset_delta < 0))
+        !(batch_is_control(&header) ? is_command(d, meta, bytes) : is_original(&header)))
         return ERR_CORRUPT;
     d->reason = "record batch fails its checksum";
     if (!batch_crc_ok(bytes.data, &header))

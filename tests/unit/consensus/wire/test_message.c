@@ -177,6 +177,13 @@ static void corrupt_length(struct slice *payload, size_t first)
 {
     payload->data[first + 11] ^= 1;
 }
+static void corrupt_by_thinning(struct slice *payload, size_t first)
+{
+    struct batch_header header;
+    assert_int_equal(batch_header_decode(payload->data + first, payload->size - first, first, &header), 0);
+    header.last_offset_delta++;
+    batch_seal(payload->data + first, &header);
+}
 static void corrupt_payload_size(struct slice *payload, size_t first)
 {
     (void)first;
@@ -193,6 +200,7 @@ static void test_corrupt_batch_is_rejected(void **state)
     assert_int_equal(decode_corrupted(corrupt_offset), ERR_CORRUPT);
     assert_int_equal(decode_corrupted(corrupt_magic), ERR_CORRUPT);
     assert_int_equal(decode_corrupted(corrupt_length), ERR_CORRUPT);
+    assert_int_equal(decode_corrupted(corrupt_by_thinning), ERR_CORRUPT);
     assert_int_equal(decode_corrupted(corrupt_payload_size), ERR_PROTOCOL);
     assert_int_equal(heap_live_blocks(), live);
 }
