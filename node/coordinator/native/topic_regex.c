@@ -23,6 +23,7 @@ enum {
 struct topic_regex {
     pcre2_code *code;
     pcre2_match_data *match;
+    pcre2_match_context *limits;
 };
 
 /* ---- syntax ---- */
@@ -120,8 +121,11 @@ struct topic_regex *topic_regex_create(const char *text, char *problem, size_t p
     if (code == NULL)
         return NULL;
     struct topic_regex *r = memory_alloc(sizeof(*r));
-    *r = (struct topic_regex){code, pcre2_match_data_create(1, NULL)};
-    ASSERT(r->match != NULL);
+    *r = (struct topic_regex){code, pcre2_match_data_create(1, NULL), pcre2_match_context_create(NULL)};
+    ASSERT(r->match != NULL && r->limits != NULL);
+    /* The matcher calls itself only for PCRE2's extensions. This limit stops any that find_extension misses.
+     */
+    (void)pcre2_set_match_limit(r->limits, 1);
     return r;
 }
 
@@ -129,6 +133,7 @@ void topic_regex_destroy(struct topic_regex *r)
 {
     if (r == NULL)
         return;
+    pcre2_match_context_free(r->limits);
     pcre2_match_data_free(r->match);
     pcre2_code_free(r->code);
     free(r);
@@ -138,8 +143,8 @@ enum topic_regex_result topic_regex_match(struct topic_regex *r, const char *nam
 {
     int workspace[WORKSPACE_INTS];
     size_t size = strlen(name);
-    int status =
-        pcre2_dfa_match(r->code, (PCRE2_SPTR)name, size, 0, 0, r->match, NULL, workspace, WORKSPACE_INTS);
+    int status = pcre2_dfa_match(r->code, (PCRE2_SPTR)name, size, 0, 0, r->match, r->limits, workspace,
+                                 WORKSPACE_INTS);
     if (status < 0)
         return status == PCRE2_ERROR_NOMATCH ? TOPIC_REGEX_DIFFERS : TOPIC_REGEX_TOO_COMPLEX;
     /* The first match that the matcher reports is the longest. */

@@ -19,7 +19,7 @@ void topic_regex_destroy(struct topic_regex *r); /* Accepts NULL. */
 enum topic_regex_result {
     TOPIC_REGEX_DIFFERS,
     TOPIC_REGEX_MATCHES,
-    TOPIC_REGEX_TOO_COMPLEX, /* The match exceeded the limit on states, so its outcome is unknown. */
+    TOPIC_REGEX_TOO_COMPLEX, /* The match exceeded a limit, so its outcome is unknown. */
 };
 enum topic_regex_result topic_regex_match(struct topic_regex *r, const char *name);
 

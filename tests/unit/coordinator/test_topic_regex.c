@@ -80,6 +80,14 @@ static void test_regex_with_nested_repetition_terminates(void **state)
     assert_int_equal(match(".*\\w+", name), TOPIC_REGEX_MATCHES);
 }
 
+/* PCRE2 reads these as possessive groups, for which its matcher calls itself at each character. */
+static void test_regex_with_disguised_extension_is_not_matched(void **state)
+{
+    (void)state;
+    assert_int_equal(match("(?:a|b)*\\E+", "abab"), TOPIC_REGEX_TOO_COMPLEX);
+    assert_int_equal(match("\\c[?(?:a|b)*+", "abab"), TOPIC_REGEX_TOO_COMPLEX);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -87,6 +95,7 @@ int main(void)
         cmocka_unit_test(test_regex_outside_re2_syntax_is_rejected),
         cmocka_unit_test(test_regex_over_size_limits_is_rejected),
         cmocka_unit_test(test_regex_with_nested_repetition_terminates),
+        cmocka_unit_test(test_regex_with_disguised_extension_is_not_matched),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
