@@ -439,14 +439,19 @@ int64_t partition_high_watermark(const struct partition *p)
     return p->high_watermark;
 }
 
+int64_t partition_committed_start_offset(const struct partition *p)
+{
+    /* On a lagging replica, the deleted range may extend beyond the high watermark. */
+    int64_t deleted = p->deleted_below < p->high_watermark ? p->deleted_below : p->high_watermark;
+    return deleted > p->start_offset ? deleted : p->start_offset;
+}
+
 int64_t partition_start_offset(const struct partition *p)
 {
     if (!partition_is_running(p))
         return 0;
-    /* On a lagging replica, the deleted range may extend beyond the high watermark. */
-    int64_t start = p->deleted_below < p->high_watermark ? p->deleted_below : p->high_watermark;
+    int64_t start = partition_committed_start_offset(p);
     int64_t kept = log_start_offset(raft_group_log(p->group));
-    start = start > p->start_offset ? start : p->start_offset;
     return start > kept ? start : kept;
 }
 

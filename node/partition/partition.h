@@ -91,6 +91,9 @@ int64_t partition_high_watermark(const struct partition *p);
 /* Returns the high watermark or the last stable offset, whichever ends the partition for the reader. */
 int64_t partition_readable_end(const struct partition *p, struct isolation isolation);
 int64_t partition_start_offset(const struct partition *p);
+/* Returns the offset below which the records are deleted on every replica. This replica's start offset can be
+ * higher, because a replica with a full disk applies retention on its own. */
+int64_t partition_committed_start_offset(const struct partition *p);
 int64_t partition_end_offset(const struct partition *p);
 /* Returns the proposed but uncommitted bytes. */
 size_t partition_in_flight_bytes(const struct partition *p);
@@ -192,8 +195,8 @@ void partition_fetch(struct partition *p, struct fetch_req *req, int64_t offset,
                      size_t (*available_bytes)(struct fetch_req *req, size_t wanted),
                      void (*cb)(struct fetch_req *req, int status));
 /* Works like partition_fetch, on a readable follower. An offset at or above the high watermark succeeds with
- * no slices. The fetch fails with ERR_NOT_LEADER instead of ERR_OFFSET_OUT_OF_RANGE, because only the leader
- * knows which offsets exist. */
+ * no slices. The fetch fails with ERR_NOT_LEADER instead of ERR_OFFSET_OUT_OF_RANGE, because the leader
+ * may have the offset. */
 void partition_fetch_follower(struct partition *p, struct fetch_req *req, int64_t offset, size_t max_bytes,
                               size_t (*available_bytes)(struct fetch_req *req, size_t wanted),
                               void (*cb)(struct fetch_req *req, int status));

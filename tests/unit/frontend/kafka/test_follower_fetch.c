@@ -137,14 +137,26 @@ static void test_client_outside_rack_of_follower_reads_from_leader(void **state)
     }
 }
 
-static void test_follower_leaves_offset_out_of_range_to_leader(void **state)
+static void test_follower_leaves_offset_beyond_its_log_to_leader(void **state)
 {
     (void)state;
-    for (int64_t offset = -5; offset <= 100; offset += 105) {
-        struct query q = {follower, offset, .wait_ms = 100};
-        assert_int_equal(fetch(&to_follower, q)->error_code, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
-        assert_int_equal(fetch(&to_leader, q)->error_code, KAFKA_ERR_OFFSET_OUT_OF_RANGE);
-    }
+    const struct query q = {follower, 100, .wait_ms = 100};
+    assert_int_equal(fetch(&to_follower, q)->error_code, KAFKA_ERR_NOT_LEADER_OR_FOLLOWER);
+    assert_int_equal(fetch(&to_leader, q)->error_code, KAFKA_ERR_OFFSET_OUT_OF_RANGE);
+}
+
+static void test_follower_reports_deleted_offset_as_out_of_range(void **state)
+{
+    (void)state;
+    struct kafka_delete_records_request_partition p = {0, .offset = 5};
+    struct kafka_delete_records_request_topic topic = {kafka_string_of("orders"), {&p, 1}};
+    struct kafka_delete_records_request request = {.topics = {&topic, 1}, .timeout_ms = LONG_WAIT_MS};
+    struct kafka_delete_records_response deleted;
+    kafka_client_call(&to_leader, KAFKA_API_DELETE_RECORDS, 2, &request, &deleted);
+    run_ms(2 * HEARTBEAT_MS);
+    assert_int_equal(fetch(&to_follower, (struct query){follower, .offset = 4})->error_code,
+                     KAFKA_ERR_OFFSET_OUT_OF_RANGE);
+    assert_records(fetch(&to_follower, (struct query){follower, .offset = 5}), RECORDS);
 }
 
 static void test_follower_checks_leader_epoch(void **state)
@@ -229,7 +241,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_leader_redirects_client_in_rack_of_follower_without_records),
         TEST(test_client_outside_rack_of_follower_reads_from_leader),
-        TEST(test_follower_leaves_offset_out_of_range_to_leader),
+        TEST(test_follower_leaves_offset_beyond_its_log_to_leader),
+        TEST(test_follower_reports_deleted_offset_as_out_of_range),
         TEST(test_follower_checks_leader_epoch),
         TEST(test_follower_learns_commits_promptly_only_while_it_has_readers),
         TEST(test_follower_waits_for_offset_that_it_has_not_reached),
