@@ -239,6 +239,10 @@ static void print_journal_record_json(const struct inspect_journal_record *r)
         json_object_set_new(object, "term", json_integer((json_int_t)r->commit_term));
     } else if (r->type == INSPECT_JOURNAL_MARK) {
         json_object_set_new(object, "mark", json_string(r->mark));
+    } else if (r->type == INSPECT_JOURNAL_CLEANING) {
+        json_object_set_new(object, "cleaned_offset", json_integer(r->cleaned_offset));
+        json_object_set_new(object, "horizon_offset", json_integer(r->horizon_offset));
+        json_object_set_new(object, "purged_offset", json_integer(r->purged_offset));
     } else if (r->type == INSPECT_JOURNAL_CORRUPT) {
         json_object_set_new(object, "damaged", json_boolean(r->corrupt));
         if (r->wiped)
@@ -284,6 +288,10 @@ static void print_journal_record(void *data, const struct inspect_journal_record
         break;
     case INSPECT_JOURNAL_MARK:
         printf(" %s", r->mark);
+        break;
+    case INSPECT_JOURNAL_CLEANING:
+        printf(" cleaned %" PRId64 " horizon %" PRId64 " purged %" PRId64, r->cleaned_offset,
+               r->horizon_offset, r->purged_offset);
         break;
     case INSPECT_JOURNAL_DELETE:
         break;

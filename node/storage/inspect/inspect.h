@@ -66,6 +66,7 @@ enum inspect_journal_type {
     INSPECT_JOURNAL_FETCHED = 6,
     INSPECT_JOURNAL_COMMIT = 7,
     INSPECT_JOURNAL_MARK = 8,
+    INSPECT_JOURNAL_CLEANING = 9,
 };
 
 struct inspect_journal_record {
@@ -88,6 +89,7 @@ struct inspect_journal_record {
     const char *mark;                   /* Set in MARK records: the name of the mark. */
     const unsigned char *snapshot;      /* Set in SNAPSHOT records: a packed SnapshotRecord. */
     size_t snapshot_size;
+    int64_t cleaned_offset, horizon_offset, purged_offset; /* Set in CLEANING records. */
 };
 
 enum inspect_severity {

@@ -26,6 +26,8 @@ const char *inspect_journal_type_name(enum inspect_journal_type type)
         return "commit";
     case INSPECT_JOURNAL_MARK:
         return "mark";
+    case INSPECT_JOURNAL_CLEANING:
+        return "cleaning";
     }
     return "unknown";
 }
@@ -92,6 +94,11 @@ static void show_record(struct inspect *in, const char *path, uint64_t position,
     shown.commit_index = r->type == JOURNAL_COMMIT ? r->numbers[0] : 0;
     shown.commit_term = r->type == JOURNAL_COMMIT ? r->numbers[1] : 0;
     shown.mark = r->type == JOURNAL_MARK ? mark_name(r->numbers[0]) : NULL;
+    if (r->type == JOURNAL_CLEANING) {
+        shown.cleaned_offset = (int64_t)r->numbers[0];
+        shown.horizon_offset = (int64_t)r->numbers[1];
+        shown.purged_offset = (int64_t)r->numbers[2];
+    }
     if (r->type == JOURNAL_SNAPSHOT) {
         shown.snapshot = r->payload;
         shown.snapshot_size = r->payload_size;

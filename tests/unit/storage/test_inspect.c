@@ -252,6 +252,7 @@ static void test_inspect_reports_identity_journal_and_logs_of_data_directory(voi
     fixture_open_journal(f);
     data_dir_group_path(dir, f->options.raft_group_id, f->log_directory, sizeof(f->log_directory));
     filled(f, true);
+    journal_put_cleaning(f->journal, f->options.raft_group_id, (struct log_cleaning){3, 2, 1});
     fixture_close_journal(f);
     struct inspect_summary s = inspect(f, data, &seen, 0);
     assert_int_equal(seen.node_id, 3);
