@@ -1,5 +1,5 @@
 /* Fuzzes log recovery with arbitrary segment and index files. After recovery has repaired the files, a second
- * recovery must find the same log end and no corruption.
+ * recovery must find the same log end, the same aborted transactions and no corruption.
  *
  * The input consists of the size of the index file (2 bytes, big-endian), the index file, and the segment. */
 #include "node/base/assert.h"
@@ -14,36 +14,42 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { MAX_BATCH = 64 * 1024, LENGTH_AT = 8, CRC_AT = 17, ATTRIBUTES_AT = 21 };
 
-/* Inspects and repairs the log. Returns the index of the log end, or -1 if recovery fails. */
-static int64_t recover(const struct scratch *s, uint64_t durable_index, bool *corrupt)
+struct outcome {
+    struct log_position end;
+    size_t aborts;
+    bool corrupt;
+};
+
+/* Inspects and repairs the log. Returns false if recovery fails. */
+static bool recover(const struct scratch *s, uint64_t durable_index, struct outcome *outcome)
 {
     struct recovery r;
     recovery_init(&r, s->env, s->directory, MAX_BATCH, durable_index);
     recovery_inspect(&r);
-    int64_t end = r.status == 0 ? (int64_t)r.end.index : -1;
-    *corrupt = r.report.corrupt;
+    *outcome = (struct outcome){.end = r.end, .corrupt = r.report.corrupt};
+    LIST_FOR_EACH (node, &r.segments)
+        outcome->aborts += LIST_ITEM(node, struct segment, node)->aborts.n;
     if (r.status == 0)
         recovery_repair(&r);
-    if (r.status != 0)
-        end = -1;
+    bool succeeded = r.status == 0;
     recovery_close(&r);
-    return end;
+    return succeeded;
 }
 
 static void check(const uint8_t *index, size_t index_size, const uint8_t *log, size_t log_size,
                   uint64_t durable_index)
 {
     const struct scratch *s = scratch_get();
-    bool corrupt;
+    struct outcome first, second;
     scratch_clear(s);
     scratch_write(s, "00000000000000000001.log", log, log_size);
     if (index_size > 0)
         scratch_write(s, "00000000000000000001.idx", index, index_size);
-    int64_t end = recover(s, durable_index, &corrupt);
-    if (end < 0)
+    if (!recover(s, durable_index, &first))
         return;
-    int64_t again = recover(s, corrupt ? 0 : durable_index, &corrupt);
-    ASSERT(again == end && !corrupt);
+    bool succeeded = recover(s, first.corrupt ? 0 : durable_index, &second);
+    ASSERT(succeeded && !second.corrupt && second.aborts == first.aborts);
+    ASSERT(second.end.index == first.end.index && second.end.offset == first.end.offset);
 }
 
 /* Corrects the CRC of each batch. A fuzzer cannot guess CRCs, and would never reach the code behind the
