@@ -32,8 +32,11 @@ static void test_api_versions_finalizes_metadata_version_in_epoch_of_feature_lev
     request.client_software_name = request.client_software_version = kafka_string_of("test");
     kafka_client_call(&n->client, KAFKA_API_API_VERSIONS, 3, &request, &response);
     assert_in_range(response.finalized_features_epoch, FEATURE_BASE, FEATURE_LEVEL_MAX);
-    assert_true(kafka_string_is(response.finalized_features.items[0].name, "metadata.version"));
-    assert_int_equal(response.finalized_features.items[0].max_version_level, 25);
+    int16_t metadata_version = 0;
+    for (int32_t i = 0; i < response.finalized_features.count; i++)
+        if (kafka_string_is(response.finalized_features.items[i].name, "metadata.version"))
+            metadata_version = response.finalized_features.items[i].max_version_level;
+    assert_int_equal(metadata_version, 25);
     assert_true(response.supported_features.count > 0);
     for (int32_t i = 0; i < response.supported_features.count; i++)
         assert_true(response.supported_features.items[i].min_version > 0);
