@@ -61,6 +61,46 @@ delete_records() {
     has 'low_watermark: 5' "$(tool org.apache.kafka.tools.DeleteRecordsCommand "${b[@]}" --offset-json-file "$work/records.json")"
 }
 log_dirs() { has "$t-p-0" "$(tool org.apache.kafka.tools.LogDirsCommand "${b[@]}" --describe --topic-list "$t-p")"; }
+features() {
+    local output
+    output=$(tool org.apache.kafka.tools.FeatureCommand "${b[@]}" describe)
+    has 'transaction.version.*FinalizedVersionLevel: 2' "$output" && has 'group.version.*FinalizedVersionLevel: 1' "$output" &&
+        has 'metadata.version.*FinalizedVersionLevel: [0-9]' "$output"
+}
+eventually() { # PATTERN COMMAND...: repeats the command until its output has the pattern
+    local output deadline=$((SECONDS + 90))
+    until output=$("${@:2}"); grep -q -- "$1" <<<"$output" || ((SECONDS > deadline)); do sleep 1; done
+    has "$1" "$output"
+}
+in_background() { # CLASS ARGUMENT...: runs a tool until the calling check ends
+    java -Xmx256m -cp "$COMPAT_JARS/*" "$@" >/dev/null 2>&1 &
+    # shellcheck disable=SC2064
+    trap "kill -9 $! 2>/dev/null" EXIT
+}
+transaction_tool() { tool org.apache.kafka.tools.TransactionsCommand "${b[@]}" "$@"; }
+transaction_tools() { # Inspects an open transaction, and then terminates it.
+    local name=$t-open
+    topic "$name" 1 || return
+    in_background org.apache.kafka.tools.ProducerPerformance "${b[@]}" --topic "$name" --num-records 100000 --record-size 10 --throughput 5 \
+        --transactional-id "$name" --transaction-duration-ms 600000 --command-property transaction.timeout.ms=600000
+    # The last column is the first offset of the open transaction.
+    eventually '^[0-9].*[[:space:]]0[[:space:]]*$' transaction_tool describe-producers --topic "$name" --partition 0 &&
+        has "$name.*Ongoing" "$(transaction_tool list)" &&
+        has "Ongoing.*$name-0" "$(transaction_tool describe --transactional-id "$name")" &&
+        same "$(transaction_tool find-hanging --topic "$name" --max-transaction-timeout 0 | awk '{print $1}')" Topic &&
+        same "$(transaction_tool forceTerminateTransaction --transactionalId "$name")" "" &&
+        eventually '^[0-9].*None' transaction_tool describe-producers --topic "$name" --partition 0
+}
+group_tools() { # Inspects a group of the KIP-848 protocol.
+    local name=$t-848 command=(tool org.apache.kafka.tools.consumer.group.ConsumerGroupCommand "${b[@]}")
+    topic "$name" 1 && perf "$name" 100 || return
+    in_background org.apache.kafka.tools.consumer.ConsoleConsumer "${b[@]}" --topic "$name" --group "$name" --from-beginning \
+        --command-property group.protocol=consumer
+    eventually "$name  *0  *100  *100  *0 " "${command[@]}" --describe --group "$name" &&
+        has "$name  *Consumer" "$("${command[@]}" --list --type consumer)" &&
+        has 'uniform  *Stable  *1' "$("${command[@]}" --describe --group "$name" --state)" &&
+        has "$name:0 .*$name:0" "$("${command[@]}" --describe --group "$name" --members --verbose)"
+}
 kill_() {
     topic "$t-kill" 1
     tool org.apache.kafka.tools.ProducerPerformance --topic "$t-kill" --num-records 8000 --record-size 100 --throughput 1000 \
@@ -130,9 +170,12 @@ run time time_
 run group group
 run offset offset
 run out-of-range out_of_range
-# These checks have no column in the client table, and reuse the topic of "produce".
+# These checks have no column in the client table. The first three reuse the topic of "produce".
 PART_OF=produce run configs configs
 PART_OF=produce run delete-records delete_records
 PART_OF=produce run log-dirs log_dirs
+PART_OF=produce run features features
+PART_OF=idempotence run transaction-tools transaction_tools
+PART_OF=group run group-tools group_tools
 run kill kill_
 exit $failed
