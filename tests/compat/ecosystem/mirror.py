@@ -51,7 +51,7 @@ EXTREMES = {
     "segment.ms": (1, LONG_MAX),
     "unclean.leader.election.enable": ("false", "true"),
 }
-NOT_COPIED = re.compile(r".*throttled.*|message.timestamp.(type|before.*)|unclean.*|min.insync.replicas|remote.storage.enable")
+NOT_COPIED = re.compile(r".*throttled.*|message.timestamp.(type|before.*)|unclean.*|min.insync.replicas")
 # Maps each topic to its partition count and settings.
 TOPICS = {
     "orders": (3, {}),
