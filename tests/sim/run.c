@@ -218,6 +218,8 @@ static void set_up(struct run *r, struct run_result *result)
     uint64_t timing = sim_random(r->sim, 3);
     r->scenario = scenario_choose(r->sim, r->options->faults, (enum scenario_kind)r->options->scenario);
     unsigned memory = (unsigned)sim_random(r->sim, 8);
+    if (has_transactions(r->options))
+        memory /= 3; /* Transactions write little, but some snapshots must contain open ones. */
     if (r->scenario == SCENARIO_LOST_ACKS)
         memory = 0; /* The scenario waits for snapshots, which a small entry memory makes frequent. */
     unsigned old_nodes = old_binaries(r);
@@ -340,13 +342,14 @@ static void await_queues(struct run *r)
     history_fail(&r->history, "no progress: the queues do not exist after %d s", START_MS / 1000);
 }
 
-static void await_transaction_topics(struct run *r)
+/* A new cluster stays at feature level 1 if a node was down for too long during the bootstrap. */
+static void prepare_for_transactions(struct run *r)
 {
+    char why[256] = "the topics for transactions do not exist";
     for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);)
-        if (txn_workload_set_up(r->transactions))
+        if (txn_workload_set_up(r->transactions) && upgrader_finish(&r->upgrader, why, sizeof(why)))
             return;
-    history_fail(&r->history, "no progress: the topics for transactions do not exist after %d s",
-                 START_MS / 1000);
+    history_fail(&r->history, "no progress: after %d s, %s", START_MS / 1000, why);
 }
 
 static void await_compacted_topic(struct run *r)
@@ -378,7 +381,7 @@ static void start(struct run *r)
     if (r->queues != NULL && (r->workload.is_secure || !r->upgrader.is_upgrade_run))
         await_queues(r);
     if (r->transactions != NULL)
-        await_transaction_topics(r);
+        prepare_for_transactions(r);
     if (r->compaction != NULL)
         await_compacted_topic(r);
 }
@@ -416,6 +419,7 @@ static void run_faults(struct run *r)
             access_changes_step(&r->access_changes);
         crash_unsynced_voter(r);
         compaction_workload_inject(r->compaction, &r->nemesis);
+        txn_workload_interrupt_coordinator(r->transactions, &r->nemesis);
         nemesis_step(&r->nemesis);
         upgrader_step(&r->upgrader, &r->nemesis);
     }

@@ -52,7 +52,7 @@ static bool may_have_timed_out(const struct txn_producer *p)
 static const char *cause_of(const struct txn_producer *p, int16_t error)
 {
     bool is_fenced = error == KAFKA_ERR_PRODUCER_FENCED || error == KAFKA_ERR_INVALID_PRODUCER_EPOCH;
-    if (!is_fenced && error != KAFKA_ERR_INVALID_TXN_STATE)
+    if (!is_fenced && error != KAFKA_ERR_INVALID_TXN_STATE && error != KAFKA_ERR_TRANSACTION_ABORTABLE)
         return NULL;
     if (is_fenced && may_have_rival(p))
         return "txn_errors_by_rival";

@@ -4,6 +4,7 @@
 #include "node/cluster/cluster.h"
 #include "node/partition/internal.h"
 #include "node/storage/log/log_aborts.h"
+#include "node/transaction/internal.h"
 #include "proto/crc32c.h"
 #include <inttypes.h>
 #include <stdlib.h>
@@ -30,7 +31,27 @@ static struct partition *leader_of(struct txn_replicas *r, const struct sim_node
     return p != NULL && raft_group_is_ready_leader(partition_group(p)) ? p : NULL;
 }
 
-/* ---- the last stable offset ---- */
+/* ---- leaders ---- */
+
+/* Compares a producer's last marker with each coordinator that must have its decision. A simulated cluster
+ * has one partition of __transaction_state. */
+static void check_decision(void *data, const struct producer_record *producer)
+{
+    struct txn_replicas *r = data;
+    for (const struct sim_node *n = r->cluster->nodes; n < r->cluster->nodes + r->cluster->count; n++) {
+        const struct topic_meta *topic =
+            cluster_node_is_up(n) ? transaction_host_topic(n->node->service.transaction_host) : NULL;
+        struct partition *p =
+            topic != NULL ? broker_partition(n->node->broker, topic->partitions[0].raft_group_id) : NULL;
+        if (p != NULL && raft_group_is_ready_leader(partition_group(p)) &&
+            (int64_t)raft_group_term(partition_group(p)) >= producer->coordinator_epoch &&
+            partition_high_watermark(p) <= producer->decision)
+            history_fail(r->history,
+                         "a marker of producer %" PRId64 " is committed, but its decision at offset %" PRId64
+                         " is not committed on node %u",
+                         producer->id, producer->decision, n->id);
+    }
+}
 
 static void check_leader(struct txn_replicas *r, const struct sim_node *n, struct txn_leader_view *view,
                          struct partition *p)
@@ -44,6 +65,8 @@ static void check_leader(struct txn_replicas *r, const struct sim_node *n, struc
                      "the last stable offset of %s/%u decreased from %" PRId64 " to %" PRId64
                      " on node %u, ready leader of term %" PRIu64,
                      partition_topic(p), partition_index(p), view->stable_offset, stable, n->id, term);
+    if (partition_high_watermark(p) != view->high_watermark)
+        producer_table_each(p->producers, check_decision, r);
     view->term = term;
     view->stable_offset = stable;
     view->high_watermark = partition_high_watermark(p);
@@ -60,7 +83,15 @@ void txn_replicas_step(struct txn_replicas *r)
     }
 }
 
-/* ---- delayed markers ---- */
+/* ---- markers ---- */
+
+struct sim_node *txn_replicas_marker_sender(struct sim_cluster *cluster)
+{
+    for (struct sim_node *n = cluster->nodes; n < cluster->nodes + cluster->count; n++)
+        if (cluster_node_is_up(n) && n->node->service.transaction_host->markers.pending > 0)
+            return n;
+    return NULL;
+}
 
 static void on_marker_written(struct marker_req *req, int status)
 {

@@ -1,5 +1,6 @@
 /* Checks the transaction state of the replicas, and delivers delayed markers to them. The invariants are:
  * - The last stable offset of a partition's ready leader never decreases.
+ * - A partition commits a marker only after the coordinator has committed the decision.
  * - After the faults, no replica has an open transaction, and all list the same aborted transactions. */
 #ifndef SIM_TRANSACTIONS_REPLICAS_H
 #define SIM_TRANSACTIONS_REPLICAS_H
@@ -22,6 +23,8 @@ struct txn_replicas {
 void txn_replicas_step(struct txn_replicas *r);
 /* Gives a marker to the partition's leaders again, as if a coordinator's request had been delayed. */
 void txn_replicas_repeat_marker(struct txn_replicas *r, unsigned partition, const struct marker *marker);
+/* Returns a running node whose coordinator is sending markers, or NULL. */
+struct sim_node *txn_replicas_marker_sender(struct sim_cluster *cluster);
 /* Returns true if no replica of any topic has an open transaction. Otherwise `why` describes one. */
 bool txn_replicas_are_stable(struct txn_replicas *r, char *why, size_t why_size);
 /* Compares the aborted transactions of the replicas. Call it once checks_converged has returned true. */

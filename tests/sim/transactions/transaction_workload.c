@@ -3,6 +3,7 @@
 #include "node/base/memory.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
+#include "tests/sim/faults/nemesis_internal.h"
 #include "tests/sim/transactions/application.h"
 #include "tests/sim/transactions/replicas.h"
 #include <inttypes.h>
@@ -13,6 +14,7 @@ enum {
     TIMEOUT_SPREAD_MS = 1200,
     INSTANCE_FAULT_GAP_MAX_MS = 1600,
     MARKER_GAP_MAX_MS = 100,
+    COORDINATOR_FAULT_GAP_MAX_MS = 4000,
 };
 
 static const enum txn_role roles[] = {TXN_WRITER, TXN_WRITER, TXN_PROCESSOR, TXN_COMMITTED_READER,
@@ -41,7 +43,7 @@ struct txn_workload {
     unsigned topics_created;
     bool is_creating;
     bool is_running, is_draining;
-    uint64_t instance_fault_ns, marker_ns; /* Times of the next faults. */
+    uint64_t instance_fault_ns, marker_ns, coordinator_fault_ns; /* Times of the next faults. */
 };
 
 static uint64_t draw(const struct txn_workload *w, uint64_t limit)
@@ -182,12 +184,33 @@ static void inject_faults(struct txn_workload *w)
     }
 }
 
+void txn_workload_interrupt_coordinator(struct txn_workload *w, struct nemesis *nemesis)
+{
+    if (w == NULL || now_ns(w) < w->coordinator_fault_ns || nemesis->targeted.node != NULL ||
+        nemesis->scenario.phase != 0)
+        return;
+    struct sim_node *n = txn_replicas_marker_sender(nemesis->cluster);
+    if (n == NULL)
+        return;
+    enum fault fault = draw(w, 2) == 0 ? FAULT_CRASH : FAULT_ISOLATE;
+    w->coordinator_fault_ns = now_ns(w) + draw(w, COORDINATOR_FAULT_GAP_MAX_MS * NS_PER_MS);
+    if ((nemesis->faults >> fault & 1) == 0)
+        return;
+    if (nemesis->verbose)
+        fprintf(stderr, "[%7" PRIu64 " ms] %s, node %u, which is sending markers\n",
+                (uint64_t)(now_ns(w) / NS_PER_MS), fault_name(fault), n->id);
+    counters_add(nemesis->counters, "txn_coordinators_interrupted", 1);
+    nemesis_inject(nemesis, fault, n);
+}
+
 /* ---- phases ---- */
 
 void txn_workload_start(struct txn_workload *w)
 {
-    if (w != NULL)
-        w->is_running = true;
+    if (w == NULL)
+        return;
+    w->is_running = true;
+    w->coordinator_fault_ns = now_ns(w) + draw(w, COORDINATOR_FAULT_GAP_MAX_MS * NS_PER_MS);
 }
 
 void txn_workload_step(struct txn_workload *w)

@@ -4,7 +4,7 @@
 #ifndef SIM_TRANSACTIONS_TRANSACTION_WORKLOAD_H
 #define SIM_TRANSACTIONS_TRANSACTION_WORKLOAD_H
 
-#include "tests/sim/clients/workload.h"
+#include "tests/sim/faults/nemesis.h"
 
 struct txn_workload;
 
@@ -15,6 +15,9 @@ bool txn_workload_set_up(struct txn_workload *w);
 void txn_workload_start(struct txn_workload *w);
 /* Call it between events, after workload_step. */
 void txn_workload_step(struct txn_workload *w);
+/* Now and then crashes or isolates a coordinator that is sending markers. Random faults rarely hit that
+ * moment. Call it between events, during the faults. */
+void txn_workload_interrupt_coordinator(struct txn_workload *w, struct nemesis *nemesis);
 /* Lets the writers finish, and starts a new reader at the beginning of all partitions. */
 void txn_workload_end(struct txn_workload *w);
 /* Returns true if every transaction has ended, and everything is processed and read. Otherwise `why`
