@@ -410,8 +410,7 @@ static int check_sequence(struct partition *p, const struct produce_req *req,
                           const struct batch_header *header, struct producer_check *found)
 {
     int verdict = producer_table_check(p->producers, header, found);
-    /* In version 2 of the protocol, each transaction has its own epoch, and cannot have expired while open.
-     */
+    /* In version 2 of the protocol, each transaction has its own epoch, and cannot expire while open. */
     if (found->assumes_expiry && req->adds_partition && batch_is_transactional(header))
         verdict = ERR_OUT_OF_ORDER_SEQUENCE;
     if ((producer_overtakes_earlier(&req->earlier, header->base_sequence, verdict, found) ||

@@ -5,7 +5,7 @@
  * Invariants:
  * - A result is delivered only after the state that it reports is committed. If the request has changed
  *   nothing, a majority first confirms the leadership (ReadIndex), so a deposed coordinator neither fences a
- *   producer nor vouches for a transaction that has ended.
+ *   producer nor confirms a transaction that has ended.
  * - Markers are sent only for a committed decision, and the id's next transaction begins only after all of
  *   them are committed. */
 #ifndef TRANSACTION_COORDINATOR_H

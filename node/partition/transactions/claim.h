@@ -10,8 +10,7 @@ struct transaction_claim {
     const char *transactional_id;
     int64_t producer_id;
     int16_t producer_epoch;
-    /* Version 2 of the protocol: the coordinator adds the partition, and starts a transaction if necessary.
-     */
+    /* Version 2 of the protocol: the coordinator adds the partition, which may begin a transaction. */
     bool adds_partition;
 };
 

@@ -2,7 +2,7 @@
 #include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/partition/internal.h"
-#include "node/storage/log/log_aborts.h"
+#include "node/partition/transactions/abort_set.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -67,8 +67,7 @@ void aborted_list_finish(struct aborted_list *list, int64_t end_offset)
 /* ---- filtering ---- */
 
 struct filter {
-    const struct log *log;
-    bool hides_aborted;
+    struct abort_set hidden; /* Empty if the reader wants aborted batches. */
     struct slice kept[LOG_READ_MAX_SLICES];
     unsigned n;
     size_t size;
@@ -77,8 +76,7 @@ struct filter {
 
 static bool is_hidden(const struct filter *f, const struct batch_header *header)
 {
-    return batch_is_marker(header) || (f->hides_aborted && batch_is_transactional(header) &&
-                                       log_is_aborted(f->log, header->producer_id, header->base_offset));
+    return batch_is_marker(header) || abort_set_has(&f->hidden, header);
 }
 
 /* Adds the batch at byte `at` of `from` to the result. Returns false if the result has no slice left. */
@@ -118,9 +116,12 @@ static bool filter_slice(struct filter *f, const struct slice *slice)
 static void filter_result(struct fetch_req *req, const struct log *log, bool hides_aborted)
 {
     struct log_read_req *read = &req->read;
-    struct filter f = {.log = log, .hides_aborted = hides_aborted, .next_offset = read->next_offset};
+    struct filter f = {.next_offset = read->next_offset};
+    if (hides_aborted)
+        abort_set_load(&f.hidden, log, req->offset, read->next_offset);
     for (unsigned i = 0; i < read->n && filter_slice(&f, &read->slices[i]);)
         i++;
+    abort_set_close(&f.hidden);
     for (unsigned i = 0; i < read->n; i++)
         slice_unref(&read->slices[i]);
     memcpy(read->slices, f.kept, f.n * sizeof f.kept[0]);

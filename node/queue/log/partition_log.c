@@ -8,9 +8,9 @@
 #include "node/base/memory.h"
 #include "node/env/sabotage.h"
 #include "node/partition/extension.h"
+#include "node/partition/transactions/abort_set.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/queue/log/holes.h"
-#include "node/storage/log/log_aborts.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -68,17 +68,17 @@ static void on_read_due(struct env_task *task)
     read_destroy(r);
 }
 
-static bool is_aborted(void *partition, const struct batch_header *header)
+static bool is_aborted(void *aborts, const struct batch_header *header)
 {
-    return log_is_aborted(partition_storage(partition), header->producer_id, header->base_offset) &&
-           !env_sabotaged(partition_env(partition), SABOTAGE_ABORTED_QUEUED);
+    return abort_set_has(aborts, header);
 }
 
 /* Runs as soon as the read completes, because compaction can remove the abort markers later. Returns 0, or an
  * error if the log may have lost them already. */
 static int fill_holes(struct pending_read *r)
 {
-    const struct stable_read read = {r->offset, r->req.slices, r->req.n, is_aborted, r->partition};
+    struct abort_set aborts = {0};
+    const struct stable_read read = {r->offset, r->req.slices, r->req.n, is_aborted, &aborts};
     if (r->log->is_private || !holes_are_possible(&read))
         return 0;
     const struct log *log = partition_storage(r->partition);
@@ -89,7 +89,10 @@ static int fill_holes(struct pending_read *r)
     if (log_end_offset(log) < partition_high_watermark(r->partition))
         return ERR_REPLICA_FAILED;
     r->log->has_holes = true;
+    if (!env_sabotaged(partition_env(r->partition), SABOTAGE_ABORTED_QUEUED))
+        abort_set_load(&aborts, log, r->offset, r->req.next_offset);
     r->filled = holes_fill(&read, &r->filled_count);
+    abort_set_close(&aborts);
     return 0;
 }
 

@@ -14,23 +14,3 @@ void log_each_abort(const struct log *log, int64_t from_offset, int64_t to_offse
         segment_aborts_each(&LIST_ITEM(node, struct segment, node)->aborts, from_offset, to_offset, each,
                             data);
 }
-
-struct search {
-    int64_t producer_id;
-    bool found;
-};
-
-static void match_producer(void *data, const struct log_abort *abort)
-{
-    struct search *search = data;
-
-    search->found = search->found || abort->producer_id == search->producer_id;
-}
-
-bool log_is_aborted(const struct log *log, int64_t producer_id, int64_t offset)
-{
-    struct search search = {.producer_id = producer_id};
-
-    log_each_abort(log, offset, offset + 1, match_producer, &search);
-    return search.found;
-}

@@ -4,7 +4,6 @@
 #ifndef STORAGE_LOG_LOG_ABORTS_H
 #define STORAGE_LOG_LOG_ABORTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct log;
@@ -19,8 +18,5 @@ struct log_abort {
  * `from_offset`, in the order of their markers. */
 void log_each_abort(const struct log *log, int64_t from_offset, int64_t to_offset,
                     void (*each)(void *data, const struct log_abort *abort), void *data);
-/* Returns true if the producer's batch at `offset` belongs to an aborted transaction. The offset must be
- * below the last stable offset. */
-bool log_is_aborted(const struct log *log, int64_t producer_id, int64_t offset);
 
 #endif

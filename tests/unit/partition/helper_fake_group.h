@@ -36,10 +36,11 @@ struct fake_group {
     bool deletes_range; /* Simulates retention deleting the first batch of each range during its read. */
     int64_t start_offset;
 
-    bool async_reads; /* Reads complete in the next loop iteration instead of immediately. */
-    bool is_cold;     /* Every read misses the page cache. */
-    bool hold_reads;  /* Asynchronous reads complete only in fake_group_release_reads. */
-    int read_status;  /* The status of asynchronous reads and timestamp searches. */
+    bool async_reads;        /* Reads complete in the next loop iteration instead of immediately. */
+    bool is_cold;            /* Every read misses the page cache. */
+    bool hold_reads;         /* Asynchronous reads complete only in fake_group_release_reads. */
+    unsigned abort_searches; /* Number of calls of log_each_abort. */
+    int read_status;         /* The status of asynchronous reads and timestamp searches. */
     struct log_read_req *reads[16];
     unsigned read_count;
     struct env_task read_task;

@@ -51,6 +51,7 @@ void log_each_abort(const struct log *log, int64_t from_offset, int64_t to_offse
                     void (*each)(void *data, const struct log_abort *abort), void *data)
 {
     const struct fake_group *g = of_log(log);
+    ((struct fake_group *)(uintptr_t)g)->abort_searches++;
     for (unsigned i = g->deleted; i < g->count; i++) {
         const struct fake_batch *b = &g->batches[i];
         struct marker m;
@@ -58,18 +59,6 @@ void log_each_abort(const struct log *log, int64_t from_offset, int64_t to_offse
             !m.commits && m.first_offset >= 0 && m.first_offset < to_offset)
             each(data, &(struct log_abort){m.producer_id, m.first_offset, b->header.base_offset});
     }
-}
-
-static void match_abort(void *producer_id, const struct log_abort *abort)
-{
-    if (abort->producer_id == *(int64_t *)producer_id)
-        *(int64_t *)producer_id = -1;
-}
-
-bool log_is_aborted(const struct log *log, int64_t producer_id, int64_t offset)
-{
-    log_each_abort(log, offset, offset + 1, match_abort, &producer_id);
-    return producer_id == -1;
 }
 
 static void fill_read(struct fake_group *g, struct log_read_req *req)

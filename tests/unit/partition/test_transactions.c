@@ -505,6 +505,32 @@ static void test_read_overtaken_by_retention_is_not_served_without_its_aborts(vo
     assert_int_equal(status, ERR_OFFSET_OUT_OF_RANGE);
 }
 
+/* A search for each batch would take quadratic time, because every transaction spans the later batches. */
+static void test_read_of_many_overlapping_aborts_searches_them_once(void **state)
+{
+    enum { PRODUCERS = 20 };
+    struct fixture *f = *state;
+    int status = 1;
+    struct fetch_req req = {.data = &status, .isolation = {.read_committed = true, .is_filtered = true}};
+    for (int32_t round = 0; round < 2; round++) {
+        for (int64_t id = PRODUCERS; id > 0; id--)
+            assert_int_equal(write_batch(f, spec_of(id, 0, round)), 0);
+        for (int64_t id = PRODUCERS; id > 0; id--)
+            assert_int_equal(write_marker(f, marker_of(id, 0, id % 4 == round, round)), 0);
+    }
+    partition_fetch(f->partition, &req, 0, 1 << 20, NULL, on_fetched);
+    fixture_run(f);
+    assert_int_equal(status, 0);
+    struct batch_header header;
+    unsigned kept = 0;
+    for (struct slice *s = req.read.slices; s < req.read.slices + req.read.n; slice_unref(s++))
+        for (size_t at = 0; batch_header_decode(s->data + at, s->size - at, s->size - at, &header) == 0;
+             at += header.size, kept++)
+            assert_int_equal(header.producer_id % 4, header.base_sequence);
+    assert_int_equal(kept, 2 * PRODUCERS / 4);
+    assert_int_equal(f->group->abort_searches, 1);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -535,6 +561,7 @@ int main(void)
         TEST(test_expiry_spares_open_transactions_and_version_2_still_needs_sequence_0),
         TEST(test_last_stable_offset_is_not_below_log_start_offset),
         TEST(test_read_overtaken_by_retention_is_not_served_without_its_aborts),
+        TEST(test_read_of_many_overlapping_aborts_searches_them_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -74,6 +74,18 @@ static void open_log(struct fixture *f, uint64_t segment_bytes)
     fixture_barrier(f, 1);
 }
 
+static void match_producer(void *producer_id, const struct log_abort *abort)
+{
+    if (abort->producer_id == *(int64_t *)producer_id)
+        *(int64_t *)producer_id = -1;
+}
+
+static bool is_aborted(const struct log *log, int64_t producer_id, int64_t offset)
+{
+    log_each_abort(log, offset, offset + 1, match_producer, &producer_id);
+    return producer_id == -1;
+}
+
 static void test_batch_is_aborted_only_between_first_offset_and_marker(void **state)
 {
     struct fixture *f = *state;
@@ -85,8 +97,8 @@ static void test_batch_is_aborted_only_between_first_offset_and_marker(void **st
     fixture_marker(f, &(struct marker){.producer_id = 7, .first_offset = 6, .commits = true});
     fixture_marker(f, &(struct marker){.producer_id = 7, .first_offset = -1});
     for (int64_t offset = 0; offset < 9; offset++) {
-        assert_int_equal(log_is_aborted(f->log, 7, offset), offset >= 2 && offset <= 5);
-        assert_false(log_is_aborted(f->log, 8, offset));
+        assert_int_equal(is_aborted(f->log, 7, offset), offset >= 2 && offset <= 5);
+        assert_false(is_aborted(f->log, 8, offset));
     }
 }
 
@@ -185,7 +197,7 @@ static void test_abort_disappears_exactly_when_rewrite_removes_its_marker(void *
     RUN_UNTIL(f->env, done);
     for (int opens = 0; opens < 2; opens++) {
         for (int64_t id = 0; id < 50; id++)
-            assert_int_equal(log_is_aborted(f->log, id, 2 * id), id % 2 == 1 || 2 * id + 1 >= sealed);
+            assert_int_equal(is_aborted(f->log, id, 2 * id), id % 2 == 1 || 2 * id + 1 >= sealed);
         fixture_reopen(f, true);
     }
 }

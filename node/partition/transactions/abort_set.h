@@ -1,0 +1,23 @@
+/* The aborted transactions that overlap one read, for checking each of its batches in logarithmic time. A
+ * search of the log for each batch would take quadratic time if many aborted transactions overlap. */
+#ifndef PARTITION_TRANSACTIONS_ABORT_SET_H
+#define PARTITION_TRANSACTIONS_ABORT_SET_H
+
+#include "node/storage/log/log_aborts.h"
+#include "proto/batch.h"
+
+/* All zeros is an empty set. The fields are private. */
+struct abort_set {
+    struct log_abort *items; /* Sorted by producer id, and then by offset. */
+    size_t count;
+    size_t capacity;
+};
+
+/* Fills an empty set for the batches from `from_offset` to below `to_offset`, which must not exceed the last
+ * stable offset. */
+void abort_set_load(struct abort_set *set, const struct log *log, int64_t from_offset, int64_t to_offset);
+void abort_set_close(struct abort_set *set);
+/* Returns true if the data batch belongs to one of the transactions. */
+bool abort_set_has(const struct abort_set *set, const struct batch_header *header);
+
+#endif
