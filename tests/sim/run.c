@@ -175,9 +175,9 @@ static unsigned small_limits(const struct run_options *o)
 {
     const uint64_t mixed = o->seed * UINT64_C(0x9E3779B97F4A7C15) >> 32;
     const unsigned all = (1u << SCALED_LIMITS) - 1, others = (1u << SCALED_LIMIT_PRIVATE_LOG) - 1;
-    const unsigned key_map = 1u << SCALED_LIMIT_KEY_MAP;
+    const unsigned key_map = 1u << SCALED_LIMIT_KEY_MAP, chunk = 1u << SCALED_LIMIT_CATCHUP_CHUNK;
     const unsigned of_workloads = (unsigned)(mixed >> 8) & ((has_queues(o) ? all & ~others & ~key_map : 0) |
-                                                            (has_compaction(o) ? key_map : 0));
+                                                            (has_compaction(o) ? key_map | chunk : 0));
     if (o->sabotage != 0 || o->guards_off != 0)
         return of_workloads;
     return of_workloads | (mixed % 8 == 0  ? all
@@ -409,7 +409,6 @@ static void run_faults(struct run *r)
     members_start(&r->members);
     queue_workload_start(r->queues);
     txn_workload_start(r->transactions);
-    compaction_workload_start(r->compaction);
     access_workload_start(&r->security);
     nemesis_init(&r->nemesis, &r->cluster, &r->workload, r->options->faults, r->options->profile,
                  r->scenario);

@@ -1,20 +1,18 @@
-/* Creates the compacted topic and its clients, and injects the faults that are specific to compaction. */
+/* Creates the compacted topic and its clients, and leads them through the phases of a run. */
 #include "tests/sim/compaction/compaction_workload.h"
 #include "node/base/memory.h"
 #include "node/cluster/cluster.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
-#include "tests/sim/compaction/replicas.h"
+#include "tests/sim/compaction/faults.h"
 #include "tests/sim/compaction/scanner.h"
 #include "tests/sim/compaction/writer.h"
 #include <inttypes.h>
 
 enum {
     CALL_MS = 8000,
+    WARM_UP_MAX_MS = 2000,
     WRITERS = 2, /* The second one is transactional. */
-    FAULT_GAP_MAX_MS = 4000,
-    ABSENCE_MIN_MS = 1000,
-    ABSENCE_SPREAD_MS = 1500,
 };
 
 struct compaction_workload {
@@ -23,13 +21,14 @@ struct compaction_workload {
     struct sim_host *host;
     struct key_history history;
     struct compacted_replicas replicas;
+    struct compaction_faults faults;
     struct key_writer *writers[WRITERS];
     struct key_scanner *scanner; /* NULL until the workload starts. */
     bool deletes_records;
     bool is_creating, has_topic;
     bool has_stepped_clock;
     bool is_finishing;
-    uint64_t fault_ns; /* Earliest time of the next fault. */
+    uint64_t warm_ns; /* The end of the warm-up. */
 };
 
 static uint64_t draw(const struct compaction_workload *w, uint64_t limit)
@@ -120,53 +119,11 @@ static void create_topic(struct compaction_workload *w)
     client_call(w->workload->admin, &call);
 }
 
-bool compaction_workload_set_up(struct compaction_workload *w)
-{
-    if (w == NULL || w->has_topic)
-        return true;
-    if (!w->is_creating)
-        create_topic(w);
-    return false;
-}
-
-/* ---- faults ---- */
-
-static bool is_enabled(const struct nemesis *n, enum fault f)
-{
-    return (n->faults >> f & 1) != 0;
-}
-
-/* Returns true if it has injected a fault. */
-static bool disturb(struct compaction_workload *w, const struct nemesis *nemesis, struct sim_node *n)
-{
-    if (!compacted_replica_is_cleaning(&w->replicas, n) || draw(w, 4) != 0)
-        return false;
-    bool stays_away = draw(w, 4) == 0 && nemesis_all_nodes_up(nemesis);
-    uint64_t down_ms = stays_away ? ABSENCE_MIN_MS + draw(w, ABSENCE_SPREAD_MS) : draw(w, 50);
-    if (nemesis->verbose)
-        fprintf(stderr, "[%7" PRIu64 " ms] node %u loses power during a pass, for %" PRIu64 " ms\n",
-                (uint64_t)(sim_now_ns(w->cluster->sim) / NS_PER_MS), n->id, down_ms);
-    counters_add(w->cluster->counters, stays_away ? "compaction_absences" : "compaction_passes_crashed", 1);
-    cluster_crash(n, down_ms * NS_PER_MS);
-    return true;
-}
-
-void compaction_workload_inject(struct compaction_workload *w, struct nemesis *nemesis)
-{
-    if (w == NULL || sim_now_ns(w->cluster->sim) < w->fault_ns || !is_enabled(nemesis, FAULT_CRASH) ||
-        nemesis->targeted.node != NULL)
-        return;
-    if (disturb(w, nemesis, &w->cluster->nodes[draw(w, w->cluster->count)]))
-        w->fault_ns = sim_now_ns(w->cluster->sim) + draw(w, FAULT_GAP_MAX_MS * NS_PER_MS);
-}
-
 /* ---- phases ---- */
 
-void compaction_workload_start(struct compaction_workload *w)
+static void start_clients(struct compaction_workload *w)
 {
     static const char *const topics[] = {COMPACTED_TOPIC, NULL};
-    if (w == NULL)
-        return;
     struct model_options options = workload_kafka_options(w->workload, w->host, ACCOUNT_APPLICATION);
     options.topics = topics;
     /* Large values make the compacted part span several catch-up chunks and index entries. */
@@ -178,6 +135,18 @@ void compaction_workload_start(struct compaction_workload *w)
                                                    .deletes_records = i == 0 && w->deletes_records,
                                                    .value_max = value_max});
     w->scanner = key_scanner_create(&options, &w->history);
+    w->warm_ns = sim_now_ns(w->cluster->sim) + draw(w, WARM_UP_MAX_MS * NS_PER_MS);
+}
+
+bool compaction_workload_set_up(struct compaction_workload *w)
+{
+    if (w == NULL)
+        return true;
+    if (!w->has_topic && !w->is_creating)
+        create_topic(w);
+    if (w->has_topic && w->scanner == NULL)
+        start_clients(w);
+    return w->scanner != NULL && sim_now_ns(w->cluster->sim) >= w->warm_ns;
 }
 
 /* If the majority of the clocks is stepped, the cluster's time follows, and records age by that time. */
@@ -204,6 +173,12 @@ void compaction_workload_step(struct compaction_workload *w)
     for (unsigned i = 0; i < w->cluster->count; i++)
         if (cluster_node_is_up(&w->cluster->nodes[i]))
             measure_clock(w, &w->cluster->nodes[i]);
+}
+
+void compaction_workload_inject(struct compaction_workload *w, struct nemesis *nemesis)
+{
+    if (w != NULL)
+        compaction_faults_step(&w->faults, &w->replicas, nemesis);
 }
 
 void compaction_workload_end(struct compaction_workload *w)

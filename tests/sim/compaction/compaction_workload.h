@@ -11,12 +11,12 @@ struct compaction_workload;
 /* All other functions accept NULL, which stands for a run without compaction. */
 struct compaction_workload *compaction_workload_create(struct sim_cluster *cluster,
                                                        struct workload *workload);
-/* Continues to create the topic before the faults. Returns true once it exists. */
+/* Creates the topic and starts the clients. Returns true after a warm-up, so that the faults often meet a log
+ * that has gaps and a horizon. */
 bool compaction_workload_set_up(struct compaction_workload *w);
-void compaction_workload_start(struct compaction_workload *w);
 /* Call it after each cluster_step. */
 void compaction_workload_step(struct compaction_workload *w);
-/* Sometimes cuts the power of a node during a pass, or keeps a replica down for several passes. */
+/* Injects the faults of faults.h that are due. Call it after compaction_workload_step. */
 void compaction_workload_inject(struct compaction_workload *w, struct nemesis *nemesis);
 /* Lets the writers finish. */
 void compaction_workload_end(struct compaction_workload *w);

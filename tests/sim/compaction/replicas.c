@@ -21,46 +21,72 @@ struct partition *compacted_replica_of(const struct compacted_replicas *r, const
     return p != NULL && partition_group(p) != NULL && raft_group_log(partition_group(p)) != NULL ? p : NULL;
 }
 
-static void count_leftover(void *counters, const char *name)
+/* The temporary files in a replica's directory (see "Compacted segments" in disk-format.md). */
+struct swap_files {
+    bool has_new_log, has_new_index, is_committed;
+};
+
+static void note_file(void *data, const char *name)
 {
-    const char *suffix = strchr(name, '.');
-    if (suffix != NULL && strcmp(suffix, ".log.new") == 0)
-        counters_add(counters, "compaction_rewrites_interrupted", 1);
-    if (suffix != NULL && strstr(suffix, ".swap") != NULL)
-        counters_add(counters, "compaction_swaps_interrupted", 1);
+    struct swap_files *files = data;
+    files->has_new_log |= strstr(name, ".log.new") != NULL;
+    files->has_new_index |= strstr(name, ".idx.new") != NULL;
+    files->is_committed |= strstr(name, ".swap") != NULL;
+}
+
+static struct swap_files list_files(const struct compacted_replicas *r, const struct sim_node *n)
+{
+    struct swap_files files = {0};
+    char directory[64];
+    snprintf(directory, sizeof(directory), "/data/groups/%016" PRIx64, r->raft_group_id);
+    env_dir_list(sim_host_env(n->host), directory, note_file, &files);
+    return files;
 }
 
 /* The node has just started, and has not recovered its partitions yet. */
-static void count_leftovers(struct compacted_replicas *r, struct sim_node *n)
+static void count_leftovers(struct compacted_replicas *r, const struct sim_node *n)
 {
-    char directory[64];
-    snprintf(directory, sizeof(directory), "/data/groups/%016" PRIx64, r->raft_group_id);
-    env_dir_list(sim_host_env(n->host), directory, count_leftover, r->cluster->counters);
+    struct swap_files files = list_files(r, n);
+    counters_add(r->cluster->counters, "compaction_swaps_interrupted", files.is_committed);
+    counters_add(r->cluster->counters, "compaction_rewrites_interrupted",
+                 files.has_new_log && !files.is_committed);
 }
 
 static void count_changes(struct compacted_replicas *r, const struct replica_view *before,
-                          const struct replica_view *now, const struct raft_group *g)
+                          struct replica_view *now, const struct raft_group *g)
 {
     struct counters *counters = r->cluster->counters;
     if (now->first_index != before->first_index)
         return;
-    if (now->segment_count != 0 && now->segment_count < before->segment_count)
+    if (now->is_cleaning && now->segment_count < before->segment_count)
         counters_add(counters, "compaction_merges", 1);
-    if (raft_group_catching_up(g) && now->end_offset > before->end_offset &&
-        before->end_offset < r->leader_cleaned_offset)
+    now->has_copied = raft_group_catching_up(g) && now->end_offset > before->end_offset &&
+                      before->end_offset < r->leader_cleaned_offset;
+    if (now->has_copied)
         counters_add(counters, "compaction_chunks_copied", 1);
-    if (now->end_offset == 0 && before->end_offset > 0 && r->leader_cleaned_offset > 0)
+    if (now->end_offset == 0 && before->end_offset > 0 && before->end_offset < r->leader_horizon_offset)
         counters_add(counters, "compaction_logs_discarded", 1);
 }
 
-static void observe(struct compacted_replicas *r, struct replica_view *view, const struct partition *p)
+static void observe(struct compacted_replicas *r, const struct sim_node *n, const struct partition *p)
 {
     const struct log *log = raft_group_log(p->group);
-    struct replica_view now = {view->incarnation, true, log_first_index(log), log_end_offset(log), 0};
-    if (p->cleaner.pass != NULL)
+    struct replica_view *view = &r->views[n->id - 1];
+    struct replica_view now = {.incarnation = n->incarnation,
+                               .is_open = true,
+                               .first_index = log_first_index(log),
+                               .end_offset = log_end_offset(log),
+                               .is_cleaning = p->cleaner.pass != NULL};
+    if (now.is_cleaning) {
         free(log_summarize(log, &now.segment_count));
-    if (raft_group_is_ready_leader(p->group))
+        now.has_new_index = list_files(r, n).has_new_index;
+        /* A worker changes the files at one instant, but its syncs take effect later. */
+        now.may_be_swapping = view->has_new_index && !now.has_new_index;
+    }
+    if (raft_group_is_ready_leader(p->group)) {
         r->leader_cleaned_offset = log_cleaning(log).cleaned_offset;
+        r->leader_horizon_offset = log_cleaning(log).horizon_offset;
+    }
     if (view->is_open)
         count_changes(r, view, &now, p->group);
     *view = now;
@@ -80,13 +106,8 @@ void compacted_replicas_step(struct compacted_replicas *r)
         }
         const struct partition *p = compacted_replica_of(r, n);
         if (p != NULL)
-            observe(r, &r->views[i], p);
+            observe(r, n, p);
     }
-}
-
-bool compacted_replica_is_cleaning(const struct compacted_replicas *r, const struct sim_node *n)
-{
-    return cluster_node_is_up(n) && r->views[n->id - 1].segment_count != 0;
 }
 
 bool compacted_replicas_are_at_rest(const struct compacted_replicas *r, bool to_end, char *why,

@@ -1,0 +1,88 @@
+/* Crashes and corrupts replicas of the compacted topic at chosen moments; see faults.h. */
+#include "tests/sim/compaction/faults.h"
+#include "node/storage/log/log_cleaning.h"
+#include "node/storage/log/log_internal.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
+
+enum { GAP_MAX_MS = 4000, RESTART_MAX_MS = 50, ABSENCE_MIN_MS = 1000, ABSENCE_SPREAD_MS = 1500 };
+
+static bool is_due(const struct nemesis *nemesis, enum fault fault, uint64_t due_ns)
+{
+    return (nemesis->faults >> fault & 1) != 0 && sim_now_ns(nemesis->sim) >= due_ns;
+}
+
+static uint64_t next_due_ns(const struct nemesis *nemesis)
+{
+    return sim_now_ns(nemesis->sim) + sim_random(nemesis->sim, GAP_MAX_MS * NS_PER_MS);
+}
+
+static void crash(const struct nemesis *nemesis, struct sim_node *n, const char *counter, uint64_t down_ms)
+{
+    if (nemesis->verbose)
+        fprintf(stderr, "[%7" PRIu64 " ms] %s, node %u\n", (uint64_t)(sim_now_ns(nemesis->sim) / NS_PER_MS),
+                counter, n->id);
+    counters_add(nemesis->counters, counter, 1);
+    cluster_crash(n, down_ms * NS_PER_MS);
+}
+
+static void crash_pass(struct compaction_faults *f, const struct nemesis *nemesis, struct sim_node *n)
+{
+    struct sim *sim = nemesis->sim;
+    f->crash_ns = next_due_ns(nemesis);
+    if (sim_random(sim, 4) == 0 && nemesis_all_nodes_up(nemesis))
+        crash(nemesis, n, "compaction_absences", ABSENCE_MIN_MS + sim_random(sim, ABSENCE_SPREAD_MS));
+    else
+        crash(nemesis, n, "compaction_passes_crashed", sim_random(sim, RESTART_MAX_MS));
+}
+
+static bool may_lose_data(const struct nemesis *nemesis, const struct sim_node *n)
+{
+    return (nemesis->faulty_disk == NULL || nemesis->faulty_disk == n) && nemesis->swapped[0] == NULL &&
+           nemesis_all_nodes_up(nemesis) && nemesis_all_replicas_intact(nemesis->cluster);
+}
+
+/* A segment that has been compacted is covered by a durable snapshot, so recovery cannot mistake the loss for
+ * a torn tail. */
+static void truncate_compacted(struct compaction_faults *f, struct nemesis *nemesis, struct sim_node *n,
+                               const struct partition *p)
+{
+    const struct log *log = raft_group_log(partition_group(p));
+    const struct segment *first = log_oldest(log);
+    char path[128];
+    if (first == NULL || first->end.position == 0 ||
+        log_cleaning(log).purged_offset <= first->header.base_offset)
+        return;
+    f->truncation_ns = next_due_ns(nemesis);
+    if (!may_lose_data(nemesis, n))
+        return;
+    snprintf(path, sizeof(path), "/data/groups/%016" PRIx64 "/%020" PRIu64 ".log", partition_group_id(p),
+             first->header.base_index);
+    uint64_t size = sim_random(nemesis->sim, 2) == 0 ? 0 : sim_random(nemesis->sim, first->end.position);
+    nemesis->faulty_disk = n;
+    f->interrupts_copy = sim_random(nemesis->sim, 2) == 0;
+    crash(nemesis, n, "compaction_logs_truncated", sim_random(nemesis->sim, RESTART_MAX_MS));
+    sim_disk_corrupt(n->host, path, size, SIM_TRUNCATED_FILE);
+}
+
+void compaction_faults_step(struct compaction_faults *f, const struct compacted_replicas *replicas,
+                            struct nemesis *nemesis)
+{
+    for (unsigned i = 0; i < nemesis->cluster->count && nemesis->targeted.node == NULL; i++) {
+        struct sim_node *n = &nemesis->cluster->nodes[i];
+        const struct replica_view *view = &replicas->views[i];
+        const struct partition *p = n->has_run ? compacted_replica_of(replicas, n) : NULL;
+        if (p == NULL)
+            continue;
+        if (view->has_copied && f->interrupts_copy) {
+            f->interrupts_copy = false;
+            crash(nemesis, n, "compaction_copies_crashed", sim_random(nemesis->sim, RESTART_MAX_MS));
+        } else if (view->is_cleaning) {
+            if (is_due(nemesis, FAULT_CRASH, f->crash_ns) &&
+                sim_random(nemesis->sim, view->may_be_swapping ? 3 : 30) == 0)
+                crash_pass(f, nemesis, n);
+        } else if (is_due(nemesis, FAULT_TRUNCATE_LOG, f->truncation_ns)) {
+            truncate_compacted(f, nemesis, n, p);
+        }
+    }
+}
