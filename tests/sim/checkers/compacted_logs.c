@@ -66,10 +66,11 @@ bool compacted_range_digest(const struct compacted_range *range, const struct lo
     if (range->target_offset == 0 || entry->kind == LOG_BARRIER || entry->kind == LOG_CHANGE ||
         batch_header_decode(bytes->data, bytes->size, bytes->size, &header) != 0)
         return true;
+    /* A pass replaces all commands of a segment with gaps, including those above the target. */
     if (batch_gap_decode(bytes->data, bytes->size, &gap))
-        return gap.end_offset > range->target_offset;
+        return gap.end_offset > range->target_offset && gap.end_offset > gap.offset;
     if (batch_is_control(&header))
-        return header.base_offset > range->target_offset;
+        return false;
     if (header.base_offset >= range->target_offset)
         return true;
     if (batch_is_marker(&header) && header.base_offset < range->marker_offset)
