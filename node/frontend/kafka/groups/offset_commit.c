@@ -8,7 +8,7 @@
 #include "proto/error.h"
 #include <string.h>
 
-enum { OLDEST_THAT_ADDS_PARTITION = 5 }; /* Of TxnOffsetCommit (KIP-890). */
+enum { OLDEST_WITH_ABORTABLE = 4, OLDEST_THAT_ADDS_PARTITION = 5 }; /* Of TxnOffsetCommit (KIP-890). */
 
 struct commit_call {
     struct group_commit_req req;
@@ -51,6 +51,9 @@ static int16_t commit_error(const struct commit_call *call, int status)
     /* Clients retry this error without looking for another coordinator. */
     if (status == ERR_TRANSACTION_UNVERIFIED)
         return KAFKA_ERR_COORDINATOR_LOAD_IN_PROGRESS;
+    /* A producer survives this error with an abort, whereas INVALID_TXN_STATE is fatal. */
+    if (status == ERR_INVALID_TRANSACTION_STATE && call->request->version >= OLDEST_WITH_ABORTABLE)
+        return KAFKA_ERR_TRANSACTION_ABORTABLE;
     return status != 0 ? kafka_group_error(&call->req.base, status) : call->member.error;
 }
 

@@ -204,7 +204,8 @@ static void test_offsets_take_effect_with_the_commit(void **state)
 {
     (void)state;
     struct producer p = init();
-    assert_int_equal(commit_offset(&p, 4, 5, ""), KAFKA_ERR_INVALID_TXN_STATE);
+    assert_int_equal(commit_offset(&p, 3, 5, ""), KAFKA_ERR_INVALID_TXN_STATE);
+    assert_int_equal(commit_offset(&p, 4, 5, ""), KAFKA_ERR_TRANSACTION_ABORTABLE);
     assert_int_equal(ERROR_OF(ADD_OFFSETS_TO_TXN, 4, PRODUCER_FIELDS "group_id=g", p.id, p.epoch), 0);
     assert_int_equal(commit_offset(&p, 4, 5, "generation_id=3 member_id=gone"), KAFKA_ERR_ILLEGAL_GENERATION);
     assert_int_equal(commit_offset(&p, 4, 5, ""), 0);
