@@ -33,6 +33,8 @@ KAFKA_SETTINGS = {
     # The remaining settings only save time and memory.
     "group.coordinator.append.linger.ms": 0,
     "controller.quorum.append.linger.ms": 0,
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms": 100,
+    "log.cleaner.backoff.ms": 100,
     "log.cleaner.dedupe.buffer.size": 2 << 20,
     "connection.failed.authentication.delay.ms": 0,
 }
@@ -41,8 +43,10 @@ FLOTILLA_SETTINGS = {
     "default-partitions": 1,
     "default-replicas": 1,
     "offsets-partitions": 1,
+    "transaction-state-partitions": 1,
     "group-initial-delay": "0ms",
     "retention-check": "24h",
+    "cleaner-check": "100ms",
     "access-control": "permissive",
     "super-users": "ANONYMOUS",
     "session-lifetime": "1h",

@@ -117,6 +117,11 @@ def _decode_batch(data, origin):
         timestamp = max_timestamp = None
     codec = list(CODECS)[attributes & CODEC_MASK]
     stream = io.BytesIO(_decompress(codec, data[PREFIX.size + HEADER.size:]))
+    if attributes & CONTROL:
+        # The broker chooses a marker's timestamp, and the coordinator epoch in its value.
+        marker = _decode_record(io.BytesIO(_read_varbytes(stream)), base_offset, None) if count else {}
+        return {"offset": base_offset, "producer_epoch": epoch, "sequence": sequence, "attributes": attributes,
+                "marker": marker.get("key"), "headers": [key for key, _ in marker.get("headers", [])]}
     return {"offset": base_offset, "codec": codec, "max_timestamp": max_timestamp, "producer_epoch": epoch,
             "sequence": sequence, "attributes": attributes & ~CODEC_MASK,
             "batch": [_decode_record(io.BytesIO(_read_varbytes(stream)), base_offset, timestamp) for _ in range(count)]}

@@ -24,12 +24,13 @@ METADATA_WRITES = {"CreateTopics", "DeleteTopics", "CreatePartitions", "AlterCon
 IGNORED_FIELDS = {"error_message", "record_errors", "throttle_time_ms", "documentation"}
 # Each broker chooses these numbers itself. Only the sign is compared; negative values mean "none".
 BROKER_CHOSEN_NUMBERS = {"leader_epoch", "producer_id", "port", "log_append_time_ms", "partition_size", "total_bytes",
-                         "usable_bytes"}
+                         "usable_bytes", "coordinator_epoch", "transaction_start_time_ms"}
 BROKER_CHOSEN_TEXTS = {"cluster_id", "log_dir"}
 # The protocol does not define the order of array elements, so arrays are sorted by these fields.
 SORT_FIELDS = ("resource_type", "resource_name", "group_id", "key", "name", "topic", "topic_id", "member_id", "index",
                "partition", "partition_id", "partition_index", "offset", "pattern_type", "principal", "host",
-               "operation", "permission_type", "user", "mechanism", "entity_type", "error_code")
+               "operation", "permission_type", "user", "mechanism", "entity_type", "transactional_id", "first_offset",
+               "current_txn_start_offset", "last_sequence", "error_code")
 MEMBER_ID_SUFFIX = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 
@@ -149,7 +150,7 @@ class Session:
     # ---- synchronization ----
 
     def prepare_broker(self):
-        """Waits until the broker serves topics, consumer groups and producer ids."""
+        """Waits until the broker serves topics, consumer groups, producer ids and transactions."""
         topic = {"name": self.broker.barrier_topic, "num_partitions": 1, "replication_factor": 1}
         wait_until(lambda: self.call("CreateTopics", {"topics": [topic]})["topics"][0]["error_code"] == 0,
                    "topics can be created")
@@ -159,6 +160,11 @@ class Session:
                    "the coordinator has loaded its groups")
         wait_until(lambda: self.call("InitProducerId", {"transactional_id": None})["error_code"] == 0,
                    "producer ids are available")
+        wait_until(lambda: self.call("FindCoordinator", {"key": "t", "key_type": 1}, version=1)["error_code"] == 0,
+                   "transactions have a coordinator")
+        request = {"transactional_id": "t", "transaction_timeout_ms": 1000}
+        wait_until(lambda: self.call("InitProducerId", request)["error_code"] == 0,
+                   "the coordinator has loaded its transactions")
 
     def wait_for_metadata(self):
         """Waits until the broker has applied every earlier metadata change.

@@ -29,7 +29,7 @@ def parse_versions(text):
 
 class Field:
     def __init__(self, spec, common_structs):
-        self.name = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", spec["name"]).lower()
+        self.name = re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "_", spec["name"]).lower()
         self.is_array = spec["type"].startswith("[]")
         self.type = spec["type"].removeprefix("[]")
         self.versions = parse_versions(spec["versions"])

@@ -18,20 +18,21 @@ class Scenario(NamedTuple):
     function: Callable
     since: int
     oldest_and_newest: bool
+    only: tuple
 
     def select_versions(self, versions):
-        versions = [version for version in versions if version >= self.since]
+        versions = [version for version in versions if version >= self.since and version in (self.only or versions)]
         return sorted({*versions[:1], *versions[-1:]}) if self.oldest_and_newest else versions
 
 
 SCENARIOS = collections.defaultdict(list)
 
 
-def scenario(*apis, since=0, oldest_and_newest=False):
-    """Registers a scenario for each version from `since` on, or, if it is expensive, for the first and last only."""
+def scenario(*apis, since=0, oldest_and_newest=False, only=()):
+    """Registers a scenario for each version from `since` on. An expensive one selects the first and last, or `only` some."""
     def register(function):
         for api in apis:
-            SCENARIOS[api].append(Scenario(function, since, oldest_and_newest))
+            SCENARIOS[api].append(Scenario(function, since, oldest_and_newest, only))
         return function
     return register
 

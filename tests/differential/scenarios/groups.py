@@ -2,7 +2,6 @@
 from scenarios.common import INT32_MAX, commit, committed_offsets, create_topic, scenario
 from scenarios.members import (UNUSUAL_GROUP_IDS, Member, begin_rebalance, describe_group, stable_member,
                                subscription)
-from session import wait_until
 
 TRANSACTION_KEY, SHARE_KEY = 1, 2
 
@@ -12,20 +11,17 @@ def find_coordinator(s):
     def request(*keys, **fields):
         return {"key": keys[0] if keys else "", "coordinator_keys": list(keys), **fields}
 
-    def has_coordinator(response):
-        return response.get("coordinators", [response])[0]["error_code"] != 15  # COORDINATOR_NOT_AVAILABLE
-
     s.check("one group", request("a"))
     for label, group_id in UNUSUAL_GROUP_IDS.items():
         s.check(label, request(group_id(s)))
     if s.version >= 1:
-        transaction = request("t", key_type=TRANSACTION_KEY)
-        wait_until(lambda: has_coordinator(s.call("FindCoordinator", transaction)), "Kafka has a transaction log")
-        s.check("transactional id", transaction)
+        s.check("transactional id", request("t", key_type=TRANSACTION_KEY))
+        s.check("empty transactional id", request("", key_type=TRANSACTION_KEY))
         s.check("share group key", request("a", key_type=SHARE_KEY))
         s.check("unknown key type", request("a", key_type=9))
     if s.version >= 4:
         s.check("two groups", request("a", "b"))
+        s.check("two transactional ids", request("a", "b", key_type=TRANSACTION_KEY))
         s.check("group named twice", request("a", "a"))
         s.check("no groups", request())
 
