@@ -47,7 +47,8 @@ holds with_tombstones
 
 flotilla local restart "$away" --dir c >/dev/null
 eventually described "\"leader\": ?$away,.*\"state\": ?\"idle\".*\"horizon_offset\": ?15000" --json
-holds live
+echo k1000= | cat live - >with_last_tombstone # The last record of a log always stays.
+holds with_last_tombstone
 
 # A queue's unsettled messages are not compacted.
 flotilla queue create updates --topic prices >/dev/null

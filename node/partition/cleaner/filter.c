@@ -116,10 +116,12 @@ static enum log_verdict judge_marker(struct filter *f, const struct batch_header
     return LOG_KEEP;
 }
 
-/* An earlier batch that cannot be decoded may hold the record that a tombstone deletes. */
+/* An earlier batch that cannot be decoded may hold the record that a tombstone deletes. The last record below
+ * the target stays, so an idle log does not end in an empty batch, after which kafka-go reads it again. */
 static bool is_expired_tombstone(const struct filter *f, const struct record *r)
 {
-    return r->value == NULL && r->offset < f->options.horizon_offset && f->undecodable_batches == 0;
+    return r->value == NULL && r->offset < f->options.horizon_offset &&
+           r->offset + 1 < f->options.target_offset && f->undecodable_batches == 0;
 }
 
 static bool keeps_record(const struct filter *f, const struct record *r)

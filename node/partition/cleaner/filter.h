@@ -3,7 +3,7 @@
  *
  * - records of aborted transactions, which never supersede another record;
  * - records without a key, and records whose key has a later record below end_offset;
- * - tombstones below the horizon;
+ * - tombstones below the horizon, except at the last offset below the target;
  * - markers below the horizon, once no batch of their transaction remains.
  *
  * A batch that cannot be decoded stays as it is, and so do all tombstones after it. The last batch below the

@@ -147,7 +147,8 @@ static void check_deletion(struct key_history *h, const struct key_response *res
 
 static void verify_served(struct key_history *h, const struct key_response *response, struct keyed_record *r)
 {
-    if (response->scan->is_final && (r->is_aborted || is_tombstone(r) || is_superseded(r, response)))
+    bool is_expired = is_tombstone(r) && r->offset + 1 < h->end_offset; /* The log's last record stays. */
+    if (response->scan->is_final && (r->is_aborted || is_expired || is_superseded(r, response)))
         history_fail(h->history, "node %d still has " RECORD_FORMAT " after its last pass", response->node,
                      RECORD_ARGUMENTS(r));
     if (r->is_aborted)

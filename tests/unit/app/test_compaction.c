@@ -19,6 +19,7 @@ static struct local_nodes cluster;
 static uint64_t group_id;
 static uint32_t model[KEYS]; /* The latest value of each key. */
 static uint32_t last_value;
+static bool ends_in_tombstone; /* The last record of the log always stays. */
 
 #define WAIT_UNTIL(condition)                                                                                \
     for (unsigned waited_ms = 0; !(condition); waited_ms++) {                                                \
@@ -171,6 +172,7 @@ static void write_keys(uint32_t from, uint32_t to, bool deletes)
         const struct batch_options options = {.producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
         assert_int_equal(batch_builder_finish(&builder, &options, &batch), 0);
         produce_batch(&batch);
+        ends_in_tombstone = deletes;
         bytes_close(&batch);
         batch_builder_close(&builder);
     }
@@ -252,7 +254,7 @@ static void assert_converges(void)
         struct contents contents = read_replica(node);
         assert_memory_equal(contents.table, model, sizeof model);
         assert_int_equal(contents.values, live_keys);
-        assert_int_equal(contents.tombstones, 0);
+        assert_int_equal(contents.tombstones, ends_in_tombstone);
     }
 }
 

@@ -251,7 +251,7 @@ static void assert_present(const struct test_log *log, const char *expected)
 static bool model_keeps_record(const struct test_log *log, int64_t offset, int64_t target, int64_t horizon)
 {
     const struct written *w = &log->written[offset];
-    if (w->is_aborted || w->key == NO_KEY || (w->is_tombstone && offset < horizon))
+    if (w->is_aborted || w->key == NO_KEY || (w->is_tombstone && offset < horizon && offset != target - 1))
         return false;
     for (const struct written *later = w + 1; later < log->written + target; later++)
         if (!later->is_marker && !later->is_aborted && later->key == w->key)
@@ -329,15 +329,30 @@ static void test_filter_with_any_map_size_matches_model(void **state)
     assert_true(extra_passes > 0);
 }
 
-static void test_tombstone_stays_until_horizon_and_last_batch_stays_empty(void **state)
+static void test_tombstone_stays_until_horizon_and_later_record(void **state)
 {
     (void)state;
     struct test_log *log = log_create();
     add_record(log, 1, false, NO_PRODUCER);
     add_record(log, 1, true, NO_PRODUCER);
+    add_record(log, 2, true, NO_PRODUCER);
+    clean(log, 3, 0, LARGE_MAP);
+    assert_present(log, ".xx");
+    clean(log, 3, 3, LARGE_MAP);
+    assert_present(log, "..x");
+    add_record(log, 3, false, NO_PRODUCER);
+    clean(log, 4, 3, LARGE_MAP);
+    assert_present(log, "...x");
+    log_destroy(log);
+}
+
+static void test_last_batch_without_keys_stays_empty(void **state)
+{
+    (void)state;
+    struct test_log *log = log_create();
+    add_record(log, NO_KEY, false, NO_PRODUCER);
+    add_record(log, NO_KEY, false, NO_PRODUCER);
     clean(log, 2, 0, LARGE_MAP);
-    assert_present(log, ".x");
-    clean(log, 2, 2, LARGE_MAP);
     assert_present(log, "..");
     assert_int_equal(log->batches.size, BATCH_HEADER_SIZE);
     add_record(log, 2, false, NO_PRODUCER);
@@ -427,7 +442,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_filter_with_any_map_size_matches_model),
-        cmocka_unit_test(test_tombstone_stays_until_horizon_and_last_batch_stays_empty),
+        cmocka_unit_test(test_tombstone_stays_until_horizon_and_later_record),
+        cmocka_unit_test(test_last_batch_without_keys_stays_empty),
         cmocka_unit_test(test_marker_below_horizon_stays_while_its_transaction_has_records),
         cmocka_unit_test(test_undecodable_batch_stays_and_supersedes_nothing),
         cmocka_unit_test(test_key_map_grows_with_its_keys_within_limit),
