@@ -30,13 +30,18 @@ class Cluster:
         self.environment = dict(os.environ, PATH=os.path.abspath(build) + ":" + os.environ["PATH"],
                                 COMPAT_CLUSTER=os.path.join(self.directory, "c"), **variables)
         # Some scenarios write records with old timestamps, which retention would delete before they are read.
-        self.local("start", "--nodes", "3", "--node-option", "--retention-check=" + retention_check, *options)
+        self.local("start", "--nodes", "3", "--node-option", "--retention-check=" + retention_check,
+                   "--node-option", "--cleaner-check=200ms", *options)
         evaluated = subprocess.check_output(["sh", "-c", self.local("env") + "env -0"], env=self.environment, text=True)
         self.environment = dict(variable.split("=", 1) for variable in evaluated.split("\0")[:-1])
 
     def local(self, command, *more):
         return subprocess.run(["flotilla", "local", command, *more, "--dir", os.path.join(self.directory, "c")],
                               env=self.environment, check=True, stdout=subprocess.PIPE, text=True).stdout
+
+    def flotilla(self, *words, **options):
+        return subprocess.run(["flotilla", *words], env=self.environment, check=True, stdout=subprocess.PIPE, text=True,
+                              **options).stdout
 
     def destroy(self):
         self.local("destroy")

@@ -1,6 +1,7 @@
 """Installs clients from their package registries into build/compat.
 
 An installer is a function without arguments. It returns the installed version, or raises NotInstalled."""
+import glob
 import os
 import re
 import shutil
@@ -71,13 +72,13 @@ def maven(project, directory, artifact):
     return install
 
 
-def javac(install_jars, source, jars, classes):
-    """Returns an installer that runs `install_jars`, and compiles `source` into the directory `classes`."""
+def javac(install_jars, sources, jars, classes):
+    """Returns an installer that runs `install_jars`, and compiles the files that match `sources` into the directory `classes`."""
     def install():
         version = install_jars()
         needs("javac", "default-jdk-headless")
         shell(["javac", "-parameters", "-proc:none", "-cp", os.path.join(CACHE, "java", jars, "*"),
-               "-d", os.path.join(CACHE, "java", classes), os.path.join(HERE, source)])
+               "-d", os.path.join(CACHE, "java", classes), *glob.glob(os.path.join(HERE, sources))])
         return version
     return install
 

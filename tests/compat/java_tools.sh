@@ -141,7 +141,7 @@ remove() {
 }
 
 if [ $# -gt 0 ]; then
-    b+=(--command-config "$COMPAT_SECURITY/java.properties")
+    [ -z "${COMPAT_SECURITY:-}" ] || b+=(--command-config "$COMPAT_SECURITY/java.properties")
     java=(java -Xmx256m -cp "$COMPAT_JARS/*")
     case $1 in
     produce) seq -f 'v-%g' 0 9 | "${java[@]}" org.apache.kafka.tools.ConsoleProducer "${b[@]}" --topic "$2" --sync ;;

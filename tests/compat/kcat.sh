@@ -59,7 +59,7 @@ out_of_range() {
 }
 
 if [ $# -gt 0 ]; then
-    b+=(-F "$COMPAT_SECURITY/librdkafka.properties")
+    [ -z "${COMPAT_SECURITY:-}" ] || b+=(-F "$COMPAT_SECURITY/librdkafka.properties")
     case $1 in
     produce) seq -f 'v-%g' 0 9 | produce "$2" ;;
     stream)

@@ -114,7 +114,7 @@ class Process(contextlib.AbstractContextManager):
         return {line.split(" ", 1)[1] for line in self.lines if line.startswith(word + " ")}
 
     def messages(self):
-        return " ".join(line.strip() for line in self.lines if not re.match(r"acked |received |\s+at |SLF4J|Picked up", line))[-1500:]
+        return " ".join(line.strip() for line in self.lines if not re.match(r"acked |received |copied$|\s+at |SLF4J|Picked up", line))[-1500:]
 
     def wait_until(self, condition, what):
         def describe():

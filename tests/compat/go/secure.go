@@ -69,6 +69,12 @@ func consume(c client, topic, group string, stopped func() bool) error {
 }
 
 func runCommand(c client, command string, arguments []string) error {
+	switch command {
+	case "transact":
+		return c.(transactor).transact(arguments[0])
+	case "copy":
+		return c.(transactor).copy(arguments[0], arguments[1], arguments[2])
+	}
 	var stop atomic.Bool
 	go func() {
 		io.Copy(io.Discard, os.Stdin)

@@ -365,7 +365,8 @@ public class Client {
     }
 
     static void runCommand(String[] arguments) throws Exception {
-        SECURITY.load(new FileReader(System.getenv("COMPAT_SECURITY") + "/java.properties"));
+        if (System.getenv("COMPAT_SECURITY") != null)
+            SECURITY.load(new FileReader(System.getenv("COMPAT_SECURITY") + "/java.properties"));
         AtomicBoolean stop = new AtomicBoolean();
         CompletableFuture.runAsync(() -> stop.set(!new Scanner(System.in).hasNext()));
         String name = arguments[1];
