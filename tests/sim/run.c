@@ -33,10 +33,11 @@ enum {
 
 static const sabotage_mask QUEUE_SABOTAGES =
     2 * SABOTAGE_BIT(SABOTAGE_PUBLISH_REPEATED) - SABOTAGE_BIT(SABOTAGE_LEASE_UNCOMMITTED);
-static const sabotage_mask TRANSACTION_SABOTAGES =
-    2 * SABOTAGE_BIT(SABOTAGE_PENDING_OFFSET_VISIBLE) - SABOTAGE_BIT(SABOTAGE_BATCH_UNVERIFIED);
 static const sabotage_mask COMPACTION_SABOTAGES =
     2 * SABOTAGE_BIT(SABOTAGE_TOMBSTONE_REMOVED_EARLY) - SABOTAGE_BIT(SABOTAGE_HORIZON_BY_TIME);
+static const sabotage_mask TRANSACTION_SABOTAGES = 2 * SABOTAGE_BIT(SABOTAGE_PENDING_OFFSET_VISIBLE) -
+                                                   SABOTAGE_BIT(SABOTAGE_BATCH_UNVERIFIED) +
+                                                   SABOTAGE_BIT(SABOTAGE_ABORTED_QUEUED);
 
 struct run {
     const struct run_options *options;
@@ -260,7 +261,7 @@ static void set_up(struct run *r, struct run_result *result)
         r->checks.queue_bytes = 1024 * 1024;
     }
     if (has_transactions(r->options))
-        r->transactions = txn_workload_create(&r->cluster, &r->workload);
+        r->transactions = txn_workload_create(&r->cluster, &r->workload, r->queues == NULL);
     if (has_compaction(r->options))
         r->compaction = compaction_workload_create(&r->cluster, &r->workload);
 }

@@ -130,6 +130,16 @@ void txn_history_read(struct txn_history *h, struct txn_record *r, enum txn_outc
         check_output(h, r);
 }
 
+void txn_history_queued(struct txn_history *h, unsigned partition, const struct record *record)
+{
+    struct txn_record *r = txn_history_fetched(h, partition, record);
+    if (r == NULL)
+        return;
+    observe(h, r->txn, TXN_COMMITTED, "an attached queue");
+    r->is_queued = true;
+    counters_add(h->history->counters, "txn_records_queued", 1);
+}
+
 void txn_history_offsets_fetched(struct txn_history *h, const int64_t offsets[TXN_INPUTS],
                                  const int64_t numbers[TXN_INPUTS], int64_t floor)
 {
@@ -149,15 +159,36 @@ void txn_history_offsets_fetched(struct txn_history *h, const int64_t offsets[TX
 
 /* ---- the end of a run ---- */
 
-const struct txn_record *txn_history_unprocessed(const struct txn_history *h)
+static const struct txn_record *find_committed_input(const struct txn_history *h,
+                                                     bool (*matches)(const struct txn_record *r))
 {
     for (uint32_t i = 0; i < h->count; i++) {
         const struct txn *t = h->txns[i];
         for (const struct txn_record *r = t->records; r < t->records + t->record_count; r++)
-            if (r->partition < TXN_INPUTS && r->outcomes == TXN_COMMITTED && r->output == NULL)
+            if (r->partition < TXN_INPUTS && r->outcomes == TXN_COMMITTED && matches(r))
                 return r;
     }
     return NULL;
+}
+
+static bool is_unprocessed(const struct txn_record *r)
+{
+    return r->output == NULL;
+}
+
+static bool is_unqueued(const struct txn_record *r)
+{
+    return !r->is_queued;
+}
+
+const struct txn_record *txn_history_unprocessed(const struct txn_history *h)
+{
+    return find_committed_input(h, is_unprocessed);
+}
+
+const struct txn_record *txn_history_unqueued(const struct txn_history *h)
+{
+    return find_committed_input(h, is_unqueued);
 }
 
 static void check_complete(struct txn_history *h, const struct txn *t)

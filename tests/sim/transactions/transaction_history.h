@@ -6,6 +6,7 @@
  *   never learned that outcome. An acknowledged commit is read completely.
  * - A record is stored at one offset at most, which is the acknowledged one.
  * - A stable offset fetch returns the offsets of one transaction, and none older than a known commit.
+ * - An attached queue delivers every committed input, and no other record.
  * - The processor emits exactly one committed output for each committed input.
  *
  * In version 1 of the protocol, a delayed EndTxn can end a later transaction of the same epoch (KAFKA-17754).
@@ -42,6 +43,7 @@ struct txn_record {
     size_t size;               /* Of the value. */
     int64_t offset;            /* -1 until the record is acknowledged or read. */
     unsigned outcomes;         /* As seen by read_committed readers. */
+    bool is_queued;            /* The attached queue has delivered it. */
     struct txn_record *input;  /* The record from which the processor has derived this one, or NULL. */
     struct txn_record *output; /* The committed record that was derived from this one, or NULL. */
 };
@@ -89,6 +91,8 @@ struct txn_record *txn_history_fetched(struct txn_history *h, unsigned partition
                                        const struct record *record);
 /* Checks that a read_committed reader has delivered the record, or has skipped it as aborted. */
 void txn_history_read(struct txn_history *h, struct txn_record *r, enum txn_outcome outcome);
+/* Checks a record that the attached queue has delivered. */
+void txn_history_queued(struct txn_history *h, unsigned partition, const struct record *record);
 /* Checks the result of a stable offset fetch. `numbers` are the transactions that the offsets name, or -1.
  * `floor` is `offsets_floor` at the time of the request. */
 void txn_history_offsets_fetched(struct txn_history *h, const int64_t offsets[TXN_INPUTS],
@@ -98,6 +102,8 @@ void txn_history_offsets_fetched(struct txn_history *h, const int64_t offsets[TX
 
 /* Returns a committed input that has no committed output yet, or NULL. */
 const struct txn_record *txn_history_unprocessed(const struct txn_history *h);
+/* Returns a committed input that the attached queue has not delivered yet, or NULL. */
+const struct txn_record *txn_history_unqueued(const struct txn_history *h);
 /* Verifies that no committed record is missing. Call it after a read_committed reader has read all
  * partitions to their ends. */
 void txn_history_check_complete(struct txn_history *h);

@@ -5,6 +5,7 @@
 #include "proto/util/units.h"
 #include "tests/sim/faults/nemesis_internal.h"
 #include "tests/sim/transactions/application.h"
+#include "tests/sim/transactions/queue_reader.h"
 #include "tests/sim/transactions/replicas.h"
 #include <inttypes.h>
 
@@ -41,7 +42,7 @@ struct txn_workload {
     struct txn_replicas replicas;
     struct slot slots[SLOTS];
     unsigned topics_created;
-    bool is_creating;
+    bool is_creating, has_queue;
     bool is_running, is_draining;
     uint64_t instance_fault_ns, marker_ns, coordinator_fault_ns; /* Times of the next faults. */
 };
@@ -56,10 +57,12 @@ static uint64_t now_ns(const struct txn_workload *w)
     return sim_now_ns(w->workload->sim);
 }
 
-struct txn_workload *txn_workload_create(struct sim_cluster *cluster, struct workload *workload)
+struct txn_workload *txn_workload_create(struct sim_cluster *cluster, struct workload *workload,
+                                         bool has_queue)
 {
     struct txn_workload *w = memory_zalloc(sizeof(*w));
     w->workload = workload;
+    w->has_queue = has_queue;
     w->replicas = (struct txn_replicas){.cluster = cluster, .history = workload->history};
     txn_history_init(&w->history, workload->history);
     /* Large values fill segments and cause snapshots. */
@@ -211,6 +214,8 @@ void txn_workload_start(struct txn_workload *w)
         return;
     w->is_running = true;
     w->coordinator_fault_ns = now_ns(w) + draw(w, COORDINATOR_FAULT_GAP_MAX_MS * NS_PER_MS);
+    if (w->has_queue)
+        txn_queue_reader_start(w->workload, &w->history);
 }
 
 void txn_workload_step(struct txn_workload *w)
@@ -266,9 +271,12 @@ bool txn_workload_is_settled(struct txn_workload *w, char *why, size_t why_size)
         if (!slot_is_settled(w, s, why, why_size))
             return false;
     const struct txn_record *input = txn_history_unprocessed(&w->history);
+    const char *problem = input != NULL ? "has no output" : "was not delivered by the attached queue";
+    if (input == NULL && w->has_queue)
+        input = txn_history_unqueued(&w->history);
     if (input != NULL)
-        snprintf(why, why_size, "the input at offset %" PRId64 " of %s/%d has no output", input->offset,
-                 txn_topic_names[TXN_INPUT_TOPIC], txn_partitions[input->partition].index);
+        snprintf(why, why_size, "the input at offset %" PRId64 " of %s/%d %s", input->offset,
+                 txn_topic_names[TXN_INPUT_TOPIC], txn_partitions[input->partition].index, problem);
     return input == NULL;
 }
 

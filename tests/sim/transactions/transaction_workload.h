@@ -8,8 +8,10 @@
 
 struct txn_workload;
 
-/* All other functions accept NULL, which stands for a run without transactions. */
-struct txn_workload *txn_workload_create(struct sim_cluster *cluster, struct workload *workload);
+/* All other functions accept NULL, which stands for a run without transactions. `has_queue` attaches a
+ * queue to the inputs, which the checkers of a queue workload would not accept. */
+struct txn_workload *txn_workload_create(struct sim_cluster *cluster, struct workload *workload,
+                                         bool has_queue);
 /* Continues to create the topics before the faults. Returns true once they exist. */
 bool txn_workload_set_up(struct txn_workload *w);
 void txn_workload_start(struct txn_workload *w);

@@ -1,0 +1,113 @@
+#include "tests/sim/transactions/queue_reader.h"
+#include "client/core/queues/lease_buffer.h"
+#include "node/base/memory.h"
+#include "proto/client_queues.pb-c.h"
+#include "proto/error.h"
+#include "proto/util/units.h"
+
+#define QUEUE      "qtxn"
+#define TEXT(text) ((char *)(uintptr_t)(text))
+
+enum { DELAY_MAX_MS = 2000, RETRY_MS = 100, CALL_MS = 8000, OPEN_MS = 600000 };
+
+struct queue_reader {
+    struct workload *workload;
+    struct txn_history *history;
+    struct sim_client *client;
+    struct env_timer timer;
+    bool has_priorities;
+    struct lease_buffer *leases; /* NULL while the queue is being created. */
+    struct core_receiver *receiver;
+    bool is_woken;
+};
+
+static uint64_t now_ns(void *reader)
+{
+    return env_now_ns(((struct queue_reader *)reader)->client->env);
+}
+
+static void wake(void *reader)
+{
+    struct queue_reader *r = reader;
+    r->is_woken = true;
+    client_wake(r->client);
+}
+
+static void on_timer(struct env_timer *timer);
+
+static void on_created(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied)
+{
+    struct queue_reader *r = data;
+    (void)header, (void)size, (void)maybe_applied;
+    if (status != 0) {
+        env_timer_start(r->client->env, &r->timer, RETRY_MS * NS_PER_MS, on_timer);
+        return;
+    }
+    r->leases = lease_buffer_create(QUEUE, &r->client->settings, &(struct queue_hooks){r, wake, now_ns});
+    client_advance(r->client);
+    r->receiver = core_receiver_create(r->client->core, &r->client->settings, r->leases, OPEN_MS * NS_PER_MS);
+    client_wake(r->client);
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    struct queue_reader *r = container_of(timer, struct queue_reader, timer);
+    const char *const settings[][2] = {{"topic", txn_topic_names[TXN_INPUT_TOPIC]},
+                                       {"start", "earliest"},
+                                       {"max-attempts", "none"},
+                                       {"priorities", r->has_priorities ? "3" : "1"},
+                                       {"default-priority", r->has_priorities ? "1" : "0"}};
+    enum { SETTINGS = sizeof(settings) / sizeof(settings[0]) };
+    Flotilla__Queues__Setting all[SETTINGS], *list[SETTINGS];
+    for (size_t i = 0; i < SETTINGS; i++) {
+        flotilla__queues__setting__init(list[i] = &all[i]);
+        all[i].name = TEXT(settings[i][0]);
+        all[i].value = TEXT(settings[i][1]);
+    }
+    Flotilla__Queues__ChangeRequest m = FLOTILLA__QUEUES__CHANGE_REQUEST__INIT;
+    m.action = FLOTILLA__QUEUES__ACTION__CREATE_QUEUE;
+    m.vhost = TEXT(VHOST_DEFAULT);
+    m.name = TEXT(QUEUE);
+    m.timeout_ms = CALL_MS;
+    m.settings = list;
+    m.n_settings = SETTINGS;
+    client_call(r->workload->admin, &(struct client_call){.target = CORE_ANY,
+                                                          .type = FRAME_QUEUE_CHANGE,
+                                                          .timeout_ns = CALL_MS * NS_PER_MS,
+                                                          .message = &m.base,
+                                                          .cb = on_created,
+                                                          .data = r});
+}
+
+static void on_iteration_end(void *data)
+{
+    struct queue_reader *r = data;
+    char text[CORE_MESSAGE_SIZE];
+    const struct flotilla_message *m;
+    int status;
+    if (r->leases == NULL)
+        return;
+    while ((status = lease_buffer_take(r->leases, 0, &m, text)) == 0) {
+        txn_history_queued(
+            r->history, m->partition,
+            &(struct record){.offset = m->offset, .value = m->body, .value_size = m->body_size});
+        (void)lease_buffer_settle(m, OUTCOME_DONE, FLOTILLA_QUEUE_DEFAULT, NULL); /* Or it is sent again. */
+    }
+    if (status != ERR_TIMED_OUT)
+        history_fail(r->history->history, "the receiver of the attached queue has ended: %s", text);
+    if (r->is_woken) {
+        r->is_woken = false;
+        core_receiver_wake(r->receiver);
+    }
+}
+
+void txn_queue_reader_start(struct workload *workload, struct txn_history *history)
+{
+    struct queue_reader *r = memory_zalloc(sizeof(*r));
+    r->workload = workload;
+    r->history = history;
+    r->has_priorities = sim_random(workload->sim, 2) == 0;
+    r->client = workload_create_client(workload, workload->admin_host, NULL, ACCOUNT_APPLICATION);
+    client_add_user(r->client, on_iteration_end, r);
+    env_timer_start(r->client->env, &r->timer, sim_random(workload->sim, DELAY_MAX_MS) * NS_PER_MS, on_timer);
+}
