@@ -6,12 +6,9 @@
 #include "tests/torture/torture.h"
 #include <fcntl.h>
 #include <inttypes.h>
-#include <signal.h>
-#include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 enum { CREATE_TIMEOUT_MS = 60000, FEED_INTERVAL_MS = 5, LINE_SIZE = 1024 };
@@ -26,7 +23,7 @@ static bool feed_record(struct kafka_client *client, uint64_t number)
     source->message(source->data, number, &key, &key_size, &value, &value_size, scratch, sizeof(scratch));
     snprintf(line, sizeof(line), "%" PRIu64 " %.*s %.*s\n", number, (int)key_size, (const char *)key,
              (int)value_size, (const char *)value);
-    return send(client->socket, line, strlen(line), MSG_NOSIGNAL) == (ssize_t)strlen(line);
+    return send(client->driver.socket, line, strlen(line), MSG_NOSIGNAL) == (ssize_t)strlen(line);
 }
 
 static void *feeder_main(void *argument)
@@ -50,7 +47,7 @@ static void *feeder_main(void *argument)
 static void *listener_main(void *argument)
 {
     struct kafka_client *client = argument;
-    FILE *events = fdopen(fcntl(client->socket, F_DUPFD_CLOEXEC, 0), "r");
+    FILE *events = fdopen(fcntl(client->driver.socket, F_DUPFD_CLOEXEC, 0), "r");
     char *line = NULL;
     size_t capacity = 0;
     ssize_t size;
@@ -70,53 +67,6 @@ static void *listener_main(void *argument)
     return NULL;
 }
 
-static void format_bootstrap(const struct local_cluster *cluster, char *out, size_t size)
-{
-    size_t used = 0;
-    for (unsigned i = 0; i < cluster->count && used < size; i++) {
-        used += (size_t)snprintf(out + used, size - used, "%s%s:%u", i > 0 ? "," : "", cluster->nodes[i].host,
-                                 cluster->nodes[i].kafka_port);
-    }
-}
-
-/* The driver inherits this process's network namespace, which is the clients' host. If this process dies, the
- * driver reaches the end of its input and exits. */
-static void spawn_driver(struct kafka_client *client, const struct local_cluster *cluster,
-                         const struct cli_profile *user)
-{
-    const char *arguments[KAFKA_COMMAND_MAX + 6] = {NULL};
-    char bootstrap[256];
-    size_t count = 0;
-    format_bootstrap(cluster, bootstrap, sizeof(bootstrap));
-    for (; client->command[count] != NULL; count++) {
-        arguments[count] = client->command[count];
-    }
-    arguments[count++] = bootstrap;
-    arguments[count++] = client->name;
-    arguments[count++] = client->name;
-    if (cluster->secure) {
-        arguments[count++] = user->ca_file;
-        arguments[count++] = user->user;
-        arguments[count++] = user->password_file;
-    }
-
-    int ends[2];
-    posix_spawn_file_actions_t actions;
-    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends), 0);
-    posix_spawn_file_actions_init(&actions);
-    posix_spawn_file_actions_adddup2(&actions, ends[1], STDIN_FILENO);
-    posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO);
-    posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, client->log_path, O_WRONLY | O_CREAT, 0644);
-    int error = posix_spawnp(&client->pid, arguments[0], &actions, NULL, (char *const *)(uintptr_t)arguments,
-                             environ);
-    posix_spawn_file_actions_destroy(&actions);
-    close(ends[1]);
-    client->socket = ends[0];
-    if (error != 0) {
-        fail_msg("cannot start %s: %s", arguments[0], strerror(error));
-    }
-}
-
 void kafka_client_start(struct kafka_client *client, struct scenario *scenario,
                         const struct scenario_options *options)
 {
@@ -133,7 +83,11 @@ void kafka_client_start(struct kafka_client *client, struct scenario *scenario,
     kafka_verifier_init(&client->verifier, demo_orders, options->count);
     snprintf(client->log_path, sizeof(client->log_path), "%s/%s.log", scenario->cluster.directory,
              client->name);
-    spawn_driver(client, &scenario->cluster, &user);
+    int status = driver_start(&client->driver, client->command, &scenario->cluster, client->name,
+                              client->name, &user, client->log_path);
+    if (status != 0) {
+        fail_msg("cannot start %s: %s", client->command[0], strerror(status));
+    }
     client->is_feeding = true;
     assert_int_equal(pthread_create(&client->listener, NULL, listener_main, client), 0);
     assert_int_equal(pthread_create(&client->feeder, NULL, feeder_main, client), 0);
@@ -148,11 +102,10 @@ void kafka_client_stop(struct kafka_client *client)
 {
     client->load_ends = true;
     client->is_stopping = true;
-    kill(client->pid, SIGKILL);
-    waitpid(client->pid, NULL, 0);
+    driver_kill(&client->driver);
     pthread_join(client->feeder, NULL);
     pthread_join(client->listener, NULL);
-    close(client->socket);
+    close(client->driver.socket);
 }
 
 void kafka_client_close(struct kafka_client *client)

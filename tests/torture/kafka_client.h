@@ -4,22 +4,22 @@
 #define TESTS_TORTURE_KAFKA_CLIENT_H
 
 #include "tests/cluster/support/harness.h"
+#include "tests/torture/driver.h"
 #include "tests/torture/kafka_verifier.h"
 
-enum { KAFKA_PARTITIONS = 24, KAFKA_RATE = 1000 /* Records per second. */, KAFKA_COMMAND_MAX = 8 };
+enum { KAFKA_PARTITIONS = 24, KAFKA_RATE = 1000 /* Records per second. */ };
 
 struct kafka_client {
     /* Set before kafka_client_start. */
     const char *name; /* Name of the client, its topic, its consumer group and its user. */
-    const char *command[KAFKA_COMMAND_MAX]; /* NULL-terminated driver command, without its arguments. */
+    const char *command[DRIVER_COMMAND_MAX]; /* NULL-terminated driver command, without its arguments. */
     /* Read-only. */
     struct kafka_verifier verifier;
     _Atomic uint64_t sent;
     _Atomic bool is_feeding;
     /* Private. */
     char log_path[4200];
-    pid_t pid;
-    int socket;
+    struct driver driver;
     pthread_t feeder, listener;
     _Atomic bool load_ends, is_stopping;
 };

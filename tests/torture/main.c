@@ -1,7 +1,7 @@
 /* The torture test. It injects up to three concurrent random faults into three real nodes under load from
  * libflotilla and real Kafka clients. It then checks that every acknowledged record was consumed, that
  * committed offsets never decreased, that no client paused for too long, and that all files are intact.
- * An AMQP client uses queues meanwhile (queues.h).
+ * An AMQP client uses queues meanwhile (queues.h), and transactional producers move money (bank/bank.h).
  *
  *     torture [--java CLASSPATH] [--open] MINUTES [SEED]
  *
@@ -15,6 +15,7 @@
  * exactly reproducible. */
 #include "tests/torture/torture.h"
 
+#include "tests/torture/bank/bank.h"
 #include "tests/torture/queues.h"
 #include <inttypes.h>
 #include <sched.h>
@@ -202,6 +203,7 @@ static void choose_kafka_clients(struct torture *t)
 static void begin(struct torture *t)
 {
     const char *const options[] = {"--entry-memory-bytes=1MiB", "--allow-fault-injection=true",
+                                   "--cleaner-check=500ms",
                                    is_open ? "--access-control=off" : "--session-lifetime=10s"};
     char segment_bytes[24]; /* Scaled so that short and long runs create equally many segments. */
     snprintf(segment_bytes, sizeof(segment_bytes), "%u", minutes * 65536);
@@ -236,9 +238,11 @@ static void test_cluster_loses_no_record_under_random_faults(void **state)
     /* Static, because threads still use them after a failed assertion. */
     static struct torture t;
     static struct queues queues;
+    static struct bank bank;
     struct deck deck = {.left = 0};
     begin(&t);
     queues_start(&queues, t.scenario, minutes);
+    bank_start(&bank, t.scenario, minutes);
     while (cli_now_ns() - t.began_ns < (uint64_t)minutes * 60 * 1000000000u) {
         play_round(&t, &deck);
         if (random_below(&t, 3) == 0) {
@@ -246,6 +250,7 @@ static void test_cluster_loses_no_record_under_random_faults(void **state)
             /* Check for progress now, because the next outage would hide a stalled client. */
             monitor_wait_progress(&t.monitor);
             queues_wait_progress(&queues);
+            bank_wait_progress(&bank);
         }
     }
     log_event(&t, "all faults have ended");
@@ -253,6 +258,7 @@ static void test_cluster_loses_no_record_under_random_faults(void **state)
         print_message("%6u x %s\n", deck.played[i], faults[i]->name);
     }
     scenario_wait_settled(t.scenario);
+    bank_verify(&bank);
     queues_verify(&queues);
     clients_verify(&t);
     disks_scrub(&t);

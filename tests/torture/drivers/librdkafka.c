@@ -1,8 +1,9 @@
 /* The torture test's driver for librdkafka. tests/torture/kafka_verifier.h defines its arguments, input and
  * output. Each event is one call of printf, so lines from different threads do not mix. */
+#include "tests/torture/drivers/common.h"
+
 #include <endian.h>
 #include <inttypes.h>
-#include <librdkafka/rdkafka.h>
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -11,39 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { POLL_MS = 100, COMMIT_INTERVAL_MS = 100, LINE_SIZE = 1024 };
-
-struct target {
-    const char *bootstrap;
-    const char *ca_file, *user; /* NULL for an open cluster. */
-    char password[LINE_SIZE];
-};
-
-static _Noreturn void die(const char *what, const char *why)
-{
-    printf("error %s: %s\n", what, why);
-    fflush(stdout);
-    _exit(1);
-}
-
-/* librdkafka also reports an authentication error if the connection breaks during a login. The reason then
- * contains one of the library's own errors, whose texts begin with "Local:". */
-static bool is_fatal(int error, const char *reason)
-{
-    return error == RD_KAFKA_RESP_ERR__FATAL || error == RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED ||
-           error == RD_KAFKA_RESP_ERR_GROUP_AUTHORIZATION_FAILED ||
-           error == RD_KAFKA_RESP_ERR_CLUSTER_AUTHORIZATION_FAILED ||
-           (error == RD_KAFKA_RESP_ERR__AUTHENTICATION && strstr(reason, "Local:") == NULL);
-}
-
-static void error_cb(rd_kafka_t *client, int error, const char *reason, void *data)
-{
-    (void)data;
-    if (is_fatal(error, reason)) {
-        die(rd_kafka_name(client), reason);
-    }
-    fprintf(stderr, "%s: %s\n", rd_kafka_name(client), reason);
-}
+enum { POLL_MS = 100, COMMIT_INTERVAL_MS = 100 };
 
 static void delivery_cb(rd_kafka_t *producer, const rd_kafka_message_t *message, void *data)
 {
@@ -55,37 +24,6 @@ static void delivery_cb(rd_kafka_t *producer, const rd_kafka_message_t *message,
     } else {
         printf("ack %" PRId32 " %" PRId64 " %" PRIuPTR "\n", message->partition, message->offset, number);
     }
-}
-
-static void configure(rd_kafka_conf_t *conf, const char *name, const char *value)
-{
-    char error[256];
-    if (rd_kafka_conf_set(conf, name, value, error, sizeof(error)) != RD_KAFKA_CONF_OK) {
-        die(name, error);
-    }
-}
-
-/* Takes ownership of `conf`. */
-static rd_kafka_t *create_client(rd_kafka_type_t type, rd_kafka_conf_t *conf, const struct target *target)
-{
-    char error[256];
-    configure(conf, "bootstrap.servers", target->bootstrap);
-    if (target->user != NULL) {
-        configure(conf, "security.protocol", "SASL_SSL");
-        configure(conf, "ssl.ca.location", target->ca_file);
-        configure(conf, "sasl.mechanism", "SCRAM-SHA-256");
-        configure(conf, "sasl.username", target->user);
-        configure(conf, "sasl.password", target->password);
-    }
-    /* Use the Java client's default. With librdkafka's default of 10 s, the backoff would dominate the
-     * measured pauses. */
-    configure(conf, "reconnect.backoff.max.ms", "1000");
-    rd_kafka_conf_set_error_cb(conf, error_cb);
-    rd_kafka_t *client = rd_kafka_new(type, conf, error, sizeof(error));
-    if (client == NULL) {
-        die("cannot create a client", error);
-    }
-    return client;
 }
 
 /* ---- consumer ---- */
@@ -227,28 +165,13 @@ static void produce(rd_kafka_t *producer, const char *topic, char *line)
     }
 }
 
-static void read_password(struct target *target, const char *path)
-{
-    FILE *file = fopen(path, "re");
-    if (file == NULL || fgets(target->password, sizeof(target->password), file) == NULL) {
-        die("cannot read", path);
-    }
-    fclose(file);
-    target->password[strcspn(target->password, "\n")] = 0;
-}
-
 int main(int argc, char **argv)
 {
     if (argc != 4 && argc != 7) {
         fprintf(stderr, "usage: torture_librdkafka BOOTSTRAP TOPIC GROUP [CA_FILE USER PASSWORD_FILE]\n");
         return 2;
     }
-    struct target target = {.bootstrap = argv[1]};
-    if (argc == 7) {
-        target.ca_file = argv[4];
-        target.user = argv[5];
-        read_password(&target, argv[6]);
-    }
+    struct target target = parse_target(argv[1], argv + 4);
     rd_kafka_t *producer = create_producer(&target);
     rd_kafka_t *consumer = create_consumer(&target, argv[2], argv[3]);
     pthread_t delivery_thread, consumer_thread;
