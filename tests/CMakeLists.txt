@@ -271,6 +271,9 @@ if(RABBITMQ_FOUND)
   set_tests_properties(bench/queues PROPERTIES TIMEOUT 300 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
 endif()
 
+add_test(NAME bench/features COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/bench/features/run --build ${CMAKE_BINARY_DIR} --smoke)
+set_tests_properties(bench/features PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
+
 # The Kafka benchmark (./run bench kafka) is built only if librdkafka is installed.
 if(RDKAFKA_FOUND)
   add_executable(bench_kafka bench/bench_kafka.c bench/kafka_client.c bench/kafka_consume.c

@@ -63,7 +63,7 @@ class StartFailed(Exception):
     pass
 
 
-def _free_ports(count):
+def free_ports(count):
     with contextlib.ExitStack() as stack:
         listeners = [stack.enter_context(socket.create_server((HOST, 0))) for _ in range(count)]
         return [listener.getsockname()[1] for listener in listeners]
@@ -98,7 +98,7 @@ def kafka_version(jars):
 
 def kafka(jars, directory, more_settings=None, ports=None):
     """Returns a context manager that runs Kafka and yields its Ports. It listens on the three `ports`, or on free ones."""
-    port, sasl_port, controller_port = ports or _free_ports(3)
+    port, sasl_port, controller_port = ports or free_ports(3)
     settings = KAFKA_SETTINGS | (more_settings or {}) | {
         "listeners": f"PLAINTEXT://{HOST}:{port},SASL_PLAINTEXT://{HOST}:{sasl_port},CONTROLLER://{HOST}:{controller_port}",
         "controller.quorum.voters": f"1@{HOST}:{controller_port}",
@@ -116,7 +116,7 @@ def kafka(jars, directory, more_settings=None, ports=None):
 
 def flotilla(program, directory):
     """Returns a context manager that runs flotillad and yields its Ports."""
-    ports = dict(zip(("kafka-port", "client-port", "peer-port", "http-port", "amqp-port"), _free_ports(5)))
+    ports = dict(zip(("kafka-port", "client-port", "peer-port", "http-port", "amqp-port"), free_ports(5)))
     settings = FLOTILLA_SETTINGS | ports | {"listen-host": HOST, "data-dir": directory / "flotilla"}
     command = [program, *(f"--{name}={value}" for name, value in settings.items())]
     return _running(command, Ports(ports["kafka-port"], ports["kafka-port"]), directory / "flotilla.log")

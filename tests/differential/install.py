@@ -33,7 +33,7 @@ def _cached(directory, manifest, install):
     digest = hashlib.sha256(manifest.read_bytes() + sys.version.encode()).hexdigest()
     if stamp.exists() and stamp.read_text() == digest:
         return
-    print(f"Installing {manifest.name} into {directory}", flush=True)
+    print(f"Installing {manifest.name} into {directory}", file=sys.stderr)
     shutil.rmtree(directory, ignore_errors=True)
     install()
     stamp.write_text(digest)
@@ -53,9 +53,9 @@ def kafka_jars(cache):
     return jars
 
 
-def python_packages(cache):
-    """Makes the packages of requirements.txt importable in this process."""
-    venv, requirements = cache / "venv", HERE / "requirements.txt"
+def python_packages(cache, requirements=HERE / "requirements.txt"):
+    """Makes the packages of `requirements` importable in this process."""
+    venv = cache / "venv"
 
     def install():
         _run(sys.executable, "-m", "venv", venv)
