@@ -341,6 +341,8 @@ void controller_close(struct cluster *c);
 void controller_step(struct cluster *c);
 /* Returns true if every static peer is in the metadata. */
 bool controller_knows_all_nodes(const struct cluster *c);
+/* Returns true while the automatic upgrade of a new cluster is due or in progress. */
+bool controller_upgrades_new_cluster(const struct cluster *c);
 
 /* ---- request_size.c ---- */
 

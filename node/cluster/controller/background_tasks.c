@@ -100,6 +100,23 @@ static void on_first_upgrade_done(struct cluster_op *op)
     cluster_wake(c);
 }
 
+static bool upgrade_is_required(const struct cluster *c)
+{
+    return c->options.access_control == ACCESS_ENFORCE &&
+           metadata_feature_level(c->metadata_log.metadata) < FEATURE_ACCESS_CONTROL;
+}
+
+bool controller_upgrades_new_cluster(const struct cluster *c)
+{
+    const struct metadata *m = c->metadata_log.metadata;
+    uint64_t waited_ns = env_now_ns(c->env) - c->controller.since_ns;
+    if (c->controller.is_upgrading)
+        return true;
+    return metadata_topic(m, OFFSETS_TOPIC) == NULL &&
+           (waited_ns < bootstrap_wait_ns || upgrade_is_required(c)) &&
+           cluster_available_feature_level(c) > metadata_feature_level(m);
+}
+
 /* Upgrades a new cluster, and returns true while that upgrade is in progress. A new cluster starts at level
  * 1, because one of its nodes may run an older binary. It is upgraded automatically before __consumer_offsets
  * is created; once that topic exists, only the operator can upgrade the cluster. A cluster that enforces
@@ -108,15 +125,11 @@ static void on_first_upgrade_done(struct cluster_op *op)
 static bool upgrade_new_cluster(struct cluster *c)
 {
     struct controller *controller = &c->controller;
-    uint64_t waited_ns = env_now_ns(c->env) - controller->since_ns;
-    uint32_t level = metadata_feature_level(c->metadata_log.metadata);
-    bool is_required = c->options.access_control == ACCESS_ENFORCE && level < FEATURE_ACCESS_CONTROL;
-    if (!controller->is_upgrading && (waited_ns < bootstrap_wait_ns || is_required) &&
-        cluster_available_feature_level(c) > level) {
+    if (!controller->is_upgrading && controller_upgrades_new_cluster(c)) {
         controller->is_upgrading = true;
         cluster_upgrade(c, &controller->first_upgrade, bootstrap_wait_ns / NS_PER_MS, on_first_upgrade_done);
     }
-    return controller->is_upgrading || is_required;
+    return controller->is_upgrading || upgrade_is_required(c);
 }
 
 static void create_offsets_topic(struct cluster *c)

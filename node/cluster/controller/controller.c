@@ -188,13 +188,14 @@ static void enqueue_placement(struct controller_request *r)
 }
 
 /* Placement waits until all static peers are in the metadata. The nodes of a new cluster are added one at a
- * time, and a topic that was placed earlier would permanently have too few replicas. */
+ * time, and a topic that was placed earlier would permanently have too few replicas. It also waits for the
+ * automatic upgrade, which some settings need. */
 void controller_place_next(struct cluster *c)
 {
     struct controller *controller = &c->controller;
     reject_overdue(c);
     while (controller_knows_all_nodes(c) && !controller->is_placing && !controller->is_creating_offsets &&
-           !list_empty(&controller->placing)) {
+           !list_empty(&controller->placing) && !controller_upgrades_new_cluster(c)) {
         struct controller_request *r = dequeue(controller);
         /* Set the flag before the call, because a response callback may submit the next request
          * synchronously. */

@@ -272,7 +272,8 @@ static int check_request(const struct operation *o, const Flotilla__ControllerRe
     uint32_t level = metadata_feature_level(o->cluster->metadata_log.metadata);
     bool is_access = o->kind == OPERATION_CHANGE_ACCESS;
     uint32_t needed = is_access ? FEATURE_ACCESS_CONTROL : FEATURE_CLUSTER_SETTINGS;
-    if ((is_access || o->kind == OPERATION_ALTER_DEFAULTS) && level < needed) {
+    if (is_access ? level < needed
+                  : o->kind == OPERATION_ALTER_DEFAULTS && cluster_awaits_upgrade(o->cluster, needed)) {
         (void)snprintf(o->op->message, sizeof o->op->message,
                        "%s need feature level %" PRIu32 ", but the cluster is at level %" PRIu32
                        ": run flotilla cluster upgrade",

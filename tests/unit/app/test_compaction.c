@@ -514,6 +514,32 @@ static void test_compact_policy_below_its_feature_level_is_rejected(void **state
     local_nodes_close(&cluster);
 }
 
+static void on_operation_done(struct cluster_op *op)
+{
+    ++*(unsigned *)op->data;
+}
+
+/* A new cluster starts at level 1 and upgrades itself. Kafka Streams and Connect do not retry these errors.
+ */
+static void test_new_cluster_accepts_compaction_and_defaults_immediately(void **state)
+{
+    static const struct topic_config_entry compact = {"cleanup.policy", "compact", TOPIC_CONFIG_SET};
+    static const struct topic_config_entry retention = {"log.retention.ms", "60000", TOPIC_CONFIG_SET};
+    unsigned done = 0;
+    struct cluster_op create = {.data = &done}, defaults = {.data = &done};
+    (void)state;
+    local_nodes_start_simulated(&cluster, 1, 3);
+    struct cluster *c = cluster.nodes[0]->cluster;
+    cluster_create_topic(c, &create, "early", 1, 3, &compact, 1, 0, on_operation_done);
+    cluster_alter_defaults(c, &defaults, &retention, 1, false, 0, on_operation_done);
+    while (done < 2)
+        sim_run_for(cluster.sim, 1000 * 1000);
+    assert_string_equal(create.message, "");
+    assert_string_equal(defaults.message, "");
+    assert_int_equal(create.status | defaults.status, 0);
+    local_nodes_close(&cluster);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -527,6 +553,7 @@ int main(void)
         cmocka_unit_test(test_pass_ends_when_policy_changes_or_topic_is_deleted_or_node_stops),
         cmocka_unit_test(test_replicas_match_model_after_crashes_and_wipes),
         cmocka_unit_test(test_compact_policy_below_its_feature_level_is_rejected),
+        cmocka_unit_test(test_new_cluster_accepts_compaction_and_defaults_immediately),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
