@@ -12,6 +12,7 @@
 enum {
     CALL_MS = 8000,
     WARM_UP_MAX_MS = 2000,
+    LONG_WARM_UP_MS = 3000,
     WRITERS = 2, /* The second one is transactional. */
 };
 
@@ -126,8 +127,9 @@ static void start_clients(struct compaction_workload *w)
     static const char *const topics[] = {COMPACTED_TOPIC, NULL};
     struct model_options options = workload_kafka_options(w->workload, w->host, ACCOUNT_APPLICATION);
     options.topics = topics;
-    /* Large values make the compacted part span several catch-up chunks and index entries. */
-    int value_max = draw(w, 4) == 0 ? KEY_VALUE_MAX : 64;
+    /* Large values and a long warm-up put several catch-up chunks below the horizon. */
+    bool is_large = draw(w, 4) == 0;
+    int value_max = is_large ? KEY_VALUE_MAX : 64;
     for (unsigned i = 0; i < WRITERS; i++)
         w->writers[i] = key_writer_create(
             &options, &(struct key_writer_options){.history = &w->history,
@@ -135,7 +137,8 @@ static void start_clients(struct compaction_workload *w)
                                                    .deletes_records = i == 0 && w->deletes_records,
                                                    .value_max = value_max});
     w->scanner = key_scanner_create(&options, &w->history);
-    w->warm_ns = sim_now_ns(w->cluster->sim) + draw(w, WARM_UP_MAX_MS * NS_PER_MS);
+    w->warm_ns =
+        sim_now_ns(w->cluster->sim) + (is_large ? LONG_WARM_UP_MS : draw(w, WARM_UP_MAX_MS)) * NS_PER_MS;
 }
 
 bool compaction_workload_set_up(struct compaction_workload *w)

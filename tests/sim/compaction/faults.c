@@ -1,11 +1,14 @@
 /* Crashes and corrupts replicas of the compacted topic at chosen moments; see faults.h. */
 #include "tests/sim/compaction/faults.h"
+#include "node/env/limits.h"
 #include "node/storage/log/log_cleaning.h"
 #include "node/storage/log/log_internal.h"
 #include "proto/util/units.h"
+#include "tests/sim/faults/nemesis_internal.h"
 #include <inttypes.h>
 
 enum { GAP_MAX_MS = 4000, RESTART_MAX_MS = 50, ABSENCE_MIN_MS = 1000, ABSENCE_SPREAD_MS = 1500 };
+enum { SMALL_CHUNK_BYTES = 4096 }; /* The reduced size of a catch-up's chunks. */
 
 static bool is_due(const struct nemesis *nemesis, enum fault fault, uint64_t due_ns)
 {
@@ -65,22 +68,41 @@ static void truncate_compacted(struct compaction_faults *f, struct nemesis *neme
     sim_disk_corrupt(n->host, path, size, SIM_TRUNCATED_FILE);
 }
 
+/* Returns true if the first chunk of a refill is likely to end below the horizon. */
+static bool needs_several_chunks(const struct nemesis *nemesis, const struct partition *p)
+{
+    const struct log *log = raft_group_log(partition_group(p));
+    const struct segment *first = log_oldest(log);
+    if ((nemesis->cluster->small_limits >> SCALED_LIMIT_CATCHUP_CHUNK & 1) == 0 || first == NULL)
+        return false;
+    return first->end.position > 2 * SMALL_CHUNK_BYTES &&
+           log_cleaning(log).purged_offset > first->end.offset / 2;
+}
+
 void compaction_faults_step(struct compaction_faults *f, const struct compacted_replicas *replicas,
                             struct nemesis *nemesis)
 {
-    for (unsigned i = 0; i < nemesis->cluster->count && nemesis->targeted.node == NULL; i++) {
+    for (unsigned i = 0; i < nemesis->cluster->count; i++) {
         struct sim_node *n = &nemesis->cluster->nodes[i];
         const struct replica_view *view = &replicas->views[i];
         const struct partition *p = n->has_run ? compacted_replica_of(replicas, n) : NULL;
         if (p == NULL)
             continue;
-        if (view->has_copied && f->interrupts_copy) {
+        if (view->has_inherited && n->wipe_count > f->wipe_count) {
+            f->wipe_count = n->wipe_count;
+            crash(nemesis, n, "compaction_refills_crashed", sim_random(nemesis->sim, RESTART_MAX_MS));
+        } else if (nemesis->targeted.node != NULL) {
+            continue;
+        } else if (view->has_copied && f->interrupts_copy) {
             f->interrupts_copy = false;
             crash(nemesis, n, "compaction_copies_crashed", sim_random(nemesis->sim, RESTART_MAX_MS));
         } else if (view->is_cleaning) {
             if (is_due(nemesis, FAULT_CRASH, f->crash_ns) &&
                 sim_random(nemesis->sim, view->may_be_swapping ? 3 : 30) == 0)
                 crash_pass(f, nemesis, n);
+        } else if (is_due(nemesis, FAULT_WIPE, 0) && nemesis->faulty_disk == NULL &&
+                   needs_several_chunks(nemesis, p)) {
+            nemesis_wipe(nemesis, n);
         } else if (is_due(nemesis, FAULT_TRUNCATE_LOG, f->truncation_ns)) {
             truncate_compacted(f, nemesis, n, p);
         }

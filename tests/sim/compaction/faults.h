@@ -1,7 +1,9 @@
 /* Injects the faults that random timing rarely aims at compaction:
  * - A node loses power during a pass, often in the middle of a swap. It may stay down for several passes.
  * - A replica loses the end of its first segment after tombstones have been removed, so it has to copy gaps.
- * - That replica loses power just after it has copied a chunk, which can make it start over.
+ *   It may lose power again just after it has copied a chunk.
+ * - A node is wiped when its refill needs several chunks. A wiped replica loses power after its first chunk,
+ * before its journal has the inherited progress, and must then start over.
  *
  * The faults respect the nemesis's choice of faults, its single faulty disk and its targeted faults. */
 #ifndef SIM_COMPACTION_FAULTS_H
@@ -14,6 +16,7 @@
 struct compaction_faults {
     uint64_t crash_ns, truncation_ns; /* Earliest times of the next faults. */
     bool interrupts_copy;
+    unsigned wipe_count; /* Of the faulty disk, when its refill was last interrupted. */
 };
 
 /* Call it between events, after compacted_replicas_step. */

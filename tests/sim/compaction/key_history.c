@@ -34,10 +34,15 @@ static struct key_slot *slot_at(struct key_history *h, int64_t offset)
 
 /* ---- records ---- */
 
+/* Only the second half of a value is compressible. */
 static void fill_value(const struct keyed_record *r, unsigned char value[KEY_VALUE_MAX])
 {
-    for (int i = 0; i < r->value_size; i++)
-        value[i] = (unsigned char)(r->number + (unsigned)i / 16);
+    uint32_t state = r->number;
+    for (int i = 0; i < r->value_size; i++) {
+        if (i <= r->value_size / 2)
+            state = state * 1664525 + 1013904223;
+        value[i] = (unsigned char)(state >> 24);
+    }
 }
 
 struct keyed_record *key_history_write(struct key_history *h, const struct keyed_record *record,

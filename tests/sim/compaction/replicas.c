@@ -62,6 +62,7 @@ static void count_changes(struct compacted_replicas *r, const struct replica_vie
         counters_add(counters, "compaction_merges", 1);
     now->has_copied = raft_group_catching_up(g) && now->end_offset > before->end_offset &&
                       before->end_offset < r->leader_cleaned_offset;
+    now->has_inherited = raft_group_catching_up(g) && before->cleaned_offset == 0 && now->cleaned_offset > 0;
     if (now->has_copied)
         counters_add(counters, "compaction_chunks_copied", 1);
     if (now->end_offset == 0 && before->end_offset > 0 && before->end_offset < r->leader_horizon_offset)
@@ -76,6 +77,7 @@ static void observe(struct compacted_replicas *r, const struct sim_node *n, cons
                                .is_open = true,
                                .first_index = log_first_index(log),
                                .end_offset = log_end_offset(log),
+                               .cleaned_offset = log_cleaning(log).cleaned_offset,
                                .is_cleaning = p->cleaner.pass != NULL};
     if (now.is_cleaning) {
         free(log_summarize(log, &now.segment_count));

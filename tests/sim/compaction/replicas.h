@@ -15,12 +15,14 @@ struct compacted_replicas {
         unsigned incarnation;
         bool is_open; /* False until the following fields describe this incarnation. */
         uint64_t first_index;
-        int64_t end_offset;
+        int64_t end_offset, cleaned_offset;
         bool is_cleaning;
         size_t segment_count; /* This and the next two fields are set only during a pass. */
         bool has_new_index;   /* True if the files of a swap are ready. */
         bool may_be_swapping;
-        bool has_copied; /* True if a catch-up has just appended entries that the leader has compacted. */
+        bool has_copied;    /* True if a catch-up has just appended entries that the leader has compacted. */
+        bool has_inherited; /* True if an empty log has just taken over the progress of the log that it
+                               copies. */
     } views[CLUSTER_MAX_NODES];
 };
 
