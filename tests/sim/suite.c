@@ -117,19 +117,27 @@ static void print_log(FILE *log)
     printf("%s\n", tail);
 }
 
-/* Counts log messages, which are the only trace of some rare events. A line with msg="TEXT" increments the
- * counter "log TEXT". */
+/* If the line has the field `start`, increments the counter "KIND TEXT" for its quoted text. */
+static void count_field(struct counters *counters, const char *line, const char *start, const char *kind)
+{
+    char name[COUNTER_NAME_SIZE];
+    const char *text = strstr(line, start);
+    if (text == NULL)
+        return;
+    text += strlen(start);
+    snprintf(name, sizeof(name), "%s %.*s", kind, (int)strcspn(text, "\"\n"), text);
+    counters_add(counters, name, 1);
+}
+
+/* Counts log messages, which are the only trace of some rare events, and the causes of aborted catch-ups. */
 static void count_log_lines(FILE *log, long from, long end, struct counters *counters)
 {
-    char line[1024], name[COUNTER_NAME_SIZE];
+    char line[1024];
     fseek(log, from, SEEK_SET);
     for (; from < end && fgets(line, sizeof(line), log) != NULL; from += (long)strlen(line)) {
-        const char *text = strstr(line, " msg=\"");
-        if (text == NULL)
-            continue;
-        text += strlen(" msg=\"");
-        snprintf(name, sizeof(name), "log %.*s", (int)strcspn(text, "\"\n"), text);
-        counters_add(counters, name, 1);
+        count_field(counters, line, " msg=\"", "log");
+        if (strstr(line, "catch-up aborted") != NULL)
+            count_field(counters, line, " cause=\"", "cause");
     }
 }
 

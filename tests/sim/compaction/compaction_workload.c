@@ -12,8 +12,9 @@
 enum {
     CALL_MS = 8000,
     WARM_UP_MAX_MS = 2000,
-    LONG_WARM_UP_MS = 3000,
-    WRITERS = 2, /* The second one is transactional. */
+    LONG_WARM_UP_MS = 6000,
+    WARM_HORIZON_OFFSET = 150, /* The warm-up ends early at this horizon. */
+    WRITERS = 2,               /* The second one is transactional. */
 };
 
 struct compaction_workload {
@@ -149,7 +150,8 @@ bool compaction_workload_set_up(struct compaction_workload *w)
         create_topic(w);
     if (w->has_topic && w->scanner == NULL)
         start_clients(w);
-    return w->scanner != NULL && sim_now_ns(w->cluster->sim) >= w->warm_ns;
+    return w->scanner != NULL && (sim_now_ns(w->cluster->sim) >= w->warm_ns ||
+                                  w->replicas.leader_horizon_offset >= WARM_HORIZON_OFFSET);
 }
 
 /* If the majority of the clocks is stepped, the cluster's time follows, and records age by that time. */

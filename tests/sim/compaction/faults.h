@@ -2,8 +2,8 @@
  * - A node loses power during a pass, often in the middle of a swap. It may stay down for several passes.
  * - A replica loses the end of its first segment after tombstones have been removed, so it has to copy gaps.
  *   It may lose power again just after it has copied a chunk.
- * - A node is wiped when its refill needs several chunks. A wiped replica loses power after its first chunk,
- * before its journal has the inherited progress, and must then start over.
+ * - A node is wiped when its refill needs several chunks. It loses power after the first one, when its
+ * journal may not have the inherited progress yet.
  *
  * The faults respect the nemesis's choice of faults, its single faulty disk and its targeted faults. */
 #ifndef SIM_COMPACTION_FAULTS_H

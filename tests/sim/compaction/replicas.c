@@ -65,8 +65,6 @@ static void count_changes(struct compacted_replicas *r, const struct replica_vie
     now->has_inherited = raft_group_catching_up(g) && before->cleaned_offset == 0 && now->cleaned_offset > 0;
     if (now->has_copied)
         counters_add(counters, "compaction_chunks_copied", 1);
-    if (now->end_offset == 0 && before->end_offset > 0 && before->end_offset < r->leader_horizon_offset)
-        counters_add(counters, "compaction_logs_discarded", 1);
 }
 
 static void observe(struct compacted_replicas *r, const struct sim_node *n, const struct partition *p)
