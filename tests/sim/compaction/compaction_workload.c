@@ -12,8 +12,8 @@
 enum {
     CALL_MS = 8000,
     WARM_UP_MAX_MS = 2000,
-    LONG_WARM_UP_MS = 6000,
-    WARM_HORIZON_OFFSET = 150, /* The warm-up ends early at this horizon. */
+    LONG_WARM_UP_MS = 4000,
+    WARM_HORIZON_OFFSET = 100, /* The warm-up ends early at this horizon. */
     WRITERS = 2,               /* The second one is transactional. */
 };
 

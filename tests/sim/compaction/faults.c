@@ -29,14 +29,19 @@ static void crash(const struct nemesis *nemesis, struct sim_node *n, const char 
     cluster_crash(n, down_ms * NS_PER_MS);
 }
 
-static void crash_pass(struct compaction_faults *f, const struct nemesis *nemesis, struct sim_node *n)
+/* Like the nemesis's graceful restarts, an absence stands for maintenance. */
+static void disturb_pass(struct compaction_faults *f, const struct nemesis *nemesis, struct sim_node *n,
+                         bool may_be_swapping)
 {
     struct sim *sim = nemesis->sim;
-    f->crash_ns = next_due_ns(nemesis);
-    if (sim_random(sim, 4) == 0 && nemesis_all_nodes_up(nemesis))
-        crash(nemesis, n, "compaction_absences", ABSENCE_MIN_MS + sim_random(sim, ABSENCE_SPREAD_MS));
-    else
+    if (is_due(nemesis, FAULT_CRASH, f->crash_ns) && sim_random(sim, may_be_swapping ? 3 : 30) == 0) {
+        f->crash_ns = next_due_ns(nemesis);
         crash(nemesis, n, "compaction_passes_crashed", sim_random(sim, RESTART_MAX_MS));
+    } else if (is_due(nemesis, FAULT_STOP, 0) && !f->had_absence && sim_random(sim, 10) == 0 &&
+               nemesis_all_nodes_up(nemesis)) {
+        f->had_absence = true;
+        crash(nemesis, n, "compaction_absences", ABSENCE_MIN_MS + sim_random(sim, ABSENCE_SPREAD_MS));
+    }
 }
 
 static bool may_lose_data(const struct nemesis *nemesis, const struct sim_node *n)
@@ -97,9 +102,7 @@ void compaction_faults_step(struct compaction_faults *f, const struct compacted_
             f->interrupts_copy = false;
             crash(nemesis, n, "compaction_copies_crashed", sim_random(nemesis->sim, RESTART_MAX_MS));
         } else if (view->is_cleaning) {
-            if (is_due(nemesis, FAULT_CRASH, f->crash_ns) &&
-                sim_random(nemesis->sim, view->may_be_swapping ? 3 : 30) == 0)
-                crash_pass(f, nemesis, n);
+            disturb_pass(f, nemesis, n, view->may_be_swapping);
         } else if (is_due(nemesis, FAULT_WIPE, 0) && nemesis->faulty_disk == NULL &&
                    needs_several_chunks(nemesis, p)) {
             nemesis_wipe(nemesis, n);

@@ -15,7 +15,7 @@
 /* Zero it. The fields are private. */
 struct compaction_faults {
     uint64_t crash_ns, truncation_ns; /* Earliest times of the next faults. */
-    bool interrupts_copy;
+    bool interrupts_copy, had_absence;
     unsigned wipe_count; /* Of the faulty disk, when its refill was last interrupted. */
 };
 

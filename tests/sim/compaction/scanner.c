@@ -4,7 +4,7 @@
 #include "proto/marker.h"
 #include <inttypes.h>
 
-enum { BATCH_MAX_BYTES = 1024 * 1024, PAUSE_MAX_MS = 200, SCANS_PER_SLOW_SCAN = 16 };
+enum { BATCH_MAX_BYTES = 1024 * 1024, SCAN_GAP_MAX_MS = 400, PAUSE_MAX_MS = 200, SCANS_PER_SLOW_SCAN = 16 };
 
 struct key_scanner {
     struct model_client client;
@@ -164,7 +164,7 @@ static void end_scan(struct key_scanner *s)
     if (s->is_pinned)
         s->unfinished_nodes &= ~(1u << (s->node - 1));
     else
-        s->due_ms = model_now_ms(&s->client) + model_random(&s->client, PAUSE_MAX_MS);
+        s->due_ms = model_now_ms(&s->client) + model_random(&s->client, SCAN_GAP_MAX_MS);
 }
 
 static void retry_elsewhere(struct key_scanner *s)
