@@ -44,15 +44,16 @@ extern "C" {
  *                                       The call can be repeated once the cause is removed.
  *
  * Only one of these functions may run at a time for a producer. flotilla_producer_destroy aborts an open
- * transaction, waiting a few seconds at most. */
+ * transaction, waiting a few seconds at most, and rewinds its consumer. If the transaction may have
+ * committed, the consumer instead waits for the outcome and continues from the group's committed offsets. */
 /* clang-format on */
 
 /* Begins a transaction. The first call registers the transactional id; later ones need no request.
  *
  * `consumer` is NULL, or the source of the transaction's input. It must belong to the same client and have
  * the options `group` and processing=exactly-once, with which it commits offsets only through transactions.
- * Begin before the first poll: until the id is registered, the consumer may have to wait for a transaction
- * that an earlier producer has left open. */
+ * It can be in only one transaction at a time. Begin before the first poll: until the id is registered, the
+ * consumer may have to wait for a transaction that an earlier producer has left open. */
 int flotilla_transaction_begin(struct flotilla_producer *producer, struct flotilla_consumer *consumer,
                                int timeout_ms, char *error, size_t error_size);
 

@@ -331,6 +331,17 @@ static void transaction_on_timer(struct core *core, struct core_timer *timer)
 
 /* ---- steps ---- */
 
+/* Returns true if the consumer belongs to a transaction that is beginning or has not ended. */
+static bool is_in_transaction(const struct core *core, const struct core_consumer *consumer)
+{
+    for (struct core_producer *p = TAILQ_FIRST(&core->producers); p != NULL; p = TAILQ_NEXT(p, link)) {
+        const struct core_transaction *t = p->transaction;
+        if (t != NULL && (t->consumer == consumer || (t->step.cb != NULL && t->step.consumer == consumer)))
+            return true;
+    }
+    return false;
+}
+
 /* Returns NULL if the step is possible now, and otherwise the reason. */
 static const char *step_check(const struct core_transaction *t, const struct core_transaction_step *step)
 {
@@ -338,8 +349,12 @@ static const char *step_check(const struct core_transaction *t, const struct cor
         return "another call for this transaction is in progress";
     if (t->phase == FENCED)
         return NULL;
+    if (step->kind == CORE_BEGIN && t->phase != IDLE)
+        return "the previous transaction has not ended: commit or abort it";
     if (step->kind == CORE_BEGIN)
-        return t->phase == IDLE ? NULL : "the previous transaction has not ended: commit or abort it";
+        return step->consumer != NULL && is_in_transaction(core_of(t), step->consumer)
+                   ? "the consumer is in another producer's transaction: end it or destroy that producer"
+                   : NULL;
     if (t->phase == IDLE)
         return "no transaction is open";
     if (step->kind == CORE_COMMIT && t->phase == ABORTING)
@@ -437,8 +452,9 @@ void core_transaction_destroy(struct core_producer *producer)
         step_finish(t, ERR_CANCELED, "the producer was destroyed");
     if (t->call != NULL)
         t->call->transaction = NULL;
+    /* A rejected epoch hides the outcome of an earlier commit, unless its successor shows a timeout. */
     if (t->consumer != NULL)
-        core_consumer_abandon(t->consumer, t->phase == COMMITTING || t->phase == FENCED);
+        core_consumer_abandon(t->consumer, t->phase == COMMITTING || t->needs_epoch);
     core_work_cancel(producer->core, &t->work);
     bytes_close(&t->offsets);
     free(t);

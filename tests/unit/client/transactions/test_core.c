@@ -22,6 +22,7 @@ struct fixture {
     unsigned inits, commits, aborts;
     size_t batches_at_commit;
     bool loses_responses;
+    bool loses_init_responses;
     int produce_fault; /* See broker_produce_cb. */
 };
 
@@ -80,7 +81,7 @@ static void on_frame(struct broker_session *s, const struct frame_head *head, co
     producer.epoch = f->epoch;
     m.status = &status;
     m.producer = &producer;
-    if (!f->loses_responses)
+    if (!f->loses_responses && !(f->loses_init_responses && head->type == FRAME_TRANSACTION_INIT))
         broker_session_send(s, head->type, FRAME_RESPONSE, head->correlation, &m.base, NULL, 0);
 }
 
@@ -418,6 +419,43 @@ static void test_destroyed_consumer_fails_transaction(void **state)
     assert_int_equal(step(f, CORE_ABORT), 0);
 }
 
+static void test_consumer_skips_committed_records_if_producer_ends_before_it_learns_of_fencing(void **state)
+{
+    struct fixture *f = *state;
+
+    process_as_member(f);
+    f->loses_responses = true;
+    assert_int_equal(step(f, CORE_COMMIT), ERR_TIMED_OUT);
+    assert_int_equal(f->broker->partitions[0].committed[1], 5);
+    f->epoch++; /* Another producer takes the id, so the coordinator forgets the outcome. */
+    f->ended_epoch = -1;
+    f->loses_responses = false;
+    f->loses_init_responses = true;
+    assert_int_equal(step(f, CORE_COMMIT), ERR_TIMED_OUT);
+    assert_int_equal(step(f, CORE_ABORT), ERR_TIMED_OUT);
+    network_close_producer(&f->c->n);
+    consumer_append(f->c, 0, 1);
+    consumer_await(f->c, &f->c->count, 6);
+    assert_int_equal(f->c->next[0], 6);
+}
+
+static void test_consumer_in_another_producers_transaction_is_rejected(void **state)
+{
+    struct fixture *f = *state;
+    struct network *n = &f->c->n;
+    struct core_producer *first = n->producer;
+    struct accumulator *first_accumulator = n->accumulator;
+
+    process_as_member(f);
+    network_open_producer(n, NULL, NULL);
+    assert_int_equal(step(f, CORE_BEGIN), ERR_INVALID_TRANSACTION_STATE);
+    network_close_producer(n);
+    n->producer = first;
+    n->accumulator = first_accumulator;
+    assert_int_equal(step(f, CORE_COMMIT), 0);
+    assert_int_equal(f->broker->partitions[0].committed[1], 5);
+}
+
 static void test_consumer_waits_only_for_its_unstable_offsets(void **state)
 {
     struct fixture *f = *state;
@@ -455,6 +493,8 @@ int main(void)
         TEST(test_lost_partition_fails_transaction),
         TEST(test_offsets_of_removed_member_fail_transaction),
         TEST(test_destroyed_consumer_fails_transaction),
+        TEST(test_consumer_skips_committed_records_if_producer_ends_before_it_learns_of_fencing),
+        TEST(test_consumer_in_another_producers_transaction_is_rejected),
         TEST(test_consumer_waits_only_for_its_unstable_offsets),
     };
 
