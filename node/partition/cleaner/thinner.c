@@ -5,6 +5,10 @@
 #include "proto/error.h"
 #include "proto/record.h"
 
+/* Any selection from records of this size fits into a batch without compression. The limit must depend only
+ * on the batch, because a later pass does not know which records an earlier one failed to remove. */
+enum { RECORDS_BYTES_MAX = BATCH_MAX_SIZE - BATCH_HEADER_SIZE };
+
 static bool records_are_valid(const struct batch_header *header, struct reader records)
 {
     int64_t last_delta = -1;
@@ -24,8 +28,8 @@ int thinner_start(struct thinner *t, const struct batch_header *header, const vo
     size_t size = header->size - BATCH_HEADER_SIZE;
     if (batch_codec_of(header) != BATCH_NONE) {
         bytes_clear(&t->uncompressed);
-        int status =
-            codec_decompress(batch_codec_of(header), records, size, BATCH_MAX_SIZE, &t->uncompressed, NULL);
+        int status = codec_decompress(batch_codec_of(header), records, size, RECORDS_BYTES_MAX,
+                                      &t->uncompressed, NULL);
         if (status != 0)
             return status == ERR_OUT_OF_MEMORY ? status : ERR_CORRUPT;
         records = t->uncompressed.data;
@@ -62,9 +66,8 @@ void thinner_keep(struct thinner *t)
         t->kept_max_timestamp_ms = t->current_timestamp_ms;
 }
 
-static int append_records(struct thinner *t, int level, struct bytes *out)
+static int append_records(struct thinner *t, enum batch_codec codec, int level, struct bytes *out)
 {
-    enum batch_codec codec = batch_codec_of(&t->header);
     if (codec == BATCH_NONE) {
         bytes_append(out, t->kept.data, t->kept.size);
         return 0;
@@ -76,11 +79,16 @@ static int append_records(struct thinner *t, int level, struct bytes *out)
 
 int thinner_finish(struct thinner *t, int level, struct bytes *out)
 {
-    bytes_extend(out, BATCH_HEADER_SIZE);
-    int status = append_records(t, level, out);
-    if (status != 0 || out->size > BATCH_MAX_SIZE)
-        return status != 0 ? status : ERR_TOO_LARGE;
     struct batch_header header = t->header;
+    bytes_extend(out, BATCH_HEADER_SIZE);
+    int status = append_records(t, batch_codec_of(&header), level, out);
+    if (status == 0 && out->size > BATCH_MAX_SIZE) {
+        out->size = BATCH_HEADER_SIZE;
+        header.attributes = (uint16_t)(header.attributes - batch_codec_of(&header));
+        status = append_records(t, BATCH_NONE, 0, out);
+    }
+    if (status != 0)
+        return status;
     header.size = (uint32_t)out->size;
     header.record_count = t->kept_count;
     /* A search by timestamp expects a record with the batch's maximum timestamp. */

@@ -22,14 +22,15 @@ struct thinner {
 };
 
 /* Starts on a complete batch, which must stay valid until thinner_finish. Returns 0, ERR_OUT_OF_MEMORY, or
- * ERR_CORRUPT if any of its records cannot be decoded or they exceed BATCH_MAX_SIZE. */
+ * ERR_CORRUPT if any of its records cannot be decoded or they would not fit into an uncompressed batch. */
 int thinner_start(struct thinner *t, const struct batch_header *header, const void *batch);
 /* Reads the next record, without its timestamp and headers. Returns false at the end of the batch. */
 bool thinner_next(struct thinner *t, struct record *record);
 /* Adds the record that was read last to the copy. */
 void thinner_keep(struct thinner *t);
-/* Appends the sealed copy to the empty `out`. `level` is as for codec_compress. Returns 0, ERR_OUT_OF_MEMORY,
- * or ERR_TOO_LARGE if the copy compresses so much worse that it exceeds BATCH_MAX_SIZE. */
+/* Appends the sealed copy to the empty `out`. `level` is as for codec_compress. The copy can be larger than
+ * the original, and is uncompressed if it would otherwise exceed BATCH_MAX_SIZE. Returns 0 or
+ * ERR_OUT_OF_MEMORY. */
 int thinner_finish(struct thinner *t, int level, struct bytes *out);
 /* Appends a sealed copy without any records to the empty `out`. */
 void thinner_encode_empty(const struct batch_header *header, struct bytes *out);

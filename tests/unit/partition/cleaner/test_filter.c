@@ -142,7 +142,8 @@ static void assert_same_identity(const struct batch_header *old, const struct by
     assert_int_equal(new.producer_id, old->producer_id);
     assert_int_equal(new.base_sequence, old->base_sequence);
     assert_int_equal(batch_is_transactional(&new), batch_is_transactional(old));
-    assert_int_equal(batch_codec_of(&new), new.record_count > 0 ? batch_codec_of(old) : BATCH_NONE);
+    if (new.size < BATCH_MAX_SIZE / 2)
+        assert_int_equal(batch_codec_of(&new), new.record_count > 0 ? batch_codec_of(old) : BATCH_NONE);
 }
 
 static void rewrite(struct test_log *log, struct filter *f)
@@ -418,6 +419,82 @@ static void test_tombstone_after_undecodable_batch_stays_below_horizon(void **st
     log_destroy(log);
 }
 
+/* Adds a batch with a small record of key 1 and a large one of key 2, which together have `size` bytes. The
+ * records are one literal of Snappy, which has less overhead than the cleaner's encoder needs for them. */
+static void add_incompressible(struct test_log *log, uint32_t size)
+{
+    enum { RECORD_FIELDS_BYTES = 28, LITERAL_WITH_4_BYTE_LENGTH = 63 << 2 };
+    struct batch_builder builder;
+    struct bytes plain = {0};
+    unsigned char *value = memory_alloc(size);
+    for (uint32_t i = 0; i < size; i++)
+        value[i] = (unsigned char)random_below(256);
+    batch_builder_init(&builder);
+    for (int key = 1; key <= 2; key++)
+        batch_builder_add(&builder, 0, &key, sizeof key, value, key == 1 ? 0 : size - RECORD_FIELDS_BYTES,
+                          NULL, 0);
+    assert_int_equal(
+        batch_builder_finish(&builder, &(struct batch_options){.producer_id = NO_PRODUCER}, &plain), 0);
+    batch_builder_close(&builder);
+    struct batch_header header = header_at(&plain, 0);
+    assert_int_equal(header.size, BATCH_HEADER_SIZE + size);
+
+    unsigned char *prefix = bytes_extend(&log->batches, BATCH_HEADER_SIZE + 9) + BATCH_HEADER_SIZE;
+    prefix[4] = LITERAL_WITH_4_BYTE_LENGTH;
+    for (unsigned i = 0; i < 4; i++) {
+        prefix[i] = (unsigned char)((size >> 7 * i & 0x7f) | (i < 3 ? 0x80 : 0));
+        prefix[5 + i] = (unsigned char)((size - 1) >> 8 * i);
+    }
+    bytes_append(&log->batches, plain.data + BATCH_HEADER_SIZE, size);
+    header.size = (uint32_t)log->batches.size;
+    header.attributes |= BATCH_SNAPPY;
+    batch_seal(log->batches.data, &header);
+    log->end_offset = 2;
+    bytes_close(&plain);
+    free(value);
+}
+
+static void test_batch_that_recompresses_above_size_limit_is_thinned_uncompressed(void **state)
+{
+    (void)state;
+    struct test_log *log = log_create();
+    add_incompressible(log, BATCH_MAX_SIZE - 100);
+    add_record(log, 1, true, NO_PRODUCER);
+    add_record(log, 3, false, NO_PRODUCER);
+    clean(log, 4, 0, LARGE_MAP);
+    struct batch_header header = header_at(&log->batches, 0);
+    assert_int_equal(batch_codec_of(&header), BATCH_NONE);
+    assert_int_equal(header.record_count, 1);
+    clean(log, 4, 4, LARGE_MAP);
+    assert_int_equal(log->undecodable_batches, 0);
+    assert_int_equal(header_at(&log->batches, header.size).base_offset, 3);
+    log_destroy(log);
+}
+
+static void test_tombstone_after_batch_that_would_not_fit_uncompressed_stays(void **state)
+{
+    (void)state;
+    struct test_log *log = log_create();
+    struct batch_builder builder;
+    void *zeros = memory_zalloc(BATCH_MAX_SIZE);
+    batch_builder_init(&builder);
+    batch_builder_add(&builder, 0, &(int){1}, sizeof(int), zeros, BATCH_MAX_SIZE - BATCH_HEADER_SIZE, NULL,
+                      0);
+    const struct batch_options options = {.codec = BATCH_LZ4, .producer_id = NO_PRODUCER};
+    assert_int_equal(batch_builder_finish(&builder, &options, &log->batches), 0);
+    batch_builder_close(&builder);
+    free(zeros);
+    log->end_offset = 1;
+    add_record(log, 1, true, NO_PRODUCER);
+    add_record(log, 2, false, NO_PRODUCER);
+    size_t size = log->batches.size;
+    clean(log, 3, 0, LARGE_MAP);
+    clean(log, 3, 3, LARGE_MAP);
+    assert_int_equal(log->batches.size, size);
+    assert_int_equal(log->undecodable_batches, 1);
+    log_destroy(log);
+}
+
 static void test_key_map_grows_with_its_keys_within_limit(void **state)
 {
     (void)state;
@@ -446,6 +523,8 @@ int main(void)
         cmocka_unit_test(test_last_batch_without_keys_stays_empty),
         cmocka_unit_test(test_marker_below_horizon_stays_while_its_transaction_has_records),
         cmocka_unit_test(test_undecodable_batch_stays_and_supersedes_nothing),
+        cmocka_unit_test(test_batch_that_recompresses_above_size_limit_is_thinned_uncompressed),
+        cmocka_unit_test(test_tombstone_after_batch_that_would_not_fit_uncompressed_stays),
         cmocka_unit_test(test_key_map_grows_with_its_keys_within_limit),
         cmocka_unit_test(test_tombstone_after_undecodable_batch_stays_below_horizon),
     };
