@@ -144,7 +144,7 @@ void engine_leave(struct engine *e, const char *group, const char *member_id, co
  * - ERR_FENCED_EPOCH if the epoch does not belong to the member's current membership.
  * - ERR_FENCED_MEMBER if another member has taken over the instance id.
  * - ERR_INSTANCE_IN_USE if a join names the instance id of a member that has not stepped away.
- * - ERR_INVALID_PATTERN if the regular expression is too complex for the name of some topic.
+ * - ERR_INVALID_PATTERN if the regular expression exceeds this node's limits.
  * - ERR_COORDINATOR_LOADING if the engine needs the member to repeat all fields.
  * - The errors of engine_join. */
 bool engine_poll(struct engine *e, const char *group, struct engine_poll *poll, bool mixed,

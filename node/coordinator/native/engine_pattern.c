@@ -12,7 +12,7 @@ struct pattern {
     size_t checked_count; /* Number of topics checked so far. */
     uint64_t *matches;    /* Bitmap with one bit per topic. */
     bool is_needed;
-    bool is_too_complex; /* True if a regular expression could not be matched against some topic. */
+    bool is_too_complex; /* True if this node cannot compile the regular expression. */
     UT_hash_handle hh;
 };
 
@@ -102,16 +102,12 @@ static bool check_topics(const struct engine *e, struct pattern *p, struct topic
     /* Matching a glob against 64 topics takes at most a millisecond. A regular expression can take longer for
      * one. */
     size_t topics_per_yield_check = regex != NULL ? 1 : 64;
-    while (p->checked_count < topics->count && !p->is_too_complex) {
+    while (p->checked_count < topics->count) {
         size_t i = p->checked_count++;
         const struct engine_topic *topic = &topics->items[i];
-        enum topic_regex_result result = TOPIC_REGEX_DIFFERS;
-        if (!topic->internal && regex != NULL)
-            result = topic_regex_match(regex, topic->name);
-        else if (!topic->internal && topic_pattern_matches(p->text, topic->name))
-            result = TOPIC_REGEX_MATCHES;
-        p->matches[i / 64] |= (uint64_t)(result == TOPIC_REGEX_MATCHES) << i % 64;
-        p->is_too_complex = result == TOPIC_REGEX_TOO_COMPLEX;
+        bool matches = !topic->internal && (regex != NULL ? topic_regex_matches(regex, topic->name)
+                                                          : topic_pattern_matches(p->text, topic->name));
+        p->matches[i / 64] |= (uint64_t)matches << i % 64;
         if (p->checked_count % topics_per_yield_check == 0 && e->effects.should_yield(e->data))
             return false;
     }
@@ -133,7 +129,7 @@ static bool match_topics(struct engine_group *g, const Flotilla__MemberValue *me
         return true;
     struct topic_regex *regex = topic_regex_create(p->text, NULL, 0);
     p->is_too_complex = regex == NULL; /* A node with other limits accepted the expression. */
-    bool is_complete = check_topics(g->engine, p, regex, topics);
+    bool is_complete = p->is_too_complex || check_topics(g->engine, p, regex, topics);
     topic_regex_destroy(regex);
     return is_complete;
 }

@@ -3,7 +3,6 @@
 
 #include "node/base/assert.h"
 #include "node/base/memory.h"
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -89,8 +88,9 @@ static pcre2_code *compile(const char *text, char *problem, size_t problem_size)
 {
     int error;
     size_t offset, size = 0;
-    pcre2_code *code = pcre2_compile((PCRE2_SPTR)text, PCRE2_ZERO_TERMINATED,
-                                     PCRE2_ANCHORED | PCRE2_NO_AUTO_POSSESS, &error, &offset, NULL);
+    /* The optimization of the start would skip the trial match against an empty name. */
+    uint32_t options = PCRE2_ANCHORED | PCRE2_NO_AUTO_POSSESS | PCRE2_NO_START_OPTIMIZE;
+    pcre2_code *code = pcre2_compile((PCRE2_SPTR)text, PCRE2_ZERO_TERMINATED, options, &error, &offset, NULL);
     if (code == NULL) {
         PCRE2_UCHAR reason[120];
         (void)pcre2_get_error_message(error, reason, sizeof(reason));
@@ -103,6 +103,14 @@ static pcre2_code *compile(const char *text, char *problem, size_t problem_size)
     snprintf(problem, problem_size, "it is too complex; use fewer counted repetitions");
     pcre2_code_free(code);
     return NULL;
+}
+
+/* Returns PCRE2's status, which is negative if no prefix of the name matches or a limit is exceeded. */
+static int run(struct topic_regex *r, const char *name)
+{
+    int workspace[WORKSPACE_INTS];
+    return pcre2_dfa_match(r->code, (PCRE2_SPTR)name, PCRE2_ZERO_TERMINATED, 0, 0, r->match, r->limits,
+                           workspace, WORKSPACE_INTS);
 }
 
 struct topic_regex *topic_regex_create(const char *text, char *problem, size_t problem_size)
@@ -123,10 +131,15 @@ struct topic_regex *topic_regex_create(const char *text, char *problem, size_t p
     struct topic_regex *r = memory_alloc(sizeof(*r));
     *r = (struct topic_regex){code, pcre2_match_data_create(1, NULL), pcre2_match_context_create(NULL)};
     ASSERT(r->match != NULL && r->limits != NULL);
-    /* The matcher calls itself only for PCRE2's extensions. This limit stops any that find_extension misses.
-     */
+    /* The matcher calls itself only for PCRE2's extensions. This stops any that find_extension misses. */
     (void)pcre2_set_match_limit(r->limits, 1);
-    return r;
+    /* An expression that exceeds a limit before the first character would do so for every topic. */
+    int status = run(r, "");
+    if (status >= 0 || status == PCRE2_ERROR_NOMATCH)
+        return r;
+    snprintf(problem, problem_size, "it is too complex; use fewer alternatives");
+    topic_regex_destroy(r);
+    return NULL;
 }
 
 void topic_regex_destroy(struct topic_regex *r)
@@ -139,14 +152,8 @@ void topic_regex_destroy(struct topic_regex *r)
     free(r);
 }
 
-enum topic_regex_result topic_regex_match(struct topic_regex *r, const char *name)
+bool topic_regex_matches(struct topic_regex *r, const char *name)
 {
-    int workspace[WORKSPACE_INTS];
-    size_t size = strlen(name);
-    int status = pcre2_dfa_match(r->code, (PCRE2_SPTR)name, size, 0, 0, r->match, r->limits, workspace,
-                                 WORKSPACE_INTS);
-    if (status < 0)
-        return status == PCRE2_ERROR_NOMATCH ? TOPIC_REGEX_DIFFERS : TOPIC_REGEX_TOO_COMPLEX;
     /* The first match that the matcher reports is the longest. */
-    return pcre2_get_ovector_pointer(r->match)[1] == size ? TOPIC_REGEX_MATCHES : TOPIC_REGEX_DIFFERS;
+    return run(r, name) >= 0 && pcre2_get_ovector_pointer(r->match)[1] == strlen(name);
 }

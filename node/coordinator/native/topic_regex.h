@@ -6,6 +6,7 @@
 #ifndef COORDINATOR_NATIVE_TOPIC_REGEX_H
 #define COORDINATOR_NATIVE_TOPIC_REGEX_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 enum { TOPIC_REGEX_MAX = 2048 }; /* Length in bytes. */
@@ -16,11 +17,8 @@ struct topic_regex;
 struct topic_regex *topic_regex_create(const char *text, char *problem, size_t problem_size);
 void topic_regex_destroy(struct topic_regex *r); /* Accepts NULL. */
 
-enum topic_regex_result {
-    TOPIC_REGEX_DIFFERS,
-    TOPIC_REGEX_MATCHES,
-    TOPIC_REGEX_TOO_COMPLEX, /* The match exceeded a limit, so its outcome is unknown. */
-};
-enum topic_regex_result topic_regex_match(struct topic_regex *r, const char *name);
+/* Returns false also if the name needs more states than the limit. That is not an error of the expression,
+ * because any user who may create a topic can choose such a name. */
+bool topic_regex_matches(struct topic_regex *r, const char *name);
 
 #endif

@@ -283,6 +283,22 @@ static void test_regex_with_too_many_states_fails_heartbeat(void **state)
     assert_int_equal(polling_call(a, POLL_LEAVE), 0);
 }
 
+static void test_regex_skips_only_the_topic_whose_name_needs_too_many_states(void **state)
+{
+    struct world *w = *state;
+    char name[250] = {0};
+    memset(name, 'a', sizeof(name) - 1);
+    name[0] = 's'; /* An optimized matcher would skip a name that lacks this letter. */
+    a->topic = NULL;
+    a->regex = ".*\\w+.*\\w+.*\\w+s";
+    polling_settle(a, 1);
+    assert_int_equal(a->reading.count, 12);
+    world_add_topic(w, name, 1);
+    world_add_topic(w, "returns", 4);
+    polling_settle(a, 1);
+    assert_int_equal(a->reading.count, 16);
+}
+
 static void test_native_and_polling_members_share_group(void **state)
 {
     struct world *w = *state;
@@ -325,6 +341,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_regex_selects_later_topics_but_not_internal_ones, set_up,
                                         tear_down),
         cmocka_unit_test_setup_teardown(test_regex_with_too_many_states_fails_heartbeat, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_regex_skips_only_the_topic_whose_name_needs_too_many_states,
+                                        set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_native_and_polling_members_share_group, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_regex_selects_only_topics_that_member_may_describe, set_up,
                                         tear_down),

@@ -8,13 +8,13 @@
 
 #include <cmocka.h>
 
-static enum topic_regex_result match(const char *text, const char *name)
+static bool match(const char *text, const char *name)
 {
     char problem[160];
     struct topic_regex *r = topic_regex_create(text, problem, sizeof(problem));
     if (r == NULL)
         fail_msg("%s: %s", text, problem);
-    enum topic_regex_result result = topic_regex_match(r, name);
+    bool result = topic_regex_matches(r, name);
     topic_regex_destroy(r);
     return result;
 }
@@ -41,9 +41,9 @@ static void test_regex_must_match_whole_name(void **state)
     static const char *const differing[] = {"orders", "eu", "^orders", "o|orders-eux", ""};
     (void)state;
     for (size_t i = 0; i < sizeof(matching) / sizeof(matching[0]); i++)
-        assert_int_equal(match(matching[i], "orders-eu"), TOPIC_REGEX_MATCHES);
+        assert_true(match(matching[i], "orders-eu"));
     for (size_t i = 0; i < sizeof(differing) / sizeof(differing[0]); i++)
-        assert_int_equal(match(differing[i], "orders-eu"), TOPIC_REGEX_DIFFERS);
+        assert_false(match(differing[i], "orders-eu"));
 }
 
 static void test_regex_outside_re2_syntax_is_rejected(void **state)
@@ -61,10 +61,14 @@ static void test_regex_over_size_limits_is_rejected(void **state)
     char text[TOPIC_REGEX_MAX + 2] = {0};
     (void)state;
     memset(text, 'a', TOPIC_REGEX_MAX);
-    assert_int_equal(match(text, "a"), TOPIC_REGEX_DIFFERS);
+    assert_false(match(text, "a"));
     text[TOPIC_REGEX_MAX] = 'a';
     assert_invalid(text);
     assert_invalid("((a|b){50}){50}");
+    for (size_t i = 1; i < 1200; i += 2)
+        text[i] = '|';
+    text[1201] = '\0';
+    assert_invalid(text);
 }
 
 /* A backtracking matcher needs about 2^248 steps for this. */
@@ -73,19 +77,19 @@ static void test_regex_with_nested_repetition_terminates(void **state)
     char name[250] = {0};
     (void)state;
     memset(name, 'a', 249);
-    assert_int_equal(match("(a*)*b", name), TOPIC_REGEX_DIFFERS);
-    assert_int_equal(match("(a|aa)*", name), TOPIC_REGEX_MATCHES);
-    assert_int_equal(match("(.+)+", name), TOPIC_REGEX_MATCHES);
-    assert_int_equal(match(".+-.+-.+", name), TOPIC_REGEX_DIFFERS);
-    assert_int_equal(match(".*\\w+", name), TOPIC_REGEX_MATCHES);
+    assert_false(match("(a*)*b", name));
+    assert_true(match("(a|aa)*", name));
+    assert_true(match("(.+)+", name));
+    assert_false(match(".+-.+-.+", name));
+    assert_true(match(".*\\w+", name));
 }
 
 /* PCRE2 reads these as possessive groups, for which its matcher calls itself at each character. */
-static void test_regex_with_disguised_extension_is_not_matched(void **state)
+static void test_regex_with_disguised_extension_is_rejected(void **state)
 {
     (void)state;
-    assert_int_equal(match("(?:a|b)*\\E+", "abab"), TOPIC_REGEX_TOO_COMPLEX);
-    assert_int_equal(match("\\c[?(?:a|b)*+", "abab"), TOPIC_REGEX_TOO_COMPLEX);
+    assert_invalid("(?:a|b)*\\E+");
+    assert_invalid("\\c[?(?:a|b)*+");
 }
 
 int main(void)
@@ -95,7 +99,7 @@ int main(void)
         cmocka_unit_test(test_regex_outside_re2_syntax_is_rejected),
         cmocka_unit_test(test_regex_over_size_limits_is_rejected),
         cmocka_unit_test(test_regex_with_nested_repetition_terminates),
-        cmocka_unit_test(test_regex_with_disguised_extension_is_not_matched),
+        cmocka_unit_test(test_regex_with_disguised_extension_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
