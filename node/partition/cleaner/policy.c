@@ -21,20 +21,28 @@ uint64_t policy_bytes_between(const struct log_segment_summary *segments, size_t
 
 /* ---- the target ---- */
 
+/* Returns the time of the segment's newest record. A record is at least as old as its stay in the log,
+ * so a producer cannot postpone compaction with a timestamp in the future. */
+static int64_t newest_ms(const struct policy_input *in, const struct log_segment_summary *s)
+{
+    int64_t appended_ms = in->now_ms - s->held_ms;
+    return s->max_timestamp_ms < appended_ms ? s->max_timestamp_ms : appended_ms;
+}
+
 /* Returns true if the segment's first record may be older than max.compaction.lag.ms. A segment that a
  * catch-up has written is younger than its records, so their timestamps count too. */
 static bool is_overdue(const struct policy_input *in, const struct log_segment_summary *s)
 {
     int64_t lag_ms = in->config->max_compaction_lag_ms;
     return has_passed(in, s->created_ms, lag_ms) ||
-           (s->max_timestamp_ms >= 0 && has_passed(in, s->max_timestamp_ms, lag_ms));
+           (s->max_timestamp_ms >= 0 && has_passed(in, newest_ms(in, s), lag_ms));
 }
 
 /* As in Kafka, the active segment is left alone until it is due to be rolled. The command then rolls it. */
 static bool is_cleanable(const struct policy_input *in, const struct log_segment_summary *s)
 {
     int64_t min_lag_ms = in->config->min_compaction_lag_ms;
-    if (min_lag_ms > 0 && !has_passed(in, s->max_timestamp_ms, min_lag_ms))
+    if (min_lag_ms > 0 && !has_passed(in, newest_ms(in, s), min_lag_ms))
         return false;
     bool is_active = s == &in->segments[in->segment_count - 1];
     return !is_active || has_passed(in, s->created_ms, (int64_t)in->config->segment_ms) || is_overdue(in, s);
@@ -46,7 +54,7 @@ static bool is_idle(const struct policy_input *in)
 {
     const struct log_segment_summary *active = &in->segments[in->segment_count - 1];
     int64_t changed_ms =
-        active->max_timestamp_ms > active->created_ms ? active->max_timestamp_ms : active->created_ms;
+        newest_ms(in, active) > active->created_ms ? newest_ms(in, active) : active->created_ms;
     return has_passed(in, changed_ms, (int64_t)in->config->segment_ms) &&
            has_passed(in, changed_ms, in->config->delete_retention_ms);
 }

@@ -152,6 +152,8 @@ static void log_add_batch(struct log *log, struct operation *op, struct slice ba
     int result = log_position_advance(&s->end, batch.data, batch.size, log->max_batch_bytes, false, &header);
     ASSERT(result == LOG_POSITION_ADVANCED && header.size == batch.size);
     segment_note_batch(s, &before, &header, batch.data);
+    if (s->end.offset > before.offset)
+        s->appended_ns = env_now_ns(log->options.env);
     log->end = s->end;
     op->slices[op->n++] = slice_ref(batch);
     op->bytes += batch.size;

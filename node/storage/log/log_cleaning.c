@@ -70,6 +70,7 @@ void log_inherit_cleaning(struct log *log, struct log_cleaning source)
 
 struct log_segment_summary *log_summarize(const struct log *log, size_t *count)
 {
+    uint64_t now_ns = env_now_ns(log->options.env);
     *count = 0;
     LIST_FOR_EACH (node, &log->segments)
         ++*count;
@@ -80,7 +81,8 @@ struct log_segment_summary *log_summarize(const struct log *log, size_t *count)
                                                .end_offset = s->end.offset,
                                                .size_bytes = s->end.position,
                                                .created_ms = s->header.created_ms,
-                                               .max_timestamp_ms = s->end.max_timestamp_ms};
+                                               .max_timestamp_ms = s->end.max_timestamp_ms,
+                                               .held_ms = (int64_t)((now_ns - s->appended_ns) / 1000000)};
     }
     return summaries;
 }

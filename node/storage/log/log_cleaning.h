@@ -37,6 +37,7 @@ struct log_segment_summary {
     uint64_t size_bytes;
     int64_t created_ms;       /* By this node's wall clock. */
     int64_t max_timestamp_ms; /* -1 if no record has a timestamp. */
+    int64_t held_ms;          /* The log has held each of the records for at least this long. */
 };
 /* Returns a summary of each segment, oldest first. The caller frees the array. */
 struct log_segment_summary *log_summarize(const struct log *log, size_t *count);

@@ -35,6 +35,8 @@ static struct log *log_create(struct opening *o)
     list_init(&log->rejected);
     list_init(&log->waiting);
     list_move(&o->recovery.segments, &log->segments);
+    LIST_FOR_EACH (node, &log->segments)
+        LIST_ITEM(node, struct segment, node)->appended_ns = env_now_ns(log->options.env);
     tail_init(&log->tail);
     log_flush_init(log);
     log->end = o->recovery.end;

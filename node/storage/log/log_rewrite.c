@@ -125,6 +125,8 @@ static void replace_segments(struct log *log, struct segment *output)
     list_push(&s->node, &segment_ref(output)->node); /* Inserts it before `s`. */
     while (s->header.base_index < output->end.index) {
         struct segment *next = LIST_ITEM(s->node.next, struct segment, node);
+        if (s->appended_ns > output->appended_ns)
+            output->appended_ns = s->appended_ns;
         s->place = SEGMENT_REPLACED;
         log_drop_segment(s);
         s = next;

@@ -37,6 +37,8 @@ struct segment {
     struct segment_aborts aborts;
     struct segment_fingerprint fingerprint;
     uint64_t written; /* Number of bytes written to the file. */
+    /* Monotonic time of the last append of records, or of the log's opening if that was later. */
+    uint64_t appended_ns;
     enum segment_place place;
     struct segment_writer writer;
     struct env *env;     /* private */

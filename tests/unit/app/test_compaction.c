@@ -19,6 +19,7 @@ static struct local_nodes cluster;
 static uint64_t group_id;
 static uint32_t model[KEYS]; /* The latest value of each key. */
 static uint32_t last_value;
+static int64_t ahead_ms;       /* Added to the timestamps of new records. */
 static bool ends_in_tombstone; /* The last record of the log always stays. */
 
 #define WAIT_UNTIL(condition)                                                                                \
@@ -166,7 +167,7 @@ static void write_keys(uint32_t from, uint32_t to, bool deletes)
         batch_builder_init(&builder);
         for (; key < to && builder.count < BATCH_RECORDS; key++) {
             uint32_t value[VALUE_SIZE / 4] = {model[key] = deletes ? DELETED : ++last_value};
-            batch_builder_add(&builder, partition_time_ms(replica(leader())), &key, sizeof key,
+            batch_builder_add(&builder, partition_time_ms(replica(leader())) + ahead_ms, &key, sizeof key,
                               deletes ? NULL : value, deletes ? 0 : sizeof value, NULL, 0);
         }
         const struct batch_options options = {.producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
@@ -281,6 +282,32 @@ static void test_tombstones_stay_for_delete_retention_across_restarts(void **sta
     WAIT_UNTIL(view(leader()).horizon_offset == 3 * KEYS - 50);
     assert_in_range((sim_now_ns(cluster.sim) - cleaned_ns) / MS, 20000, 26000);
     assert_converges();
+    local_nodes_close(&cluster);
+}
+
+/* The new leader counts the age from its own append, and a restarted one from its start. */
+static void test_future_timestamps_delay_compaction_only_by_min_lag(void **state)
+{
+    (void)state;
+    open_compacted(1, "100");
+    assert_int_equal(alter("max.compaction.lag.ms", "9000"), 0);
+    assert_int_equal(alter("min.compaction.lag.ms", "8000"), 0);
+    for (unsigned crashes = 0; crashes < 3; crashes++) {
+        run(20000);
+        ahead_ms = 50 * 60 * 1000;
+        write_keys(0, KEYS, false);
+        write_keys(0, 50, true);
+        ahead_ms = 0;
+        uint64_t written_ns = sim_now_ns(cluster.sim);
+        for (unsigned node = 0, old = leader(); node < NODES; node++)
+            if (crashes == 2 || (crashes == 1 && node == old)) {
+                crash(node);
+                restart(node);
+            }
+        WAIT_UNTIL(is_cleaned(leader()));
+        assert_in_range((sim_now_ns(cluster.sim) - written_ns) / MS, 7900, 12000);
+        assert_converges();
+    }
     local_nodes_close(&cluster);
 }
 
@@ -544,6 +571,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_tombstones_stay_for_delete_retention_across_restarts),
+        cmocka_unit_test(test_future_timestamps_delay_compaction_only_by_min_lag),
         cmocka_unit_test(test_absent_replica_holds_horizon_and_never_revives_keys),
         cmocka_unit_test(test_replica_that_missed_removed_tombstones_starts_over),
         cmocka_unit_test(test_horizon_by_time_alone_revives_keys),

@@ -18,7 +18,7 @@ static int set_up(void **state)
 {
     (void)state;
     for (int64_t i = 0; i < SEGMENTS; i++)
-        segments[i] = (struct log_segment_summary){100 * i, 100 * (i + 1), 1000, i * HOUR, (i + 1) * HOUR};
+        segments[i] = (struct log_segment_summary){100 * i, 100 * (i + 1), 1000, i * HOUR, (i + 1) * HOUR, 0};
     topic_config_defaults(&config);
     compaction = (struct compaction){0};
     input = (struct policy_input){&config,  &compaction,        segments,
@@ -78,6 +78,26 @@ static void test_target_of_idle_partition_reaches_end_despite_dirty_ratio(void *
     input.now_ms = 7 * DAY + 4 * HOUR - 1;
     assert_int_equal(decide().target_offset, 390);
     input.now_ms++;
+    assert_int_equal(decide().target_offset, 400);
+}
+
+static void test_target_with_future_timestamps_follows_time_in_log(void **state)
+{
+    (void)state;
+    for (int64_t i = 0; i < SEGMENTS; i++) {
+        segments[i].max_timestamp_ms = INT64_MAX;
+        segments[i].held_ms = (SEGMENTS - 1 - i) * HOUR;
+    }
+    config.min_compaction_lag_ms = config.max_compaction_lag_ms = 2 * HOUR;
+    assert_int_equal(decide().target_offset, 200);
+
+    /* An idle partition needs no deadline. */
+    topic_config_defaults(&config);
+    compaction.target_offset = 390;
+    input.now_ms += 7 * DAY;
+    segments[SEGMENTS - 1].held_ms = 7 * DAY - 1;
+    assert_int_equal(decide().target_offset, 390);
+    segments[SEGMENTS - 1].held_ms++;
     assert_int_equal(decide().target_offset, 400);
 }
 
@@ -166,6 +186,7 @@ int main(void)
         TEST(test_target_stops_at_limit_and_min_lag),
         TEST(test_target_waits_for_dirty_ratio_unless_max_lag_has_passed),
         TEST(test_target_of_idle_partition_reaches_end_despite_dirty_ratio),
+        TEST(test_target_with_future_timestamps_follows_time_in_log),
         TEST(test_horizon_waits_for_all_replicas_and_then_for_delete_retention),
         TEST(test_horizon_of_busy_partition_lags_by_little_more_than_delete_retention),
         TEST(test_untrusted_clock_lets_nothing_age),
