@@ -154,5 +154,10 @@ func (c *saramaCopier) copyAvailable(m *sarama.ConsumerMessage, more <-chan *sar
 func (saramaClient) copy(id, input, output string) error {
 	copier := &saramaCopier{producer: must(sarama.NewSyncProducer(bootstrap, saramaTransactionConfig(id))), group: id, output: output}
 	group := must(sarama.NewConsumerGroup(bootstrap, id, saramaTransactionConfig(id)))
-	return group.Consume(context.Background(), []string{input}, copier)
+	// Consume returns nil at the end of each session. It returns an error while sarama keeps a dead coordinator.
+	for {
+		if err := group.Consume(context.Background(), []string{input}, copier); err != nil {
+			return fmt.Errorf("consume: %w", err)
+		}
+	}
 }
