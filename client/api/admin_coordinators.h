@@ -1,5 +1,4 @@
-/* Sends one request to all coordinators of groups or of transactions. This header is private to client/api.
- */
+/* Sends one request to all coordinators of groups or of transactions. Only client/api uses this header. */
 #ifndef CLIENT_API_ADMIN_COORDINATORS_H
 #define CLIENT_API_ADMIN_COORDINATORS_H
 

@@ -114,8 +114,7 @@ void cli_table_destroy(struct cli_table *t);
 /* These functions format a size ("1.5 GiB") or a count ("12,345") into `out` and return `out`. */
 const char *cli_bytes(char *out, size_t size, uint64_t bytes);
 const char *cli_count(char *out, size_t size, uint64_t count);
-/* Formats a duration as "0.4 s", "12 s", "3 min", "5 h" or "9 d", or as "-" if it is negative. Returns `out`.
- */
+/* Formats a duration as "0.4 s", "12 s", "3 min", "5 h" or "9 d", or as "-" if negative. Returns `out`. */
 const char *cli_duration(char *out, size_t size, int64_t milliseconds);
 
 /* ---- time ---- */

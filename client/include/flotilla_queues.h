@@ -265,8 +265,7 @@ struct flotilla_queue_stats {
     uint64_t in_flight;
     uint64_t delayed;
     uint64_t moving;
-    int is_estimate; /* Nonzero if `ready` is an upper limit, because of a filter or offsets without a record.
-                      */
+    int is_estimate;        /* Nonzero if a filter or offsets without a record make `ready` an upper limit. */
     uint64_t oldest_age_ms; /* Age of the oldest message that is ready or in flight; 0 if there is none. */
     uint32_t consumers;
     /* Totals since the queue was created. */

@@ -204,8 +204,7 @@ void cluster_delete_topic(struct cluster *c, struct cluster_op *op, const char *
 void cluster_alter_topic(struct cluster *c, struct cluster_op *op, const char *name, uint32_t partitions,
                          const struct topic_config_entry *config, size_t config_count, uint64_t timeout_ms,
                          void (*cb)(struct cluster_op *op));
-/* Changes cluster-wide defaults (metadata/defaults.h). With `replace`, it resets those that `config` omits.
- */
+/* Changes cluster-wide defaults (metadata/defaults.h). `replace` resets those that `config` omits. */
 void cluster_alter_defaults(struct cluster *c, struct cluster_op *op, const struct topic_config_entry *config,
                             size_t config_count, bool replace, uint64_t timeout_ms,
                             void (*cb)(struct cluster_op *op));

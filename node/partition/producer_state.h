@@ -96,8 +96,7 @@ struct producer_check {
     int32_t expected_sequence;
     /* Base offset of the producer's last committed batch or marker, or -1 if there is none. */
     int64_t last_offset;
-    /* The batch does not begin at sequence 0, and is acceptable only because its producer may have expired.
-     */
+    /* The batch does not begin at sequence 0, which is acceptable only as its producer may have expired. */
     bool assumes_expiry;
 };
 

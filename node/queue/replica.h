@@ -14,8 +14,7 @@ struct queue_replica {
     int64_t index_start;      /* The index covers no record below it. */
 
     /* These two are valid while the replica leads. */
-    int64_t
-        proposed_end; /* The offset after the last batch of this term, or the stable offset at its start. */
+    int64_t proposed_end;  /* The offset after this term's last batch, or the stable offset at its start. */
     int64_t undecided_end; /* The batches from here to `proposed_end` belong to no transaction. */
 
     /* The routers' appends are numbered from 1, in the order of their arrival. */

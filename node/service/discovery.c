@@ -111,8 +111,7 @@ void discovery_await_coordinators(const struct session *session, struct discover
     start_wait(d, count, groups_have_coordinators);
 }
 
-/* Ignores the ids that the client may not describe, so such a client cannot make the cluster create a topic.
- */
+/* Ignores the ids that the client may not describe, so the client cannot make the cluster create a topic. */
 static bool may_find(const struct discovery *d, const char *transactional_id)
 {
     return transactional_id_is_valid(transactional_id) &&

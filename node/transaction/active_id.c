@@ -14,8 +14,7 @@
 
 enum {
     /* The Complete state is stored only after this delay. A busy producer begins its next transaction
-     * earlier, and that record replaces it. If neither is stored, the next coordinator resends the markers.
-     */
+     * earlier, and that record replaces it. Without either, the next coordinator resends the markers. */
     COMPLETE_DELAY_MS = 100,
     RETRY_DELAY_MS = 100,
     CLOCK_CHECK_MS = 1000, /* Interval at which an inherited transaction is compared with the wall clock. */

@@ -329,8 +329,7 @@ void inbox_release(struct flotilla_batch *batch)
     struct inbox_partition *p = batch->partition;
     bool wake = false;
 
-    /* Releasing also marks the last returned record as processed. Compaction may have removed those after it.
-     */
+    /* Releasing also marks the last returned record as processed. Compaction may have removed later ones. */
     if (batch->record.topic != NULL)
         atomic_store(&batch->finished,
                      batch->records_left == 0 ? batch->next_offset : batch->record.offset + 1);

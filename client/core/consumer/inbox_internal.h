@@ -18,17 +18,15 @@ struct inbox_partition {
     bool is_ready;    /* In the ready list, which means that it has batches and is not paused. */
     bool is_released; /* In the released list. */
     bool is_draining;
-    unsigned
-        pending_callbacks; /* Number of revocation events that the application has not finished handling. */
+    unsigned pending_callbacks; /* Number of revocation events that the application is still handling. */
     struct flotilla_batch_list queued;
     /* Batches of this generation that the application holds, in offset order. */
     struct flotilla_batch_list handed_out;
     size_t held_bytes;
     size_t released_bytes; /* Bytes released since the last inbox_collect. */
     size_t wake_bytes;     /* The core is woken when released_bytes reaches this value. */
-    int64_t
-        start_offset; /* The offset at which reading began or which a transaction last committed, or -1. */
-    int64_t position; /* The offset after the last batch given to the application. */
+    int64_t start_offset;  /* Where reading began or a transaction last committed, or -1. */
+    int64_t position;      /* The offset after the last batch given to the application. */
     int64_t high_watermark;
     int64_t released_to; /* The offset after the last processed record of the released batches, or -1. */
     int64_t committing;  /* The highest offset that is committed or being committed. */

@@ -269,8 +269,7 @@ void core_consumer_on_push(struct core_endpoint *e, const struct core_frame *fra
     if (frame->payload_size > 0)
         partition_on_data(p, e, frame);
     if (p->state == CONSUMER_STREAMING && e->state == ENDPOINT_READY) {
-        /* Skips offsets that the leader has no records for, such as markers and aborted or compacted batches.
-         */
+        /* Skips offsets without records, such as markers and aborted or compacted batches. */
         if (m->next_offset > p->position && m->next_offset <= p->high_watermark) {
             inbox_push_hole(p->consumer->inbox, p->shared, p->position, m->next_offset);
             p->position = m->next_offset;

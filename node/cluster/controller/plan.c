@@ -115,8 +115,7 @@ static int reject_over_capacity(struct controller_request *r, const struct candi
 }
 
 /* Works like list_candidates for a client's request. In a new cluster, that request may precede the creation
- * of
- * __consumer_offsets, so this reserves capacity for that topic. */
+ * of __consumer_offsets, so this reserves capacity for that topic. */
 static struct candidates list_candidates_for_client(const struct cluster *c)
 {
     struct candidates candidates = list_candidates(c);

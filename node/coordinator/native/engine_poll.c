@@ -94,8 +94,7 @@ static bool has_released(const struct poller *p, const struct member_share *shar
 
 /* ---- responses ---- */
 
-/* Returns true if the poll has all fields. A client sends those after an error, and expects its assignment.
- */
+/* Returns true if the poll has all fields. A client sends those after an error, to get its assignment. */
 static bool is_full(const struct engine_poll *poll)
 {
     return poll->revocation_timeout_ms != 0 && (poll->has_topics || poll->regex != NULL) && poll->has_owned;
@@ -222,8 +221,7 @@ static bool queue(struct engine *e, const char *group, struct engine_poll *poll,
     return true;
 }
 
-/* Returns the member that sent a heartbeat or POLL_STEP_AWAY, or NULL if the transition must find an error.
- */
+/* Returns the sender of a heartbeat or POLL_STEP_AWAY, or NULL if the transition must find an error. */
 static const struct consumer_member *find_sender(const struct engine *e, const char *group,
                                                  const struct engine_poll *poll)
 {

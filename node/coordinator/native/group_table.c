@@ -99,8 +99,8 @@ size_t member_value_bytes(const Flotilla__MemberValue *value)
 
 size_t member_share_bytes(const struct member_share *s)
 {
-    size_t epoch_bytes =
-        1; /* No entry of `owned_since` exceeds the share's epoch. Each is a zigzag varint. */
+    /* No entry of `owned_since` exceeds the share's epoch. Each is a zigzag varint. */
+    size_t epoch_bytes = 1;
     for (uint64_t rest = (uint64_t)s->epoch >> 6; rest > 0; rest >>= 7)
         epoch_bytes++;
     return partition_set_bytes(&s->assigned) + partition_set_bytes(&s->revoking) +

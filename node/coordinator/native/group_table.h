@@ -37,8 +37,7 @@ void member_share_close(struct member_share *s);
 /* Returns the group epoch since which the member has owned the partition, 0 if that is unknown, or -1 if the
  * member does not own it. */
 int64_t member_share_owned_since(const struct member_share *s, const struct topic_partition *p);
-/* Sets `owned_since`: from `previous`, which may be NULL, and to the share's epoch for the other partitions.
- */
+/* Sets `owned_since` from `previous`, which may be NULL, and to the share's epoch for other partitions. */
 void member_share_set_owned_since(struct member_share *s, const struct member_share *previous);
 /* Returns true if the member owns exactly its target assignment. */
 bool member_share_is_settled(const struct member_share *s);

@@ -60,8 +60,7 @@ void backlog_skip(struct served_queue *q, int64_t offset, const struct message_f
 /* ---- cursors ---- */
 
 /* Moves a cursor that has passed `count` offsets of its level. Compaction can remove a record that only some
- * cursors have passed, which is then counted twice or never. The sum is therefore kept between the cursors.
- */
+ * cursors have passed, which is then counted twice or never, so the sum is kept between the cursors. */
 static void advance(struct served_queue *q, unsigned level, int64_t next, int64_t count)
 {
     const struct queue_state *s = q->state;

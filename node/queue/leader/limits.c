@@ -106,8 +106,7 @@ static void count_from_index(struct served_queue *q)
 static bool count_backlog(struct served_queue *q)
 {
     struct limits *limits = q->limits;
-    /* Compaction may remove counted records. One more count for each turnover of the backlog corrects that.
-     */
+    /* Compaction may remove counted records. One more count per turnover of the backlog corrects that. */
     if (q->leader->log->has_holes && queue_state_lowest_cursor(q->state) >= limits->recount_offset) {
         limits_recount(q);
         limits->recount_offset = q->leader->end;

@@ -40,9 +40,8 @@ struct transaction_req {
     int16_t producer_epoch;
 
     /* Results. */
-    const char
-        *message;       /* Details of an error; NULL or empty if there are none. Valid during the callback. */
-    struct route route; /* Identifies the coordinator, if one is known. */
+    const char *message; /* Details of an error, or NULL or empty. Valid during the callback. */
+    struct route route;  /* Identifies the coordinator, if one is known. */
     const struct transaction_view *view; /* The result of transaction_describe. Valid during the callback. */
 
     struct transaction_op *op; /* Private. */
@@ -93,8 +92,7 @@ void transaction_describe(const struct session *session, struct transaction_req 
  * ongoing. */
 void transaction_abort(const struct session *session, struct transaction_req *req, transaction_cb cb);
 /* Visits the ids that this node coordinates and the session may describe. Returns 0, or
- * ERR_COORDINATOR_LOADING without any visit if this node was elected as a coordinator and is not ready yet.
- */
+ * ERR_COORDINATOR_LOADING without any visit if this node is a newly elected coordinator that is not ready. */
 int transactions_each(const struct session *session,
                       void (*each)(void *data, const struct transaction_view *view), void *data);
 /* Returns the name of the partition's topic and stores its index. Returns NULL if the topic was deleted or

@@ -22,8 +22,7 @@ uint64_t log_set_cleaning(struct log *log, struct log_cleaning cleaning);
  * may hold a record whose tombstone or abort marker the source has removed. */
 bool log_can_copy(const struct log *log, struct log_cleaning source);
 /* These two functions adjust the progress ahead of an append: of entries as their leader proposed them, or of
- * entries from the files of `source`. They return the journal sequence that the append must wait for, or 0.
- */
+ * entries from the files of `source`. They return the journal sequence that the append must await, or 0. */
 uint64_t log_prepare_append(struct log *log);
 uint64_t log_prepare_copy(struct log *log, struct log_cleaning source);
 /* Takes over the progress of `source`, once the log's first records have been copied from it and are durable.

@@ -1,5 +1,4 @@
-/* Handles DescribeConfigs, which returns the settings of topics, of this node, and the cluster-wide defaults.
- */
+/* Handles DescribeConfigs, which returns the settings of topics and this node, and cluster-wide defaults. */
 #include "node/frontend/kafka/admin/config_view.h"
 #include "node/frontend/kafka/dispatch.h"
 #include "node/frontend/kafka/lookup.h"

@@ -46,8 +46,7 @@ static bool fill_offset(struct fetch_group *g, struct kafka_offset_fetch_respons
     return true;
 }
 
-/* Withholds an offset that an open transaction may still replace, if the client has asked for that (KIP-447).
- */
+/* Withholds an offset that an open transaction may still replace, if the client asks for that (KIP-447). */
 static void check_stable(const struct fetch_group *g, const uint8_t *topic_id,
                          struct kafka_offset_fetch_response_partition *p)
 {
