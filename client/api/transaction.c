@@ -65,3 +65,30 @@ int flotilla_transaction_abort(struct flotilla_producer *producer, int timeout_m
 {
     return run_step(producer, CORE_ABORT, NULL, timeout_ms, error, error_size);
 }
+
+struct error_query {
+    struct flotilla_producer *producer;
+    struct client_waiter waiter;
+};
+
+static void query_error(struct core *core, void *data)
+{
+    struct error_query *query = data;
+
+    (void)core;
+    client_waiter_done(&query->waiter, core_transaction_permanent_error(query->producer->core), "");
+}
+
+int flotilla_transaction_permanent_error(struct flotilla_producer *producer)
+{
+    struct error_query query = {.producer = producer};
+    int rc = client_check_may_block(producer->client, NULL, 0);
+
+    if (rc != 0 || producer->settings.transactional_id[0] == '\0')
+        return rc;
+    client_waiter_init(&query.waiter);
+    driver_post(producer->client->driver, query_error, &query);
+    rc = client_waiter_wait(&query.waiter, NULL, 0);
+    client_waiter_close(&query.waiter);
+    return rc;
+}

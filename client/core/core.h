@@ -177,6 +177,8 @@ struct core_transaction_step {
 };
 /* Starts a step. The producer must have a transactional id. */
 void core_transaction_step(struct core_producer *producer, const struct core_transaction_step *step);
+/* Implements flotilla_transaction_permanent_error. The producer must have a transactional id. */
+int core_transaction_permanent_error(const struct core_producer *producer);
 
 /* ---- consumers (see consumer/inbox.h for the state shared with application threads) ---- */
 

@@ -5,16 +5,19 @@
  *     exactly_once 127.0.0.1:9192 shouter-1 words shouts       (Ctrl-C to stop) */
 #include <ctype.h>
 #include <flotilla_transactions.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 enum { POLL_MS = 200, CALL_MS = 5000, BATCHES_PER_TRANSACTION = 16 };
+enum { BACKOFF_MIN_MS = 50, BACKOFF_MAX_MS = 2000 };
 
 struct processor {
     struct flotilla_consumer *consumer;
     struct flotilla_producer *producer;
     const char *output;
+    int backoff_ms; /* The wait after the last transaction; 0 if it has committed. */
     char error[512];
 };
 
@@ -72,6 +75,25 @@ static int end(struct processor *p, int (*call)(struct flotilla_producer *, int,
     return rc;
 }
 
+/* Aborts a failed transaction. The abort rewinds the consumer, so the next transaction gets the same
+ * records. Returns 0 when it is time to try them again, or an error if they would fail again. */
+static int recover(struct processor *p)
+{
+    fprintf(stderr, "%s\n", p->error);
+    int rc = end(p, flotilla_transaction_abort);
+    if (rc != 0)
+        return rc;
+    if ((rc = flotilla_transaction_permanent_error(p->producer)) != 0) {
+        snprintf(p->error, sizeof(p->error), "stopping, because the same input would fail again");
+        return rc;
+    }
+    p->backoff_ms = p->backoff_ms == 0 ? BACKOFF_MIN_MS : 2 * p->backoff_ms;
+    if (p->backoff_ms > BACKOFF_MAX_MS)
+        p->backoff_ms = BACKOFF_MAX_MS;
+    poll(NULL, 0, p->backoff_ms); /* A signal ends the wait. */
+    return 0;
+}
+
 /* Runs one transaction. Returns 0, or an error after which the processor must stop. */
 static int transact(struct processor *p)
 {
@@ -85,11 +107,10 @@ static int transact(struct processor *p)
         rc = process(p);
     if (rc == 0)
         rc = end(p, flotilla_transaction_commit);
-    if (rc != FLOTILLA_ERR_TRANSACTION_FAILED)
-        return rc;
-    /* The abort rewinds the consumer, so the next transaction gets the same records. */
-    fprintf(stderr, "%s\n", p->error);
-    return end(p, flotilla_transaction_abort);
+    if (rc == FLOTILLA_ERR_TRANSACTION_FAILED)
+        return recover(p);
+    p->backoff_ms = 0;
+    return rc;
 }
 
 static int set_up(struct processor *p, struct flotilla_client **client, char **argv)

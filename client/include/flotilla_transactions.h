@@ -37,7 +37,8 @@ extern "C" {
  *     FLOTILLA_ERR_TIMED_OUT            Call the same function again. A commit may already have taken effect,
  *                                       and the repetition reports that.
  *     FLOTILLA_ERR_TRANSACTION_FAILED   The transaction has not committed and never will. Call
- *                                       flotilla_transaction_abort; the producer can then begin the next one.
+ *                                       flotilla_transaction_abort. Then stop if there is a
+ *                                       flotilla_transaction_permanent_error, or else back off and begin again.
  *     FLOTILLA_ERR_FENCED_PRODUCER      Another producer has taken the id. Destroy this one, and do not
  *                                       create it again, which would fence the other.
  *     any other error                   A right is missing, or an option or the order of the calls is wrong.
@@ -72,6 +73,14 @@ int flotilla_transaction_commit(struct flotilla_producer *producer, int timeout_
  * FLOTILLA_ERR_INVALID_TRANSACTION_STATE if a commit has timed out and may have taken effect. */
 int flotilla_transaction_abort(struct flotilla_producer *producer, int timeout_ms, char *error,
                                size_t error_size);
+
+/* Tells a permanent cause of FLOTILLA_ERR_TRANSACTION_FAILED from a transient one. Returns the error with
+ * which the cluster has rejected a record or the offsets, if it would reject them again: for example an
+ * invalid or too large record, a missing right, or a deleted topic. Returns 0 if the transaction has not
+ * failed, or if a repetition can succeed, as after a timeout, an outage or a rebalance. The result stays the
+ * same until the next transaction begins. Like the functions above, this one must not be called from a
+ * callback. */
+int flotilla_transaction_permanent_error(struct flotilla_producer *producer);
 
 /* ---- administration ----
  *
@@ -129,9 +138,9 @@ struct flotilla_open_transactions {
 int flotilla_partition_transactions(struct flotilla_client *client, const char *topic, int32_t partition,
                                     int timeout_ms, const struct flotilla_open_transactions **list,
                                     char *error, size_t error_size);
-/* Aborts a producer's open transaction in one partition, without its coordinator. If the coordinator commits
- * that transaction elsewhere, it is no longer atomic. Use this only for a transaction that no coordinator
- * knows. It needs the right to alter the cluster. */
+/* Aborts a producer's open transaction in one partition, without its coordinator, and fences the producer's
+ * epoch there. If the coordinator commits that transaction elsewhere, it is no longer atomic. Use this only
+ * for a transaction that flotilla_transaction_list does not show. It needs the right to alter the cluster. */
 int flotilla_partition_force_abort(struct flotilla_client *client, const char *topic, int32_t partition,
                                    int64_t producer_id, int32_t producer_epoch, int timeout_ms, char *error,
                                    size_t error_size);

@@ -60,4 +60,11 @@ for name in a b; do
 done
 diff <(tr '[:lower:]' '[:upper:]' <input | sort) <(output | sort) >difference || fail "lost or repeated: $(head difference)"
 aborted=$(($(output --isolation read-uncommitted | wc -l) - $(wc -l <input)))
+
+# A record that the output never accepts stops the processor after one attempt.
+flotilla topic create keyed --config cleanup.policy=compact >/dev/null
+echo keyless | flotilla produce words
+status=0
+timeout 60 example_exactly_once "$FLOTILLA_BOOTSTRAP" c words keyed 2>c.log || status=$?
+if [ $status != 1 ] || ! grep -q 'would fail again' c.log; then fail "a permanent error gave the exit status $status"; fi
 echo "$(wc -l <input) records exactly once, and $aborted in aborted transactions"

@@ -239,6 +239,18 @@ static int report(struct produce *p, const struct cli_target *target, struct flo
     return CLI_OK;
 }
 
+/* Returns the next step after the library has failed the transaction, or "" after any other failure. */
+static const char *advise(const struct produce *p, struct flotilla_producer *producer, int commit_status)
+{
+    if (p->failed == 0 && commit_status != FLOTILLA_ERR_TRANSACTION_FAILED) {
+        return "";
+    }
+    return flotilla_transaction_permanent_error(producer) != 0
+               ? ". The same input would fail again until the cause is removed"
+               : ". Unless another producer uses the id, send all input again; if it arrives slowly, pass a "
+                 "longer --transaction-timeout";
+}
+
 /* Commits the transaction if all input was stored, which `status` reports. Otherwise
  * flotilla_producer_destroy aborts it. Returns the exit status. */
 static int commit(struct produce *p, const struct cli_target *target, struct flotilla_producer *producer,
@@ -254,7 +266,8 @@ static int commit(struct produce *p, const struct cli_target *target, struct flo
     if (rc == FLOTILLA_ERR_TIMED_OUT || rc == FLOTILLA_ERR_FENCED_PRODUCER) {
         cli_error(p->command, "the transaction may or may not have committed");
     } else if (status != CLI_OK) {
-        cli_error(p->command, "the transaction has not committed, so consumers receive none of the records");
+        cli_error(p->command, "the transaction has not committed, so consumers receive none of the records%s",
+                  advise(p, producer, rc));
     }
     return status;
 }

@@ -1,5 +1,6 @@
 /* Sends a producer's batches and handles their responses, retries and completion. */
 #include "client/core/producer/producer.h"
+#include "client/core/producer/transaction.h"
 
 enum {
     /* A new sequence starts after the oldest batch has been rejected as out of order this many times. */
@@ -156,13 +157,28 @@ static void batch_out_of_order(struct core *core, struct core_producer_partition
         p->renew = true;
 }
 
+/* A leader knows only that the epoch has ended, so the message lists the possible causes. */
+static void batch_lost_transaction(struct core *core, struct core_batch *batch,
+                                   const Flotilla__Status *status)
+{
+    char why[CORE_MESSAGE_SIZE];
+
+    snprintf(why, sizeof(why),
+             "the transaction has timed out, was aborted by an operator, or another producer has taken the "
+             "transactional id (%s)",
+             status->message[0] ? status->message : error_text(status->error));
+    core_producer_batch_fail(core, batch->owner, batch, status->error, why);
+}
+
 static void batch_on_error(struct core *core, struct core_batch *batch, const Flotilla__Status *status,
                            uint32_t from_node)
 {
     struct core_producer_partition *p = batch->owner;
 
     /* A transactional producer is also fenced by its transaction's timeout, from which it can recover. */
-    if (status->error == ERR_FENCED_PRODUCER && p->producer->transaction == NULL)
+    if (p->producer->transaction != NULL && core_transaction_rejects_epoch(status->error))
+        batch_lost_transaction(core, batch, status);
+    else if (status->error == ERR_FENCED_PRODUCER)
         core_producer_fail(p->producer, status->error, status->message);
     else if (status->error == ERR_OUT_OF_ORDER_SEQUENCE && p->producer->idempotent)
         batch_out_of_order(core, p, batch, status->message);

@@ -123,7 +123,7 @@ static bool partition_joins_transaction(struct core *core, struct core_producer_
         partition_begin_sequence(core, p);
     if (!p->renew)
         return true;
-    core_producer_partition_fail_all(core, p, ERR_TRANSACTION_FAILED,
+    core_producer_partition_fail_all(core, p, ERR_OUT_OF_ORDER_SEQUENCE,
                                      "the partition lacks earlier records of the transaction");
     return false;
 }

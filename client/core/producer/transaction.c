@@ -39,6 +39,7 @@ struct core_transaction {
     bool epoch_is_used;   /* The cluster may have received a batch or offsets with the current epoch. */
     struct bytes offsets; /* The packed COMMIT_OFFSETS request, until it has succeeded. */
     char reason[2 * CORE_MESSAGE_SIZE]; /* The cause of FAILED or FENCED. */
+    int permanent_error;                /* See flotilla_transaction_permanent_error. */
 
     struct core_transaction_step step; /* Its `cb` is NULL between steps. */
     uint64_t deadline_ns;
@@ -95,6 +96,15 @@ static void transaction_fail(struct core_transaction *t, const char *why)
     enter(t, FAILED);
 }
 
+/* Fails the transaction because the cluster has rejected its records or offsets with `status`. A wrong state
+ * is not the request's fault: it follows a timeout or an operator's abort. */
+static void transaction_reject(struct core_transaction *t, int status, const char *why)
+{
+    if (error_class_of(status) == ERROR_BAD_ARGUMENT && !core_transaction_rejects_epoch(status))
+        t->permanent_error = status;
+    transaction_fail(t, why);
+}
+
 static void transaction_complete(struct core_transaction *t)
 {
     if (t->consumer != NULL && t->phase == COMMITTING)
@@ -126,7 +136,7 @@ static bool adopt_epoch(struct core_transaction *t, const uint8_t *header, size_
     return true;
 }
 
-static bool rejects_epoch(int status)
+bool core_transaction_rejects_epoch(int status)
 {
     return status == ERR_FENCED_PRODUCER || status == ERR_UNKNOWN_PRODUCER ||
            status == ERR_INVALID_TRANSACTION_STATE;
@@ -134,7 +144,7 @@ static bool rejects_epoch(int status)
 
 static void on_init_failed(struct core_transaction *t, int status, const char *message)
 {
-    if (!rejects_epoch(status)) {
+    if (!core_transaction_rejects_epoch(status)) {
         step_finish(t, status, message);
         return;
     }
@@ -144,7 +154,7 @@ static void on_init_failed(struct core_transaction *t, int status, const char *m
 
 static void on_end_failed(struct core_transaction *t, int status, const char *message)
 {
-    if (!rejects_epoch(status)) {
+    if (!core_transaction_rejects_epoch(status)) {
         step_finish(t, status, message);
         return;
     }
@@ -161,7 +171,7 @@ static void on_offsets(struct core_transaction *t, int status, const char *messa
     if (status == 0 || t->phase != FLUSHING)
         return;
     snprintf(why, sizeof(why), "cannot add the consumer's offsets: %s", message);
-    transaction_fail(t, why);
+    transaction_reject(t, status, why);
 }
 
 static void on_response(void *data, int status, const char *message, const uint8_t *header, size_t size,
@@ -288,6 +298,7 @@ static void step_continue(struct core_transaction *t)
     switch (t->phase) {
     case IDLE:
         t->consumer = t->step.consumer;
+        t->permanent_error = 0;
         enter(t, OPEN);
         step_finish(t, 0, "");
         break;
@@ -400,6 +411,11 @@ void core_transaction_step(struct core_producer *producer, const struct core_tra
     core_run(producer->core);
 }
 
+int core_transaction_permanent_error(const struct core_producer *producer)
+{
+    return producer->transaction->permanent_error;
+}
+
 /* ---- events ---- */
 
 bool core_transaction_is_flushing(const struct core_transaction *t)
@@ -411,7 +427,7 @@ void core_transaction_on_batch(struct core_transaction *t, int status, const cha
 {
     t->epoch_is_used = true;
     if (status != 0 && (t->phase == OPEN || t->phase == FLUSHING))
-        transaction_fail(t, message);
+        transaction_reject(t, status, message);
     else if (t->phase == FLUSHING)
         core_work_queue(core_of(t), &t->work);
 }

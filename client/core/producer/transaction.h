@@ -13,5 +13,7 @@ void core_transaction_destroy(struct core_producer *producer);
 bool core_transaction_is_flushing(const struct core_transaction *t);
 /* Records the result of a batch. A failure makes the transaction abort-only. */
 void core_transaction_on_batch(struct core_transaction *t, int status, const char *message);
+/* Returns true if `status` means that the producer's epoch has ended. */
+bool core_transaction_rejects_epoch(int status);
 
 #endif

@@ -246,8 +246,10 @@ static void test_failed_record_makes_transaction_abort_only(void **state)
     assert_int_equal(step(f, CORE_COMMIT), ERR_TRANSACTION_FAILED);
     assert_int_equal(step(f, CORE_ABORT), 0);
     assert_int_equal(f->aborts, 1);
+    assert_int_equal(core_transaction_permanent_error(f->c->n.producer), ERR_TOO_LARGE);
     f->produce_fault = 0;
     begin_and_produce(f);
+    assert_int_equal(core_transaction_permanent_error(f->c->n.producer), 0);
     assert_int_equal(step(f, CORE_COMMIT), 0);
     assert_int_equal(f->commits, 1);
 }
@@ -260,6 +262,17 @@ static void test_broken_sequence_fails_transaction_without_a_new_epoch(void **st
     begin_and_produce(f);
     assert_int_equal(step(f, CORE_COMMIT), ERR_TRANSACTION_FAILED);
     assert_int_equal(f->broker->produce_requests, 3);
+    assert_int_equal(core_transaction_permanent_error(f->c->n.producer), 0);
+}
+
+static void test_batch_outside_its_transaction_is_a_transient_failure(void **state)
+{
+    struct fixture *f = *state;
+
+    f->produce_fault = ERR_INVALID_TRANSACTION_STATE;
+    begin_and_produce(f);
+    assert_int_equal(step(f, CORE_COMMIT), ERR_TRANSACTION_FAILED);
+    assert_int_equal(core_transaction_permanent_error(f->c->n.producer), 0);
 }
 
 static void test_abort_does_not_wait_for_unacknowledged_records(void **state)
@@ -287,6 +300,7 @@ static void test_producer_recovers_after_transaction_timeout(void **state)
         time_out(f);
         assert_int_equal(step(f, CORE_COMMIT), ERR_TRANSACTION_FAILED);
         assert_int_equal(step(f, CORE_ABORT), 0);
+        assert_int_equal(core_transaction_permanent_error(f->c->n.producer), 0);
     }
     begin_and_produce(f);
     assert_int_equal(step(f, CORE_COMMIT), 0);
@@ -407,6 +421,7 @@ static void test_offsets_of_removed_member_fail_transaction(void **state)
     assert_int_equal(step(f, CORE_COMMIT), ERR_TRANSACTION_FAILED);
     assert_int_equal(f->broker->commits_rejected, 1);
     assert_int_equal(f->commits, 0);
+    assert_int_equal(core_transaction_permanent_error(f->c->n.producer), 0);
 }
 
 static void test_destroyed_consumer_fails_transaction(void **state)
@@ -482,6 +497,7 @@ int main(void)
         TEST(test_commit_with_unknown_outcome_can_only_be_repeated),
         TEST(test_failed_record_makes_transaction_abort_only),
         TEST(test_broken_sequence_fails_transaction_without_a_new_epoch),
+        TEST(test_batch_outside_its_transaction_is_a_transient_failure),
         TEST(test_abort_does_not_wait_for_unacknowledged_records),
         TEST(test_producer_recovers_after_transaction_timeout),
         TEST(test_producer_replaced_by_another_stays_fenced),
