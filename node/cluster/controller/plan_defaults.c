@@ -3,6 +3,7 @@
  * and the command. */
 #include "node/cluster/controller/controller_request.h"
 #include "proto/error.h"
+#include <inttypes.h>
 #include <stdio.h>
 
 static int set_one(struct settings *s, const Flotilla__TopicConfigRecord *asked, char *reason,
@@ -62,6 +63,21 @@ static void check_topic(void *data, const struct topic_meta *topic)
     }
 }
 
+/* Topics would get fewer replicas than the default promises. */
+static int check_replicas(const struct metadata *m, const struct defaults *d, char *reason,
+                          size_t reason_size)
+{
+    int64_t replicas = d->creation[DEFAULT_REPLICAS];
+    size_t nodes = metadata_node_count(m);
+    if (replicas <= (int64_t)nodes || replicas == metadata_defaults(m)->creation[DEFAULT_REPLICAS]) {
+        return 0;
+    }
+    (void)snprintf(reason, reason_size,
+                   "default.replication.factor=%" PRId64 ": with %zu nodes, 1 to %zu are possible", replicas,
+                   nodes, nodes);
+    return ERR_INVALID_CONFIG;
+}
+
 /* Checks the values, and the configuration that each topic would have. */
 static int check_defaults(struct controller_request *r, const struct settings *s)
 {
@@ -75,6 +91,9 @@ static int check_defaults(struct controller_request *r, const struct settings *s
     }
     if (rc == 0) {
         rc = topic_config_check(&defaults.topic, reason, sizeof reason);
+    }
+    if (rc == 0) {
+        rc = check_replicas(r->cluster->metadata_log.metadata, &defaults, reason, sizeof reason);
     }
     if (rc == 0) {
         metadata_each_topic(r->cluster->metadata_log.metadata, check_topic, &check);

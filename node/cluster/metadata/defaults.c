@@ -15,7 +15,7 @@ static const struct topic_config_key creation_keys[CREATION_DEFAULTS] = {
                           .type = TOPIC_CONFIG_INT,
                           .min = 1,
                           .max = PARTITION_REPLICAS_MAX,
-                          .help = "Replicas of a new topic or queue, capped at the number of nodes"},
+                          .help = "Replicas of a new topic or queue, at most the number of nodes"},
     [DEFAULT_PARTITIONS] = {.broker_name = "num.partitions",
                             .type = TOPIC_CONFIG_INT,
                             .min = 1,
@@ -43,8 +43,25 @@ const struct topic_config_key *defaults_next_key(const struct topic_config_key *
     return NULL;
 }
 
+/* Kafka's synonyms in other units. As in Kafka, only the form in milliseconds can change at run time. */
+static const struct {
+    const char *name, *ms_name, *unit;
+} time_synonyms[] = {
+    {"log.retention.hours", "log.retention.ms", "an hour is 3600000"},
+    {"log.retention.minutes", "log.retention.ms", "a minute is 60000"},
+    {"log.roll.hours", "log.roll.ms", "an hour is 3600000"},
+    {"log.roll.jitter.hours", "log.roll.jitter.ms", "an hour is 3600000"},
+};
+
 static void explain_unknown(const char *name, char *reason, size_t reason_size)
 {
+    for (size_t i = 0; i < sizeof time_synonyms / sizeof time_synonyms[0]; i++) {
+        if (strcmp(name, time_synonyms[i].name) == 0) {
+            (void)snprintf(reason, reason_size, "%s is not a cluster-wide default; use %s, in which %s", name,
+                           time_synonyms[i].ms_name, time_synonyms[i].unit);
+            return;
+        }
+    }
     const char *names[DEFAULTS_MAX];
     size_t count = 0;
     for (const struct topic_config_key *key = NULL; (key = defaults_next_key(key)) != NULL;) {

@@ -118,7 +118,8 @@ static const char *parse_cleanup_policy(const char *text, int64_t *cleanup)
         } else if (token_is(item, "compact")) {
             *cleanup |= TOPIC_CLEANUP_COMPACT;
         } else {
-            return "allowed: delete, compact, both, or an empty list to keep all records";
+            return "allowed: delete, compact, the list \"compact,delete\", or an empty list to keep all "
+                   "records";
         }
     }
     return NULL;
