@@ -195,17 +195,27 @@ void groups_note_classic(struct groups *g, const char *group, const char *member
 
 /* ---- queries ---- */
 
+/* Returns the name by which the members know their assignor. An empty name selects the default one, which
+ * Kafka's consumers call "uniform". */
+static const char *assignor_name(const struct consumer_group *g)
+{
+    if (g->members == NULL || (g->assignor[0] != '\0' && strcmp(g->assignor, "sticky") != 0))
+        return g->assignor;
+    for (const struct consumer_member *m = g->members; m != NULL; m = m->hh.next)
+        if (!m->value->polls)
+            return "sticky";
+    return "uniform";
+}
+
 static struct group_info describe(const char *name, const struct consumer_group *g)
 {
     struct group_info info = {.name = name, .protocol = "", .assignor = "", .group = g};
     if (g == NULL)
         return info;
     info.protocol = g->protocol;
-    info.assignor = g->assignor;
+    info.assignor = assignor_name(g);
     info.epoch = g->epoch;
     info.members = consumer_group_size(g);
-    if (info.members > 0 && info.assignor[0] == '\0')
-        info.assignor = "sticky"; /* An empty name selects the default assignor. */
     if (info.members > 0)
         info.state = consumer_group_is_stable(g) ? GROUP_STATE_STABLE : GROUP_STATE_RECONCILING;
     return info;

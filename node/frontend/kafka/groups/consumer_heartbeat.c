@@ -43,12 +43,23 @@ static void respond_error(struct request *r, int16_t error, const char *message)
     kafka_respond(r, &response);
 }
 
+/* The node logs the cause, because librdkafka shows only the text of the error code. */
+static void reject_classic_group(struct request *r, const char *group)
+{
+    char quoted[320];
+    if (r->connection != NULL && connection_is_open(r->connection))
+        LOG_REJECTION(r->connection, "rejected a KIP-848 consumer: its group has classic members",
+                      "consumer_group=%s peer=%s", logger_quote(quoted, sizeof(quoted), group),
+                      env_stream_peer(r->connection->stream));
+    respond_error(r, KAFKA_ERR_GROUP_ID_NOT_FOUND,
+                  "the group has members with group.protocol=classic; it converts when all have stopped");
+}
+
 static void respond_failure(struct group_req *base, int status)
 {
     bool has_message = base->message != NULL && base->message[0] != '\0';
     if (status == ERR_MIXED_PROTOCOLS)
-        respond_error(base->data, KAFKA_ERR_GROUP_ID_NOT_FOUND,
-                      "the group has members with group.protocol=classic; it converts when all have stopped");
+        reject_classic_group(base->data, base->group);
     else if (status == ERR_FENCED_EPOCH)
         respond_error(base->data, KAFKA_ERR_FENCED_MEMBER_EPOCH,
                       "the epoch is not one of this member's: give up all partitions and join again");

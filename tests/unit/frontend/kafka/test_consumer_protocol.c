@@ -116,6 +116,9 @@ static void test_group_converts_only_when_empty_and_keeps_offsets(void **state)
     assert_int_equal(join(c, "converts", "orders").error_code, 0);
     assert_int_equal(join_classic(c, "converts"), KAFKA_ERR_INCONSISTENT_GROUP_PROTOCOL);
     assert_true(is_listed(c, "converts", "types_filter=consumer states_filter=stable"));
+    const struct kafka_describe_groups_response *described =
+        call(c, KAFKA_API_DESCRIBE_GROUPS, 5, "groups=converts");
+    assert_true(kafka_string_is(described->groups.items[0].protocol_data, "uniform"));
     leave(c, "converts");
     assert_true(is_listed(c, "converts", "types_filter=consumer states_filter=empty"));
     assert_false(is_listed(c, "converts", "types_filter=classic"));
