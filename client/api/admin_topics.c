@@ -29,7 +29,8 @@ static const struct flotilla_config_entry *const *config_unpack(void *result, Fl
     struct flotilla_config_entry *entries = client_result_alloc(result, (count + 1) * sizeof(*entries));
 
     for (size_t i = 0; i < count; i++) {
-        entries[i] = (struct flotilla_config_entry){config[i]->name, config[i]->value, config[i]->is_default};
+        entries[i] = (struct flotilla_config_entry){config[i]->name, config[i]->value, config[i]->is_default,
+                                                    config[i]->is_cluster_default};
         pointers[i] = &entries[i];
     }
     return pointers;
@@ -123,7 +124,7 @@ static const struct flotilla_partition_info *partition_from_metadata(void *resul
     p->leader_epoch = m->leader_epoch;
     p->replicas = m->replicas;
     p->replica_count = m->n_replicas;
-    p->log_start_offset = p->high_watermark = p->end_offset = p->size_bytes = -1;
+    p->log_start_offset = p->last_stable_offset = p->high_watermark = p->end_offset = p->size_bytes = -1;
     return p;
 }
 
@@ -236,6 +237,8 @@ static void partition_from_status(void *result, struct flotilla_partition_info *
     p->in_sync_count = m->n_in_sync;
     p->log_start_offset = m->log_start_offset;
     p->high_watermark = m->high_watermark;
+    bool is_unstable = m->unstable_offsets > 0 && m->unstable_offsets <= m->high_watermark;
+    p->last_stable_offset = m->high_watermark - (is_unstable ? m->unstable_offsets : 0);
     p->end_offset = m->end_offset;
     p->size_bytes = m->log_start_offset >= 0 ? (int64_t)m->size_bytes : -1;
     p->compaction = m->compaction != NULL ? compaction_from_status(result, m->compaction) : NULL;

@@ -611,6 +611,7 @@ struct flotilla_config_entry {
     const char *name;
     const char *value;
     int is_default;
+    int is_cluster_default; /* With `is_default`: a topic's value is a cluster-wide default, not built in. */
 };
 /* How far a partition of a topic with cleanup.policy=compact has been compacted. */
 struct flotilla_compaction_info {
@@ -637,6 +638,8 @@ struct flotilla_partition_info {
     int64_t size_bytes;
     /* Only flotilla_topic_describe fills this. It is NULL if unknown, or if the topic is not compacted. */
     const struct flotilla_compaction_info *compaction;
+    /* The first offset of the oldest open transaction, or else the high watermark; -1 if that is unknown. */
+    int64_t last_stable_offset;
 };
 struct flotilla_topic_info {
     const char *name;

@@ -104,6 +104,7 @@ void view_partition(const struct service *s, const struct partition_meta *partit
 
 struct replica_view {
     int64_t start_offset;
+    int64_t last_stable_offset;
     int64_t high_watermark;
     int64_t end_offset;
     uint64_t size_bytes;

@@ -26,7 +26,7 @@ eventually() {
     expect "$@"
 }
 
-expect 0 'running' flotilla local start --nodes 3 --dir "$directory/c"
+FLOTILLA_RACK=zone-a expect 0 'running' flotilla local start --nodes 3 --dir "$directory/c"
 eval "$(flotilla local env --dir "$directory/c")"
 expect 0 'FLOTILLA_HTTP=http' flotilla local env --dir "$directory/c"
 expect 0 'AMQP_URL=amqp://guest:guest@127.0.0.1:[0-9]*,amqp://' flotilla local env --dir "$directory/c"
@@ -156,6 +156,14 @@ expect 0 '"previous_feature_level":5,"feature_level":5,"dry_run":true' flotilla 
 expect 0 '"max_feature_level":5.*"feature_level":5' flotilla cluster status --json
 expect 0 'changed 2 cluster-wide defaults' flotilla cluster config set log.roll.ms=86400000 num.partitions=4
 expect 0 '"log.roll.ms":\{"value":"86400000","set":true' flotilla cluster config get log.roll.ms --json
+expect 0 'segment.ms +86400000 +cluster' flotilla topic describe orders
+expect 0 'segment.bytes +268435456 +default' flotilla topic describe orders
+expect 0 '^ *1 +up .* zone-a$' flotilla cluster status
+expect 0 '"rack":"zone-a"' flotilla cluster status --json
+expect 1 'with 3 nodes, 1 to 3 are possible' flotilla cluster config set default.replication.factor=5
+expect 1 'use log.retention.ms, in which an hour' flotilla cluster config set log.retention.hours=1
+expect 1 'use log.roll.ms' flotilla cluster config set log.roll.hours=1
+expect 1 'the list "compact,delete"' flotilla topic alter orders --config cleanup.policy=both
 expect 1 'did you mean log.retention.ms' flotilla cluster config set retention.ms=1
 expect 1 'num.partitions=0: out of range' flotilla cluster config set num.partitions=0
 expect 2 'expected NAME=VALUE' flotilla cluster config set num.partitions

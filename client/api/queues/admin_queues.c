@@ -158,7 +158,8 @@ static void unpack_queue(void *result, struct flotilla_queue_info *info, const F
     for (size_t i = 0; i < m->n_settings; i++) {
         const Flotilla__Queues__Setting *s = m->settings[i];
         settings[i] = client_result_alloc(result, sizeof(**settings));
-        *settings[i] = (struct flotilla_config_entry){s->name, s->value, s->is_default};
+        *settings[i] =
+            (struct flotilla_config_entry){.name = s->name, .value = s->value, .is_default = s->is_default};
     }
     info->name = m->name;
     info->storage = m->storage;

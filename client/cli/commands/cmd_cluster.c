@@ -54,6 +54,8 @@ static void print_cluster_json(const struct flotilla_cluster_info *info)
                              n->answered, "draining", n->draining, "leads", (json_int_t)n->leads, "preferred",
                              (json_int_t)n->preferred, "replicas", (json_int_t)n->replicas, "uptime_ms",
                              (json_int_t)n->uptime_ms));
+        json_object_set_new(json_array_get(nodes, i), "rack",
+                            n->rack[0] != '\0' ? cli_json_text(n->rack) : json_null());
         json_object_set_new(json_array_get(nodes, i), "listeners", listeners_json(n));
         json_object_set_new(json_array_get(nodes, i), "max_feature_level",
                             n->max_feature_level != 0 ? json_integer(n->max_feature_level) : json_null());
@@ -152,13 +154,25 @@ static void print_summary(const struct flotilla_cluster_info *info)
            info->leaderless, info->under_replicated, cli_colour(stdout, CLI_PLAIN));
 }
 
+static bool has_racks(const struct flotilla_cluster_info *info)
+{
+    for (size_t i = 0; i < info->node_count; i++) {
+        if (info->nodes[i]->rack[0] != '\0') {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void print_cluster(const struct flotilla_cluster_info *info)
 {
-    static const char *const headings[] = {"NODE", "STATE", "ADDRESS", "LEADS", "PREFERRED", "REPLICAS"};
-    static const bool right[] = {true, false, false, true, true, true};
+    static const char *const headings[] = {"NODE",      "STATE",    "ADDRESS", "LEADS",
+                                           "PREFERRED", "REPLICAS", "RACK"};
+    static const bool right[] = {true, false, false, true, true, true, false};
+    bool shows_racks = has_racks(info);
     char address[ADDRESS_SIZE];
     print_summary(info);
-    struct cli_table *table = cli_table_create(headings, right, 6);
+    struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings) - !shows_racks);
     for (size_t i = 0; i < info->node_count; i++) {
         const struct flotilla_node_info *n = info->nodes[i];
         cli_table_cell(table, "%" PRIu32, n->id);
@@ -167,6 +181,9 @@ static void print_cluster(const struct flotilla_cluster_info *info)
         cli_table_cell(table, "%" PRIu32, n->leads);
         cli_table_cell(table, "%" PRIu32, n->preferred);
         cli_table_cell(table, "%" PRIu32, n->replicas);
+        if (shows_racks) {
+            cli_table_cell(table, "%s", n->rack[0] != '\0' ? n->rack : "-");
+        }
     }
     cli_table_print(table, stdout);
     cli_table_destroy(table);

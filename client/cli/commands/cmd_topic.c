@@ -177,12 +177,12 @@ static json_t *description_json(const struct flotilla_topic_info *topic)
     json_t *root = topic_json(topic), *config = json_object();
     for (size_t i = 0; i < topic->partition_count; i++) {
         const struct flotilla_partition_info *p = topic->partitions[i];
-        json_object_update_new(json_array_get(json_object_get(root, "partitions"), i),
-                               json_pack("{s:o, s:I, s:I, s:I, s:I}", "in_sync",
-                                         numbers_json(p->in_sync, p->in_sync_count), "log_start_offset",
-                                         (json_int_t)p->log_start_offset, "high_watermark",
-                                         (json_int_t)p->high_watermark, "end_offset",
-                                         (json_int_t)p->end_offset, "size_bytes", (json_int_t)p->size_bytes));
+        json_object_update_new(
+            json_array_get(json_object_get(root, "partitions"), i),
+            json_pack("{s:o, s:I, s:I, s:I, s:I, s:I}", "in_sync", numbers_json(p->in_sync, p->in_sync_count),
+                      "log_start_offset", (json_int_t)p->log_start_offset, "high_watermark",
+                      (json_int_t)p->high_watermark, "end_offset", (json_int_t)p->end_offset, "size_bytes",
+                      (json_int_t)p->size_bytes, "last_stable_offset", (json_int_t)p->last_stable_offset));
         if (p->compaction != NULL) {
             json_object_set_new(json_array_get(json_object_get(root, "partitions"), i), "compaction",
                                 compaction_json(p->compaction));
@@ -297,12 +297,23 @@ static void print_compaction(const struct flotilla_topic_info *topic)
     cli_table_destroy(table);
 }
 
-static void print_description(const struct flotilla_topic_info *topic)
+static bool has_open_transaction(const struct flotilla_topic_info *topic)
 {
-    static const char *const headings[] = {"PARTITION", "LEADER", "EPOCH",          "REPLICAS",
-                                           "IN SYNC",   "START",  "HIGH WATERMARK", "SIZE"};
-    static const bool right[] = {true, true, true, false, false, true, true, true};
-    struct cli_table *table = cli_table_create(headings, right, 8);
+    for (size_t i = 0; i < topic->partition_count; i++) {
+        if (topic->partitions[i]->last_stable_offset < topic->partitions[i]->high_watermark) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void print_partitions(const struct flotilla_topic_info *topic)
+{
+    static const char *const headings[] = {"PARTITION", "LEADER",         "EPOCH", "REPLICAS",   "IN SYNC",
+                                           "START",     "HIGH WATERMARK", "SIZE",  "LAST STABLE"};
+    static const bool right[] = {true, true, true, false, false, true, true, true, true};
+    bool shows_stable = has_open_transaction(topic);
+    struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings) - !shows_stable);
     for (size_t i = 0; i < topic->partition_count; i++) {
         const struct flotilla_partition_info *p = topic->partitions[i];
         char replicas[64], in_sync[64], bytes[32];
@@ -317,9 +328,22 @@ static void print_description(const struct flotilla_topic_info *topic)
         offset_cell(table, p->high_watermark);
         cli_table_cell(table, "%s",
                        p->size_bytes >= 0 ? cli_bytes(bytes, sizeof(bytes), (uint64_t)p->size_bytes) : "-");
+        if (shows_stable) {
+            offset_cell(table, p->last_stable_offset);
+        }
     }
     cli_table_print(table, stdout);
     cli_table_destroy(table);
+}
+
+static const char *source_of(const struct flotilla_config_entry *setting)
+{
+    return setting->is_cluster_default ? "cluster" : setting->is_default ? "default" : "set";
+}
+
+static void print_description(const struct flotilla_topic_info *topic)
+{
+    print_partitions(topic);
     putchar('\n');
     print_compaction(topic);
     if (topic->config_count == 0) { /* Every topic has settings, so the node has withheld them. */
@@ -327,11 +351,11 @@ static void print_description(const struct flotilla_topic_info *topic)
         return;
     }
     static const char *const config_headings[] = {"SETTING", "VALUE", ""};
-    table = cli_table_create(config_headings, NULL, 3);
+    struct cli_table *table = cli_table_create(config_headings, NULL, 3);
     for (size_t i = 0; i < topic->config_count; i++) {
         cli_table_cell(table, "%s", topic->config[i]->name);
         cli_table_cell(table, "%s", topic->config[i]->value);
-        cli_table_cell(table, "%s", topic->config[i]->is_default ? "default" : "set");
+        cli_table_cell(table, "%s", source_of(topic->config[i]));
     }
     cli_table_print(table, stdout);
     cli_table_destroy(table);

@@ -128,7 +128,8 @@ static bool add_setting(struct request *r, const struct topic_meta *topic, const
     entry->name = (char *)(uintptr_t)(topic != NULL ? key->name : key->broker_name);
     entry->value = (char *)(uintptr_t)setting_view_value(view);
     entry->is_default = (topic != NULL ? view->own : view->cluster) == NULL;
-    if (!entry->is_default || key->support == TOPIC_CONFIG_SUPPORTED)
+    entry->is_cluster_default = entry->is_default && view->cluster != NULL;
+    if (!entry->is_default || entry->is_cluster_default || key->support == TOPIC_CONFIG_SUPPORTED)
         list[(*count)++] = entry;
     return true;
 }
@@ -196,7 +197,8 @@ static Flotilla__PartitionStatus *partition_status(struct request *r, const stru
     struct replica_view replica;
     view_partition(r->server->service, meta, &view);
     if (!with_replica || !view_local_replica(r->server->service, meta, &replica))
-        replica = (struct replica_view){.start_offset = -1, .high_watermark = -1, .end_offset = -1};
+        replica = (struct replica_view){
+            .start_offset = -1, .last_stable_offset = -1, .high_watermark = -1, .end_offset = -1};
 
     flotilla__partition_status__init(status);
     status->index = meta->index;
@@ -208,6 +210,7 @@ static Flotilla__PartitionStatus *partition_status(struct request *r, const stru
     status->n_in_sync = view.in_sync_count;
     status->log_start_offset = replica.start_offset;
     status->high_watermark = replica.high_watermark;
+    status->unstable_offsets = replica.high_watermark - replica.last_stable_offset;
     status->end_offset = replica.end_offset;
     status->size_bytes = replica.size_bytes;
     return !replica.is_compacted || fill_compaction(r, &replica.cleaner, status) ? status : NULL;
