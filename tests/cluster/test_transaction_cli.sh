@@ -19,11 +19,11 @@ eventually() { # COMMAND...
     for _ in $(seq 400); do ("$@") 2>last && return; sleep 0.05; done
     fail "timed out: $* $(cat last)"
 }
-holds() { prints "^$1\$" consume t --exit-at-end "${@:2}"; } # RECORDS OPTION...
+holds() { prints "^$1\$" consume "${topic:-t}" --exit-at-end "${@:2}"; } # RECORDS OPTION...
 # open ID RECORD OPTION...: starts a producer that keeps its transaction open until `finish`.
 open() {
     rm -f input && mkfifo input
-    flotilla produce t --transactional-id "$1" "${@:3}" <input 2>producer.log & producer=$!
+    flotilla produce "${topic:-t}" --transactional-id "$1" "${@:3}" <input 2>producer.log & producer=$!
     exec 3>input
     echo "$2" >&3
     eventually holds ".*$2 " --isolation read-uncommitted
@@ -52,6 +52,8 @@ exits 1 'unknown transactional id' transaction describe absent
 open a one
 echo two | flotilla produce t
 holds ''
+prints 'SIZE LAST STABLE 0 .* 0 2 [0-9.]+ [A-Za-z]+ 0 SETTING' topic describe t
+prints '"high_watermark":2,.*"last_stable_offset":0' topic describe t --json
 prints 'TIME LEFT a Ongoing [0-9]+ [0-9]+ 1 [0-9.]+ s [0-9]+ s' transaction list --state ongoing
 prints '^\[\]' transaction list --older-than 1h --json
 prints 'transaction a: Ongoing.* left TOPIC PARTITION t 0' transaction describe a
@@ -61,6 +63,7 @@ finish 0 ''
 eventually holds 'one two '
 eventually prints '"state":"CompleteCommit".*"age_ms":null' transaction list --json
 prints 'no open transactions' transaction describe --topic t --partition 0
+prints '"high_watermark":3,.*"last_stable_offset":3' topic describe t --json
 exits 1 'transaction a: ' transaction abort a
 
 # An operator, a timeout, a second producer and bad input each abort a transaction.
@@ -77,15 +80,16 @@ exits 1 'line 2 is not a record.*has not committed' produce t --transactional-id
 eventually holds 'one two three '
 holds 'one two aborted expired fenced three partial ' --isolation read-uncommitted
 
-# A forced abort releases the partition.
+# A forced abort is rejected while a coordinator has the transaction.
 open b forced
 id=$(flotilla transaction describe b --json | sed 's/.*"producer_id":\([0-9]*\).*/\1/')
 exits 2 'bypasses the coordinator.*--force' transaction abort --topic t --partition 0 --producer "$id"
 exits 1 'has no open transaction' transaction abort --topic t --partition 0 --producer $((id + 1)) --force
-prints "aborted the transaction of producer $id in t/0" transaction abort --topic t --partition 0 --producer "$id" --force
-prints 'no open transactions' transaction describe --topic t
+exits 1 'Run .flotilla transaction abort b. instead' transaction abort --topic t --partition 0 --producer "$id" --force
+prints ' b $' transaction describe --topic t
 flotilla transaction abort b >/dev/null
-finish 1 'has not committed'
+echo late >&3
+finish 1 'timed out, was aborted.*has not committed.*longer --transaction-timeout'
 
 # A group's offset passes the markers and the aborted records at the end of the partition.
 holds 'one two three ' --group g
@@ -94,4 +98,20 @@ prints 'lag 0 records' group describe g
 flotilla topic create keys --partitions 1 >/dev/null
 printf 'a:\nb:-\n' | flotilla produce keys --key-separator : --null -
 prints '^a= b=NULL $' consume keys --exit-at-end --format '%k=%s\n' --null NULL
+
+# A permanent cause is reported as such.
+flotilla topic alter keys --config cleanup.policy=compact >/dev/null
+exits 1 'key.*has not committed.*same input would fail again' produce keys --transactional-id a <<<keyless
+
+# Without a coordinator, a forced abort releases the partition. Only node 1 remains, with the only replica.
+flotilla topic create single --partitions 3 --replicas 1 >/dev/null
+partition=$(flotilla topic describe single | awk '$2 == 1 { print $1; exit }')
+topic=single open c forced --partition "$partition"
+id=$(flotilla transaction describe c --json | sed 's/.*"producer_id":\([0-9]*\).*/\1/')
+for node in 2 3; do flotilla local kill $node --dir c >/dev/null; done
+prints "cannot look up.*aborted the transaction of producer $id in single/$partition" \
+    transaction abort --topic single --partition "$partition" --producer "$id" --force --timeout 2s
+for node in 2 3; do flotilla local restart $node --dir c >/dev/null; done
+echo late >&3
+finish 1 'has not committed'
 echo "all transaction commands passed"

@@ -364,8 +364,31 @@ static int force_in_partition(struct cli_session *s, const struct forced_abort *
                                                     timeout_of(s), CLI_ERROR(*s));
 }
 
+/* Returns false after printing an error if a coordinator is going to end the producer's transaction. */
+static bool check_no_coordinator(const struct cli_command *command, struct cli_session *s,
+                                 int64_t producer_id)
+{
+    const struct flotilla_transactions *known = list_unfinished(command, s);
+    const char *id = owner_of(known, producer_id);
+    bool is_unknown = id == NULL;
+    if (!is_unknown) {
+        cli_error(
+            command,
+            "a coordinator still has the transaction of producer %" PRId64
+            ", which could commit without this partition's records. Run `flotilla transaction abort %s` "
+            "instead; if its outcome is already decided, the coordinator finishes it by itself",
+            producer_id, id);
+    }
+    flotilla_result_free(known);
+    return is_unknown;
+}
+
 static int force_abort(const struct cli_command *self, struct cli_session *s, const struct forced_abort *f)
 {
+    if (!check_no_coordinator(self, s, f->producer_id)) {
+        cli_end(self, s, 0);
+        return CLI_FAILED;
+    }
     int status = cli_end(self, s, force_in_partition(s, f));
     if (status >= 0) {
         return status;

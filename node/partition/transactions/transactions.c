@@ -81,6 +81,9 @@ static int propose(struct partition *p, struct marker_req *req, struct marker ma
     /* An unknown producer has no open transaction here, so the coordinator's retries delay no reader. */
     if (before.epoch < 0 && !producers_admit_marker(p))
         return ERR_TOO_MANY_PRODUCERS;
+    /* After a forced abort, a producer that is still running must not continue its transaction here. */
+    if (marker.decision < 0 && marker.producer_epoch < INT16_MAX)
+        marker.producer_epoch++;
     marker.first_offset = before.first_offset;
     marker.timestamp_ms = partition_time_ms(p);
     struct bytes encoded;

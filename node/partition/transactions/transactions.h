@@ -76,7 +76,8 @@ struct marker_req {
  * `cb` receives 0 once this marker, or an earlier copy of it, is committed and applied. It also receives 0 if
  * the marker is obsolete, because the partition has seen a later epoch or decision of the producer. A forced
  * abort (decision -1) fails with ERR_INVALID_TRANSACTION_STATE if the producer has no open transaction, and
- * with ERR_FENCED_PRODUCER if that has another epoch. After any other error the caller must retry. */
+ * with ERR_FENCED_PRODUCER if that has another epoch. Its marker has the next epoch, which fences the
+ * producer in this partition. After any other error the caller must retry. */
 void partition_write_marker(struct partition *p, struct marker_req *req, const struct marker *marker,
                             void (*cb)(struct marker_req *req, int status));
 

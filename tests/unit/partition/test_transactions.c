@@ -458,6 +458,18 @@ static void test_forced_abort_needs_an_open_transaction_of_its_epoch(void **stat
     assert_int_equal(stable(f), 2);
 }
 
+static void test_forced_abort_fences_the_epoch_but_not_its_successor(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(write_batch(f, spec_of(PRODUCER, 2, 0)), 0);
+    assert_int_equal(write_marker(f, marker_of(PRODUCER, 2, false, -1)), 0);
+    assert_int_equal(write_batch(f, spec_of(PRODUCER, 2, 1)), ERR_FENCED_PRODUCER);
+    /* The coordinator can still end the transaction, with either version of the protocol. */
+    assert_int_equal(write_marker(f, marker_of(PRODUCER, 2, false, 7)), 0);
+    assert_int_equal(write_marker(f, marker_of(PRODUCER, 3, false, 8)), 0);
+    assert_int_equal(write_batch(f, spec_of(PRODUCER, 3, 0)), 0);
+}
+
 static void test_expiry_spares_open_transactions_and_version_2_still_needs_sequence_0(void **state)
 {
     struct fixture *f = *state;
@@ -558,6 +570,7 @@ int main(void)
         TEST(test_late_marker_does_not_end_next_transaction_after_a_snapshot),
         TEST(test_marker_with_higher_epoch_fences_and_restarts_sequences),
         TEST(test_forced_abort_needs_an_open_transaction_of_its_epoch),
+        TEST(test_forced_abort_fences_the_epoch_but_not_its_successor),
         TEST(test_expiry_spares_open_transactions_and_version_2_still_needs_sequence_0),
         TEST(test_last_stable_offset_is_not_below_log_start_offset),
         TEST(test_read_overtaken_by_retention_is_not_served_without_its_aborts),
