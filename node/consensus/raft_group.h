@@ -116,6 +116,9 @@ uint64_t raft_group_applied_index(const struct raft_group *g);
 uint64_t raft_group_snapshot_index(const struct raft_group *g);
 /* Returns the index of the newest snapshot that would survive a crash, or 0. */
 uint64_t raft_group_durable_snapshot_index(struct raft_group *g);
+/* Returns the lowest offset that this replica could send to a follower from memory, where compaction does not
+ * reach, or INT64_MAX. The next snapshot releases the entries below the log's cleaned offset. */
+int64_t raft_group_memory_start_offset(const struct raft_group *g);
 size_t raft_group_inflight_bytes(const struct raft_group *g);
 uint32_t raft_group_leader(const struct raft_group *g); /* Returns 0 if the leader is unknown. */
 const uint32_t *raft_group_replicas(const struct raft_group *g, unsigned *count);

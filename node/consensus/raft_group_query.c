@@ -59,6 +59,11 @@ uint64_t raft_group_durable_snapshot_index(struct raft_group *g)
     return libraft_durable_snapshot_index(g->libraft);
 }
 
+int64_t raft_group_memory_start_offset(const struct raft_group *g)
+{
+    return libraft_memory_start_offset(g->libraft);
+}
+
 size_t raft_group_inflight_bytes(const struct raft_group *g)
 {
     return g->proposals.inflight_bytes;

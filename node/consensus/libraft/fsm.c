@@ -2,6 +2,7 @@
  * triggers snapshots by bytes, because libraft's own threshold counts entries. */
 #include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/libraft/instance.h"
+#include "node/storage/log/log_cleaning.h"
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -59,18 +60,44 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
     return 0;
 }
 
-/* Returns how many of the newest applied entries fit into half of the budget, and stores their size in
- * `kept`. The result is at least 1, because raft_io.snapshot_put treats a count of 0 as a snapshot
- * install. */
+/* Returns false if the entry is not a batch. */
+static bool entry_header(const struct raft_entry *entry, struct batch_header *header)
+{
+    struct slice bytes = entry_bytes(entry);
+    return entry->type == RAFT_COMMAND &&
+           batch_header_decode(bytes.data, bytes.size, bytes.size, header) == 0;
+}
+
+int64_t libraft_memory_start_offset(const struct libraft *lr)
+{
+    struct batch_header header;
+    for (uint64_t index = lr->raft.log.offset + 1; index <= libraft_last_index(lr); index++)
+        if (entry_header(instance_entry(lr, index), &header))
+            return header.base_offset;
+    return INT64_MAX;
+}
+
+/* Returns true if compaction may have removed some of the entry's records from the files. */
+static bool is_cleaned(const struct raft_entry *entry, int64_t cleaned_offset)
+{
+    struct batch_header header;
+    return cleaned_offset > 0 && entry_header(entry, &header) && header.base_offset < cleaned_offset;
+}
+
+/* Returns how many of the newest applied entries stay in memory, and stores their size in `kept`. They fit
+ * into half of the budget and are not cleaned, because a follower that is refilled from memory would get
+ * deleted records back. The result is at least 1, because raft_io.snapshot_put treats a count of 0 as a
+ * snapshot install. */
 static unsigned trailing_entries(const struct libraft *lr, size_t *kept)
 {
     const uint64_t budget = entry_memory_budget(lr);
+    const int64_t cleaned_offset = log_cleaning(lr->group->log).cleaned_offset;
     size_t bytes = 0;
     unsigned n = 0;
     *kept = 0;
     for (uint64_t index = lr->raft.last_applied; index > lr->raft.log.offset; index--) {
         const struct raft_entry *entry = instance_entry(lr, index);
-        if (!entry)
+        if (!entry || is_cleaned(entry, cleaned_offset))
             break;
         bytes += entry_size(entry);
         if (bytes > budget / 2)
@@ -88,10 +115,7 @@ static int64_t offset_after_applied(const struct libraft *lr)
         struct batch_header header;
         if (!entry)
             break;
-        if (entry->type != RAFT_COMMAND)
-            continue;
-        struct slice bytes = entry_bytes(entry);
-        if (batch_header_decode(bytes.data, bytes.size, bytes.size, &header) == 0)
+        if (entry_header(entry, &header))
             return batch_next_offset(&header);
     }
     return lr->applied_offset;

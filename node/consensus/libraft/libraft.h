@@ -70,6 +70,8 @@ uint64_t libraft_durable_snapshot_index(struct libraft *lr);
 /* If the log ended before the snapshot at startup, returns the snapshot's index; otherwise 0. Entries up to
  * that index are replicated again but not applied again. */
 uint64_t libraft_restored_index(const struct libraft *lr);
+/* Returns the base offset of the first batch in memory, or INT64_MAX if there is none. */
+int64_t libraft_memory_start_offset(const struct libraft *lr);
 /* Returns the term of an entry in memory or of the snapshot's last entry, otherwise 0. */
 uint64_t libraft_term_at(const struct libraft *lr, uint64_t index);
 /* Returns false if the entry is not in memory. `entry->bytes` is borrowed until libraft runs again. */

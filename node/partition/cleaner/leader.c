@@ -27,17 +27,24 @@ struct query {
 
 /* ---- reporting ---- */
 
-/* `p` is NULL if this node has no running replica. */
+static int64_t cleaned_in_files(const struct partition *p)
+{
+    const struct log *log = raft_group_log(p->group);
+    int64_t cleaned = log_cleaning(log).cleaned_offset;
+    return cleaned < log_end_offset(log) ? cleaned : log_end_offset(log);
+}
+
+/* Entries that are still in memory do not count as cleaned: this replica could refill another one with them.
+ * `p` is NULL if this node has no running replica. */
 static struct cleaner_report report_of(const struct partition *p)
 {
     if (p == NULL || raft_group_failure(p->group, NULL) != 0 || raft_group_catching_up(p->group))
         return (struct cleaner_report){0};
-    const struct log *log = raft_group_log(p->group);
-    int64_t cleaned = log_cleaning(log).cleaned_offset;
-    int64_t rewritable = log_rewritable_offset(log, raft_group_snapshot_index(p->group));
+    int64_t cleaned = cleaned_in_files(p), in_memory = raft_group_memory_start_offset(p->group);
+    int64_t rewritable = log_rewritable_offset(raft_group_log(p->group), raft_group_snapshot_index(p->group));
     return (struct cleaner_report){
-        .cleaned_offset = cleaned < log_end_offset(log) ? cleaned : log_end_offset(log),
-        .lacks_snapshot = rewritable < p->cleaner.state.target_offset,
+        .cleaned_offset = cleaned < in_memory ? cleaned : in_memory,
+        .lacks_snapshot = in_memory < cleaned || rewritable < p->cleaner.state.target_offset,
     };
 }
 
@@ -98,7 +105,7 @@ static int64_t trusted_time_ms(const struct partition *p)
 static bool next_command(const struct partition *p, struct batch_compact *command)
 {
     const struct compaction *state = &p->cleaner.state;
-    struct cleaner_report own = report_of(p), least = own;
+    struct cleaner_report least = report_of(p);
     if (!env_sabotaged(p->broker->env, SABOTAGE_HORIZON_BY_TIME))
         merge_report(&least, p->cleaner.least);
     struct topic_config config = p->config;
@@ -109,15 +116,14 @@ static bool next_command(const struct partition *p, struct batch_compact *comman
         .state = state,
         .now_ms = trusted_time_ms(p),
         /* The dirty ratio is known only after this replica has reached the current target. */
-        .limit_offset = own.cleaned_offset >= state->target_offset ? limit_offset(p) : 0,
+        .limit_offset = cleaned_in_files(p) >= state->target_offset ? limit_offset(p) : 0,
         .cleaned_by_all = least.cleaned_offset,
     };
     struct log_segment_summary *segments = log_summarize(raft_group_log(p->group), &input.segment_count);
     input.segments = segments;
     bool changes = policy_decide(&input, command);
     free(segments);
-    /* libraft skips the snapshot of a command while it stores an earlier one. A repeated command makes up for
-     * that in an idle partition. */
+    /* A command that changes nothing still makes every replica take a snapshot. */
     return changes || least.lacks_snapshot;
 }
 
@@ -150,7 +156,8 @@ static void take_reports(struct cleaner_leader *l, const struct query *q)
         struct cleaner_report report = {0};
         if (is_valid)
             report = (struct cleaner_report){m->cleaned_offsets[i], m->lacks_snapshot[i]};
-        if (report.cleaned_offset < p->cleaner.state.target_offset &&
+        const struct compaction *state = &p->cleaner.state;
+        if (state->horizon_offset < state->target_offset && report.cleaned_offset < state->target_offset &&
             report.cleaned_offset < p->cleaner.least.cleaned_offset)
             p->cleaner.held_by = q->node_id;
         merge_report(&p->cleaner.least, report);
@@ -228,12 +235,13 @@ static void query_add(struct query *q, uint64_t raft_group_id)
     q->raft_group_ids[q->count++] = raft_group_id;
 }
 
-/* A partition that is not queried, or that opens or gets its leader during the check, has the progress 0. */
+/* A partition that is not queried, or that opens or gets its leader during the check, has the progress 0. The
+ * leader's own report comes first, because it could refill a follower from memory after that has reported. */
 static void add_to_queries(void *data, struct partition *p)
 {
     struct cleaner_leader *l = data;
-    bool is_queried = leads_compacted(p) && p->cleaner.state.horizon_offset < p->cleaner.state.target_offset;
-    p->cleaner.least = (struct cleaner_report){.cleaned_offset = is_queried ? INT64_MAX : 0};
+    bool is_queried = leads_compacted(p) && p->cleaner.state.target_offset > 0;
+    p->cleaner.least = report_of(is_queried ? p : NULL);
     unsigned count;
     const uint32_t *replicas = raft_group_replicas(p->group, &count);
     for (unsigned i = 0; i < count && is_queried; i++)

@@ -8,7 +8,7 @@
 /* One replica's progress, or the minimum of several. */
 struct cleaner_report {
     int64_t cleaned_offset;
-    bool lacks_snapshot; /* The replica cannot reach the target without another snapshot. */
+    bool lacks_snapshot; /* The reported offset cannot reach the target without another snapshot. */
 };
 
 struct cleaner_replica {
@@ -24,7 +24,7 @@ struct cleaner_replica {
     /* These fields are used on the leader. */
     struct proposal proposal;
     bool is_proposed;
-    struct cleaner_report least; /* The minimum of the followers' reports in the current check. */
+    struct cleaner_report least; /* The minimum of the replicas' reports in the current check. */
     uint32_t held_by;            /* A follower that had not reached the target in that check, or 0. */
 };
 

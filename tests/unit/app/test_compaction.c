@@ -393,28 +393,84 @@ static void find_oldest_segment(void *oldest, const char *name)
         strcpy(oldest, name);
 }
 
+/* Returns once the node has found the corruption and closed its replica. */
+static void corrupt_oldest_segment(unsigned node, uint64_t position)
+{
+    char directory[256], oldest[256] = "~", path[520];
+    partition_directory(replica(node), directory, sizeof directory);
+    assert_int_equal(env_dir_list(local_nodes_env(&cluster, node), directory, find_oldest_segment, oldest),
+                     0);
+    snprintf(path, sizeof path, "%s/%s", directory, oldest);
+    assert_int_equal(sim_disk_flip(cluster.hosts[node], path, position), 0);
+    WAIT_UNTIL(replica(node) == NULL);
+}
+
 /* The repair truncates the log below its cleaned offset, and refills it from a leader without tombstones. */
 static void test_repaired_replica_converges_without_reviving_keys(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 5; seed++) {
-        char directory[256], oldest[256] = "~", path[520];
         open_compacted(seed, "100");
         write_keys(0, KEYS, false);
         write_keys(50, 100, true);
         assert_converges();
         unsigned node = (leader() + (unsigned)seed) % NODES;
-        partition_directory(replica(node), directory, sizeof directory);
-        assert_int_equal(
-            env_dir_list(local_nodes_env(&cluster, node), directory, find_oldest_segment, oldest), 0);
-        snprintf(path, sizeof path, "%s/%s", directory, oldest);
-        assert_int_equal(sim_disk_flip(cluster.hosts[node], path, 3000 * seed), 0);
-        WAIT_UNTIL(replica(node) == NULL);
+        corrupt_oldest_segment(node, 3000 * seed);
         write_keys(0, 20, true);
         assert_memory_equal(read_replica(node).table, model, sizeof model);
         assert_converges();
         local_nodes_close(&cluster);
     }
+}
+
+/* The entire log fits into libraft's memory, where a pass does not change it. A restart before the pass loads
+ * it again. */
+static void test_refilled_replica_of_small_log_gets_no_deleted_values(void **state)
+{
+    (void)state;
+    for (unsigned variant = 0; variant < 4; variant++) {
+        bool restarts = variant & 1, wipes = variant & 2;
+        open_compacted(1, "100");
+        write_keys(0, 20, false);
+        write_keys(10, 20, true);
+        write_keys(20, 21, false);
+        WAIT_UNTIL(view(leader()).target_offset > 0);
+        for (unsigned node = 0; node < NODES && restarts; node++) {
+            assert_int_equal(view(node).cleaned_offset, 0);
+            crash(node);
+            restart(node);
+        }
+        assert_converges();
+        unsigned node = (leader() + 1) % NODES;
+        if (wipes) {
+            crash(node);
+            wipe_and_restart(node);
+        } else {
+            corrupt_oldest_segment(node, 1000);
+        }
+        assert_int_equal(read_replica(node).values, 11);
+        assert_converges();
+        local_nodes_close(&cluster);
+    }
+}
+
+/* The restart loads cleaned entries. No value is left to advance, so only the follower's report can cause a
+ * command. */
+static void test_follower_of_purged_partition_gets_the_snapshot_that_it_lacks(void **state)
+{
+    (void)state;
+    open_compacted(1, "100");
+    write_keys(0, 20, false);
+    assert_converges();
+    unsigned node = (leader() + 1) % NODES;
+    crash(node);
+    run(3000);
+    assert_int_equal(view(leader()).held_by, 0);
+    uint64_t index = raft_group_commit_index(partition_group(replica(leader())));
+    restart(node);
+    run(3000);
+    assert_int_equal(raft_group_snapshot_index(partition_group(replica(node))), index + 1);
+    local_nodes_close(&cluster);
 }
 
 static void test_full_disk_fails_pass_and_retry_succeeds(void **state)
@@ -577,6 +633,8 @@ int main(void)
         cmocka_unit_test(test_horizon_by_time_alone_revives_keys),
         cmocka_unit_test(test_wiped_replica_inherits_progress_of_its_source),
         cmocka_unit_test(test_repaired_replica_converges_without_reviving_keys),
+        cmocka_unit_test(test_refilled_replica_of_small_log_gets_no_deleted_values),
+        cmocka_unit_test(test_follower_of_purged_partition_gets_the_snapshot_that_it_lacks),
         cmocka_unit_test(test_full_disk_fails_pass_and_retry_succeeds),
         cmocka_unit_test(test_pass_ends_when_policy_changes_or_topic_is_deleted_or_node_stops),
         cmocka_unit_test(test_replicas_match_model_after_crashes_and_wipes),
