@@ -10,8 +10,8 @@
  *     abort
  *
  * After the registration and after each command it prints "ok", "aborted" if the transaction has failed and
- * was aborted, or "fenced". An auditor prints the value of each committed record. Both print "error TEXT" and
- * exit after any other failure. */
+ * was aborted, or "fenced" if the process must be replaced. An auditor prints the value of each committed
+ * record. Both print "error TEXT" and exit after any other failure. */
 #include "tests/torture/bank/verifier.h"
 #include "tests/torture/drivers/common.h"
 
@@ -39,6 +39,18 @@ static const char *repeat(rd_kafka_t *producer, rd_kafka_error_t *(*call)(rd_kaf
     return response;
 }
 
+/* librdkafka sends an abort even if its first AddPartitionsToTxn request was lost. The coordinator then has
+ * no transaction to abort, and responds as Kafka does, with an error that is fatal to the producer. */
+static rd_kafka_error_t *abort_transaction(rd_kafka_t *producer, int timeout_ms)
+{
+    rd_kafka_error_t *error = rd_kafka_abort_transaction(producer, timeout_ms);
+    if (rd_kafka_error_code(error) != RD_KAFKA_RESP_ERR_INVALID_TXN_STATE) {
+        return error;
+    }
+    rd_kafka_error_destroy(error);
+    return rd_kafka_error_new(RD_KAFKA_RESP_ERR__FENCED, "the aborted transaction had not begun");
+}
+
 static const char *respond_to(rd_kafka_t *producer, rd_kafka_error_t *error)
 {
     if (error == NULL) {
@@ -46,10 +58,10 @@ static const char *respond_to(rd_kafka_t *producer, rd_kafka_error_t *error)
     }
     const char *response = NULL;
     fprintf(stderr, "%d: %s: %s\n", getpid(), rd_kafka_error_name(error), rd_kafka_error_string(error));
-    if (is_fenced(producer)) {
+    if (is_fenced(producer) || rd_kafka_error_code(error) == RD_KAFKA_RESP_ERR__FENCED) {
         response = FENCED;
     } else if (rd_kafka_error_txn_requires_abort(error)) {
-        response = repeat(producer, rd_kafka_abort_transaction) == FENCED ? FENCED : ABORTED;
+        response = repeat(producer, abort_transaction) == FENCED ? FENCED : ABORTED;
     } else if (!rd_kafka_error_is_retriable(error)) {
         die(rd_kafka_error_name(error), rd_kafka_error_string(error));
     }
@@ -70,7 +82,7 @@ static const char *write_record(rd_kafka_t *producer, const char *topic, char *a
         return OK;
     }
     if (error == RD_KAFKA_RESP_ERR__STATE) { /* The transaction has already failed. */
-        return repeat(producer, rd_kafka_abort_transaction) == FENCED ? FENCED : ABORTED;
+        return repeat(producer, abort_transaction) == FENCED ? FENCED : ABORTED;
     }
     if (!is_fenced(producer)) {
         die("cannot produce", rd_kafka_err2str(error));
@@ -87,8 +99,7 @@ static const char *execute(rd_kafka_t *producer, const char *topic, char *line)
     if (strcmp(command, "write") == 0) {
         return write_record(producer, topic, line);
     }
-    return repeat(producer,
-                  strcmp(command, "commit") == 0 ? rd_kafka_commit_transaction : rd_kafka_abort_transaction);
+    return repeat(producer, strcmp(command, "commit") == 0 ? rd_kafka_commit_transaction : abort_transaction);
 }
 
 static void run_teller(const struct target *target, const char *topic, const char *id)
