@@ -59,6 +59,21 @@ void backlog_skip(struct served_queue *q, int64_t offset, const struct message_f
 
 /* ---- cursors ---- */
 
+/* Returns true if the backlog may still have an earlier message of the range's key. A redrive takes messages
+ * from anywhere in the backlog, and they return if its target is deleted. */
+static bool awaits_cursor(const struct served_queue *q, const struct range *r)
+{
+    return r->key_hash != 0 && r->first >= q->state->next[r->level];
+}
+
+/* Returns the number of messages that a cursor may open. Ranges that await the cursor must not stop it, so it
+ * may exceed the limit by one message if no open range precedes them. */
+static uint64_t cursor_capacity(const struct served_queue *q)
+{
+    uint64_t capacity = served_queue_capacity(q);
+    return capacity > 0 ? capacity : awaits_cursor(q, range_set_from(&q->state->open, 0));
+}
+
 /* Moves a cursor that has passed `count` offsets of its level. Compaction can remove a record that only some
  * cursors have passed, which is then counted twice or never, so the sum is kept between the cursors. */
 static void advance(struct served_queue *q, unsigned level, int64_t next, int64_t count)
@@ -85,7 +100,7 @@ static bool pass(struct served_queue *q, struct passage *p, enum record_kind kin
                  const struct message_facts *facts)
 {
     if (kind == EARLY) {
-        if (served_queue_capacity(q) == 0)
+        if (cursor_capacity(q) == 0)
             return false;
         struct range range = served_queue_new_range(q, p->offset, facts);
         range.state = MESSAGE_DELAYED;
@@ -190,7 +205,7 @@ enum purpose { TO_LEASE, TO_DEAD_LETTER };
 static uint64_t capacity_for(const struct served_queue *q, enum purpose purpose)
 {
     bool drops = purpose == TO_DEAD_LETTER && q->settings.dead_letter == DEAD_LETTER_DROP;
-    return drops ? OPEN_MESSAGES_MAX : served_queue_capacity(q);
+    return drops ? OPEN_MESSAGES_MAX : cursor_capacity(q);
 }
 
 static bool find_at_cursor(struct served_queue *q, unsigned level, enum purpose purpose, struct run *run)
@@ -233,14 +248,28 @@ static const struct range *first_ready(const struct served_queue *q, unsigned le
     return r != NULL && r->level == level ? r : NULL;
 }
 
+/* Returns the next ready range that may be leased, or NULL. The oldest range replaces one that awaits the
+ * cursor, because the cursor may need the capacity. */
+static const struct range *first_leasable(const struct served_queue *q, unsigned level)
+{
+    const struct range *r = first_ready(q, level);
+    if (r == NULL || !awaits_cursor(q, r))
+        return r;
+    r = range_set_from(&q->state->open, 0);
+    return r->state == MESSAGE_READY && !awaits_cursor(q, r) ? r : NULL;
+}
+
 static bool find_by_priority(struct served_queue *q, enum purpose purpose, struct run *run)
 {
     for (unsigned level = q->state->levels; level-- > 0 && !q->is_waiting;) {
-        const struct range *ready = first_ready(q, level);
+        const struct range *ready = first_leasable(q, level);
+        if (ready == NULL && capacity_for(q, purpose) > 0) {
+            if (find_at_cursor(q, level, purpose, run))
+                return true;
+            ready = first_leasable(q, level); /* The cursor may have passed a range that awaited it. */
+        }
         if (ready != NULL)
             return find_in_range(q, ready, run);
-        if (capacity_for(q, purpose) > 0 && find_at_cursor(q, level, purpose, run))
-            return true;
     }
     return false;
 }

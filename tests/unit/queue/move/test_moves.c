@@ -1,6 +1,9 @@
 /* Tests dead-lettering and redrive between real engines. With max-length=0, every message dies on arrival. */
 #include "tests/unit/queue/move/world.h"
 
+#include "node/env/env_ops.h"
+#include "node/env/limits.h"
+#include "node/queue/leader/served_queue.h"
 #include "node/queue/move/move_table.h"
 #include "proto/partitioner.h"
 #include <stdio.h>
@@ -246,6 +249,43 @@ static void test_redrive_target_deleted_keeps_delays_and_back_offs(void **state)
     assert_received_after(r, 10000, 2, "");
     assert_received_after(r, 11000, 2, "1");
     assert_received_after(r, 10000, 2, "0#2");
+}
+
+/* Redrives the `count` messages behind two others of their key, and deletes the target. */
+static void return_ahead_of_cursor(struct world *w, struct rig *r, unsigned count)
+{
+    char expected[16];
+    rig_publish(r, 1, MESSAGE(.key = "a"));
+    rig_publish(r, 1, MESSAGE(.key = "a", .due_in_ms = 20000));
+    rig_publish(r, count, MESSAGE(.key = "a"));
+    world_log(w, "target", 0)->has_no_leader = true;
+    Flotilla__QueueScan scan =
+        SCAN(REDRIVE, .from_offset = 2, .target_queue_id = world_queue_id(w, "target"));
+    assert_int_equal(rig_scan(r, scan)->count, count);
+    world_delete_queue(w, "target");
+    world_settle(w);
+    rig_consume(r, 1, 100);
+    for (unsigned offset = 0; offset < 2 + count; offset++) {
+        snprintf(expected, sizeof(expected), "%u", offset);
+        assert_received_after(r, offset == 1 ? 20000 : 200, 1, expected);
+        rig_settle(r, 1, OUTCOME_DONE, offset, 1, 1);
+    }
+}
+
+static void test_redrive_target_deleted_keeps_order_by_key(void **state)
+{
+    world_create_queue(*state, "target", "");
+    world_create_queue(*state, "q", "order=key");
+    return_ahead_of_cursor(*state, world_rig(*state, "q"), 1);
+}
+
+static void test_returned_messages_at_the_open_limit_do_not_stop_the_cursor(void **state)
+{
+    world_create_queue(*state, "target", "");
+    world_create_queue(*state, "q", "order=key");
+    struct rig *r = world_rig(*state, "q");
+    r->env->small_limits = 1u << SCALED_LIMIT_OPEN_MESSAGES;
+    return_ahead_of_cursor(*state, r, (unsigned)open_messages_limit(r->env));
 }
 
 /* ---- failures ---- */
@@ -546,6 +586,8 @@ int main(void)
         TEST(test_dead_letter_within_its_topic_does_not_return_to_its_queue),
         TEST(test_redrive_target_deleted_makes_messages_ready_again),
         TEST(test_redrive_target_deleted_keeps_delays_and_back_offs),
+        TEST(test_redrive_target_deleted_keeps_order_by_key),
+        TEST(test_returned_messages_at_the_open_limit_do_not_stop_the_cursor),
         TEST(test_repeated_batch_with_other_boundaries_is_stored_once),
         TEST(test_sabotage_move_repeated_stores_twice),
         TEST(test_assignment_uncommitted_is_not_sent),
