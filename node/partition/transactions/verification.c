@@ -76,8 +76,9 @@ static int check_claim(const struct partition *p, int64_t producer_id, int16_t e
         !env_sabotaged(p->broker->env, SABOTAGE_BATCH_UNVERIFIED))
         return VERIFICATION_NEEDED;
     /* The coordinator confirms a new epoch only after the markers of the old one. Without this check, the new
-     * transaction would decide the outcome of the old one's records. */
-    return is_open ? ERR_INVALID_TRANSACTION_STATE : 0;
+     * transaction would decide the outcome of the old one's records. The error is retriable, because this
+     * node may be a deposed leader whose successor has the marker. */
+    return is_open ? ERR_TRANSACTION_UNVERIFIED : 0;
 }
 
 /* Stores the reason for `status` in the request, and returns `status`. */
@@ -86,6 +87,9 @@ static int explain(struct produce_req *req, const struct batch_header *header, i
     const char *reason = error_text(status);
     if (status == ERR_INVALID_TRANSACTION_STATE)
         reason = "this partition is not part of an open transaction of that epoch";
+    else if (status == ERR_TRANSACTION_UNVERIFIED)
+        reason =
+            "the coordinator did not respond, or the marker of the previous transaction is missing; retry";
     else if (status == ERR_TOO_LARGE)
         reason = "the transaction has too many partitions; abort it";
     /* A client would respond to ERR_TOO_LARGE by splitting the batch. */

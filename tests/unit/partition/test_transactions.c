@@ -244,7 +244,16 @@ static void test_batches_outside_the_open_transaction_are_rejected(void **state)
     assert_int_equal(write_batch(f, idempotent_batch(1, 1)), ERR_INVALID_TRANSACTION_STATE);
     assert_int_equal(write_batch(f, (struct batch_spec){.producer_id = PRODUCER, .epoch = 1}),
                      ERR_INVALID_TRANSACTION_STATE);
-    assert_int_equal(write_batch(f, spec_of(PRODUCER, 1, 0)), ERR_INVALID_TRANSACTION_STATE);
+}
+
+/* A deposed leader lacks the markers that its successor has written. */
+static void test_confirmed_epoch_without_previous_marker_is_retriable(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(write_batch(f, spec_of(PRODUCER, 0, 0)), 0);
+    assert_int_equal(write_batch(f, spec_of(PRODUCER, 1, 0)), ERR_TRANSACTION_UNVERIFIED);
+    assert_int_equal(write_marker(f, marker_of(PRODUCER, 1, true, 1)), 0);
+    assert_int_equal(write_batch(f, spec_of(PRODUCER, 1, 0)), 0);
 }
 
 /* Only a cluster at level 5 has a coordinator, so its confirmation is enough. */
@@ -556,6 +565,7 @@ int main(void)
         TEST(test_held_batches_beyond_the_limit_are_rejected_as_overload),
         TEST(test_retry_of_stored_batch_is_a_duplicate_after_its_marker),
         TEST(test_batches_outside_the_open_transaction_are_rejected),
+        TEST(test_confirmed_epoch_without_previous_marker_is_retriable),
         TEST(test_batch_on_node_with_stale_feature_level_is_verified),
         TEST(test_batch_on_stopping_node_gets_retriable_error),
         TEST(test_transactional_batch_without_acks_all_is_rejected),
