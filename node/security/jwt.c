@@ -51,9 +51,26 @@ static bool field_is_absent_or_equals(const json_t *object, const char *name, co
 
 /* ---- keys ---- */
 
+/* Returns false if a number of the key is not base64url. cjose aborts the process on misplaced padding. */
+static bool numbers_are_well_formed(const json_t *fields)
+{
+    static const char *const names[] = {"n", "e", "d", "p", "q", "dp", "dq", "qi", "x", "y"};
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
+        const char *text = json_string_value(json_object_get(fields, names[i]));
+        if (text == NULL)
+            continue;
+        size_t digits = strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_");
+        size_t padding = strspn(text + digits, "=");
+        if (text[digits + padding] != '\0' || digits % 4 == 1 || (padding > 0 && digits % 4 + padding != 4) ||
+            padding > 2)
+            return false;
+    }
+    return true;
+}
+
 static bool key_is_usable(const json_t *fields)
 {
-    if (!field_is_absent_or_equals(fields, "use", "sig"))
+    if (!field_is_absent_or_equals(fields, "use", "sig") || !numbers_are_well_formed(fields))
         return false;
     if (field_equals(fields, "kty", "RSA"))
         return json_string_length(json_object_get(fields, "n")) >= RSA_MODULUS_TEXT_MIN;
