@@ -112,15 +112,16 @@ static void test_graceful_stop_does_not_stall_producer_if_second_follower_is_slo
 }
 
 /* The producer waits for four consecutive syncs: the candidate's vote, the voter's vote, the new leader's
- * first entry, and the producer's batch. */
+ * first entry, and the producer's batch. It waits longer if other Raft groups hold elections at the same
+ * time, which depends on the seed. */
 static void test_graceful_stop_of_leader_delays_producer_by_four_syncs(void **state)
 {
     (void)state;
-    begin(1);
-    for (unsigned i = 0; i < FIXTURE_NODES; i++)
-        set_sync_ms(&fixture.cluster.nodes[i], SYNC_MS);
     unsigned shortest_ms = UINT32_MAX;
-    for (unsigned i = 0; i < 5; i++) {
+    for (uint64_t seed = 1; seed <= 10; seed++) {
+        begin(seed);
+        for (unsigned i = 0; i < FIXTURE_NODES; i++)
+            set_sync_ms(&fixture.cluster.nodes[i], SYNC_MS);
         unsigned ms = stop(settled_leader());
         shortest_ms = ms < shortest_ms ? ms : shortest_ms;
     }
