@@ -440,6 +440,8 @@ def provoke_compaction_alerts():
         flotilla("produce", "table", "--key-separator", ":", environment=environment, input="key:old\nkey:new\n")
         expect(Samples(), "FlotillaTombstonesHeld")
         local("restart", "3", environment=preload)
+        # Node 3 copies the compacted log, so it needs new records to have anything to rewrite.
+        flotilla("produce", "table", "--key-separator", ":", environment=environment, input="key:newer\nkey:newest\n")
         expect(Samples(), "FlotillaCompactionFailing")
         set_disk(None)
     finally:
