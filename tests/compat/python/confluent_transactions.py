@@ -1,5 +1,6 @@
 """The commands that ../transactions.py defines, for confluent-kafka (librdkafka)."""
 import os
+import signal
 import sys
 
 from confluent_kafka import Consumer, KafkaException, Producer
@@ -29,6 +30,7 @@ def copy(producer, group, source, target):
     consumer.subscribe([source])
     while True:
         if messages := consumer.consume(100, 0.05):
+            signal.alarm(12)  # Ends the process if it waits for a dead group coordinator; see docs/reference/kafka.md.
             producer.begin_transaction()
             for m in messages:
                 if m.error():
@@ -36,6 +38,7 @@ def copy(producer, group, source, target):
                 producer.produce(target, m.value(), partition=m.partition())
             producer.send_offsets_to_transaction(consumer.position(consumer.assignment()), consumer.consumer_group_metadata())
             producer.commit_transaction()
+            signal.alarm(0)
             print("copied", flush=True)
 
 
