@@ -180,17 +180,33 @@ static void end_v1(struct step *s)
         repeat_end(s);
 }
 
+/* The Java client's sender thread checks for unsent batches before it locks the queue of requests. Just after
+ * an init or an end, it can therefore send a commit ahead of that transaction's first batch. It sends the
+ * batches before it retries, but treats an invalid state as fatal (decision 63). */
+static void reject_empty_commit(struct step *s)
+{
+    enum { OVERTAKING_MS = 1000 };
+    if (llabs(s->context->now_ms - s->t->update_time_ms) < OVERTAKING_MS)
+        reject(s, ERR_TRANSACTION_ENDING, "no transaction has begun yet");
+    else
+        reject(s, ERR_INVALID_TRANSACTION_STATE, "no transaction has begun");
+}
+
 static void end_v2(struct step *s)
 {
     if (is_previous(s) && s->t->state != TRANSACTION_EMPTY) {
-        repeat_end(s);
+        /* Kafka Streams recovers from a timeout only if its commit is fenced (KAFKA-20785). */
+        if (s->event->commits && !was_decided(s->t, true))
+            reject_as_fenced(s);
+        else
+            repeat_end(s);
         return;
     }
     if (!check_producer(s) || awaits_markers(s))
         return;
     /* An abort is legal without a transaction: the producer cannot know whether a failed batch began one. */
     if (s->event->commits && s->t->state != TRANSACTION_ONGOING)
-        reject(s, ERR_INVALID_TRANSACTION_STATE, "no transaction has begun");
+        reject_empty_commit(s);
     else
         (void)decide_and_fence(s, requested_outcome(s), true);
 }

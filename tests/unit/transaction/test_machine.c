@@ -106,7 +106,7 @@ static const struct script {
       {ABORT_V2(1), EXPECT(WAITS, "PrepareCommit", 1), .marked_epoch = 1},
       {MARKERS, EXPECT(0, "CompleteCommit", 1)},
       {ABORT_V2(0), EXPECT(ERR_INVALID_TRANSACTION_STATE, "CompleteCommit", 1)},
-      {COMMIT_V2(1), EXPECT(ERR_INVALID_TRANSACTION_STATE, "CompleteCommit", 1)},
+      {COMMIT_V2(1), EXPECT(ERR_TRANSACTION_ENDING, "CompleteCommit", 1)},
       {ADD(0), EXPECT(ERR_FENCED_PRODUCER, "CompleteCommit", 1)},
       {ADD(1), EXPECT(0, "Ongoing", 1)},
       {COMMIT_V2(0), EXPECT(ERR_FENCED_PRODUCER, "Ongoing", 1)}}},
@@ -145,7 +145,7 @@ static const struct script {
       {OWN(TIMEOUT), EXPECT(0, "PrepareAbort", 1), .marked_epoch = 1},
       {MARKERS, EXPECT(0, "CompleteAbort", 1)},
       {COMMIT_V1(0), EXPECT(ERR_FENCED_PRODUCER, "CompleteAbort", 1)},
-      {COMMIT_V2(0), EXPECT(ERR_INVALID_TRANSACTION_STATE, "CompleteAbort", 1)},
+      {COMMIT_V2(0), EXPECT(ERR_FENCED_PRODUCER, "CompleteAbort", 1)},
       {ABORT_V2(0), EXPECT(0, "CompleteAbort", 1)},
       {INIT(0), EXPECT(0, "Empty", 1)},
       {INIT_NEW, EXPECT(0, "Empty", 2)},
@@ -196,6 +196,22 @@ static void test_scripts_reach_the_expected_states(void **state)
         }
         transaction_close(&t);
     }
+}
+
+static void test_commit_ahead_of_its_batches_is_retriable_for_one_second(void **state)
+{
+    (void)state;
+    struct transaction t = initialized(0);
+    struct transaction_context context = ample_context();
+    struct transaction_event init = INIT(0), commit = COMMIT_V2(1), add = ADD(1);
+    assert_int_equal(status_of(transaction_step(&t, &init, &context)), 0);
+    context.now_ms += 999;
+    assert_int_equal(status_of(transaction_step(&t, &commit, &context)), ERR_TRANSACTION_ENDING);
+    context.now_ms += 1;
+    assert_int_equal(status_of(transaction_step(&t, &commit, &context)), ERR_INVALID_TRANSACTION_STATE);
+    assert_int_equal(status_of(transaction_step(&t, &add, &context)), 0);
+    assert_int_equal(status_of(transaction_step(&t, &commit, &context)), 0);
+    transaction_close(&t);
 }
 
 static void test_init_of_unknown_id_needs_capacity_and_a_producer_id(void **state)
@@ -359,6 +375,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_scripts_reach_the_expected_states),
+        cmocka_unit_test(test_commit_ahead_of_its_batches_is_retriable_for_one_second),
         cmocka_unit_test(test_init_of_unknown_id_needs_capacity_and_a_producer_id),
         cmocka_unit_test(test_add_merges_partitions_within_the_limits),
         cmocka_unit_test(test_random_events_admit_only_the_newest_producer),
