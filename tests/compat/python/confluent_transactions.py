@@ -1,6 +1,5 @@
 """The commands that ../transactions.py defines, for confluent-kafka (librdkafka)."""
 import os
-import signal
 import sys
 
 from confluent_kafka import Consumer, KafkaException, Producer
@@ -30,7 +29,6 @@ def copy(producer, group, source, target):
     consumer.subscribe([source])
     while True:
         if messages := consumer.consume(100, 0.05):
-            signal.alarm(12)  # Ends the process if it waits for a dead group coordinator; see docs/reference/kafka.md.
             producer.begin_transaction()
             for m in messages:
                 if m.error():
@@ -38,12 +36,12 @@ def copy(producer, group, source, target):
                 producer.produce(target, m.value(), partition=m.partition())
             producer.send_offsets_to_transaction(consumer.position(consumer.assignment()), consumer.consumer_group_metadata())
             producer.commit_transaction()
-            signal.alarm(0)
             print("copied", flush=True)
 
 
 def main(command, transactional_id, *topics):
-    producer = Producer({**CONNECTION, "transactional.id": transactional_id})
+    # After a new bootstrap, send_offsets_to_transaction can block without limit; see docs/reference/kafka.md.
+    producer = Producer({**CONNECTION, "transactional.id": transactional_id, "metadata.recovery.strategy": "none"})
     producer.init_transactions()
     if command == "transact":
         transact(producer)
