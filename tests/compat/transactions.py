@@ -110,8 +110,9 @@ class Scenario(contextlib.ExitStack):
         self.begin(first, self.aborted)
         self.expect_committed(self.input)
         # Only version 2 of the protocol starts a new epoch with each transaction.
-        protocol = 2 if self.describe(self.writer_id)["producer_epoch"] >= 4 else 1
-        check(protocol == self.client.protocol, "the client uses version %d of the protocol" % protocol)
+        epoch = self.describe(self.writer_id)["producer_epoch"]
+        protocol = 2 if epoch >= 4 else 1
+        check(protocol == self.client.protocol, "the client uses version %d of the protocol: its epoch is %d" % (protocol, epoch))
 
         second = self.start_producer()
         result = first.attempt("commit")

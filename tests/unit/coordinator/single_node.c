@@ -261,7 +261,7 @@ static void produce(struct node *n, struct produce *p, int32_t number, int acks)
 {
     struct slice batch = numbered_batch(number);
     p->completed = false;
-    p->req.earlier = (struct unacked_sequences){0};
+    p->req = (struct produce_req){0};
     partition_produce(orders(n), &p->req, &batch, acks, on_produced);
     slice_unref(&batch);
 }
