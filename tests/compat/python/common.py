@@ -28,6 +28,11 @@ PREFIX = os.environ.get("COMPAT_PREFIX", "compat")
 PARTITIONS = 3
 
 
+def report(event, value):
+    """Writes the line in one call, because a client's threads log to the same pipe."""
+    print(f"{event} {value}\n", end="", flush=True)
+
+
 def read_security():
     if "COMPAT_SECURITY" not in os.environ:
         return {}
@@ -299,12 +304,12 @@ def run_command(client, command, name, group=None):
         client.produce(name, values(10, b"v"))
     elif command == "stream":
         for value in client.produce_forever(name, stop):
-            print("acked", value.decode())
+            report("acked", value.decode())
     elif command == "consume":
         member = client.member(name, group)
         while not stop.is_set():
             for r in member.poll():
-                print("received", r.value.decode(), flush=True)
+                report("received", r.value.decode())
         member.commit()
         member.close()
     elif command == "add":
