@@ -40,9 +40,13 @@ enum feature_level {
     FEATURE_CLUSTER_SETTINGS = 5,  /* The metadata holds cluster-wide defaults. */
     FEATURE_FOLLOWER_READS = 5,    /* Followers serve fetches, and subscribe to their leader's commits. */
 
+    /* Level 6. */
+    FEATURE_WAL = 6,        /* Small appends become durable through the node's write-ahead log. */
+    FEATURE_QUIESCENCE = 6, /* An idle Raft group sends no heartbeats. */
+
     /* The range that this binary supports. */
     FEATURE_LEVEL_MIN = 1,
-    FEATURE_LEVEL_MAX = 5,
+    FEATURE_LEVEL_MAX = 6,
 };
 
 /* An inclusive range of levels. */

@@ -108,7 +108,9 @@ struct node_config {
     uint32_t offsets_partitions;
     uint64_t heartbeat_ms;
     uint64_t election_timeout_ms;
-    uint64_t cache_bytes;
+    uint64_t cache_bytes;     /* Limit on one log's tail cache. */
+    uint64_t log_cache_bytes; /* Limit on all tail caches, including the entries that are written behind. */
+    uint64_t wal_bytes;
     uint64_t queue_cache_bytes;
     uint64_t queue_transient_bytes;
     uint64_t entry_memory_bytes;

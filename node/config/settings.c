@@ -155,6 +155,9 @@ static const struct setting table[] = {
     {"election-timeout", SETTING_DURATION, FIELD(election_timeout_ms), 20, MINUTE, "500ms", NULL,
      "Time without a message from the leader after which a follower starts an election, randomized between "
      "one and two times this value. It must be at least twice the heartbeat interval."},
+    {"wal-bytes", SETTING_SIZE, FIELD(wal_bytes), 0, 64 * GIB, "1GiB", NULL,
+     "Disk space that the write-ahead log may use, but at most 1/16 of the disk. Small appends of all "
+     "partitions share its syncs. With 0, every partition syncs its own files."},
     {"cache-bytes", SETTING_SIZE, FIELD(cache_bytes), 64 * KIB, GIB, "2MiB", NULL,
      "Size of the in-memory cache of the newest records, per active partition, from which consumers are "
      "served."},

@@ -74,6 +74,13 @@
     X(EPOCH_KEPT, "a version 2 transaction ends without a new epoch")                                        \
     X(PENDING_OFFSET_VISIBLE, "a transaction's offsets take effect before its marker")                       \
     X(REVOCATION_UNCONFIRMED, "a partition is reassigned before its Kafka owner has released it")            \
+    X(WAL_NOT_SYNCED, "an append is acknowledged before the WAL is synced")                                  \
+    X(WAL_FREED_EARLY, "a WAL file is freed before the segments that it covers are synced")                  \
+    X(WAL_FENCE_SKIPPED, "a truncation leaves the log's records in the WAL valid")                           \
+    X(WAL_STALE_FRAME, "a frame from a WAL file's previous use is taken for a current one")                  \
+    X(WAL_LOSS_IGNORED, "the replicas that lost records in a corrupt WAL keep voting")                       \
+    X(QUIET_FOREVER, "a quiescent follower does not notice that its leader's node is silent")                \
+    X(QUIET_TOO_EARLY, "a leader becomes quiescent while a follower lacks the commit index")                 \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
     X(APPEND_FAILS, "an append is reported to libraft as failed")                                            \

@@ -14,6 +14,7 @@ struct flusher {
     struct env *env;
     unsigned parallel;
     unsigned running;
+    unsigned files_max;
     struct list waiting;
     struct list new_clients; /* Waiting logs that have never flushed. */
     unsigned backlog;        /* Number of logs in the two queues above. */
@@ -43,6 +44,11 @@ void flusher_destroy(struct flusher *f)
     ASSERT(!f->serial_running && list_empty(&f->serial));
     env_task_cancel(f->env, &f->task);
     free(f);
+}
+
+void flusher_limit_files(struct flusher *f, unsigned files)
+{
+    f->files_max = files;
 }
 
 const struct flusher_stats *flusher_stats(const struct flusher *f)

@@ -46,6 +46,8 @@ struct flusher_stats {
  * `parallel` flushes run concurrently, and more while many logs are waiting. */
 struct flusher *flusher_create(struct env *env, unsigned parallel);
 void flusher_destroy(struct flusher *f); /* All logs must be closed. */
+/* Limits the number of segment files that stay open between flushes, which is unlimited at first. */
+void flusher_limit_files(struct flusher *f, unsigned files);
 const struct flusher_stats *flusher_stats(const struct flusher *f);
 
 /* ---- opening ---- */
