@@ -132,14 +132,12 @@ endforeach()
 target_link_libraries(cluster_peer_rotation PRIVATE test_certificates)
 set_tests_properties(cluster/peer_rotation PROPERTIES LABELS long)
 # Tests preload these libraries into a node. They use no sanitizers, whose runtime would have to be loaded first.
-add_library(disk_fault MODULE cluster/support/disk_fault.c)
-set_target_properties(disk_fault PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}
-                                            COMPILE_OPTIONS "-fno-sanitize=all" LINK_OPTIONS "-fno-sanitize=all")
-target_link_libraries(disk_fault PRIVATE ${CMAKE_DL_LIBS})
-add_library(clock_fault MODULE cluster/support/clock_fault.c)
-set_target_properties(clock_fault PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}
-                                             COMPILE_OPTIONS "-fno-sanitize=all" LINK_OPTIONS "-fno-sanitize=all")
-target_link_libraries(clock_fault PRIVATE ${CMAKE_DL_LIBS})
+foreach(name clock_fault disk_fault sync_meter)
+  add_library(${name} MODULE cluster/support/${name}.c)
+  set_target_properties(${name} PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}
+                                           COMPILE_OPTIONS "-fno-sanitize=all" LINK_OPTIONS "-fno-sanitize=all")
+  target_link_libraries(${name} PRIVATE ${CMAKE_DL_LIBS})
+endforeach()
 add_dependencies(disk_fault clock_fault)
 add_dependencies(cluster_disk_errors disk_fault)
 file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.sh
