@@ -68,7 +68,8 @@ static void add(struct metrics *m, struct metric *metric, enum metric_kind kind,
     if (family == NULL)
         family = create_family(m, kind, name, help);
     metric->kind = kind;
-    metric->labels = memory_strdup(labels == NULL ? "" : labels);
+    metric->owns_labels = labels != NULL;
+    metric->labels = labels != NULL ? memory_strdup(labels) : "";
     list_push(&family->metrics, &metric->node);
 }
 
@@ -94,10 +95,17 @@ void metrics_add_histogram(struct metrics *m, struct metric *metric, const char 
     metric->histogram = h;
 }
 
+void metrics_borrow_labels(struct metric *metric, const char *labels)
+{
+    ASSERT(!metric->owns_labels);
+    metric->labels = labels;
+}
+
 void metrics_remove(struct metric *metric)
 {
     list_remove(&metric->node);
-    free(metric->labels);
+    if (metric->owns_labels)
+        free((void *)(uintptr_t)metric->labels);
     metric->labels = NULL;
 }
 

@@ -36,7 +36,8 @@ unsigned histogram_bucket_of(uint64_t ns);
 struct metric {
     struct list node;      /* private */
     enum metric_kind kind; /* private from here */
-    char *labels;          /* Escaped labels, such as topic="orders",partition="3". May be empty. */
+    bool owns_labels;
+    const char *labels; /* Escaped labels, such as topic="orders",partition="3". May be empty. */
     union {
         const uint64_t *counter;
         const struct histogram *histogram;
@@ -70,6 +71,9 @@ void metrics_add_gauge(struct metrics *m, struct metric *metric, const char *nam
                        const char *labels, double (*read)(void *data), void *data);
 void metrics_add_histogram(struct metrics *m, struct metric *metric, const char *name, const char *help,
                            const char *labels, const struct histogram *h);
+/* Gives labels to a metric that was registered with NULL, without copying them, so that many metrics can
+ * share one string. It must stay valid until the metric is removed. */
+void metrics_borrow_labels(struct metric *metric, const char *labels);
 void metrics_remove(struct metric *metric);
 /* Writes a client's text as a label value. Special and non-ASCII bytes are percent-encoded, because a single
  * label that is not UTF-8 makes Prometheus discard the entire scrape. Returns false if it was truncated. */

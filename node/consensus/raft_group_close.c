@@ -32,13 +32,20 @@ static void on_fail(struct env_task *task)
         g->callbacks->failed(g->data, g->life.failed_status, g->life.failed_message);
 }
 
+void raft_group_set_failure(struct raft_group *g, int status, const char *message)
+{
+    char *copy = memory_strdup(message);
+    free(g->life.failed_message);
+    g->life.failed_message = copy;
+    g->life.failed_status = status;
+}
+
 void raft_group_fail(struct raft_group *g, int status, const char *message)
 {
     if (g->life.failed_status != 0)
         return;
     char quoted[300];
-    g->life.failed_status = status != 0 ? status : ERR_UNKNOWN;
-    snprintf(g->life.failed_message, sizeof g->life.failed_message, "%s", message);
+    raft_group_set_failure(g, status != 0 ? status : ERR_UNKNOWN, message);
     LOG(g->consensus->options.logger, LOG_ERROR, "replica stopped", "group=%s cause=%s reason=%s", g->name,
         error_name(status), logger_quote(quoted, sizeof quoted, message));
     env_defer(raft_group_env(g), &g->life.fail_task, on_fail);
@@ -63,6 +70,7 @@ void raft_group_free(struct raft_group *g)
     followers_close(&g->followers);
     free(g->name);
     free(g->life.directory);
+    free(g->life.failed_message);
     free(g);
 }
 

@@ -34,7 +34,7 @@ struct lifecycle {
     int failed_status; /* 0 unless the replica has failed. */
     bool failure_reported;
     struct env_task fail_task;
-    char failed_message[256];
+    char *failed_message; /* NULL until the first failure. */
 };
 
 /* A request to close libraft, truncate the log and start libraft again. It is the only safe way to remove
@@ -49,6 +49,8 @@ struct reload {
 int raft_group_start(struct raft_group *g, char *message, size_t message_size);
 /* Fails all pending requests and closes libraft. Has no effect unless it is running. */
 void raft_group_stop(struct raft_group *g);
+/* Records the reason for a failure, without reporting it. */
+void raft_group_set_failure(struct raft_group *g, int status, const char *message);
 /* Carries out a close that was deferred. */
 void raft_group_close_now(struct raft_group *g);
 /* Frees a group whose log is not open. */

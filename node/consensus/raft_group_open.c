@@ -36,8 +36,7 @@ static void finish_open(struct raft_group *g, int status, const char *message)
     if (status != 0) {
         /* The open callback reports the failure instead. */
         env_task_cancel(raft_group_env(g), &g->life.fail_task);
-        g->life.failed_status = status;
-        snprintf(g->life.failed_message, sizeof g->life.failed_message, "%s", message);
+        raft_group_set_failure(g, status, message);
     }
     bool close_waits = g->life.closing;
     g->life.opened(g->data, g, status, message);

@@ -164,7 +164,7 @@ void raft_group_add_backlog(const struct raft_group *g, struct raft_group_backlo
 int raft_group_failure(const struct raft_group *g, const char **message)
 {
     if (message != NULL)
-        *message = g->life.failed_message;
+        *message = g->life.failed_message != NULL ? g->life.failed_message : "";
     return g->life.failed_status;
 }
 

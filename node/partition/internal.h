@@ -62,8 +62,8 @@ struct partition {
     unsigned references;
     uint64_t raft_group_id;
     uint32_t index;
-    char topic[TOPIC_NAME_MAX + 1];
-    char name[TOPIC_NAME_MAX + 16]; /* Name for log messages, such as "orders/3". */
+    char *topic;
+    char *name; /* Name for log messages, such as "orders/3". */
     struct topic_config config;
 
     int64_t deleted_below; /* Records below this offset were deleted by DeleteRecords. */

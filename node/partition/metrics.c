@@ -1,8 +1,10 @@
 /* Registers the node-wide and per-partition metrics for produce, fetch and scrub. */
 #include "node/partition/internal.h"
 
+#include "node/base/memory.h"
 #include "proto/util/units.h"
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* ---- errors ---- */
@@ -205,13 +207,17 @@ void partition_metrics_init(struct partition_metrics *m, struct partition *p, st
     snprintf(labels, sizeof labels, "topic=\"%s\",partition=\"%u\"", p->topic, p->index);
     struct metric *next = m->metrics;
     for (unsigned i = 0; i < COUNTERS; i++)
-        metrics_add_counter(registry, next++, counters[i].name, counters[i].help, labels, counters[i].value);
+        metrics_add_counter(registry, next++, counters[i].name, counters[i].help, NULL, counters[i].value);
     for (unsigned i = 0; i < GAUGES; i++)
-        metrics_add_gauge(registry, next++, gauges[i].name, gauges[i].help, labels, gauges[i].read, p);
+        metrics_add_gauge(registry, next++, gauges[i].name, gauges[i].help, NULL, gauges[i].read, p);
+    m->labels = memory_strdup(labels);
+    for (unsigned i = 0; i < PARTITION_METRICS; i++)
+        metrics_borrow_labels(&m->metrics[i], m->labels);
 }
 
 void partition_metrics_close(struct partition_metrics *m)
 {
     for (unsigned i = 0; i < PARTITION_METRICS; i++)
         metrics_remove(&m->metrics[i]);
+    free(m->labels);
 }

@@ -67,6 +67,7 @@ struct partition_metrics {
     uint64_t bytes_in;
     uint64_t records_out;
     uint64_t bytes_out;
+    char *labels;                             /* Shared by all of `metrics`. */
     struct metric metrics[PARTITION_METRICS]; /* Private registry entries. */
 };
 /* Registers the partition's metrics. The partition must keep running until partition_metrics_close, because

@@ -219,8 +219,10 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     p->broker = b;
     p->raft_group_id = meta->raft_group_id;
     p->index = meta->index;
-    snprintf(p->topic, sizeof p->topic, "%s", topic->name);
-    snprintf(p->name, sizeof p->name, "%s/%u", topic->name, meta->index);
+    char name[TOPIC_NAME_MAX + 16];
+    snprintf(name, sizeof name, "%s/%u", topic->name, meta->index);
+    p->name = memory_strdup(name);
+    p->topic = memory_strdup(topic->name);
     p->config = topic->config;
     p->deleted_below = meta->start_offset;
     p->producers = producer_table_create(topic->inherited_producer_ids, &b->producer_count);
@@ -262,6 +264,8 @@ void partition_destroy(struct partition *p)
     if (p->extension != NULL)
         p->extension->destroy(p->extension_state);
     producer_table_destroy(p->producers);
+    free(p->topic);
+    free(p->name);
     free(p);
 }
 

@@ -25,6 +25,17 @@ void libraft_destroy(struct libraft *lr)
     free(lr);
 }
 
+/* libraft counts the references to its entries in a hash table, which it creates with 256 slots (8 KiB)
+ * unless one exists. An idle replica needs about three. libraft doubles the table on a collision, and frees
+ * it. */
+static void create_reference_table(struct raft_log *log)
+{
+    enum { FIRST_SLOTS = 8 };
+    ASSERT(log->refs == NULL);
+    log->refs = raft_calloc(FIRST_SLOTS, sizeof *log->refs);
+    log->refs_size = FIRST_SLOTS;
+}
+
 void libraft_init(struct libraft *lr)
 {
     const struct consensus_options *o = &lr->consensus->options;
@@ -34,6 +45,7 @@ void libraft_init(struct libraft *lr)
     fsm_init(lr);
     int rv = raft_init(&lr->raft, &lr->io, &lr->fsm, o->node_id, address);
     ASSERT(rv == 0);
+    create_reference_table(&lr->raft.log);
     raft_set_heartbeat_timeout(&lr->raft, (unsigned)o->heartbeat_ms);
     raft_set_election_timeout(&lr->raft, (unsigned)o->election_timeout_ms);
     raft_set_install_snapshot_timeout(&lr->raft, 1000);

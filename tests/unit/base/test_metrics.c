@@ -57,6 +57,28 @@ static void test_metrics_with_same_name_are_printed_together(void **state)
     bytes_close(&out);
 }
 
+static void test_metrics_borrowed_labels_outlive_removal_of_one_metric(void **state)
+{
+    (void)state;
+    struct metrics m;
+    struct metric a;
+    struct metric b;
+    uint64_t one = 1;
+    char labels[] = "n=\"1\"";
+    struct bytes out;
+    bytes_init(&out);
+    metrics_init(&m);
+    metrics_add_counter(&m, &a, "a_total", "Things.", NULL, &one);
+    metrics_add_counter(&m, &b, "b_total", "Things.", NULL, &one);
+    metrics_borrow_labels(&a, labels);
+    metrics_borrow_labels(&b, labels);
+    metrics_remove(&a);
+    assert_non_null(strstr(print(&m, &out), "\nb_total{n=\"1\"} 1\n"));
+    metrics_remove(&b);
+    metrics_close(&m);
+    bytes_close(&out);
+}
+
 static void test_metrics_help_text_is_escaped(void **state)
 {
     (void)state;
@@ -160,6 +182,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_metrics_with_same_name_are_printed_together),
+        cmocka_unit_test(test_metrics_borrowed_labels_outlive_removal_of_one_metric),
         cmocka_unit_test(test_metrics_help_text_is_escaped),
         cmocka_unit_test(test_metrics_histogram_buckets_are_cumulative),
         cmocka_unit_test(test_metrics_can_be_added_and_removed_during_printing),
