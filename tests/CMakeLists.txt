@@ -152,7 +152,7 @@ set_tests_properties(cluster/instructions PROPERTIES TIMEOUT 600)
 set_tests_properties(cluster/testssl PROPERTIES TIMEOUT 1800 LABELS long)
 set_tests_properties(cluster/queue_limits PROPERTIES TIMEOUT 900 LABELS long)
 set_tests_properties(cluster/operator_mistakes cluster/revocation PROPERTIES LABELS long)
-set_tests_properties(cluster/cli cluster/disk_snapshot cluster/instructions cluster/namespaces cluster/overload
+set_tests_properties(cluster/cli cluster/disk_snapshot cluster/instructions cluster/keyed_bench cluster/namespaces cluster/overload
                      cluster/init cluster/secure_running cluster/users_and_acls PROPERTIES LABELS long)
 
 # Labels cluster/NAME as long, and adds cluster/NAME_sample, which runs only one of its test cases.
@@ -254,6 +254,7 @@ file(GLOB BENCH_CLUSTER_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/be
 add_executable(bench_cluster ${BENCH_CLUSTER_SOURCES} cluster/support/scrape.c cluster/support/users.c)
 target_link_libraries(bench_cluster PRIVATE cli PkgConfig::CURL)
 set_target_properties(bench_cluster PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+add_dependencies(bench_cluster sync_meter)
 add_test(NAME bench/background COMMAND bench_cluster background --fill 16MiB)
 add_test(NAME bench/security COMMAND bench_cluster security --fill 8MiB --rounds 1 --kills 1 --clients 50)
 set_tests_properties(bench/background bench/security PROPERTIES TIMEOUT 300 RUN_SERIAL ON LABELS long)

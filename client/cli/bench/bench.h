@@ -122,6 +122,9 @@ bool bench_create_unique_topic(struct bench_cluster *b, const char *purpose, uin
 /* Returns the CPU time used by the nodes of a scratch cluster, or 0 for any other cluster. */
 double bench_server_cpu_seconds(const struct bench_cluster *b);
 double bench_client_cpu_seconds(void);
+/* Returns the bytes that the nodes of a scratch cluster have written to disks, counted in whole pages.
+ * Returns 0 for any other cluster, and for a file system in memory. */
+double bench_server_written_bytes(const struct bench_cluster *b);
 /* Returns the CPU steal time of this virtual machine since boot, or 0 if the kernel does not report it. */
 double bench_steal_seconds(void);
 
@@ -164,7 +167,8 @@ struct bench_load_result {
     double bytes_per_s;
     double server_cpu_seconds; /* CPU time of the nodes; 0 unless the cluster is a scratch cluster. */
     double client_cpu_seconds;
-    double work[BENCH_EVENTS]; /* Event counts of the nodes, or NAN if they are unavailable. */
+    double server_written_bytes; /* As bench_server_written_bytes. Only loads that produce record it. */
+    double work[BENCH_EVENTS];   /* Event counts of the nodes, or NAN if they are unavailable. */
     /* Latency from the intended send time to the acknowledgement. Only open-loop and one-in-flight loads
      * record it. */
     struct samples acknowledged;
@@ -182,6 +186,9 @@ bool bench_e2e(struct bench_cluster *b, const char *topic, const struct bench_lo
 bool bench_consume(struct bench_cluster *b, const char *topic, double seconds,
                    struct bench_load_result *result);
 void bench_load_close(struct bench_load_result *result);
+/* Returns the bytes that a node wrote to its disk for each byte of a record's value, or NAN if the writes
+ * were not counted. */
+double bench_write_amplification(const struct bench_cluster *b, const struct bench_load_result *result);
 
 /* Returns a consumer that reads the topic from the beginning, or NULL on an error. The caller destroys it. */
 struct flotilla_consumer *bench_consumer(struct bench_cluster *b, const char *topic, char *error,

@@ -1,4 +1,4 @@
-/* Reads the CPU time of the nodes and of this process, and the nodes' memory usage. */
+/* Reads the CPU time of the nodes and of this process, and the nodes' memory usage and disk writes. */
 #include "client/cli/bench/bench.h"
 
 #include <stdlib.h>
@@ -33,33 +33,44 @@ double bench_steal_seconds(void)
     return (double)stolen / (double)sysconf(_SC_CLK_TCK);
 }
 
-/* Returns the field `name` of /proc/PID/status in MiB, or 0 if it is missing. */
-static double status_mib(pid_t pid, const char *name)
+/* Returns the field `name` of a file in the /proc directory of a node, or 0 if the node is down or the field
+ * is missing. */
+static double node_field(const struct bench_cluster *b, unsigned node, const char *file_name,
+                         const char *name)
 {
     char path[64], line[256];
-    double kib = 0;
-    snprintf(path, sizeof(path), "/proc/%d/status", (int)pid);
+    double value = 0;
+    pid_t pid = 0;
+    if (local_node_state(&b->local, node, &pid) == LOCAL_DOWN) {
+        return 0;
+    }
+    snprintf(path, sizeof(path), "/proc/%d/%s", (int)pid, file_name);
     FILE *file = fopen(path, "re");
     while (file != NULL && fgets(line, sizeof(line), file) != NULL) {
         if (strncmp(line, name, strlen(name)) == 0) {
-            kib = strtod(line + strlen(name), NULL);
+            value = strtod(line + strlen(name), NULL);
         }
     }
     if (file != NULL) {
         fclose(file);
     }
-    return kib / 1024;
+    return value;
+}
+
+double bench_server_written_bytes(const struct bench_cluster *b)
+{
+    double total = 0;
+    for (unsigned i = 0; i < b->local.count; i++) {
+        total += node_field(b, b->local.nodes[i].id, "io", "write_bytes:");
+    }
+    return total;
 }
 
 static double largest_mib(const struct bench_cluster *b, const char *name)
 {
     double largest = 0;
     for (unsigned i = 0; i < b->local.count; i++) {
-        pid_t pid = 0;
-        if (local_node_state(&b->local, b->local.nodes[i].id, &pid) == LOCAL_DOWN) {
-            continue;
-        }
-        double mib = status_mib(pid, name);
+        double mib = node_field(b, b->local.nodes[i].id, "status", name) / 1024;
         largest = mib > largest ? mib : largest;
     }
     return largest;

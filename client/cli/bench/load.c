@@ -2,6 +2,7 @@
  * only. */
 #include "client/cli/bench/bench.h"
 
+#include <math.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -172,6 +173,7 @@ bool bench_produce(struct bench_cluster *b, const char *topic, const struct benc
     }
     char *value = record_value(load->record_size);
     double server_cpu = bench_server_cpu_seconds(b), client_cpu = bench_client_cpu_seconds();
+    double written = bench_server_written_bytes(b);
     struct bench_counters work;
     bench_counters_begin(&work, b);
     run.first_ns = cli_now_ns();
@@ -183,6 +185,7 @@ bool bench_produce(struct bench_cluster *b, const char *topic, const struct benc
     memcpy(result->work, work.count, sizeof(result->work));
     result->server_cpu_seconds = bench_server_cpu_seconds(b) - server_cpu;
     result->client_cpu_seconds = bench_client_cpu_seconds() - client_cpu;
+    result->server_written_bytes = bench_server_written_bytes(b) - written;
     flotilla_producer_destroy(producer);
     free(value);
     return ok;
@@ -192,6 +195,13 @@ void bench_load_close(struct bench_load_result *result)
 {
     samples_close(&result->acknowledged);
     samples_close(&result->received);
+}
+
+double bench_write_amplification(const struct bench_cluster *b, const struct bench_load_result *result)
+{
+    /* Every node of a scratch cluster has a replica of every partition. */
+    double replicated_bytes = result->bytes_per_s * result->seconds * b->local.count;
+    return result->server_written_bytes > 0 ? result->server_written_bytes / replicated_bytes : NAN;
 }
 
 /* ---- reading ---- */

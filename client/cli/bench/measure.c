@@ -117,6 +117,21 @@ static void report_loaded_memory(const struct bench_cluster *b, struct bench_rep
     }
 }
 
+/* Large batches must reach each replica's disk only once. Keys make the batches small, and small records have
+ * a large share of headers. */
+static void report_writes(const struct bench_cluster *b, struct bench_report *r,
+                          const struct bench_load *load, const struct bench_load_result *result)
+{
+    if (result->server_written_bytes > 0) {
+        struct bench_figure *f =
+            bench_add(r, bench_write_amplification(b, result), "B/B",
+                      "sustained, %zu B: bytes written per replicated byte", load->record_size);
+        if (load->record_size >= 1024 && !load->has_keys) {
+            bench_target_at_most(f, 1.1);
+        }
+    }
+}
+
 static double measure_throughput_baseline(const struct bench_cluster *b)
 {
     return bench_baseline_throughput(bench_disk_directory(b), BASELINE_FRAME_BYTES, BASELINE_BYTES);
@@ -137,6 +152,7 @@ bool measure_sustained(struct bench_cluster *b, struct bench_report *r, const st
               "disk: 12 files in parallel, fdatasync every 256 KiB");
     bench_add(r, baseline / 1e6, "MB/s", "baseline: 256 KiB frames to three replicas, no broker");
     report_sustained(r, load, &result, baseline);
+    report_writes(b, r, load, &result);
     report_loaded_memory(b, r);
     bench_load_close(&result);
     return true;

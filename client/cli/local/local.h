@@ -19,6 +19,9 @@
 #include <sys/types.h>
 
 enum { LOCAL_NODES_MAX = 7 };
+/* If this environment variable is not empty, it names the flotillad to start, such as that of another build.
+ */
+#define LOCAL_NODE_PROGRAM "FLOTILLAD"
 
 struct local_node {
     unsigned id;

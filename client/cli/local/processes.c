@@ -174,8 +174,9 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
 {
     char program[4200], data[4300];
     local_program("flotillad", program, sizeof(program));
+    const char *other = getenv(LOCAL_NODE_PROGRAM);
     local_node_path(c, n->id, "data", data, sizeof(data));
-    argument(a, "%s", program);
+    argument(a, "%s", other != NULL && other[0] != 0 ? other : program);
     argument(a, "--node-id=%u", n->id);
     argument(a, "--data-dir=%s", data);
     argument(a, "--cluster-id=%s", c->cluster_id);

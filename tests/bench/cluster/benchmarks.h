@@ -5,6 +5,14 @@
 
 #include "client/cli/bench/bench.h"
 
+struct keyed_benchmark {
+    double seconds;       /* Duration of each load. */
+    uint32_t partitions;  /* 0 runs three loads, on 12, 120 and 1,000 partitions. */
+    int64_t sync_limit;   /* Syncs per second that each node's disk completes, or 0 for no limit. */
+    const char *baseline; /* If not NULL, each load is repeated with this flotillad. */
+};
+/* Produces 10,000 keyed records/s of 1 KiB. Each load replaces `b` with a new scratch cluster. */
+bool bench_keyed(struct bench_cluster *b, struct bench_report *r, const struct keyed_benchmark *plan);
 /* Times three operations: replaying `bytes` of data, catching up a wiped node, and creating a large topic.
  * Each is timed on an idle cluster and again while an open-loop producer runs `load`. */
 bool bench_background(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,
@@ -15,7 +23,8 @@ bool bench_flash_sale(struct bench_cluster *b, struct bench_report *r, const str
 /* Times the start of a node with `bytes` of data, after kill -9 and after a clean stop. */
 bool bench_start(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,
                  uint64_t bytes);
-/* Measures start-up time, memory usage, and the time to create a topic with `partitions` partitions. */
+/* Measures start-up time, the time to create a topic with `partitions` partitions, and their memory usage and
+ * CPU time when they are idle. */
 bool bench_scale(struct bench_cluster *b, struct bench_report *r, uint32_t partitions);
 /* Counts user-space instructions per record under three loads, and leaves the nodes running under valgrind.
  * Without valgrind, it succeeds and reports no figure. */

@@ -9,8 +9,10 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 enum {
+    KEYED_SECONDS = 15,
     SALE_SECONDS = 10,
     LIGHT_RATE = 100,
     SCALE_PARTITIONS = 1000,
@@ -21,6 +23,12 @@ enum {
 #define START_BYTES      ((int64_t)10 << 30)
 
 /* ---- steps ---- */
+
+static bool step_keyed(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+{
+    (void)o;
+    return bench_keyed(b, r, &(struct keyed_benchmark){.seconds = KEYED_SECONDS});
+}
 
 static bool step_background(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
 {
@@ -116,6 +124,7 @@ static int run_all(const struct cli_command *self, int argc, char **argv)
      * journal, creating a file is slow for a minute after many files were deleted, because it scans every
      * deleted inode. */
     const struct bench_step steps[] = {
+        {"keyed load over 12, 120 and 1,000 partitions", step_keyed},
         {"latency, throughput, reading", loads},
         {"drain, stop, kill -9 and SIGSTOP of leaders", faults},
         {"flash sale", step_sale},
@@ -125,8 +134,49 @@ static int run_all(const struct cli_command *self, int argc, char **argv)
         {"kill -9 of a node that leads a thousand partitions", mass_failover},
         {"node start with a large log", step_start},
         {"instructions per record", step_instructions}};
-    return status >= 0 ? status
-                       : bench_run_steps(self, &o, steps, scratch ? sizeof(steps) / sizeof(steps[0]) : 1);
+    if (status >= 0) {
+        return status;
+    }
+    return scratch ? bench_run_steps(self, &o, steps, CLI_COUNT(steps))
+                   : bench_run_steps(self, &o, &(struct bench_step){"", loads}, 1);
+}
+
+static int run_keyed(const struct cli_command *self, int argc, char **argv)
+{
+    struct keyed_benchmark plan = {.baseline = NULL};
+    int64_t duration_ms = KEYED_SECONDS * 1000, partitions = 0;
+    bool json = false;
+    const struct cli_option options[] = {
+        {"duration", 'd', CLI_DURATION, &duration_ms, "TIME", "duration of each load", 100, 3600000},
+        {"partitions", 'p', CLI_NUMBER, &partitions, "N", "run only one load, on N partitions", 1, 10000},
+        {"sync-limit", 0, CLI_NUMBER, &plan.sync_limit, "N", "limit each node's disk to N syncs per second",
+         1, 1000000},
+        {"baseline", 0, CLI_TEXT, &plan.baseline, "FLOTILLAD",
+         "repeat each load with this program of another build", 0, 0},
+        {"json", 0, CLI_FLAG, &json, NULL, "print JSON instead of text", 0, 0}};
+    char **rest = NULL;
+    int count = 0;
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
+    if (status >= 0) {
+        return status;
+    }
+    if (plan.baseline != NULL && access(plan.baseline, X_OK) != 0) {
+        cli_error(self, "--baseline takes the path of a flotillad, but %s is not a program", plan.baseline);
+        return CLI_USAGE;
+    }
+    const char *other = getenv(LOCAL_NODE_PROGRAM);
+    if (plan.baseline != NULL && other != NULL && other[0] != 0) {
+        cli_error(self, "--baseline compares with this build; unset " LOCAL_NODE_PROGRAM);
+        return CLI_USAGE;
+    }
+    plan.seconds = (double)duration_ms / 1000;
+    plan.partitions = (uint32_t)partitions;
+    struct bench_cluster b;
+    struct bench_report report = {.count = 0};
+    bool ok = bench_cluster_open_scratch(&b, self, false) && bench_keyed(&b, &report, &plan);
+    bench_cluster_close(&b);
+    bench_print(&report, json);
+    return ok ? CLI_OK : CLI_FAILED;
 }
 
 static int run_background(const struct cli_command *self, int argc, char **argv)
@@ -197,6 +247,15 @@ static const struct cli_command cmd_all = {
     .run = run_all,
 };
 
+static const struct cli_command cmd_keyed = {
+    .name = "bench keyed",
+    .arguments = "",
+    .summary = "Produce 10,000 keyed records/s of 1 KiB to 12, 120 and 1,000 partitions",
+    .examples = "  ./run bench keyed\n  ./run bench keyed --sync-limit 500 --partitions 1000 --duration 60s\n"
+                "  ./run bench keyed --baseline ../previous/build/release/flotillad --json",
+    .run = run_keyed,
+};
+
 static const struct cli_command cmd_background = {
     .name = "bench background",
     .arguments = "",
@@ -224,8 +283,8 @@ static const struct cli_command cmd_start = {
 static const struct cli_command cmd_scale = {
     .name = "bench scale",
     .arguments = "",
-    .summary = "Measure start-up time and memory, idle and with a thousand partitions",
-    .examples = "  ./run bench scale\n  ./run bench scale --partitions 3000 --json",
+    .summary = "Measure start-up time, and the creation and idle cost of a thousand partitions",
+    .examples = "  ./run bench scale\n  ./run bench scale --partitions 10000 --json",
     .run = run_scale,
 };
 
@@ -245,10 +304,11 @@ static const struct cli_command cmd_security = {
     .run = run_security,
 };
 
-static const struct cli_command *const commands[] = {&cmd_all,        &cmd_bench_produce,  &cmd_bench_consume,
-                                                     &cmd_bench_e2e,  &cmd_bench_failover, &cmd_bench_groups,
-                                                     &cmd_background, &cmd_sale,           &cmd_start,
-                                                     &cmd_scale,      &cmd_instructions,   &cmd_security};
+static const struct cli_command *const commands[] = {&cmd_all,           &cmd_keyed,      &cmd_bench_produce,
+                                                     &cmd_bench_consume, &cmd_bench_e2e,  &cmd_bench_failover,
+                                                     &cmd_bench_groups,  &cmd_background, &cmd_sale,
+                                                     &cmd_start,         &cmd_scale,      &cmd_instructions,
+                                                     &cmd_security};
 
 static const char *short_name(const struct cli_command *command)
 {

@@ -1,12 +1,26 @@
-/* Measures start-up time and memory usage, both idle and with many partitions. */
+/* Measures start-up time, and the cost of creating many partitions and of keeping them idle. */
 #include "tests/bench/cluster/benchmarks.h"
 
 #include <signal.h>
+
+enum { SETTLE_MS = 5000, IDLE_MS = 5000 };
 
 static void report_memory(struct bench_report *r, double mib, const char *when, double target)
 {
     struct bench_figure *f = bench_add(r, mib, "MiB", "resident memory per node, %s", when);
     bench_target_at_most(f, target);
+}
+
+/* Reports the cost of partitions without traffic. The targets apply to up to 10,000 partitions. */
+static void measure_idle(const struct bench_cluster *b, struct bench_report *r, uint32_t partitions)
+{
+    cli_sleep_ms(SETTLE_MS);
+    double before = bench_server_cpu_seconds(b);
+    cli_sleep_ms(IDLE_MS);
+    double cores = (bench_server_cpu_seconds(b) - before) / (IDLE_MS / 1e3) / b->local.count;
+    bench_target_at_most(
+        bench_add(r, cores * 100, "% of a core", "CPU time per node, with these partitions idle"), 2);
+    report_memory(r, bench_resident_mib(b), "with these partitions", partitions <= 1000 ? 64 : 100);
 }
 
 /* Times a node's restart after kill -9, and again after a clean stop. Returns false after printing an
@@ -40,7 +54,7 @@ bool bench_scale(struct bench_cluster *b, struct bench_report *r, uint32_t parti
     bench_add(r, led_ms, "ms", "a topic with %u partitions until all have leaders", partitions);
     bench_target_at_most(
         bench_add(r, written_ms, "ms", "a topic with %u partitions until all accept records", partitions),
-        1000);
-    report_memory(r, bench_resident_mib(b), "with these partitions", 64);
+        partitions <= 1000 ? 300 : 0.3 * partitions);
+    measure_idle(b, r, partitions);
     return measure_restarts(b, r);
 }
