@@ -3,6 +3,7 @@
 #include "node/app/node_internal.h"
 #include "node/base/memory.h"
 #include "node/config/cluster_id.h"
+#include "node/config/memory_budget.h"
 #include "node/queue/host.h"
 #include "node/service/access/access.h"
 #include "node/service/groups/coordinators.h"
@@ -277,6 +278,7 @@ static int start_rpc(struct start *s)
                                         .node_id = c->node_id,
                                         .security = c->security.peer_security,
                                         .keyring = n->keyring,
+                                        .queue_bytes_max = c->peer_queue_bytes,
                                         .handshakes_max = n->files.peer_handshakes};
     n->rpc = rpc_create(&options);
     n->service.rpc = n->rpc;
@@ -307,6 +309,7 @@ static int start_consensus(struct start *s)
                                               .election_timeout_ms = c->election_timeout_ms,
                                               .entry_memory_bytes = c->entry_memory_bytes,
                                               .entry_memory_total_bytes = c->entry_memory_total_bytes,
+                                              .unstored_bytes_max = c->log_cache_bytes,
                                               .inflight_bytes = c->inflight_bytes,
                                               .max_batch_bytes = BATCH_MAX_SIZE,
                                               .guards = GUARD_ALL & ~c->guards_off,
@@ -463,6 +466,7 @@ static struct node *create(struct env *env, const struct node_config *config)
     struct node *n = memory_zalloc(sizeof(*n));
     n->env = env;
     n->config = *config;
+    memory_budget_divide(&n->config, env_memory_bytes(env));
     n->logger = logger_create(STDERR_FILENO, config->node_id, config->log_level, wall_ms, env);
     metrics_init(&n->metrics);
     return n;
@@ -497,11 +501,12 @@ static void log_started(struct node *n)
     char directory[1100];
     LOG(n->logger, LOG_INFO, "started",
         "version=%s cluster=%s data_dir=%s listen=%s client_port=%u kafka_port=%u amqp_port=%u peer_port=%u "
-        "http_port=%u advertise=%s nodes=%u",
+        "http_port=%u advertise=%s nodes=%u memory_bytes=%llu",
         FLOTILLA_VERSION, n->config.cluster_id,
         logger_quote(directory, sizeof(directory), n->config.data_dir), n->config.listen_host,
         node_client_port(n), node_kafka_port(n), node_amqp_port(n), node_peer_port(n), node_http_port(n),
-        n->config.advertise_host, n->config.peer_count > 0 ? n->config.peer_count : 1);
+        n->config.advertise_host, n->config.peer_count > 0 ? n->config.peer_count : 1,
+        (unsigned long long)n->config.memory_bytes);
 }
 
 int node_start(struct env *env, const struct node_config *config, struct node **node, char *message,

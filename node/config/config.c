@@ -410,8 +410,6 @@ int config_complete(struct node_config *config, char *message, size_t message_si
             config->advertise_host);
         return ERR_INVALID_CONFIG;
     }
-    if (config->log_cache_bytes == 0)
-        config->log_cache_bytes = 64 << 20;
     complete_hosts(config);
     security_config_complete(&config->security);
     cluster_id_derive(config);

@@ -108,32 +108,21 @@ struct node_config {
     uint32_t offsets_partitions;
     uint64_t heartbeat_ms;
     uint64_t election_timeout_ms;
-    uint64_t cache_bytes;     /* Limit on one log's tail cache. */
-    uint64_t log_cache_bytes; /* Limit on all tail caches, including the entries that are written behind. */
     uint64_t wal_bytes;
-    uint64_t queue_cache_bytes;
-    uint64_t queue_transient_bytes;
-    uint64_t entry_memory_bytes;
-    uint64_t entry_memory_total_bytes;
-    uint64_t inflight_bytes;
-    uint64_t produce_bytes;
+    uint64_t memory_bytes; /* 0 until memory_budget_divide has chosen the default. */
     /* Limit on one connection's pending requests or unsent responses. Reading stops above it. */
     uint64_t connection_bytes;
-    uint64_t clients_bytes; /* Limit on the partial requests and unsent responses of all clients. */
     uint32_t max_connections;
     uint32_t max_fetch_sessions;
-    uint64_t fetch_sessions_bytes;
     uint32_t max_replicas;
     uint64_t quota_produce_bytes_per_s; /* Limit per client id on this node. 0 disables the quota. */
     uint64_t quota_fetch_bytes_per_s;
     uint64_t throttle_min_bytes_per_s;
     uint64_t throttle_max_bytes_per_s;
     uint64_t producer_expiry_ms;
-    uint64_t producer_state_bytes;
     uint64_t disk_reserve_bytes;
     uint64_t retention_check_ms;
     uint64_t cleaner_check_ms;
-    uint64_t cleaner_memory_bytes;
     uint64_t scrub_interval_ms; /* 0 disables scrubbing. */
     uint64_t scrub_bytes_per_s;
     uint64_t group_initial_delay_ms;
@@ -157,6 +146,25 @@ struct node_config {
     /* Command-line actions that print text instead of running the node. */
     bool help, version, print_defaults, man;
     enum repair_command repair; /* Set only by the command line, never by a file or the environment. */
+
+    /* These node-wide limits are not settings. memory_budget_divide derives them from `memory_bytes`. */
+    uint64_t log_cache_bytes;          /* Tail caches, including the entries that are written behind. */
+    uint64_t entry_memory_total_bytes; /* Applied entries that libraft keeps for followers. */
+    uint64_t clients_bytes;            /* Partial requests, reads for fetches, and unsent responses. */
+    uint64_t requests_bytes;           /* Requests that await their response. */
+    uint64_t producer_state_bytes;     /* Sequences of idempotent producers. */
+    uint64_t cleaner_memory_bytes;     /* Keys of a compaction pass. */
+    uint64_t queue_cache_bytes;        /* Next messages of the queues that the node leads. */
+    uint64_t queue_transient_bytes;    /* Messages of transient queues. */
+    uint64_t queue_publish_bytes;      /* Published messages that are not confirmed yet. */
+    uint64_t queue_delivery_bytes;     /* Leased messages that wait for their consumers. */
+    uint64_t fetch_sessions_bytes;
+    uint64_t produce_bytes; /* Uncommitted batches. */
+    /* These limits are derived too, but apply to each partition or peer. */
+    uint64_t cache_bytes;        /* One log's tail cache. */
+    uint64_t entry_memory_bytes; /* One Raft group's applied entries. */
+    uint64_t inflight_bytes;     /* One Raft group's uncommitted batches. */
+    uint64_t peer_queue_bytes;   /* Unsent messages for one peer. */
 
     uint64_t file_limit; /* RLIMIT_NOFILE of the process, or 0 for unlimited. This is not a setting. */
 

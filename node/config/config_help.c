@@ -160,7 +160,7 @@ static const char table_tail[] =
     "level, a node\n"
     "publishes only its first native listener and the listeners with the same name and advertised host.\n"
     "\n"
-    "`max-connections` and `clients-bytes` apply to all native and Kafka listeners together.\n"
+    "`max-connections` and `memory-bytes` apply to all native and Kafka listeners together.\n"
     "\n"
     "The peer port is not a listener. A node binds `listen-host` on `peer-port`, and the other nodes connect "
     "to its entry\n"

@@ -1,6 +1,7 @@
 /* The table of all settings, with lookup and assignment by name. */
 #include "node/config/settings.h"
 #include "node/base/assert.h"
+#include "node/config/memory_budget.h"
 #include "proto/error.h"
 #include "proto/util/nearest.h"
 #include <ctype.h>
@@ -158,35 +159,13 @@ static const struct setting table[] = {
     {"wal-bytes", SETTING_SIZE, FIELD(wal_bytes), 0, 64 * GIB, "1GiB", NULL,
      "Disk space that the write-ahead log may use, but at most 1/16 of the disk. Small appends of all "
      "partitions share its syncs. With 0, every partition syncs its own files."},
-    {"cache-bytes", SETTING_SIZE, FIELD(cache_bytes), 64 * KIB, GIB, "2MiB", NULL,
-     "Size of the in-memory cache of the newest records, per active partition, from which consumers are "
-     "served."},
-    {"queue-cache-bytes", SETTING_SIZE, FIELD(queue_cache_bytes), MIB, 64 * GIB, "64MiB", NULL,
-     "Memory in which this node caches the next messages of all queues that it leads."},
-    {"queue-transient-bytes", SETTING_SIZE, FIELD(queue_transient_bytes), MIB, 64 * GIB, "256MiB", NULL,
-     "Memory for the messages of this node's transient queues, such as exclusive ones. One queue may use a "
-     "quarter of it. "
-     "Further messages are rejected."},
-    {"entry-memory-bytes", SETTING_SIZE, FIELD(entry_memory_bytes), 256 * KIB, GIB, "2MiB", NULL,
-     "Memory per partition for the newest Raft entries, from which followers are served. A follower that is "
-     "further behind catches up from the segment files."},
-    {"entry-memory-total-bytes", SETTING_SIZE, FIELD(entry_memory_total_bytes), MIB, 64 * GIB, "256MiB", NULL,
-     "Memory for the Raft entries of all partitions together. Once half of it is in use, each partition may "
-     "keep only its share of the other half. Entries that wait to be written to disk can use about the same "
-     "amount again."},
-    {"inflight-bytes", SETTING_SIZE, FIELD(inflight_bytes), 64 * KIB, GIB, "32MiB", NULL,
-     "Limit on the unacknowledged records of one partition. Further records are rejected with an overload "
-     "error."},
-    {"produce-bytes", SETTING_SIZE, FIELD(produce_bytes), MIB, 64 * GIB, "256MiB", NULL,
-     "Limit on the unacknowledged records of all partitions on this node. Further records are rejected with "
-     "an overload error."},
+    {"memory-bytes", SETTING_SIZE, FIELD(memory_bytes), MEMORY_BUDGET_MIN_BYTES, 1024 * GIB, "",
+     "a quarter of the machine or container, 128MiB to 4GiB",
+     "Memory that the node may use, without the page cache. Caches, buffers and requests in flight share it. "
+     "When it is used up, the node evicts cached records and reads more slowly from its clients."},
     {"connection-bytes", SETTING_SIZE, FIELD(connection_bytes), 64 * KIB, GIB, "8MiB", NULL,
      "Limit on the pending requests of one client connection, and on its unsent responses. Above it, the "
      "node stops reading from the connection until responses have been sent."},
-    {"clients-bytes", SETTING_SIZE, FIELD(clients_bytes), 128 * MIB, 64 * GIB, "512MiB", NULL,
-     "Node-wide limit on the memory for partially received requests and unsent responses. The same limit "
-     "applies separately to pending requests. Above it, connections that exceed their fair share are paused "
-     "or closed."},
     {"max-connections", SETTING_NUMBER, FIELD(max_connections), 1, 1000000, "10000", NULL,
      "Maximum number of client connections. Further ones are rejected, except a few for administration. A "
      "low "
@@ -194,8 +173,6 @@ static const struct setting table[] = {
     {"max-fetch-sessions", SETTING_NUMBER, FIELD(max_fetch_sessions), 0, 1000000, "1000", NULL,
      "Maximum number of fetch sessions of Kafka clients. Further clients send full fetch requests. 0 "
      "disables sessions."},
-    {"fetch-sessions-bytes", SETTING_SIZE, FIELD(fetch_sessions_bytes), 64 * KIB, 64 * GIB, "32MiB", NULL,
-     "Node-wide limit on the memory of fetch sessions. A session needs about 170 bytes per partition."},
     {"max-replicas", SETTING_NUMBER, FIELD(max_replicas), 1, 100000, "20000", NULL,
      "Maximum number of partition replicas on this node. Topics and partitions that do not fit are "
      "rejected. A low limit of open files lowers it."},
@@ -226,11 +203,7 @@ static const struct setting table[] = {
      "The former name of throttle-max-bytes-per-second. If both are given, the later one applies."},
     {"producer-expiry", SETTING_DURATION, FIELD(producer_expiry_ms), MINUTE, 30 * DAY, "24h", NULL,
      "Idle time after which a partition's leader expires an idempotent producer; at most 10min while half of "
-     "producer-state-bytes is in use."},
-    {"producer-state-bytes", SETTING_SIZE, FIELD(producer_state_bytes), 64 * KIB, 64 * GIB, "128MiB", NULL,
-     "Memory for the sequences of idempotent producers, at 288 bytes per producer and replica; when it is "
-     "used "
-     "up, new producers get a retriable error."},
+     "the memory for producers is in use."},
     {"disk-reserve", SETTING_SIZE, FIELD(disk_reserve_bytes), 0, 1024 * GIB, "1GiB", NULL,
      "Free disk space below which records are rejected, so that acknowledgements, offset commits and "
      "deletions "
@@ -240,9 +213,6 @@ static const struct setting table[] = {
      "start offset."},
     {"cleaner-check", SETTING_DURATION, FIELD(cleaner_check_ms), 100, HOUR, "5s", NULL,
      "Interval at which leaders decide whether to compact a partition, and replicas start to do so."},
-    {"cleaner-memory-bytes", SETTING_SIZE, FIELD(cleaner_memory_bytes), 64 * KIB, 64 * GIB, "96MiB", NULL,
-     "Limit on the memory for the keys of a compaction pass, which needs up to 45 bytes per key. A partition "
-     "with more new keys than fit takes several passes."},
     {"scrub-interval", SETTING_DURATION, FIELD(scrub_interval_ms), 0, 365 * DAY, "168h", NULL,
      "Interval at which the node verifies all stored records, to find and repair corruption in data that no "
      "client reads. The first scrub starts a tenth of the interval after startup. 0 disables scrubbing."},
@@ -327,10 +297,35 @@ static const char *settings_nearest(const char *name)
     return nearest_name(name, names, SETTING_COUNT);
 }
 
+static bool is_replaced_by_memory_bytes(const char *name)
+{
+    static const char *const removed[] = {"cache-bytes",
+                                          "queue-cache-bytes",
+                                          "queue-transient-bytes",
+                                          "entry-memory-bytes",
+                                          "entry-memory-total-bytes",
+                                          "inflight-bytes",
+                                          "produce-bytes",
+                                          "clients-bytes",
+                                          "fetch-sessions-bytes",
+                                          "producer-state-bytes",
+                                          "cleaner-memory-bytes"};
+    for (size_t i = 0; i < sizeof(removed) / sizeof(removed[0]); i++)
+        if (strcmp(name, removed[i]) == 0)
+            return true;
+    return false;
+}
+
 static int unknown_setting(const char *name, const char *origin, char *message, size_t message_size)
 {
     const char *nearest = settings_nearest(name);
-    if (nearest != NULL)
+    if (is_replaced_by_memory_bytes(name))
+        snprintf(
+            message, message_size,
+            "%s: \"%s\" was replaced by memory-bytes, which limits all memory of the node; remove it, and "
+            "set memory-bytes if the default does not fit",
+            origin, name);
+    else if (nearest != NULL)
         snprintf(message, message_size, "%s: unknown setting \"%.80s\"; did you mean \"%s\"?", origin, name,
                  nearest);
     else

@@ -27,6 +27,8 @@ static void set_defaults(struct consensus_options *o)
         o->entry_memory_bytes = 8 << 20;
     if (o->entry_memory_total_bytes == 0)
         o->entry_memory_total_bytes = 256 << 20;
+    if (o->unstored_bytes_max == 0)
+        o->unstored_bytes_max = o->entry_memory_total_bytes;
     if (o->inflight_bytes == 0)
         o->inflight_bytes = 32 << 20;
     if (o->max_batch_bytes == 0)

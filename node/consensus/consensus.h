@@ -65,6 +65,8 @@ struct consensus_options {
     uint64_t entry_memory_bytes;
     /* Limit of the entries in memory, for all Raft groups together. Default: 256 MiB. */
     uint64_t entry_memory_total_bytes;
+    /* Limit of the entries that wait for the disk; see guard_window. Default: entry_memory_total_bytes. */
+    uint64_t unstored_bytes_max;
     uint64_t inflight_bytes;  /* Limit of the uncommitted proposals, per Raft group. Default: 32 MiB. */
     uint32_t max_batch_bytes; /* Size of the largest entry that is accepted from a peer. */
     unsigned guards;          /* Enabled guards: GUARD_ALL, except in the simulator. */

@@ -40,7 +40,8 @@ int producers_admit(struct partition *p, char *message, size_t message_size)
     size_t count = producer_table_count(p->producers);
     if (count < PARTITION_PRODUCERS_MAX && fits_node_limit(p, count))
         return 0;
-    const char *limit = count < PARTITION_PRODUCERS_MAX ? "producer-state-bytes" : "a partition's limit";
+    const char *limit =
+        count < PARTITION_PRODUCERS_MAX ? "the producers' share of memory-bytes" : "a partition's limit";
     snprintf(message, message_size,
              "%s is reached, with %zu producers in this partition; reuse producers, or retry after idle ones "
              "have expired",

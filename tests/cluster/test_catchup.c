@@ -10,8 +10,7 @@
 
 #include <cmocka.h>
 
-static const char *const small_memory[] = {"--cache-bytes=64KiB", "--entry-memory-bytes=256KiB",
-                                           "--retention-check=100ms"};
+static const char *const small_memory[] = {"--memory-bytes=64MiB", "--retention-check=100ms"};
 
 static int64_t start_offset(struct scenario *s)
 {
@@ -72,7 +71,7 @@ static void run_absence(const char *topic, bool with_retention)
                                        .config = config,
                                        .config_count = with_retention ? 2 : 1,
                                        .node_options = small_memory,
-                                       .node_option_count = 3};
+                                       .node_option_count = 2};
     struct scenario *s = scenario_start_with(&options);
     scenario_wait_acknowledged(s, 3000);
     /* This is the preferred leader, so it regains leadership later. */
@@ -116,8 +115,7 @@ static void test_follower_behind_log_start_catches_up(void **state)
 static void test_catchup_completes_despite_repeated_kills(void **state)
 {
     static const char *const config[] = {"segment.bytes", "262144"};
-    static const char *const throttled[] = {"--cache-bytes=64KiB", "--entry-memory-bytes=256KiB",
-                                            "--catchup-bytes-per-second=1MiB"};
+    static const char *const throttled[] = {"--memory-bytes=64MiB", "--catchup-bytes-per-second=1MiB"};
     (void)state;
     struct scenario_options options = {.topic = "interrupted",
                                        .partitions = 1,
@@ -126,7 +124,7 @@ static void test_catchup_completes_despite_repeated_kills(void **state)
                                        .config = config,
                                        .config_count = 1,
                                        .node_options = throttled,
-                                       .node_option_count = 3};
+                                       .node_option_count = 2};
     struct scenario *s = scenario_start_with(&options);
     scenario_wait_acknowledged(s, 1000);
     unsigned node = scenario_leader(s, 0);

@@ -25,7 +25,7 @@ holds() { # FILE: the topic has exactly these keys and values.
 }
 
 flotilla local start --dir c ${PORT_BASE:+--port-base "$PORT_BASE"} --node-option --cleaner-check=100ms \
-    --node-option --cleaner-memory-bytes=64KiB --node-option --entry-memory-bytes=256KiB >/dev/null
+    --node-option --memory-bytes=64MiB >/dev/null
 eval "$(flotilla local env --dir c)"
 flotilla topic create prices --partitions 1 --replicas 3 --config cleanup.policy=compact \
     --config max.compaction.lag.ms=200 --config delete.retention.ms=200 --config segment.bytes=65536 >/dev/null

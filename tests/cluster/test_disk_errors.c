@@ -349,7 +349,7 @@ static void test_metadata_sync_error_stops_replica(void **state)
 static void test_read_error_on_leader_causes_failover(void **state)
 {
     static const char *const config[] = {"segment.bytes", "262144"};
-    static const char *const caches[] = {"--cache-bytes=64KiB", "--entry-memory-bytes=256KiB"};
+    static const char *const caches[] = {"--memory-bytes=64MiB"};
     (void)state;
     struct scenario_options options = {.topic = "failing-reads",
                                        .partitions = 1,
@@ -358,7 +358,7 @@ static void test_read_error_on_leader_causes_failover(void **state)
                                        .config = config,
                                        .config_count = 1,
                                        .node_options = caches,
-                                       .node_option_count = 2};
+                                       .node_option_count = 1};
     struct scenario *s = scenario_start_with(&options);
     scenario_verify(s);
     unsigned node = lead_on_failing_disk(s);

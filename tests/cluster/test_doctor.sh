@@ -49,7 +49,7 @@ finds ok security 'credentials are valid' -- --peer-secret-file "$directory/secr
 finds consider security 'still accepts plain text' -- --peer-secret-file "$directory/secret" --peer-security prefer
 finds change security "$directory/bad" -- --peer-secret-file "$directory/bad"
 finds change security "$directory/bad" -- --peer-cert-file "$directory/bad" --peer-key-file "$directory/bad" --peer-ca-file "$directory/bad"
-finds change memory 'the node may use' -- --clients-bytes 60GiB --produce-bytes 64GiB
+finds change memory 'the node may use' -- --memory-bytes 1024GiB
 (ulimit -n 200 && finds consider files '200 open files' -- --max-connections 50)
 (ulimit -n 200 && finds change files 'max-connections is 5000' -- --max-connections 5000)
 [ ! -w /dev/shm ] || finds change disk tmpfs -- --data-dir /dev/shm/flotilla-doctor

@@ -31,7 +31,7 @@ enum { SANITIZER_RSS_FACTOR = 1 };
 enum { MIB = 1024 * 1024, CLIENTS_BYTES = 128 * MIB, SAMPLES = 1000 };
 
 /* The long election timeout prevents elections on a busy machine. */
-static const char *const node_options[] = {"--clients-bytes=128MiB", "--connection-bytes=8MiB",
+static const char *const node_options[] = {"--memory-bytes=1GiB", "--connection-bytes=8MiB",
                                            "--election-timeout=10s"};
 
 /* A cluster with a single-partition topic whose leader is the target of the overload. */
@@ -202,7 +202,7 @@ static void test_half_open_connections_are_closed(void **state)
     struct crowd living, idle, sending;
     unsigned char beginning[FRAME_HEAD_SIZE + 1000] = {0};
     size_t each = cap_connections(10000) / 2 - 10;
-    /* All frames together must fit into clients-bytes, or the node would close the connections for exceeding
+    /* All frames together must fit into CLIENTS_BYTES, or the node would close the connections for exceeding
      * that limit. */
     frame_head_encode(beginning, FRAME_PRODUCE, 0, 1, 40, 2 * sizeof(beginning));
     measure_baseline(s);

@@ -2,6 +2,7 @@
 #include "tests/sim/cluster.h"
 #include "node/base/assert.h"
 #include "node/cluster/internal.h"
+#include "node/config/memory_budget.h"
 #include "node/env/env_ops.h"
 #include "proto/error.h"
 #include "tests/sim/security/accounts.h"
@@ -69,6 +70,8 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     c->disk_reserve_bytes = 256 * 1024; /* The reserve file of a simulated disk takes real memory. */
     c->scrub_interval_ms = 3000;
     c->inflight_bytes = options->inflight_bytes;
+    c->memory_bytes = UINT64_C(1) << 30;
+    memory_budget_divide(c, 0); /* The checkers read the derived limits. */
     snprintf(c->data_dir, sizeof(c->data_dir), DATA_DIR);
     c->peer_count = options->count;
     for (unsigned i = 0; i < options->count; i++) {

@@ -202,7 +202,7 @@ static void choose_kafka_clients(struct torture *t)
 
 static void begin(struct torture *t)
 {
-    const char *const options[] = {"--entry-memory-bytes=1MiB", "--allow-fault-injection=true",
+    const char *const options[] = {"--memory-bytes=256MiB", "--allow-fault-injection=true",
                                    "--cleaner-check=500ms",
                                    is_open ? "--access-control=off" : "--session-lifetime=10s"};
     char segment_bytes[24]; /* Scaled so that short and long runs create equally many segments. */

@@ -1,6 +1,8 @@
 /* Checks of the open-file limit, memory and the clock. */
 #include "client/cli/doctor/doctor.h"
 
+#include "client/cli/local/local.h"
+#include "node/config/memory_budget.h"
 #include "node/frontend/common/file_budget.h"
 #include <inttypes.h>
 #include <stdlib.h>
@@ -10,8 +12,6 @@
 #include <sys/timex.h>
 
 enum { FILES_GOOD = 65536 };
-
-static const uint64_t mib = 1024 * 1024;
 
 void doctor_files(struct doctor_report *r, const struct node_config *config)
 {
@@ -61,30 +61,21 @@ static const char *read_line(const char *path, char *out, size_t size)
     return out;
 }
 
-/* Returns the machine's memory, or the cgroup's memory limit if that is lower. */
-static uint64_t memory_bytes(void)
-{
-    struct sysinfo info;
-    char line[64];
-    uint64_t machine = sysinfo(&info) == 0 ? (uint64_t)info.totalram * info.mem_unit : 0;
-    uint64_t group = strtoull(read_line("/sys/fs/cgroup/memory.max", line, sizeof(line)), NULL, 10);
-    return group > 0 && group < machine ? group : machine;
-}
-
 static void check_size(struct doctor_report *r, const struct node_config *config)
 {
     char memory_text[32], needed_text[32];
-    uint64_t memory = memory_bytes(), needed = config->clients_bytes + config->produce_bytes + 256 * mib;
+    uint64_t memory = local_host_memory_bytes();
+    uint64_t budget = config->memory_bytes != 0 ? config->memory_bytes : memory_budget_default(memory);
+    uint64_t needed = budget + budget / 4; /* The resident memory can exceed the setting by this much. */
     cli_bytes(memory_text, sizeof(memory_text), memory);
     cli_bytes(needed_text, sizeof(needed_text), needed);
     enum doctor_state state = needed > memory           ? DOCTOR_CHANGE
                               : needed > memory / 4 * 3 ? DOCTOR_CONSIDER
                                                         : DOCTOR_FINE;
-    struct doctor_finding *f =
-        doctor_add(r, state, "memory", "%s; the node may use %s, plus cache-bytes per partition", memory_text,
-                   needed_text);
+    struct doctor_finding *f = doctor_add(
+        r, state, "memory", "%s; the node may use %s (memory-bytes and a quarter)", memory_text, needed_text);
     if (state != DOCTOR_FINE) {
-        doctor_advise(f, "lower clients-bytes and produce-bytes: at full load the kernel may kill the node, "
+        doctor_advise(f, "lower memory-bytes: at full load the kernel may kill the node, "
                          "and consumers need free memory for the page cache");
     }
 }

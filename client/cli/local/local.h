@@ -66,6 +66,8 @@ bool local_start_node_under(struct local_cluster *c, unsigned id, const char *co
 enum local_state local_node_state(const struct local_cluster *c, unsigned id, pid_t *pid);
 /* Returns the total CPU time of the running nodes. */
 double local_cpu_seconds(const struct local_cluster *c);
+/* Returns the memory of the machine, or the limit of the control group if that is lower. */
+uint64_t local_host_memory_bytes(void);
 /* Returns the total resident memory of the running nodes. */
 double local_memory_bytes(const struct local_cluster *c);
 bool local_signal(struct local_cluster *c, unsigned id, int signal);

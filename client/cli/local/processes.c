@@ -1,6 +1,7 @@
 /* Starts, inspects, signals and waits for the node processes of a local cluster. */
 #include "client/cli/local/local_internal.h"
 
+#include "node/config/memory_budget.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -11,6 +12,7 @@
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
+#include <uv.h>
 
 enum { POLL_MS = 10 };
 
@@ -88,6 +90,12 @@ static struct usage total_usage(const struct local_cluster *c)
 double local_cpu_seconds(const struct local_cluster *c)
 {
     return (double)total_usage(c).ticks / (double)sysconf(_SC_CLK_TCK);
+}
+
+uint64_t local_host_memory_bytes(void)
+{
+    uint64_t total = uv_get_total_memory(), allowed = uv_get_constrained_memory();
+    return allowed != 0 && allowed < total ? allowed : total;
 }
 
 double local_memory_bytes(const struct local_cluster *c)
@@ -170,6 +178,14 @@ static void peers_argument(const struct local_cluster *c, struct arguments *a)
     argument(a, "--peers=%s", peers);
 }
 
+/* Divides the host's memory among the nodes, unless the user has chosen a limit. */
+static void memory_argument(const struct local_cluster *c, struct arguments *a)
+{
+    if (strstr(c->extra, "--memory-bytes") == NULL && getenv("FLOTILLA_MEMORY_BYTES") == NULL) {
+        argument(a, "--memory-bytes=%" PRIu64, memory_budget_default(local_host_memory_bytes() / c->count));
+    }
+}
+
 static void node_arguments(const struct local_cluster *c, const struct local_node *n, struct arguments *a)
 {
     char program[4200], data[4300];
@@ -187,6 +203,7 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
     argument(a, "--kafka-port=%u", n->kafka_port);
     argument(a, "--amqp-port=%u", n->amqp_port);
     peers_argument(c, a);
+    memory_argument(c, a);
     if (c->secure) {
         char security[4200];
         local_security_path(c, "", security, sizeof(security));

@@ -365,10 +365,10 @@ void guard_log_start(struct libraft *lr, struct message *message)
  * Defect: libraft has no flow control. A leader sends without waiting for responses and a follower accepts
  * everything, so a follower with a stalled or full disk runs out of memory.
  *
- * Once the node's unwritten entries exceed half of entry_memory_total_bytes, a Raft group with pending writes
+ * Once the node's unwritten entries exceed half of unstored_bytes_max, a Raft group with pending writes
  * discards the entries of an AppendEntries and treats it as a heartbeat. The leader detects the gap with its
  * next message, and retries or starts a catch-up. Groups without pending writes continue, because one of them
- * may deliver the command that frees disk space. Above entry_memory_total_bytes they accept only small
+ * may deliver the command that frees disk space. Above unstored_bytes_max they accept only small
  * messages, since there may be thousands of groups. */
 
 static bool is_small(const struct append_entries *a)
@@ -383,7 +383,7 @@ static bool is_small(const struct append_entries *a)
 static bool window_accepts(const struct libraft *lr, const struct append_entries *a)
 {
     const uint64_t unstored = lr->consensus->unstored_bytes;
-    const uint64_t limit_bytes = lr->consensus->options.entry_memory_total_bytes;
+    const uint64_t limit_bytes = lr->consensus->options.unstored_bytes_max;
     return unstored <= limit_bytes / 2 || (lr->inflight == 0 && (unstored <= limit_bytes || is_small(a)));
 }
 

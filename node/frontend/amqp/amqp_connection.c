@@ -73,7 +73,7 @@ bool amqp_connection_buffer(struct amqp_connection *c, size_t bytes)
     }
     if (!server_may_wait(s, total)) {
         amqp_connection_fail(c, AMQP_RESOURCE_ERROR, AMQP_BASIC_PUBLISH,
-                             "this node's memory for requests (clients-bytes) is used up; try again later");
+                             "this node's memory for requests (memory-bytes) is used up; try again later");
         return false;
     }
     c->buffered_bytes = total;

@@ -87,8 +87,8 @@ void amqp_connection_remove_channel(struct amqp_connection *c, uint16_t number);
 void amqp_connection_start_heartbeats(struct amqp_connection *c);
 /* Pauses or resumes the consumers, after the unsent output or the unacknowledged messages have changed. */
 void amqp_connection_update_flow(struct amqp_connection *c);
-/* Counts memory against AMQP_BUFFERED_MAX_BYTES and clients-bytes. If it does not fit, the function fails the
- * connection and returns false. Waiting could deadlock, because only more input frees this memory. */
+/* Counts memory against AMQP_BUFFERED_MAX_BYTES and requests_bytes. If it does not fit, the function fails
+ * the connection and returns false. Waiting could deadlock, because only more input frees this memory. */
 bool amqp_connection_buffer(struct amqp_connection *c, size_t bytes);
 void amqp_connection_unbuffer(struct amqp_connection *c, size_t bytes);
 

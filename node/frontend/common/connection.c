@@ -158,7 +158,7 @@ static void report_input_error(struct connection *c)
     char message[96];
     if (c->input_error == ERR_OVERLOADED)
         snprintf(message, sizeof(message),
-                 "this node's memory for requests (clients-bytes) is used up; try again later");
+                 "this node's memory for requests (memory-bytes) is used up; try again later");
     else if (c->input_error == ERR_TOO_LARGE)
         snprintf(message, sizeof(message), "the frame is longer than this node accepts");
     else
@@ -321,7 +321,7 @@ static void reject_bad_frame(struct connection *c, int error)
  * connection would hold a partial frame and wait for the others to free theirs. */
 static void reject_large_frame(struct connection *c)
 {
-    LOG_REJECTION(c, "closed a connection with a large frame: clients-bytes is used up", "peer=%s",
+    LOG_REJECTION(c, "closed a connection with a large frame: memory-bytes is used up", "peer=%s",
                   env_stream_peer(c->stream));
     stop_parsing(c, ERR_OVERLOADED);
 }

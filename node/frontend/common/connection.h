@@ -157,7 +157,7 @@ void connection_resume_later(struct connection *c);
  * then. */
 bool connection_output_full(const struct connection *c);
 /* Returns how many of the `wanted` bytes one request of this connection may read now. While the node is over
- * clients-bytes, the connection's fair share is divided among its requests. */
+ * clients_bytes, the connection's fair share is divided among its requests. */
 size_t connection_read_limit(const struct connection *c, size_t wanted);
 
 /* ---- connection_login.c ---- */

@@ -8,7 +8,7 @@
 
 enum {
     /* A connection may always hold this much. All of them together then hold at most a quarter of
-     * clients-bytes, and those with larger frames another eighth. */
+     * clients_bytes, and those with larger frames another eighth. */
     SMALL_BYTES = 32 * 1024,
     CONNECTIONS_MIN = 4, /* Leaves each address one connection of each class. */
 };

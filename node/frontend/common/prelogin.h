@@ -32,7 +32,7 @@ enum {
     PRELOGIN_ARENA_BYTES = 128 * 1024, /* Limit on a decoded message. */
     PRELOGIN_WINDOW = 128,
     PRELOGIN_START_INTERVAL_MS = 10,
-    PRELOGIN_CONNECTIONS_MAX = 4096, /* Lower if max-connections or clients-bytes is small. */
+    PRELOGIN_CONNECTIONS_MAX = 4096, /* Lower if max-connections or clients_bytes is small. */
 };
 
 /* Why a connection was closed before its login. */

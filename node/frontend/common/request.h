@@ -6,7 +6,7 @@
  * does not allocate them.
  *
  * Invariants: a request may outlive its connection; its response is then discarded. A request's memory counts
- * against the limits of its connection (connection-bytes) and of the node (clients-bytes) until it ends. */
+ * against the limits of its connection (connection-bytes) and of the node (requests_bytes) until it ends. */
 #ifndef FRONTEND_COMMON_REQUEST_H
 #define FRONTEND_COMMON_REQUEST_H
 

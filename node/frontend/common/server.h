@@ -108,20 +108,20 @@ void server_drain(struct server *s, uint64_t timeout_ms, void (*drained)(void *d
  * requests. */
 void server_close(struct server *s);
 
-/* Returns true if the input buffers, unsent output and pending reads of all connections exceed clients-bytes.
+/* Returns true if the input buffers, unsent output and pending reads of all connections exceed clients_bytes.
  * Connections above their fair share must then wait. */
 static inline bool server_is_full(const struct server *s)
 {
     return s->unsent_bytes + s->pool.held_bytes + service_read_bytes(s->service) > s->config->clients_bytes;
 }
-/* Returns true if the memory of pending requests exceeds clients-bytes. A connection above its fair share
+/* Returns true if the memory of pending requests exceeds requests_bytes. A connection above its fair share
  * must then wait for its responses. This memory is counted separately from server_is_full, because requests
  * can wait for a long time. */
 static inline bool server_is_busy(const struct server *s)
 {
-    return s->requests_bytes > s->config->clients_bytes;
+    return s->requests_bytes > s->config->requests_bytes;
 }
-/* Returns the memory that each connection may always use: half of clients-bytes divided among the
+/* Returns the memory that each connection may always use: half of clients_bytes divided among the
  * connections, clamped between SERVER_SHARE_MIN_BYTES and SERVER_SHARE_MAX_BYTES. */
 size_t server_fair_share(const struct server *s);
 /* Returns true if a request that holds `held_bytes` may wait for an event, such as new records. */

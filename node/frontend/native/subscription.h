@@ -15,7 +15,7 @@ enum {
     /* The push window: the most bytes that one connection's subscriptions may have in pending reads and
      * unsent output. */
     PUSH_WINDOW_BYTES = 4 * 1024 * 1024,
-    /* The smaller push window that applies while the node exceeds clients-bytes. */
+    /* The smaller push window that applies while the node exceeds clients_bytes. */
     PUSH_SMALL_WINDOW_BYTES = 256 * 1024,
 };
 

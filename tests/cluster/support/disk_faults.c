@@ -15,8 +15,7 @@
 
 static const char *const small_segments[] = {"segment.bytes", "262144"};
 /* The last option is used only if the test asks for scrubbing. */
-static const char *const small_caches[] = {"--cache-bytes=64KiB", "--entry-memory-bytes=256KiB",
-                                           "--scrub-interval=500ms"};
+static const char *const small_caches[] = {"--memory-bytes=64MiB", "--scrub-interval=500ms"};
 
 struct scenario *scenario_start_files(const char *topic, uint64_t count, uint64_t rate, bool scrubbed)
 {
@@ -27,7 +26,7 @@ struct scenario *scenario_start_files(const char *topic, uint64_t count, uint64_
                                        .config = small_segments,
                                        .config_count = 1,
                                        .node_options = small_caches,
-                                       .node_option_count = scrubbed ? 3 : 2};
+                                       .node_option_count = scrubbed ? 2 : 1};
     return scenario_start_with(&options);
 }
 

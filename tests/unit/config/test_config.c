@@ -75,7 +75,7 @@ static void test_empty_configuration_uses_defaults(void **state)
     assert_string_equal(l.config.listen_host, "127.0.0.1");
     assert_string_equal(l.config.advertise_host, "127.0.0.1");
     assert_int_equal(l.config.heartbeat_ms, 100);
-    assert_int_equal(l.config.entry_memory_bytes, 2 << 20);
+    assert_int_equal(l.config.connection_bytes, 8 << 20);
     assert_int_equal(l.config.log_level, LOG_INFO);
     assert_int_equal(strlen(l.config.cluster_id), 36);
     assert_int_equal(l.config.cluster_id[14], '5'); /* The cluster id is a version 5 UUID. */
@@ -86,7 +86,7 @@ static void test_flags_of_each_type_are_parsed(void **state)
     (void)state;
     struct load l;
     load_ok(&l,
-            "--node-id|2|--peers=" PEERS "|--heartbeat|20ms|--election-timeout|2s|--cache-bytes|512KiB|"
+            "--node-id|2|--peers=" PEERS "|--heartbeat|20ms|--election-timeout|2s|--memory-bytes|512MiB|"
             "--connection-bytes=1048576|--log-level|debug|--rack|a b",
             "");
     assert_int_equal(l.config.node_id, 2);
@@ -96,7 +96,7 @@ static void test_flags_of_each_type_are_parsed(void **state)
     assert_int_equal(l.config.peer_port, 9293); /* The port comes from the node's entry in peers. */
     assert_int_equal(l.config.heartbeat_ms, 20);
     assert_int_equal(l.config.election_timeout_ms, 2000);
-    assert_int_equal(l.config.cache_bytes, 512 << 10);
+    assert_int_equal(l.config.memory_bytes, 512 << 20);
     assert_int_equal(l.config.connection_bytes, 1 << 20);
     assert_int_equal(l.config.log_level, LOG_DEBUG);
     assert_string_equal(l.config.rack, "a b");
@@ -144,9 +144,11 @@ static const struct {
     {"--node-id|0", "", "node-id: 0 is out of range; allowed: 1 to 65535"},
     {"--node-id|99999999999999999999", "", "is not a whole number"},
     {"--node-id|1|--node-id|2", "", "\"node-id\" is set twice"},
-    {"--cache-bytes|1XB", "", "is not a size such as 64KiB or 16MiB"},
-    {"--cache-bytes|1KiB", "", "cache-bytes: 1KiB is out of range; allowed: 64KiB to 1GiB"},
-    {"--cache-bytes|99999999999999GiB", "", "is not a size"},
+    {"--memory-bytes|1XB", "", "is not a size such as 64KiB or 16MiB"},
+    {"--memory-bytes|1KiB", "", "memory-bytes: 1KiB is out of range; allowed: 64MiB to 1024GiB"},
+    {"--produce-bytes=1GiB", "", "\"produce-bytes\" was replaced by memory-bytes"},
+    {"", "FLOTILLA_CLIENTS_BYTES=1GiB", "\"clients-bytes\" was replaced by memory-bytes"},
+    {"--memory-bytes|99999999999999GiB", "", "is not a size"},
     {"--heartbeat|100", "", "\"100\" is not a duration such as 100ms or 10s"},
     {"--heartbeat|1h", "", "heartbeat: 1h is out of range; allowed: 5ms to 10s"},
     {"--heartbeat|400ms", "", "election-timeout (500ms) must be at least twice the heartbeat (400ms)"},

@@ -10,11 +10,16 @@
 #include <stdlib.h>
 
 enum {
-    NODE_BUFFERED_BYTES_MAX = 64 * 1024 * 1024,
     WINDOW_MAX_BYTES = 4 * 1024 * 1024,
     WINDOW_MIN_BYTES = 128 * 1024,
     WINDOW_OVERLOADED_BYTES = 4 * 1024,
 };
+
+/* Returns the limit on the messages that all receivers of the node buffer. */
+static size_t node_limit_bytes(const struct queue_router *router)
+{
+    return router->service->config->queue_delivery_bytes;
+}
 
 struct prefetch_pool {
     struct env *env;
@@ -132,8 +137,8 @@ void credit_settled(struct receiver *r)
 size_t credit_window_bytes(const struct receiver *r)
 {
     const struct queue_router *router = r->owner.router;
-    size_t window = smaller(NODE_BUFFERED_BYTES_MAX / router->receiver_count, WINDOW_MAX_BYTES);
-    if (router->buffered_bytes >= NODE_BUFFERED_BYTES_MAX)
+    size_t window = smaller(node_limit_bytes(router) / router->receiver_count, WINDOW_MAX_BYTES);
+    if (router->buffered_bytes >= node_limit_bytes(router))
         window = WINDOW_OVERLOADED_BYTES;
     else if (window < WINDOW_MIN_BYTES)
         window = WINDOW_MIN_BYTES;
@@ -145,7 +150,7 @@ size_t credit_window_bytes(const struct receiver *r)
  * holder must have no credit left, or later messages could overtake the returned ones. */
 bool credit_evicts_buffered(const struct receiver *r, const struct holder *h)
 {
-    return r->is_paused && r->owner.router->buffered_bytes > NODE_BUFFERED_BYTES_MAX &&
+    return r->is_paused && r->owner.router->buffered_bytes > node_limit_bytes(r->owner.router) &&
            h->credit_bytes <= 0 && !log_request_is_pending(&h->poll);
 }
 

@@ -11,10 +11,14 @@
 
 enum {
     PUBLISHER_BYTES_MAX = 8 * 1024 * 1024,
-    NODE_PUBLISH_BYTES_MAX = 64 * 1024 * 1024,
     /* The messages of a destroyed publisher wait this long for a leader, unless they have a timeout. */
     ORPHAN_TIMEOUT_MS = 60000,
 };
+
+static bool node_is_full(const struct queue_router *r)
+{
+    return r->publish_bytes >= r->service->config->queue_publish_bytes;
+}
 #define NS_PER_MS UINT64_C(1000000)
 
 struct message {
@@ -119,7 +123,7 @@ static struct publication *publication_copy(const struct publication *pub)
 static bool exceeds_limits(const struct publisher *p)
 {
     return p->bytes >= PUBLISHER_BYTES_MAX || env_timer_running(&p->quota_delay) ||
-           (p->bytes > 0 && p->router->publish_bytes >= NODE_PUBLISH_BYTES_MAX);
+           (p->bytes > 0 && node_is_full(p->router));
 }
 
 static void charge(struct message *m, size_t bytes)
@@ -132,9 +136,9 @@ static void charge(struct message *m, size_t bytes)
 static void free_message(struct message *m)
 {
     struct queue_router *r = m->router;
-    bool was_full = r->publish_bytes >= NODE_PUBLISH_BYTES_MAX;
+    bool was_full = node_is_full(r);
     r->publish_bytes -= m->size;
-    if (was_full && r->publish_bytes < NODE_PUBLISH_BYTES_MAX) {
+    if (was_full && !node_is_full(r)) {
         LIST_FOR_EACH (node, &r->full_publishers)
             report_soon(LIST_ITEM(node, struct publisher, full_node));
     }

@@ -10,7 +10,6 @@ rack: 'r1'
 log-level: debug
 heartbeat: 50ms
 election-timeout: 1s
-cache-bytes: 4MiB
-clients-bytes: 512MiB
+memory-bytes: 512MiB
 max-connections: 1000
 producer-expiry: 7d

@@ -155,7 +155,9 @@ static int set_up(void **state)
 {
     (void)state;
     server = (struct server){.service = &service};
-    config = (struct node_config){.connection_bytes = 1024 * 1024, .clients_bytes = MEMORY_LIMIT_BYTES};
+    config = (struct node_config){.connection_bytes = 1024 * 1024,
+                                  .clients_bytes = MEMORY_LIMIT_BYTES,
+                                  .requests_bytes = MEMORY_LIMIT_BYTES};
     server.env = env_uv_create(1);
     server.config = &config;
     service = (struct service){.env = server.env, .config = &config};

@@ -128,7 +128,7 @@ static void test_long_list_offsets_request_is_rejected_when_it_exceeds_memory_li
 {
     (void)state;
     int32_t correlation = begin_long_search();
-    node.cluster.nodes[0]->config.clients_bytes = server->requests_bytes * 3 / 2;
+    node.cluster.nodes[0]->config.requests_bytes = server->requests_bytes * 3 / 2;
     search(LONG_LIST, KAFKA_ERR_REQUEST_TIMED_OUT);
     assert_searches(&greedy, correlation, LONG_LIST, KAFKA_ERR_NONE);
     search(LONG_LIST, KAFKA_ERR_NONE);

@@ -1,0 +1,51 @@
+/* The shares of memory-bytes. docs/how-to/deploy.md lists them for operators. */
+#include "node/config/memory_budget.h"
+
+#define MIB (UINT64_C(1) << 20)
+
+static uint64_t at_most(uint64_t bytes, uint64_t max_bytes)
+{
+    return bytes < max_bytes ? bytes : max_bytes;
+}
+
+static void derive(uint64_t *field, uint64_t bytes)
+{
+    if (*field == 0)
+        *field = bytes;
+}
+
+uint64_t memory_budget_default(uint64_t host_bytes)
+{
+    uint64_t bytes = at_most(host_bytes / 4, MEMORY_BUDGET_DEFAULT_MAX_BYTES);
+    return bytes > 128 * MIB ? bytes : 128 * MIB;
+}
+
+void memory_budget_divide(struct node_config *c, uint64_t host_bytes)
+{
+    derive(&c->memory_bytes, memory_budget_default(host_bytes));
+    const uint64_t total = c->memory_bytes;
+
+    /* These shares add up to 57/64. The rest is for the state of replicas and connections, and for malloc. */
+    derive(&c->log_cache_bytes, total / 4);
+    derive(&c->entry_memory_total_bytes, total / 8);
+    derive(&c->clients_bytes, total / 8);
+    derive(&c->requests_bytes, total / 16);
+    derive(&c->producer_state_bytes, total / 16);
+    derive(&c->cleaner_memory_bytes, total / 16);
+    derive(&c->queue_cache_bytes, total / 16);
+    derive(&c->queue_transient_bytes, total / 16);
+    derive(&c->queue_publish_bytes, total / 32);
+    derive(&c->queue_delivery_bytes, total / 32);
+    derive(&c->fetch_sessions_bytes, total / 64);
+
+    /* These limit references to batches that the shares above already count. They are well above
+     * requests_bytes, so the node stops reading from producers before it has to delay or drop a batch. */
+    derive(&c->produce_bytes, total / 4);
+    derive(&c->inflight_bytes, at_most(total / 4, 32 * MIB));
+    derive(&c->peer_queue_bytes, at_most(total / 8, 64 * MIB));
+
+    /* These apply to one partition. With more than 2 MiB, a buffer leaves the CPU cache before it is reused
+     * (decision 14). */
+    derive(&c->cache_bytes, at_most(total / 256, 2 * MIB));
+    derive(&c->entry_memory_bytes, at_most(total / 256, 2 * MIB));
+}
