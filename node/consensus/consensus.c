@@ -105,7 +105,7 @@ static void on_closed(struct env_task *task)
             metrics_remove(&c->metrics[i]);
     message_encoder_close(&c->encoder);
     arena_close(&c->arena);
-    raft_group_map_close(&c->groups_by_id);
+    id_map_close(&c->groups_by_id);
     ticks_close(&c->ticks);
     free(c);
     if (closed)
@@ -134,7 +134,7 @@ const uint64_t *consensus_guard_counts(const struct consensus *c)
 
 struct raft_group *consensus_group(const struct consensus *c, uint64_t raft_group_id)
 {
-    return raft_group_map_find(&c->groups_by_id, raft_group_id);
+    return id_map_find(&c->groups_by_id, raft_group_id);
 }
 
 enum disk_space consensus_disk_space(const struct consensus *c, uint32_t node_id)

@@ -4,11 +4,11 @@
 
 #include "node/base/assert.h"
 #include "node/base/hash.h"
+#include "node/base/id_map.h"
 #include "node/base/log_limit.h"
 #include "node/base/memory.h"
 #include "node/consensus/consensus.h"
 #include "node/consensus/raft_group.h"
-#include "node/consensus/raft_group_map.h"
 #include "node/consensus/ticks.h"
 #include "node/consensus/wire/message.h"
 #include "node/storage/throttle.h"
@@ -36,7 +36,7 @@ struct consensus {
     struct log_limit log_limit; /* Rate-limits the log lines about rejected messages. */
 
     struct list groups;
-    struct raft_group_map groups_by_id;
+    struct id_map groups_by_id;
     uint64_t entry_bytes; /* Total size of the applied entries in memory (libraft/entry_memory.h). */
     /* Total size of the appended entries that are not durable on this node yet. */
     uint64_t unstored_bytes;

@@ -56,7 +56,7 @@ void raft_group_fail(struct raft_group *g, int status, const char *message)
 void raft_group_free(struct raft_group *g)
 {
     struct consensus *c = g->consensus;
-    raft_group_map_remove(&c->groups_by_id, g->id);
+    id_map_remove(&c->groups_by_id, g->id);
     ticks_remove(&c->ticks, g);
     list_remove(&g->node);
     list_remove(&g->waiting);

@@ -282,7 +282,7 @@ static struct raft_group *group_create(struct consensus *c, const struct raft_gr
     read_index_init(&g->reads);
     list_init(&g->waiting);
     list_push(&c->groups, &g->node);
-    raft_group_map_add(&c->groups_by_id, g->id, g);
+    id_map_add(&c->groups_by_id, g->id, g);
     ticks_add(&c->ticks, g);
     return g;
 }

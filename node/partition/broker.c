@@ -12,6 +12,7 @@ struct broker *broker_create(const struct broker_options *options)
     struct broker *b = memory_zalloc(sizeof *b);
     b->options = *options;
     b->env = options->env;
+    list_init(&b->partitions);
     list_init(&b->completed);
     list_init(&b->searches);
     produce_workers_init(&b->workers);
@@ -23,12 +24,13 @@ struct broker *broker_create(const struct broker_options *options)
 
 void broker_destroy(struct broker *b)
 {
-    ASSERT(b->by_group == NULL);
+    ASSERT(list_empty(&b->partitions));
     retention_stop(b);
     scrub_stop(b);
     env_task_cancel(b->env, &b->complete);
     produce_complete_due(b);
     broker_metrics_close(&b->metrics);
+    id_map_close(&b->by_group);
     free(b->state_machines);
     free(b);
 }
@@ -44,7 +46,7 @@ const struct partition_state_machine *broker_state_machine(const struct broker *
 void broker_register_state_machine(struct broker *b, const char *topic,
                                    const struct partition_state_machine *machine)
 {
-    ASSERT(b->by_group == NULL && broker_state_machine(b, topic) == NULL);
+    ASSERT(list_empty(&b->partitions) && broker_state_machine(b, topic) == NULL);
     b->state_machines =
         memory_realloc(b->state_machines, (b->state_machine_count + 1) * sizeof(b->state_machines[0]));
     b->state_machines[b->state_machine_count++] = (struct state_machine_entry){topic, machine};
@@ -66,9 +68,7 @@ void broker_set_cluster(struct broker *b, struct cluster *cluster)
 
 static struct partition *find(struct broker *b, uint64_t raft_group_id)
 {
-    struct partition *p;
-    HASH_FIND(by_group, b->by_group, &raft_group_id, sizeof raft_group_id, p);
-    return p;
+    return id_map_find(&b->by_group, raft_group_id);
 }
 
 static struct partition *if_running(struct partition *p)
@@ -83,8 +83,9 @@ struct partition *broker_partition(struct broker *b, uint64_t raft_group_id)
 
 void broker_each_partition(struct broker *b, void (*each)(void *data, struct partition *p), void *data)
 {
-    struct partition *p, *next;
-    HASH_ITER (by_group, b->by_group, p, next) {
+    for (struct list *node = b->partitions.next, *next; node != &b->partitions; node = next) {
+        struct partition *p = LIST_ITEM(node, struct partition, node);
+        next = node->next;
         if (partition_is_running(p))
             each(data, p);
     }
@@ -92,12 +93,14 @@ void broker_each_partition(struct broker *b, void (*each)(void *data, struct par
 
 static void add(struct broker *b, struct partition *p)
 {
-    HASH_ADD(by_group, b->by_group, raft_group_id, sizeof p->raft_group_id, p);
+    list_push(&b->partitions, &p->node);
+    id_map_add(&b->by_group, p->raft_group_id, p);
 }
 
 static void drop(struct broker *b, struct partition *p)
 {
-    HASH_DELETE(by_group, b->by_group, p);
+    list_remove(&p->node);
+    id_map_remove(&b->by_group, p->raft_group_id);
     partition_destroy(p);
 }
 

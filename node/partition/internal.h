@@ -2,7 +2,7 @@
 #ifndef PARTITION_INTERNAL_H
 #define PARTITION_INTERNAL_H
 
-#include "node/base/hash.h"
+#include "node/base/id_map.h"
 #include "node/base/log_limit.h"
 #include "node/partition/cleaner/replica.h"
 #include "node/partition/extension.h"
@@ -27,7 +27,8 @@ struct broker {
     size_t state_machine_count;
     const struct partition_extension *extension; /* May be NULL. */
     void *extension_data;
-    struct partition *by_group;
+    struct list partitions; /* All replicas, including those that are opening or closing. */
+    struct id_map by_group; /* The same replicas, by Raft group id. */
     /* Bytes that produce requests have proposed and that are not committed yet. */
     size_t in_flight_bytes;
     size_t critical_bytes; /* Tied batches that were proposed during the current DISK_SPACE_CRITICAL. */
@@ -109,7 +110,7 @@ struct partition {
     int open_status;
     void (*opened)(struct partition *p, int status);
     void (*closed)(struct partition *p);
-    UT_hash_handle by_group;
+    struct list node; /* Link in broker.partitions. */
 };
 
 /* ---- partition.c ---- */

@@ -31,7 +31,7 @@ static bool fits_node_limit(const struct partition *p, size_t count)
     size_t limit = node_limit(b), reserved = limit / 4;
     if (b->producer_count < limit - reserved)
         return true;
-    return b->producer_count < limit && count * HASH_CNT(by_group, b->by_group) < reserved;
+    return b->producer_count < limit && count * b->by_group.count < reserved;
 }
 
 int producers_admit(struct partition *p, char *message, size_t message_size)

@@ -27,7 +27,7 @@ static void test_groups_get_equal_memory_budgets_once_half_of_total_is_used(void
     for (unsigned i = 0; i < GROUPS; i++) {
         groups[i].consensus = &consensus;
         groups[i].group = &group;
-        raft_group_map_add(&consensus.groups_by_id, i + 1, &group);
+        id_map_add(&consensus.groups_by_id, i + 1, &group);
     }
     for (unsigned i = 0; i < 4; i++) {
         entry_memory_add(&groups[i], OWN_BYTES);
@@ -42,7 +42,7 @@ static void test_groups_get_equal_memory_budgets_once_half_of_total_is_used(void
     /* The budget has a minimum, so that not every entry triggers a snapshot. */
     consensus.options.entry_memory_total_bytes = 1;
     assert_int_equal(entry_memory_budget(&groups[0]), 64 << 10);
-    raft_group_map_close(&consensus.groups_by_id);
+    id_map_close(&consensus.groups_by_id);
 }
 
 /* A large snapshot postpones the next one, also if the node is short of memory. */

@@ -1,76 +1,76 @@
-/* The open-addressing hash table of Raft groups. */
-#include "node/consensus/raft_group_map.h"
+/* Implements the open-addressing hash table for ids. */
+#include "node/base/id_map.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include <stdlib.h>
 
 enum { MIN_CAPACITY = 16 };
 
-void raft_group_map_close(struct raft_group_map *t)
+void id_map_close(struct id_map *t)
 {
     free(t->slots);
-    *t = (struct raft_group_map){.slots = NULL};
+    *t = (struct id_map){.slots = NULL};
 }
 
 /* Returns the first slot to probe. Fibonacci hashing spreads the ids, which are consecutive. */
-static size_t home_slot(const struct raft_group_map *t, uint64_t id)
+static size_t home_slot(const struct id_map *t, uint64_t id)
 {
     return (size_t)(id * 0x9E3779B97F4A7C15u >> 32) & (t->capacity - 1);
 }
 
-static size_t next(const struct raft_group_map *t, size_t at)
+static size_t next(const struct id_map *t, size_t at)
 {
     return (at + 1) & (t->capacity - 1);
 }
 
 /* Returns the slot that contains `id`, or the free slot where it belongs. */
-static size_t position(const struct raft_group_map *t, uint64_t id)
+static size_t position(const struct id_map *t, uint64_t id)
 {
     size_t at = home_slot(t, id);
-    while (t->slots[at].group && t->slots[at].id != id)
+    while (t->slots[at].value && t->slots[at].id != id)
         at = next(t, at);
     return at;
 }
 
-static void grow(struct raft_group_map *t)
+static void grow(struct id_map *t)
 {
-    struct raft_group_map old = *t;
+    struct id_map old = *t;
     t->capacity = old.capacity ? old.capacity * 2 : MIN_CAPACITY;
     t->slots = memory_zalloc(t->capacity * sizeof *t->slots);
     for (size_t i = 0; i < old.capacity; i++)
-        if (old.slots[i].group)
+        if (old.slots[i].value)
             t->slots[position(t, old.slots[i].id)] = old.slots[i];
     free(old.slots);
 }
 
-void raft_group_map_add(struct raft_group_map *t, uint64_t id, struct raft_group *group)
+void id_map_add(struct id_map *t, uint64_t id, void *value)
 {
     if (2 * (t->count + 1) > t->capacity)
         grow(t);
     size_t at = position(t, id);
-    ASSERT(!t->slots[at].group);
-    t->slots[at] = (struct raft_group_map_slot){id, group};
+    ASSERT(!t->slots[at].value);
+    t->slots[at] = (struct id_map_slot){id, value};
     t->count++;
 }
 
 /* Uses backward-shift deletion: later entries whose probe sequence crosses the freed slot move into it. */
-void raft_group_map_remove(struct raft_group_map *t, uint64_t id)
+void id_map_remove(struct id_map *t, uint64_t id)
 {
     ASSERT(t->count > 0);
     size_t hole = position(t, id);
-    ASSERT(t->slots[hole].group);
-    for (size_t at = next(t, hole); t->slots[at].group; at = next(t, at)) {
+    ASSERT(t->slots[hole].value);
+    for (size_t at = next(t, hole); t->slots[at].value; at = next(t, at)) {
         size_t distance = (at - home_slot(t, t->slots[at].id)) & (t->capacity - 1);
         if (distance < ((at - hole) & (t->capacity - 1)))
             continue;
         t->slots[hole] = t->slots[at];
         hole = at;
     }
-    t->slots[hole].group = NULL;
+    t->slots[hole].value = NULL;
     t->count--;
 }
 
-struct raft_group *raft_group_map_find(const struct raft_group_map *t, uint64_t id)
+void *id_map_find(const struct id_map *t, uint64_t id)
 {
-    return t->count > 0 ? t->slots[position(t, id)].group : NULL;
+    return t->count > 0 ? t->slots[position(t, id)].value : NULL;
 }
