@@ -60,6 +60,17 @@ static void on_journal_failed(void *data, int status)
     node_fail(n, message);
 }
 
+static void on_wal_failed(void *data, int status)
+{
+    struct node *n = data;
+    char message[1400];
+    snprintf(
+        message, sizeof(message),
+        "the write-ahead log in %.1000s can't be written (%s): check the disk, then start the node again",
+        n->config.data_dir, error_text(status));
+    node_fail(n, message);
+}
+
 static void on_leader_changed(void *data, uint64_t group_id, uint32_t node_id, uint64_t term)
 {
     struct node *n = data;
@@ -267,6 +278,22 @@ static int open_journal(struct start *s)
     return journal_open(&options, &n->journal, s->message, s->message_size);
 }
 
+static int open_wal(struct start *s)
+{
+    struct node *n = s->node;
+    const struct wal_options options = {.env = n->env,
+                                        .logger = n->logger,
+                                        .data_dir = n->data_dir,
+                                        .journal = n->journal,
+                                        .reserve = n->reserve,
+                                        .bytes = n->config.wal_bytes,
+                                        .checkpoint_ms = n->config.wal_checkpoint_ms,
+                                        .replay_files = n->files.open_replicas,
+                                        .failed = on_wal_failed,
+                                        .data = n};
+    return wal_open(&options, &n->wal, s->message, s->message_size);
+}
+
 static int start_rpc(struct start *s)
 {
     struct node *n = s->node;
@@ -293,6 +320,7 @@ static int start_consensus(struct start *s)
     struct node *n = s->node;
     const struct node_config *c = &n->config;
     n->flusher = flusher_create(n->env, c->flush_threads);
+    n->log_cache = log_cache_create(c->log_cache_bytes);
     throttle_init(&n->throttle, n->env, &n->metrics,
                   (struct throttle_limits){c->throttle_min_bytes_per_s, c->throttle_max_bytes_per_s});
     n->service.throttle = &n->throttle;
@@ -300,6 +328,8 @@ static int start_consensus(struct start *s)
                                               .logger = n->logger,
                                               .metrics = &n->metrics,
                                               .flusher = n->flusher,
+                                              .wal = n->wal,
+                                              .log_cache = n->log_cache,
                                               .reserve = n->reserve,
                                               .throttle = &n->throttle,
                                               .journal = n->journal,
@@ -513,10 +543,11 @@ int node_start(struct env *env, const struct node_config *config, struct node **
                size_t message_size)
 {
     static int (*const steps[])(struct start * s) = {
-        check_file_limit,  open_keyring,  read_initial_users, open_data_dir, check_feature_level,
-        open_disk_reserve, divide_files,  open_audit_log,     open_oauth,    listen_clients,
-        open_journal,      start_rpc,     start_consensus,    create_broker, create_transaction_host,
-        create_queue_host, start_cluster, start_cleaner};
+        check_file_limit,    open_keyring,      read_initial_users, open_data_dir,
+        check_feature_level, open_disk_reserve, divide_files,       open_audit_log,
+        open_oauth,          listen_clients,    open_journal,       open_wal,
+        start_rpc,           start_consensus,   create_broker,      create_transaction_host,
+        create_queue_host,   start_cluster,     start_cleaner};
     struct start s = {create(env, config), message, message_size};
     int rv = config_complete(&s.node->config, message, message_size);
     for (size_t i = 0; rv == 0 && i < sizeof(steps) / sizeof(steps[0]); i++)

@@ -17,6 +17,7 @@
 #include "node/storage/journal/journal.h"
 #include "node/storage/log/log.h"
 #include "node/storage/throttle.h"
+#include "node/storage/wal/wal.h"
 
 struct node_metrics;
 
@@ -33,6 +34,8 @@ struct node {
     struct initial_users initial_users;
     struct oauth *oauth;
     struct journal *journal;
+    struct wal *wal;
+    struct log_cache *log_cache;
     struct flusher *flusher;
     struct throttle throttle;
     struct disk_reserve *reserve;

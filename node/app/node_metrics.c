@@ -1,12 +1,12 @@
-/* Registers the metrics that no lower layer registers: those of the process, the flusher and the Raft
- * guards. */
+/* Registers the metrics that no lower layer registers: those of the process, the flusher, the WAL and the
+ * Raft guards. */
 #include "node/app/node_internal.h"
 #include "node/base/memory.h"
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-enum { RESOURCE_GAUGES = 8 };
+enum { RESOURCE_GAUGES = 8, WAL_METRICS = 6 };
 
 struct node_metrics {
     struct metric resources[RESOURCE_GAUGES];
@@ -17,6 +17,7 @@ struct node_metrics {
     struct metric insecure;
     struct metric write, sync;
     struct metric rounds, bytes, failures;
+    struct metric wal[WAL_METRICS];
     struct metric guards[CONSENSUS_GUARDS];
 };
 
@@ -161,6 +162,37 @@ static void add_flusher(struct node *n, struct node_metrics *m)
                         "Syncs that failed; each has stopped a replica.", "", &stats->sync_failures);
 }
 
+static double read_wal_used(void *data)
+{
+    return (double)wal_stats(data)->used_bytes;
+}
+
+static double read_wal_limit(void *data)
+{
+    return (double)wal_stats(data)->limit_bytes;
+}
+
+static void add_wal(struct node *n, struct metric m[WAL_METRICS])
+{
+    const struct wal_stats *stats = wal_stats(n->wal);
+    metrics_add_histogram(&n->metrics, &m[0], "flotilla_wal_sync_seconds",
+                          "Time to write and sync one frame of the write-ahead log.", "", &stats->sync_ns);
+    metrics_add_counter(&n->metrics, &m[1], "flotilla_wal_records_total",
+                        "Records in the write-ahead log. Each holds one partition's appends in one frame.",
+                        "", &stats->records);
+    metrics_add_counter(&n->metrics, &m[2], "flotilla_wal_written_bytes_total",
+                        "Bytes of the frames written to the write-ahead log.", "", &stats->bytes);
+    metrics_add_counter(&n->metrics, &m[3], "flotilla_wal_checkpoints_total",
+                        "Times that a partition was asked to sync its records from the write-ahead log.", "",
+                        &stats->checkpoints);
+    metrics_add_gauge(&n->metrics, &m[4], "flotilla_wal_used_bytes",
+                      "Size of the files of the write-ahead log that cannot be reused yet.", "",
+                      read_wal_used, n->wal);
+    metrics_add_gauge(&n->metrics, &m[5], "flotilla_wal_limit_bytes",
+                      "Size at which the write-ahead log is full, and each partition syncs its own files.",
+                      "", read_wal_limit, n->wal);
+}
+
 static void add_guards(struct node *n, struct node_metrics *m)
 {
     const uint64_t *counts = consensus_guard_counts(n->consensus);
@@ -187,6 +219,7 @@ void node_metrics_add(struct node *n)
                       read_insecure, n);
     add_resources(n, m);
     add_flusher(n, m);
+    add_wal(n, m->wal);
     add_guards(n, m);
     n->registered = m;
 }
@@ -202,6 +235,8 @@ void node_metrics_remove(struct node *n)
         metrics_remove(all[i]);
     for (unsigned i = 0; i < CONSENSUS_GUARDS; i++)
         metrics_remove(&m->guards[i]);
+    for (unsigned i = 0; i < WAL_METRICS; i++)
+        metrics_remove(&m->wal[i]);
     for (unsigned i = 0; i < RESOURCE_GAUGES; i++)
         metrics_remove(&m->resources[i]);
     free(m);

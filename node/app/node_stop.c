@@ -2,7 +2,8 @@
  * The same chain cleans up after a failed start, so every step skips objects that were never created.
  *
  *    transfer leaderships -> drain clients -> close replicas and the metadata log
- *      -> close consensus and peer connections -> close the audit log and the journal -> free the node */
+ *      -> close consensus and peer connections -> close the audit log, the WAL and the journal -> free the
+ * node */
 #include "node/app/node_internal.h"
 #include "node/queue/host.h"
 #include "node/service/groups/coordinators.h"
@@ -20,6 +21,8 @@ static void free_node(void *data)
     void *stopped_data = n->stopped_data;
     if (n->flusher != NULL)
         flusher_destroy(n->flusher);
+    if (n->log_cache != NULL)
+        log_cache_destroy(n->log_cache);
     throttle_close(&n->throttle);
     if (n->data_dir != NULL)
         data_dir_close(n->data_dir);
@@ -57,17 +60,26 @@ static void close_disk_reserve(void *data)
 static void close_journal(void *data)
 {
     struct node *n = data;
-    n->rpc = NULL;
     if (n->journal != NULL)
         journal_close(n->journal, close_disk_reserve, n);
     else
         close_disk_reserve(n);
 }
 
+static void close_wal(void *data)
+{
+    struct node *n = data;
+    n->rpc = NULL;
+    if (n->wal != NULL)
+        wal_close(n->wal, close_journal, n);
+    else
+        close_journal(n);
+}
+
 static void close_audit_log(void *data)
 {
     struct node *n = data;
-    audit_close(n->audit, close_journal, n);
+    audit_close(n->audit, close_wal, n);
 }
 
 static void close_oauth(void *data)

@@ -109,6 +109,7 @@ struct node_config {
     uint64_t heartbeat_ms;
     uint64_t election_timeout_ms;
     uint64_t wal_bytes;
+    uint64_t wal_checkpoint_ms;
     uint64_t memory_bytes; /* 0 until memory_budget_divide has chosen the default. */
     /* Limit on one connection's pending requests or unsent responses. Reading stops above it. */
     uint64_t connection_bytes;

@@ -159,6 +159,9 @@ static const struct setting table[] = {
     {"wal-bytes", SETTING_SIZE, FIELD(wal_bytes), 0, 64 * GIB, "1GiB", NULL,
      "Disk space that the write-ahead log may use, but at most 1/16 of the disk. Small appends of all "
      "partitions share its syncs. With 0, every partition syncs its own files."},
+    {"wal-checkpoint", SETTING_DURATION, FIELD(wal_checkpoint_ms), 10, 60 * MINUTE, "30s", NULL,
+     "Time after which a partition syncs the records in the write-ahead log to its own files. A longer time "
+     "needs fewer syncs, and lengthens the start after a crash."},
     {"memory-bytes", SETTING_SIZE, FIELD(memory_bytes), MEMORY_BUDGET_MIN_BYTES, 1024 * GIB, "",
      "a quarter of the machine or container, 128MiB to 4GiB",
      "Memory that the node may use, without the page cache. Caches, buffers and requests in flight share it. "

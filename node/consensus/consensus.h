@@ -52,6 +52,8 @@ struct consensus_options {
     struct logger *logger;
     struct metrics *metrics;
     struct flusher *flusher;
+    struct wal *wal;              /* May be NULL. */
+    struct log_cache *log_cache;  /* May be NULL. */
     struct disk_reserve *reserve; /* May be NULL. */
     struct throttle *throttle;    /* Limits the catch-up rate, and receives the latency of appends. */
     /* The caller opens it, and forwards its durable callback to consensus_journal_durable. */

@@ -79,6 +79,7 @@ struct raft_group_options {
     uint64_t segment_bytes;
     uint64_t segment_ms;
     uint64_t cache_bytes;
+    bool bypasses_wal;           /* The log always syncs its own files, so a corrupt WAL cannot affect it. */
     uint64_t entry_memory_bytes; /* 0 selects the value in consensus_options. */
     /* Protects against replaced disks. An empty replica may have lost entries that it had acknowledged, and
      * must not help to elect a leader that lacks them. With this option, an empty replica votes only for

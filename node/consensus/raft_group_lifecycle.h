@@ -16,6 +16,7 @@ struct lifecycle {
     uint64_t segment_bytes;
     uint64_t segment_ms;
     uint64_t cache_bytes;
+    bool bypasses_wal;
     bool is_blank; /* Cleared by the first attempt to open the log. */
 
     bool opening;

@@ -231,6 +231,8 @@ static int open_log(struct raft_group *g)
         .flusher = o->flusher,
         .journal = o->journal,
         .reserve = o->reserve,
+        .cache = o->log_cache,
+        .wal = g->life.bypasses_wal ? NULL : o->wal,
         .raft_group_id = g->id,
         .name = g->name,
         .directory = g->life.directory,
@@ -269,6 +271,7 @@ static struct raft_group *group_create(struct consensus *c, const struct raft_gr
                                  .segment_bytes = o->segment_bytes,
                                  .segment_ms = o->segment_ms,
                                  .cache_bytes = o->cache_bytes,
+                                 .bypasses_wal = o->bypasses_wal,
                                  .is_blank = o->is_blank,
                                  .opening = true};
     g->entry_memory_bytes =

@@ -4,6 +4,7 @@
  *    <data>/lock
  *    <data>/journal             and its identical copy, journal.copy
  *    <data>/reserve             see disk_reserve.h
+ *    <data>/wal/                see wal/wal.h
  *    <data>/groups/<Raft group id, 16 hex digits>/   the segments of one replica */
 #ifndef STORAGE_DATA_DIR_H
 #define STORAGE_DATA_DIR_H
@@ -24,6 +25,7 @@ int data_dir_open(struct env *env, const char *path, uint32_t node_id, const cha
 int data_dir_check(struct env *env, const char *path, uint32_t node_id, const char *cluster_id, char *message,
                    size_t message_size);
 void data_dir_close(struct data_dir *dir);
+const char *data_dir_path(const struct data_dir *dir);
 /* Writes "<data>/groups/<hex id>" to `out`. */
 void data_dir_group_path(const struct data_dir *dir, uint64_t raft_group_id, char *out, size_t out_size);
 const char *data_dir_journal_path(const struct data_dir *dir);

@@ -104,6 +104,11 @@ static void journal_encode_file(struct journal *j)
     bytes_clear(&j->flush.image);
     journal_header_encode(&j->flush.image, j->next_frame_number, j->options.owner);
     j->flush.frames = 0;
+    if (j->wal.end_file != 0) {
+        unsigned char payload[JOURNAL_WAL_SIZE];
+        struct journal_record record = journal_wal_record(payload, &j->wal);
+        journal_record_encode(&body, record.type, record.raft_group_id, payload, sizeof(payload));
+    }
     do {
         next = journal_encode_groups(next, j->options.frame_bytes, &body);
         journal_add_frame(j, &body);
@@ -512,6 +517,29 @@ uint64_t journal_put_cleaning(struct journal *j, uint64_t raft_group_id, struct 
                                     {(uint64_t)cleaning.cleaned_offset, (uint64_t)cleaning.horizon_offset,
                                      (uint64_t)cleaning.purged_offset}};
     return journal_put(j, &record, false);
+}
+
+uint64_t journal_put_incarnation(struct journal *j, uint64_t raft_group_id, uint64_t wal_incarnation)
+{
+    return journal_put_numbers(j, JOURNAL_INCARNATION, raft_group_id, wal_incarnation, 0, 8, false);
+}
+
+static uint64_t journal_put_wal_record(struct journal *j, const struct journal_wal *wal, bool lazy)
+{
+    unsigned char payload[JOURNAL_WAL_SIZE];
+    struct journal_record record = journal_wal_record(payload, wal);
+
+    return journal_put(j, &record, lazy);
+}
+
+uint64_t journal_put_wal(struct journal *j, const struct journal_wal *wal)
+{
+    return journal_put_wal_record(j, wal, false);
+}
+
+void journal_put_wal_lazy(struct journal *j, const struct journal_wal *wal)
+{
+    (void)journal_put_wal_record(j, wal, true);
 }
 
 uint64_t journal_delete_group(struct journal *j, uint64_t raft_group_id)

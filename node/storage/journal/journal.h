@@ -93,11 +93,24 @@ struct journal_group {
     uint64_t commit_term;
     enum journal_mark mark;
     struct log_cleaning cleaning;
+    /* The WAL's records of this group are valid if they have this random number. 0 if there are none. */
+    uint64_t wal_incarnation;
     /* A packed SnapshotRecord, owned by the journal and valid until the next put for the group. */
     struct slice snapshot;
 };
 void journal_get(const struct journal *j, uint64_t raft_group_id, struct journal_group *state);
 void journal_each(const struct journal *j, void (*each)(void *data, uint64_t raft_group_id), void *data);
+
+/* The part of the write-ahead log (wal/wal.h) that recovery must read. All fields are zero at first. */
+struct journal_wal {
+    uint64_t id;
+    uint64_t file_bytes;
+    uint64_t first_file, end_file; /* The WAL is empty if they are equal. */
+    /* No log needs a frame before `first_frame`, and those up to `synced_frame` are synced. Both may lag. */
+    uint64_t first_frame, synced_frame;
+    bool is_damaged; /* The files were corrupt at their replay, and are to be kept for the operator. */
+};
+struct journal_wal journal_get_wal(const struct journal *j);
 
 /* The put functions return the sequence number to wait for. Puts from one loop iteration become durable
  * together. The *_lazy variants do not trigger a flush: they are included in the next one, which starts
@@ -126,6 +139,10 @@ uint64_t journal_put_fetched(struct journal *j, uint64_t raft_group_id, uint64_t
 void journal_put_commit_lazy(struct journal *j, uint64_t raft_group_id, uint64_t index, uint64_t term);
 uint64_t journal_put_mark(struct journal *j, uint64_t raft_group_id, enum journal_mark mark);
 uint64_t journal_put_cleaning(struct journal *j, uint64_t raft_group_id, struct log_cleaning cleaning);
+/* These three need FEATURE_WAL. */
+uint64_t journal_put_incarnation(struct journal *j, uint64_t raft_group_id, uint64_t wal_incarnation);
+uint64_t journal_put_wal(struct journal *j, const struct journal_wal *wal);
+void journal_put_wal_lazy(struct journal *j, const struct journal_wal *wal);
 uint64_t journal_delete_group(struct journal *j,
                               uint64_t raft_group_id); /* Deletes all state of the group. */
 uint64_t journal_durable(const struct journal *j);

@@ -67,6 +67,7 @@ static int journal_record_numbers(struct journal_record *record)
         return 1;
     case JOURNAL_DURABLE_INDEX:
     case JOURNAL_MARK:
+    case JOURNAL_INCARNATION:
         if (record->payload_size != 8)
             return ERR_CORRUPT;
         record->numbers[0] = load_be64(p);
@@ -87,6 +88,12 @@ static int journal_record_numbers(struct journal_record *record)
                 return ERR_CORRUPT;
         }
         return 1;
+    case JOURNAL_WAL:
+        if (record->payload_size != JOURNAL_WAL_SIZE)
+            return ERR_CORRUPT;
+        for (unsigned i = 0; i < JOURNAL_WAL_NUMBERS; i++)
+            record->numbers[i] = load_be64(p + 8 * i);
+        return 1;
     case JOURNAL_SNAPSHOT:
     case JOURNAL_DELETE:
         return 1;
@@ -103,6 +110,13 @@ int journal_record_decode(struct reader *r, struct journal_record *record)
     record->payload_size = reader_u32(r);
     record->payload = reader_bytes(r, record->payload_size);
     return r->failed ? ERR_CORRUPT : journal_record_numbers(record);
+}
+
+struct journal_wal journal_wal_of(const struct journal_record *record)
+{
+    const uint64_t *n = record->numbers;
+
+    return (struct journal_wal){n[0], n[1], n[2], n[3], n[4], n[5], n[6] != 0};
 }
 
 /* ---- frames ---- */

@@ -4,6 +4,7 @@
 #ifndef STORAGE_JOURNAL_JOURNAL_FORMAT_H
 #define STORAGE_JOURNAL_JOURNAL_FORMAT_H
 
+#include "node/storage/journal/journal.h"
 #include "proto/bytes.h"
 
 enum {
@@ -39,16 +40,21 @@ enum journal_record_type {
     JOURNAL_MARK = 8,   /* Payload: enum journal_mark as u64. Since version 5. */
     /* Payload: the three offsets of struct log_cleaning. Written only from feature level 5 on. */
     JOURNAL_CLEANING = 9,
+    /* The next two are written only from feature level 6 on. */
+    JOURNAL_INCARNATION = 10, /* Payload: journal_group.wal_incarnation. */
+    JOURNAL_WAL = 11,         /* Payload: the fields of struct journal_wal, as u64. It has no group. */
 };
-enum { JOURNAL_CLEANING_SIZE = 24 };
+enum { JOURNAL_CLEANING_SIZE = 24, JOURNAL_WAL_NUMBERS = 7, JOURNAL_WAL_SIZE = 8 * JOURNAL_WAL_NUMBERS };
 
 struct journal_record {
     enum journal_record_type type;
     uint64_t raft_group_id;
     const unsigned char *payload;
     size_t payload_size;
-    uint64_t numbers[3]; /* The payload's integers, in order. */
+    uint64_t numbers[JOURNAL_WAL_NUMBERS]; /* The payload's integers, in order. */
 };
+
+struct journal_wal journal_wal_of(const struct journal_record *record); /* Its type must be JOURNAL_WAL. */
 
 struct journal_header {
     uint32_t version;

@@ -43,6 +43,7 @@ struct journal {
     uint64_t position; /* End of the valid frames in the file. */
     uint64_t next_frame_number;
     struct journal_entry *groups;
+    struct journal_wal wal;
     uint64_t live_bytes; /* Size that a compacted file would have. */
     /* After a compaction failed for lack of space, the file size at which to retry; otherwise 0. */
     uint64_t compact_after;
@@ -74,6 +75,9 @@ void journal_apply(struct journal *j, const struct journal_record *record);
 const struct journal_entry *journal_encode_groups(const struct journal_entry *e, size_t enough,
                                                   struct bytes *out);
 void journal_cleaning_encode(unsigned char payload[JOURNAL_CLEANING_SIZE], struct log_cleaning cleaning);
+/* Returns the record of `wal`, whose payload is stored in `payload`. */
+struct journal_record journal_wal_record(unsigned char payload[JOURNAL_WAL_SIZE],
+                                         const struct journal_wal *wal);
 void journal_free_state(struct journal *j);
 
 /* ---- journal_open.c ---- */

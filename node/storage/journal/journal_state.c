@@ -4,10 +4,10 @@
 #include <stdlib.h>
 
 /* The maximum size of one group in a compacted file, excluding its snapshot payload. The records are hard
- * state, snapshot, durable index, corrupt, fetched, commit, mark and cleaning. */
+ * state, snapshot, durable index, corrupt, fetched, commit, mark, cleaning and incarnation. */
 enum {
-    GROUP_BYTES =
-        JOURNAL_RECORD_HEADER_SIZE * 8 + 16 + 8 + JOURNAL_KNOWN_END_SIZE + 16 + 16 + 8 + JOURNAL_CLEANING_SIZE
+    GROUP_BYTES = JOURNAL_RECORD_HEADER_SIZE * 9 + 16 + 8 + JOURNAL_KNOWN_END_SIZE + 16 + 16 + 8 +
+                  JOURNAL_CLEANING_SIZE + 8
 };
 
 static struct journal_entry *journal_find(const struct journal *j, uint64_t raft_group_id)
@@ -53,7 +53,7 @@ static void journal_set_snapshot(struct journal *j, struct journal_entry *e, con
 
 void journal_apply(struct journal *j, const struct journal_record *record)
 {
-    struct journal_entry *e = journal_entry(j, record->raft_group_id);
+    struct journal_entry *e = record->type != JOURNAL_WAL ? journal_entry(j, record->raft_group_id) : NULL;
 
     switch (record->type) {
     case JOURNAL_HARD_STATE:
@@ -88,6 +88,12 @@ void journal_apply(struct journal *j, const struct journal_record *record)
         e->state.cleaning = (struct log_cleaning){(int64_t)record->numbers[0], (int64_t)record->numbers[1],
                                                   (int64_t)record->numbers[2]};
         break;
+    case JOURNAL_INCARNATION:
+        e->state.wal_incarnation = record->numbers[0];
+        break;
+    case JOURNAL_WAL:
+        j->wal = journal_wal_of(record);
+        break;
     case JOURNAL_DELETE:
         journal_drop(j, e);
         break;
@@ -110,6 +116,21 @@ void journal_cleaning_encode(unsigned char payload[JOURNAL_CLEANING_SIZE], struc
     store_be64(payload, (uint64_t)cleaning.cleaned_offset);
     store_be64(payload + 8, (uint64_t)cleaning.horizon_offset);
     store_be64(payload + 16, (uint64_t)cleaning.purged_offset);
+}
+
+struct journal_record journal_wal_record(unsigned char payload[JOURNAL_WAL_SIZE],
+                                         const struct journal_wal *wal)
+{
+    struct journal_record record = {JOURNAL_WAL,
+                                    0,
+                                    payload,
+                                    JOURNAL_WAL_SIZE,
+                                    {wal->id, wal->file_bytes, wal->first_file, wal->end_file,
+                                     wal->first_frame, wal->synced_frame, wal->is_damaged}};
+
+    for (unsigned i = 0; i < JOURNAL_WAL_NUMBERS; i++)
+        store_be64(payload + 8 * i, record.numbers[i]);
+    return record;
 }
 
 static void encode_group(struct bytes *out, const struct journal_entry *e)
@@ -144,6 +165,9 @@ static void encode_group(struct bytes *out, const struct journal_entry *e)
     journal_cleaning_encode(numbers, e->state.cleaning);
     if (e->state.cleaning.cleaned_offset != 0 || e->state.cleaning.horizon_offset != 0)
         journal_record_encode(out, JOURNAL_CLEANING, e->raft_group_id, numbers, JOURNAL_CLEANING_SIZE);
+    store_be64(numbers, e->state.wal_incarnation);
+    if (e->state.wal_incarnation != 0)
+        journal_record_encode(out, JOURNAL_INCARNATION, e->raft_group_id, numbers, 8);
 }
 
 const struct journal_entry *journal_encode_groups(const struct journal_entry *e, size_t enough,
@@ -160,6 +184,12 @@ void journal_free_state(struct journal *j)
 
     HASH_ITER (hh, j->groups, e, next)
         journal_drop(j, e);
+    j->wal = (struct journal_wal){0};
+}
+
+struct journal_wal journal_get_wal(const struct journal *j)
+{
+    return j->wal;
 }
 
 void journal_get(const struct journal *j, uint64_t raft_group_id, struct journal_group *state)

@@ -40,46 +40,43 @@ bool flush_can_retry(const struct flush *r, int status)
 /* Collects slices for one pwritev call. */
 struct write_buffer {
     struct flush *flush;
-    struct segment *segment; /* The segment with unsynced writes, or NULL. */
-    uint64_t begin;          /* Start of the unsynced range. */
-    uint64_t position;       /* File position of iov[0]. */
-    uint64_t end;
+    uint64_t position; /* File position of iov[0]. */
     unsigned n;
-    bool drop_behind; /* Copied from the last operation. */
-    unsigned written; /* Number of operations that are durable. */
+    unsigned written; /* Number of operations that are complete. */
     /* Only the first `n` elements are initialized, because most flushes need few. */
     struct env_iovec iov[FLUSH_IOV_MAX];
 };
 
 static int write_buffer_write(struct write_buffer *g)
 {
+    struct flush *r = g->flush;
+
     if (g->n == 0)
         return 0;
-    uint64_t start_ns = env_clock_ns(g->flush->env);
-    int status = env_file_write(g->segment->writer.file, g->iov, g->n, g->position);
-    g->flush->write_ns += env_clock_ns(g->flush->env) - start_ns;
-    if (status == 0)
-        g->position = g->end;
+    uint64_t start_ns = env_clock_ns(r->env);
+    int status = env_file_write(r->unsynced.segment->writer.file, g->iov, g->n, g->position);
+    r->write_ns += env_clock_ns(r->env) - start_ns;
+    g->position = r->unsynced.end;
     g->n = 0;
     return status;
 }
 
-static int write_buffer_sync(struct write_buffer *g)
+static int flush_sync(struct flush *r)
 {
-    struct segment *segment = g->segment;
+    struct segment *segment = r->unsynced.segment;
 
     if (segment == NULL)
         return 0;
-    uint64_t start_ns = env_clock_ns(g->flush->env);
+    uint64_t start_ns = env_clock_ns(r->env);
     segment->writer.sync_failed = false;
-    int status = segment_file_sync(segment, g->flush->directory);
-    g->flush->sync_ns += env_clock_ns(g->flush->env) - start_ns;
-    g->flush->sync_failed = segment->writer.sync_failed;
+    int status = segment_file_sync(segment, r->directory);
+    r->sync_ns += env_clock_ns(r->env) - start_ns;
+    r->sync_failed = segment->writer.sync_failed;
     if (status != 0)
         return status;
-    if (g->drop_behind)
-        segment_file_drop_behind(segment, g->begin, g->end);
-    g->segment = NULL;
+    if (r->unsynced.drop_behind)
+        segment_file_drop_behind(segment, r->unsynced.begin, r->unsynced.end);
+    r->unsynced.segment = NULL;
     return 0;
 }
 
@@ -88,9 +85,9 @@ static void write_buffer_add_zeros(struct write_buffer *g)
 {
     static const unsigned char zeros[4096];
 
-    if (g->n == 0 || g->flush->bytes > SMALL_FLUSH_BYTES)
+    if (g->n == 0 || !g->flush->adds_zeros || g->flush->bytes > SMALL_FLUSH_BYTES)
         return;
-    uint64_t left = segment_file_zeros(g->segment, g->end);
+    uint64_t left = segment_file_zeros(g->flush->unsynced.segment, g->flush->unsynced.end);
     while (left > 0 && g->n < FLUSH_IOV_MAX) {
         size_t size = left < sizeof(zeros) ? (size_t)left : sizeof(zeros);
         g->iov[g->n++] = (struct env_iovec){zeros, size};
@@ -98,13 +95,13 @@ static void write_buffer_add_zeros(struct write_buffer *g)
     }
 }
 
-static int write_buffer_finish(struct write_buffer *g, unsigned operations)
+static int write_buffer_finish(struct write_buffer *g, unsigned operations, bool syncs)
 {
     write_buffer_add_zeros(g);
     int status = write_buffer_write(g);
 
-    if (status == 0)
-        status = write_buffer_sync(g);
+    if (status == 0 && syncs)
+        status = flush_sync(g->flush);
     if (status == 0)
         g->written = operations;
     return status;
@@ -112,20 +109,22 @@ static int write_buffer_finish(struct write_buffer *g, unsigned operations)
 
 static int write_buffer_prepare(struct write_buffer *g, const struct operation *op, unsigned before)
 {
+    struct unsynced_range *unsynced = &g->flush->unsynced;
     int status = 0;
 
-    if (g->segment != NULL && g->segment != op->segment)
-        status = write_buffer_finish(g, before);
+    if (unsynced->segment != NULL && unsynced->segment != op->segment)
+        status = write_buffer_finish(g, before, true);
     if (status == 0)
         status = segment_file_open(op->segment, g->flush->directory);
     if (status == 0)
         status = segment_file_reserve(op->segment, op->position + op->bytes, op->limit);
     if (status != 0)
         return status;
-    if (g->segment == NULL) {
-        g->segment = op->segment;
-        g->begin = g->position = g->end = op->position;
-    }
+    if (unsynced->segment == NULL)
+        *unsynced = (struct unsynced_range){.segment = op->segment, .begin = op->position};
+    if (g->n == 0)
+        g->position = unsynced->end = op->position;
+    unsynced->drop_behind = op->drop_behind;
     return 0;
 }
 
@@ -136,15 +135,14 @@ static int write_buffer_add(struct write_buffer *g, const struct operation *op, 
     if (flush_can_retry(g->flush, status)) {
         /* After a transient error such as ENOSPC, flush the earlier appends, which already have disk space,
          * so they can be acknowledged. */
-        int finished = write_buffer_finish(g, before);
+        int finished = write_buffer_finish(g, before, true);
         return finished != 0 ? finished : status;
     }
-    g->drop_behind = op->drop_behind;
     for (unsigned i = 0; i < op->n && status == 0; i++) {
         if (g->n == FLUSH_IOV_MAX)
             status = write_buffer_write(g);
         g->iov[g->n++] = (struct env_iovec){op->slices[i].data, op->slices[i].size};
-        g->end += op->slices[i].size;
+        g->flush->unsynced.end += op->slices[i].size;
     }
     if (status == 0)
         g->flush->bytes += op->bytes;
@@ -153,7 +151,7 @@ static int write_buffer_add(struct write_buffer *g, const struct operation *op, 
 
 static int flush_create_segment(struct flush *r, struct operation *op)
 {
-    int status = r->directory_missing ? segment_make_directory(r->env, r->directory) : 0;
+    int status = r->directory_missing ? segment_make_directory(op->segment, r->directory) : 0;
 
     if (status != 0)
         return status;
@@ -175,6 +173,8 @@ static int flush_change_files(struct flush *r, struct operation *op)
     case OPERATION_SWAP:
         return swap_run(op->segment, r->directory,
                         &(struct swap){op->segment->header.base_index, op->swap_end_index});
+    case OPERATION_FENCE:
+        return 0;
     case OPERATION_WRITE:
         break;
     }
@@ -199,7 +199,7 @@ static int flush_operations(struct flush *r, struct write_buffer *g)
         if (op->kind == OPERATION_WRITE) {
             status = write_buffer_add(g, op, i);
         } else {
-            status = write_buffer_finish(g, i);
+            status = write_buffer_finish(g, i, true);
             if (status == 0)
                 status = flush_file_operation(r, op);
             if (status == 0)
@@ -209,7 +209,7 @@ static int flush_operations(struct flush *r, struct write_buffer *g)
             return status;
         i++;
     }
-    return write_buffer_finish(g, i);
+    return write_buffer_finish(g, i, r->syncs);
 }
 
 void flush_run(struct flush *r)

@@ -14,6 +14,7 @@ enum operation_kind {
     OPERATION_TRUNCATE, /* Truncates a segment. */
     OPERATION_REMOVE,   /* Removes a segment's files. */
     OPERATION_SWAP,     /* Replaces the files of some segments with the prepared ones of a new segment. */
+    OPERATION_FENCE,    /* Syncs the earlier writes and ends the flush (log_wal_push_fence). */
 };
 
 struct operation {
@@ -27,6 +28,7 @@ struct operation {
     bool drop_behind; /* For WRITE, true to evict older data from the page cache afterwards. */
     /* The journal sequence that must be durable before the operation starts. */
     uint64_t journal_sequence;
+    uint64_t wal_frame; /* The WAL frame that has the operation, or 0. */
     /* The next two fields are accessed only on the loop. Truncating the log may lower them. */
     uint64_t last_index;        /* For WRITE, the last index that the operation makes durable. */
     uint64_t written_end;       /* For WRITE, the segment's readable size after the operation. */
@@ -42,14 +44,24 @@ struct operation {
 struct operation *operation_create(enum operation_kind kind, struct segment *segment, unsigned capacity);
 void operation_destroy(struct operation *op); /* Drops references, so it must be called on the loop. */
 
+/* The bytes that were written to a segment since its last sync. */
+struct unsynced_range {
+    struct segment *segment; /* NULL if there are none. Its file is open. */
+    uint64_t begin, end;
+    bool drop_behind; /* Copied from the last operation. */
+};
+
 struct flush {
-    struct env *env; /* This and the next three fields are inputs. */
+    struct env *env; /* This and the next six fields are inputs. */
     const char *directory;
     struct list operations;
+    bool syncs;                     /* If false, the last writes are left unsynced. */
+    bool adds_zeros;                /* True if more small flushes are expected (see segment_file_zeros). */
+    struct unsynced_range unsynced; /* Carries over from flush to flush. */
     /* True if the directory must be created with the next segment. Cleared once it exists. */
     bool directory_missing;
     int status;    /* 0, or the error that stopped the flush. This and the following fields are results. */
-    unsigned done; /* Number of operations, from the first, that are durable. */
+    unsigned done; /* Number of operations, from the first, that are complete. */
     uint64_t bytes;
     uint64_t write_ns;
     uint64_t sync_ns;

@@ -2,6 +2,7 @@
 #include "node/storage/log/flusher.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
+#include <limits.h>
 #include <stdlib.h>
 
 enum {
@@ -10,18 +11,26 @@ enum {
     MAX_CONCURRENCY = 12,   /* Leaves some workers free for the journal and for reads. */
 };
 
+static const unsigned lane_concurrency[FLUSHER_LANES] = {
+    [FLUSHER_WRITE_BEHIND] = 2, [FLUSHER_CHECKPOINT] = 2, [FLUSHER_CLOSE] = 1};
+
+struct lane {
+    struct list waiting;
+    unsigned running;
+};
+
 struct flusher {
     struct env *env;
     unsigned parallel;
     unsigned running;
-    unsigned files_max;
     struct list waiting;
     struct list new_clients; /* Waiting logs that have never flushed. */
     unsigned backlog;        /* Number of logs in the two queues above. */
     /* Number of consecutive flushes that started ahead of the logs in `new_clients`. */
     unsigned passed_over;
-    struct list serial; /* Logs with low-priority work, which run one at a time. */
-    bool serial_running;
+    struct lane lanes[FLUSHER_LANES];
+    unsigned files, files_max;
+    struct list idle_files; /* In the order of their last use. */
     struct env_task task;
     struct flusher_stats stats;
 };
@@ -34,14 +43,18 @@ struct flusher *flusher_create(struct env *env, unsigned parallel)
     f->parallel = parallel > 0 ? parallel : 1;
     list_init(&f->waiting);
     list_init(&f->new_clients);
-    list_init(&f->serial);
+    for (unsigned i = 0; i < FLUSHER_LANES; i++)
+        list_init(&f->lanes[i].waiting);
+    f->files_max = UINT_MAX;
+    list_init(&f->idle_files);
     return f;
 }
 
 void flusher_destroy(struct flusher *f)
 {
-    ASSERT(f->running == 0 && f->backlog == 0);
-    ASSERT(!f->serial_running && list_empty(&f->serial));
+    ASSERT(f->running == 0 && f->backlog == 0 && f->files == 0);
+    for (unsigned i = 0; i < FLUSHER_LANES; i++)
+        ASSERT(f->lanes[i].running == 0 && list_empty(&f->lanes[i].waiting));
     env_task_cancel(f->env, &f->task);
     free(f);
 }
@@ -109,9 +122,12 @@ static void flusher_start_flushes(struct env_task *task)
         flusher_count_start(f, next);
         flusher_start_first(next);
     }
-    if (!f->serial_running && !list_empty(&f->serial)) {
-        f->serial_running = true;
-        flusher_start_first(&f->serial);
+    for (unsigned i = 0; i < FLUSHER_LANES; i++) {
+        struct lane *lane = &f->lanes[i];
+        while (lane->running < lane_concurrency[i] && !list_empty(&lane->waiting)) {
+            lane->running++;
+            flusher_start_first(&lane->waiting);
+        }
     }
 }
 
@@ -131,21 +147,6 @@ void flusher_submit(struct flusher *f, struct flusher_client *client)
     env_defer(f->env, &f->task, flusher_start_flushes);
 }
 
-void flusher_submit_serial(struct flusher *f, struct flusher_client *client)
-{
-    ASSERT(list_empty(&client->node));
-    list_push(&f->serial, &client->node);
-    env_defer(f->env, &f->task, flusher_start_flushes);
-}
-
-void flusher_serial_finished(struct flusher *f)
-{
-    ASSERT(f->serial_running);
-    f->serial_running = false;
-    if (!list_empty(&f->serial))
-        env_defer(f->env, &f->task, flusher_start_flushes);
-}
-
 void flusher_withdraw(struct flusher *f, struct flusher_client *client)
 {
     f->backlog -= !list_empty(&client->node);
@@ -154,10 +155,11 @@ void flusher_withdraw(struct flusher *f, struct flusher_client *client)
 
 static void flusher_count(struct flusher_stats *stats, const struct flush_result *result)
 {
-    stats->flushes++;
+    stats->flushes += result->has_synced;
     stats->bytes += result->bytes;
     histogram_record(&stats->write_ns, result->write_ns);
-    histogram_record(&stats->sync_ns, result->sync_ns);
+    if (result->has_synced)
+        histogram_record(&stats->sync_ns, result->sync_ns);
     if (result->sync_failed)
         stats->sync_failures++;
 }
@@ -170,4 +172,64 @@ void flusher_finished(struct flusher *f, const struct flush_result *result)
         flusher_count(&f->stats, result);
     if (flusher_next(f) != NULL)
         env_defer(f->env, &f->task, flusher_start_flushes);
+}
+
+/* ---- background work ---- */
+
+void flusher_submit_background(struct flusher *f, struct flusher_client *client, enum flusher_lane lane)
+{
+    if (!list_empty(&client->node))
+        return;
+    list_push(&f->lanes[lane].waiting, &client->node);
+    env_defer(f->env, &f->task, flusher_start_flushes);
+}
+
+void flusher_withdraw_background(struct flusher_client *client)
+{
+    list_remove(&client->node);
+}
+
+void flusher_background_finished(struct flusher *f, enum flusher_lane lane, const struct flush_result *result)
+{
+    ASSERT(f->lanes[lane].running > 0);
+    f->lanes[lane].running--;
+    if (result != NULL)
+        flusher_count(&f->stats, result);
+    if (!list_empty(&f->lanes[lane].waiting))
+        env_defer(f->env, &f->task, flusher_start_flushes);
+}
+
+/* ---- open files ---- */
+
+void flusher_file_init(struct flusher_file *file, void (*close)(struct flusher_file *file))
+{
+    *file = (struct flusher_file){.close = close};
+    list_init(&file->node);
+}
+
+void flusher_release_file(struct flusher *f, struct flusher_file *file)
+{
+    list_remove(&file->node);
+    f->files -= file->is_held;
+    file->is_held = false;
+}
+
+void flusher_hold_file(struct flusher *f, struct flusher_file *file)
+{
+    list_remove(&file->node);
+    if (file->is_held)
+        return;
+    if (f->files >= f->files_max && !list_empty(&f->idle_files)) {
+        struct flusher_file *oldest = LIST_ITEM(list_first(&f->idle_files), struct flusher_file, node);
+        flusher_release_file(f, oldest);
+        oldest->close(oldest);
+    }
+    file->is_held = f->files < f->files_max;
+    f->files += file->is_held;
+}
+
+void flusher_idle_file(struct flusher *f, struct flusher_file *file)
+{
+    ASSERT(file->is_held && list_empty(&file->node));
+    list_push(&f->idle_files, &file->node);
 }

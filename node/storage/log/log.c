@@ -194,7 +194,7 @@ static void log_close_done(struct env_work *job)
     void (*closed)(void *data) = log->closed;
     void *data = log->closed_data;
 
-    flusher_serial_finished(log->options.flusher);
+    flusher_background_finished(log->options.flusher, FLUSHER_CLOSE, NULL);
     log_free(log);
     if (closed != NULL)
         closed(data);
@@ -224,9 +224,11 @@ static void log_close_start(struct log *log)
     env_task_cancel(env, &log->close_task);
     journal_wait_cancel(&log->journal_wait);
     log_clear_cursors(log);
-    flusher_withdraw(log->options.flusher, &log->flusher_client);
+    log_flush_close(log);
+    log_wal_close(log);
+    log_cache_account(log->options.cache, &log->cache_user, 0);
     flusher_client_init(&log->flusher_client, log_close_begin);
-    flusher_submit_serial(log->options.flusher, &log->flusher_client);
+    flusher_submit_background(log->options.flusher, &log->flusher_client, FLUSHER_CLOSE);
 }
 
 static bool log_waits_for_space(const struct log *log)
@@ -245,7 +247,7 @@ static void log_close_check(struct env_task *task)
     struct log *log = container_of(task, struct log, close_task);
 
     log_wake_waiting(log);
-    if (log->flush_running || log->reads > 0)
+    if (log->flush_kind != FLUSH_NONE || wal_client_is_busy(&log->wal.client) || log->reads > 0)
         return;
     /* Do not wait for disk space, or the close might never complete. */
     if (!list_empty(&log->operations) && log_waits_for_space(log))
@@ -270,6 +272,7 @@ void log_close(struct log *log, bool clean, void (*closed)(void *data), void *da
     log->closed = closed;
     log->closed_data = data;
     log_interrupt_rewrite(log, 0, UINT64_MAX);
+    log_wal_push_fence(log);
     log_schedule_durable_index(log);
     log_schedule(log);
     log_close_progress(log);

@@ -6,6 +6,9 @@
  * index but no offset. Compaction (log_rewrite.h) removes records, and replaces runs of entries with gaps,
  * without changing any index or offset. The log knows nothing about elections, commits or clients.
  *
+ * A small append becomes durable through the node's write-ahead log (wal/wal.h), and is written to its
+ * segment later. Any other operation is flushed and synced directly.
+ *
  * Ordering: append, truncate_suffix, truncate_prefix and reset take effect in submission order. Append
  * callbacks run strictly in order, and never from inside the submitting call. Reads see all submitted
  * entries.
@@ -27,6 +30,8 @@
 struct log;
 struct disk_reserve;
 struct flusher;
+struct log_cache;
+struct wal;
 
 /* A START command rolls a segment without records only if it is at least this large. */
 enum { LOG_ROLL_MIN_BYTES = 64 * 1024 };
@@ -36,7 +41,7 @@ enum { LOG_ROLL_MIN_BYTES = 64 * 1024 };
 struct flusher_stats {
     struct histogram write_ns;
     struct histogram sync_ns;
-    uint64_t flushes;
+    uint64_t flushes; /* Those that ended with a sync. */
     uint64_t bytes;
     uint64_t sync_failures;
 };
@@ -50,6 +55,12 @@ void flusher_destroy(struct flusher *f); /* All logs must be closed. */
 void flusher_limit_files(struct flusher *f, unsigned files);
 const struct flusher_stats *flusher_stats(const struct flusher *f);
 
+/* ---- the memory of all tail caches (one per node) ---- */
+
+struct log_cache *log_cache_create(uint64_t limit_bytes);
+void log_cache_destroy(struct log_cache *cache); /* All logs must be closed. */
+uint64_t log_cache_bytes(const struct log_cache *cache);
+
 /* ---- opening ---- */
 
 struct log_options {
@@ -58,6 +69,9 @@ struct log_options {
     struct flusher *flusher;
     struct journal *journal;      /* Records the log's durable index and corruption state. */
     struct disk_reserve *reserve; /* Is charged for appends, and limits preallocation. May be NULL. */
+    struct log_cache *cache;      /* May be NULL. */
+    /* May be NULL. Otherwise `directory` must be the group's path in the WAL's data directory. */
+    struct wal *wal;
     uint64_t raft_group_id;
     const char *name;       /* Name for log lines, such as "orders/3". Must outlive the log. */
     const char *directory;  /* Copied. The directory is created if it is missing. */
@@ -98,8 +112,9 @@ struct log_open_req {
 int log_open(const struct log_options *options, struct log_open_req *req,
              void (*cb)(struct log_open_req *req, int status, struct log *log,
                         const struct log_recovery *recovery));
-/* Waits for the submitted operations, releases preallocated space, writes the clean shutdown marker if
- * `clean` is true, frees the log and calls `cb`. Outstanding reads complete with ERR_CANCELED. */
+/* Waits for the submitted operations, syncs the segment, releases preallocated space, writes the clean
+ * shutdown marker if `clean` is true, frees the log and calls `cb`. Outstanding reads complete with
+ * ERR_CANCELED. */
 void log_close(struct log *log, bool clean, void (*cb)(void *data), void *data);
 
 /* ---- state (includes submitted entries that are not durable yet) ---- */

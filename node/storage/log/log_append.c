@@ -157,6 +157,7 @@ static void log_add_batch(struct log *log, struct operation *op, struct slice ba
     log->end = s->end;
     op->slices[op->n++] = slice_ref(batch);
     op->bytes += batch.size;
+    log->pending_bytes += batch.size;
     if (log->options.reserve != NULL)
         disk_reserve_charge(log->options.reserve, batch.size);
     op->limit = log_allocation_limit(log, s);
@@ -214,6 +215,6 @@ void log_append(struct log *log, struct log_append_req *req, const struct log_en
         log_add_batch(log, op, batch);
     }
     op->req = req;
-    tail_evict(&log->tail, log->options.cache_bytes, log->durable_index);
+    tail_evict(&log->tail, log->options.cache_bytes, log->written_index);
     log_schedule(log);
 }

@@ -7,7 +7,10 @@
 
 static void log_wake(struct env_task *task)
 {
-    log_wake_waiting(container_of(task, struct log, wake_task));
+    struct log *log = container_of(task, struct log, wake_task);
+
+    log_wake_waiting(log);
+    log_schedule(log);
 }
 
 void log_wait_written(struct log *log, struct log_wait *wait, uint64_t index)
@@ -21,7 +24,7 @@ static int log_wait_status(const struct log *log, const struct log_wait *wait)
 {
     if (log->closing)
         return ERR_CANCELED;
-    return wait->index <= log->durable_index ? 0 : log->status;
+    return wait->index <= log->written_index ? 0 : log->status;
 }
 
 void log_wake_waiting(struct log *log)
@@ -34,7 +37,7 @@ void log_wake_waiting(struct log *log)
         int status = log_wait_status(log, wait);
         /* An entry that was truncated in the meantime will never be written, so the read must be
          * re-evaluated. */
-        bool ready = status != 0 || wait->index <= log->durable_index || wait->index >= log->end.index;
+        bool ready = status != 0 || wait->index <= log->written_index || wait->index >= log->end.index;
         list_remove(&wait->node);
         if (ready)
             wait->ready(wait, status);
@@ -56,16 +59,16 @@ void log_read_ended(struct log *log)
     log_close_progress(log);
 }
 
-struct log_position log_durable_end(const struct log *log)
+struct log_position log_position_after(const struct log *log, uint64_t index)
 {
-    const struct tail_entry *next = tail_find(&log->tail, log->durable_index + 1);
+    const struct tail_entry *next = tail_find(&log->tail, index + 1);
 
     return next != NULL ? next->at : log->end;
 }
 
 static void log_report_corruption(struct log *log, const struct segment *s, const struct log_position *at)
 {
-    const struct log_position end = log_durable_end(log);
+    const struct log_position end = log_position_after(log, log->durable_index);
 
     LOG(log->options.logger, LOG_ERROR, "corrupt segment: a batch failed validation",
         "group=%s file=%s/%020" PRIu64 ".log position=%" PRIu64 " index=%" PRIu64, log->options.name,

@@ -12,13 +12,7 @@ void log_push_operation(struct log *log, struct operation *op)
     list_push(&log->operations, &op->node);
 }
 
-void log_schedule(struct log *log)
-{
-    if (!log->flush_running && !log->retry_waits && !log->journal_waits && !list_empty(&log->operations))
-        flusher_submit(log->options.flusher, &log->flusher_client);
-}
-
-/* ---- starting a flush ---- */
+/* ---- waiting for the journal ---- */
 
 static void log_abandon(struct env_task *task);
 
@@ -26,19 +20,84 @@ static void log_journal_reached(struct journal_wait *wait, int status)
 {
     struct log *log = container_of(wait, struct log, journal_wait);
 
-    log->journal_waits = false;
     if (status == 0) {
+        log->journal_waits = false;
         log_schedule(log);
         return;
     }
-    log_fail(log, status, "journal");
+    /* This may run inside log_append, which must not call back. */
+    log->journal_status = status;
     env_defer(log->options.env, &log->abandon_task, log_abandon);
 }
 
-static bool log_journal_ready(struct log *log, const struct operation *op)
+static uint64_t log_journal_needed(const struct log *log, const struct operation *op)
 {
-    return op->journal_sequence == 0 || journal_durable(log->options.journal) >= op->journal_sequence;
+    return op->journal_sequence > log->journal_barrier ? op->journal_sequence : log->journal_barrier;
 }
+
+bool log_journal_ready(const struct log *log, const struct operation *op)
+{
+    uint64_t sequence = log_journal_needed(log, op);
+
+    return sequence == 0 || journal_durable(log->options.journal) >= sequence;
+}
+
+bool log_await_journal(struct log *log, const struct operation *op)
+{
+    if (log_journal_ready(log, op))
+        return true;
+    log->journal_waits = true;
+    journal_wait(log->options.journal, &log->journal_wait, log_journal_needed(log, op), log_journal_reached);
+    log_close_progress(log); /* A closing log does not wait for a journal that is out of space. */
+    return false;
+}
+
+/* ---- scheduling ---- */
+
+static void log_schedule_operations(struct log *log)
+{
+    if (list_empty(&log->operations) || log->journal_waits || log->flush_kind == FLUSH_DIRECT ||
+        wal_client_is_busy(&log->wal.client) || flusher_client_is_queued(&log->flusher_client))
+        return;
+    if (log_wal_accepts(log))
+        log_wal_submit(log);
+    else if (log->flush_kind == FLUSH_NONE)
+        flusher_submit(log->options.flusher, &log->flusher_client);
+}
+
+static bool log_needs_write(const struct log *log)
+{
+    return log->status == 0 && !list_empty(&log->wal.logged) &&
+           (log->wal.needs_write || !list_empty(&log->waiting));
+}
+
+static bool log_needs_checkpoint(const struct log *log)
+{
+    return log->status == 0 && log->wal.needs_checkpoint;
+}
+
+void log_schedule(struct log *log)
+{
+    if (log->retry_waits)
+        return;
+    log_schedule_operations(log);
+    if (log->flush_kind != FLUSH_NONE || log->closing)
+        return;
+    if (log_needs_write(log))
+        flusher_submit_background(log->options.flusher, &log->write_client, FLUSHER_WRITE_BEHIND);
+    if (log_needs_checkpoint(log))
+        flusher_submit_background(log->options.flusher, &log->checkpoint_client, FLUSHER_CHECKPOINT);
+}
+
+void log_request_write(struct log *log)
+{
+    if (list_empty(&log->wal.logged) || log->wal.needs_write)
+        return;
+    log->wal.needs_write = true;
+    log_schedule(log);
+}
+
+/* ---- starting a flush ---- */
 
 /* Returns true if a swap may run before earlier operations, which holds if they concern only later segments.
  * It frees disk space, like a removal. */
@@ -84,9 +143,9 @@ static void log_fill_with_removals(struct log *log, struct flush *r)
     }
 }
 
-/* Moves operations into the flush, up to FORMAT_FLUSH_MAX_BYTES. A single larger operation is flushed
- * alone. */
-static void log_fill_flush(struct log *log, struct flush *r)
+/* Moves the logged operations into the flush, and then queued ones up to FORMAT_FLUSH_MAX_BYTES. A single
+ * larger operation is flushed alone. Returns false if the first queued operation must wait. */
+static bool log_fill_direct_flush(struct log *log, struct flush *r)
 {
     uint64_t bytes = 0;
 
@@ -94,15 +153,22 @@ static void log_fill_flush(struct log *log, struct flush *r)
     if (log->no_space)
         log_fill_with_removals(log, r);
     if (!list_empty(&r->operations))
-        return;
+        return true;
+    if (list_empty(&log->operations) ||
+        !log_await_journal(log, LIST_ITEM(list_first(&log->operations), struct operation, node)))
+        return false;
+    list_move(&log->wal.logged, &r->operations);
     while (!list_empty(&log->operations)) {
         struct operation *op = LIST_ITEM(list_first(&log->operations), struct operation, node);
         if (!log_journal_ready(log, op) || (bytes > 0 && bytes + op->bytes > FORMAT_FLUSH_MAX_BYTES))
-            return;
+            break;
         bytes += op->bytes;
         list_remove(&op->node);
         list_push(&r->operations, &op->node);
+        if (op->kind == OPERATION_FENCE)
+            break;
     }
+    return true;
 }
 
 static void log_flush_work(struct env_work *job)
@@ -114,53 +180,148 @@ static void log_flush_work(struct env_work *job)
 
 static void log_flush_done(struct env_work *job);
 
-static void log_flush_start(struct flusher_client *client)
+/* Runs the operations in log->flush. */
+static void log_run_flush(struct log *log, enum flush_kind kind)
+{
+    struct flush *r = &log->flush;
+
+    flusher_hold_file(log->options.flusher, &log->file);
+    r->syncs = kind != FLUSH_WRITE_BEHIND || !log->file.is_held;
+    r->adds_zeros = kind == FLUSH_DIRECT && log->wal.incarnation == 0;
+    r->directory_missing = log->directory_missing;
+    r->bytes = r->write_ns = r->sync_ns = 0;
+    r->sync_failed = false;
+    log->flush_kind = kind;
+    log->wal.needs_write = log->wal.needs_write && !list_empty(&log->wal.logged);
+    env_work(log->options.env, &log->flush_job, log_flush_work, log_flush_done);
+}
+
+/* Another kind of flush may have started while the log was queued. Its end schedules the log again. */
+static bool log_may_flush(const struct log *log)
+{
+    return log->flush_kind == FLUSH_NONE && !log->retry_waits;
+}
+
+static void log_start_direct_flush(struct flusher_client *client)
 {
     struct log *log = container_of(client, struct log, flusher_client);
 
-    log->flush = (struct flush){
-        .env = log->options.env, .directory = log->directory, .directory_missing = log->directory_missing};
-    log_fill_flush(log, &log->flush);
-    if (!list_empty(&log->flush.operations)) {
-        log->flush_running = true;
-        env_work(log->options.env, &log->flush_job, log_flush_work, log_flush_done);
+    if (log_may_flush(log) && log_fill_direct_flush(log, &log->flush))
+        log_run_flush(log, FLUSH_DIRECT);
+    else
+        flusher_finished(log->options.flusher, NULL);
+}
+
+static enum flusher_lane lane_of(enum flush_kind kind)
+{
+    return kind == FLUSH_CHECKPOINT ? FLUSHER_CHECKPOINT : FLUSHER_WRITE_BEHIND;
+}
+
+static void log_start_background_flush(struct log *log, enum flush_kind kind, bool is_needed)
+{
+    if (!is_needed || !log_may_flush(log)) {
+        flusher_background_finished(log->options.flusher, lane_of(kind), NULL);
         return;
     }
-    flusher_finished(log->options.flusher, NULL);
-    if (list_empty(&log->operations))
+    list_move(&log->wal.logged, &log->flush.operations);
+    log_run_flush(log, kind);
+}
+
+static void log_start_write_behind(struct flusher_client *client)
+{
+    struct log *log = container_of(client, struct log, write_client);
+
+    log_start_background_flush(log, FLUSH_WRITE_BEHIND, log_needs_write(log));
+}
+
+static void log_start_checkpoint(struct flusher_client *client)
+{
+    struct log *log = container_of(client, struct log, checkpoint_client);
+
+    log_start_background_flush(log, FLUSH_CHECKPOINT, log_needs_checkpoint(log));
+}
+
+/* ---- the open file ---- */
+
+static void log_close_file(struct flusher_file *file)
+{
+    struct log *log = container_of(file, struct log, file);
+
+    if (log->open_segment == NULL)
         return;
-    const struct operation *op = LIST_ITEM(list_first(&log->operations), struct operation, node);
-    log->journal_waits = true;
-    journal_wait(log->options.journal, &log->journal_wait, op->journal_sequence, log_journal_reached);
-    log_close_progress(log); /* A closing log does not wait for a journal that is out of space. */
+    segment_writer_close(log->open_segment);
+    segment_unref(log->open_segment);
+    log->open_segment = NULL;
+}
+
+/* A flush closes each file that it seals or removes, so it leaves at most one open. After a failed write, an
+ * unsynced file stays open even without permission. */
+static void log_update_open_file(struct log *log)
+{
+    LIST_FOR_EACH (node, &log->flush.operations) {
+        struct segment *s = LIST_ITEM(node, struct operation, node)->segment;
+        if (s != log->open_segment && s->writer.file != NULL) {
+            log_close_file(&log->file);
+            log->open_segment = segment_ref(s);
+        }
+    }
+    if (log->flush.unsynced.segment != NULL)
+        return;
+    if (log->file.is_held && log->open_segment != NULL && log->open_segment->writer.file != NULL) {
+        flusher_idle_file(log->options.flusher, &log->file);
+        return;
+    }
+    flusher_release_file(log->options.flusher, &log->file);
+    log_close_file(&log->file);
 }
 
 void log_flush_init(struct log *log)
 {
-    flusher_client_init(&log->flusher_client, log_flush_start);
+    log->flush = (struct flush){.env = log->options.env, .directory = log->directory};
+    list_init(&log->flush.operations);
+    flusher_client_init(&log->flusher_client, log_start_direct_flush);
+    flusher_client_init(&log->write_client, log_start_write_behind);
+    flusher_client_init(&log->checkpoint_client, log_start_checkpoint);
+    flusher_file_init(&log->file, log_close_file);
     list_init(&log->journal_wait.node);
 }
 
 /* ---- completing a flush ---- */
 
-static void operation_complete(struct operation *op, int status)
+static void complete_all(struct list *operations, int status)
 {
-    struct log_append_req *req = op->req;
+    while (!list_empty(operations)) {
+        struct operation *op = LIST_ITEM(list_first(operations), struct operation, node);
+        struct log_append_req *req = op->req;
+        list_remove(&op->node);
+        operation_destroy(op);
+        if (req != NULL)
+            req->cb(req, status);
+    }
+}
 
-    operation_destroy(op);
-    if (req != NULL)
-        req->cb(req, status);
+static void log_uncount(struct log *log, const struct operation *op)
+{
+    if (op->wal_frame != 0)
+        log->wal.logged_memory -= operation_memory(op);
+    else
+        log->pending_bytes -= op->bytes;
 }
 
 static void log_operation_done(struct log *log, struct operation *op)
 {
+    log_uncount(log, op);
     if (op->kind == OPERATION_WRITE) {
         if (op->written_end > op->segment->written)
             op->segment->written = op->written_end;
         if (op->last_index > log->durable_index)
             log->durable_index = op->last_index;
+        if (op->last_index > log->written_index)
+            log->written_index = op->last_index;
     } else if (op->kind == OPERATION_SWAP) {
         op->segment->place = SEGMENT_IN_PLACE;
+    } else if (op->kind == OPERATION_FENCE) {
+        log_wal_fence(log);
     }
 }
 
@@ -175,37 +336,49 @@ static void log_take_done(struct log *log, unsigned n, struct list *done)
         list_push(done, node);
     }
     while (!list_empty(&log->flush.operations)) {
-        struct list *node = list_last(&log->flush.operations);
-        list_remove(node);
-        list_push_front(&log->operations, node);
+        struct operation *op = LIST_ITEM(list_last(&log->flush.operations), struct operation, node);
+        list_remove(&op->node);
+        list_push_front(op->wal_frame != 0 ? &log->wal.logged : &log->operations, &op->node);
     }
 }
 
-static void complete_all(struct list *operations, int status)
+static void log_abandon_all(struct log *log, struct list *operations, int status)
 {
-    while (!list_empty(operations)) {
-        struct operation *op = LIST_ITEM(list_first(operations), struct operation, node);
-        list_remove(&op->node);
-        operation_complete(op, status);
-    }
+    struct list all;
+
+    list_move(operations, &all);
+    LIST_FOR_EACH (node, &all)
+        log_uncount(log, LIST_ITEM(node, struct operation, node));
+    complete_all(&all, status);
 }
 
 void log_abandon_operations(struct log *log, int status)
 {
-    struct list all;
-
     if (log->status == 0)
         /* The abandoned operations would leave a gap, so no later operation may run. */
         log->status = status;
     flusher_withdraw(log->options.flusher, &log->flusher_client);
-    list_move(&log->operations, &all);
-    complete_all(&all, status);
+    /* Earlier operations complete first, and then call this function again. */
+    if (list_empty(&log->wal.logging) && log->flush_kind != FLUSH_DIRECT)
+        log_abandon_all(log, &log->operations, status);
+}
+
+void log_flush_close(struct log *log)
+{
+    flusher_withdraw(log->options.flusher, &log->flusher_client);
+    flusher_withdraw_background(&log->write_client);
+    flusher_withdraw_background(&log->checkpoint_client);
+    flusher_release_file(log->options.flusher, &log->file);
+    log_close_file(&log->file);
+    log_abandon_all(log, &log->wal.logged, log->status);
 }
 
 static void log_abandon(struct env_task *task)
 {
     struct log *log = container_of(task, struct log, abandon_task);
 
+    log->journal_waits = false;
+    log_fail(log, log->journal_status, "journal");
     log_abandon_operations(log, log->status);
     log_close_progress(log);
 }
@@ -230,6 +403,7 @@ static void log_flush_retry_later(struct log *log, int status)
         LOG(log->options.logger, LOG_ERROR, message, "group=%s", log->options.name);
     log->no_space = true;
     log->retry_waits = true;
+    log->wal.needs_write = true;
     env_timer_start(log->options.env, &log->retry_timer, retry_ns, log_retry);
 }
 
@@ -241,21 +415,36 @@ static void log_flush_succeeded(struct log *log)
     log->no_space = false;
 }
 
+static void log_leave_flusher(struct log *log)
+{
+    const struct flush *r = &log->flush;
+    const struct flush_result result = {r->bytes, r->write_ns, r->sync_ns, r->syncs, r->sync_failed};
+
+    if (log->flush_kind == FLUSH_DIRECT)
+        flusher_finished(log->options.flusher, &result);
+    else
+        flusher_background_finished(log->options.flusher, lane_of(log->flush_kind), &result);
+    if (log->flush_kind == FLUSH_WRITE_BEHIND)
+        log_cache_resume_turn(log->options.cache, &log->cache_user);
+    log->flush_kind = FLUSH_NONE;
+}
+
 static void log_flush_done(struct env_work *job)
 {
     struct log *log = container_of(job, struct log, flush_job);
     struct flush *r = &log->flush;
-    struct flush_result result = {r->bytes, r->write_ns, r->sync_ns, r->sync_failed};
     struct list done;
     int status = r->status;
     /* If a read found corruption during this flush, the log end was recorded in the journal without the
      * flushed entries. They must therefore not be acknowledged. */
     int failed = log->status;
 
-    log->flush_running = false;
     log->directory_missing = r->directory_missing;
-    flusher_finished(log->options.flusher, &result);
+    log_leave_flusher(log);
+    log_update_open_file(log);
     log_take_done(log, r->done, &done);
+    if (status == 0 && failed == 0 && r->syncs)
+        log_wal_note_synced(log);
     if (status == 0 || flush_can_retry(r, status))
         log->marker_valid = log->marker_valid && r->done == 0;
     if (status == 0)
@@ -264,9 +453,8 @@ static void log_flush_done(struct env_work *job)
         log_flush_retry_later(log, status);
     else
         log_fail(log, status, r->sync_failed ? "sync" : "write");
-    tail_evict(&log->tail, log->options.cache_bytes, log->durable_index);
+    log_limit_memory(log);
     log_schedule_durable_index(log);
-    log_start_idle_timer(log);
     log_wake_waiting(log);
     complete_all(&done, failed);
     if (log->status != 0)

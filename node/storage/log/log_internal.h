@@ -2,9 +2,11 @@
 #ifndef STORAGE_LOG_LOG_INTERNAL_H
 #define STORAGE_LOG_LOG_INTERNAL_H
 
+#include "node/storage/log/cache.h"
 #include "node/storage/log/flush.h"
 #include "node/storage/log/flusher.h"
 #include "node/storage/log/tail.h"
+#include "node/storage/wal/wal.h"
 
 /* Every queue that is attached to a partition reads it at its own position. */
 enum { LOG_CURSORS_MAX = 256 };
@@ -15,6 +17,25 @@ struct log_cursor {
     struct segment *segment; /* Holds one reference, or is NULL. */
     struct log_position at;
     uint64_t used; /* Logical time of the last use, for LRU replacement. */
+};
+
+/* The log's part in the WAL (log_wal.c). */
+struct log_wal {
+    struct wal_client client;
+    uint64_t incarnation;   /* 0 if the log has no valid records. */
+    struct list logging;    /* The operations in the frame that is being written. */
+    struct list logged;     /* The operations that are durable, but neither written nor in a flush. */
+    uint64_t logged_memory; /* Of the durable operations that are not written, including those in a flush. */
+    bool needs_write;
+    bool needs_checkpoint;
+};
+
+/* The kinds of flushes. A log runs one at a time, and each begins with the `logged` operations. */
+enum flush_kind {
+    FLUSH_NONE,
+    FLUSH_DIRECT,       /* Continues with the queued operations, and syncs. */
+    FLUSH_WRITE_BEHIND, /* Syncs only if the file cannot stay open. */
+    FLUSH_CHECKPOINT,
 };
 
 struct log {
@@ -28,6 +49,7 @@ struct log {
     struct log_position end; /* Index, offset and term after the last entry. The byte position is unused. */
     int64_t start_offset;
     struct tail tail;
+    struct cache_user cache_user;
     uint64_t idle_index; /* Value of end.index when idle_timer was started. */
     struct env_timer idle_timer;
     /* Incremented whenever data is removed. A failed read is retried if this changed while it ran. */
@@ -35,18 +57,27 @@ struct log {
 
     /* Pending file operations. */
     struct list operations;
+    uint64_t pending_bytes; /* Of the writes that are not durable. */
+    struct log_wal wal;
     struct flush flush;
-    bool flush_running;
+    enum flush_kind flush_kind; /* Of the running flush. */
     bool retry_waits;
     /* True if the clean shutdown marker is still valid, because nothing has been written since. */
     bool marker_valid;
     bool directory_missing;
     uint64_t durable_index;
-    struct flusher_client flusher_client;
+    uint64_t
+        written_index; /* The entries up to it are durable and in the files. The tail cache has the rest. */
+    struct flusher_client flusher_client, write_client, checkpoint_client;
+    struct flusher_file file; /* The permission to keep `open_segment` open. */
+    struct segment
+        *open_segment; /* The segment whose file is open for writing, or NULL. Holds one reference. */
     struct env_work flush_job;
     struct env_timer retry_timer;
     struct journal_wait journal_wait;
     bool journal_waits;
+    int journal_status;       /* The error of that wait. */
+    uint64_t journal_barrier; /* No queued operation starts before the journal is durable up to here. */
 
     /* The durable index as recorded in the journal. */
     uint64_t recorded_durable_index;
@@ -103,7 +134,12 @@ void log_start_segment(struct log *log); /* Seals the active segment and creates
 /* ---- log_flush.c ---- */
 void log_flush_init(struct log *log);
 void log_push_operation(struct log *log, struct operation *op);
-void log_schedule(struct log *log);
+void log_schedule(struct log *log);      /* Starts whatever is due. It never calls back. */
+void log_request_write(struct log *log); /* Has the durable entries written to the segment. */
+bool log_journal_ready(const struct log *log, const struct operation *op);
+/* Returns log_journal_ready. If that is false, log_schedule runs again when it has become true. */
+bool log_await_journal(struct log *log, const struct operation *op);
+void log_flush_close(struct log *log); /* Leaves the flusher, and drops the entries that are not written. */
 void log_abandon_operations(struct log *log, int status); /* Fails the queued operations in order. */
 void log_reject(struct log *log, struct log_append_req *req);
 void log_record_durable_index(struct log *log);   /* Records the current durable index in the journal. */
@@ -125,13 +161,25 @@ void log_read_begun(struct log *log);
 void log_read_ended(struct log *log);
 /* Fails the log if `status`, the result of a read that stopped at `at`, is corruption or an I/O error. */
 void log_read_failed(struct log *log, const struct segment *s, const struct log_position *at, int status);
-/* Returns the log position after the last durable entry. */
-struct log_position log_durable_end(const struct log *log);
+/* Returns the log position after the entry `index`, which must be at least log->written_index. */
+struct log_position log_position_after(const struct log *log, uint64_t index);
 
-/* ---- log_idle.c ---- */
-/* Starts the timer that shrinks the tail cache if the log stays idle. Call it after appending or loading
- * entries. */
-void log_start_idle_timer(struct log *log);
+/* ---- log_memory.c ---- */
+void log_memory_init(struct log *log);
+/* Applies the memory limits. Call it after entries were added, written or made durable. */
+void log_limit_memory(struct log *log);
+
+/* ---- log_wal.c ---- */
+void log_wal_init(struct log *log);
+void log_wal_close(struct log *log);
+uint64_t operation_memory(const struct operation *op);
+bool log_wal_accepts(struct log *log); /* Returns true if the WAL can take all queued operations. */
+void log_wal_submit(struct log *log);
+void log_wal_note_synced(struct log *log); /* A flush has synced everything that was written. */
+/* Queues an OPERATION_FENCE if the log has valid records. It must precede any removal of the newest entries,
+ * because a replay would bring them back. */
+void log_wal_push_fence(struct log *log);
+void log_wal_fence(struct log *log); /* Completes that operation. */
 
 /* ---- log_rewrite.c ---- */
 /* Cancels a rewrite that has yet to replace any of the entries [from_index, end_index). */

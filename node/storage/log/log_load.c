@@ -44,7 +44,7 @@ static int load_entry(struct load *l, const struct log_position *before, const s
         status = l->each(l->data, &entry);
     if (status == 0 && l->fill_tail) {
         tail_push(&l->log->tail, before, after, header, slice_ref(batch));
-        tail_evict(&l->log->tail, l->log->options.cache_bytes, l->log->durable_index);
+        tail_evict(&l->log->tail, l->log->options.cache_bytes, l->log->written_index);
     }
     return status;
 }
@@ -121,7 +121,7 @@ static int load_segment(struct load *l, struct segment *s)
     return status;
 }
 
-/* Loads entries that are not durable. They may not be in the file yet, and are always in the tail cache. */
+/* Loads entries that are not written yet. They are always in the tail cache. */
 static int load_from_tail(struct load *l)
 {
     int status = 0;
@@ -154,7 +154,7 @@ static int load_from_files(struct load *l)
             return status;
         }
     }
-    log_start_idle_timer(log);
+    log_limit_memory(log);
     return 0;
 }
 
@@ -178,10 +178,10 @@ uint64_t log_index_before(const struct log *log, uint64_t index, uint64_t bytes)
 int log_load(struct log *log, uint64_t from, uint64_t to,
              int (*each)(void *data, const struct log_entry *entry), void *data)
 {
-    const uint64_t durable = log->durable_index;
-    struct load files = {log,  from, to < durable ? to : durable,
+    const uint64_t written = log->written_index;
+    struct load files = {log,  from, to < written ? to : written,
                          each, data, to == log_last_index(log) && log->tail.count == 0};
-    struct load tail = {log, from > durable ? from : durable + 1, to, each, data, false};
+    struct load tail = {log, from > written ? from : written + 1, to, each, data, false};
 
     if (from > to)
         return 0;

@@ -2,12 +2,14 @@
 #include "node/base/memory.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/recovery/recovery.h"
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 struct opening {
     struct log_options options;
     char *directory;
+    struct wal_restore_req restore;
     struct recovery recovery;
     struct journal_wait wait;
     struct env_task blank_task;
@@ -39,10 +41,12 @@ static struct log *log_create(struct opening *o)
         LIST_ITEM(node, struct segment, node)->appended_ns = env_now_ns(log->options.env);
     tail_init(&log->tail);
     log_flush_init(log);
+    log_wal_init(log);
+    log_memory_init(log);
     log->end = o->recovery.end;
     oldest = log_oldest(log);
     log->start_offset = oldest == NULL ? log->end.offset : oldest->header.base_offset;
-    log->durable_index = log->end.index - 1;
+    log->durable_index = log->written_index = log->end.index - 1;
     log->marker_valid = o->recovery.marker_valid;
     log->directory_missing = o->recovery.directory_missing;
     log->recorded_durable_index = o->recovery.recorded_durable_index;
@@ -178,12 +182,41 @@ static void opening_is_blank(struct env_task *task)
     opening_finish(container_of(task, struct opening, blank_task));
 }
 
+static void opening_recover(struct opening *o)
+{
+    const struct log_options *options = &o->options;
+    struct journal_group state = {0};
+
+    if (options->journal != NULL)
+        journal_get(options->journal, options->raft_group_id, &state);
+    recovery_init(&o->recovery, options->env, o->directory, log_max_batch(options),
+                  state.recorded_durable_index);
+    o->recovery.raft_group_id = options->raft_group_id;
+    o->recovery.verify_all = state.corrupt;
+    if (options->is_blank && state.recorded_durable_index == 0 && !state.corrupt)
+        env_defer(options->env, &o->blank_task, opening_is_blank);
+    else
+        env_work(options->env, &o->req->job, opening_inspect_work, opening_inspected);
+}
+
+static void opening_restored(struct wal_restore_req *restore, int status)
+{
+    struct opening *o = container_of(restore, struct opening, restore);
+
+    if (status == 0) {
+        opening_recover(o);
+        return;
+    }
+    recovery_init(&o->recovery, o->options.env, o->directory, 0, 0);
+    o->recovery.status = status;
+    snprintf(o->recovery.report.message, sizeof(o->recovery.report.message), "%s", restore->message);
+    opening_finish(o);
+}
+
 int log_open(const struct log_options *options, struct log_open_req *req,
              void (*cb)(struct log_open_req *req, int status, struct log *log,
                         const struct log_recovery *recovery))
 {
-    struct journal_group state = {0};
-
     if (strlen(options->directory) > FORMAT_DIRECTORY_MAX)
         return ERR_INVALID_ARGUMENT;
     struct opening *o = memory_zalloc(sizeof(*o));
@@ -191,16 +224,9 @@ int log_open(const struct log_options *options, struct log_open_req *req,
     o->directory = memory_strdup(options->directory);
     o->req = req;
     o->cb = cb;
-    if (options->journal != NULL)
-        journal_get(options->journal, options->raft_group_id, &state);
-    recovery_init(&o->recovery, options->env, o->directory, log_max_batch(options),
-                  state.recorded_durable_index);
-    o->recovery.raft_group_id = options->raft_group_id;
-    o->recovery.verify_all = state.corrupt;
     req->private_ = o;
-    if (options->is_blank && state.recorded_durable_index == 0 && !state.corrupt)
-        env_defer(options->env, &o->blank_task, opening_is_blank);
-    else
-        env_work(options->env, &req->job, opening_inspect_work, opening_inspected);
+    if (options->wal == NULL ||
+        !wal_restore(options->wal, options->raft_group_id, &o->restore, opening_restored))
+        opening_recover(o);
     return 0;
 }

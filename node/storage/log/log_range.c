@@ -162,7 +162,7 @@ static void range_start(struct range_read *r)
         range_finish(r, ERR_NOT_FOUND);
         return;
     }
-    if (req->from_index > log->durable_index) {
+    if (req->from_index > log->written_index) {
         log_wait_written(log, &r->wait, req->from_index);
         return;
     }

@@ -389,9 +389,9 @@ static void file_read_start(struct file_read *f)
     struct log_position cursor;
 
     /* Only a gap or a thinned batch from a catch-up can be neither written nor readable in the cache. */
-    if (f->offset >= log_durable_end(log).offset) {
+    if (f->offset >= log_position_after(log, log->written_index).offset) {
         f->wait.ready = file_read_ready;
-        log_wait_written(log, &f->wait, log->durable_index + 1);
+        log_wait_written(log, &f->wait, log->written_index + 1);
         return;
     }
     ASSERT(s != NULL && s->written > 0);

@@ -293,7 +293,7 @@ static void begin_run(struct rewrite *r)
 
 static bool is_rewritable(const struct log *log, const struct segment *s, uint64_t limit_index)
 {
-    return s != log_active(log) && s->end.index - 1 <= limit_index && s->end.index - 1 <= log->durable_index;
+    return s != log_active(log) && s->end.index - 1 <= limit_index && s->end.index - 1 <= log->written_index;
 }
 
 int64_t log_rewritable_offset(const struct log *log, uint64_t limit_index)

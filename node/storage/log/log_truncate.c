@@ -63,13 +63,15 @@ static void cap_operation(struct operation *op, const struct segment *s, uint64_
 static void log_cap_operations(struct log *log, const struct segment *s, uint64_t last_index,
                                uint64_t written)
 {
-    if (log->flush_running)
-        LIST_FOR_EACH (node, &log->flush.operations)
+    struct list *queues[] = {&log->flush.operations, &log->wal.logged, &log->wal.logging, &log->operations};
+
+    for (size_t i = 0; i < sizeof(queues) / sizeof(queues[0]); i++)
+        LIST_FOR_EACH (node, queues[i])
             cap_operation(LIST_ITEM(node, struct operation, node), s, last_index, written);
-    LIST_FOR_EACH (node, &log->operations)
-        cap_operation(LIST_ITEM(node, struct operation, node), s, last_index, written);
     if (log->durable_index > last_index)
         log->durable_index = last_index;
+    if (log->written_index > last_index)
+        log->written_index = last_index;
 }
 
 static void log_push_file_operation(struct log *log, enum operation_kind kind, struct segment *s,
@@ -107,6 +109,7 @@ void log_truncate_suffix(struct log *log, uint64_t index)
     /* Lower the recorded durable index first. Otherwise a crash after the truncation would appear to have
      * lost synced entries. */
     uint64_t sequence = log_lower_recorded_index(log, index - 1);
+    log_wal_push_fence(log);
     while (log_active(log) != s)
         log_remove_segment(log, log_active(log), sequence);
     log_push_file_operation(log, OPERATION_TRUNCATE, s, at.position, sequence);
@@ -130,6 +133,7 @@ void log_reset(struct log *log, uint64_t next_index, uint64_t previous_term, int
         return;
     uint64_t sequence = log_clear_recorded_index(log, next_index - 1);
     log_cap_operations(log, NULL, 0, 0);
+    log_wal_push_fence(log);
     while (log_active(log) != NULL)
         log_remove_segment(log, log_active(log), sequence);
     tail_truncate(&log->tail, 0);
@@ -138,7 +142,7 @@ void log_reset(struct log *log, uint64_t next_index, uint64_t previous_term, int
     log->end = (struct log_position){
         .index = next_index, .offset = next_offset, .term = previous_term, .max_timestamp_ms = -1};
     log->start_offset = next_offset;
-    log->durable_index = next_index - 1;
+    log->durable_index = log->written_index = next_index - 1;
     log_start_segment(log);
     log_schedule(log);
 }

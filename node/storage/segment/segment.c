@@ -41,7 +41,7 @@ struct segment *segment_ref(struct segment *s)
     return s;
 }
 
-static void segment_writer_close(struct segment *s)
+void segment_writer_close(struct segment *s)
 {
     if (s->writer.file != NULL)
         env_file_close(s->env, s->writer.file);
@@ -183,8 +183,10 @@ static int write_header(struct segment *s, const char *directory, bool durable)
     return status;
 }
 
-static bool is_the_very_first(const struct segment_header *h)
+bool segment_is_the_very_first(const struct segment *s)
 {
+    const struct segment_header *h = &s->header;
+
     return h->base_index == 1 && h->base_offset == 0 && h->previous_term == 0;
 }
 
@@ -193,7 +195,7 @@ int segment_write_header(struct segment *s, const char *directory)
     int status = write_header(s, directory, true);
 
     /* The very first segment's header can be derived, so it is optional. */
-    return status == ERR_NO_SPACE && is_the_very_first(&s->header) ? 0 : status;
+    return status == ERR_NO_SPACE && segment_is_the_very_first(s) ? 0 : status;
 }
 
 int segment_write_index(struct segment *s, const char *directory)
@@ -209,18 +211,25 @@ int segment_write_index(struct segment *s, const char *directory)
     return status;
 }
 
-int segment_make_directory(struct env *env, const char *path)
+int segment_make_directory(struct segment *s, const char *directory)
+{
+    s->writer.parent_unsynced = true;
+    return env_dir_create(s->env, directory);
+}
+
+static int sync_parent(struct segment *s, const char *directory)
 {
     char parent[FORMAT_PATH_MAX];
 
-    snprintf(parent, sizeof(parent), "%s", path);
+    snprintf(parent, sizeof(parent), "%s", directory);
     char *slash = strrchr(parent, '/');
     if (slash != NULL && slash != parent)
         *slash = '\0';
     else
         snprintf(parent, sizeof(parent), "%s", slash != NULL ? "/" : ".");
-    int status = env_dir_create(env, path);
-    return status != 0 ? status : env_dir_sync(env, parent);
+    int status = note_sync(&s->writer.sync_failed, env_dir_sync(s->env, parent));
+    s->writer.parent_unsynced = status != 0;
+    return status;
 }
 
 static int sync_directory(struct segment *s, const char *directory)
@@ -229,6 +238,8 @@ static int sync_directory(struct segment *s, const char *directory)
                      ? 0
                      : note_sync(&s->writer.sync_failed, env_dir_sync(s->env, directory));
 
+    if (status == 0 && s->writer.parent_unsynced)
+        status = sync_parent(s, directory);
     s->writer.directory_unsynced = status != 0;
     return status;
 }
@@ -238,7 +249,7 @@ int segment_file_create(struct segment *s, const char *directory)
     char path[FORMAT_PATH_MAX];
     /* The header of a log's very first segment can be derived from its name, and losing the file cannot leave
      * a gap in the log. Neither needs to be synced before the data. */
-    bool is_first = is_the_very_first(&s->header);
+    bool is_first = segment_is_the_very_first(s);
     /* Write the header first: once the .log file exists, its base offset and term must be available. */
     int status = write_header(s, directory, !is_first);
 

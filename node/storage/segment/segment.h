@@ -20,6 +20,7 @@ struct segment_writer {
     bool sync_failed; /* True if the last error came from a sync. */
     /* True if the directory must be synced before the segment's data counts as durable. */
     bool directory_unsynced;
+    bool parent_unsynced; /* The same for the directory's parent. */
 };
 
 /* Where a segment's batches are on disk. The value only ever moves down this list (see swap.h). */
@@ -57,6 +58,10 @@ void segment_note_batch(struct segment *s, const struct log_position *before,
 /* Updates the same state after the batches from `position` on were removed. `end` must already be that
  * position. */
 void segment_note_truncation(struct segment *s, uint64_t position);
+/* Returns true if the segment's header can be derived from its name, because a new log begins with it. */
+bool segment_is_the_very_first(const struct segment *s);
+/* Closes the file that was opened for writing, if any. It must be synced, and no flush may be running. */
+void segment_writer_close(struct segment *s);
 static inline bool segment_is_empty(const struct segment *s)
 {
     return s->end.position == 0;
@@ -74,8 +79,8 @@ int segment_write_file_lazy(struct env *env, const char *path, const struct byte
 int segment_write_header(struct segment *s, const char *directory);
 /* Writes a finalized index file. */
 int segment_write_index(struct segment *s, const char *directory);
-/* Creates a log's directory durably. Succeeds if it already exists. */
-int segment_make_directory(struct env *env, const char *path);
+/* Creates the directory for the segment, unless it exists. It becomes durable with the segment's files. */
+int segment_make_directory(struct segment *s, const char *directory);
 /* Creates the segment's files and makes their directory entries durable. For a log's very first segment, the
  * directory sync is left to segment_file_sync. May be retried after ERR_NO_SPACE. */
 int segment_file_create(struct segment *s, const char *directory);

@@ -1,5 +1,6 @@
 /* Implements the crash test harness. */
 #include "tests/unit/storage/helper_crash.h"
+#include "node/base/feature_level.h"
 #include "node/base/memory.h"
 #include "proto/batch.h"
 #include <inttypes.h>
@@ -89,12 +90,17 @@ static bool is_open(void *data)
 void crash_open_log(struct crash_test *t)
 {
     static struct log_open_req req;
+    char directory[FORMAT_PATH_MAX] = "/log";
+    if (t->has_wal)
+        data_dir_group_path(t->process.data_dir, GROUP, directory, sizeof(directory));
     struct log_options options = {.env = t->process.env,
+                                  .wal = t->process.wal,
+                                  .cache = t->process.cache,
                                   .flusher = t->process.flusher,
                                   .journal = t->process.journal,
                                   .raft_group_id = GROUP,
-                                  .directory = "/log",
-                                  .segment_bytes = 4000,
+                                  .directory = directory,
+                                  .segment_bytes = t->has_wal ? 20000 : 4000,
                                   .cache_bytes = 2000,
                                   .max_batch_bytes = 1 << 20,
                                   .failed = on_failed,
@@ -109,17 +115,58 @@ void crash_open_log(struct crash_test *t)
     assert_int_equal(t->open_status, 0);
 }
 
+static void on_level_raised(struct data_dir_level_req *req, int status)
+{
+    (void)req;
+    assert_int_equal(status, 0);
+}
+
+static void open_data_dir(struct crash_test *t)
+{
+    struct data_dir_level_req req = {.level = FEATURE_WAL};
+    char message[256];
+
+    assert_int_equal(
+        data_dir_open(t->process.env, "/data", 1, "c", &t->process.data_dir, message, sizeof(message)), 0);
+    if (data_dir_feature_level(t->process.data_dir) == FEATURE_WAL)
+        return;
+    data_dir_raise_feature_level(t->process.data_dir, &req, on_level_raised);
+    sim_run_for(t->sim, 1000 * MS);
+}
+
+static void open_wal(struct crash_test *t)
+{
+    const struct wal_options options = {.env = t->process.env,
+                                        .data_dir = t->process.data_dir,
+                                        .journal = t->process.journal,
+                                        .bytes = 256 * 1024,
+                                        .checkpoint_ms = prng_below(&t->prng, 2) == 0 ? 10 : 100000,
+                                        .replay_files = 1};
+    char message[256];
+
+    if (wal_open(&options, &t->process.wal, message, sizeof(message)) != 0)
+        fail_msg("%s", message);
+    t->process.cache = log_cache_create(4000u << prng_below(&t->prng, 6));
+    flusher_limit_files(t->process.flusher, prng_below(&t->prng, 4) != 0);
+}
+
 void crash_open_journal(struct crash_test *t, struct env *env)
 {
     struct journal_options journal_options = {.env = env, .path = "/journal"};
     char message[256];
 
     t->process.env = env;
+    if (t->has_wal) {
+        open_data_dir(t);
+        journal_options.path = data_dir_journal_path(t->process.data_dir);
+    }
     int status = journal_open(&journal_options, &t->process.journal, message, sizeof(message));
     if (status != 0)
         print_error("%s\n", message);
     assert_int_equal(status, 0);
     t->process.flusher = flusher_create(env, 4);
+    if (t->has_wal)
+        open_wal(t);
 }
 
 void crash_start_process(struct crash_test *t, struct env *env)
@@ -438,9 +485,9 @@ void crash_and_recover(struct crash_test *t)
     check_recovered_log(t);
 }
 
-void crash_run(uint64_t seed, void (*test)(struct crash_test *t))
+static void run(uint64_t seed, bool has_wal, void (*test)(struct crash_test *t))
 {
-    struct crash_test t = {0};
+    struct crash_test t = {.has_wal = has_wal};
 
     printf("seed %" PRIu64 "\n", seed);
     prng_init(&t.prng, seed);
@@ -454,4 +501,14 @@ void crash_run(uint64_t seed, void (*test)(struct crash_test *t))
     crash_end_process(&t);
     sim_destroy(t.sim);
     clear_states(&t);
+}
+
+void crash_run(uint64_t seed, void (*test)(struct crash_test *t))
+{
+    run(seed, false, test);
+}
+
+void crash_run_with_wal(uint64_t seed, void (*test)(struct crash_test *t))
+{
+    run(seed, true, test);
 }

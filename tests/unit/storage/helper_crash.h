@@ -5,6 +5,7 @@
 
 #include "node/base/prng.h"
 #include "node/storage/log/log.h"
+#include "node/storage/wal/wal.h"
 #include "tests/sim/env/env_sim.h"
 
 #define MS UINT64_C(1000000)
@@ -28,6 +29,9 @@ struct process {
     struct env *env;
     struct journal *journal;
     struct flusher *flusher;
+    struct data_dir *data_dir; /* This and the next two are NULL without `has_wal`. */
+    struct wal *wal;
+    struct log_cache *cache;
     struct log *log;
 };
 
@@ -35,6 +39,7 @@ struct crash_test {
     struct sim *sim;
     struct sim_host *host;
     struct prng prng;
+    bool has_wal;
     struct process process;
     struct log_recovery recovery;
     int open_status;
@@ -52,6 +57,9 @@ struct crash_test {
 
 /* Prints the seed and runs `test` with an open, empty log. */
 void crash_run(uint64_t seed, void (*test)(struct crash_test *t));
+
+/* Like crash_run, but small appends go through a small WAL, whose limits depend on the seed. */
+void crash_run_with_wal(uint64_t seed, void (*test)(struct crash_test *t));
 
 /* ---- process lifetime ---- */
 

@@ -45,6 +45,17 @@ static void test_acknowledged_entries_survive_power_loss(void **state)
         crash_run(first + i, crash_repeatedly);
 }
 
+static void test_entries_acknowledged_by_the_wal_survive_power_loss(void **state)
+{
+    uint64_t first = unit_seed();
+
+    (void)state;
+    for (uint64_t i = 0; i < 4 * SEEDS; i++) {
+        crash_run_with_wal(first + i, crash_repeatedly);
+        crash_run_with_wal(first + i, crash_during_reset);
+    }
+}
+
 static void test_power_loss_during_reset_is_not_reported_as_corruption(void **state)
 {
     uint64_t first = unit_seed();
@@ -59,6 +70,7 @@ int main(void)
     setvbuf(stdout, NULL, _IONBF, 0); /* Show the seed even if an assertion aborts the process. */
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_acknowledged_entries_survive_power_loss),
+        cmocka_unit_test(test_entries_acknowledged_by_the_wal_survive_power_loss),
         cmocka_unit_test(test_power_loss_during_reset_is_not_reported_as_corruption),
     };
 

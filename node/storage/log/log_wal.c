@@ -1,0 +1,208 @@
+/* Makes a log's small appends durable through the WAL (docs/internals/wal.md).
+ *
+ * An operation passes through three queues: `operations`, `wal.logging` while its frame is written, and
+ * `wal.logged` until a flush writes it to the segment. The WAL takes operations only if nothing else is
+ * queued, and a direct flush starts only while no frame has any, so all take effect in order. */
+#include "node/base/memory.h"
+#include "node/env/sabotage.h"
+#include "node/storage/log/log_internal.h"
+#include "node/storage/transient.h"
+
+static struct operation *operation_at(const struct list *node)
+{
+    return LIST_ITEM(node, struct operation, node);
+}
+
+uint64_t operation_memory(const struct operation *op)
+{
+    return sizeof(*op) + op->bytes + op->capacity * sizeof(op->slices[0]) + op->n * sizeof(struct tail_entry);
+}
+
+/* A log's very first segment can be derived from a record, so its files need not exist yet. */
+static bool can_be_logged(const struct operation *op)
+{
+    return op->kind == OPERATION_WRITE ||
+           (op->kind == OPERATION_CREATE && segment_is_the_very_first(op->segment));
+}
+
+bool log_wal_accepts(struct log *log)
+{
+    uint64_t bytes = 0;
+
+    if (log->options.wal == NULL || log->status != 0 || log->closing || log->no_space ||
+        log_cache_is_full(log->options.cache))
+        return false;
+    size_t bytes_max = wal_record_max(log->options.wal);
+    LIST_FOR_EACH (node, &log->operations) {
+        bytes += operation_at(node)->bytes;
+        if (!can_be_logged(operation_at(node)) || bytes > bytes_max)
+            return false;
+    }
+    return bytes > 0;
+}
+
+/* ---- appending ---- */
+
+static const struct operation *first_write(const struct log *log)
+{
+    const struct operation *op = operation_at(list_first(&log->operations));
+
+    return op->kind == OPERATION_WRITE ? op : operation_at(op->node.next);
+}
+
+void log_wal_submit(struct log *log)
+{
+    if (log->wal.incarnation == 0) {
+        log->wal.incarnation = env_random(log->options.env) | 1;
+        log->journal_barrier =
+            journal_put_incarnation(log->options.journal, log->options.raft_group_id, log->wal.incarnation);
+    }
+    if (log_await_journal(log, first_write(log)))
+        wal_submit(log->options.wal, &log->wal.client);
+}
+
+static void add_record(struct log *log)
+{
+    const struct operation *first = first_write(log);
+    struct wal_record record = {.raft_group_id = log->options.raft_group_id,
+                                .incarnation = log->wal.incarnation,
+                                .segment_index = first->segment->header.base_index,
+                                .position = first->position};
+
+    while (!list_empty(&log->operations) &&
+           log_journal_ready(log, operation_at(list_first(&log->operations)))) {
+        struct operation *op = operation_at(list_first(&log->operations));
+        list_remove(&op->node);
+        list_push(&log->wal.logging, &op->node);
+        record.last_index = op->last_index;
+    }
+    uint64_t frame = wal_add_record(log->options.wal, &log->wal.client, &record);
+    LIST_FOR_EACH (node, &log->wal.logging) {
+        struct operation *op = operation_at(node);
+        op->wal_frame = frame;
+        for (unsigned i = 0; i < op->n; i++)
+            wal_add_bytes(log->options.wal, op->slices[i].data, op->slices[i].size);
+    }
+}
+
+static void on_collect(struct wal_client *client)
+{
+    struct log *log = container_of(client, struct log, wal.client);
+
+    if (log_wal_accepts(log)) {
+        add_record(log);
+        return;
+    }
+    log_schedule(log);
+    log_close_progress(log);
+}
+
+/* Moves the operations to `logged`, and their requests to `done`, so callbacks can safely append. */
+static void take_logged(struct log *log, struct list *done)
+{
+    while (!list_empty(&log->wal.logging)) {
+        struct operation *op = operation_at(list_first(&log->wal.logging));
+        list_remove(&op->node);
+        list_push(&log->wal.logged, &op->node);
+        log->wal.logged_memory += operation_memory(op);
+        log->pending_bytes -= op->bytes;
+        if (op->last_index > log->durable_index)
+            log->durable_index = op->last_index;
+        if (op->req != NULL)
+            list_push(done, &op->req->node);
+        op->req = NULL;
+    }
+}
+
+static void requeue_logging(struct log *log)
+{
+    while (!list_empty(&log->wal.logging)) {
+        struct operation *op = operation_at(list_last(&log->wal.logging));
+        op->wal_frame = 0;
+        list_remove(&op->node);
+        list_push_front(&log->operations, &op->node);
+    }
+}
+
+static void on_synced(struct wal_client *client, int status)
+{
+    struct log *log = container_of(client, struct log, wal.client);
+    struct list done;
+
+    list_init(&done);
+    /* A log that has failed meanwhile has recorded its end without these entries. */
+    if (status == 0 && log->status == 0)
+        take_logged(log, &done);
+    else
+        requeue_logging(log);
+    if (status != 0 && !error_is_transient(status))
+        log_fail(log, status, "wal");
+    log_schedule_durable_index(log);
+    log_limit_memory(log);
+    while (!list_empty(&done)) {
+        struct log_append_req *req = LIST_ITEM(list_first(&done), struct log_append_req, node);
+        list_remove(&req->node);
+        req->cb(req, 0);
+    }
+    if (log->status != 0)
+        log_abandon_operations(log, log->status);
+    log_schedule(log);
+    log_close_progress(log);
+}
+
+/* ---- checkpoints and fences ---- */
+
+static void on_checkpoint(struct wal_client *client)
+{
+    struct log *log = container_of(client, struct log, wal.client);
+
+    log->wal.needs_checkpoint = true;
+    log_schedule(log);
+}
+
+void log_wal_note_synced(struct log *log)
+{
+    const struct list *unsynced = list_empty(&log->wal.logged) ? &log->wal.logging : &log->wal.logged;
+
+    log->wal.needs_checkpoint = false;
+    if (log->wal.client.pinned_frame != 0)
+        wal_move_pin(log->options.wal, &log->wal.client,
+                     list_empty(unsynced) ? 0 : operation_at(list_first(unsynced))->wal_frame);
+}
+
+void log_wal_push_fence(struct log *log)
+{
+    if (log->wal.incarnation != 0 && log->status == 0)
+        log_push_operation(log, operation_create(OPERATION_FENCE, log_active(log), 0));
+}
+
+void log_wal_fence(struct log *log)
+{
+    if (log->wal.incarnation == 0 || env_sabotaged(log->options.env, SABOTAGE_WAL_FENCE_SKIPPED))
+        return;
+    log->wal.incarnation = 0;
+    wal_move_pin(log->options.wal, &log->wal.client, 0);
+    wal_fence(log->options.wal, log->options.raft_group_id);
+    log->journal_barrier = wal_fence_sequence(log->options.wal);
+}
+
+/* ---- open and close ---- */
+
+void log_wal_init(struct log *log)
+{
+    static const struct wal_client_callbacks callbacks = {on_collect, on_synced, on_checkpoint};
+
+    wal_client_init(&log->wal.client, &callbacks);
+    list_init(&log->wal.logging);
+    list_init(&log->wal.logged);
+    if (log->options.wal != NULL)
+        log->journal_barrier = wal_fence_sequence(log->options.wal);
+}
+
+void log_wal_close(struct log *log)
+{
+    if (log->wal.client.pinned_frame != 0)
+        wal_abandon(log->options.wal, &log->wal.client, log->options.raft_group_id);
+    else
+        log_wal_fence(log);
+}

@@ -1,0 +1,341 @@
+/* Creates, recycles and removes the WAL's files. A file is filled with zeros once, so a frame's sync has no
+ * file system metadata to write.
+ *
+ * The journal names the files in use, so recovery notices a missing one. A file receives frames only while
+ * the journal durably includes it, and is renamed or removed only while the journal durably excludes it. */
+#include "node/base/memory.h"
+#include "node/storage/wal/wal_internal.h"
+#include "proto/util/units.h"
+#include <stdlib.h>
+
+enum {
+    DISK_PART = 16,
+    FILE_COUNT = 16, /* A small WAL has this many files. */
+    FILE_MIN_BYTES = 16 * 1024,
+    PAGE_BYTES = 4096,
+    ZEROS_BYTES = 64 * 1024,
+};
+
+/* Under a steady load, each round of checkpoints frees the files that the next one needs. */
+static const uint64_t spare_ns = 120 * NS_PER_S;
+
+void wal_files_init(struct wal *w)
+{
+    struct wal_files *f = &w->files;
+    struct env_disk_usage disk;
+    uint64_t limit = w->options.bytes;
+
+    if (env_disk_usage(w->options.env, data_dir_path(w->options.data_dir), &disk) == 0 &&
+        limit > disk.size_bytes / DISK_PART)
+        limit = disk.size_bytes / DISK_PART;
+    f->bytes = limit / FILE_COUNT / PAGE_BYTES * PAGE_BYTES;
+    if (f->bytes > WAL_FILE_MAX_BYTES)
+        f->bytes = WAL_FILE_MAX_BYTES;
+    f->count_max = f->bytes < FILE_MIN_BYTES ? 0 : limit / f->bytes;
+    if (f->count_max > WAL_FILES_MAX)
+        f->count_max = WAL_FILES_MAX;
+    f->first_frames = memory_zalloc((f->count_max + 1) * sizeof(f->first_frames[0]));
+    w->stats.limit_bytes = f->count_max * f->bytes;
+}
+
+static void close_next(struct wal *w)
+{
+    if (w->files.next != NULL)
+        env_file_close(w->options.env, w->files.next);
+    w->files.next = NULL;
+}
+
+void wal_files_close(struct wal *w)
+{
+    journal_wait_cancel(&w->files.wait);
+    close_next(w);
+    free(w->files.first_frames);
+}
+
+void wal_store_state(struct wal *w)
+{
+    w->state_sequence = journal_put_wal(w->options.journal, &w->state);
+    w->stats.used_bytes = (w->state.end_file - w->state.first_file) * w->state.file_bytes;
+}
+
+/* ---- chores [worker] ---- */
+
+struct clearing {
+    uint64_t *numbers;
+    size_t count;
+};
+
+static void list_file(void *data, const char *name)
+{
+    struct clearing *c = data;
+    uint64_t number;
+
+    if (!format_segment_name_parse(name, ".wal", &number))
+        return;
+    c->numbers = memory_realloc(c->numbers, (c->count + 1) * sizeof(number));
+    c->numbers[c->count++] = number;
+}
+
+static int remove_file(const struct wal *w, uint64_t number, bool keeps_damaged)
+{
+    char path[FORMAT_PATH_MAX], aside[FORMAT_PATH_MAX];
+
+    wal_file_path(path, w->directory, number);
+    format_segment_path(aside, w->directory, number, ".wal.damaged");
+    int status = keeps_damaged ? ERR_NOT_A_FILE : env_remove(w->options.env, path);
+    if (status == ERR_NOT_A_FILE)
+        status = env_rename(w->options.env, path, aside);
+    return status == ERR_NOT_FOUND ? 0 : status;
+}
+
+static int clear_files(const struct wal *w)
+{
+    struct clearing c = {0};
+    int status = env_dir_list(w->options.env, w->directory, list_file, &c);
+
+    for (size_t i = 0; i < c.count && status == 0; i++)
+        status = remove_file(w, c.numbers[i], w->files.keeps_damaged);
+    if (status == 0 && c.count > 0)
+        status = env_dir_sync(w->options.env, w->directory);
+    free(c.numbers);
+    return status == ERR_NOT_FOUND ? 0 : status;
+}
+
+static int fill_with_zeros(struct env_file *file, uint64_t size)
+{
+    static const unsigned char zeros[ZEROS_BYTES];
+    int status = env_file_allocate(file, 0, size);
+
+    for (uint64_t at = 0; at < size && status == 0; at += sizeof(zeros)) {
+        struct env_iovec part = {zeros, size - at < sizeof(zeros) ? (size_t)(size - at) : sizeof(zeros)};
+        status = env_file_write(file, &part, 1, at);
+    }
+    return status == 0 ? env_file_sync(file) : status;
+}
+
+static int open_file(const struct wal *w, const char *path, int flags, struct env_file **file)
+{
+    int status = env_file_open(w->options.env, path, flags, file);
+
+    if (status != 0)
+        *file = NULL;
+    return status;
+}
+
+static int create_file(struct wal *w, const char *path)
+{
+    int status = 0;
+
+    if (w->files.is_first) {
+        status = env_dir_create(w->options.env, w->directory);
+        if (status == 0)
+            status = env_dir_sync(w->options.env, data_dir_path(w->options.data_dir));
+    }
+    if (status == 0)
+        status = open_file(w, path, ENV_WRITE | ENV_CREATE | ENV_TRUNCATE, &w->files.next);
+    return status == 0 ? fill_with_zeros(w->files.next, w->files.bytes) : status;
+}
+
+static int recycle_file(struct wal *w, const char *path)
+{
+    char spare[FORMAT_PATH_MAX];
+
+    wal_file_path(spare, w->directory, w->files.chore_spare);
+    int status = env_rename(w->options.env, spare, path);
+    return status == 0 ? open_file(w, path, ENV_WRITE, &w->files.next) : status;
+}
+
+static int prepare_file(struct wal *w)
+{
+    char path[FORMAT_PATH_MAX];
+
+    wal_file_path(path, w->directory, w->files.chore_file);
+    int status = w->files.chore_spare != 0 ? recycle_file(w, path) : create_file(w, path);
+    if (status == 0)
+        status = env_dir_sync(w->options.env, w->directory);
+    if (status != 0) {
+        close_next(w);
+        (void)env_remove(w->options.env, path);
+    }
+    return status;
+}
+
+static void run_chore(struct env_work *job)
+{
+    struct wal *w = container_of(job, struct wal, files.job);
+    struct wal_files *f = &w->files;
+
+    f->chore_status = f->chore == WAL_CHORE_CLEAR     ? clear_files(w)
+                      : f->chore == WAL_CHORE_PREPARE ? prepare_file(w)
+                                                      : remove_file(w, f->chore_spare, false);
+}
+
+/* ---- scheduling chores ---- */
+
+static void await_state(struct wal *w, void (*cb)(struct journal_wait *wait, int status))
+{
+    w->files.waits = true;
+    journal_wait(w->options.journal, &w->files.wait, w->state_sequence, cb);
+}
+
+/* A failed journal stops the node, and reports that itself. */
+static void end_chore(struct journal_wait *wait, int status)
+{
+    struct wal *w = container_of(wait, struct wal, files.wait);
+
+    if (status != 0)
+        w->status = status;
+    w->files.waits = false;
+    w->files.chore = WAL_CHORE_NONE;
+    wal_wake(w);
+}
+
+/* The files of an earlier process are gone, so the frame numbers can start again under a new id. */
+static void begin_new_wal(struct wal *w)
+{
+    w->state = (struct journal_wal){.file_bytes = w->files.bytes,
+                                    .first_file = w->state.end_file,
+                                    .end_file = w->state.end_file,
+                                    .first_frame = 1};
+    env_random_bytes(w->options.env, &w->state.id, sizeof(w->state.id));
+}
+
+static void on_chore_done(struct env_work *job)
+{
+    struct wal *w = container_of(job, struct wal, files.job);
+    struct wal_files *f = &w->files;
+
+    if (f->chore_status != 0) {
+        wal_pause(w, f->chore_status);
+    } else if (f->chore == WAL_CHORE_CLEAR) {
+        f->needs_clearing = false;
+    } else if (f->chore == WAL_CHORE_PREPARE) {
+        if (f->is_first)
+            begin_new_wal(w);
+        w->state.end_file++;
+        wal_store_state(w);
+    }
+    await_state(w, end_chore);
+}
+
+static void on_state_durable(struct journal_wait *wait, int status)
+{
+    struct wal *w = container_of(wait, struct wal, files.wait);
+
+    w->files.waits = false;
+    if (status != 0)
+        end_chore(wait, status);
+    else
+        env_work(w->options.env, &w->files.job, run_chore, on_chore_done);
+}
+
+static void start_chore(struct wal *w, enum wal_chore chore)
+{
+    struct wal_files *f = &w->files;
+
+    f->chore = chore;
+    f->chore_file = w->state.end_file;
+    f->chore_spare = f->first_spare < w->state.first_file ? f->first_spare++ : 0;
+    f->is_first = w->state.first_file == w->state.end_file;
+    f->keeps_damaged = w->state.is_damaged;
+    await_state(w, on_state_durable);
+}
+
+static bool is_at_limit(const struct wal *w)
+{
+    return w->state.end_file - w->state.first_file >= w->files.count_max;
+}
+
+/* The next file is prepared once a quarter of the current one is used, so a node with little traffic needs
+ * only one. */
+static bool needs_next(const struct wal *w)
+{
+    const struct wal_frame *at = &w->writer.frame;
+
+    return w->files.next == NULL && (at->file == 0 || at->position >= w->files.bytes / 4) &&
+           wal_is_enabled(w) && !is_at_limit(w) && !wal_disk_is_low(w);
+}
+
+static bool has_excess_spare(const struct wal *w)
+{
+    return w->files.first_spare < w->state.first_file && w->closed == NULL &&
+           (wal_disk_is_low(w) || env_now_ns(w->options.env) - w->files.spare_since_ns >= spare_ns);
+}
+
+static uint64_t first_frame_of(const struct wal *w, uint64_t file)
+{
+    return w->files.first_frames[file % w->files.count_max];
+}
+
+uint64_t wal_files_find(const struct wal *w, uint64_t frame)
+{
+    uint64_t file = w->state.first_file;
+
+    while (file < w->writer.frame.file && first_frame_of(w, file + 1) <= frame)
+        file++;
+    return file;
+}
+
+static void free_files(struct wal *w)
+{
+    uint64_t first = wal_files_find(w, w->state.first_frame);
+
+    if (first == w->state.first_file)
+        return;
+    if (w->files.first_spare == w->state.first_file)
+        w->files.spare_since_ns = env_now_ns(w->options.env);
+    w->state.first_file = first;
+    wal_store_state(w);
+}
+
+void wal_files_advance(struct wal *w)
+{
+    free_files(w);
+    if (w->files.chore != WAL_CHORE_NONE || w->status != 0 || env_now_ns(w->options.env) < w->resume_ns)
+        return;
+    if (w->files.needs_clearing)
+        start_chore(w, WAL_CHORE_CLEAR);
+    else if (needs_next(w))
+        start_chore(w, WAL_CHORE_PREPARE);
+    else if (has_excess_spare(w))
+        start_chore(w, WAL_CHORE_SHRINK);
+}
+
+void wal_files_discard(struct wal *w)
+{
+    bool was_in_use = w->state.first_file < w->state.end_file;
+
+    close_next(w);
+    if (w->state.end_file == 0)
+        w->state.end_file = 1;
+    w->files.first_spare = w->state.first_file = w->state.end_file;
+    w->files.needs_clearing = true;
+    if (was_in_use)
+        wal_store_state(w);
+}
+
+/* ---- the writer's view ---- */
+
+bool wal_files_have_next(const struct wal *w)
+{
+    return w->writer.frame.file + 1 < w->state.end_file || !is_at_limit(w);
+}
+
+struct env_file *wal_files_take_next(struct wal *w, uint64_t first_frame)
+{
+    struct wal_files *f = &w->files;
+
+    if (f->chore == WAL_CHORE_PREPARE || f->next == NULL || w->status != 0)
+        return NULL;
+    struct env_file *next = f->next;
+    f->next = NULL;
+    f->first_frames[(w->state.end_file - 1) % f->count_max] = first_frame;
+    return next;
+}
+
+uint64_t wal_files_due_frame(const struct wal *w)
+{
+    uint64_t current = w->writer.frame.file, kept = w->files.count_max / 2;
+
+    return current >= w->state.first_file + kept && kept > 0 ? first_frame_of(w, current - kept + 1) : 0;
+}

@@ -1,0 +1,126 @@
+/* Declarations shared by the files of the WAL. */
+#ifndef STORAGE_WAL_WAL_INTERNAL_H
+#define STORAGE_WAL_WAL_INTERNAL_H
+
+#include "node/storage/wal/wal.h"
+
+/* The frame that is being collected or written. While `is_running`, a worker owns all but `clients`. */
+struct wal_writer {
+    struct wal_frame frame; /* Its file is 0 before the first one is in use. */
+    struct bytes records;   /* An array of struct wal_record. */
+    struct bytes bytes;
+    struct bytes directory;
+    struct list clients;
+    struct env_file *file;
+    int status;
+    uint64_t duration_ns;
+    bool is_running;
+    struct env_work job;
+};
+
+enum wal_chore {
+    WAL_CHORE_NONE,
+    WAL_CHORE_CLEAR,   /* Removes all files, none of which is in use. */
+    WAL_CHORE_PREPARE, /* Makes the file `state.end_file`, from a spare one if possible. */
+    WAL_CHORE_SHRINK,  /* Removes a spare file. */
+};
+
+/* The files from `first_spare` to `state.first_file` are spare, and those from there to `state.end_file` are
+ * in use. */
+struct wal_files {
+    uint64_t count_max; /* 0 if the WAL is disabled. */
+    uint64_t bytes;     /* Size of each file. */
+    uint64_t first_spare;
+    uint64_t spare_since_ns;
+    uint64_t *first_frames; /* The first frame of each file in use, at its number modulo `count_max`. */
+    struct env_file *next;  /* The prepared file, if the journal knows of it durably and `chore` has ended. */
+    bool needs_clearing;
+
+    /* One chore runs at a time. Its worker owns the next fields. */
+    enum wal_chore chore;
+    uint64_t chore_file, chore_spare; /* The spare is 0 if a file must be created. */
+    bool is_first;                    /* No file is in use. */
+    bool keeps_damaged;
+    int chore_status;
+    struct env_work job;
+    struct journal_wait wait;
+    bool waits;
+};
+
+struct wal {
+    struct wal_options options;
+    char directory[FORMAT_PATH_MAX];
+    struct journal_wal state; /* The journal may lag, but only in its frame numbers. */
+    uint64_t state_sequence;  /* The journal sequence of the last change to the range of files. */
+    uint64_t fence_sequence;
+
+    struct list queue; /* The clients that wait for the next frame. */
+    struct wal_writer writer;
+    struct wal_files files;
+    /* The pins in the order of their frames. They move to `due_pins` when a checkpoint is requested. */
+    struct list pins, due_pins;
+    struct list orphans; /* struct wal_orphan */
+
+    int status;           /* 0, or the error that failed the WAL. */
+    uint64_t resume_ns;   /* After a transient error, the WAL is unavailable until this time. */
+    bool is_bypassed;     /* The last message in the node's log says that the WAL is unavailable. */
+    struct env_task task; /* Runs wal_advance. */
+    struct env_timer timer;
+    struct wal_stats stats;
+
+    void (*closed)(void *data); /* Set while the WAL is closing. */
+    void *closed_data;
+};
+
+/* The pin of a log that has failed and closed. */
+struct wal_orphan {
+    struct list node;
+    struct wal_client client;
+    uint64_t raft_group_id;
+    uint64_t incarnation;
+};
+
+/* ---- wal.c ---- */
+void wal_wake(struct wal *w); /* Schedules the next step of all background work. */
+/* Makes the WAL unavailable for a while after an error that loses nothing. */
+void wal_pause(struct wal *w, int status);
+bool wal_disk_is_low(const struct wal *w);
+bool wal_is_enabled(const struct wal *w);
+
+/* ---- wal_writer.c ---- */
+void wal_writer_init(struct wal *w);
+void wal_writer_close(struct wal *w);
+size_t wal_writer_record_max(const struct wal *w);
+bool wal_writer_has_room(const struct wal *w); /* Returns true if the current file fits another record. */
+void wal_writer_advance(struct wal *w);
+
+/* ---- wal_files.c ---- */
+void wal_files_init(struct wal *w);
+void wal_files_close(struct wal *w);
+/* Stores `state` in the journal with a flush. */
+void wal_store_state(struct wal *w);
+/* Returns true if the next file is ready or will be soon. */
+bool wal_files_have_next(const struct wal *w);
+/* Takes the next file for the frames from `first_frame` on. Returns NULL if it is not ready. */
+struct env_file *wal_files_take_next(struct wal *w, uint64_t first_frame);
+/* Returns the file in use that has the frame. */
+uint64_t wal_files_find(const struct wal *w, uint64_t frame);
+/* Returns the frame below which pins must move to keep the files in use at half of their limit. */
+uint64_t wal_files_due_frame(const struct wal *w);
+/* Frees the files before `state.first_frame`, and starts the next chore. */
+void wal_files_advance(struct wal *w);
+/* Declares all files unused, and has them removed. */
+void wal_files_discard(struct wal *w);
+
+/* ---- wal_pins.c ---- */
+/* Requests the checkpoints that are due, and updates `state.first_frame`. */
+void wal_pins_advance(struct wal *w);
+bool wal_has_pins(const struct wal *w);
+struct wal_orphan *wal_find_orphan(const struct wal *w, uint64_t raft_group_id);
+void wal_drop_orphan(struct wal *w, struct wal_orphan *orphan);
+void wal_drop_deleted_orphans(struct wal *w);
+
+/* ---- wal_recover.c ---- */
+int wal_recover(struct wal *w, char *message, size_t message_size);
+
+#endif

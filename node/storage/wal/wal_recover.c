@@ -1,0 +1,194 @@
+/* Runs the replay, at startup for all logs and later for a log that has failed, and records its results in
+ * the journal. All puts of one replay become durable together. */
+#include "node/base/memory.h"
+#include "node/env/sabotage.h"
+#include "node/storage/wal/wal_internal.h"
+#include "node/storage/wal/wal_replay.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+static struct wal_replay replay_of(const struct wal *w, struct wal_replica *replicas, size_t count)
+{
+    return (struct wal_replay){.scan = {.env = w->options.env, .directory = w->directory, .state = w->state},
+                               .data_dir = w->options.data_dir,
+                               .replicas = replicas,
+                               .replica_count = count};
+}
+
+/* Logs the problems, and returns true if they may have cost a record. Each pass of a replay finds the same
+ * problems, except for corrupt records. */
+static bool report_problems(const struct wal *w, const struct wal_scan *scan, bool is_first_pass)
+{
+    char path[FORMAT_PATH_MAX], quoted[FORMAT_PATH_MAX + 64];
+    bool is_damaged = scan->lost_frame != 0;
+
+    for (const struct wal_problem *p = scan->problems; p < scan->problems + scan->problem_count; p++) {
+        is_damaged |= p->kind == WAL_RECORD_CORRUPT;
+        wal_file_path(path, w->directory, p->file);
+        if (is_first_pass || p->kind == WAL_RECORD_CORRUPT)
+            LOG(w->options.logger, LOG_ERROR, "corrupt WAL file",
+                "file=%s position=%" PRIu64 " reason=\"%s\"", logger_quote(quoted, sizeof(quoted), path),
+                p->position, wal_problem_text(p->kind));
+    }
+    return is_damaged;
+}
+
+static void record_result(struct wal *w, const struct wal_replica *replica)
+{
+    struct journal *journal = w->options.journal;
+    struct journal_group state;
+
+    journal_get(journal, replica->raft_group_id, &state);
+    if (!env_sabotaged(w->options.env, SABOTAGE_WAL_LOSS_IGNORED)) {
+        if (replica->durable_index > state.recorded_durable_index)
+            (void)journal_put_durable_index(journal, replica->raft_group_id, replica->durable_index);
+        if (replica->end_is_unknown)
+            (void)journal_put_corrupt(journal, replica->raft_group_id, true);
+    }
+    wal_fence(w, replica->raft_group_id);
+}
+
+/* ---- at startup ---- */
+
+struct startup {
+    struct wal *wal;
+    struct wal_replica *replicas; /* The logs that have an incarnation. */
+    size_t count;
+    uint64_t bytes;
+    bool is_torn;
+};
+
+static void add_replica(void *data, uint64_t raft_group_id)
+{
+    struct startup *s = data;
+    struct journal_group state;
+
+    journal_get(s->wal->options.journal, raft_group_id, &state);
+    if (state.wal_incarnation == 0)
+        return;
+    if ((s->count & (s->count + 1)) == 0)
+        s->replicas = memory_realloc(s->replicas, 2 * (s->count + 1) * sizeof(s->replicas[0]));
+    s->replicas[s->count++] =
+        (struct wal_replica){.raft_group_id = raft_group_id, .incarnation = state.wal_incarnation};
+}
+
+static int compare_replicas(const void *a, const void *b)
+{
+    uint64_t x = ((const struct wal_replica *)a)->raft_group_id;
+    uint64_t y = ((const struct wal_replica *)b)->raft_group_id;
+
+    return (x > y) - (x < y);
+}
+
+/* A segment stays open from its first write until its sync, because Linux may otherwise forget a failed
+ * write-back. If there are too many segments for that, the WAL is read several times. */
+static int replay_in_passes(struct startup *s, char *message, size_t message_size)
+{
+    struct wal *w = s->wal;
+
+    for (size_t from = 0; from < s->count; from += w->options.replay_files) {
+        size_t count = s->count - from < w->options.replay_files ? s->count - from : w->options.replay_files;
+        struct wal_replay replay = replay_of(w, s->replicas + from, count);
+        int status = wal_replay_run(&replay);
+        if (status != 0) {
+            snprintf(message, message_size, "%s", replay.message);
+            return status;
+        }
+        w->state.is_damaged |= report_problems(w, &replay.scan, from == 0);
+        s->bytes += replay.bytes;
+        s->is_torn |= replay.scan.is_torn;
+    }
+    return 0;
+}
+
+static void record_results(struct startup *s, uint64_t start_ns)
+{
+    struct wal *w = s->wal;
+    size_t unknown = 0;
+
+    for (size_t i = 0; i < s->count; i++) {
+        record_result(w, &s->replicas[i]);
+        unknown += s->replicas[i].end_is_unknown;
+    }
+    if (s->count > 0)
+        LOG(w->options.logger, LOG_INFO, "WAL replayed", "replicas=%zu bytes=%" PRIu64 " torn=%d ms=%" PRIu64,
+            s->count, s->bytes, s->is_torn, (env_clock_ns(w->options.env) - start_ns) / NS_PER_MS);
+    if (unknown > 0)
+        LOG(w->options.logger, LOG_ERROR,
+            "replicas may have lost entries in the WAL, and must be repaired from the other replicas",
+            "replicas=%zu", unknown);
+}
+
+int wal_recover(struct wal *w, char *message, size_t message_size)
+{
+    struct startup s = {.wal = w};
+    uint64_t start_ns = env_clock_ns(w->options.env);
+
+    journal_each(w->options.journal, add_replica, &s);
+    if (s.count > 0)
+        qsort(s.replicas, s.count, sizeof(s.replicas[0]), compare_replicas);
+    int status = replay_in_passes(&s, message, message_size);
+    if (status == 0) {
+        record_results(&s, start_ns);
+        wal_files_discard(w);
+    }
+    free(s.replicas);
+    return status;
+}
+
+/* ---- for a log that opens again ---- */
+
+/* The orphan's pin keeps the files from its frame on, and the synced frames in them no longer change. */
+struct restoration {
+    struct wal *wal;
+    struct wal_restore_req *req;
+    struct wal_replica replica;
+    struct wal_replay replay;
+    int status;
+    struct env_work job;
+};
+
+static void restore(struct env_work *job)
+{
+    struct restoration *r = container_of(job, struct restoration, job);
+
+    r->status = wal_replay_run(&r->replay);
+}
+
+static void on_restored(struct env_work *job)
+{
+    struct restoration *r = container_of(job, struct restoration, job);
+    struct wal_restore_req *req = r->req;
+    int status = r->status;
+
+    if (status == 0) {
+        (void)report_problems(r->wal, &r->replay.scan, true);
+        record_result(r->wal, &r->replica);
+        wal_drop_deleted_orphans(r->wal);
+    }
+    snprintf(req->message, sizeof(req->message), "%s", r->replay.message);
+    free(r);
+    req->cb(req, status);
+}
+
+bool wal_restore(struct wal *w, uint64_t raft_group_id, struct wal_restore_req *req,
+                 void (*cb)(struct wal_restore_req *req, int status))
+{
+    const struct wal_orphan *orphan = wal_find_orphan(w, raft_group_id);
+
+    if (orphan == NULL)
+        return false;
+    struct restoration *r = memory_zalloc(sizeof(*r));
+    r->wal = w;
+    r->req = req;
+    r->replica = (struct wal_replica){.raft_group_id = raft_group_id, .incarnation = orphan->incarnation};
+    r->replay = replay_of(w, &r->replica, 1);
+    r->replay.scan.state.first_frame = orphan->client.pinned_frame;
+    r->replay.scan.state.first_file = wal_files_find(w, orphan->client.pinned_frame);
+    r->replay.scan.is_live = true;
+    req->cb = cb;
+    env_work(w->options.env, &r->job, restore, on_restored);
+    return true;
+}

@@ -1,0 +1,172 @@
+/* Copies the WAL's records to their segments (see wal_replay.h). */
+#include "node/storage/wal/wal_replay.h"
+#include "node/storage/segment/segment.h"
+#include <stdio.h>
+#include <stdlib.h>
+
+static int compare_id(const void *id, const void *replica)
+{
+    uint64_t a = *(const uint64_t *)id, b = ((const struct wal_replica *)replica)->raft_group_id;
+
+    return (a > b) - (a < b);
+}
+
+static struct wal_replica *replica_of(const struct wal_replay *r, const struct wal_record *record)
+{
+    struct wal_replica *replica =
+        r->replica_count == 0
+            ? NULL
+            : bsearch(&record->raft_group_id, r->replicas, r->replica_count, sizeof(*replica), compare_id);
+
+    return replica != NULL && replica->incarnation == record->incarnation ? replica : NULL;
+}
+
+static bool selects(void *data, const struct wal_record *record)
+{
+    return replica_of(data, record) != NULL;
+}
+
+static int replica_failed(struct wal_replay *r, const struct wal_replica *replica, int status)
+{
+    char directory[FORMAT_PATH_MAX];
+
+    data_dir_group_path(r->data_dir, replica->raft_group_id, directory, sizeof(directory));
+    snprintf(r->message, sizeof(r->message), "cannot copy records from the WAL to %.120s: %s%s", directory,
+             error_text(status), status == ERR_IO ? ": check the disk" : data_dir_advice(status));
+    return status;
+}
+
+/* ---- writing ---- */
+
+static void note_segment(void *data, const char *name)
+{
+    struct wal_replica *replica = data;
+    uint64_t base_index;
+
+    if (format_segment_name_parse(name, ".log", &base_index))
+        replica->segment_index = base_index;
+}
+
+/* Opens the newest segment. Only a log's very first segment can have records before its file exists. */
+static int open_segment(struct wal_replay *r, struct wal_replica *replica, const struct wal_record *record)
+{
+    char directory[FORMAT_PATH_MAX], path[FORMAT_PATH_MAX];
+    struct env *env = r->scan.env;
+
+    replica->is_located = true;
+    data_dir_group_path(r->data_dir, replica->raft_group_id, directory, sizeof(directory));
+    int status = env_dir_list(env, directory, note_segment, replica);
+    if (status != 0 && status != ERR_NOT_FOUND)
+        return status;
+    if (replica->segment_index == 0 && record->segment_index != 1)
+        return 0;
+    if (replica->segment_index == 0) {
+        replica->segment_index = 1;
+        status = env_dir_create(env, directory);
+    }
+    format_segment_path(path, directory, replica->segment_index, ".log");
+    if (status == 0)
+        status = env_file_open(env, path, ENV_WRITE | ENV_CREATE, &replica->file);
+    if (status != 0)
+        replica->file = NULL;
+    return status == ERR_NOT_A_FILE ? 0 : status; /* The log's recovery reports it. */
+}
+
+/* An older segment was synced before its successor was created, and may have been compacted or deleted since.
+ * A newer one is missing, which the log's recovery detects from the durable index. */
+static int write_record(struct wal_replay *r, struct wal_replica *replica, const struct wal_record *record,
+                        const unsigned char *bytes)
+{
+    int status = replica->is_located ? 0 : open_segment(r, replica, record);
+
+    if (status != 0 || replica->file == NULL || record->segment_index != replica->segment_index)
+        return status;
+    r->bytes += record->size;
+    return env_file_write(replica->file, &(struct env_iovec){bytes, record->size}, 1, record->position);
+}
+
+static int visit(void *data, const struct wal_frame *frame, const struct wal_record *record,
+                 const unsigned char *bytes)
+{
+    struct wal_replay *r = data;
+    struct wal_replica *replica = replica_of(r, record);
+
+    /* A log adds a record only after its previous one was synced. */
+    if (replica->invalid_frame != 0)
+        replica->durable_index = replica->invalid_index;
+    replica->last_frame = frame->number;
+    replica->invalid_frame = bytes == NULL ? frame->number : 0;
+    replica->invalid_index = record->last_index;
+    if (bytes == NULL)
+        return 0;
+    replica->durable_index = record->last_index;
+    int status = write_record(r, replica, record, bytes);
+    return status != 0 ? replica_failed(r, replica, status) : 0;
+}
+
+/* ---- syncing ---- */
+
+static int sync_replica(struct wal_replay *r, const struct wal_replica *replica)
+{
+    char directory[FORMAT_PATH_MAX];
+    int status = env_file_sync(replica->file);
+
+    /* Nothing has synced the directory entries if this is the log's first checkpoint. */
+    data_dir_group_path(r->data_dir, replica->raft_group_id, directory, sizeof(directory));
+    if (status == 0 && replica->segment_index == 1)
+        status = env_dir_sync(r->scan.env, directory);
+    return status != 0 ? replica_failed(r, replica, status) : 0;
+}
+
+static int sync_replicas(struct wal_replay *r)
+{
+    char groups[FORMAT_PATH_MAX];
+
+    for (size_t i = 0; i < r->replica_count; i++) {
+        int status = r->replicas[i].file != NULL ? sync_replica(r, &r->replicas[i]) : 0;
+        if (status != 0)
+            return status;
+    }
+    format_path(groups, data_dir_path(r->data_dir), "groups");
+    int status = r->bytes > 0 ? env_dir_sync(r->scan.env, groups) : 0;
+    if (status != 0)
+        snprintf(r->message, sizeof(r->message), "cannot sync %.120s: %s", groups, error_text(status));
+    return status;
+}
+
+static void explain_scan_error(struct wal_replay *r, int status)
+{
+    char path[FORMAT_PATH_MAX];
+
+    wal_file_path(path, r->scan.directory, r->scan.failed_file);
+    if (r->scan.failed_file == 0)
+        snprintf(r->message, sizeof(r->message), "the journal's description of %.120s is invalid",
+                 r->scan.directory);
+    else
+        snprintf(r->message, sizeof(r->message), "cannot read %.120s: %s%s", path, error_text(status),
+                 status == ERR_IO ? ": check the disk, or move the file away to repair from the other nodes"
+                                  : data_dir_advice(status));
+}
+
+int wal_replay_run(struct wal_replay *r)
+{
+    r->scan.selects = selects;
+    r->scan.visit = visit;
+    r->scan.data = r;
+    r->bytes = 0;
+    r->message[0] = '\0';
+    int status = wal_scan_run(&r->scan);
+    if (status != 0 && r->message[0] == '\0')
+        explain_scan_error(r, status);
+    if (status == 0)
+        status = sync_replicas(r);
+    for (struct wal_replica *replica = r->replicas; replica < r->replicas + r->replica_count; replica++) {
+        if (replica->file != NULL)
+            env_file_close(r->scan.env, replica->file);
+        replica->file = NULL;
+        if (replica->invalid_frame != 0 && replica->invalid_frame <= r->scan.synced_frame)
+            replica->durable_index = replica->invalid_index;
+        replica->end_is_unknown = r->scan.lost_frame > replica->last_frame;
+    }
+    return status;
+}

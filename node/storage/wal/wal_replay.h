@@ -1,0 +1,40 @@
+/* Copies the WAL's valid records to their segments. A record has one fixed place, so a replay can be repeated
+ * after a crash. The recovery of each log then checks the result like any other segment. */
+#ifndef STORAGE_WAL_WAL_REPLAY_H
+#define STORAGE_WAL_WAL_REPLAY_H
+
+#include "node/storage/data_dir.h"
+#include "node/storage/wal/wal_scan.h"
+
+struct wal_replica {
+    /* Inputs. The other fields must be zero. */
+    uint64_t raft_group_id;
+    uint64_t incarnation;
+
+    /* Results. The log had synced the entries up to `durable_index`, so it is corrupt if it ends earlier. */
+    uint64_t durable_index;
+    bool end_is_unknown; /* Frames after the log's last record are missing. */
+
+    uint64_t last_frame; /* private from here */
+    uint64_t invalid_frame, invalid_index;
+    bool is_located;
+    uint64_t segment_index; /* Of the newest segment. */
+    struct env_file *file;
+};
+
+struct wal_replay {
+    /* Inputs. The replay sets the scan's callbacks, and returns its results. */
+    struct wal_scan scan;
+    const struct data_dir *data_dir;
+    struct wal_replica *replicas; /* In ascending order of their ids. Each needs an open file. */
+    size_t replica_count;
+
+    /* Results. */
+    uint64_t bytes;
+    char message[256]; /* The cause of an error, and the remedy. */
+};
+
+/* Returns 0 once the segments are synced, or an I/O error. [worker] */
+int wal_replay_run(struct wal_replay *replay);
+
+#endif

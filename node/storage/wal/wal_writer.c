@@ -1,0 +1,217 @@
+/* Collects the clients' records into frames, and writes one frame at a time (group commit). */
+#include "node/base/assert.h"
+#include "node/base/memory.h"
+#include "node/env/sabotage.h"
+#include "node/storage/transient.h"
+#include "node/storage/wal/wal_internal.h"
+#include "proto/crc32c.h"
+
+enum {
+    /* A larger append is synced in its segment, so its bytes are written only once (decision 69). */
+    RECORD_MAX_BYTES = 64 * 1024,
+    RECORDS_PER_FILE_MIN = 8,
+    FRAME_BYTES = 2 * 1024 * 1024, /* No record is added to a frame that has this many bytes. */
+};
+
+void wal_writer_init(struct wal *w)
+{
+    bytes_init(&w->writer.records);
+    bytes_init(&w->writer.bytes);
+    bytes_init(&w->writer.directory);
+    list_init(&w->writer.clients);
+}
+
+void wal_writer_close(struct wal *w)
+{
+    if (w->writer.file != NULL)
+        env_file_close(w->options.env, w->writer.file);
+    bytes_close(&w->writer.records);
+    bytes_close(&w->writer.bytes);
+    bytes_close(&w->writer.directory);
+    w->writer = (struct wal_writer){0};
+    wal_writer_init(w);
+}
+
+size_t wal_writer_record_max(const struct wal *w)
+{
+    uint64_t share = w->files.bytes / RECORDS_PER_FILE_MIN;
+
+    return share < RECORD_MAX_BYTES ? (size_t)share : RECORD_MAX_BYTES;
+}
+
+bool wal_writer_has_room(const struct wal *w)
+{
+    struct wal_frame larger = w->writer.frame;
+
+    larger.record_count++;
+    larger.record_bytes += (uint32_t)wal_writer_record_max(w);
+    return larger.file != 0 && wal_frame_end(&larger) <= w->files.bytes;
+}
+
+/* ---- collecting ---- */
+
+void wal_client_init(struct wal_client *client, const struct wal_client_callbacks *callbacks)
+{
+    *client = (struct wal_client){.callbacks = callbacks};
+    list_init(&client->node);
+    list_init(&client->pin_node);
+}
+
+void wal_submit(struct wal *w, struct wal_client *client)
+{
+    ASSERT(!wal_client_is_busy(client));
+    list_push(&w->queue, &client->node);
+    wal_wake(w);
+}
+
+uint64_t wal_add_record(struct wal *w, struct wal_client *client, const struct wal_record *record)
+{
+    struct wal_writer *writer = &w->writer;
+    struct wal_record empty = *record;
+
+    ASSERT(!writer->is_running && wal_writer_has_room(w));
+    empty.size = 0;
+    bytes_append(&writer->records, &empty, sizeof(empty));
+    writer->frame.record_count++;
+    list_push(&writer->clients, &client->node);
+    if (client->pinned_frame == 0)
+        wal_move_pin(w, client, writer->frame.number);
+    return writer->frame.number;
+}
+
+static struct wal_record *records_of(const struct wal_writer *writer)
+{
+    return (void *)writer->records.data;
+}
+
+void wal_add_bytes(struct wal *w, const void *data, size_t size)
+{
+    struct wal_writer *writer = &w->writer;
+    struct wal_record *record = &records_of(writer)[writer->frame.record_count - 1];
+
+    ASSERT(record->size + size <= wal_writer_record_max(w));
+    bytes_append(&writer->bytes, data, size);
+    record->size += (uint32_t)size;
+    writer->frame.record_bytes += (uint32_t)size;
+}
+
+static struct wal_client *pop_client(struct list *clients)
+{
+    struct wal_client *client = LIST_ITEM(list_first(clients), struct wal_client, node);
+
+    list_remove(&client->node);
+    return client;
+}
+
+/* Returns true if the next client gets an answer now: there is room for it, or none is to be expected. */
+static bool may_collect(struct wal *w)
+{
+    return wal_writer_has_room(w) ? w->writer.frame.record_bytes < FRAME_BYTES : wal_record_max(w) == 0;
+}
+
+static void switch_file(struct wal *w)
+{
+    struct wal_writer *writer = &w->writer;
+    struct env_file *next = wal_files_take_next(w, w->state.synced_frame + 1);
+
+    if (next == NULL)
+        return;
+    if (writer->file != NULL)
+        env_file_close(w->options.env, writer->file);
+    writer->file = next;
+    writer->frame = (struct wal_frame){
+        .wal_id = w->state.id, .file = w->state.end_file - 1, .number = w->state.synced_frame + 1};
+}
+
+/* ---- writing ---- */
+
+static void write_frame(struct env_work *job)
+{
+    static const unsigned char zeros[WAL_ALIGNMENT];
+    struct wal *w = container_of(job, struct wal, writer.job);
+    struct wal_writer *writer = &w->writer;
+    const struct wal_frame *frame = &writer->frame;
+    const unsigned char *bytes = writer->bytes.data;
+    uint64_t start_ns = env_clock_ns(w->options.env);
+
+    for (struct wal_record *r = records_of(writer); r < records_of(writer) + frame->record_count; r++) {
+        r->crc = crc32c(0, bytes, r->size);
+        bytes += r->size;
+    }
+    wal_directory_encode(&writer->directory, frame, records_of(writer));
+    uint64_t padding = wal_frame_copy_position(frame) - wal_frame_bytes_position(frame) - frame->record_bytes;
+    const struct env_iovec parts[] = {{writer->directory.data, writer->directory.size},
+                                      {writer->bytes.data, writer->bytes.size},
+                                      {zeros, (size_t)padding},
+                                      {writer->directory.data, writer->directory.size}};
+    writer->status = env_file_write(writer->file, parts, sizeof(parts) / sizeof(parts[0]), frame->position);
+    if (writer->status == 0 && !env_sabotaged(w->options.env, SABOTAGE_WAL_NOT_SYNCED))
+        writer->status = env_file_sync(writer->file);
+    writer->duration_ns = env_clock_ns(w->options.env) - start_ns;
+}
+
+static void note_synced(struct wal *w)
+{
+    struct wal_frame *frame = &w->writer.frame;
+    uint32_t end = (uint32_t)wal_frame_end(frame);
+
+    histogram_record(&w->stats.sync_ns, w->writer.duration_ns);
+    w->stats.records += frame->record_count;
+    w->stats.bytes += end - frame->position;
+    w->state.synced_frame = frame->number++;
+    frame->position = end;
+    if (w->is_bypassed)
+        LOG(w->options.logger, LOG_INFO, "the WAL is available again", "");
+    w->is_bypassed = false;
+}
+
+static void fail(struct wal *w, int status)
+{
+    w->status = status;
+    LOG(w->options.logger, LOG_ERROR, "WAL failed: this node stops", "error=%s", error_name(status));
+    if (w->options.failed != NULL)
+        w->options.failed(w->options.data, status);
+}
+
+/* A copy-on-write file system can lack the space to overwrite a file. The next frame then takes the number
+ * and the position of this one, so nothing depends on the pages that the kernel may have dropped. */
+static void on_written(struct env_work *job)
+{
+    struct wal *w = container_of(job, struct wal, writer.job);
+    struct wal_writer *writer = &w->writer;
+    int status = writer->status;
+
+    if (status == 0)
+        note_synced(w);
+    else if (error_is_transient(status))
+        wal_pause(w, status);
+    else
+        fail(w, status);
+    writer->frame.record_count = writer->frame.record_bytes = 0;
+    bytes_clear(&writer->records);
+    bytes_clear(&writer->bytes);
+    writer->is_running = false;
+    wal_wake(w);
+    while (!list_empty(&writer->clients)) {
+        struct wal_client *client = pop_client(&writer->clients);
+        client->callbacks->synced(client, status);
+    }
+}
+
+void wal_writer_advance(struct wal *w)
+{
+    struct wal_writer *writer = &w->writer;
+
+    if (writer->is_running || list_empty(&w->queue))
+        return;
+    if (!wal_writer_has_room(w))
+        switch_file(w);
+    while (!list_empty(&w->queue) && may_collect(w)) {
+        struct wal_client *client = pop_client(&w->queue);
+        client->callbacks->collect(client);
+    }
+    if (writer->frame.record_count == 0)
+        return;
+    writer->is_running = true;
+    env_work(w->options.env, &writer->job, write_frame, on_written);
+}
