@@ -191,8 +191,9 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
     char program[4200], data[4300];
     local_program("flotillad", program, sizeof(program));
     const char *other = getenv(LOCAL_NODE_PROGRAM);
+    bool is_other = other != NULL && other[0] != 0;
     local_node_path(c, n->id, "data", data, sizeof(data));
-    argument(a, "%s", other != NULL && other[0] != 0 ? other : program);
+    argument(a, "%s", is_other ? other : program);
     argument(a, "--node-id=%u", n->id);
     argument(a, "--data-dir=%s", data);
     argument(a, "--cluster-id=%s", c->cluster_id);
@@ -203,7 +204,9 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
     argument(a, "--kafka-port=%u", n->kafka_port);
     argument(a, "--amqp-port=%u", n->amqp_port);
     peers_argument(c, a);
-    memory_argument(c, a);
+    if (!is_other) { /* An older program does not know memory-bytes. */
+        memory_argument(c, a);
+    }
     if (c->secure) {
         char security[4200];
         local_security_path(c, "", security, sizeof(security));
