@@ -101,7 +101,8 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(PEER_CATCHUP, 68)                                                                                      \
     X(PEER_PING, 69)                                                                                         \
     X(PEER_HEARTBEATS, 70)                                                                                   \
-    X(PEER_QUEUE, 71) /* level 4 */
+    X(PEER_QUEUE, 71)      /* level 4 */                                                                     \
+    X(PEER_QUIESCENCE, 72) /* level 6 */
 
 enum frame_type {
 #define X(name, number) FRAME_##name = number,

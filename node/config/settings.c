@@ -151,8 +151,8 @@ static const struct setting table[] = {
      "Number of partitions of __consumer_offsets. It applies only when the cluster starts for the first "
      "time."},
     {"heartbeat", SETTING_DURATION, FIELD(heartbeat_ms), 5, 10 * SECOND, "100ms", NULL,
-     "Interval between a leader's Raft heartbeats. It doubles for partitions that have been idle for a "
-     "second."},
+     "Interval between a leader's Raft heartbeats. A partition that has been idle for two election timeouts "
+     "sends none; one heartbeat per pair of nodes and direction then stands in for all such partitions."},
     {"election-timeout", SETTING_DURATION, FIELD(election_timeout_ms), 20, MINUTE, "500ms", NULL,
      "Time without a message from the leader after which a follower starts an election, randomized between "
      "one and two times this value. It must be at least twice the heartbeat interval."},

@@ -13,6 +13,7 @@ static void on_tick(struct env_timer *timer)
 {
     struct consensus *c = container_of(timer, struct consensus, tick);
     env_timer_start(c->options.env, &c->tick, c->options.heartbeat_ms * 500000u, on_tick);
+    presence_tick(c);
     ticks_run(&c->ticks, env_now_ms(c->options.env));
     leaders_tick(c);
 }
@@ -38,6 +39,12 @@ static void set_defaults(struct consensus_options *o)
 static double read_entry_bytes(void *data)
 {
     return (double)((const struct consensus *)data)->entry_bytes;
+}
+
+static double read_quiescent_groups(void *data)
+{
+    const struct consensus *c = data;
+    return (double)(c->groups_by_id.count - c->ticks.count);
 }
 
 static void add_metrics(struct consensus *c)
@@ -72,6 +79,11 @@ static void add_metrics(struct consensus *c)
                         &c->counts.catchup_bytes);
     metrics_add_gauge(m, &c->metrics[9], "flotilla_raft_entry_memory_bytes",
                       "Entries of all partitions kept in memory for followers.", "", read_entry_bytes, c);
+    metrics_add_gauge(m, &c->metrics[10], "flotilla_raft_quiescent_groups",
+                      "Replicas on this node that are idle and exchange no heartbeats.", "",
+                      read_quiescent_groups, c);
+    metrics_add_counter(m, &c->metrics[11], "flotilla_raft_quiescences_total",
+                        "Times that a replica on this node became quiescent.", "", &c->counts.quiescences);
 }
 
 struct consensus *consensus_create(const struct consensus_options *options)
@@ -87,6 +99,7 @@ struct consensus *consensus_create(const struct consensus_options *options)
     list_init(&c->changed);
     list_init(&c->catchups);
     list_init(&c->catchups_waiting);
+    presence_init(&c->presence);
     message_encoder_init(&c->encoder);
     arena_init(&c->arena, ARENA_LIMIT_BYTES);
     add_metrics(c);
@@ -107,6 +120,7 @@ static void on_closed(struct env_task *task)
     arena_close(&c->arena);
     id_map_close(&c->groups_by_id);
     ticks_close(&c->ticks);
+    presence_close(&c->presence);
     free(c);
     if (closed)
         closed(data);

@@ -2,10 +2,10 @@
  * raft_io, protected by the guards that work around the safety and liveness defects of libraft 0.15
  * (libraft/guards.c). See Ongaro's thesis, "Consensus: Bridging Theory and Practice", chapters 3, 4 and 9.
  *
- * `struct consensus` owns the state that the Raft groups of a node share: the tick schedule, the groups that
- * wait for the journal, early elections, the catch-up queue, and the table of all leaders in the cluster. It
- * sends and receives through the RPC layer (rpc/rpc.h). It has no notion of topics or clients: a Raft group
- * is a number, and an entry is a record batch.
+ * `struct consensus` owns the state that the Raft groups of a node share: the tick schedule, node heartbeats,
+ * the groups that wait for the journal, early elections, the catch-up queue, and the table of all leaders in
+ * the cluster. It sends and receives through the RPC layer (rpc/rpc.h). It has no notion of topics or
+ * clients: a Raft group is a number, and an entry is a record batch.
  *
  * Invariants:
  * - A node has at most one replica of each Raft group.
@@ -85,6 +85,9 @@ void consensus_close(struct consensus *c, void (*closed)(void *data), void *data
 /* Reports that the journal is durable up to `sequence`. The journal's owner must call this from the journal's
  * durable callback. */
 void consensus_journal_durable(struct consensus *c, uint64_t sequence);
+
+/* Lets idle Raft groups become quiescent (quiescence/quiescence.h). Requires FEATURE_QUIESCENCE. */
+void consensus_enable_quiescence(struct consensus *c);
 
 /* Returns the node id of the Raft group's leader, or 0 if none is known, and stores its term in `term` unless
  * that is NULL. This node need not have a replica of the group. */

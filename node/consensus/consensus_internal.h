@@ -8,6 +8,7 @@
 #include "node/base/log_limit.h"
 #include "node/base/memory.h"
 #include "node/consensus/consensus.h"
+#include "node/consensus/quiescence/presence.h"
 #include "node/consensus/raft_group.h"
 #include "node/consensus/ticks.h"
 #include "node/consensus/wire/message.h"
@@ -44,6 +45,7 @@ struct consensus {
     struct list waiting;  /* Raft groups that wait for the journal to become durable. */
     struct ticks ticks;
     struct env_timer tick;
+    struct presence presence;
     struct list early_elections; /* Raft groups with a scheduled early election. */
     struct env_timer early_election_timer;
 
@@ -66,9 +68,9 @@ struct consensus {
     uint64_t guard_counts[CONSENSUS_GUARDS];
     struct {
         uint64_t messages_sent, messages_received, messages_dropped, messages_corrupt, elections_early;
-        uint64_t elections_begun, elections_won, catchups_done, catchup_bytes;
+        uint64_t elections_begun, elections_won, catchups_done, catchup_bytes, quiescences;
     } counts;
-    struct metric metrics[10];
+    struct metric metrics[12];
 
     bool closing;
     void (*closed)(void *data);

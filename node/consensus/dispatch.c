@@ -58,6 +58,29 @@ static void receive_heartbeats(void *data, uint32_t from, const struct frame *fr
     }
 }
 
+static void receive_quiescence(void *data, uint32_t from, const struct frame *frame)
+{
+    struct consensus *c = data;
+    struct reader r;
+    struct quiescence_message message;
+    reader_init(&r, frame->header, frame->head.header_length);
+    while (reader_left(&r) > 0) {
+        c->counts.messages_received++;
+        if (quiescence_message_decode(&r, &message) != 0) {
+            consensus_reject(c, from, NULL, "malformed quiescence message");
+            break;
+        }
+        presence_receive(c, from, &message);
+        if (message.type == QUIESCENCE_NODE_HEARTBEAT)
+            continue;
+        struct raft_group *g = consensus_group(c, message.raft_group_id);
+        if (g)
+            quiescence_receive(g, from, &message);
+        else
+            c->counts.messages_dropped++;
+    }
+}
+
 static void receive_leaders(void *data, uint32_t from, const struct frame *frame)
 {
     struct consensus *c = data;
@@ -86,6 +109,7 @@ static const struct {
 } handlers[] = {
     {FRAME_PEER_RAFT, receive_raft},
     {FRAME_PEER_HEARTBEATS, receive_heartbeats},
+    {FRAME_PEER_QUIESCENCE, receive_quiescence},
     {FRAME_PEER_LEADERS, receive_leaders},
     {FRAME_PEER_CATCHUP, receive_catchup},
 };
@@ -103,6 +127,7 @@ static void on_peer_changed(void *data, uint32_t node_id, bool up)
 {
     struct consensus *c = data;
     if (up) {
+        presence_add_peer(c, node_id);
         leaders_send_all(c, node_id);
         return;
     }
@@ -112,6 +137,7 @@ static void on_peer_changed(void *data, uint32_t node_id, bool up)
 
 static void on_peer_dead(void *data, uint32_t node_id)
 {
+    presence_peer_died(data, node_id);
     leaders_clear_node(data, node_id);
     election_leader_died(data, node_id);
 }

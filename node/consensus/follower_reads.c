@@ -12,7 +12,7 @@ bool raft_group_is_readable_follower(const struct raft_group *g)
         return false;
     const struct consensus *c = g->consensus;
     /* The election timeout does not run while this replica's disk is slow (guard G4), so check the time. */
-    uint64_t silence_ms = env_now_ms(raft_group_env(g)) - g->follower_reads.leader_contact_ms;
+    uint64_t silence_ms = env_now_ms(raft_group_env(g)) - quiescence_leader_contact_ms(g);
     /* With an entry of the current term, the replica has applied all that earlier leaders have committed. */
     return silence_ms <= c->options.election_timeout_ms &&
            libraft_term_at(g->libraft, libraft_applied_index(g->libraft)) == libraft_term(g->libraft) &&

@@ -122,6 +122,7 @@ void raft_inbox_receive(struct raft_group *g, struct message *message)
         message_clear(message);
         return;
     }
+    quiescence_note_message(g, message);
     if (message->type == MESSAGE_READ_INDEX || message->type == MESSAGE_READ_INDEX_RESULT)
         read_index_receive(g, message);
     else if (message->type == MESSAGE_SURVEY || message->type == MESSAGE_SURVEY_RESULT)

@@ -7,7 +7,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { LEADERS_PER_FRAME = 4096, REPEAT_MS = 5000, EXPIRY_MS = 2 * REPEAT_MS };
+enum { LEADERS_PER_FRAME = 4096 };
+
+/* Returns the interval at which leaders repeat their announcements. It grows with the table, so the traffic
+ * of an idle cluster does not. All nodes have nearly the same table, and so agree on the interval. Binaries
+ * without FEATURE_QUIESCENCE expect the minimum. */
+static uint64_t repeat_interval_ms(const struct consensus *c)
+{
+    enum { INTERVAL_MIN_MS = 5000, MS_PER_GROUP = 20 };
+    uint64_t scaled_ms = c->presence.is_enabled ? (uint64_t)HASH_COUNT(c->leaders) * MS_PER_GROUP : 0;
+    return scaled_ms > INTERVAL_MIN_MS ? scaled_ms : INTERVAL_MIN_MS;
+}
 
 static struct leadership *find(const struct consensus *c, uint64_t raft_group_id)
 {
@@ -30,7 +40,7 @@ static struct leadership *leadership_of(struct consensus *c, uint64_t raft_group
 
 static bool is_current(const struct consensus *c, const struct leadership *l)
 {
-    return l != NULL && env_now_ms(c->options.env) - l->confirmed_ms < EXPIRY_MS;
+    return l != NULL && env_now_ms(c->options.env) - l->confirmed_ms < 2 * repeat_interval_ms(c);
 }
 
 void leaders_set(struct consensus *c, uint64_t raft_group_id, uint32_t node_id, uint64_t term)
@@ -103,7 +113,7 @@ struct leaders_frame {
     Flotilla__LeaderInfo *pointers[LEADERS_PER_FRAME];
 };
 
-/* Sends the announcements to node `to`, or to ALL_PEERS. They are repeated only every REPEAT_MS, so a full
+/* Sends the announcements to node `to`, or to ALL_PEERS. They are repeated only rarely, so a full
  * queue must not drop them. A peer whose link is down receives all of them when it comes up. */
 static void frame_send(struct consensus *c, struct leaders_frame *f, uint32_t to)
 {
@@ -166,7 +176,7 @@ void leaders_resign(struct consensus *c, uint64_t raft_group_id, uint64_t term)
 void leaders_tick(struct consensus *c)
 {
     uint64_t now_ms = env_now_ms(c->options.env);
-    if (now_ms - c->announced_all_ms < REPEAT_MS)
+    if (now_ms - c->announced_all_ms < repeat_interval_ms(c))
         return;
     c->announced_all_ms = now_ms;
     LIST_FOR_EACH (node, &c->groups) {

@@ -90,6 +90,7 @@ struct raft_group_options {
     /* Sends each new commit index to the followers immediately, instead of with the next heartbeat. This is
      * for state machines that act on followers too. It costs one message per follower and commit. */
     bool pushes_commits;
+    bool stays_awake;          /* True if the Raft group must never become quiescent. */
     bool campaign_immediately; /* True if the Raft group is new and this node is its preferred leader. */
     const struct raft_group_callbacks *callbacks; /* Must outlive the group. */
     void *data;
@@ -111,6 +112,8 @@ struct log *raft_group_log(const struct raft_group *g);
 uint64_t raft_group_id(const struct raft_group *g);
 enum raft_group_role raft_group_role(const struct raft_group *g);
 bool raft_group_is_ready_leader(const struct raft_group *g);
+/* Returns true while the replica is idle and relies on node heartbeats (quiescence/quiescence.h). */
+bool raft_group_is_quiescent(const struct raft_group *g);
 uint64_t raft_group_term(const struct raft_group *g);
 uint64_t raft_group_commit_index(const struct raft_group *g);
 uint64_t raft_group_applied_index(const struct raft_group *g);
@@ -124,7 +127,7 @@ size_t raft_group_inflight_bytes(const struct raft_group *g);
 uint32_t raft_group_leader(const struct raft_group *g); /* Returns 0 if the leader is unknown. */
 const uint32_t *raft_group_replicas(const struct raft_group *g, unsigned *count);
 /* Returns true if this node leads and the replica is in sync: it needs only entries that are still in memory,
- * its link is up, it has responded within the last election timeout, and its disk is not full. The leader
+ * its link is up, it was in contact within the last election timeout, and its disk is not full. The leader
  * itself is always in sync. */
 bool raft_group_replica_in_sync(const struct raft_group *g, uint32_t node_id);
 /* Returns true if the replica is in sync and has all committed entries, so a leadership transfer to it would

@@ -7,6 +7,7 @@ void raft_group_stop(struct raft_group *g)
 {
     if (!g->running)
         return;
+    quiescence_wake(g);
     g->running = false; /* Cleared first, so that no callback below can re-enter libraft. */
     transfer_cancel(g, ERR_CANCELED);
     proposals_fail(g);

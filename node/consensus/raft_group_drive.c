@@ -102,6 +102,7 @@ void raft_group_advance(struct raft_group *g)
         uninitialized_advance(g);
         repair_advance(g);
         contradiction_advance(g);
+        quiescence_advance(g);
         report_role(g);
         leader_push_commit(g);
     } while (g->drive.needs_pass && g->life.failed_status == 0);
@@ -126,6 +127,7 @@ void raft_group_tick(struct raft_group *g)
         libraft_expire_leader(g->libraft);
     else
         libraft_tick(g->libraft);
+    quiescence_tick(g);
     raft_group_advance(g);
 }
 

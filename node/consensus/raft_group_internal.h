@@ -21,6 +21,7 @@
 #include "node/consensus/libraft/configuration.h"
 #include "node/consensus/libraft/libraft.h"
 #include "node/consensus/outbox.h"
+#include "node/consensus/quiescence/quiescence.h"
 #include "node/consensus/raft_group_drive.h"
 #include "node/consensus/raft_group_lifecycle.h"
 #include "node/consensus/recovery/catchup.h"
@@ -43,6 +44,7 @@ struct raft_group {
     void *data;
     uint64_t entry_memory_bytes; /* See struct raft_group_options. Never 0. */
     bool detects_wiped_disk;     /* See struct raft_group_options. */
+    bool stays_awake;            /* See struct raft_group_options. */
     bool running;                /* True while libraft is started. */
     struct libraft *libraft;
     struct log *log; /* NULL until the log is open. */
@@ -52,6 +54,7 @@ struct raft_group {
 
     struct drive drive;
     struct tick_state tick;
+    struct quiescence quiescence;
     struct raft_inbox inbox;
     struct raft_outbox outbox;
     struct election election;

@@ -265,6 +265,7 @@ static struct raft_group *group_create(struct consensus *c, const struct raft_gr
     g->callbacks = o->callbacks;
     g->data = o->data;
     g->detects_wiped_disk = o->detects_wiped_disk;
+    g->stays_awake = o->stays_awake;
     g->leader.pushes_commits = o->pushes_commits;
     g->survey.began_ms = env_now_ms(c->options.env);
     g->life = (struct lifecycle){.directory = memory_strdup(o->directory),

@@ -90,7 +90,7 @@ bool raft_group_replica_in_sync(const struct raft_group *g, uint32_t node_id)
     if (!consensus_peer_can_store(g->consensus, node_id))
         return false; /* A recent response does not count if the link is down or the disk is full. */
     uint64_t match = libraft_match_index(g->libraft, node_id);
-    uint64_t age_ms = env_now_ms(raft_group_env(g)) - f->last_response_ms;
+    uint64_t age_ms = env_now_ms(raft_group_env(g)) - quiescence_follower_contact_ms(g, f);
     return match > 0 && match >= libraft_compacted_index(g->libraft) &&
            age_ms <= g->consensus->options.election_timeout_ms;
 }

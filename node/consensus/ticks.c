@@ -25,31 +25,37 @@ void ticks_remove(struct ticks *t, struct raft_group *g)
     last->group->tick.position = g->tick.position;
 }
 
-void ticks_expedite(struct ticks *t, const struct raft_group *g)
+void ticks_expedite(struct ticks *t, struct raft_group *g)
 {
+    quiescence_wake(g);
     t->ticks[g->tick.position].due_ms = 0;
 }
 
 /* ---- due times ---- */
 
-/* Doubles the interval for a Raft group without recent appends, provided that two heartbeats still fit into
- * an election timeout. */
-static uint64_t heartbeat_interval_ms(struct raft_group *g, uint64_t now_ms)
+uint64_t ticks_idle_ms(struct raft_group *g)
 {
-    enum { IDLE_AFTER_MS = 1000 };
-    const struct consensus_options *o = &g->consensus->options;
-    uint64_t last_index = libraft_last_index(g->libraft);
+    uint64_t now_ms = env_now_ms(raft_group_env(g)), last_index = libraft_last_index(g->libraft);
     if (g->tick.idle_index != last_index) {
         g->tick.idle_index = last_index;
         g->tick.idle_since_ms = now_ms;
     }
-    bool is_idle = now_ms - g->tick.idle_since_ms >= IDLE_AFTER_MS;
+    return now_ms - g->tick.idle_since_ms;
+}
+
+/* Doubles the interval for a Raft group without recent appends, provided that two heartbeats still fit into
+ * an election timeout. */
+static uint64_t heartbeat_interval_ms(struct raft_group *g)
+{
+    enum { IDLE_AFTER_MS = 1000 };
+    const struct consensus_options *o = &g->consensus->options;
+    bool is_idle = ticks_idle_ms(g) >= IDLE_AFTER_MS;
     return is_idle && 4 * o->heartbeat_ms <= o->election_timeout_ms ? 2 * o->heartbeat_ms : o->heartbeat_ms;
 }
 
-static uint64_t leader_due_ms(struct raft_group *g, uint64_t now_ms)
+static uint64_t leader_due_ms(struct raft_group *g)
 {
-    uint64_t interval_ms = heartbeat_interval_ms(g, now_ms);
+    uint64_t interval_ms = heartbeat_interval_ms(g);
     return g->leader.is_ready ? libraft_idle_leader_deadline_ms(g->libraft, interval_ms) : 0;
 }
 
@@ -62,14 +68,14 @@ static uint64_t follower_due_ms(const struct raft_group *g)
 }
 
 /* Returns the time of the Raft group's next tick, or 0 if it needs a tick in every run. */
-static uint64_t due(struct raft_group *g, uint64_t now_ms)
+static uint64_t due(struct raft_group *g)
 {
     if (!g->running || g->life.failed_status != 0 || libraft_is_writing(g->libraft) ||
         raft_inbox_is_holding(&g->inbox))
         return 0;
     switch (libraft_state(g->libraft)) {
     case LIBRAFT_LEADER:
-        return leader_due_ms(g, now_ms);
+        return leader_due_ms(g);
     case LIBRAFT_FOLLOWER:
         return follower_due_ms(g);
     default:
@@ -86,6 +92,6 @@ void ticks_run(struct ticks *t, uint64_t now_ms)
         struct raft_group *g = t->ticks[i - 1].group;
         raft_group_tick(g);
         if (i <= t->count && t->ticks[i - 1].group == g)
-            t->ticks[i - 1].due_ms = due(g, now_ms);
+            t->ticks[i - 1].due_ms = due(g);
     }
 }

@@ -40,6 +40,57 @@ static void test_no_record_is_lost_when_frozen_leader_resumes(void **state)
     scenario_end(s);
 }
 
+struct awaited_metric {
+    struct scenario *scenario;
+    unsigned skipped_node; /* Id of a node that is not asked, or 0. */
+    const char *series;
+    double sum;
+};
+
+static double sum_of_nodes(const struct awaited_metric *m)
+{
+    double sum = 0;
+    for (unsigned node = 1; node <= 3; node++) {
+        sum += node != m->skipped_node ? scenario_metric(m->scenario, node, m->series) : 0;
+    }
+    return sum;
+}
+
+static bool sum_is_reached(void *data)
+{
+    const struct awaited_metric *m = data;
+    return sum_of_nodes(m) >= m->sum;
+}
+
+static bool all_partitions_are_quiescent(void *data)
+{
+    struct scenario *s = data;
+    return scenario_metric(s, 0, "flotilla_raft_quiescent_groups") ==
+           scenario_metric(s, 0, "flotilla_replicas_running");
+}
+
+/* Prints the failover time. unit/consensus/quiescence asserts its limit, on a simulated clock. */
+static void test_frozen_leader_of_quiescent_partitions_is_replaced(void **state)
+{
+    (void)state;
+    struct scenario *s = scenario_start("quiescent", 12, 1000, 5000);
+    scenario_verify(s);
+    scenario_wait_settled(s);
+    wait_until(all_partitions_are_quiescent, s, 30000, "all partitions are quiescent");
+    unsigned old = scenario_leader(s, 0);
+    struct awaited_metric led = {s, old, "flotilla_partition_leader",
+                                 scenario_metric(s, 0, "flotilla_partition_leader")};
+    uint64_t frozen_ns = cli_now_ns();
+    assert_true(local_signal(&s->cluster, old, SIGSTOP));
+    wait_until(sum_is_reached, &led, 20000, "the other nodes lead all partitions");
+    print_message("all leaders were replaced after %.0f ms\n", (double)(cli_now_ns() - frozen_ns) / 1e6);
+    assert_true(local_signal(&s->cluster, old, SIGCONT));
+    scenario_wait_settled(s);
+    wait_until(all_partitions_are_quiescent, s, 30000, "all partitions are quiescent again");
+    scenario_audit(s);
+    scenario_end(s);
+}
+
 static int node_bootstrap(struct scenario *s, unsigned node, char *out, size_t size)
 {
     return snprintf(out, size, "127.0.0.1:%u", s->cluster.nodes[node - 1].client_port);
@@ -175,6 +226,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_no_record_is_lost_when_frozen_leader_resumes),
+        cmocka_unit_test(test_frozen_leader_of_quiescent_partitions_is_replaced),
         cmocka_unit_test(test_isolated_leader_serves_nothing),
         cmocka_unit_test(test_rolling_restart_keeps_other_nodes_ready),
     };

@@ -9,6 +9,7 @@
 #include "tests/sim/checkers/access_changes.h"
 #include "tests/sim/checkers/checks.h"
 #include "tests/sim/checkers/metadata_checks.h"
+#include "tests/sim/checkers/quiescent_groups.h"
 #include "tests/sim/checkers/votes.h"
 #include "tests/sim/clients/members.h"
 #include "tests/sim/compaction/compaction_workload.h"
@@ -58,6 +59,7 @@ struct run {
     bool changes_access;
     struct access_workload security;
     struct votes votes;
+    struct quiescent_groups quiescent_groups;
     struct upgrader upgrader;
 };
 
@@ -79,6 +81,7 @@ static bool step(struct run *r)
     compaction_workload_step(r->compaction);
     checks_step(&r->checks);
     metadata_checks_step(&r->metadata_checks);
+    quiescent_groups_step(&r->quiescent_groups);
     votes_step(&r->votes, r->nemesis.faulty_disk);
     return r->history.violation[0] == '\0';
 }
@@ -248,6 +251,7 @@ static void set_up(struct run *r, struct run_result *result)
     metadata_checks_init(&r->metadata_checks, &r->cluster, &r->history);
     access_changes_init(&r->access_changes, &r->cluster, &r->history);
     upgrader_init(&r->upgrader, &r->cluster, old_nodes != 0);
+    quiescent_groups_init(&r->quiescent_groups, &r->cluster, &r->history);
     votes_init(&r->votes, &r->cluster, &r->history);
     workload_init(&r->workload, r->sim, &r->history, options.count, options.is_secure);
     if (r->options->clients != 0)

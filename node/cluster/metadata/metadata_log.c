@@ -254,6 +254,7 @@ static int open_group(struct metadata_log *g, struct raft_group **group,
         .campaign_immediately = g->options.campaign_immediately,
         .detects_wiped_disk = true,
         .pushes_commits = true,
+        .stays_awake = true,
         .callbacks = &raft_group_callbacks,
         .data = g,
     };

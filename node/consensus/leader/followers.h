@@ -26,8 +26,12 @@ struct follower_lag {
     bool is_inherited;
 };
 
+/* A follower's part in its leader's quiescence (quiescence/quiescence.h). */
+enum follower_quiescence { FOLLOWER_AWAKE, FOLLOWER_ASKED, FOLLOWER_QUIESCENT };
+
 struct follower {
     uint32_t node_id;
+    enum follower_quiescence quiescence;
 
     /* The following fields are reset when this node becomes the leader. */
     uint64_t last_response_ms; /* Time of its last AppendEntries response; 0 if there was none. */

@@ -106,6 +106,7 @@ void leader_push_commit(struct raft_group *g)
         is_due = true;
     }
     if (is_due) {
+        quiescence_wake(g); /* The tick must not see the stale timer of a quiescent leader. */
         libraft_tick(g->libraft);
         g->drive.needs_pass = true;
     }

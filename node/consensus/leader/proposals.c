@@ -59,8 +59,8 @@ static void append_batched(struct raft_group *g)
 {
     unsigned count = g->proposals.batched_count;
     ASSERT(first_of(&g->proposals.batched)->index == libraft_last_index(g->libraft) + 1);
+    ticks_expedite(&g->consensus->ticks, g); /* First, so that any wake-ups precede the entries. */
     libraft_append(g->libraft, count < MAX_PER_APPEND ? count : MAX_PER_APPEND, take_batched);
-    ticks_expedite(&g->consensus->ticks, g);
 }
 
 static void on_iteration_end(struct env_task *task)

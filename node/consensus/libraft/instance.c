@@ -239,9 +239,9 @@ uint64_t libraft_election_deadline_ms(const struct libraft *lr)
     return lr->raft.election_timer_start + libraft_election_timeout_ms(lr);
 }
 
-void libraft_restart_election_timer(struct libraft *lr)
+void libraft_set_election_timer(struct libraft *lr, uint64_t start_ms)
 {
-    lr->raft.election_timer_start = env_now_ms(lr->env);
+    lr->raft.election_timer_start = start_ms;
 }
 
 void libraft_expire_leader(struct libraft *lr)
@@ -339,6 +339,14 @@ void libraft_expedite_heartbeat(struct libraft *lr, uint32_t node_id)
     struct raft_progress *progress = instance_progress(lr, node_id);
     if (progress)
         progress->last_send = 0;
+}
+
+void libraft_restart_quorum_check(struct libraft *lr)
+{
+    ASSERT(lr->raft.state == RAFT_LEADER);
+    lr->raft.election_timer_start = env_now_ms(lr->env);
+    for (unsigned i = 0; lr->raft.leader_state.progress && i < lr->raft.configuration.n; i++)
+        lr->raft.leader_state.progress[i].recent_recv = false;
 }
 
 bool libraft_reset_progress(struct libraft *lr, uint32_t node_id)

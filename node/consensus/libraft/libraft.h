@@ -107,7 +107,8 @@ uint64_t libraft_election_deadline_ms(const struct libraft *lr);
  * it changes its role or starts an election. */
 unsigned libraft_election_timeout_ms(const struct libraft *lr);
 void libraft_set_election_timeout(struct libraft *lr, unsigned timeout_ms);
-void libraft_restart_election_timer(struct libraft *lr);
+/* Makes the election timeout run from `start_ms`, which must not be in the future. */
+void libraft_set_election_timer(struct libraft *lr, uint64_t start_ms);
 /* Forgets the current leader once the election timeout has expired. Call it instead of libraft_tick on a
  * replica that must not campaign. Otherwise libraft would keep a dead leader forever and reject every vote
  * request. */
@@ -130,6 +131,9 @@ bool libraft_is_transferring(const struct libraft *lr);
 uint64_t libraft_match_index(const struct libraft *lr, uint32_t node_id);
 /* Makes the next tick or append send to the node, even if the heartbeat interval has not elapsed. */
 void libraft_expedite_heartbeat(struct libraft *lr, uint32_t node_id);
+/* Gives the followers one election timeout from now to respond. Without a majority the leader then steps
+ * down. */
+void libraft_restart_quorum_check(struct libraft *lr);
 /* Discards the node's match index and probes its log again. Returns false if this node does not lead. */
 bool libraft_reset_progress(struct libraft *lr, uint32_t node_id);
 /* Returns the time at which an idle leader needs its next tick, given a heartbeat every `interval_ms`. A

@@ -131,7 +131,7 @@ bool raft_group_awaits_bootstrap(struct raft_group *g, char *reason, size_t reas
 /* Restarts the election timer, which has expired on all nodes while they waited. */
 static void begin_bootstrap(struct raft_group *g)
 {
-    libraft_restart_election_timer(g->libraft);
+    libraft_set_election_timer(g->libraft, env_now_ms(raft_group_env(g)));
     election_campaign_if_preferred(g);
 }
 

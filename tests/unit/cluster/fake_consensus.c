@@ -567,6 +567,11 @@ uint32_t consensus_leader_of(const struct consensus *c, uint64_t group, uint64_t
     return c->is_up ? leader->node_id : 0;
 }
 
+void consensus_enable_quiescence(struct consensus *c)
+{
+    (void)c;
+}
+
 void consensus_evict_deleted_groups(struct consensus *c,
                                     bool (*is_deleted)(const void *data, uint64_t raft_group_id),
                                     const void *data)

@@ -1,0 +1,163 @@
+/* Sends and receives node heartbeats, and tracks which peers are present. */
+#include "node/consensus/quiescence/presence.h"
+#include "node/consensus/raft_group_internal.h"
+#include <stdlib.h>
+
+struct watched_peer {
+    struct list node; /* Link in presence.peers. */
+    uint32_t node_id;
+    bool is_present;
+    bool can_store; /* The result of consensus_peer_can_store at the previous tick. */
+    uint64_t session;
+    uint64_t wake_ups_sent; /* Includes those that the link has dropped. */
+    uint64_t wake_ups_received;
+    uint64_t contact_ms;
+    uint64_t silence_ms; /* Time since contact_ms during which this node was running. */
+};
+
+/* ---- the set of peers ---- */
+
+void presence_init(struct presence *presence)
+{
+    list_init(&presence->peers);
+}
+
+void presence_close(struct presence *presence)
+{
+    while (!list_empty(&presence->peers)) {
+        struct watched_peer *p = LIST_ITEM(list_first(&presence->peers), struct watched_peer, node);
+        list_remove(&p->node);
+        free(p);
+    }
+}
+
+static struct watched_peer *find(const struct consensus *c, uint32_t node_id)
+{
+    LIST_FOR_EACH (node, &c->presence.peers) {
+        struct watched_peer *p = LIST_ITEM(node, struct watched_peer, node);
+        if (p->node_id == node_id)
+            return p;
+    }
+    return NULL;
+}
+
+static struct watched_peer *find_or_add(struct consensus *c, uint32_t node_id)
+{
+    struct watched_peer *p = find(c, node_id);
+    if (p != NULL)
+        return p;
+    p = memory_zalloc(sizeof *p);
+    p->node_id = node_id;
+    list_push(&c->presence.peers, &p->node);
+    return p;
+}
+
+void presence_add_peer(struct consensus *c, uint32_t node_id)
+{
+    find_or_add(c, node_id);
+}
+
+bool presence_is_present(const struct consensus *c, uint32_t node_id)
+{
+    const struct watched_peer *p = find(c, node_id);
+    return p != NULL && p->is_present;
+}
+
+uint64_t presence_contact_ms(const struct consensus *c, uint32_t node_id)
+{
+    const struct watched_peer *p = find(c, node_id);
+    return p != NULL ? p->contact_ms : 0;
+}
+
+/* ---- messages ---- */
+
+void presence_send(struct consensus *c, uint32_t to, const struct quiescence_message *message)
+{
+    unsigned char encoded[QUIESCENCE_MESSAGE_MAX_SIZE];
+    if (message->type == QUIESCENCE_WAKE_UP)
+        find_or_add(c, to)->wake_ups_sent++;
+    size_t size = quiescence_message_encode(message, encoded);
+    if (rpc_send_batched(c->rpc, to, FRAME_PEER_QUIESCENCE, encoded, size) == 0)
+        c->counts.messages_sent++;
+    else
+        c->counts.messages_dropped++;
+}
+
+static void receive_heartbeat(struct consensus *c, struct watched_peer *p,
+                              const struct quiescence_message *heartbeat)
+{
+    bool has_returned = !p->is_present && heartbeat->session == p->session;
+    bool is_unchanged =
+        p->is_present && heartbeat->session == p->session && heartbeat->wake_ups == p->wake_ups_received;
+    p->is_present = true;
+    p->session = heartbeat->session;
+    p->wake_ups_received = heartbeat->wake_ups;
+    p->contact_ms = env_now_ms(c->options.env);
+    p->silence_ms = 0;
+    /* The heartbeat proves the feature level, which this node may not have applied yet. */
+    c->presence.is_enabled = true;
+    if (!is_unchanged)
+        quiescence_peer_changed(c, p->node_id);
+    /* The peer may have missed announcements, and their next repetition may be minutes away. */
+    if (has_returned)
+        leaders_send_all(c, p->node_id);
+}
+
+void presence_receive(struct consensus *c, uint32_t from, const struct quiescence_message *message)
+{
+    if (message->type == QUIESCENCE_NODE_HEARTBEAT)
+        receive_heartbeat(c, find_or_add(c, from), message);
+    else if (message->type == QUIESCENCE_WAKE_UP)
+        find_or_add(c, from)->wake_ups_received++;
+}
+
+/* ---- periodic work ---- */
+
+void presence_peer_died(struct consensus *c, uint32_t node_id)
+{
+    find_or_add(c, node_id)->is_present = false;
+    quiescence_peer_changed(c, node_id);
+}
+
+static void check_peer(struct consensus *c, struct watched_peer *p, uint64_t running_ms)
+{
+    uint64_t since_contact_ms = env_now_ms(c->options.env) - p->contact_ms;
+    p->silence_ms += running_ms < since_contact_ms ? running_ms : since_contact_ms;
+    bool is_present = p->is_present && p->silence_ms < c->options.election_timeout_ms;
+    bool can_store = consensus_peer_can_store(c, p->node_id);
+    bool has_changed = is_present != p->is_present || (is_present && can_store != p->can_store);
+    p->is_present = is_present;
+    p->can_store = can_store;
+    if (has_changed)
+        quiescence_peer_changed(c, p->node_id);
+}
+
+static void send_heartbeat(struct consensus *c, const struct watched_peer *p)
+{
+    const struct quiescence_message heartbeat = {
+        .type = QUIESCENCE_NODE_HEARTBEAT, .session = rpc_session(c->rpc), .wake_ups = p->wake_ups_sent};
+    if (rpc_peer_is_up(c->rpc, p->node_id))
+        presence_send(c, p->node_id, &heartbeat);
+}
+
+void presence_tick(struct consensus *c)
+{
+    struct presence *presence = &c->presence;
+    if (!presence->is_enabled)
+        return;
+    uint64_t now_ms = env_now_ms(c->options.env), interval_ms = c->options.heartbeat_ms;
+    /* A late tick means that this node was frozen or busy. The peers' heartbeats then wait in its sockets, so
+     * the delay must not count as their silence. */
+    uint64_t running_ms = now_ms - presence->tick_ms < interval_ms ? now_ms - presence->tick_ms : interval_ms;
+    /* This selects every second tick, despite rounding, and every late one. */
+    bool sends = 4 * (now_ms - presence->sent_ms) >= 3 * interval_ms;
+    presence->tick_ms = now_ms;
+    if (sends)
+        presence->sent_ms = now_ms;
+    LIST_FOR_EACH (node, &presence->peers) {
+        struct watched_peer *p = LIST_ITEM(node, struct watched_peer, node);
+        check_peer(c, p, running_ms);
+        if (sends)
+            send_heartbeat(c, p);
+    }
+}

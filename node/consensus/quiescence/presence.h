@@ -1,0 +1,46 @@
+/* Node heartbeats, which stand in for the Raft heartbeats of all quiescent groups (quiescence.h).
+ *
+ * Every node sends one to each peer per heartbeat interval. It travels on the same link as the Raft messages,
+ * so each direction is checked separately. A peer is present until it has been silent for an election
+ * timeout.
+ *
+ * A node heartbeat means: "my quiescent replicas are unchanged, except for those whose wake-ups I have sent".
+ * It carries the sender's session and the number of those wake-ups. The recipient thus detects a restart,
+ * however quick, and a lost wake-up, whatever the cause. Nothing is retransmitted.
+ *
+ * Invariant: quiescence_peer_changed is called whenever a peer becomes present or absent, has restarted, has
+ * sent a wake-up that was lost, or gains or loses the ability to store entries. */
+#ifndef CONSENSUS_QUIESCENCE_PRESENCE_H
+#define CONSENSUS_QUIESCENCE_PRESENCE_H
+
+#include "node/base/list.h"
+#include "node/consensus/wire/quiescence_message.h"
+
+struct consensus;
+
+struct presence {
+    bool is_enabled;   /* True once the cluster is known to have FEATURE_QUIESCENCE. */
+    struct list peers; /* private */
+    uint64_t tick_ms;  /* Time of the previous presence_tick. */
+    uint64_t sent_ms;  /* Time of the last node heartbeats. */
+};
+
+void presence_init(struct presence *presence);
+void presence_close(struct presence *presence);
+/* Starts to send node heartbeats to the peer, unless it is known already. */
+void presence_add_peer(struct consensus *c, uint32_t node_id);
+/* Makes the peer absent immediately, because its process has exited. */
+void presence_peer_died(struct consensus *c, uint32_t node_id);
+/* Sends the node heartbeats that are due, and detects silent peers. Call it twice per heartbeat interval. */
+void presence_tick(struct consensus *c);
+
+/* Sends the message. It is lost if the link is down or full. */
+void presence_send(struct consensus *c, uint32_t to, const struct quiescence_message *message);
+/* Processes a node heartbeat or counts a wake-up. Must see every received message. */
+void presence_receive(struct consensus *c, uint32_t from, const struct quiescence_message *message);
+
+bool presence_is_present(const struct consensus *c, uint32_t node_id);
+/* Returns the time at which the peer's last node heartbeat arrived, or 0. */
+uint64_t presence_contact_ms(const struct consensus *c, uint32_t node_id);
+
+#endif

@@ -1,0 +1,39 @@
+/* The messages of quiescence (quiescence/quiescence.h). Those that go to one peer in one loop iteration share
+ * a PEER_QUIESCENCE frame.
+ *
+ *   u8 type, then varints:
+ *   node heartbeat (0)        the sender's RPC session, the number of wake-ups that it has sent to the
+ * recipient request (1), accept (2)   Raft group id, term, the leader's last index, round wake-up (3) Raft
+ * group id */
+#ifndef CONSENSUS_WIRE_QUIESCENCE_MESSAGE_H
+#define CONSENSUS_WIRE_QUIESCENCE_MESSAGE_H
+
+#include "proto/bytes.h"
+
+/* The values are part of the wire format. */
+enum quiescence_message_type {
+    QUIESCENCE_NODE_HEARTBEAT = 0,
+    QUIESCENCE_REQUEST = 1,
+    QUIESCENCE_ACCEPT = 2,
+    QUIESCENCE_WAKE_UP = 3,
+};
+
+/* Fields that the type does not have are zero. */
+struct quiescence_message {
+    enum quiescence_message_type type;
+    uint64_t session;
+    uint64_t wake_ups;
+    uint64_t raft_group_id;
+    uint64_t term;
+    uint64_t index;
+    uint64_t round;
+};
+
+enum { QUIESCENCE_MESSAGE_MAX_SIZE = 1 + 4 * VARINT_MAX_SIZE };
+
+/* Writes the message to `out`. Returns its size, which is at most QUIESCENCE_MESSAGE_MAX_SIZE. */
+size_t quiescence_message_encode(const struct quiescence_message *message, unsigned char *out);
+/* Reads the next message. Returns 0 or ERR_PROTOCOL. The numbers may have any value. */
+int quiescence_message_decode(struct reader *r, struct quiescence_message *message);
+
+#endif

@@ -1,0 +1,425 @@
+/* Idle Raft groups become quiescent, and every event that concerns them wakes them. These tests run on
+ * simulated hosts, with the default timeouts. */
+#include "helper_simulated.h"
+#include "node/consensus/raft_group_internal.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+enum { NODES = 3, HEARTBEAT_MS = 100, TIMEOUT_MS = 500, FAILOVER_MS = 2000, PATIENCE_MS = 20000 };
+
+static struct simulated simulated;
+static struct test_cluster *const cluster = &simulated.cluster;
+/* Node indexes, for the first Raft group at the start of the test. */
+static unsigned leader, follower, other_follower;
+
+static struct raft_group *replica(unsigned node)
+{
+    return cluster->nodes[node].groups[0].group;
+}
+
+static void run_ms(uint64_t ms)
+{
+    sim_run_for(simulated.sim, ms * MS);
+}
+
+static bool all_quiescent(void *data)
+{
+    (void)data;
+    for (unsigned i = 0; i < cluster->n; i++)
+        if (cluster->nodes[i].up &&
+            (!node_is_open(&cluster->nodes[i]) || cluster->nodes[i].consensus->ticks.count > 0))
+            return false;
+    return true;
+}
+
+static void await_quiescence(void)
+{
+    assert_true(simulated_run_until(&simulated, PATIENCE_MS, all_quiescent, NULL));
+}
+
+static void start_cluster(unsigned nodes, unsigned groups)
+{
+    simulated_init(&simulated, nodes, groups);
+    cluster->heartbeat_ms = HEARTBEAT_MS;
+    cluster->election_timeout_ms = TIMEOUT_MS;
+    simulated_bring_up(&simulated);
+    simulated_propose(&simulated, 10, 100);
+    simulated_settle(&simulated);
+    leader = simulated_leader(&simulated);
+    follower = (leader + 1) % nodes;
+    other_follower = (leader + 2) % nodes;
+}
+
+/* The other nodes, and restarted ones, learn the feature level from node heartbeats. */
+static void start_quiescent_cluster(unsigned nodes, unsigned groups)
+{
+    start_cluster(nodes, groups);
+    consensus_enable_quiescence(cluster->nodes[leader].consensus);
+    await_quiescence();
+}
+
+static int set_up(void **state)
+{
+    *state = &simulated;
+    start_quiescent_cluster(NODES, 1);
+    return 0;
+}
+
+static int set_up_nothing(void **state)
+{
+    *state = &simulated;
+    return 0;
+}
+
+#define SUM(counter) sum_counter(offsetof(struct consensus, counts.counter))
+
+static uint64_t sum_counter(size_t offset)
+{
+    uint64_t sum = 0;
+    for (unsigned i = 0; i < cluster->n; i++)
+        if (cluster->nodes[i].up)
+            sum += *(const uint64_t *)((const char *)cluster->nodes[i].consensus + offset);
+    return sum;
+}
+
+static bool has_new_leader(void *data)
+{
+    (void)data;
+    return raft_group_is_ready_leader(replica(follower)) ||
+           raft_group_is_ready_leader(replica(other_follower));
+}
+
+static void assert_leader_is_replaced(void)
+{
+    assert_true(simulated_run_until(&simulated, FAILOVER_MS, has_new_leader, NULL));
+}
+
+static bool is_in_sync(unsigned node)
+{
+    return consensus_in_sync(cluster->nodes[leader].consensus, raft_group_id(replica(leader)), node + 1);
+}
+
+/* ---- an idle cluster ---- */
+
+/* Returns the number of messages that an idle cluster sends in ten seconds. */
+static uint64_t idle_messages(unsigned groups)
+{
+    start_quiescent_cluster(NODES, groups);
+    uint64_t before = SUM(messages_sent);
+    run_ms(10000);
+    assert_true(all_quiescent(NULL));
+    return SUM(messages_sent) - before;
+}
+
+static void test_idle_cluster_with_more_groups_sends_no_more_messages(void **state)
+{
+    (void)state;
+    const uint64_t links = NODES * (NODES - 1), node_heartbeats = links * 10000 / HEARTBEAT_MS;
+    assert_in_range(idle_messages(1), node_heartbeats - links, node_heartbeats + links);
+    simulated_close(&simulated);
+    assert_in_range(idle_messages(300), node_heartbeats - links, node_heartbeats + links);
+}
+
+static void test_idle_group_below_feature_level_stays_awake(void **state)
+{
+    (void)state;
+    start_cluster(NODES, 1);
+    run_ms(PATIENCE_MS);
+    assert_int_equal(SUM(quiescences), 0);
+    assert_false(presence_is_present(cluster->nodes[leader].consensus, follower + 1));
+}
+
+static void test_single_replica_becomes_quiescent_and_accepts_proposals(void **state)
+{
+    (void)state;
+    start_quiescent_cluster(1, 1);
+    simulated_propose(&simulated, 1, 100);
+    await_quiescence();
+}
+
+static void test_quiescent_followers_stay_in_sync_and_readable(void **state)
+{
+    (void)state;
+    run_ms(PATIENCE_MS);
+    assert_int_equal(raft_group_in_sync_count(replica(leader)), NODES);
+    assert_true(raft_group_is_readable_follower(replica(follower)));
+    raft_group_note_reader(replica(follower));
+    run_ms(PATIENCE_MS);
+    assert_true(all_quiescent(NULL) && raft_group_is_ready_leader(replica(leader)));
+}
+
+/* ---- requests ---- */
+
+static void test_proposal_to_quiescent_group_commits_without_waiting_for_tick(void **state)
+{
+    (void)state;
+    uint64_t acked = cluster->acked, elections = SUM(elections_begun);
+    run_ms(PATIENCE_MS);
+    assert_true(cluster_propose(cluster, &cluster->nodes[leader], 0, 100));
+    run_ms(HEARTBEAT_MS / 10);
+    assert_int_equal(cluster->acked, acked + 1);
+    for (unsigned i = 0; i < NODES; i++)
+        assert_false(raft_group_is_quiescent(replica(i)));
+    assert_int_equal(raft_group_in_sync_count(replica(leader)), NODES);
+    await_quiescence();
+    assert_true(simulated_is_settled(&simulated));
+    assert_int_equal(SUM(elections_begun), elections);
+}
+
+static void on_read(struct read_index_req *req, int status)
+{
+    *(int *)req->data = status;
+}
+
+static int read_index(void)
+{
+    int status = 1;
+    struct read_index_req req = {.data = &status};
+    assert_int_equal(raft_group_read_index(replica(leader), &req, on_read), 0);
+    run_ms(TIMEOUT_MS + 1);
+    return status;
+}
+
+static void test_read_index_of_quiescent_leader_needs_majority_but_no_wake_up(void **state)
+{
+    (void)state;
+    assert_int_equal(read_index(), 0);
+    assert_true(all_quiescent(NULL));
+    sim_host_isolate(simulated.hosts[leader]);
+    assert_int_equal(read_index(), ERR_NOT_LEADER);
+}
+
+static void test_transfer_of_quiescent_group_succeeds(void **state)
+{
+    (void)state;
+    run_ms(PATIENCE_MS);
+    assert_int_equal(raft_group_transfer(replica(leader), 0, NULL, NULL), 0);
+    assert_true(simulated_run_until(&simulated, HEARTBEAT_MS, has_new_leader, NULL));
+    await_quiescence();
+}
+
+/* ---- the leader fails ---- */
+
+static void test_frozen_leader_is_replaced_and_follows_after_thaw(void **state)
+{
+    (void)state;
+    sim_host_freeze(simulated.hosts[leader]);
+    assert_leader_is_replaced();
+    run_ms(PATIENCE_MS);
+    assert_true(raft_group_is_quiescent(replica(follower)));
+    sim_host_thaw(simulated.hosts[leader]);
+    run_ms(FAILOVER_MS);
+    assert_int_equal(raft_group_role(replica(leader)), RAFT_GROUP_FOLLOWER);
+    await_quiescence();
+}
+
+static void test_killed_leader_is_replaced_immediately(void **state)
+{
+    (void)state;
+    simulated_kill(&simulated, leader);
+    assert_true(simulated_run_until(&simulated, HEARTBEAT_MS, has_new_leader, NULL));
+}
+
+/* The new process has sent no wake-ups, like the old one, so only its session differs. */
+static void test_leader_restart_within_timeout_wakes_followers(void **state)
+{
+    (void)state;
+    simulated_kill(&simulated, leader);
+    simulated_start(&simulated, leader);
+    consensus_enable_quiescence(cluster->nodes[leader].consensus);
+    run_ms(TIMEOUT_MS - HEARTBEAT_MS - 1);
+    assert_false(raft_group_is_quiescent(replica(follower)));
+    assert_true(simulated_run_until(&simulated, FAILOVER_MS, simulated_has_leader, &simulated));
+}
+
+static void test_failed_leader_replica_is_replaced(void **state)
+{
+    (void)state;
+    raft_group_fail(replica(leader), ERR_IO, "injected");
+    assert_leader_is_replaced();
+}
+
+static void test_failed_leader_replica_whose_wake_ups_are_lost_is_replaced(void **state)
+{
+    (void)state;
+    rpc_block_peers(cluster->nodes[leader].rpc, (uint32_t[]){follower + 1, other_follower + 1}, 2);
+    raft_group_fail(replica(leader), ERR_IO, "injected");
+    run_ms(1);
+    rpc_block_peers(cluster->nodes[leader].rpc, NULL, 0);
+    assert_true(raft_group_is_quiescent(replica(follower)));
+    assert_leader_is_replaced();
+}
+
+static void assert_leader_steps_down(void)
+{
+    run_ms(2 * TIMEOUT_MS + 2 * HEARTBEAT_MS);
+    assert_int_not_equal(raft_group_role(replica(leader)), RAFT_GROUP_LEADER);
+    assert_leader_is_replaced();
+}
+
+static void test_leader_that_receives_nothing_steps_down(void **state)
+{
+    (void)state;
+    sim_link_cut(simulated.hosts[follower], simulated.hosts[leader]);
+    sim_link_cut(simulated.hosts[other_follower], simulated.hosts[leader]);
+    assert_leader_steps_down();
+}
+
+static void test_leader_that_cannot_send_is_replaced(void **state)
+{
+    (void)state;
+    sim_link_cut(simulated.hosts[leader], simulated.hosts[follower]);
+    sim_link_cut(simulated.hosts[leader], simulated.hosts[other_follower]);
+    assert_leader_is_replaced();
+    run_ms(FAILOVER_MS);
+    assert_int_not_equal(raft_group_role(replica(leader)), RAFT_GROUP_LEADER);
+}
+
+/* ---- a follower fails ---- */
+
+static void test_group_with_dead_follower_is_quiescent_until_it_returns(void **state)
+{
+    (void)state;
+    simulated_crash(&simulated, follower);
+    run_ms(2 * TIMEOUT_MS);
+    assert_false(is_in_sync(follower));
+    simulated_propose(&simulated, 10, 100);
+    await_quiescence();
+    simulated_start(&simulated, follower);
+    simulated_settle(&simulated);
+    await_quiescence();
+    assert_true(is_in_sync(follower));
+}
+
+static void test_follower_wiped_within_timeout_is_refilled(void **state)
+{
+    (void)state;
+    simulated_kill(&simulated, follower);
+    simulated_wipe(&simulated, follower);
+    cluster->corrupt_node_id = follower + 1;
+    simulated_start(&simulated, follower);
+    simulated_await_repair(&simulated, follower);
+    await_quiescence();
+}
+
+static void test_failed_follower_replica_leaves_in_sync_set(void **state)
+{
+    (void)state;
+    raft_group_fail(replica(follower), ERR_IO, "injected");
+    run_ms(2 * TIMEOUT_MS);
+    assert_false(is_in_sync(follower));
+    node_reopen_group(&cluster->nodes[follower], 0);
+    await_quiescence();
+    assert_true(is_in_sync(follower) && simulated_is_settled(&simulated));
+}
+
+static void test_follower_cut_off_in_one_direction_deposes_no_leader(void **state)
+{
+    (void)state;
+    struct sim_host *ends[] = {simulated.hosts[leader], simulated.hosts[follower]};
+    uint64_t term = raft_group_term(replica(leader));
+    for (unsigned from = 0; from < 2; from++) {
+        sim_link_cut(ends[from], ends[1 - from]);
+        run_ms(FAILOVER_MS);
+        assert_false(is_in_sync(follower));
+        run_ms(PATIENCE_MS);
+        sim_heal_all(simulated.sim);
+        await_quiescence();
+        assert_true(is_in_sync(follower));
+        assert_int_equal(raft_group_term(replica(leader)), term);
+    }
+}
+
+/* ---- many groups ---- */
+
+static void test_short_freeze_of_all_nodes_wakes_no_group(void **state)
+{
+    (void)state;
+    uint64_t quiescences = SUM(quiescences);
+    for (unsigned i = 0; i < NODES; i++)
+        sim_host_freeze(simulated.hosts[i]);
+    run_ms(4 * TIMEOUT_MS);
+    for (unsigned i = 0; i < NODES; i++)
+        sim_host_thaw(simulated.hosts[i]);
+    run_ms(PATIENCE_MS);
+    assert_true(all_quiescent(NULL));
+    assert_int_equal(SUM(quiescences), quiescences);
+}
+
+static void test_frozen_node_causes_elections_only_in_groups_that_it_led(void **state)
+{
+    (void)state;
+    enum { GROUPS = 300 };
+    start_quiescent_cluster(NODES, GROUPS);
+    run_ms(PATIENCE_MS);
+    uint64_t won = SUM(elections_won), led = 0;
+    for (unsigned i = 0; i < GROUPS; i++)
+        led += cluster_leader(cluster, i) == &cluster->nodes[leader];
+    sim_host_freeze(simulated.hosts[leader]);
+    run_ms(FAILOVER_MS);
+    for (unsigned i = 0; i < GROUPS; i++)
+        assert_ptr_not_equal(cluster_leader(cluster, i), &cluster->nodes[leader]);
+    sim_host_thaw(simulated.hosts[leader]);
+    run_ms(FAILOVER_MS);
+    await_quiescence();
+    assert_int_equal(SUM(elections_won) - won, led);
+}
+
+/* ---- the wire format ---- */
+
+static void test_message_that_is_truncated_or_of_unknown_type_is_rejected(void **state)
+{
+    (void)state;
+    const struct quiescence_message sent = {.type = QUIESCENCE_REQUEST,
+                                            .raft_group_id = UINT64_MAX,
+                                            .term = 2,
+                                            .index = UINT64_MAX / 2,
+                                            .round = 4};
+    struct quiescence_message received;
+    unsigned char encoded[QUIESCENCE_MESSAGE_MAX_SIZE];
+    struct reader r;
+    size_t size = quiescence_message_encode(&sent, encoded);
+    for (size_t length = 0; length <= size; length++) {
+        reader_init(&r, encoded, length);
+        assert_int_equal(quiescence_message_decode(&r, &received), length < size ? ERR_PROTOCOL : 0);
+    }
+    assert_true(received.raft_group_id == sent.raft_group_id && received.term == sent.term &&
+                received.index == sent.index && received.round == sent.round);
+    encoded[0] = QUIESCENCE_WAKE_UP + 1;
+    reader_init(&r, encoded, size);
+    assert_int_equal(quiescence_message_decode(&r, &received), ERR_PROTOCOL);
+}
+
+int main(void)
+{
+#define TEST(name)             cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
+#define TEST_OWN_CLUSTER(name) cmocka_unit_test_setup_teardown(name, set_up_nothing, simulated_tear_down)
+    const struct CMUnitTest tests[] = {
+        TEST_OWN_CLUSTER(test_idle_cluster_with_more_groups_sends_no_more_messages),
+        TEST_OWN_CLUSTER(test_idle_group_below_feature_level_stays_awake),
+        TEST_OWN_CLUSTER(test_single_replica_becomes_quiescent_and_accepts_proposals),
+        TEST(test_quiescent_followers_stay_in_sync_and_readable),
+        TEST(test_proposal_to_quiescent_group_commits_without_waiting_for_tick),
+        TEST(test_read_index_of_quiescent_leader_needs_majority_but_no_wake_up),
+        TEST(test_transfer_of_quiescent_group_succeeds),
+        TEST(test_frozen_leader_is_replaced_and_follows_after_thaw),
+        TEST(test_killed_leader_is_replaced_immediately),
+        TEST(test_leader_restart_within_timeout_wakes_followers),
+        TEST(test_failed_leader_replica_is_replaced),
+        TEST(test_failed_leader_replica_whose_wake_ups_are_lost_is_replaced),
+        TEST(test_leader_that_receives_nothing_steps_down),
+        TEST(test_leader_that_cannot_send_is_replaced),
+        TEST(test_group_with_dead_follower_is_quiescent_until_it_returns),
+        TEST(test_follower_wiped_within_timeout_is_refilled),
+        TEST(test_failed_follower_replica_leaves_in_sync_set),
+        TEST(test_follower_cut_off_in_one_direction_deposes_no_leader),
+        TEST(test_short_freeze_of_all_nodes_wakes_no_group),
+        TEST_OWN_CLUSTER(test_frozen_node_causes_elections_only_in_groups_that_it_led),
+        cmocka_unit_test(test_message_that_is_truncated_or_of_unknown_type_is_rejected),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
