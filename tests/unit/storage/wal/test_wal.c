@@ -1,0 +1,234 @@
+/* Tests how logs use the WAL: shared syncs, checkpoints, fences, limits and failures. */
+#include "tests/unit/storage/helper_wal.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+static void crash_and_check(struct wal_test *t)
+{
+    sim_host_crash(t->host);
+    wal_test_start(t);
+    wal_test_check_logs(t);
+}
+
+static uint64_t frames(const struct wal_test *t)
+{
+    return wal_stats(t->wal)->sync_ns.count;
+}
+
+static void test_appends_to_all_logs_share_one_sync_and_create_no_file(void **state)
+{
+    struct wal_test *t = *state;
+
+    wal_test_start(t);
+    wal_test_fill(t, WAL_TEST_LOGS, 3);
+    assert_int_equal(frames(t), 3);
+    assert_int_equal(flusher_stats(t->flusher)->flushes, 0);
+    assert_int_equal(wal_test_count_files(t, "/data/groups", ""), 0);
+    wal_test_check_logs(t);
+    crash_and_check(t);
+}
+
+static void test_large_append_bypasses_the_wal_and_syncs_the_earlier_ones(void **state)
+{
+    struct wal_test *t = *state;
+
+    wal_test_start(t);
+    wal_test_fill(t, 1, 2);
+    uint64_t wal_bytes = wal_stats(t->wal)->bytes;
+    wal_test_append(t, 0, 1, wal_record_max(t->wal));
+    wal_test_settle(t);
+    assert_int_equal(wal_stats(t->wal)->bytes, wal_bytes);
+    assert_int_equal(flusher_stats(t->flusher)->flushes, 1);
+    wal_test_fill(t, 1, 1);
+    assert_true(wal_stats(t->wal)->bytes > wal_bytes);
+    crash_and_check(t);
+}
+
+static void test_replay_neither_revives_truncated_entries_nor_overwrites_newer_ones(void **state)
+{
+    struct wal_test *t = *state;
+
+    wal_test_start(t);
+    wal_test_fill(t, 2, 6); /* The second log keeps the frames in use. */
+    log_truncate_suffix(t->logs[0].log, 3);
+    wal_test_append(t, 0, 2, WAL_TEST_ENTRY_BYTES);
+    wal_test_settle(t);
+    crash_and_check(t);
+    assert_int_equal(log_last_term(t->logs[0].log), 2);
+}
+
+static void test_checkpoints_keep_a_steady_load_within_a_few_recycled_files(void **state)
+{
+    struct wal_test *t = *state;
+
+    wal_test_start(t);
+    for (unsigned i = 0; i < 300; i++) {
+        wal_test_fill(t, WAL_TEST_LOGS, 1);
+        sim_run_for(t->sim, 20 * NS_PER_MS);
+    }
+    const struct wal_stats *stats = wal_stats(t->wal);
+    assert_true(stats->bytes > 3 * stats->limit_bytes);
+    assert_int_equal(stats->records, 300 * WAL_TEST_LOGS);
+    assert_true(flusher_stats(t->flusher)->flushes < stats->records / 10);
+    assert_true(wal_test_count_files(t, "/data/wal", ".wal") <= 16);
+    crash_and_check(t);
+}
+
+static void test_idle_wal_is_checkpointed_by_age_and_gives_up_its_spare_files(void **state)
+{
+    struct wal_test *t = *state;
+
+    t->checkpoint_ms = 5000;
+    wal_test_start(t);
+    wal_test_fill(t, WAL_TEST_LOGS, 15);
+    assert_int_equal(wal_stats(t->wal)->checkpoints, 0);
+    assert_true(wal_test_count_files(t, "/data/wal", ".wal") > 2);
+    sim_run_for(t->sim, 200 * NS_PER_S);
+    assert_int_equal(flusher_stats(t->flusher)->flushes, WAL_TEST_LOGS);
+    assert_true(wal_test_count_files(t, "/data/wal", ".wal") <= 2);
+    uint64_t iterations = sim_host_iterations(t->host);
+    sim_run_for(t->sim, 10 * NS_PER_S);
+    assert_int_equal(sim_host_iterations(t->host), iterations);
+    crash_and_check(t);
+}
+
+static void test_memory_and_open_files_stay_within_their_limits(void **state)
+{
+    enum { OTHER_FILES = 3 + 3 + 6 }; /* The lock and the journal, the WAL, and the running flushes. */
+    struct wal_test *t = *state;
+
+    t->cache_bytes = 128 * 1024;
+    t->files_max = 3;
+    wal_test_start(t);
+    for (unsigned i = 0; i < 100; i++) {
+        wal_test_fill(t, WAL_TEST_LOGS, 1);
+        assert_true(log_cache_bytes(t->cache) <= t->cache_bytes * 5 / 4);
+        assert_true(sim_host_open_files(t->host) <= t->files_max + OTHER_FILES);
+    }
+    assert_true(wal_stats(t->wal)->records > 0);
+    crash_and_check(t);
+}
+
+static void test_clean_stop_leaves_no_wal(void **state)
+{
+    struct wal_test *t = *state;
+
+    wal_test_start(t);
+    wal_test_fill(t, WAL_TEST_LOGS, 10);
+    wal_test_stop(t);
+    assert_int_equal(wal_test_count_files(t, "/data/wal", ""), 0);
+    crash_and_check(t);
+}
+
+/* ---- failures ---- */
+
+static void fail_first_checkpoint(struct wal_test *t)
+{
+    t->checkpoint_ms = 5000;
+    wal_test_start(t);
+    wal_test_fill(t, 1, 5);
+    sim_run_for(t->sim, 4 * NS_PER_S);
+    sim_disk_fail_syncs(t->host, 1000000);
+    sim_run_for(t->sim, 2 * NS_PER_S);
+    sim_disk_fail_syncs(t->host, 0);
+    assert_int_equal(t->logs[0].failure, ERR_IO);
+}
+
+/* Appends more than the WAL can hold to the second log, and returns how many appends the WAL took. */
+static uint64_t overfill(struct wal_test *t)
+{
+    uint64_t before = wal_stats(t->wal)->records;
+
+    for (unsigned i = 0; i < 300; i++) {
+        wal_test_append(t, 1, 1, 6000);
+        wal_test_settle(t);
+    }
+    return wal_stats(t->wal)->records - before;
+}
+
+static void test_failed_checkpoint_keeps_the_records_and_a_full_wal_is_bypassed(void **state)
+{
+    struct wal_test *t = *state;
+
+    fail_first_checkpoint(t);
+    wal_test_close_log(t, 0);
+    assert_true(overfill(t) < 200);
+    assert_int_equal(wal_stats(t->wal)->used_bytes, wal_stats(t->wal)->limit_bytes);
+    wal_test_stop(t);
+    crash_and_check(t);
+}
+
+static void test_failed_log_is_restored_from_the_wal_when_it_opens_again(void **state)
+{
+    struct wal_test *t = *state;
+
+    fail_first_checkpoint(t);
+    wal_test_close_log(t, 0);
+    (void)overfill(t);
+    wal_test_open_log(t, 0);
+    wal_test_check_log(t, 0);
+    assert_true(overfill(t) > 250);
+    crash_and_check(t);
+}
+
+static void test_deleting_a_failed_log_frees_the_wal_and_voids_its_records(void **state)
+{
+    struct wal_test *t = *state;
+
+    fail_first_checkpoint(t);
+    wal_test_close_log(t, 0);
+    assert_int_equal(env_dir_remove(t->env, "/data/groups/0000000000000001"), 0);
+    assert_int_equal(env_dir_sync(t->env, "/data/groups"), 0);
+    journal_delete_group(t->journal, 1);
+    t->logs[0].acknowledged = 0;
+    sim_run_for(t->sim, NS_PER_S);
+    assert_true(overfill(t) > 250);
+    crash_and_check(t);
+}
+
+static void test_failed_wal_sync_is_fatal_and_acknowledges_nothing(void **state)
+{
+    struct wal_test *t = *state;
+
+    wal_test_start(t);
+    wal_test_fill(t, 2, 1);
+    sim_disk_fail_syncs(t->host, 1000000);
+    wal_test_fill(t, 2, 1);
+    assert_int_equal(t->wal_failure, ERR_IO);
+    assert_int_equal(t->logs[0].acknowledged + t->logs[1].acknowledged, 2);
+}
+
+static void test_failed_replay_prevents_the_start_and_loses_nothing(void **state)
+{
+    struct wal_test *t = *state;
+
+    wal_test_start(t);
+    wal_test_fill(t, WAL_TEST_LOGS, 3);
+    sim_host_crash(t->host);
+    t->fails_replay = true;
+    assert_int_equal(wal_test_try_start(t), ERR_IO);
+    t->fails_replay = false;
+    crash_and_check(t);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        WAL_TEST(test_appends_to_all_logs_share_one_sync_and_create_no_file),
+        WAL_TEST(test_large_append_bypasses_the_wal_and_syncs_the_earlier_ones),
+        WAL_TEST(test_replay_neither_revives_truncated_entries_nor_overwrites_newer_ones),
+        WAL_TEST(test_checkpoints_keep_a_steady_load_within_a_few_recycled_files),
+        WAL_TEST(test_idle_wal_is_checkpointed_by_age_and_gives_up_its_spare_files),
+        WAL_TEST(test_memory_and_open_files_stay_within_their_limits),
+        WAL_TEST(test_clean_stop_leaves_no_wal),
+        WAL_TEST(test_failed_checkpoint_keeps_the_records_and_a_full_wal_is_bypassed),
+        WAL_TEST(test_failed_log_is_restored_from_the_wal_when_it_opens_again),
+        WAL_TEST(test_deleting_a_failed_log_frees_the_wal_and_voids_its_records),
+        WAL_TEST(test_failed_wal_sync_is_fatal_and_acknowledges_nothing),
+        WAL_TEST(test_failed_replay_prevents_the_start_and_loses_nothing),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,168 @@
+/* Tests the replay of a corrupt WAL. Every log that may have lost an acknowledged entry must open as corrupt,
+ * and the others should not. */
+#include "node/storage/wal/wal_scan.h"
+#include "tests/unit/storage/helper_wal.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+/* The last frame has only the first BUSY logs, and the logs from USED on have never used the WAL. */
+enum { BUSY = 3, USED = 6, FRAMES = 4 };
+
+struct layout {
+    struct wal_frame frames[FRAMES];
+    char path[FORMAT_PATH_MAX];
+};
+
+static bool select_all(void *data, const struct wal_record *record)
+{
+    (void)data, (void)record;
+    return true;
+}
+
+static int note_frame(void *data, const struct wal_frame *frame, const struct wal_record *record,
+                      const unsigned char *bytes)
+{
+    (void)record, (void)bytes;
+    assert_true(frame->number <= FRAMES);
+    ((struct layout *)data)->frames[frame->number - 1] = *frame;
+    return 0;
+}
+
+/* Writes the frames and kills the process. With `waits`, the journal knows that all of them are synced. */
+static struct layout write_frames(struct wal_test *t, bool waits)
+{
+    struct layout layout;
+
+    wal_test_start(t);
+    wal_test_fill(t, USED, FRAMES - 1);
+    wal_test_fill(t, BUSY, 1);
+    if (waits)
+        sim_run_for(t->sim, 3 * NS_PER_S);
+    struct wal_scan scan = {.env = t->env,
+                            .directory = "/data/wal",
+                            .state = journal_get_wal(t->journal),
+                            .selects = select_all,
+                            .visit = note_frame,
+                            .data = &layout};
+    assert_int_equal(wal_scan_run(&scan), 0);
+    wal_file_path(layout.path, "/data/wal", layout.frames[0].file);
+    sim_host_kill(t->host);
+    return layout;
+}
+
+static void flip(struct wal_test *t, const struct layout *layout, uint64_t position)
+{
+    assert_int_equal(sim_disk_flip(t->host, layout->path, position), 0);
+}
+
+/* Expects that exactly the logs below `corrupt` are corrupt, also after another crash. */
+static void restart_and_expect(struct wal_test *t, unsigned corrupt)
+{
+    for (int start = 0; start < 2; start++) {
+        wal_test_start(t);
+        for (unsigned i = 0; i < WAL_TEST_LOGS; i++) {
+            if (i < corrupt)
+                assert_true(wal_test_is_corrupt(t, i));
+            else
+                wal_test_check_log(t, i);
+        }
+        sim_run_for(t->sim, NS_PER_S);
+        assert_int_equal(wal_test_count_files(t, "/data/wal", ".damaged") > 0, corrupt > 0);
+        sim_host_crash(t->host);
+    }
+}
+
+static void test_flipped_bit_in_a_record_costs_one_log(void **state)
+{
+    struct layout layout = write_frames(*state, false);
+
+    flip(*state, &layout, wal_frame_bytes_position(&layout.frames[1]) + 100);
+    restart_and_expect(*state, 1);
+}
+
+static void test_flipped_bit_in_the_last_frame_is_corruption_once_the_journal_knows_the_frame(void **state)
+{
+    struct layout layout = write_frames(*state, true);
+
+    flip(*state, &layout, wal_frame_bytes_position(&layout.frames[FRAMES - 1]) + 100);
+    restart_and_expect(*state, 1);
+}
+
+static void test_torn_last_frame_is_not_corruption(void **state)
+{
+    struct wal_test *t = *state;
+    struct layout layout = write_frames(t, false);
+
+    flip(t, &layout, wal_frame_bytes_position(&layout.frames[FRAMES - 1]) + 100);
+    t->logs[0].acknowledged--;
+    restart_and_expect(t, 0);
+}
+
+static void test_flipped_bit_in_either_directory_costs_nothing(void **state)
+{
+    struct layout layout = write_frames(*state, true);
+
+    flip(*state, &layout, layout.frames[1].position + 50);
+    flip(*state, &layout, wal_frame_copy_position(&layout.frames[2]) + 50);
+    restart_and_expect(*state, 0);
+}
+
+static void lose_frame(struct wal_test *t, const struct layout *layout, unsigned i)
+{
+    flip(t, layout, layout->frames[i].position);
+    flip(t, layout, wal_frame_copy_position(&layout->frames[i]));
+}
+
+static void test_lost_frame_costs_the_logs_with_a_hole_or_without_a_later_record(void **state)
+{
+    struct layout layout = write_frames(*state, false);
+
+    lose_frame(*state, &layout, FRAMES - 2);
+    restart_and_expect(*state, USED);
+}
+
+static void test_lost_last_frame_is_detected_from_the_journal(void **state)
+{
+    struct layout layout = write_frames(*state, true);
+
+    lose_frame(*state, &layout, FRAMES - 1);
+    restart_and_expect(*state, USED);
+}
+
+static void test_truncated_file_costs_every_log_that_uses_the_wal(void **state)
+{
+    struct wal_test *t = *state;
+    struct layout layout = write_frames(t, false);
+
+    assert_int_equal(
+        sim_disk_corrupt(t->host, layout.path, layout.frames[FRAMES - 1].position, SIM_TRUNCATED_FILE), 0);
+    restart_and_expect(t, USED);
+}
+
+static void test_missing_file_costs_every_log_that_uses_the_wal(void **state)
+{
+    struct wal_test *t = *state;
+    struct layout layout = write_frames(t, false);
+    struct env *env = sim_host_restart(t->host);
+
+    assert_int_equal(env_rename(env, layout.path, "/data/wal/elsewhere.damaged"), 0);
+    restart_and_expect(t, USED);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        WAL_TEST(test_flipped_bit_in_a_record_costs_one_log),
+        WAL_TEST(test_flipped_bit_in_the_last_frame_is_corruption_once_the_journal_knows_the_frame),
+        WAL_TEST(test_torn_last_frame_is_not_corruption),
+        WAL_TEST(test_flipped_bit_in_either_directory_costs_nothing),
+        WAL_TEST(test_lost_frame_costs_the_logs_with_a_hole_or_without_a_later_record),
+        WAL_TEST(test_lost_last_frame_is_detected_from_the_journal),
+        WAL_TEST(test_truncated_file_costs_every_log_that_uses_the_wal),
+        WAL_TEST(test_missing_file_costs_every_log_that_uses_the_wal),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
