@@ -60,10 +60,6 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} is close to its replica capacity: new topics will be rejected"}
-      - alert: FlotillaReplicasClosed
-        expr: flotilla_replicas_over_file_limit > 0
-        labels: {severity: critical}
-        annotations: {summary: "{{ $value }} replicas of {{ $labels.instance }} stay closed: its limit of open files is too low"}
       - alert: FlotillaDiskLow
         expr: flotilla_disk_free_bytes / flotilla_disk_size_bytes < 0.15
         for: 5m

@@ -158,8 +158,7 @@ static int check_file_limit(struct start *s)
         return 0;
     snprintf(s->message, s->message_size,
              "too few open files are allowed: %" PRIu64 ", a node needs at least %" PRIu64
-             ", and more with every "
-             "partition and client; raise the limit (ulimit -n, or LimitNOFILE= in a systemd unit)",
+             ", and more with every client; raise the limit (ulimit -n, or LimitNOFILE= in a systemd unit)",
              limit, minimum);
     return ERR_TOO_MANY_FILES;
 }
@@ -212,22 +211,14 @@ static int open_disk_reserve(struct start *s)
     return 0;
 }
 
-static void count_replica(void *data, uint64_t group_id)
-{
-    *(uint64_t *)data += group_id != METADATA_GROUP_ID;
-}
-
 static int divide_files(struct start *s)
 {
     struct node *n = s->node;
-    uint64_t stored_replicas = 0;
-    /* Ignore errors here: the reconciler reports them when it lists the directory. */
-    (void)data_dir_each_group(n->data_dir, count_replica, &stored_replicas);
-    n->files = file_budget_divide(&n->config, stored_replicas);
+    n->files = file_budget_divide(&n->config);
     if (n->files.client_connections < n->config.max_connections)
         LOG(n->logger, LOG_WARN, "the limit of open files lowers max-connections; raise it (ulimit -n)",
-            "file_limit=%" PRIu64 " max_connections=%" PRIu32 " max_replicas=%" PRIu32, n->config.file_limit,
-            n->files.client_connections, n->files.replica_capacity);
+            "file_limit=%" PRIu64 " max_connections=%" PRIu32, n->config.file_limit,
+            n->files.client_connections);
     n->config.max_connections = n->files.client_connections;
     return 0;
 }
@@ -288,7 +279,7 @@ static int open_wal(struct start *s)
                                         .reserve = n->reserve,
                                         .bytes = n->config.wal_bytes,
                                         .checkpoint_ms = n->config.wal_checkpoint_ms,
-                                        .replay_files = n->files.open_replicas,
+                                        .replay_files = n->files.segment_files,
                                         .failed = on_wal_failed,
                                         .data = n};
     return wal_open(&options, &n->wal, s->message, s->message_size);
@@ -321,6 +312,7 @@ static int start_consensus(struct start *s)
     const struct node_config *c = &n->config;
     n->flusher = flusher_create(n->env, c->flush_threads);
     n->log_cache = log_cache_create(c->log_cache_bytes);
+    flusher_limit_files(n->flusher, n->files.segment_files);
     throttle_init(&n->throttle, n->env, &n->metrics,
                   (struct throttle_limits){c->throttle_min_bytes_per_s, c->throttle_max_bytes_per_s});
     n->service.throttle = &n->throttle;
@@ -419,7 +411,7 @@ static void describe_self(struct node *n)
     n->self = (struct node_meta){.id = n->config.node_id,
                                  .peer_address = n->peer_address,
                                  .rack = n->config.rack,
-                                 .replica_capacity = n->files.replica_capacity,
+                                 .replica_capacity = n->config.max_replicas,
                                  .feature_levels = {FEATURE_LEVEL_MIN, n->config.max_feature_level},
                                  .software = (char *)(uintptr_t)SOFTWARE};
     listeners_describe(n, &n->self);
@@ -457,7 +449,6 @@ static int start_cluster(struct start *s)
                                             .default_partitions = n->config.default_partitions,
                                             .default_replicas = n->config.default_replicas,
                                             .offsets_partitions = n->config.offsets_partitions,
-                                            .open_replicas_max = n->files.open_replicas,
                                             .replicas = &broker_replica_callbacks,
                                             .replicas_data = n->broker,
                                             .access_control = n->config.security.access_control,

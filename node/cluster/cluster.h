@@ -64,8 +64,6 @@ struct cluster_options {
     uint32_t default_partitions;
     uint32_t default_replicas;   /* Default replication factor, capped at the number of nodes. */
     uint32_t offsets_partitions; /* Number of partitions of __consumer_offsets. */
-    /* Limit on open replicas; 0 means no limit. Replicas beyond it wait to be opened. */
-    uint32_t open_replicas_max;
     const struct cluster_replica_callbacks *replicas;
     void *replicas_data; /* The `data` argument of the replica callbacks. */
     enum access_control access_control;

@@ -161,11 +161,6 @@ static double read_replicas_disk_full(void *data)
     return readiness_disk_full(data);
 }
 
-static double read_replicas_over_limit(void *data)
-{
-    return reconciler_over_limit(data);
-}
-
 static double read_replica_capacity(void *data)
 {
     const struct cluster *c = data;
@@ -241,8 +236,6 @@ static const struct gauge_entry gauges[] = {
      read_replicas_failed},
     {"flotilla_replicas_disk_full", "Replicas of this node that cannot write because the disk is full",
      read_replicas_disk_full},
-    {"flotilla_replicas_over_file_limit",
-     "Replicas of this node that stay closed for lack of file descriptors", read_replicas_over_limit},
     {"flotilla_replica_capacity", "Replicas that may be placed on this node", read_replica_capacity},
     {"flotilla_replica_capacity_used_ratio", "Replicas of this node divided by its capacity",
      read_replica_capacity_used},

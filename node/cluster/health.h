@@ -29,8 +29,6 @@ enum problem_severity {
       "Read the node's log. Do not delete the replica's files unless the log advises it.")                   \
     X(REPLICA_CONTRADICTED, "replica_contradicted", NOT_READY,                                               \
       "Keep this node's files: they may be the last copy. See docs/how-to/lost-majority.md.")                \
-    X(TOO_MANY_REPLICAS, "too_many_replicas", NOT_READY,                                                     \
-      "Raise the limit of open files and restart the node, or delete topics.")                               \
     X(DISK_FULL, "disk_full", UNHEALTHY,                                                                     \
       "Enlarge the disk or shorten retention (flotilla topic alter). Do not delete files in the data "       \
       "directory.")                                                                                          \

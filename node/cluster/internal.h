@@ -52,7 +52,6 @@ struct replica {
      * metadata always counts. A newer one counts once it has caught up with its leader. */
     bool is_established;
     bool is_blank;         /* The replica's directory has just been created and is empty. */
-    bool is_open;          /* The replica counts against open_replicas_max. */
     bool erase_after_stop; /* The replica's files are erased after it stops. */
     bool will_reopen;      /* The replica is started again after it stops. */
     bool has_caught_up;    /* The replica has caught up since it started (see readiness.c). */
@@ -75,8 +74,6 @@ struct reconciler {
     struct list leaving;
     unsigned starting;
     unsigned stopping;
-    unsigned open; /* Number of replicas with is_open set. */
-    bool logged_over_limit;
     uint64_t retry_ns; /* Earliest retry time of any failed replica, or 0 if there is none. */
     uint64_t version;  /* The metadata version that was last reconciled. */
     bool has_run;
@@ -297,8 +294,6 @@ void reconciler_init(struct reconciler *r);
 /* Compares the metadata with the running replicas, and starts, reconfigures or stops replicas to match. While
  * the cluster is closing, it stops all replicas instead and then calls cluster_replicas_closed. */
 void reconciler_run(struct cluster *c);
-/* Returns how many replicas are not open because of open_replicas_max. */
-unsigned reconciler_over_limit(const struct cluster *c);
 /* Returns true if the journal records that this replica's committed entries conflict with a leader's. */
 bool cluster_replica_is_contradicted(const struct cluster *c, uint64_t raft_group_id);
 /* Marks this node's existing replicas as wiped in the journal. Call it on a node whose disk was replaced,

@@ -163,11 +163,7 @@ static void check_replicas(struct cluster *c, struct problem_list *list)
     for (struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
         count(c, r, &tally);
     }
-    unsigned closed = reconciler_over_limit(c);
-    if (closed > 0) {
-        problem_add(list, PROBLEM_TOO_MANY_REPLICAS,
-                    "%u of %u replicas stay closed: the limit of open files is too low", closed, tally.total);
-    } else if (tally.not_running > 0) {
+    if (tally.not_running > 0) {
         problem_add(list, PROBLEM_STARTING, "%u of %u replicas are starting", tally.not_running, tally.total);
     }
     const struct raft_group_backlog *b = &tally.backlog;

@@ -84,80 +84,6 @@ static uint64_t fail(struct cluster *c, struct replica *replica, uint64_t first_
     return pause_ns / NS_PER_MS;
 }
 
-/* The limit on open replicas.
- *
- * The controller never assigns a node more replicas than it can open, but the node may restart with a lower
- * limit of open files. It then opens as many replicas as it can, and the others wait until some are
- * deleted. */
-
-static void set_open(struct reconciler *r, struct replica *replica, bool is_open)
-{
-    r->open = r->open - replica->is_open + is_open;
-    replica->is_open = is_open;
-}
-
-static bool exceeds_limit(const struct cluster *c, unsigned replicas)
-{
-    return c->options.open_replicas_max != 0 && replicas > c->options.open_replicas_max;
-}
-
-unsigned reconciler_over_limit(const struct cluster *c)
-{
-    const struct reconciler *r = &c->reconciler;
-    bool is_stuck = exceeds_limit(c, r->open + 1) && r->stopping == 0 && list_empty(&r->leaving);
-    return is_stuck ? HASH_COUNT(r->replicas) - r->open : 0;
-}
-
-struct ranked_replica {
-    uint32_t rank;
-    struct replica *replica;
-};
-
-static int compare_ranks(const void *a, const void *b)
-{
-    const struct ranked_replica *left = a;
-    const struct ranked_replica *right = b;
-    if (left->rank != right->rank) {
-        return left->rank < right->rank ? -1 : 1;
-    }
-    return left->replica->raft_group_id < right->replica->raft_group_id ? -1 : 1;
-}
-
-/* Sorts the waiting replicas: internal topics first, then topics with few partitions, so that as many topics
- * as possible are available. All nodes use the same order, so they open the same partitions and each of those
- * gets a majority. */
-static void prioritize_waiting(struct cluster *c)
-{
-    struct reconciler *r = &c->reconciler;
-    struct ranked_replica *all = memory_alloc(HASH_COUNT(r->replicas) * sizeof *all);
-    size_t count = 0;
-    LIST_FOR_EACH (node, &r->waiting) {
-        struct replica *replica = LIST_ITEM(node, struct replica, node);
-        const struct topic_meta *topic =
-            metadata_topic_by_group(c->metadata_log.metadata, replica->raft_group_id, NULL);
-        uint32_t rank = topic == NULL ? UINT32_MAX : topic->internal ? 0 : topic->partition_count;
-        all[count++] = (struct ranked_replica){rank, replica};
-    }
-    qsort(all, count, sizeof *all, compare_ranks);
-    for (size_t i = 0; i < count; i++) {
-        list_remove(&all[i].replica->node);
-        list_push(&r->waiting, &all[i].replica->node);
-    }
-    free(all);
-}
-
-static void report_over_limit(struct cluster *c)
-{
-    struct reconciler *r = &c->reconciler;
-    unsigned waiting = reconciler_over_limit(c);
-    if (waiting > 0 && !r->logged_over_limit) {
-        LOG(c->logger, LOG_ERROR,
-            "replicas stay closed for lack of file descriptors; raise the limit (ulimit -n) or delete topics",
-            "open=%u closed=%u", r->open, waiting);
-    }
-    r->logged_over_limit = waiting > 0;
-}
-
 bool cluster_replica_is_contradicted(const struct cluster *c, uint64_t raft_group_id)
 {
     struct journal_group state;
@@ -207,7 +133,6 @@ void cluster_replica_stopped(struct cluster *c, uint64_t raft_group_id)
         return;
     }
     c->reconciler.stopping--;
-    set_open(&c->reconciler, replica, false);
     if (replica->will_reopen && c->phase == CLUSTER_RUNNING) {
         replica->will_reopen = false;
         char name[REPLICA_NAME_SIZE];
@@ -319,7 +244,6 @@ static void start(struct cluster *c, struct replica *replica)
     replica->config = topic->config;
     replica->start_offset = partition->start_offset;
     c->reconciler.starting++;
-    set_open(&c->reconciler, replica, true);
     /* The callback may call cluster_replica_started synchronously. */
     c->options.replicas->start(c->options.replicas_data, topic, partition, options);
 }
@@ -327,7 +251,7 @@ static void start(struct cluster *c, struct replica *replica)
 static void start_next(struct cluster *c)
 {
     struct reconciler *r = &c->reconciler;
-    while (!list_empty(&r->waiting) && !exceeds_limit(c, r->open + 1)) {
+    while (!list_empty(&r->waiting)) {
         struct replica *replica = LIST_ITEM(list_first(&r->waiting), struct replica, node);
         if (r->starting >= (replica->is_established ? OPENING_MAX : CREATING_MAX)) {
             break;
@@ -362,7 +286,6 @@ void cluster_replica_started(struct cluster *c, uint64_t raft_group_id, int stat
     } else {
         char name[REPLICA_NAME_SIZE];
         replica->failure = status;
-        set_open(&c->reconciler, replica, false);
         uint64_t pause_ms = fail(c, replica, retry_pause_ns);
         LOG(c->logger, LOG_ERROR, "cannot start a replica, will try again",
             "group=%s error=%s after_ms=%" PRIu64 " failures=%u", replica_name(c, raft_group_id, name),
@@ -485,9 +408,6 @@ static void compare(struct cluster *c)
     if (metadata_has_deleted_topics(m, since)) {
         stop_deleted(c);
     }
-    if (exceeds_limit(c, HASH_COUNT(r->replicas))) {
-        prioritize_waiting(c);
-    }
     r->version = metadata_version(m);
     r->has_run = true;
 }
@@ -609,5 +529,4 @@ void reconciler_run(struct cluster *c)
     create_next_directories(c);
     start_next(c);
     stop_next(c);
-    report_over_limit(c);
 }

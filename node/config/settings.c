@@ -178,7 +178,7 @@ static const struct setting table[] = {
      "disables sessions."},
     {"max-replicas", SETTING_NUMBER, FIELD(max_replicas), 1, 100000, "20000", NULL,
      "Maximum number of partition replicas on this node. Topics and partitions that do not fit are "
-     "rejected. A low limit of open files lowers it."},
+     "rejected."},
     {"quota-produce-bytes-per-second", SETTING_SIZE, FIELD(quota_produce_bytes_per_s), 0, 64 * GIB, "0", NULL,
      "Bytes per second that each client id may produce to this node, through any protocol. After a burst of "
      "one second's worth, its requests are delayed. 0 sets no limit. A quota from flotilla quota set takes "

@@ -36,10 +36,9 @@ def fail(what):
     sys.exit(f"FAILED: {what}; nodes' files are in {directory}")
 
 
-def flotilla(*arguments, environment=None, check=True, file_limit=None, input=None):
-    limit = file_limit and (lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (file_limit, file_limit)))
+def flotilla(*arguments, environment=None, check=True, input=None):
     result = subprocess.run([f"{build}/flotilla", *arguments], capture_output=True, text=True, input=input,
-                            env={**os.environ, **(environment or {})}, preexec_fn=limit)
+                            env={**os.environ, **(environment or {})})
     if check and result.returncode != 0:
         fail(f"flotilla {' '.join(arguments)}: {result.stderr}")
     return result.stdout
@@ -519,8 +518,8 @@ try:
     expect(healthy, "FlotillaClockSkewed", "FlotillaInsecure", "FlotillaLoginsFailing")
     flotilla("topic", "create", "large", "--partitions", "24", "--replicas", "3", "--bootstrap", bootstrap)
     local("kill", "3")
-    local("restart", "3", file_limit=128, check=False)
-    expect(healthy, "FlotillaReplicaCapacity", "FlotillaReplicasClosed")
+    local("restart", "3", environment={"FLOTILLA_MAX_REPLICAS": "24"})
+    expect(healthy, "FlotillaReplicaCapacity")
     flotilla("topic", "delete", "large", "--bootstrap", bootstrap)
     local("kill", "3")
     local("restart", "3", environment=preload)

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Nodes with a low open-file limit must accept admin requests when full of replicas and flooded on every
-port."""
+"""Nodes with a low open-file limit must accept admin requests when they have more replicas than descriptors
+and are flooded on every port."""
 import json
 import re
 import resource
@@ -42,18 +42,14 @@ flotilla("local", "start", "--dir", f"{directory}/c")
 try:
     node = json.load(open(f"{directory}/c/cluster.json"))["nodes"][0]
     bootstrap = f"127.0.0.1:{node['client_port']}"
-    rejected = topic("create", "large", "--partitions", str(2 * FILE_LIMIT), check=False)
-    capacity = re.search(r"do not fit, only (\d+) do", rejected.stderr)
-    if rejected.returncode == 0 or not capacity:
-        fail(f"a topic beyond the limit was not rejected with its reason: {rejected.stderr}")
-    topic("create", "large", "--partitions", capacity[1])
+    topic("create", "large", "--partitions", str(2 * FILE_LIMIT))
 
     sockets = [s for port in ("client_port", "kafka_port", "amqp_port", "peer_port", "http_port") for s in flood(node[port], FILE_LIMIT)]
     urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://127.0.0.1:{node['http_port']}/livez", timeout=30)
     topic("delete", "large")
-    topic("create", "again", "--partitions", capacity[1])
+    topic("create", "again", "--partitions", str(2 * FILE_LIMIT))
     for number in (1, 2, 3):
-        if re.search("too many open files|too_many_files|stay closed", open(f"{directory}/c/node-{number}/log").read()):
+        if re.search("too many open files|too_many_files", open(f"{directory}/c/node-{number}/log").read()):
             fail(f"node {number} ran out of descriptors")
 finally:
     flotilla("local", "stop", "--now", "--dir", f"{directory}/c", check=False)

@@ -19,8 +19,9 @@ void doctor_files(struct doctor_report *r, const struct node_config *config)
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0) {
         return;
     }
-    static const char advice[] = "allow 1048576 (LimitNOFILE= in the unit, ulimit -n in a shell): each "
-                                 "replica and each client needs one";
+    static const char advice[] =
+        "allow 1048576 (LimitNOFILE= in the unit, ulimit -n in a shell): each client needs one, and a "
+        "partition whose segment cannot stay open needs more syncs";
     struct node_config limited = *config;
     limited.file_limit = limit.rlim_max;
     if (limited.file_limit < file_budget_minimum(config)) {
@@ -30,12 +31,12 @@ void doctor_files(struct doctor_report *r, const struct node_config *config)
                       "%s", advice);
         return;
     }
-    const struct file_budget budget = file_budget_divide(&limited, 0);
+    const struct file_budget budget = file_budget_divide(&limited);
     bool is_low = limited.file_limit < FILES_GOOD;
     struct doctor_finding *f = doctor_add(
         r, is_low ? DOCTOR_CONSIDER : DOCTOR_FINE, "files",
-        "%" PRIu64 " open files are allowed here: %" PRIu32 " replicas and %" PRIu32 " client connections",
-        limited.file_limit, budget.replica_capacity, budget.client_connections);
+        "%" PRIu64 " open files are allowed here: %" PRIu32 " segments and %" PRIu32 " client connections",
+        limited.file_limit, budget.segment_files, budget.client_connections);
     if (is_low) {
         doctor_advise(f, "%s", advice);
     }

@@ -108,8 +108,7 @@ static int reject_over_capacity(struct controller_request *r, const struct candi
     return controller_reject(
         r, ERR_INVALID_PARTITIONS,
         "%" PRIu32 " new partitions with %" PRIu32 " replicas do not fit, only %" PRIu32 " do: node %" PRIu32
-        " holds %u of at most %u replicas. Delete topics, or raise the "
-        "nodes' limit of open files (ulimit -n) and max-replicas",
+        " holds %u of at most %u replicas. Delete topics, or raise the nodes' max-replicas",
         count, replicas, placement_count_fitting(candidates->nodes, candidates->count, replicas, count),
         fullest->id, fullest->replicas, fullest->capacity);
 }

@@ -6,9 +6,9 @@
 #include "node/config/config.h"
 
 /* The lowest limit with which a node with the default listeners starts. */
-enum { FILE_LIMIT_MIN = 128 };
+enum { FILE_LIMIT_MIN = 160 };
 
-/* All fields count descriptors; a connection and an open replica need one each. */
+/* All fields count descriptors; a connection needs one. */
 struct file_budget {
     uint32_t http_connections;   /* Total for all HTTP listeners, with at least two for each. */
     uint32_t peer_handshakes;    /* Connections to the peer port that have not sent HELLO yet. */
@@ -16,16 +16,13 @@ struct file_budget {
     /* Connections beyond client_connections, kept until their HELLO shows whether they are administrative. */
     uint32_t overflow_connections;
     uint32_t admin_connections; /* Additional connections that are reserved for administration. */
-    /* Replicas that the controller may place on this node; at most max-replicas. */
-    uint32_t replica_capacity;
-    uint32_t open_replicas; /* Replicas that may be open; at least replica_capacity. */
+    uint32_t segment_files;     /* Segments that stay open between flushes; see flusher_limit_files. */
 };
 
-/* Returns the lowest limit with which this node starts: FILE_LIMIT_MIN, or more with additional listeners. */
+/* Returns the lowest limit with which this node starts: FILE_LIMIT_MIN, or more with additional listeners or
+ * a high flush-threads. */
 uint64_t file_budget_minimum(const struct node_config *config);
-/* Returns the budget for config->file_limit, which must be 0 (unlimited) or at least file_budget_minimum. If
- * the node already stores more replicas than the budget allows, most of the descriptors for client
- * connections go to replicas instead. */
-struct file_budget file_budget_divide(const struct node_config *config, uint64_t stored_replicas);
+/* Returns the budget for config->file_limit, which must be 0 (unlimited) or at least file_budget_minimum. */
+struct file_budget file_budget_divide(const struct node_config *config);
 
 #endif

@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-enum { WAIT_MS = 30000, OFFSETS_PARTITIONS = 2, CAPACITY = 10 };
+enum { WAIT_MS = 30000, OFFSETS_PARTITIONS = 2, CAPACITY = 10, LOCK_JOURNAL_AND_WAL = 6 };
 
 static struct local_nodes cluster;
 static struct client client; /* Connected to node 1. */
@@ -113,6 +113,15 @@ static int delete_topic(const char *name)
 
 /* ---- the budget ---- */
 
+/* A lower limit for the descriptors of the process itself, its worker jobs and its flushes. */
+enum { FIXED_FILES = 51 };
+
+static uint64_t budget_total(const struct file_budget *b)
+{
+    return (uint64_t)b->http_connections + b->peer_handshakes + b->client_connections +
+           b->overflow_connections + b->admin_connections + b->segment_files;
+}
+
 static void test_descriptor_budget_never_exceeds_open_file_limit(void **state)
 {
     (void)state;
@@ -121,14 +130,11 @@ static void test_descriptor_budget_never_exceeds_open_file_limit(void **state)
     config.peer_count = CONFIG_PEERS_MAX;
     for (uint64_t limit = FILE_LIMIT_MIN; limit < 3000000; limit += 1 + limit / 50) {
         config.file_limit = limit;
-        for (uint64_t stored = 0; stored <= limit; stored += limit / 4) {
-            struct file_budget b = file_budget_divide(&config, stored);
-            uint64_t total = (uint64_t)b.http_connections + b.peer_handshakes + b.client_connections +
-                             b.overflow_connections + b.admin_connections + b.open_replicas;
-            assert_true(total + limit / ENV_REMOVAL_FILES_PART + 2 * CONFIG_PEERS_MAX + 32 <= limit);
-            assert_true(b.http_connections >= 2 && b.admin_connections >= 1 && b.client_connections >= 16);
-            assert_in_range(b.replica_capacity, config.offsets_partitions, b.open_replicas);
-        }
+        struct file_budget b = file_budget_divide(&config);
+        assert_true(budget_total(&b) + limit / ENV_REMOVAL_FILES_PART + 2 * CONFIG_PEERS_MAX + FIXED_FILES <=
+                    limit);
+        assert_true(b.http_connections >= 2 && b.admin_connections >= 1 && b.client_connections >= 16);
+        assert_true(b.segment_files >= b.client_connections * 2 / 3);
     }
 }
 
@@ -142,28 +148,27 @@ static void test_descriptor_budget_accounts_for_every_listener(void **state)
     for (unsigned http = 1; http < LISTENERS_MAX; http++) {
         config.listeners.items[config.listeners.count++].advertised.protocol = LISTENER_HTTP;
         config.file_limit = file_budget_minimum(&config);
-        struct file_budget b = file_budget_divide(&config, 0);
-        uint64_t total = (uint64_t)b.http_connections + b.peer_handshakes + b.client_connections +
-                         b.overflow_connections + b.admin_connections + b.open_replicas;
+        struct file_budget b = file_budget_divide(&config);
         uint64_t listeners = 1 + 3 * http;
-        assert_true(total + listeners + config.file_limit / ENV_REMOVAL_FILES_PART + 2 * CONFIG_PEERS_MAX +
-                        32 <=
+        assert_true(budget_total(&b) + listeners + config.file_limit / ENV_REMOVAL_FILES_PART +
+                        2 * CONFIG_PEERS_MAX + FIXED_FILES <=
                     config.file_limit);
         assert_true(b.http_connections >= 2 * http && b.client_connections >= 16);
     }
 }
 
-static void test_replicas_beyond_capacity_reduce_client_connection_limit(void **state)
+static void test_descriptor_budget_accounts_for_every_flush_thread(void **state)
 {
     (void)state;
     struct node_config config;
     config_defaults(&config);
     config.file_limit = 1024;
-    struct file_budget usual = file_budget_divide(&config, 0);
-    struct file_budget crowded = file_budget_divide(&config, usual.replica_capacity + 100);
-    assert_int_equal(crowded.open_replicas, usual.replica_capacity + 100);
-    assert_int_equal(crowded.client_connections, usual.client_connections - 100);
-    assert_int_equal(crowded.replica_capacity, usual.replica_capacity);
+    struct file_budget usual = file_budget_divide(&config);
+    config.flush_threads = 64;
+    struct file_budget b = file_budget_divide(&config);
+    assert_int_equal(budget_total(&usual) - budget_total(&b), 64 - 12);
+    config.file_limit = file_budget_minimum(&config);
+    assert_true(file_budget_divide(&config).client_connections >= 16);
 }
 
 /* ---- replicas ---- */
@@ -264,13 +269,13 @@ static int produce_at_leader(const char *topic, const uint8_t id[16], uint32_t p
     return error;
 }
 
-static void test_node_serves_small_topics_and_allows_deletion_when_file_limit_is_too_low(void **state)
+static void test_node_with_more_replicas_than_descriptors_serves_all_of_them(void **state)
 {
     (void)state;
-    uint8_t large[16], small[16];
-    char reason[128];
-    create_topic(&client, "large", FILE_LIMIT_MIN, 3, large);
-    create_topic(&client, "small", 2, 3, small);
+    uint8_t id[16];
+    create_topic(&client, "t", FILE_LIMIT_MIN, 3, id);
+    for (uint32_t partition = 0; partition < FILE_LIMIT_MIN; partition++)
+        assert_int_equal(produce_at_leader("t", id, partition), 0);
     client_close(&client);
     for (unsigned i = 0; i < cluster.count; i++)
         local_nodes_stop_node(&cluster, i, false);
@@ -278,18 +283,15 @@ static void test_node_serves_small_topics_and_allows_deletion_when_file_limit_is
         cluster.configs[i].file_limit = FILE_LIMIT_MIN;
         local_nodes_start_node(&cluster, i);
     }
-    sim_run_for(cluster.sim, 5000 * NS_PER_MS);
+    run_until(cluster.env, all_are_ready, NULL, WAIT_MS);
     local_nodes_connect(&cluster, 0, &client);
 
-    for (unsigned i = 0; i < cluster.count; i++) {
-        assert_true(sim_host_open_files(cluster.hosts[i]) < FILE_LIMIT_MIN / 2);
-        assert_false(cluster_ready(cluster.nodes[i]->cluster, reason, sizeof reason));
-        assert_non_null(strstr(reason, "the limit of open files is too low"));
-    }
-    assert_int_equal(produce_at_leader("small", small, 1), 0);
-    assert_int_equal(create("new", 1, 3), ERR_INVALID_PARTITIONS);
-    assert_int_equal(delete_topic("large"), 0);
-    run_until(cluster.env, all_are_ready, NULL, WAIT_MS);
+    for (uint32_t partition = 0; partition < FILE_LIMIT_MIN; partition++)
+        assert_int_equal(produce_at_leader("t", id, partition), 0);
+    sim_run_for(cluster.sim, 1000 * NS_PER_MS);
+    for (unsigned i = 0; i < cluster.count; i++)
+        assert_in_range(sim_host_open_files(cluster.hosts[i]), 1,
+                        LOCK_JOURNAL_AND_WAL + cluster.nodes[i]->files.segment_files);
     assert_int_equal(create("new", 1, 3), 0);
 }
 
@@ -308,9 +310,9 @@ static void test_segment_reads_leave_no_descriptors_open(void **state)
     local_nodes_connect(&cluster, 0, &client);
     assert_int_equal(read_back(&client, id, 0, 0, "r"), 10);
     sim_run_for(cluster.sim, 1000 * NS_PER_MS);
-    enum { LOCK_AND_JOURNAL = 3, METADATA_LOG = 1 };
+    enum { METADATA_LOG = 1 };
     assert_in_range(sim_host_open_files(cluster.hosts[0]), 1,
-                    LOCK_AND_JOURNAL + METADATA_LOG + OFFSETS_PARTITIONS + 1);
+                    LOCK_JOURNAL_AND_WAL + METADATA_LOG + OFFSETS_PARTITIONS + 1);
 }
 
 static void send_hello(struct client *c, const char *client_id, uint64_t *correlation)
@@ -359,17 +361,16 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_descriptor_budget_accounts_for_every_listener),
+        cmocka_unit_test(test_descriptor_budget_accounts_for_every_flush_thread),
         cmocka_unit_test(test_descriptor_budget_never_exceeds_open_file_limit),
-        cmocka_unit_test(test_replicas_beyond_capacity_reduce_client_connection_limit),
         cmocka_unit_test_setup_teardown(test_new_partitions_are_rejected_beyond_capacity_of_smallest_node,
                                         set_up_limited_replicas, tear_down),
         cmocka_unit_test_setup_teardown(test_concurrent_topic_creations_do_not_exceed_replica_capacity,
                                         set_up_limited_replicas, tear_down),
         cmocka_unit_test_setup_teardown(test_kafka_validate_only_and_auto_creation_respect_replica_capacity,
                                         set_up_limited_replicas, tear_down),
-        cmocka_unit_test_setup_teardown(
-            test_node_serves_small_topics_and_allows_deletion_when_file_limit_is_too_low, set_up_unlimited,
-            tear_down),
+        cmocka_unit_test_setup_teardown(test_node_with_more_replicas_than_descriptors_serves_all_of_them,
+                                        set_up_unlimited, tear_down),
         cmocka_unit_test_setup_teardown(test_segment_reads_leave_no_descriptors_open,
                                         set_up_limited_connections, tear_down),
         cmocka_unit_test_setup_teardown(test_connection_flood_leaves_slots_for_administration,
