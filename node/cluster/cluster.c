@@ -360,6 +360,7 @@ void cluster_leader_changed(struct cluster *c, uint64_t raft_group_id, uint32_t 
     (void)raft_group_id;
     (void)node_id;
     (void)term;
+    c->leadership.leads_only_own = false;
     cluster_wake(c);
 }
 

@@ -96,6 +96,9 @@ struct leadership {
     unsigned transfer_count;
     bool needs_check; /* The policy must run again, because a transfer finished or the timer fired. */
     bool was_draining;
+    /* True if the last check found this node to be the first replica of every partition that it leads, and no
+     * leader has changed since. */
+    bool leads_only_own;
     uint64_t transfers_total;
     uint64_t transfers_failed_total;
     struct leader_state metadata_log;

@@ -52,6 +52,7 @@ static void on_transferred(void *data, int status)
     }
     c->leadership.transfer_count--;
     c->leadership.needs_check = true;
+    c->leadership.leads_only_own = false;
     struct leader_state *led = find_leader_state(c, id);
     if (led != NULL) {
         *led = (struct leader_state){.was_moved = status == 0};
@@ -159,6 +160,9 @@ static void check_replica(struct cluster *c, struct replica *replica, uint64_t n
     unsigned count;
     const uint32_t *replicas = raft_group_replicas(group, &count);
     uint32_t target = choose_leader_node(c, group, replicas, count);
+    if (replicas[0] != c->self.id) {
+        c->leadership.leads_only_own = false;
+    }
     if (is_due(c, group, &replica->led, target, now) && c->leadership.transfer_count < MOVES_MAX) {
         (void)leadership_move(c, group, &replica->led, target);
     }
@@ -184,15 +188,27 @@ static void check_metadata_log(struct cluster *c, uint64_t now)
     }
 }
 
-static void check_all(struct cluster *c)
+static void check_replicas(struct cluster *c, uint64_t now)
 {
-    uint64_t now = env_now_ns(c->env);
     struct replica *replica;
     struct replica *next;
+    c->leadership.leads_only_own = true;
     HASH_ITER (hh, c->reconciler.replicas, replica, next) {
         if (replica->state == REPLICA_RUNNING) {
             check_replica(c, replica, now);
+        } else if (replica->state == REPLICA_STARTING) {
+            c->leadership.leads_only_own = false; /* It may have been elected already. */
         }
+    }
+}
+
+/* Skips the partitions if the policy cannot move any of them, so that idle ones cost no CPU time. */
+static void check_all(struct cluster *c)
+{
+    uint64_t now = env_now_ns(c->env);
+    if (!c->leadership.leads_only_own || cluster_node_draining(c, c->self.id) ||
+        consensus_disk_is_full(c->options.consensus)) {
+        check_replicas(c, now);
     }
     check_metadata_log(c, now);
 }

@@ -161,6 +161,15 @@ enum disk_space consensus_disk_space(const struct consensus *c, uint32_t node_id
     return reported == DISK_SPACE_LOW ? DISK_SPACE_LOW : DISK_SPACE_CRITICAL;
 }
 
+/* Visits only the tick schedule, because a replica whose log waits for space is never quiescent. */
+bool consensus_disk_is_full(const struct consensus *c)
+{
+    for (size_t i = 0; i < c->ticks.count; i++)
+        if (raft_group_disk_is_full(c->ticks.ticks[i].group))
+            return true;
+    return journal_waits_for_space(c->options.journal);
+}
+
 bool consensus_peer_can_store(const struct consensus *c, uint32_t node_id)
 {
     return rpc_peer_is_up(c->rpc, node_id) && !rpc_peer_status(c->rpc, node_id).disk_is_full;

@@ -86,6 +86,8 @@ void consensus_close(struct consensus *c, void (*closed)(void *data), void *data
  * durable callback. */
 void consensus_journal_durable(struct consensus *c, uint64_t sequence);
 
+/* Returns true if the journal or the log of any replica on this node is waiting for free disk space. */
+bool consensus_disk_is_full(const struct consensus *c);
 /* Lets idle Raft groups become quiescent (quiescence/quiescence.h). Requires FEATURE_QUIESCENCE. */
 void consensus_enable_quiescence(struct consensus *c);
 

@@ -145,11 +145,8 @@ static void on_peer_dead(void *data, uint32_t node_id)
 static struct rpc_node_status node_status(void *data)
 {
     const struct consensus *c = data;
-    struct rpc_node_status status = {.disk_space = consensus_disk_space(c, c->options.node_id)};
-    LIST_FOR_EACH (node, &c->groups)
-        status.disk_is_full =
-            status.disk_is_full || raft_group_disk_is_full(LIST_ITEM(node, struct raft_group, node));
-    return status;
+    return (struct rpc_node_status){.disk_is_full = consensus_disk_is_full(c),
+                                    .disk_space = consensus_disk_space(c, c->options.node_id)};
 }
 
 /* ---- registration ---- */

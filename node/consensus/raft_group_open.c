@@ -222,6 +222,12 @@ static void on_log_failed(void *data, int status)
                         : "the disk failed: a read, write or sync of the replica's log returned an error");
 }
 
+/* A checkpoint can find the disk full long after the last append. */
+static void on_log_out_of_space(void *data)
+{
+    quiescence_wake(data);
+}
+
 static int open_log(struct raft_group *g)
 {
     const struct consensus_options *o = &g->consensus->options;
@@ -242,6 +248,7 @@ static int open_log(struct raft_group *g)
         .cache_bytes = g->life.cache_bytes,
         .max_batch_bytes = o->max_batch_bytes,
         .failed = on_log_failed,
+        .out_of_space = on_log_out_of_space,
         .data = g,
     };
     g->life.is_blank = false; /* The log is no longer blank if it is reopened. */

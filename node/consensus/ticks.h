@@ -24,7 +24,7 @@ struct tick_state {
 };
 
 struct ticks {
-    struct tick *ticks; /* private */
+    struct tick *ticks; /* read-only */
     size_t count;
     size_t capacity;
 };

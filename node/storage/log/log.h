@@ -81,6 +81,8 @@ struct log_options {
     uint64_t cache_bytes;   /* Size limit of the tail cache. */
     uint32_t max_batch_bytes; /* Largest batch that recovery and reads accept. */
     void (*failed)(void *data, int status);
+    /* Called when log_writable begins to return ERR_NO_SPACE. It must not change the log. May be NULL. */
+    void (*out_of_space)(void *data);
     void *data;
 };
 

@@ -399,8 +399,11 @@ static void log_flush_retry_later(struct log *log, int status)
             : "too many open files: the partition is read-only until some are closed; raise "
               "the limit (ulimit -n)";
 
-    if (!log->no_space)
+    if (!log->no_space) {
         LOG(log->options.logger, LOG_ERROR, message, "group=%s", log->options.name);
+        if (log->options.out_of_space != NULL)
+            log->options.out_of_space(log->options.data);
+    }
     log->no_space = true;
     log->retry_waits = true;
     log->wal.needs_write = true;

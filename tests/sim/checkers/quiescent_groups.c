@@ -101,6 +101,9 @@ static void check_replica(void *data, struct sim_node *n, struct raft_group *g, 
         return;
     if (p == NULL)
         history_fail(q->history, "the metadata log is quiescent on node %u", n->id);
+    else if (log_writable(raft_group_log(g)) == ERR_NO_SPACE)
+        history_fail(q->history, "%s/%u: node %u is quiescent although its log waits for space",
+                     partition_topic(p), partition_index(p), n->id);
     else if (raft_group_is_ready_leader(g))
         check_leader(q, n, p, g);
     else

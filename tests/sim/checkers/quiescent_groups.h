@@ -1,5 +1,6 @@
 /* Verifies that a replica is quiescent only while its assumptions about the other replicas hold:
  * - A leader is never quiescent while an in-sync follower lacks one of its entries.
+ * - A replica whose log waits for disk space is awake.
  * - A follower wakes in time if its leader is down, frozen or no longer leads.
  * - A leader wakes in time if an in-sync follower is down, frozen, has stopped or is in another term.
  *

@@ -567,6 +567,11 @@ uint32_t consensus_leader_of(const struct consensus *c, uint64_t group, uint64_t
     return c->is_up ? leader->node_id : 0;
 }
 
+bool consensus_disk_is_full(const struct consensus *c)
+{
+    return c->world->full_node == c->node_id;
+}
+
 void consensus_enable_quiescence(struct consensus *c)
 {
     (void)c;
