@@ -222,6 +222,27 @@ static void print_journal(void *data, const struct inspect_journal *j)
            j->same_as != NULL ? ": the same as " : "", j->same_as != NULL ? j->same_as : "");
 }
 
+static void add_wal_state(json_t *object, const struct journal_wal *w)
+{
+    json_object_del(object, "group");
+    json_object_set_new(object, "id", json_sprintf("%016" PRIx64, w->id));
+    json_object_set_new(object, "file_bytes", json_integer((json_int_t)w->file_bytes));
+    json_object_set_new(object, "first_file", json_integer((json_int_t)w->first_file));
+    json_object_set_new(object, "end_file", json_integer((json_int_t)w->end_file));
+    json_object_set_new(object, "first_frame", json_integer((json_int_t)w->first_frame));
+    json_object_set_new(object, "synced_frame", json_integer((json_int_t)w->synced_frame));
+    json_object_set_new(object, "damaged", json_boolean(w->is_damaged));
+}
+
+static void print_wal_state(const struct journal_wal *w)
+{
+    if (w->first_file < w->end_file)
+        printf(" files %" PRIu64 "-%" PRIu64 " first frame %" PRIu64 " synced frame %" PRIu64, w->first_file,
+               w->end_file - 1, w->first_frame, w->synced_frame);
+    else
+        fputs(w->is_damaged ? " no files, the last ones were corrupt" : " no files", stdout);
+}
+
 static void print_journal_record_json(const struct inspect_journal_record *r)
 {
     json_t *object = json_pack("{s:s, s:s, s:I, s:I, s:I}", "kind", "journal", "record",
@@ -243,6 +264,10 @@ static void print_journal_record_json(const struct inspect_journal_record *r)
         json_object_set_new(object, "cleaned_offset", json_integer(r->cleaned_offset));
         json_object_set_new(object, "horizon_offset", json_integer(r->horizon_offset));
         json_object_set_new(object, "purged_offset", json_integer(r->purged_offset));
+    } else if (r->type == INSPECT_JOURNAL_INCARNATION) {
+        json_object_set_new(object, "incarnation", json_sprintf("%016" PRIx64, r->wal_incarnation));
+    } else if (r->type == INSPECT_JOURNAL_WAL) {
+        add_wal_state(object, &r->wal);
     } else if (r->type == INSPECT_JOURNAL_CORRUPT) {
         json_object_set_new(object, "damaged", json_boolean(r->corrupt));
         if (r->wiped)
@@ -262,8 +287,10 @@ static void print_journal_record(void *data, const struct inspect_journal_record
         print_journal_record_json(r);
         return;
     }
-    printf("  @%-10" PRIu64 " round %-6" PRIu64 " group %-6" PRIu64 " %s", r->position, r->round,
-           r->raft_group_id, inspect_journal_type_name(r->type));
+    printf("  @%-10" PRIu64 " round %-6" PRIu64, r->position, r->round);
+    if (r->type != INSPECT_JOURNAL_WAL)
+        printf(" group %-6" PRIu64, r->raft_group_id);
+    printf(" %s", inspect_journal_type_name(r->type));
     switch (r->type) {
     case INSPECT_JOURNAL_HARD_STATE:
         printf(" term %" PRIu64 " vote %" PRIu64, r->term, r->vote);
@@ -293,10 +320,52 @@ static void print_journal_record(void *data, const struct inspect_journal_record
         printf(" cleaned %" PRId64 " horizon %" PRId64 " purged %" PRId64, r->cleaned_offset,
                r->horizon_offset, r->purged_offset);
         break;
+    case INSPECT_JOURNAL_INCARNATION:
+        printf(" %016" PRIx64, r->wal_incarnation);
+        break;
+    case INSPECT_JOURNAL_WAL:
+        print_wal_state(&r->wal);
+        break;
     case INSPECT_JOURNAL_DELETE:
         break;
     }
     putchar('\n');
+}
+
+static void print_wal_file(void *data, const char *path)
+{
+    if (as_json(data))
+        print_json(json_pack("{s:s, s:s}", "kind", "wal_file", "path", path));
+    else
+        printf("%swal %s%s\n", cli_colour(stdout, CLI_BOLD), path, cli_colour(stdout, CLI_PLAIN));
+}
+
+static void print_wal_frame(void *data, const struct wal_frame *f)
+{
+    if (as_json(data)) {
+        print_json(json_pack("{s:s, s:I, s:I, s:I, s:I}", "kind", "wal_frame", "position",
+                             (json_int_t)f->position, "frame", (json_int_t)f->number, "records",
+                             (json_int_t)f->record_count, "bytes", (json_int_t)f->record_bytes));
+        return;
+    }
+    printf("frame %" PRIu64 " @%" PRIu32 ": records %" PRIu32 " size %" PRIu32 "\n", f->number, f->position,
+           f->record_count, f->record_bytes);
+}
+
+static void print_wal_record(void *data, const struct wal_record *r, bool crc_ok)
+{
+    if (as_json(data)) {
+        print_json(json_pack("{s:s, s:I, s:o, s:I, s:I, s:I, s:I, s:b}", "kind", "wal_record", "group",
+                             (json_int_t)r->raft_group_id, "incarnation",
+                             json_sprintf("%016" PRIx64, r->incarnation), "segment",
+                             (json_int_t)r->segment_index, "position", (json_int_t)r->position, "last_index",
+                             (json_int_t)r->last_index, "bytes", (json_int_t)r->size, "crc_ok", crc_ok));
+        return;
+    }
+    printf(" group %" PRIu64 " incarnation %016" PRIx64 " segment %" PRIu64 " @%" PRIu64
+           " last index %" PRIu64 " size %" PRIu32 "%s\n",
+           r->raft_group_id, r->incarnation, r->segment_index, r->position, r->last_index, r->size,
+           crc_ok ? "" : " CRC MISMATCH");
 }
 
 static void print_problem(void *data, const struct inspect_problem *p)
@@ -319,14 +388,16 @@ static void print_summary(const struct printer *p, const struct inspect_summary 
     if (p->json) {
         printf("{\"kind\":\"summary\",\"segments\":%" PRIu64 ",\"batches\":%" PRIu64
                ",\"control_batches\":%" PRIu64 ",\"records\":%" PRIu64 ",\"bytes\":%" PRIu64
-               ",\"journal_records\":%" PRIu64 ",\"notes\":%" PRIu64 ",\"damages\":%" PRIu64 "}\n",
+               ",\"journal_records\":%" PRIu64 ",\"wal_records\":%" PRIu64 ",\"notes\":%" PRIu64
+               ",\"damages\":%" PRIu64 "}\n",
                s->segments, s->batches, s->control_batches, s->records, s->bytes, s->journal_records,
-               s->notes, s->corruptions);
+               s->wal_records, s->notes, s->corruptions);
         return;
     }
     printf("%" PRIu64 " segments, %" PRIu64 " batches (%" PRIu64 " of them control), %" PRIu64
-           " records, %" PRIu64 " journal records, %s; %s%" PRIu64 " corrupt regions%s, %" PRIu64 " notes\n",
-           s->segments, s->batches, s->control_batches, s->records, s->journal_records,
+           " records, %" PRIu64 " journal records, %" PRIu64 " WAL records, %s; %s%" PRIu64
+           " corrupt regions%s, %" PRIu64 " notes\n",
+           s->segments, s->batches, s->control_batches, s->records, s->journal_records, s->wal_records,
            cli_bytes(bytes, sizeof(bytes), s->bytes),
            cli_colour(stdout, s->corruptions > 0 ? CLI_RED : CLI_GREEN), s->corruptions,
            cli_colour(stdout, CLI_PLAIN), s->notes);
@@ -367,6 +438,9 @@ static int dump(const struct cli_command *self, int argc, char **argv)
                                           .record = printer.records ? print_record : NULL,
                                           .journal = print_journal,
                                           .journal_record = print_journal_record,
+                                          .wal_file = print_wal_file,
+                                          .wal_frame = print_wal_frame,
+                                          .wal_record = print_wal_record,
                                           .problem = print_problem};
     return inspect(self, rest[0], &printer, &callbacks);
 }
@@ -390,9 +464,10 @@ static int verify(const struct cli_command *self, int argc, char **argv)
 const struct cli_command cmd_log_dump = {
     .name = "log dump",
     .arguments = "PATH",
-    .summary = "Print the segments, batches and journal records in a node's files",
+    .summary = "Print a node's segments, write-ahead log and journal",
     .examples = "  flotilla log dump /var/lib/flotilla/groups/0000000000000005\n"
-                "  flotilla log dump --records .flotilla/node-1/data/groups/0000000000000005",
+                "  flotilla log dump --records .flotilla/node-1/data/groups/0000000000000005\n"
+                "  flotilla log dump --json /var/lib/flotilla/wal",
     .run = dump,
 };
 

@@ -44,6 +44,7 @@ struct listing {
     size_t group_count;
     bool has_identity;
     bool has_groups;
+    bool has_wal_files;
     struct swap swap; /* A committed, unfinished swap; base_index is 0 if there is none. */
     unsigned corrupt; /* Number of *.damaged files left by earlier recoveries. */
 };
@@ -58,6 +59,12 @@ static bool group_name_parse(const char *name, uint64_t *raft_group_id)
 {
     return strlen(name) == 16 && strspn(name, "0123456789abcdef") == 16 &&
            sscanf(name, "%16" SCNx64, raft_group_id) == 1;
+}
+
+static bool wal_name_parse(const char *name, uint64_t *number)
+{
+    return format_segment_name_parse(name, ".wal", number) ||
+           format_segment_name_parse(name, ".wal.damaged", number);
 }
 
 static void list_entry(void *data, const char *name)
@@ -81,6 +88,7 @@ static void list_entry(void *data, const char *name)
     }
     l->has_identity = l->has_identity || strcmp(name, "identity") == 0;
     l->has_groups = l->has_groups || strcmp(name, "groups") == 0;
+    l->has_wal_files = l->has_wal_files || wal_name_parse(name, &number);
 }
 
 static void listing_close(struct listing *l)
@@ -96,6 +104,13 @@ static const char *base_name(const char *path)
     return slash == NULL ? path : slash + 1;
 }
 
+static void note_damaged_files(struct inspect *in, const char *directory, const struct listing *l)
+{
+    if (l->corrupt > 0)
+        inspect_problem(in, INSPECT_NOTE, directory, 0, "an earlier recovery left %u *.damaged files",
+                        l->corrupt);
+}
+
 static int inspect_group(struct inspect *in, const char *directory, const struct listing *l)
 {
     struct inspect_chain chain = {0};
@@ -103,11 +118,10 @@ static int inspect_group(struct inspect *in, const char *directory, const struct
 
     if (!group_name_parse(base_name(directory), &chain.raft_group_id))
         chain.raft_group_id = 0;
-    chain.recorded_durable_index = inspect_durable_index_of(in, chain.raft_group_id);
+    chain.replica = inspect_find_replica(in, chain.raft_group_id);
+    chain.recorded_durable_index = chain.replica != NULL ? chain.replica->durable_index : 0;
     chain.at = (struct log_position){.index = 1};
-    if (l->corrupt > 0)
-        inspect_problem(in, INSPECT_NOTE, directory, 0, "an earlier recovery left %u *.damaged files",
-                        l->corrupt);
+    note_damaged_files(in, directory, l);
     chain.swap = l->swap;
     if (l->swap.base_index != 0)
         inspect_problem(in, INSPECT_NOTE, directory, 0,
@@ -125,6 +139,8 @@ static int inspect_group(struct inspect *in, const char *directory, const struct
         }
         status = inspect_segment(in, directory, l->segments[i], &chain);
     }
+    if (l->segment_count == 0) /* A new log has no file until its first checkpoint. */
+        (void)inspect_skip_wal_range(chain.replica, 1, &chain.at);
     if (status == 0 && chain.recorded_durable_index >= chain.at.index &&
         (chain.known || l->segment_count == 0))
         inspect_problem(in, INSPECT_CORRUPTION, directory, 0,
@@ -185,13 +201,62 @@ static int inspect_groups(struct inspect *in, const char *directory)
     return status;
 }
 
+/* ---- the WAL's directory ---- */
+
+struct wal_listing {
+    struct inspect *in;
+    const char *directory;
+    int status;
+};
+
+static void inspect_wal_entry(void *data, const char *name)
+{
+    struct wal_listing *l = data;
+    char path[FORMAT_PATH_MAX];
+    uint64_t number;
+
+    if (l->status != 0 || !wal_name_parse(name, &number))
+        return;
+    format_path(path, l->directory, name);
+    l->status = inspect_wal_file(l->in, path, number);
+    if (l->status == ERR_NOT_FOUND) { /* A running node has recycled the file. */
+        l->status = 0;
+        l->in->message[0] = '\0';
+    }
+}
+
+static int inspect_wal_directory(struct inspect *in, const char *directory)
+{
+    struct wal_listing l = {in, directory, 0};
+    int status = env_dir_list(in->env, directory, inspect_wal_entry, &l);
+
+    return status != 0 ? status : l.status;
+}
+
+static void note_damaged_wal_files(struct inspect *in, const char *data_directory)
+{
+    char directory[FORMAT_PATH_MAX];
+    struct listing l = {0};
+
+    format_path(directory, data_directory, "wal");
+    if (env_dir_list(in->env, directory, list_entry, &l) == 0)
+        note_damaged_files(in, directory, &l);
+    listing_close(&l);
+}
+
+/* ---- any directory ---- */
+
+/* The order of the files matters. The journal records how far each log was synced, and which WAL records are
+ * valid. A running node frees a WAL file only after the segments have its records. */
 static int inspect_data_directory(struct inspect *in, const char *directory)
 {
     int status = inspect_identity_file(in, directory);
 
     if (status == 0)
-        /* Read the journal first, because it records how far each log was synced. */
         status = inspect_journals(in, directory);
+    if (status == 0)
+        status = inspect_wal(in, directory);
+    note_damaged_wal_files(in, directory);
     return status == 0 ? inspect_groups(in, directory) : status;
 }
 
@@ -203,8 +268,10 @@ static int inspect_directory(struct inspect *in, const char *path, const struct 
         return inspect_data_directory(in, path);
     if (l->segment_count > 0 || group_name_parse(base_name(path), &raft_group_id))
         return inspect_group(in, path, l);
-    snprintf(in->message, in->message_size, "%s is neither a data directory nor the directory of a replica",
-             path);
+    if (l->has_wal_files || strcmp(base_name(path), "wal") == 0)
+        return inspect_wal_directory(in, path);
+    snprintf(in->message, in->message_size,
+             "%s is neither a data directory nor the directory of a replica or a WAL", path);
     return ERR_INVALID_ARGUMENT;
 }
 
@@ -235,11 +302,13 @@ static int inspect_file(struct inspect *in, const char *path)
         return inspect_segment_file(in, path, base_index);
     if (format_segment_name_parse(name, ".idx", &base_index))
         return inspect_index(in, path);
+    if (wal_name_parse(name, &base_index))
+        return inspect_wal_file(in, path, base_index);
     if (strncmp(name, "journal", 7) == 0)
         return inspect_journal(in, path);
     snprintf(in->message, in->message_size,
              "%s is not a data directory, a replica's directory, a segment (<20 digits>.log), an index (<20 "
-             "digits>.idx) or a journal",
+             "digits>.idx), a WAL file (<20 digits>.wal) or a journal",
              path);
     return ERR_INVALID_ARGUMENT;
 }
@@ -262,7 +331,7 @@ static bool copy_path(char out[FORMAT_PATH_MAX], const char *path)
 int inspect_path(struct env *env, const char *path, const struct inspect_callbacks *callbacks, void *data,
                  struct inspect_summary *summary, char *message, size_t message_size)
 {
-    struct inspect in = {env, callbacks, data, summary, message, message_size, NULL, 0};
+    struct inspect in = {env, callbacks, data, summary, message, message_size, NULL, {0}};
     char clean[FORMAT_PATH_MAX];
     struct listing l = {0};
     struct env_file *file;
@@ -283,6 +352,6 @@ int inspect_path(struct env *env, const char *path, const struct inspect_callbac
     if (status != 0 && message[0] == '\0')
         inspect_failed(&in, status, clean);
     listing_close(&l);
-    free(in.durable_indexes);
+    inspect_free_replicas(&in);
     return status;
 }

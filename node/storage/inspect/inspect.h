@@ -2,13 +2,16 @@
  * and takes no lock. On a running node it may see a partially written flush, which it reports as a torn tail
  * and not as corruption.
  *
- * The path may be a data directory, a replica's directory, a segment (.log), an index (.idx) or a journal.
+ * The path may be a data directory, a replica's directory, the WAL's directory, a segment (.log), an index
+ * (.idx), a WAL file (.wal or .wal.damaged) or a journal.
  * All findings are passed to the callbacks in file order. Callback arguments are valid only during the
  * call. */
 #ifndef STORAGE_INSPECT_INSPECT_H
 #define STORAGE_INSPECT_INSPECT_H
 
 #include "node/env/env.h"
+#include "node/storage/journal/journal.h"
+#include "node/storage/wal/wal_format.h"
 #include "proto/batch.h"
 
 struct inspect_identity {
@@ -30,8 +33,9 @@ struct inspect_segment {
 };
 
 struct inspect_batch {
+    /* For a batch in the WAL, only the group and the base index are known, and the path is the WAL file's. */
     const struct inspect_segment *segment;
-    uint64_t position;
+    uint64_t position; /* Byte position in the segment. */
     uint64_t index;
     uint64_t term; /* Current term, from the last control batch or the segment header. */
     struct batch_header header;
@@ -67,6 +71,8 @@ enum inspect_journal_type {
     INSPECT_JOURNAL_COMMIT = 7,
     INSPECT_JOURNAL_MARK = 8,
     INSPECT_JOURNAL_CLEANING = 9,
+    INSPECT_JOURNAL_INCARNATION = 10,
+    INSPECT_JOURNAL_WAL = 11,
 };
 
 struct inspect_journal_record {
@@ -90,6 +96,8 @@ struct inspect_journal_record {
     const unsigned char *snapshot;      /* Set in SNAPSHOT records: a packed SnapshotRecord. */
     size_t snapshot_size;
     int64_t cleaned_offset, horizon_offset, purged_offset; /* Set in CLEANING records. */
+    uint64_t wal_incarnation;                              /* Set in INCARNATION records. */
+    struct journal_wal wal;                                /* Set in WAL records, which have no group. */
 };
 
 enum inspect_severity {
@@ -116,6 +124,12 @@ struct inspect_callbacks {
     /* Called before the file's records. */
     void (*journal)(void *data, const struct inspect_journal *journal);
     void (*journal_record)(void *data, const struct inspect_journal_record *record);
+    /* Each is called before the parts that it contains: a file has frames, and a record has batches. In a
+     * data directory, only the records that a replay would use are reported, together with their files and
+     * frames. */
+    void (*wal_file)(void *data, const char *path);
+    void (*wal_frame)(void *data, const struct wal_frame *frame);
+    void (*wal_record)(void *data, const struct wal_record *record, bool crc_ok);
     void (*problem)(void *data, const struct inspect_problem *problem);
 };
 
@@ -126,6 +140,7 @@ struct inspect_summary {
     uint64_t records; /* Sum of the record counts in the batch headers. */
     uint64_t bytes;   /* Total size of the valid batches and journal frames. */
     uint64_t journal_records;
+    uint64_t wal_records; /* Their batches are not counted above, because a segment may have them too. */
     uint64_t notes;
     uint64_t corruptions;
 };

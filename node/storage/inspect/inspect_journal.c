@@ -28,6 +28,10 @@ const char *inspect_journal_type_name(enum inspect_journal_type type)
         return "mark";
     case INSPECT_JOURNAL_CLEANING:
         return "cleaning";
+    case INSPECT_JOURNAL_INCARNATION:
+        return "incarnation";
+    case INSPECT_JOURNAL_WAL:
+        return "wal";
     }
     return "unknown";
 }
@@ -42,33 +46,47 @@ static const char *mark_name(uint64_t mark)
     return mark < sizeof(names) / sizeof(names[0]) ? names[mark] : "unknown";
 }
 
-/* ---- durable indexes ---- */
+/* ---- the state of the replicas ---- */
 
-static struct inspect_durable_index *find_durable_index(const struct inspect *in, uint64_t raft_group_id)
+struct inspect_replica *inspect_find_replica(const struct inspect *in, uint64_t raft_group_id)
 {
-    for (size_t i = 0; i < in->durable_index_count; i++)
-        if (in->durable_indexes[i].raft_group_id == raft_group_id)
-            return &in->durable_indexes[i];
-    return NULL;
+    struct inspect_replica *replica;
+
+    HASH_FIND(hh, in->replicas, &raft_group_id, sizeof(raft_group_id), replica);
+    return replica;
 }
 
-static void inspect_set_durable_index(struct inspect *in, uint64_t raft_group_id, uint64_t index)
+static struct inspect_replica *replica_of(struct inspect *in, uint64_t raft_group_id)
 {
-    struct inspect_durable_index *entry = find_durable_index(in, raft_group_id);
+    struct inspect_replica *replica = inspect_find_replica(in, raft_group_id);
 
-    if (entry == NULL) {
-        in->durable_indexes =
-            memory_realloc(in->durable_indexes, (in->durable_index_count + 1) * sizeof(*in->durable_indexes));
-        entry = &in->durable_indexes[in->durable_index_count++];
+    if (replica == NULL) {
+        replica = memory_zalloc(sizeof(*replica));
+        replica->raft_group_id = raft_group_id;
+        HASH_ADD(hh, in->replicas, raft_group_id, sizeof(replica->raft_group_id), replica);
     }
-    *entry = (struct inspect_durable_index){raft_group_id, index};
+    return replica;
 }
 
-uint64_t inspect_durable_index_of(const struct inspect *in, uint64_t raft_group_id)
+void inspect_free_replicas(struct inspect *in)
 {
-    const struct inspect_durable_index *entry = find_durable_index(in, raft_group_id);
+    struct inspect_replica *replica, *next;
 
-    return entry == NULL ? 0 : entry->index;
+    HASH_ITER (hh, in->replicas, replica, next) {
+        HASH_DEL(in->replicas, replica);
+        free(replica->ranges);
+        free(replica);
+    }
+}
+
+static void apply_record(struct inspect *in, const struct inspect_journal_record *r)
+{
+    if (r->type == INSPECT_JOURNAL_DURABLE_INDEX || r->type == INSPECT_JOURNAL_DELETE)
+        replica_of(in, r->raft_group_id)->durable_index = r->recorded_durable_index;
+    if (r->type == INSPECT_JOURNAL_INCARNATION || r->type == INSPECT_JOURNAL_DELETE)
+        replica_of(in, r->raft_group_id)->wal_incarnation = r->wal_incarnation;
+    if (r->type == INSPECT_JOURNAL_WAL)
+        in->wal = r->wal;
 }
 
 /* ---- records ---- */
@@ -94,6 +112,9 @@ static void show_record(struct inspect *in, const char *path, uint64_t position,
     shown.commit_index = r->type == JOURNAL_COMMIT ? r->numbers[0] : 0;
     shown.commit_term = r->type == JOURNAL_COMMIT ? r->numbers[1] : 0;
     shown.mark = r->type == JOURNAL_MARK ? mark_name(r->numbers[0]) : NULL;
+    shown.wal_incarnation = r->type == JOURNAL_INCARNATION ? r->numbers[0] : 0;
+    if (r->type == JOURNAL_WAL)
+        shown.wal = journal_wal_of(r);
     if (r->type == JOURNAL_CLEANING) {
         shown.cleaned_offset = (int64_t)r->numbers[0];
         shown.horizon_offset = (int64_t)r->numbers[1];
@@ -106,8 +127,7 @@ static void show_record(struct inspect *in, const char *path, uint64_t position,
     in->summary->journal_records++;
     if (in->callbacks->journal_record != NULL)
         in->callbacks->journal_record(in->data, &shown);
-    if (r->type == JOURNAL_DURABLE_INDEX || r->type == JOURNAL_DELETE)
-        inspect_set_durable_index(in, r->raft_group_id, shown.recorded_durable_index);
+    apply_record(in, &shown);
 }
 
 /* Reports all frames except those that end within the first `skip` bytes, and then checks the rest of the

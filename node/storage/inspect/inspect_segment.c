@@ -64,48 +64,51 @@ struct segment_walk {
     struct inspect_chain *chain;
 };
 
-static void walk_records(struct segment_walk *s, const struct inspect_batch *batch)
+static void show_records(struct inspect *in, const struct inspect_batch *batch)
 {
     struct batch_reader reader;
     struct record record;
     int result = batch_reader_init(&reader, batch->bytes, batch->header.size, INSPECT_UNCOMPRESSED_MAX);
 
     while (result == 0 && (result = batch_reader_next(&reader, &record)) == 1) {
-        s->in->callbacks->record(s->in->data, batch, &record);
+        in->callbacks->record(in->data, batch, &record);
         result = 0;
     }
     if (result < 0)
-        inspect_problem(s->in, INSPECT_CORRUPTION, s->segment.path, batch->position,
+        inspect_problem(in, INSPECT_CORRUPTION, batch->segment->path, batch->position,
                         "the batch's records cannot be read: %s", error_text(result));
     batch_reader_close(&reader);
 }
 
-static void walk_batch(struct segment_walk *s, const struct log_position *before,
-                       const struct log_position *after, const struct batch_header *header,
-                       const unsigned char *bytes)
+void inspect_show_batch(struct inspect *in, const struct inspect_segment *segment,
+                        const struct log_position *at, uint64_t term, const struct batch_header *header,
+                        const unsigned char *bytes)
 {
-    struct inspect_summary *summary = s->in->summary;
-    struct inspect_batch batch = {.segment = &s->segment,
-                                  .position = before->position,
-                                  .index = before->index,
-                                  .term = after->term,
+    struct inspect_batch batch = {.segment = segment,
+                                  .position = at->position,
+                                  .index = at->index,
+                                  .term = term,
                                   .header = *header,
                                   .crc_ok = true,
                                   .is_control = batch_is_control(header),
                                   .bytes = bytes};
 
+    if (batch.is_control)
+        (void)batch_control_decode(bytes, header->size, &batch.control);
+    if (in->callbacks->batch != NULL)
+        in->callbacks->batch(in->data, &batch);
+    if (in->callbacks->record != NULL && !batch.is_control)
+        show_records(in, &batch);
+}
+
+static void count_batch(struct inspect_summary *summary, const struct batch_header *header)
+{
     summary->batches++;
     summary->bytes += header->size;
-    if (batch.is_control) {
+    if (batch_is_control(header))
         summary->control_batches++;
-        (void)batch_control_decode(bytes, header->size, &batch.control);
-    } else {
-        summary->records += header->record_count > 0 ? (uint64_t)header->record_count : 0;
-    }
-    if (s->in->callbacks->batch != NULL)
-        s->in->callbacks->batch(s->in->data, &batch);
-    if (s->in->callbacks->record != NULL && !batch.is_control)
-        walk_records(s, &batch);
+    else if (header->record_count > 0)
+        summary->records += (uint64_t)header->record_count;
 }
 
 /* Checks that the index entries up to `at` match the actual batch positions, because the node trusts a
@@ -151,7 +154,8 @@ static int walk_batches(struct segment_walk *s, struct log_position *at)
         if (result != 1)
             break;
         walk_check_fingerprint(s, at, &header);
-        walk_batch(s, at, &w.at, &header, bytes);
+        count_batch(s->in->summary, &header);
+        inspect_show_batch(s->in, &s->segment, at, w.at.term, &header, bytes);
     }
     walker_close(&w);
     return result == ERR_CORRUPT ? 0 : result;
@@ -260,6 +264,12 @@ static int segment_walk_file(struct segment_walk *s)
     if (s->in->callbacks->segment != NULL)
         s->in->callbacks->segment(s->in->data, &s->segment);
     status = walk_batches(s, &at);
+    /* A replay writes only to the newest segment. The index cannot be checked without the skipped batches. */
+    while (status == 0 && s->chain->last &&
+           inspect_skip_wal_range(s->chain->replica, s->segment.base_index, &at)) {
+        s->next_entry = s->index.n;
+        status = walk_batches(s, &at);
+    }
     if (status == 0)
         status = check_end(s, &at);
     s->chain->at = at;

@@ -150,7 +150,8 @@ static int read_file(struct scanner *s)
     s->file = NULL;
     s->size = 0;
     s->is_uncached = false;
-    int status = env_file_open(s->scan->env, path, ENV_READ, &s->file);
+    int status =
+        env_file_open(s->scan->env, s->scan->path != NULL ? s->scan->path : path, ENV_READ, &s->file);
     if (status != 0) {
         s->file = NULL;
         return status == ERR_NOT_FOUND || status == ERR_NOT_A_FILE ? 0 : status;

@@ -30,6 +30,7 @@ struct wal_scan {
     /* Inputs. */
     struct env *env;
     const char *directory;
+    const char *path; /* If not NULL, it replaces the usual path of the only file. */
     struct journal_wal state;
     bool is_live; /* The WAL is being written, so the frames after `state.synced_frame` are ignored. */
     /* Returns true if the record is to be checked and passed to `visit`. */
