@@ -81,7 +81,7 @@ static const char *check(const struct raft_group *g, const struct message *messa
     const char *reason = message_check(message);
     if (reason)
         return reason;
-    if (!followers_find(&g->followers, message->peer))
+    if (!raft_group_has_peer(g, message->peer))
         return "sender has no replica of this group";
     return changes_voters(g, message) ? "configuration differs from the group's replicas" : NULL;
 }

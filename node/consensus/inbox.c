@@ -117,7 +117,7 @@ static void deliver(struct raft_group *g, struct message *message)
 
 void raft_inbox_receive(struct raft_group *g, struct message *message)
 {
-    if (!g->running || !followers_find(&g->followers, message->peer) || uninitialized_rejects(g, message) ||
+    if (!g->running || !raft_group_has_peer(g, message->peer) || uninitialized_rejects(g, message) ||
         repair_rejects(g, message)) {
         message_clear(message);
         return;

@@ -99,5 +99,7 @@ static inline bool raft_group_is_interrupted(const struct raft_group *g)
 }
 
 bool raft_group_has_replica(const struct raft_group *g, uint32_t node_id);
+/* Returns true if followers_find would find the node, without the cache misses of that search. */
+bool raft_group_has_peer(const struct raft_group *g, uint32_t node_id);
 
 #endif

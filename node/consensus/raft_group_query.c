@@ -9,6 +9,11 @@ bool raft_group_has_replica(const struct raft_group *g, uint32_t node_id)
     return false;
 }
 
+bool raft_group_has_peer(const struct raft_group *g, uint32_t node_id)
+{
+    return node_id != g->consensus->options.node_id && raft_group_has_replica(g, node_id);
+}
+
 struct log *raft_group_log(const struct raft_group *g)
 {
     return g->log;

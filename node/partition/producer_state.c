@@ -74,9 +74,14 @@ void producer_table_destroy(struct producer_table *t)
     free(t);
 }
 
+/* Tries the producer of the last batch first. Appending any batch touches that entry anyway, while the hash
+ * table of one among many partitions is rarely in the CPU cache. */
 static struct producer *producer_find(const struct producer_table *t, int64_t id)
 {
-    struct producer *producer;
+    struct producer *producer =
+        list_empty(&t->by_age) ? NULL : LIST_ITEM(list_last(&t->by_age), struct producer, order);
+    if (producer != NULL && producer->committed.id == id)
+        return producer;
     HASH_FIND(hh, t->producers, &id, sizeof id, producer);
     return producer;
 }
