@@ -38,6 +38,15 @@ bool heap_trim_sample(struct heap_trim *s, size_t bytes)
     return true;
 }
 
+uint64_t heap_trim_pause_ns(uint64_t interval_ns, uint64_t cost_ns)
+{
+    enum { PAUSE_PER_COST = 500, INTERVALS_MAX = 60 };
+    uint64_t pause_ns = cost_ns * PAUSE_PER_COST, max_ns = interval_ns * INTERVALS_MAX;
+    if (pause_ns < interval_ns)
+        return interval_ns;
+    return pause_ns < max_ns ? pause_ns : max_ns;
+}
+
 void heap_trim_release(void)
 {
     malloc_trim(KEEP_BYTES);

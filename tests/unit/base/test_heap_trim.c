@@ -74,6 +74,17 @@ static void test_heap_trim_returns_freed_memory_to_system(void **state)
     free(blocks[BLOCKS - 1]);
 }
 
+static void test_heap_trim_after_costly_sample_pauses_longer(void **state)
+{
+    const uint64_t ms = 1000000, interval_ns = 1000 * ms;
+    (void)state;
+    assert_int_equal(heap_trim_pause_ns(interval_ns, 0), interval_ns);
+    assert_int_equal(heap_trim_pause_ns(interval_ns, 1 * ms), interval_ns);
+    assert_int_equal(heap_trim_pause_ns(interval_ns, 50 * ms), 25 * interval_ns);
+    /* The process was frozen during a sample. */
+    assert_int_equal(heap_trim_pause_ns(interval_ns, 3600000 * ms), 60 * interval_ns);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -81,6 +92,7 @@ int main(void)
         cmocka_unit_test(test_heap_trim_is_not_repeated_for_unreleasable_memory),
         cmocka_unit_test(test_heap_is_not_trimmed_while_memory_is_reused),
         cmocka_unit_test(test_heap_trim_returns_freed_memory_to_system),
+        cmocka_unit_test(test_heap_trim_after_costly_sample_pauses_longer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
