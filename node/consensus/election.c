@@ -78,6 +78,7 @@ static void start_early_election(struct raft_group *g)
         rpc_peer_is_up(g->consensus->rpc, g->election.dead_leader) || has_voted_for_live_candidate(g))
         return;
     uint32_t leader = libraft_leader(g->libraft);
+    g->election.not_before_ms = 0;
     if (leader == g->election.dead_leader) {
         g->election.retries = 0;
         g->election.retry_term = libraft_term(g->libraft) + 1;
@@ -170,6 +171,25 @@ void election_leader_died(struct consensus *c, uint32_t node_id)
         list_push(&c->early_elections, &g->election.node);
     }
     run_due(c);
+}
+
+/* With random timeouts, some of the hundreds of Raft groups that a silent node led would split their votes
+ * repeatedly. Instead, each follower evicts the leader now, and so grants votes. The first one campaigns
+ * after the average timeout, and each further one an election timeout later. The jitter spreads the load. */
+void election_leader_is_silent(struct raft_group *g, uint64_t contact_ms)
+{
+    uint64_t timeout_ms = g->consensus->options.election_timeout_ms;
+    uint64_t jitter_ms = env_random(raft_group_env(g)) % (timeout_ms / 4 + 1);
+    g->election.not_before_ms =
+        contact_ms + timeout_ms * 3 / 2 + timeout_ms * rank(g, libraft_leader(g->libraft)) + jitter_ms;
+    libraft_set_election_timer(g->libraft, 0);
+    libraft_expire_leader(g->libraft);
+}
+
+bool election_is_postponed(const struct raft_group *g)
+{
+    return libraft_state(g->libraft) == LIBRAFT_FOLLOWER &&
+           env_now_ms(raft_group_env(g)) < g->election.not_before_ms;
 }
 
 void election_stop(struct consensus *c)

@@ -123,7 +123,8 @@ void raft_group_tick(struct raft_group *g)
     election_tick(g);
     repair_tick(g);
     in_sync_check(g);
-    if (libraft_state(g->libraft) != LIBRAFT_LEADER && (g->repair.is_corrupt || survey_blocks_campaign(g)))
+    if (libraft_state(g->libraft) != LIBRAFT_LEADER &&
+        (g->repair.is_corrupt || survey_blocks_campaign(g) || election_is_postponed(g)))
         libraft_expire_leader(g->libraft);
     else
         libraft_tick(g->libraft);

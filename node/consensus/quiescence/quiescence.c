@@ -98,16 +98,24 @@ static void wake_leader(struct raft_group *g)
     become_awake(g);
 }
 
-/* The silence of an absent leader counts towards the election timeout, so failover takes no longer than in a
- * Raft group that was awake. */
+/* The silence of an absent leader counts towards the election timeout, so quiescence does not delay a
+ * failover. */
+static void resume_election_timer(struct raft_group *g)
+{
+    const struct consensus *c = g->consensus;
+    uint64_t now_ms = env_now_ms(c->options.env), contact_ms = presence_contact_ms(c, g->quiescence.leader);
+    if (!presence_is_present(c, g->quiescence.leader) &&
+        now_ms - contact_ms >= c->options.election_timeout_ms)
+        election_leader_is_silent(g, contact_ms);
+    else
+        libraft_set_election_timer(g->libraft, now_ms);
+}
+
 static void wake_follower(struct raft_group *g)
 {
-    uint32_t leader = g->quiescence.leader;
     g->follower_reads.leader_contact_ms = quiescence_leader_contact_ms(g);
-    if (libraft_leader(g->libraft) == leader)
-        libraft_set_election_timer(g->libraft, presence_is_present(g->consensus, leader)
-                                                   ? env_now_ms(raft_group_env(g))
-                                                   : g->follower_reads.leader_contact_ms);
+    if (libraft_leader(g->libraft) == g->quiescence.leader)
+        resume_election_timer(g);
     become_awake(g);
 }
 

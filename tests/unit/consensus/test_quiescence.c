@@ -369,6 +369,24 @@ static void test_frozen_node_causes_elections_only_in_groups_that_it_led(void **
     assert_int_equal(SUM(elections_won) - won, led);
 }
 
+/* With random timeouts, some of so many groups would split their votes several times in a row. */
+static void test_frozen_node_on_slow_network_is_replaced_without_split_votes(void **state)
+{
+    (void)state;
+    enum { GROUPS = 300 };
+    uint64_t terms[GROUPS];
+    start_quiescent_cluster(NODES, GROUPS);
+    for (unsigned i = 0; i < GROUPS; i++)
+        terms[i] = cluster->nodes[follower].groups[i].term;
+    sim_network_latency(simulated.sim, 50 * MS, 80 * MS);
+    sim_host_freeze(simulated.hosts[leader]);
+    run_ms(FAILOVER_MS);
+    for (unsigned i = 0; i < GROUPS; i++) {
+        assert_in_range(cluster->nodes[follower].groups[i].term, terms[i], terms[i] + 1);
+        assert_ptr_not_equal(cluster_leader(cluster, i), &cluster->nodes[leader]);
+    }
+}
+
 /* ---- the wire format ---- */
 
 static void test_message_that_is_truncated_or_of_unknown_type_is_rejected(void **state)
@@ -419,6 +437,7 @@ int main(void)
         TEST(test_follower_cut_off_in_one_direction_deposes_no_leader),
         TEST(test_short_freeze_of_all_nodes_wakes_no_group),
         TEST_OWN_CLUSTER(test_frozen_node_causes_elections_only_in_groups_that_it_led),
+        TEST_OWN_CLUSTER(test_frozen_node_on_slow_network_is_replaced_without_split_votes),
         cmocka_unit_test(test_message_that_is_truncated_or_of_unknown_type_is_rejected),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
