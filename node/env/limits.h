@@ -16,6 +16,7 @@
     X(JOURNAL, "journal_compactions")                                                                        \
     X(INTERNAL_LOG, "internal_log_trims")                                                                    \
     X(METADATA_LOG, "metadata_log_trims")                                                                    \
+    X(REPLAY_FILES, "wal_replays_in_passes")                                                                 \
     X(PRIVATE_LOG, "private_log_trims")                                                                      \
     X(SIDE_RUN, "side_runs_sealed")                                                                          \
     X(OPEN_MESSAGES, "queue_states_full")                                                                    \

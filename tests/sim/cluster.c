@@ -70,6 +70,10 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     c->disk_reserve_bytes = 256 * 1024; /* The reserve file of a simulated disk takes real memory. */
     c->scrub_interval_ms = 3000;
     c->inflight_bytes = options->inflight_bytes;
+    c->wal_bytes = options->storage.wal_bytes;
+    if (options->storage.wal_checkpoint_ms != 0)
+        c->wal_checkpoint_ms = options->storage.wal_checkpoint_ms;
+    c->log_cache_bytes = options->storage.log_cache_bytes;
     c->memory_bytes = UINT64_C(1) << 30;
     memory_budget_divide(c, 0); /* The checkers read the derived limits. */
     snprintf(c->data_dir, sizeof(c->data_dir), DATA_DIR);
@@ -103,9 +107,8 @@ static void end_process(struct sim_node *n, uint64_t down_ns)
     n->restart_ns = now_ns(n) + down_ns;
 }
 
-static bool start(struct sim_node *n)
+static void prepare_process(struct sim_node *n)
 {
-    char message[1024] = "";
     struct env *env = sim_host_env(n->host);
     if (env == NULL)
         env = sim_host_restart(n->host);
@@ -114,7 +117,31 @@ static bool start(struct sim_node *n)
     n->incarnation++;
     if (n->config.security.access_control == ACCESS_ENFORCE)
         accounts_write_file(env); /* A wipe or a power loss may have removed it. */
-    int rv = node_start(env, &n->config, &n->node, message, sizeof(message));
+}
+
+static void start_in_vain(void *data)
+{
+    struct sim_node *n = data;
+    char message[1024];
+    if (node_start(sim_host_env(n->host), &n->config, &n->node, message, sizeof(message)) == 0)
+        n->logger = node_logger(n->node);
+}
+
+/* Cuts the power during the blocking part of the start, which recovers the journal and replays the WAL. */
+static void interrupt_start(struct sim_node *n)
+{
+    n->interrupted_starts--;
+    prepare_process(n);
+    sim_host_crash_during(n->host, start_in_vain, n);
+    counters_add(n->cluster->counters, "starts_interrupted", 1);
+    end_process(n, sim_random(n->cluster->sim, 20) * MS);
+}
+
+static bool start(struct sim_node *n)
+{
+    char message[1024] = "";
+    prepare_process(n);
+    int rv = node_start(sim_host_env(n->host), &n->config, &n->node, message, sizeof(message));
     if (rv == ERR_UNSUPPORTED_VERSION && n->config.max_feature_level < FEATURE_LEVEL_MAX) {
         counters_add(n->cluster->counters, "rollbacks_rejected", 1);
         n->config.max_feature_level = FEATURE_LEVEL_MAX; /* The operator reinstalls the new binary. */
@@ -127,6 +154,9 @@ static bool start(struct sim_node *n)
     }
     n->logger = node_logger(n->node);
     node_on_fatal(n->node, on_fatal, n);
+    if (n->cluster->open_segments != 0)
+        flusher_limit_files(n->node->flusher, n->cluster->open_segments);
+    wal_coverage_init(&n->wal_coverage, n->node);
     if (n->cluster->observer.started != NULL)
         n->cluster->observer.started(n->cluster->observer.data, n);
     return true;
@@ -141,6 +171,7 @@ void cluster_init(struct sim_cluster *c, struct sim *sim, const struct sim_clust
     c->counters = counters;
     c->sabotage = options->sabotage;
     c->small_limits = options->small_limits;
+    c->open_segments = options->storage.open_segments;
     for (unsigned i = 0; i < c->count; i++) {
         struct sim_node *n = &c->nodes[i];
         char name[16];
@@ -186,6 +217,7 @@ static void count(struct sim_node *n)
             count_metric(n->cluster->counters, f->name, LIST_ITEM(q, struct metric, node));
     for (unsigned i = 0; i < SCALED_LIMITS; i++)
         counters_add(n->cluster->counters, limit_names[i], n->node->env->limits_exceeded[i]);
+    wal_coverage_count_totals(n->node, n->cluster->counters);
 }
 
 void cluster_count(struct sim_cluster *c)
@@ -209,6 +241,8 @@ void cluster_kill(struct sim_node *n, uint64_t down_ns)
 void cluster_crash(struct sim_node *n, uint64_t down_ns)
 {
     count(n);
+    if (n->node != NULL && !n->stopping)
+        wal_coverage_count_crash(n->node, n->cluster->counters);
     sim_host_crash(n->host);
     end_process(n, down_ns);
 }
@@ -234,6 +268,7 @@ void cluster_stop(struct sim_node *n)
     if (n->cluster->observer.stopping != NULL)
         n->cluster->observer.stopping(n->cluster->observer.data, n);
     n->stopping = true;
+    n->stop_count++;
     node_stop(n->node, true, on_stopped, n);
 }
 
@@ -264,7 +299,9 @@ void cluster_step(struct sim_cluster *c)
     for (unsigned i = 0; i < c->count; i++) {
         struct sim_node *n = &c->nodes[i];
         if (n->node == NULL) {
-            if (now_ns(n) >= n->restart_ns)
+            if (now_ns(n) >= n->restart_ns && n->interrupted_starts > 0)
+                interrupt_start(n);
+            else if (now_ns(n) >= n->restart_ns)
                 start(n);
         } else if (n->stopped) {
             end_process(n, sim_random(c->sim, 300) * MS);
@@ -274,6 +311,8 @@ void cluster_step(struct sim_cluster *c)
         }
         n->has_run = n->iterations != sim_host_iterations(n->host);
         n->iterations = sim_host_iterations(n->host);
+        if (n->has_run && cluster_node_is_up(n))
+            wal_coverage_step(&n->wal_coverage, n->node, c->counters);
     }
 }
 

@@ -10,6 +10,7 @@
 #include "node/env/sabotage.h"
 #include "tests/sim/counters.h"
 #include "tests/sim/env/env_sim.h"
+#include "tests/sim/wal_coverage.h"
 
 #define CLUSTER_RACK_FORMAT "rack%u" /* Each node has its own rack, which is named after its id. */
 
@@ -28,10 +29,13 @@ struct sim_node {
     uint32_t id;
     struct sim_host *host;
     struct node_config config;
-    struct node *node;     /* NULL while the node is down. */
-    struct logger *logger; /* The node's logger. Do not dereference it while the node is down. */
-    unsigned incarnation;  /* Number of times the node has been started. */
-    unsigned wipe_count;   /* Number of times the node's disk has been wiped. */
+    struct node *node;           /* NULL while the node is down. */
+    struct logger *logger;       /* The node's logger. Do not dereference it while the node is down. */
+    unsigned incarnation;        /* Number of times the node has been started. */
+    unsigned stop_count;         /* Number of graceful stops that have begun. */
+    unsigned interrupted_starts; /* This many of the next starts end with a power loss. */
+    bool was_corrupted;  /* True once a log was corrupted here although another disk is the faulty one. */
+    unsigned wipe_count; /* Number of times the node's disk has been wiped. */
     /* Id of the node whose disk is mounted. It equals `id` unless disks were swapped. */
     uint32_t disk_of;
     /* The injected large jump of the wall clock. Small steps of a few minutes are not included. */
@@ -45,6 +49,7 @@ struct sim_node {
     bool has_run;
     uint64_t iterations; /* The host's loop iteration count at the last cluster_step. */
     uint64_t restart_ns; /* Time at which the node restarts, if it is down. */
+    struct wal_coverage wal_coverage;
 };
 
 /* Both callbacks may be NULL. */
@@ -61,7 +66,15 @@ struct sim_cluster {
     struct counters *counters;
     sabotage_mask sabotage;
     unsigned small_limits;
+    unsigned open_segments;
     struct cluster_observer observer;
+};
+
+struct sim_storage_options {
+    uint64_t wal_bytes;         /* 0 disables the WAL. */
+    uint64_t wal_checkpoint_ms; /* This and the following fields keep their defaults if they are 0. */
+    uint64_t log_cache_bytes;
+    unsigned open_segments; /* Limit on the segment files that stay open between flushes. */
 };
 
 struct sim_cluster_options {
@@ -71,6 +84,7 @@ struct sim_cluster_options {
     uint64_t entry_memory_bytes;
     uint64_t cache_bytes;
     uint64_t inflight_bytes;
+    struct sim_storage_options storage;
     enum log_level log_level;
     unsigned guards_off;
     sabotage_mask sabotage; /* The enabled sabotages. */

@@ -37,7 +37,7 @@ static bool reduce_faults(struct run_options *o)
     bool any = false;
     for (unsigned f = 0; f < FAULTS; f++) {
         struct run_options smaller = *o;
-        smaller.faults &= ~(1u << f);
+        smaller.faults &= ~FAULT_BIT(f);
         if (smaller.faults != o->faults)
             any = try_smaller(o, &smaller) || any;
     }

@@ -39,6 +39,8 @@ static const sabotage_mask COMPACTION_SABOTAGES =
 static const sabotage_mask TRANSACTION_SABOTAGES = 2 * SABOTAGE_BIT(SABOTAGE_PENDING_OFFSET_VISIBLE) -
                                                    SABOTAGE_BIT(SABOTAGE_BATCH_UNVERIFIED) +
                                                    SABOTAGE_BIT(SABOTAGE_ABORTED_QUEUED);
+static const sabotage_mask WAL_SABOTAGES =
+    2 * SABOTAGE_BIT(SABOTAGE_WAL_LOSS_IGNORED) - SABOTAGE_BIT(SABOTAGE_WAL_NOT_SYNCED);
 
 struct run {
     const struct run_options *options;
@@ -79,7 +81,7 @@ static bool step(struct run *r)
     queue_workload_step(r->queues);
     txn_workload_step(r->transactions);
     compaction_workload_step(r->compaction);
-    checks_step(&r->checks);
+    checks_step(&r->checks, r->nemesis.faulty_disk);
     metadata_checks_step(&r->metadata_checks);
     quiescent_groups_step(&r->quiescent_groups);
     votes_step(&r->votes, r->nemesis.faulty_disk);
@@ -210,6 +212,23 @@ static bool changes_access(const struct run_options *o, unsigned old_nodes)
                                                   : o->seed % 5 == 2 && old_nodes == 0;
 }
 
+/* Draws the storage settings. The WAL is small, so its files are recycled and it sometimes fills up. A run
+ * with a bug in the WAL always has one. */
+static struct sim_storage_options draw_storage(struct run *r)
+{
+    static const uint64_t wal_kib[] = {256, 256, 512, 1024, 1024, 2048, 4096, 0};
+    static const uint64_t checkpoint_ms[] = {10, 50, 200, 500, 2000, 30000};
+    const size_t sizes = sizeof(wal_kib) / sizeof(wal_kib[0]) - ((r->options->sabotage & WAL_SABOTAGES) != 0);
+    struct sim_storage_options o = {0};
+    o.wal_bytes = 1024 * wal_kib[sim_random(r->sim, sizes)];
+    o.wal_checkpoint_ms = checkpoint_ms[sim_random(r->sim, sizeof(checkpoint_ms) / sizeof(checkpoint_ms[0]))];
+    if (sim_random(r->sim, 3) == 0)
+        o.log_cache_bytes = (64 * 1024u) << sim_random(r->sim, 4);
+    if (sim_random(r->sim, 3) == 0)
+        o.open_segments = 1 + (unsigned)sim_random(r->sim, 4);
+    return o;
+}
+
 static void set_up(struct run *r, struct run_result *result)
 {
     static const unsigned counts[] = {3, 3, 3, 3, 3, 3, 5, 5, 5, 7};
@@ -228,6 +247,7 @@ static void set_up(struct run *r, struct run_result *result)
         memory = 0; /* The scenario waits for snapshots, which a small entry memory makes frequent. */
     unsigned old_nodes = old_binaries(r);
     uint64_t lifetime_ms = session_lifetime_ms(r);
+    const struct sim_storage_options storage = draw_storage(r);
     r->changes_access = changes_access(r->options, old_nodes);
     const struct sim_cluster_options options = {.count = r->options->nodes != 0 ? r->options->nodes : count,
                                                 .heartbeat_ms = timings[timing].heartbeat_ms,
@@ -236,6 +256,7 @@ static void set_up(struct run *r, struct run_result *result)
                                                 .cache_bytes =
                                                     sim_random(r->sim, 2) == 0 ? 64 * 1024 : 1024 * 1024,
                                                 .inflight_bytes = (16 * 1024u) << sim_random(r->sim, 6),
+                                                .storage = storage,
                                                 .log_level = r->options->verbose ? LOG_DEBUG : LOG_INFO,
                                                 .guards_off = r->options->guards_off,
                                                 .sabotage = r->options->sabotage,

@@ -17,7 +17,7 @@ enum run_compaction { RUN_COMPACTION_OF_SEED, RUN_COMPACTION_ON, RUN_COMPACTION_
 struct run_options {
     uint64_t seed;
     unsigned nodes;         /* Number of nodes, or 0 to derive it from the seed. */
-    unsigned faults;        /* The allowed faults, as a mask of 1 << enum fault. */
+    uint64_t faults;        /* The allowed faults, as a mask of 1 << enum fault. */
     unsigned guards_off;    /* The guards to disable, as a mask of enum consensus_guard. */
     sabotage_mask sabotage; /* The deliberate bugs to enable. */
     unsigned clients;       /* Number of client machines, or 0 for the maximum. */

@@ -88,16 +88,16 @@ bool sabotages_parse(const char *text, sabotage_mask *mask)
 
 /* ---- running the sabotages ---- */
 
-#define F(name) (1u << FAULT_##name)
+#define F(name) FAULT_BIT(FAULT_##name)
 
 enum { CALM = 1, SLOW_DISKS = 2, SLOW_NETWORK = 3, SHORT_MS = 1000, LONG_MS = 8000 };
 
-static const unsigned power = F(CRASH) | F(CRASH_ALL) | F(CRASH_SOME);
-static const unsigned cuts = F(ISOLATE) | F(CUT) | F(SPLIT);
+static const uint64_t power = F(CRASH) | F(CRASH_ALL) | F(CRASH_SOME);
+static const uint64_t cuts = F(ISOLATE) | F(CUT) | F(SPLIT);
 
 struct sabotage_test {
     enum sabotage sabotage;
-    unsigned faults;
+    uint64_t faults;
     unsigned profile; /* Nemesis profile, or 0 to derive it from the seed. */
     enum scenario_kind scenario;
     uint64_t duration_ms; /* Duration of the fault phase, or 0 to derive it from the seed. */
@@ -177,6 +177,11 @@ int suite_sabotage(const struct suite_options *o, unsigned tries, const char *on
         {SABOTAGE_TORN_TAIL_ACCEPTED, F(CRASH_ALL) | F(CRASH_SOME), SLOW_DISKS, NO_SCENARIO, 0},
         {SABOTAGE_CORRUPTION_TRUNCATED, F(BIT_FLIP) | F(LOST_WRITE) | F(MISDIRECTED), 0, NO_SCENARIO, 0},
         {SABOTAGE_SHORT_LOG_SERVED, F(TRUNCATE_LOG), 0, NO_SCENARIO, LONG_MS},
+        {SABOTAGE_WAL_NOT_SYNCED, power, 0, NO_SCENARIO, 0},
+        {SABOTAGE_WAL_FREED_EARLY, F(CRASH) | F(CRASH_CHECKPOINT), CALM, NO_SCENARIO, 0},
+        {SABOTAGE_WAL_FENCE_SKIPPED, power | cuts, 0, NO_SCENARIO, 0},
+        {SABOTAGE_WAL_STALE_FRAME, F(CRASH), CALM, NO_SCENARIO, LONG_MS},
+        {SABOTAGE_WAL_LOSS_IGNORED, F(CORRUPT_WAL), 0, NO_SCENARIO, 0},
         {SABOTAGE_ACK_BEFORE_QUORUM, power | cuts, 0, NO_SCENARIO, 0},
         {SABOTAGE_VOTE_FORGOTTEN, F(CRASH) | F(SPLIT), SLOW_DISKS, SCENARIO_VOTER_CRASH, 0},
         {SABOTAGE_CORRUPT_REPLICA_VOTES, F(TRUNCATE_LOG), 0, NO_SCENARIO, LONG_MS},

@@ -136,6 +136,8 @@ static void count_log_lines(FILE *log, long from, long end, struct counters *cou
     fseek(log, from, SEEK_SET);
     for (; from < end && fgets(line, sizeof(line), log) != NULL; from += (long)strlen(line)) {
         count_field(counters, line, " msg=\"", "log");
+        if (strstr(line, " torn=1") != NULL)
+            counters_add(counters, "wal_torn_frames", 1);
         if (strstr(line, "catch-up aborted") != NULL)
             count_field(counters, line, " cause=\"", "cause");
     }
@@ -164,7 +166,7 @@ static void compare_hash(struct suite *s, uint64_t seed, uint64_t hash, char *vi
     *first = (struct first_run){seed, hash};
 }
 
-static void print_faults(unsigned faults)
+static void print_faults(uint64_t faults)
 {
     const char *before = " --faults ";
     if (faults == 0)

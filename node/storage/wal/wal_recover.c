@@ -1,6 +1,7 @@
 /* Runs the replay, at startup for all logs and later for a log that has failed, and records its results in
  * the journal. All puts of one replay become durable together. */
 #include "node/base/memory.h"
+#include "node/env/limits.h"
 #include "node/env/sabotage.h"
 #include "node/storage/wal/wal_internal.h"
 #include "node/storage/wal/wal_replay.h"
@@ -87,9 +88,12 @@ static int compare_replicas(const void *a, const void *b)
 static int replay_in_passes(struct startup *s, char *message, size_t message_size)
 {
     struct wal *w = s->wal;
+    size_t files = env_limit(w->options.env, SCALED_LIMIT_REPLAY_FILES, w->options.replay_files, 2);
 
-    for (size_t from = 0; from < s->count; from += w->options.replay_files) {
-        size_t count = s->count - from < w->options.replay_files ? s->count - from : w->options.replay_files;
+    if (s->count > files)
+        env_limit_exceeded(w->options.env, SCALED_LIMIT_REPLAY_FILES);
+    for (size_t from = 0; from < s->count; from += files) {
+        size_t count = s->count - from < files ? s->count - from : files;
         struct wal_replay replay = replay_of(w, s->replicas + from, count);
         int status = wal_replay_run(&replay);
         if (status != 0) {
@@ -166,6 +170,8 @@ static void on_restored(struct env_work *job)
     if (status == 0) {
         (void)report_problems(r->wal, &r->replay.scan, true);
         record_result(r->wal, &r->replica);
+        LOG(r->wal->options.logger, LOG_INFO, "WAL replayed for a replica that had failed",
+            "group=%016" PRIx64 " bytes=%" PRIu64, r->replica.raft_group_id, r->replay.bytes);
         wal_drop_deleted_orphans(r->wal);
     }
     snprintf(req->message, sizeof(req->message), "%s", r->replay.message);

@@ -7,6 +7,7 @@
 #include "node/partition/internal.h"
 #include "proto/error.h"
 #include "tests/sim/checkers/compacted_logs.h"
+#include "tests/sim/checkers/durability.h"
 #include "tests/sim/checkers/probe.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -36,6 +37,7 @@ struct checked_group {
         unsigned incarnation; /* The node's incarnation at the last check. */
         uint64_t last_index;
         uint64_t applied; /* Highest applied index that has been checked. */
+        struct durability durability;
     } logs[CLUSTER_MAX_NODES];
     UT_hash_handle hh;
 };
@@ -265,6 +267,8 @@ static void check_group(void *data, struct sim_node *n, struct raft_group *g, st
     count_truncation(c, k, n, g);
     check_applied(c, k, n, g);
     check_snapshot(c, k, n, g);
+    durability_check(&k->logs[n->id - 1].durability, c->history, k->name, n, g,
+                     n == c->faulty || n->was_corrupted);
     check_group_limits(c, k, n, g);
     check_retention(c, k, g);
     if (p != NULL)
@@ -283,8 +287,9 @@ static void check_group(void *data, struct sim_node *n, struct raft_group *g, st
                          p != NULL ? partition_high_watermark(p) : (int64_t)raft_group_commit_index(g));
 }
 
-void checks_step(struct checks *c)
+void checks_step(struct checks *c, const struct sim_node *faulty)
 {
+    c->faulty = faulty;
     for (unsigned i = 0; i < c->cluster->count; i++) {
         struct sim_node *n = &c->cluster->nodes[i];
         if (n->node != NULL && n->disk_of != n->id)

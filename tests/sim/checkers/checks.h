@@ -5,6 +5,7 @@
  * - Each term has at most one leader, and a corrupt replica never leads.
  * - The high watermark and the log start offset of a ready leader never decrease.
  * - All replicas apply the same entry at each index, and their logs are identical at the end of the run.
+ * - A restart loses no durable entry (durability.h).
  * - A snapshot never covers entries that are not durable.
  * - Nodes respect their memory limits, and retention deletes no record too early. */
 #ifndef SIM_CHECKERS_CHECKS_H
@@ -22,14 +23,16 @@ struct checks {
     struct history *history;
     /* The bytes by which queues may exceed a memory limit, with a large batch and their state entries. */
     size_t queue_bytes;
+    const struct sim_node *faulty; /* The argument of the current checks_step. */
     struct checked_group *groups;
     /* Lookup cache for `groups`, indexed by Raft group id. */
     struct checked_group *recent[CHECKS_RECENT];
 };
 
 void checks_init(struct checks *c, struct sim_cluster *cluster, struct history *history);
-/* Checks every node that has run since the last call. Call it after each cluster_step. */
-void checks_step(struct checks *c);
+/* Checks every node that has run since the last call. Call it after each cluster_step. `faulty` is the node
+ * whose disk may lose data, or NULL. */
+void checks_step(struct checks *c, const struct sim_node *faulty);
 /* Returns true if all nodes are running, every Raft group has one ready leader, and all its replicas have
  * stored and applied the same last index. Otherwise `why` describes the unmet condition. */
 bool checks_converged(struct checks *c, char *why, size_t why_size);

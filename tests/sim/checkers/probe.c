@@ -19,6 +19,11 @@ bool probe_is_corrupt(const struct raft_group *g)
     return g->repair.is_corrupt && g->replica_count > 2;
 }
 
+bool probe_needs_repair(const struct raft_group *g)
+{
+    return g->repair.is_corrupt;
+}
+
 bool probe_vote(const struct raft_group *g, struct probed_vote *v)
 {
     if (!g->running)

@@ -564,6 +564,21 @@ void sim_host_crash(struct sim_host *host)
     sim_disk_lose_power(host->disk);
 }
 
+void sim_host_crash_during(struct sim_host *host, void (*run)(void *data), void *data)
+{
+    struct sim_process *p = host->process;
+    struct sim_syncs syncs;
+    ASSERT(p->works_pending == 0);
+    sim_syncs_init(&syncs, host->disk);
+    list_push(&p->syncing, &syncs.node);
+    p->job_syncs = &syncs;
+    run(data);
+    p->job_syncs = NULL;
+    sim_syncs_end(&syncs);
+    process_end(p, true);
+    sim_disk_lose_power(host->disk);
+}
+
 void sim_crash_all(struct sim *sim)
 {
     for (unsigned i = 0; i < sim->host_count; i++)

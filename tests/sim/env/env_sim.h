@@ -59,6 +59,9 @@ void sim_host_kill(struct sim_host *host);
  * directory entry randomly survives or is lost, and a write may also be torn at 512-byte boundaries. Worker
  * jobs in progress may be interrupted at any point. */
 void sim_host_crash(struct sim_host *host);
+/* Calls `run`, which does blocking I/O in the host's process, and cuts the power during one of its syncs or
+ * after the last one. The process must have no worker job from earlier. */
+void sim_host_crash_during(struct sim_host *host, void (*run)(void *data), void *data);
 /* Cuts the power of all hosts simultaneously. */
 void sim_crash_all(struct sim *sim);
 /* Starts a new process on a host that has none. */
@@ -101,11 +104,18 @@ void sim_link_mute(struct sim_host *a, struct sim_host *b);
 
 /* Sets the range of the sync latency, which is drawn for each call. The default is 200 to 600 us. */
 void sim_disk_latency(struct sim_host *host, uint64_t min_ns, uint64_t max_ns);
+/* Makes the disk complete one sync at a time, as a volume with a limit on its IOPS does. */
+void sim_disk_serialize_syncs(struct sim_host *host);
+/* Returns the number of file and directory syncs that have begun on the disk. */
+uint64_t sim_disk_sync_count(const struct sim_host *host);
 /* Sets the fixed latency of a file read, which is added to its transfer time. The default is 2 us. */
 void sim_disk_read_latency(struct sim_host *host, uint64_t ns);
 /* Makes `per_million` of every million file and directory syncs fail with ERR_IO. As on Linux, a failed sync
  * marks the data as clean, so a later sync succeeds without writing it. */
 void sim_disk_fail_syncs(struct sim_host *host, unsigned per_million);
+/* Makes the next sync of one file fail in that way. It replaces an earlier request, and does nothing else if
+ * `path` is NULL or does not exist. */
+void sim_disk_fail_next_sync(struct sim_host *host, const char *path);
 /* These make writes or reads fail with ERR_IO at the given rate. A failed write leaves the file unchanged. */
 void sim_disk_fail_writes(struct sim_host *host, unsigned per_million);
 void sim_disk_fail_reads(struct sim_host *host, unsigned per_million);
@@ -133,6 +143,12 @@ static inline int sim_disk_flip(struct sim_host *host, const char *path, uint64_
 {
     return sim_disk_corrupt(host, path, position, SIM_FLIPPED_BIT);
 }
+/* Replaces a range of a file with the bytes at `from_position` of the file `from`, or with zeros where those
+ * do not exist. `from` may be NULL. Returns like sim_disk_corrupt. */
+int sim_disk_overwrite(struct sim_host *host, const char *path, uint64_t position, size_t size,
+                       const char *from, uint64_t from_position);
+/* Removes a file durably. Returns 0 or ERR_NOT_FOUND. */
+int sim_disk_lose_file(struct sim_host *host, const char *path);
 /* These replace a host's disk with an empty one, or swap the disks of two hosts. The hosts must have no
  * running process. */
 void sim_disk_wipe(struct sim_host *host);

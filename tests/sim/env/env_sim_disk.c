@@ -131,6 +131,8 @@ void sim_inode_unref(struct sim_inode *inode)
 {
     if (inode == NULL || --inode->references > 0)
         return;
+    if (inode->disk->failing_file == inode)
+        inode->disk->failing_file = NULL;
     inode->disk->used -= inode->live.size;
     dirty_clear(inode);
     content_close(&inode->live);
@@ -449,6 +451,16 @@ void sim_disk_latency(struct sim_host *host, uint64_t min_ns, uint64_t max_ns)
     ASSERT(min_ns <= max_ns);
     host->disk->sync_min_ns = min_ns;
     host->disk->sync_max_ns = max_ns;
+}
+
+void sim_disk_serialize_syncs(struct sim_host *host)
+{
+    host->disk->is_serial = true;
+}
+
+uint64_t sim_disk_sync_count(const struct sim_host *host)
+{
+    return host->disk->sync_count;
 }
 
 void sim_disk_read_latency(struct sim_host *host, uint64_t ns)

@@ -56,6 +56,10 @@ struct sim_disk {
     uint64_t used; /* Total live size of all files, in bytes. */
     uint64_t sync_min_ns;
     uint64_t sync_max_ns;
+    bool is_serial;
+    uint64_t busy_until_ns; /* On a serial disk, the end of the last sync. */
+    uint64_t sync_count;
+    struct sim_inode *failing_file; /* Its next sync fails. It holds no reference, and may be NULL. */
     uint64_t read_ns;
     unsigned failing_syncs; /* This and the following rates are per million operations. */
     unsigned failing_writes;

@@ -150,7 +150,13 @@ static int file_write(struct env_file *file, const struct env_iovec *iov, unsign
 static int sync_begin(struct sim_process *p)
 {
     struct sim_disk *disk = p->host->disk;
+    uint64_t now_ns = disk->sim->now_ns;
+    if (disk->is_serial && disk->busy_until_ns > now_ns + p->job_cost_ns)
+        p->job_cost_ns = disk->busy_until_ns - now_ns;
     p->job_cost_ns += sim_random_between(disk->sim, disk->sync_min_ns, disk->sync_max_ns);
+    if (p->job_syncs != NULL)
+        disk->busy_until_ns = now_ns + p->job_cost_ns;
+    disk->sync_count++;
     return p->losing_power || sim_disk_fails(disk, disk->failing_syncs) ? ERR_IO : 0;
 }
 
@@ -206,6 +212,10 @@ static int file_sync(struct env_file *file)
     if (f->inode == NULL)
         return ERR_CLOSED;
     int rv = sync_begin(f->process);
+    if (disk_of(f)->failing_file == f->inode) {
+        disk_of(f)->failing_file = NULL;
+        rv = ERR_IO;
+    }
     if (rv == 0 && disk_of(f)->is_thin && disk_of(f)->used > disk_of(f)->capacity &&
         !list_empty(&f->inode->dirty))
         rv = ERR_NO_SPACE;
@@ -504,4 +514,41 @@ int sim_disk_corrupt(struct sim_host *host, const char *path, uint64_t position,
         replace_sectors(lookup.inode, position, corruption == SIM_MISDIRECTED_WRITE);
     }
     return rv;
+}
+
+static struct sim_inode *find_inode(const struct sim_host *host, const char *path)
+{
+    struct lookup lookup;
+    return path != NULL && locate(host->disk, path, &lookup) == 0 ? lookup.inode : NULL;
+}
+
+int sim_disk_overwrite(struct sim_host *host, const char *path, uint64_t position, size_t size,
+                       const char *from, uint64_t from_position)
+{
+    struct sim_inode *inode = find_inode(host, path), *source = find_inode(host, from);
+    if (inode == NULL)
+        return ERR_NOT_FOUND;
+    if (position + size > inode->live.size)
+        return ERR_INVALID_ARGUMENT;
+    unsigned char *bytes = memory_zalloc(size);
+    if (source != NULL)
+        content_read(&source->live, bytes, size, from_position);
+    sim_inode_corrupt(inode, bytes, size, position);
+    free(bytes);
+    return 0;
+}
+
+int sim_disk_lose_file(struct sim_host *host, const char *path)
+{
+    struct lookup lookup;
+    if (locate(host->disk, path, &lookup) != 0 || lookup.inode == NULL)
+        return ERR_NOT_FOUND;
+    sim_dir_set(lookup.directory, lookup.name, NULL);
+    sim_dir_make_durable(lookup.directory, UINT64_MAX);
+    return 0;
+}
+
+void sim_disk_fail_next_sync(struct sim_host *host, const char *path)
+{
+    host->disk->failing_file = find_inode(host, path);
 }

@@ -20,8 +20,8 @@ static const struct {
  * - a slow network with many cut links */
 static const struct nemesis_profile profiles[NEMESIS_PROFILES] = {
     {0, 0, 100, 0},
-    {150, 2, 30, 1u << FAULT_CRASH | 1u << FAULT_CRASH_SOME},
-    {5, 25, 30, 1u << FAULT_ISOLATE | 1u << FAULT_CUT},
+    {150, 2, 30, FAULT_BIT(FAULT_CRASH) | FAULT_BIT(FAULT_CRASH_SOME)},
+    {5, 25, 30, FAULT_BIT(FAULT_ISOLATE) | FAULT_BIT(FAULT_CUT)},
 };
 
 const char *fault_name(enum fault f)
@@ -37,7 +37,7 @@ static int fault_find(const char *text, size_t size)
     return -1;
 }
 
-bool faults_parse(const char *text, unsigned *mask)
+bool faults_parse(const char *text, uint64_t *mask)
 {
     *mask = 0;
     if (strcmp(text, "all") == 0)
@@ -52,7 +52,7 @@ bool faults_parse(const char *text, unsigned *mask)
                 printf("  %s\n", table[i].name);
             return false;
         }
-        *mask |= 1u << f;
+        *mask |= FAULT_BIT(f);
         text += size + (text[size] == ',');
     }
     return true;
@@ -119,6 +119,7 @@ void nemesis_heal_environment(struct nemesis *n)
         if (n->cluster->nodes[i].frozen)
             cluster_thaw(&n->cluster->nodes[i]);
         nemesis_heal_disk(n, &n->cluster->nodes[i]);
+        n->cluster->nodes[i].interrupted_starts = 0;
         sim_host_drift(n->cluster->nodes[i].host, 0);
     }
 }
@@ -171,6 +172,9 @@ void nemesis_step(struct nemesis *n)
         return;
     if (n->rolling > 0)
         nemesis_roll_next(n);
+    nemesis_step_wal(n);
+    if (n->targeted.node != NULL)
+        return;
     nemesis_record_truncation_points(n);
     if (nemesis_corruption_is_ready(n))
         nemesis_inject_corruption(n);
@@ -201,7 +205,7 @@ void nemesis_heal(struct nemesis *n)
 
 /* A quarter of the runs enable all allowed faults. The others enable a random subset, so each enabled fault
  * occurs more often. */
-void nemesis_init(struct nemesis *n, struct sim_cluster *cluster, struct workload *workload, unsigned allowed,
+void nemesis_init(struct nemesis *n, struct sim_cluster *cluster, struct workload *workload, uint64_t allowed,
                   unsigned profile, enum scenario_kind scenario)
 {
     *n = (struct nemesis){.sim = cluster->sim,
@@ -212,7 +216,7 @@ void nemesis_init(struct nemesis *n, struct sim_cluster *cluster, struct workloa
     if (nemesis_draw(n, 4) != 0)
         for (unsigned f = 0; f < FAULTS; f++)
             if (nemesis_draw(n, 2) == 0)
-                n->faults &= ~(1u << f);
+                n->faults &= ~FAULT_BIT(f);
     uint64_t drawn = nemesis_draw(n, NEMESIS_PROFILES);
     n->profile = &profiles[profile != 0 ? profile - 1 : drawn];
     n->faults |= n->profile->often & allowed;

@@ -14,38 +14,42 @@
 
 /* X(NAME, "name", weight). The weight is the fault's relative frequency in a run that enables it. */
 #define FAULT_TABLE(X)                                                                                       \
-    X(CRASH, "crash", 4)                     /* One node loses power. */                                     \
-    X(CRASH_ALL, "crash-all", 2)             /* All nodes lose power. */                                     \
-    X(CRASH_SOME, "crash-some", 2)           /* A majority loses power. */                                   \
-    X(KILL, "kill", 3)                       /* A node gets SIGKILL. */                                      \
-    X(STOP, "stop", 1)                       /* A node restarts gracefully. */                               \
-    X(ROLLING_RESTART, "rolling-restart", 1) /* All nodes restart, one by one. */                            \
-    X(FREEZE, "freeze", 2)                   /* A node gets SIGSTOP. */                                      \
-    X(ISOLATE, "isolate", 3)                 /* All links of a node are cut. */                              \
-    X(CUT, "cut", 3)                         /* One link is cut in one direction. */                         \
-    X(SPLIT, "split", 2)                     /* One link is cut in both directions. */                       \
-    X(RESET, "reset", 2)                     /* A node's connections are reset. */                           \
-    X(HALF_OPEN, "half-open", 1)             /* Connections between two hosts drop all data. */              \
-    X(SLOW_NETWORK, "slow-network", 1)       /* Network latency rises. */                                    \
-    X(SLOW_DISK, "slow-disk", 2)             /* Syncs take up to 3 s. */                                     \
-    X(DISK_FULL, "disk-full", 1)             /* A disk fills up. */                                          \
-    X(SYNC_ERROR, "sync-error", 1)           /* Syncs fail on the faulty disk. */                            \
-    X(READ_ERROR, "read-error", 1)           /* Reads fail or return corrupt data. */                        \
-    X(BIT_FLIP, "bit-flip", 2)               /* A bit flips in a segment or index. */                        \
-    X(LOST_WRITE, "lost-write", 2)           /* Sectors revert to zeros. */                                  \
-    X(MISDIRECTED, "misdirected-write", 2)   /* Sectors get other sectors' data. */                          \
-    X(TRUNCATE_LOG, "truncate-log", 2)       /* A stopped node's log tail is truncated. */                   \
-    X(SIDE_INDEX, "side-index", 2)           /* Files of side indexes are lost or corrupted. */              \
-    X(WIPE, "wipe", 2)                       /* A disk is wiped while other nodes crash. */                  \
-    X(SWAP, "swap", 1)                       /* Two nodes temporarily swap disks. */                         \
-    X(CLOCK, "clock", 1)                     /* A wall clock jumps. */                                       \
-    X(DRIFT, "drift", 1)                     /* A clock runs fast or slow. */                                \
-    X(KILL_CLIENT, "kill-client", 2)         /* A client gets SIGKILL. */                                    \
-    X(FREEZE_CLIENT, "freeze-client", 1)     /* A client gets SIGSTOP. */                                    \
-    X(SLOW_CLIENT, "slow-client", 1)         /* A client runs a tenth of the time. */                        \
-    X(GROW, "grow", 1)                       /* A topic gets another partition. */                           \
-    X(CHURN, "churn", 2)                     /* A topic is created or deleted. */                            \
-    X(DRAIN, "drain", 1)                     /* Leadership moves away from a node. */
+    X(CRASH, "crash", 4)                       /* One node loses power. */                                   \
+    X(CRASH_ALL, "crash-all", 2)               /* All nodes lose power. */                                   \
+    X(CRASH_SOME, "crash-some", 2)             /* A majority loses power. */                                 \
+    X(KILL, "kill", 3)                         /* A node gets SIGKILL. */                                    \
+    X(STOP, "stop", 1)                         /* A node restarts gracefully. */                             \
+    X(ROLLING_RESTART, "rolling-restart", 1)   /* All nodes restart, one by one. */                          \
+    X(FREEZE, "freeze", 2)                     /* A node gets SIGSTOP. */                                    \
+    X(ISOLATE, "isolate", 3)                   /* All links of a node are cut. */                            \
+    X(CUT, "cut", 3)                           /* One link is cut in one direction. */                       \
+    X(SPLIT, "split", 2)                       /* One link is cut in both directions. */                     \
+    X(RESET, "reset", 2)                       /* A node's connections are reset. */                         \
+    X(HALF_OPEN, "half-open", 1)               /* Connections between two hosts drop all data. */            \
+    X(SLOW_NETWORK, "slow-network", 1)         /* Network latency rises. */                                  \
+    X(SLOW_DISK, "slow-disk", 2)               /* Syncs take up to 3 s. */                                   \
+    X(DISK_FULL, "disk-full", 1)               /* A disk fills up. */                                        \
+    X(SYNC_ERROR, "sync-error", 1)             /* Syncs fail on the faulty disk. */                          \
+    X(READ_ERROR, "read-error", 1)             /* Reads fail or return corrupt data. */                      \
+    X(BIT_FLIP, "bit-flip", 2)                 /* A bit flips in a segment or index. */                      \
+    X(LOST_WRITE, "lost-write", 2)             /* Sectors revert to zeros. */                                \
+    X(MISDIRECTED, "misdirected-write", 2)     /* Sectors get other sectors' data. */                        \
+    X(TRUNCATE_LOG, "truncate-log", 2)         /* A stopped node's log tail is truncated. */                 \
+    X(CRASH_CHECKPOINT, "crash-checkpoint", 1) /* A node loses power during a checkpoint. */                 \
+    X(CRASH_REPLAY, "crash-replay", 1)         /* A node loses power again during the replay. */             \
+    X(WAL_SYNC_ERROR, "wal-sync-error", 1)     /* One sync of a frame or a checkpoint fails. */              \
+    X(CORRUPT_WAL, "corrupt-wal", 2)           /* A stopped node's WAL is corrupted. */                      \
+    X(SIDE_INDEX, "side-index", 2)             /* Files of side indexes are lost or corrupted. */            \
+    X(WIPE, "wipe", 2)                         /* A disk is wiped while other nodes crash. */                \
+    X(SWAP, "swap", 1)                         /* Two nodes temporarily swap disks. */                       \
+    X(CLOCK, "clock", 1)                       /* A wall clock jumps. */                                     \
+    X(DRIFT, "drift", 1)                       /* A clock runs fast or slow. */                              \
+    X(KILL_CLIENT, "kill-client", 2)           /* A client gets SIGKILL. */                                  \
+    X(FREEZE_CLIENT, "freeze-client", 1)       /* A client gets SIGSTOP. */                                  \
+    X(SLOW_CLIENT, "slow-client", 1)           /* A client runs a tenth of the time. */                      \
+    X(GROW, "grow", 1)                         /* A topic gets another partition. */                         \
+    X(CHURN, "churn", 2)                       /* A topic is created or deleted. */                          \
+    X(DRAIN, "drain", 1)                       /* Leadership moves away from a node. */
 
 enum fault {
 #define X(name, text, weight) FAULT_##name,
@@ -55,7 +59,8 @@ enum fault {
 };
 
 enum { NEMESIS_PROFILES = 3, TRUNCATION_POINTS_MAX = 32 };
-static const unsigned FAULTS_ALL = (unsigned)((UINT64_C(1) << FAULTS) - 1);
+#define FAULT_BIT(fault) (UINT64_C(1) << (fault))
+static const uint64_t FAULTS_ALL = FAULT_BIT(FAULTS) - 1;
 
 struct nemesis_profile;
 
@@ -85,7 +90,17 @@ struct truncation_point {
     bool is_durable; /* True if the journal's durable index is beyond `index`. */
 };
 
-enum targeted_kind { TARGETED_CORRUPTION, TARGETED_WIPE, TARGETED_SYNC_ERRORS };
+/* The pending faults of the write-ahead log. */
+struct wal_faults {
+    struct sim_node *crashes_in_checkpoint; /* The node that loses power in its next checkpoint, or NULL. */
+    bool awaits_corruption; /* The faulty disk's WAL is corrupted as soon as the cluster can tolerate it. */
+    /* The newest frame that the journal on the faulty disk durably records as synced. `next_frame` replaces
+     * it once the journal is durable up to `journal_sequence`. */
+    uint64_t recorded_frame, next_frame, journal_sequence;
+    unsigned incarnation; /* Of the node to which those numbers apply. */
+};
+
+enum targeted_kind { TARGETED_CORRUPTION, TARGETED_WAL, TARGETED_WIPE, TARGETED_SYNC_ERRORS };
 
 /* A disk fault at the worst possible moment. The nemesis isolates a minority of the nodes until they lag
  * behind. When it reconnects them, all other nodes lose power. One of those, the victim, also loses all or
@@ -114,7 +129,7 @@ struct nemesis {
     struct sim_cluster *cluster;
     struct workload *workload;
     struct counters *counters;
-    unsigned faults; /* The enabled faults, as a mask of 1 << enum fault. */
+    uint64_t faults; /* The enabled faults, as a mask of 1 << enum fault. */
     const struct nemesis_profile *profile;
     unsigned gap_ms; /* Average interval between actions of the nemesis. */
     uint64_t next_ns;
@@ -126,6 +141,7 @@ struct nemesis {
     /* Positions at which the logs of `corruption.node` can all be truncated at the same time. */
     struct truncation_point truncation_points[TRUNCATION_POINTS_MAX];
     unsigned truncation_point_count;
+    struct wal_faults wal;
     struct targeted_fault targeted;
     struct scenario scenario;
     struct sim_node *swapped[2]; /* The nodes whose disks are swapped, or NULL. */
@@ -137,11 +153,11 @@ struct nemesis {
 const char *fault_name(enum fault f);
 /* Parses "all", "none" or a list such as "crash,kill" into a mask. If a name is unknown, it prints all valid
  * names and returns false. */
-bool faults_parse(const char *text, unsigned *mask);
+bool faults_parse(const char *text, uint64_t *mask);
 
 /* Initializes the nemesis and chooses this run's faults from the mask `allowed`. See struct run_options for
  * `profile`. */
-void nemesis_init(struct nemesis *n, struct sim_cluster *cluster, struct workload *workload, unsigned allowed,
+void nemesis_init(struct nemesis *n, struct sim_cluster *cluster, struct workload *workload, uint64_t allowed,
                   unsigned profile, enum scenario_kind scenario);
 /* Injects or heals the faults that are due. Call it between events. */
 void nemesis_step(struct nemesis *n);

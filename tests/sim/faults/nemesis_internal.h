@@ -13,7 +13,7 @@ struct nemesis_profile {
     unsigned network_ms; /* Maximum network latency, or 0 for the default. */
     /* Average interval between actions of the nemesis. Each run varies it by up to 50 %. */
     unsigned gap_ms;
-    unsigned often;
+    uint64_t often;
 };
 
 /* ---- nemesis.c ---- */
@@ -48,11 +48,25 @@ void nemesis_corrupt_file(struct nemesis *n);
 void nemesis_corrupt_journal(struct nemesis *n, struct sim_node *node);
 void nemesis_truncate_logs(struct nemesis *n);
 
+/* ---- nemesis_wal.c: faults of the write-ahead log ---- */
+
+void nemesis_step_wal(struct nemesis *n);
+void nemesis_crash_in_checkpoint(struct nemesis *n, struct sim_node *v);
+void nemesis_crash_in_replay(struct nemesis *n, struct sim_node *v);
+void nemesis_fail_wal_sync(struct nemesis *n, struct sim_node *v);
+void nemesis_corrupt_wal(struct nemesis *n, struct sim_node *v);
+/* Returns true if the node's WAL has records, and the other nodes could replace all of them. */
+bool nemesis_wal_is_expendable(struct nemesis *n, struct sim_node *node);
+/* Ends the process of a node with an expendable WAL, corrupts the WAL, and restarts the node after
+ * `down_ns`. Returns false, and does nothing, if no frame may be corrupted yet. */
+bool nemesis_damage_wal(struct nemesis *n, struct sim_node *node, uint64_t down_ns);
+
 /* ---- nemesis_targeted.c: targeted faults ---- */
 
 void nemesis_step_targeted_fault(struct nemesis *n);
 void nemesis_wipe(struct nemesis *n, struct sim_node *v);
 void nemesis_inject_corruption(struct nemesis *n);
+bool nemesis_inject_wal_corruption(struct nemesis *n); /* Returns false if it must be tried again later. */
 void nemesis_fail_syncs(struct nemesis *n, struct sim_node *v);
 
 #endif

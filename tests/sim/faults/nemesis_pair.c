@@ -99,6 +99,7 @@ bool nemesis_corrupt_pair(struct sim_cluster *cluster, struct sim_node *first)
     struct sim_node *pair[] = {first, c.second};
     for (int i = 0; i < 2; i++) {
         cluster_kill(pair[i], sim_random(cluster->sim, 1000) * MS);
+        pair[i]->was_corrupted = true;
         truncate_first_segment(pair[i], c.raft_group_id, sim_random(cluster->sim, c.size));
     }
     counters_add(cluster->counters, "pairs_corrupted", 1);

@@ -131,10 +131,11 @@ static void apply_disk_fault(struct nemesis *n)
     } else if (n->targeted.kind == TARGETED_WIPE) {
         if (!n->targeted.wiped)
             wipe_now(n);
-    } else if (n->corruption.kind == SIM_TRUNCATED_FILE) {
-        nemesis_truncate_logs(n);
-    } else {
-        nemesis_corrupt_file(n);
+    } else if (n->targeted.kind == TARGETED_CORRUPTION) {
+        if (n->corruption.kind == SIM_TRUNCATED_FILE)
+            nemesis_truncate_logs(n);
+        else
+            nemesis_corrupt_file(n);
     }
 }
 
@@ -144,6 +145,8 @@ static void trigger_targeted_fault(struct nemesis *n)
         fprintf(stderr, "[%7" PRIu64 " ms] targeted fault, node %u; lagging nodes: 0x%x\n",
                 sim_now_ns(n->sim) / MS, n->targeted.node->id, n->targeted.lagging);
     nemesis_heal_network(n);
+    if (n->targeted.kind == TARGETED_WAL && nemesis_wal_is_expendable(n, n->targeted.node))
+        nemesis_damage_wal(n, n->targeted.node, 20 * MS);
     for (unsigned i = 0; i < n->cluster->count; i++) {
         struct sim_node *node = &n->cluster->nodes[i];
         uint64_t down_ns = node == n->targeted.node ? 20 * MS : 1000 * (uint64_t)MS + nemesis_draw_down_ns(n);
@@ -265,6 +268,17 @@ void nemesis_inject_corruption(struct nemesis *n)
     if (ends)
         cluster_kill(n->corruption.node, nemesis_draw_down_ns(n));
     nemesis_corrupt_file(n);
+}
+
+/* A corrupt WAL can cost every replica on the node, so all others must be intact. */
+bool nemesis_inject_wal_corruption(struct nemesis *n)
+{
+    struct sim_node *node = n->faulty_disk;
+    if (n->swapped[0] != NULL || !nemesis_all_nodes_up(n) || !nemesis_wal_is_expendable(n, node) ||
+        !nemesis_all_replicas_intact(n->cluster))
+        return false;
+    return (nemesis_draw(n, 3) == 0 && begin_targeted_fault(n, node, TARGETED_WAL)) ||
+           nemesis_damage_wal(n, node, nemesis_draw_down_ns(n));
 }
 
 void nemesis_fail_syncs(struct nemesis *n, struct sim_node *v)

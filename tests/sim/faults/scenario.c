@@ -10,14 +10,14 @@ enum { MS = 1000000, FIRST_GAP_MS = 300, GAP_MS = 1000 };
 
 static const struct {
     const char *name;
-    unsigned faults; /* Mask of the faults that the run must allow. */
+    uint64_t faults; /* Mask of the faults that the run must allow. */
 } table[SCENARIOS] = {
     [SCENARIO_OF_SEED] = {"seed", 0},
     [NO_SCENARIO] = {"none", 0},
-    [SCENARIO_DEPOSED_LEADER] = {"deposed-leader", 1u << FAULT_ISOLATE},
-    [SCENARIO_LOST_ACKS] = {"lost-acks", 1u << FAULT_CUT | 1u << FAULT_KILL},
-    [SCENARIO_VOTER_CRASH] = {"voter-crash", 1u << FAULT_CRASH | 1u << FAULT_SPLIT},
-    [SCENARIO_LOST_MAJORITY] = {"lost-majority", 1u << FAULT_WIPE},
+    [SCENARIO_DEPOSED_LEADER] = {"deposed-leader", FAULT_BIT(FAULT_ISOLATE)},
+    [SCENARIO_LOST_ACKS] = {"lost-acks", FAULT_BIT(FAULT_CUT) | FAULT_BIT(FAULT_KILL)},
+    [SCENARIO_VOTER_CRASH] = {"voter-crash", FAULT_BIT(FAULT_CRASH) | FAULT_BIT(FAULT_SPLIT)},
+    [SCENARIO_LOST_MAJORITY] = {"lost-majority", FAULT_BIT(FAULT_WIPE)},
 };
 
 const char *scenario_name(enum scenario_kind kind)
@@ -38,7 +38,7 @@ bool scenario_parse(const char *text, unsigned *kind)
     return false;
 }
 
-enum scenario_kind scenario_choose(struct sim *sim, unsigned faults, enum scenario_kind wanted)
+enum scenario_kind scenario_choose(struct sim *sim, uint64_t faults, enum scenario_kind wanted)
 {
     enum { NONE_WEIGHT = 2 }; /* Having no scenario is twice as likely as any one kind. */
     unsigned drawn = NO_SCENARIO + 1 + (unsigned)sim_random(sim, SCENARIOS - NO_SCENARIO - 1 + NONE_WEIGHT);

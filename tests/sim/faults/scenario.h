@@ -49,7 +49,7 @@ const char *scenario_name(enum scenario_kind kind);
 bool scenario_parse(const char *text, unsigned *kind);
 /* Returns the run's scenario: `wanted`, or a random one if that is SCENARIO_OF_SEED. Returns NO_SCENARIO if
  * the scenario needs a fault that is not in the mask `faults`. */
-enum scenario_kind scenario_choose(struct sim *sim, unsigned faults, enum scenario_kind wanted);
+enum scenario_kind scenario_choose(struct sim *sim, uint64_t faults, enum scenario_kind wanted);
 
 /* Schedules the first repetition. nemesis_init calls this. */
 void scenario_init(struct nemesis *n, enum scenario_kind kind);

@@ -51,6 +51,7 @@ void fixture_start(struct cluster_fixture *g, uint64_t seed, sabotage_mask sabot
                                                 .entry_memory_bytes = 16 * 1024,
                                                 .cache_bytes = 64 * 1024,
                                                 .inflight_bytes = 256 * 1024,
+                                                .storage = {.wal_bytes = 1024 * 1024},
                                                 .log_level = LOG_ERROR + 1,
                                                 .guards_off = guards_off,
                                                 .sabotage = sabotage};
@@ -63,7 +64,7 @@ void fixture_start(struct cluster_fixture *g, uint64_t seed, sabotage_mask sabot
     assert_true(fixture_run_until(g, 20000, has_topics));
 }
 
-void fixture_start_scenario(struct cluster_fixture *g, unsigned faults, enum scenario_kind scenario)
+void fixture_start_scenario(struct cluster_fixture *g, uint64_t faults, enum scenario_kind scenario)
 {
     nemesis_init(&g->nemesis, &g->cluster, &g->workload, faults, 1, scenario);
     g->nemesis.next_ns = UINT64_MAX;

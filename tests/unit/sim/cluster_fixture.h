@@ -27,7 +27,7 @@ void fixture_step(struct cluster_fixture *g);
 bool fixture_run_until(struct cluster_fixture *g, uint64_t ms, bool (*done)(struct cluster_fixture *g));
 void fixture_run(struct cluster_fixture *g, uint64_t ms);
 /* Starts a nemesis that runs only the given scenario and injects no random faults. */
-void fixture_start_scenario(struct cluster_fixture *g, unsigned faults, enum scenario_kind scenario);
+void fixture_start_scenario(struct cluster_fixture *g, uint64_t faults, enum scenario_kind scenario);
 
 /* Waits until the metadata log has a ready leader, and returns that node. */
 struct sim_node *fixture_controller(struct cluster_fixture *g);

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#define F(name) (1u << FAULT_##name)
+#define F(name) FAULT_BIT(FAULT_##name)
 
 static struct cluster_fixture fixture;
 
@@ -72,7 +72,7 @@ static void assert_healed(const struct cluster_fixture *g)
 
 /* Starts the cluster, the workload and the scenario. Scenarios choose their targets among the workload's
  * partitions and producers. */
-static void begin_seed(uint64_t seed, unsigned faults, enum scenario_kind scenario)
+static void begin_seed(uint64_t seed, uint64_t faults, enum scenario_kind scenario)
 {
     fixture_start(&fixture, seed, 0, 0);
     workload_start(&fixture.workload);
@@ -80,7 +80,7 @@ static void begin_seed(uint64_t seed, unsigned faults, enum scenario_kind scenar
     fixture_start_scenario(&fixture, faults, scenario);
 }
 
-static void begin(unsigned faults, enum scenario_kind scenario)
+static void begin(uint64_t faults, enum scenario_kind scenario)
 {
     begin_seed(3, faults, scenario);
 }

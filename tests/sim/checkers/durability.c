@@ -1,0 +1,49 @@
+/* Compares each replica before and after a restart; see durability.h. */
+#include "tests/sim/checkers/durability.h"
+#include "tests/sim/checkers/probe.h"
+#include <inttypes.h>
+
+/* A leader can make a replica rebuild its log, which also marks it as corrupt. That may have begun since the
+ * restart, or during a graceful stop, when no checks run. */
+static bool may_be_rebuilding(const struct durability *d, const struct sim_node *n,
+                              const struct raft_group *g)
+{
+    return raft_group_leader(g) != 0 || d->stop_count != n->stop_count;
+}
+
+static void check_restart(const struct durability *d, struct history *history, const char *name,
+                          const struct sim_node *n, const struct raft_group *g, bool disk_is_faulty)
+{
+    uint64_t last_index = log_last_index(raft_group_log(g));
+    unsigned replicas;
+    raft_group_replicas(g, &replicas);
+    if (disk_is_faulty && replicas == 1)
+        return; /* An only replica may continue with the intact part of its log. */
+    counters_add(history->counters, "restarted_replicas_checked", 1);
+    if (probe_needs_repair(g)) {
+        if (!disk_is_faulty && !may_be_rebuilding(d, n, g))
+            history_fail(history,
+                         "%s: the replica on node %u is corrupt after a restart, but its disk is intact",
+                         name, n->id);
+    } else if (last_index < d->index) {
+        history_fail(history,
+                     "%s: node %u had %" PRIu64 " durable entries, and has %" PRIu64
+                     " after a restart without being marked as corrupt",
+                     name, n->id, d->index, last_index);
+    }
+}
+
+void durability_check(struct durability *d, struct history *history, const char *name,
+                      const struct sim_node *n, const struct raft_group *g, bool disk_is_faulty)
+{
+    if (raft_group_role(g) == RAFT_GROUP_FAILED)
+        return;
+    if (d->was_intact && d->incarnation != n->incarnation && d->wipe_count == n->wipe_count)
+        check_restart(d, history, name, n, g, disk_is_faulty);
+    uint64_t durable = log_durable_index(raft_group_log(g)), committed = raft_group_commit_index(g);
+    *d = (struct durability){.was_intact = !probe_needs_repair(g),
+                             .index = durable < committed ? durable : committed,
+                             .incarnation = n->incarnation,
+                             .wipe_count = n->wipe_count,
+                             .stop_count = n->stop_count};
+}
