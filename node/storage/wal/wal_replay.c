@@ -94,11 +94,11 @@ static int visit(void *data, const struct wal_frame *frame, const struct wal_rec
     /* A log adds a record only after its previous one was synced. */
     if (replica->invalid_frame != 0)
         replica->durable_index = replica->invalid_index;
-    replica->last_frame = frame->number;
     replica->invalid_frame = bytes == NULL ? frame->number : 0;
     replica->invalid_index = record->last_index;
     if (bytes == NULL)
         return 0;
+    replica->last_frame = frame->number;
     replica->durable_index = record->last_index;
     int status = write_record(r, replica, record, bytes);
     return status != 0 ? replica_failed(r, replica, status) : 0;

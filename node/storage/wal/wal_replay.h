@@ -13,7 +13,7 @@ struct wal_replica {
 
     /* Results. The log had synced the entries up to `durable_index`, so it is corrupt if it ends earlier. */
     uint64_t durable_index;
-    bool end_is_unknown; /* Frames after the log's last record are missing. */
+    bool end_is_unknown; /* Frames after the log's last intact record are missing. */
 
     uint64_t last_frame; /* private from here */
     uint64_t invalid_frame, invalid_index;

@@ -123,6 +123,15 @@ static void test_lost_frame_costs_the_logs_with_a_hole_or_without_a_later_record
     restart_and_expect(*state, USED);
 }
 
+static void test_torn_record_does_not_hide_the_loss_of_the_frame_before_it(void **state)
+{
+    struct layout layout = write_frames(*state, false);
+
+    lose_frame(*state, &layout, FRAMES - 2);
+    flip(*state, &layout, wal_frame_bytes_position(&layout.frames[FRAMES - 1]) + 100);
+    restart_and_expect(*state, USED);
+}
+
 static void test_lost_last_frame_is_detected_from_the_journal(void **state)
 {
     struct layout layout = write_frames(*state, true);
@@ -159,6 +168,7 @@ int main(void)
         WAL_TEST(test_torn_last_frame_is_not_corruption),
         WAL_TEST(test_flipped_bit_in_either_directory_costs_nothing),
         WAL_TEST(test_lost_frame_costs_the_logs_with_a_hole_or_without_a_later_record),
+        WAL_TEST(test_torn_record_does_not_hide_the_loss_of_the_frame_before_it),
         WAL_TEST(test_lost_last_frame_is_detected_from_the_journal),
         WAL_TEST(test_truncated_file_costs_every_log_that_uses_the_wal),
         WAL_TEST(test_missing_file_costs_every_log_that_uses_the_wal),
