@@ -99,13 +99,22 @@ void log_request_write(struct log *log)
 
 /* ---- starting a flush ---- */
 
+static bool creates_segment(const struct operation *op, uint64_t base_index)
+{
+    return op->kind == OPERATION_CREATE && op->segment->header.base_index == base_index;
+}
+
 /* Returns true if a swap may run before earlier operations, which holds if they concern only later segments.
- * It frees disk space, like a removal. */
+ * It frees disk space, like a removal. The next segment must exist, because a replay of the WAL would
+ * overwrite a rewritten segment that is the newest. */
 static bool log_swap_may_overtake(const struct log *log, const struct operation *op)
 {
-    for (const struct list *node = list_first(&log->operations); node != &op->node; node = node->next)
-        if (LIST_ITEM(node, struct operation, node)->segment->header.base_index < op->swap_end_index)
+    for (const struct list *node = list_first(&log->operations); node != &op->node; node = node->next) {
+        const struct operation *before = LIST_ITEM(node, struct operation, node);
+        if (before->segment->header.base_index < op->swap_end_index ||
+            creates_segment(before, op->swap_end_index))
             return false;
+    }
     return true;
 }
 
@@ -123,8 +132,7 @@ static bool log_may_overtake(const struct log *log, const struct operation *op)
         const struct operation *before = LIST_ITEM(node, struct operation, node);
         if (before == op)
             return true;
-        if (before->segment == op->segment || (before->kind == OPERATION_CREATE &&
-                                               before->segment->header.base_index == op->segment->end.index))
+        if (before->segment == op->segment || creates_segment(before, op->segment->end.index))
             return false;
     }
     return false;

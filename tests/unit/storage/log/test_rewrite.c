@@ -7,10 +7,12 @@
 // clang-format on
 #include "node/env/env_ops.h"
 #include "node/storage/disk_reserve.h"
+#include "node/storage/format.h"
 #include "node/storage/inspect/inspect.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/unit/seed.h"
 #include "tests/unit/storage/helper_rewrite.h"
+#include <string.h>
 
 /* Too large for the stack. */
 static struct rewriting world;
@@ -421,6 +423,38 @@ static void test_read_of_unwritten_gap_waits_and_advances(void **state)
     rewriting_close(w);
 }
 
+static int open_all_but_next_segment(struct env *env, const char *path, int flags, struct env_file **file)
+{
+    char next[FORMAT_PATH_MAX];
+
+    format_segment_path(next, "/log", w->end_index, ".idx");
+    return strcmp(path, next) == 0 ? ERR_TOO_MANY_FILES : shortage.real->file_open(env, path, flags, file);
+}
+
+/* A replay of the WAL writes to the newest file, at the positions that the entries had before the rewrite. */
+static void test_swap_waits_until_the_next_segment_exists(void **state)
+{
+    static const unsigned char payload[REWRITING_SEGMENT_BYTES];
+    struct log_append_req append = {.data = NULL};
+
+    (void)state;
+    rewriting_init(w, unit_seed());
+    rewriting_append(w, 20);
+    shortage = (struct shortage){.ops = *w->env->ops, .real = w->env->ops};
+    shortage.ops.file_open = open_all_but_next_segment;
+    w->env->ops = &shortage.ops;
+    struct log_entry entry = {w->end_index, w->term, LOG_BARRIER, slice_copy(payload, sizeof(payload))};
+    log_append(w->log, &append, &entry, 1, on_appended);
+    slice_unref(&entry.bytes);
+    rewriting_doom(w, 100);
+    rewriting_start(w, INT64_MAX);
+    sim_run_for(w->sim, UINT64_C(5000000000));
+    assert_false(w->is_done);
+    w->env->ops = shortage.real;
+    assert_int_equal(rewriting_await(w), 0);
+    rewriting_close(w);
+}
+
 /* ---- limits and corruption ---- */
 
 static void test_rewrite_does_not_use_up_disk_reserve(void **state)
@@ -498,6 +532,7 @@ int main(void)
         cmocka_unit_test(test_rewrite_leaves_segments_above_limit_index_alone),
         cmocka_unit_test(test_full_disk_ends_rewrite_but_not_log),
         cmocka_unit_test(test_swap_overtakes_append_that_waits_for_space),
+        cmocka_unit_test(test_swap_waits_until_the_next_segment_exists),
         cmocka_unit_test(test_read_of_unwritten_gap_waits_and_advances),
         cmocka_unit_test(test_rewrite_does_not_use_up_disk_reserve),
         cmocka_unit_test(test_corrupt_source_fails_log_and_is_not_replaced),
