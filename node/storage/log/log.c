@@ -141,6 +141,8 @@ void log_fail(struct log *log, int status, const char *action)
     log->retry_waits = false;
     journal_wait_cancel(&log->journal_wait);
     log->journal_waits = false;
+    if (!list_empty(&log->waiting))
+        log_wake_waiting_later(log);
     if (log->options.failed != NULL)
         log->options.failed(log->options.data, status);
 }

@@ -13,11 +13,16 @@ static void log_wake(struct env_task *task)
     log_schedule(log);
 }
 
+void log_wake_waiting_later(struct log *log)
+{
+    env_defer(log->options.env, &log->wake_task, log_wake);
+}
+
 void log_wait_written(struct log *log, struct log_wait *wait, uint64_t index)
 {
     wait->index = index;
     list_push(&log->waiting, &wait->node);
-    env_defer(log->options.env, &log->wake_task, log_wake);
+    log_wake_waiting_later(log);
 }
 
 static int log_wait_status(const struct log *log, const struct log_wait *wait)

@@ -66,12 +66,12 @@ struct log {
     bool marker_valid;
     bool directory_missing;
     uint64_t durable_index;
-    uint64_t
-        written_index; /* The entries up to it are durable and in the files. The tail cache has the rest. */
+    /* The entries up to this index are durable and in the files. The tail cache has the rest. */
+    uint64_t written_index;
     struct flusher_client flusher_client, write_client, checkpoint_client;
     struct flusher_file file; /* The permission to keep `open_segment` open. */
-    struct segment
-        *open_segment; /* The segment whose file is open for writing, or NULL. Holds one reference. */
+    /* The segment whose file is open for writing, or NULL. Holds one reference. */
+    struct segment *open_segment;
     struct env_work flush_job;
     struct env_timer retry_timer;
     struct journal_wait journal_wait;
@@ -156,6 +156,7 @@ uint64_t log_clear_recorded_index(struct log *log, uint64_t last_index);
  * with an error. */
 void log_wait_written(struct log *log, struct log_wait *wait, uint64_t index);
 void log_wake_waiting(struct log *log);
+void log_wake_waiting_later(struct log *log);
 void log_read_begun(struct log *log);
 /* Ends a read. Call it last in the completion, because it lets a pending close proceed. */
 void log_read_ended(struct log *log);

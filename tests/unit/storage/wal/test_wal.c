@@ -200,6 +200,28 @@ static void test_failed_wal_sync_is_fatal_and_acknowledges_nothing(void **state)
     assert_int_equal(t->logs[0].acknowledged + t->logs[1].acknowledged, 2);
 }
 
+static void note_read_status(struct log_range_req *req, int status)
+{
+    *(int *)req->data = status;
+}
+
+static void test_read_that_waits_for_an_append_ends_when_its_frame_fails(void **state)
+{
+    struct wal_test *t = *state;
+    int status = 0;
+    struct log_range_req read = {.data = &status};
+
+    wal_test_start(t);
+    wal_test_fill(t, 1, 1);
+    wal_test_append(t, 0, 1, wal_record_max(t->wal)); /* Leaves no entry to be written behind. */
+    wal_test_settle(t);
+    sim_disk_fail_syncs(t->host, 1000000);
+    wal_test_append(t, 0, 1, WAL_TEST_ENTRY_BYTES);
+    assert_int_equal(log_read_range(t->logs[0].log, &read, 3, 3, 4096, note_read_status), 0);
+    sim_run_for(t->sim, NS_PER_S);
+    assert_int_equal(status, ERR_IO);
+}
+
 static void test_failed_replay_prevents_the_start_and_loses_nothing(void **state)
 {
     struct wal_test *t = *state;
@@ -227,6 +249,7 @@ int main(void)
         WAL_TEST(test_failed_log_is_restored_from_the_wal_when_it_opens_again),
         WAL_TEST(test_deleting_a_failed_log_frees_the_wal_and_voids_its_records),
         WAL_TEST(test_failed_wal_sync_is_fatal_and_acknowledges_nothing),
+        WAL_TEST(test_read_that_waits_for_an_append_ends_when_its_frame_fails),
         WAL_TEST(test_failed_replay_prevents_the_start_and_loses_nothing),
     };
 
