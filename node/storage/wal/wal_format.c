@@ -70,6 +70,11 @@ struct wal_record wal_directory_record(const unsigned char *data, uint32_t i)
                                .crc = load_be32(p + 44)};
 }
 
+bool wal_directory_has_id(const unsigned char *data, size_t size, uint64_t wal_id)
+{
+    return size >= HEADER_SIZE && load_be64(data + 8) == wal_id;
+}
+
 bool wal_directory_decode(const unsigned char *data, size_t size, struct wal_frame *frame)
 {
     uint64_t record_bytes = 0;

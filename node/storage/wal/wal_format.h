@@ -48,6 +48,8 @@ void wal_directory_encode(struct bytes *out, const struct wal_frame *frame, cons
 /* Decodes the directory at `data`, which is followed by `size` bytes. Returns false if its CRC does not match
  * or the sizes of its records do not add up. */
 bool wal_directory_decode(const unsigned char *data, size_t size, struct wal_frame *frame);
+/* Returns false if `data` cannot be a directory of this WAL, without the cost of a CRC. */
+bool wal_directory_has_id(const unsigned char *data, size_t size, uint64_t wal_id);
 /* Returns a record of a directory that wal_directory_decode has accepted. */
 struct wal_record wal_directory_record(const unsigned char *data, uint32_t i);
 

@@ -105,11 +105,12 @@ static int visit_frame(struct scanner *s, const struct wal_frame *frame, uint64_
     return status;
 }
 
-/* Returns true if one of the directories of a frame of this file is at `position`. */
+/* Returns true if one of the directories of a frame of this file is at `position`. The id is checked first,
+ * because a client's bytes could otherwise imitate a huge directory in every sector. */
 static bool find_frame(const struct scanner *s, uint64_t position, struct wal_frame *frame)
 {
-    if (!wal_directory_decode(s->content + position, s->size - position, frame) ||
-        frame->wal_id != s->scan->state.id ||
+    if (!wal_directory_has_id(s->content + position, s->size - position, s->scan->state.id) ||
+        !wal_directory_decode(s->content + position, s->size - position, frame) ||
         (position != frame->position && position != wal_frame_copy_position(frame)))
         return false;
     if (frame->file != s->number && env_sabotaged(s->scan->env, SABOTAGE_WAL_STALE_FRAME)) {
