@@ -2,8 +2,8 @@
  * The same chain cleans up after a failed start, so every step skips objects that were never created.
  *
  *    transfer leaderships -> drain clients -> close replicas and the metadata log
- *      -> close consensus and peer connections -> close the audit log, the WAL and the journal -> free the
- * node */
+ *      -> close consensus and peer connections -> close the audit log, the WAL and the journal
+ *      -> free the node */
 #include "node/app/node_internal.h"
 #include "node/queue/host.h"
 #include "node/service/groups/coordinators.h"

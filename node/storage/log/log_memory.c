@@ -20,7 +20,7 @@ static uint64_t memory_of(const struct log *log)
     return cached > log->wal.logged_memory ? cached : log->wal.logged_memory;
 }
 
-/* Evicts entries down to `limit`, and has those written that are in the way. */
+/* Evicts written entries down to `limit`, and requests a write if too many are unwritten. */
 static void evict(struct log *log, uint64_t limit)
 {
     tail_evict(&log->tail, limit, log->written_index);

@@ -103,7 +103,7 @@ static struct wal_client *pop_client(struct list *clients)
     return client;
 }
 
-/* Returns true if the next client gets an answer now: there is room for it, or none is to be expected. */
+/* Returns true if the next client need not wait: the frame has room for it, or the WAL is unavailable. */
 static bool may_collect(struct wal *w)
 {
     return wal_writer_has_room(w) ? w->writer.frame.record_bytes < FRAME_BYTES : wal_record_max(w) == 0;
