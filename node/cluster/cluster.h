@@ -25,7 +25,6 @@ struct cluster;
  * it. */
 struct replica_start {
     bool campaign_immediately; /* The replica is new and is the preferred leader. */
-    bool is_blank;             /* The replica's directory has just been created and is empty. */
 };
 
 struct cluster_replica_callbacks {

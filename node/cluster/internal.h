@@ -36,8 +36,7 @@ struct leader_state {
 };
 
 enum replica_state {
-    REPLICA_WAITING,      /* The replica is queued for directory creation or for starting. */
-    REPLICA_CREATING_DIR, /* The replica's directory is being created. */
+    REPLICA_WAITING, /* The replica is queued for starting. */
     REPLICA_STARTING,
     REPLICA_RUNNING,
     REPLICA_FAILED,  /* The replica has failed and will be retried at retry_ns. */
@@ -51,7 +50,6 @@ struct replica {
     /* True if the replica counts toward readiness. A replica that existed when this node caught up with the
      * metadata always counts. A newer one counts once it has caught up with its leader. */
     bool is_established;
-    bool is_blank;         /* The replica's directory has just been created and is empty. */
     bool erase_after_stop; /* The replica's files are erased after it stops. */
     bool will_reopen;      /* The replica is started again after it stops. */
     bool has_caught_up;    /* The replica has caught up since it started (see readiness.c). */
@@ -61,16 +59,13 @@ struct replica {
     struct topic_config config; /* The topic configuration that was last passed to the replica. */
     int64_t start_offset;       /* The log start offset that was last passed to the replica. */
     struct leader_state led;
-    struct list node; /* Link in the reconciler's `created`, `waiting` or `leaving` queue. */
+    struct list node; /* Link in the reconciler's `waiting` or `leaving` queue. */
     UT_hash_handle hh;
 };
 
 struct reconciler {
     struct replica *replicas;
-    struct list created; /* New replicas that do not have a directory yet. */
     struct list waiting;
-    struct data_dir_make make;
-    bool is_making;
     struct list leaving;
     unsigned starting;
     unsigned stopping;

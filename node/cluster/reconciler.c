@@ -9,9 +9,9 @@
 
 enum {
     OPENING_MAX = 32, /* Limit on concurrent starts of existing replicas, as at node startup. */
-    /* Limit on concurrent starts of new replicas. It is low enough that a new leader stores its first entry
-     * well within the election timeout. */
-    CREATING_MAX = 16,
+    /* Limit on concurrent starts of new replicas. Their first entries share the syncs of the journal and the
+     * WAL, so it is high. It limits the work of one loop iteration. */
+    CREATING_MAX = 256,
     STOPPING_MAX = 64,
 };
 static const uint64_t retry_pause_ns = 5000 * NS_PER_MS;
@@ -19,7 +19,6 @@ static const uint64_t reopen_pause_ns = 500 * NS_PER_MS;
 
 void reconciler_init(struct reconciler *r)
 {
-    list_init(&r->created);
     list_init(&r->waiting);
     list_init(&r->leaving);
 }
@@ -169,45 +168,6 @@ static bool is_current(const struct replica *replica, const struct topic_meta *t
            replica->start_offset == partition->start_offset;
 }
 
-/* Directory creation.
- *
- * Directories for new replicas are created in batches, so that many replicas share one worker job and one
- * sync. */
-
-static void on_directories_created(struct data_dir_make *make)
-{
-    struct cluster *c = container_of(make, struct cluster, reconciler.make);
-    struct reconciler *r = &c->reconciler;
-    r->is_making = false;
-    for (unsigned i = 0; i < make->n; i++) {
-        struct replica *replica = find(r, make->ids[i]);
-        replica->state = REPLICA_WAITING;
-        replica->is_blank = make->is_blank[i];
-        list_push(&r->waiting, &replica->node);
-        if (metadata_topic_by_group(c->metadata_log.metadata, make->ids[i], NULL) == NULL) {
-            r->has_run = false; /* The topic was deleted in the meantime, so force a full comparison. */
-        }
-    }
-    cluster_wake(c);
-}
-
-static void create_next_directories(struct cluster *c)
-{
-    struct reconciler *r = &c->reconciler;
-    struct data_dir_make *make = &r->make;
-    if (r->is_making || list_empty(&r->created) || !list_empty(&r->waiting)) {
-        return;
-    }
-    for (make->n = 0; make->n < DATA_DIR_MAKE_MAX && !list_empty(&r->created); make->n++) {
-        struct replica *replica = LIST_ITEM(list_first(&r->created), struct replica, node);
-        list_remove(&replica->node);
-        replica->state = REPLICA_CREATING_DIR;
-        make->ids[make->n] = replica->raft_group_id;
-    }
-    r->is_making = true;
-    data_dir_make_groups(c->options.data_dir, make, on_directories_created);
-}
-
 /* ---- starting ---- */
 
 /* Returns true if the replica is new (it has never seen a term) and is the preferred leader. Such a replica
@@ -238,9 +198,7 @@ static void start(struct cluster *c, struct replica *replica)
         return;
     }
     replica->state = REPLICA_STARTING;
-    struct replica_start options = {.campaign_immediately = should_campaign(c, partition),
-                                    .is_blank = replica->is_blank};
-    replica->is_blank = false;
+    struct replica_start options = {.campaign_immediately = should_campaign(c, partition)};
     replica->config = topic->config;
     replica->start_offset = partition->start_offset;
     c->reconciler.starting++;
@@ -348,7 +306,7 @@ static void reconcile_partition(struct cluster *c, const struct topic_meta *topi
     if (replica == NULL) {
         replica = add(r, partition->raft_group_id);
         replica->is_established = !r->orphans_checked;
-        list_push(replica->is_established ? &r->waiting : &r->created, &replica->node);
+        list_push(&r->waiting, &replica->node);
     }
     if (replica->state == REPLICA_RUNNING && !is_current(replica, topic, partition)) {
         replica->config = topic->config;
@@ -388,8 +346,7 @@ static void stop_deleted(struct cluster *c)
     struct replica *replica;
     struct replica *next;
     HASH_ITER (hh, c->reconciler.replicas, replica, next) {
-        bool is_in_transition = replica->state == REPLICA_CREATING_DIR ||
-                                replica->state == REPLICA_STARTING || replica->state == REPLICA_STOPPING ||
+        bool is_in_transition = replica->state == REPLICA_STARTING || replica->state == REPLICA_STOPPING ||
                                 replica->state == REPLICA_LEAVING;
         if (!is_in_transition && metadata_topic_by_group(m, replica->raft_group_id, NULL) == NULL) {
             queue_stop(&c->reconciler, replica, may_erase(c, replica->raft_group_id));
@@ -526,7 +483,6 @@ void reconciler_run(struct cluster *c)
     }
     check_orphans(c);
     retry_failed(c);
-    create_next_directories(c);
     start_next(c);
     stop_next(c);
 }

@@ -72,7 +72,6 @@ struct raft_group_options {
     uint64_t raft_group_id;
     const char *name;      /* Name in log lines and metrics, such as "orders/3". Copied. */
     const char *directory; /* Directory of the log. Copied. */
-    bool is_blank;         /* See log_options.is_blank. */
     /* Node ids of the initial voters, with the preferred leader first. Copied. */
     const uint32_t *replicas;
     unsigned replica_count;

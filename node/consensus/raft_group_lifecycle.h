@@ -17,7 +17,6 @@ struct lifecycle {
     uint64_t segment_ms;
     uint64_t cache_bytes;
     bool bypasses_wal;
-    bool is_blank; /* Cleared by the first attempt to open the log. */
 
     bool opening;
     bool reopened; /* True if loading found corruption and the log was opened a second time. */

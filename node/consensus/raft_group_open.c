@@ -242,7 +242,6 @@ static int open_log(struct raft_group *g)
         .raft_group_id = g->id,
         .name = g->name,
         .directory = g->life.directory,
-        .is_blank = g->life.is_blank,
         .segment_bytes = g->life.segment_bytes,
         .segment_ms = g->life.segment_ms,
         .cache_bytes = g->life.cache_bytes,
@@ -251,7 +250,6 @@ static int open_log(struct raft_group *g)
         .out_of_space = on_log_out_of_space,
         .data = g,
     };
-    g->life.is_blank = false; /* The log is no longer blank if it is reopened. */
     return log_open(&options, &g->life.open_req, on_log_open);
 }
 
@@ -280,7 +278,6 @@ static struct raft_group *group_create(struct consensus *c, const struct raft_gr
                                  .segment_ms = o->segment_ms,
                                  .cache_bytes = o->cache_bytes,
                                  .bypasses_wal = o->bypasses_wal,
-                                 .is_blank = o->is_blank,
                                  .opening = true};
     g->entry_memory_bytes =
         o->entry_memory_bytes != 0 ? o->entry_memory_bytes : c->options.entry_memory_bytes;

@@ -296,7 +296,6 @@ int partition_open(struct partition *p, const struct partition_meta *meta, struc
         .raft_group_id = p->raft_group_id,
         .name = p->name,
         .directory = directory,
-        .is_blank = start.is_blank,
         .replicas = meta->replicas,
         .replica_count = meta->replica_count,
         .segment_bytes = segment_bytes(p),

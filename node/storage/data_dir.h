@@ -46,21 +46,6 @@ struct data_dir_level_req {
 void data_dir_raise_feature_level(struct data_dir *dir, struct data_dir_level_req *req,
                                   void (*cb)(struct data_dir_level_req *req, int status));
 
-/* Creates the directories of new replicas in advance, on a worker, with a single sync for all of them. `cb`
- * runs on the loop, and `req` must stay valid until then. A directory that could not be created is created by
- * the replica's first write. */
-enum { DATA_DIR_MAKE_MAX = 64 };
-struct data_dir_make {
-    uint64_t ids[DATA_DIR_MAKE_MAX];
-    /* Result: true if this request created the directory, which is therefore empty. */
-    bool is_blank[DATA_DIR_MAKE_MAX];
-    unsigned n;
-    struct data_dir *dir; /* private from here */
-    struct env_work job;
-    void (*cb)(struct data_dir_make *req);
-};
-void data_dir_make_groups(struct data_dir *dir, struct data_dir_make *req,
-                          void (*cb)(struct data_dir_make *req));
 /* Calls `each` for every directory under groups/. Used to find replicas that no longer belong on this
  * node. */
 int data_dir_each_group(struct data_dir *dir, void (*each)(void *data, uint64_t raft_group_id), void *data);

@@ -10,24 +10,24 @@ static void test_replica_starts_are_limited_and_failures_are_retried(void **stat
     struct test_node *n = &f->nodes[0];
     n->hold_starts = true;
     struct operation o = {0};
-    cluster_create_topic(cluster_of(f, 2), &o.op, "many", 100, 3, NULL, 0, 500, on_done);
+    cluster_create_topic(cluster_of(f, 2), &o.op, "many", 300, 3, NULL, 0, 500, on_done);
     RUN_UNTIL(f, o.is_done);
     fake_world_run(&f->world, 1000);
-    assert_int_equal(n->held_count, 16);
+    assert_int_equal(n->held_count, 256);
     char reason[128];
     /* New replicas do not affect readiness while they start. */
     assert_true(cluster_ready(n->cluster, reason, sizeof reason));
     n->hold_starts = false;
     n->fail_starts = 3;
-    for (unsigned i = 0; i < 16; i++) {
+    for (unsigned i = 0; i < 256; i++) {
         cluster_replica_started(n->cluster, n->held[i], 0);
     }
     fake_world_run(&f->world, 1000);
-    assert_int_equal(n->running_count, OFFSETS_PARTITIONS + 97);
+    assert_int_equal(n->running_count, OFFSETS_PARTITIONS + 297);
     assert_false(cluster_ready(n->cluster, reason, sizeof reason));
-    assert_non_null(strstr(reason, "3 of 104 replicas failed"));
+    assert_non_null(strstr(reason, "3 of 304 replicas failed"));
     fake_world_run(&f->world, 6000);
-    assert_int_equal(n->running_count, OFFSETS_PARTITIONS + 100);
+    assert_int_equal(n->running_count, OFFSETS_PARTITIONS + 300);
     assert_true(cluster_ready(n->cluster, reason, sizeof reason));
 }
 

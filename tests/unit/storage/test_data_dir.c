@@ -184,57 +184,6 @@ static void test_data_dir_lists_replicas_and_requires_their_journal(void **state
     assert_non_null(strstr(p.message, "journal"));
 }
 
-struct make_wait {
-    struct data_dir_make req;
-    bool done;
-};
-
-static void on_made(struct data_dir_make *req)
-{
-    ((struct make_wait *)req)->done = true;
-}
-
-static void test_data_dir_creates_missing_group_directories(void **state)
-{
-    struct fixture *f = *state;
-    struct test_dir p = test_dir_in(f);
-    struct make_wait m = {.req = {.ids = {7, 8}, .n = 2}};
-    char path[HELPER_PATH_MAX + 32];
-    struct data_dir *dir;
-
-    assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
-    data_dir_group_path(dir, 8, path, sizeof(path));
-    mkdir(path, 0700);
-    data_dir_make_groups(dir, &m.req, on_made);
-    RUN_UNTIL(f->env, m.done);
-    assert_true(m.req.is_blank[0]);
-    assert_false(m.req.is_blank[1]); /* An existing directory may contain files. */
-    uint64_t sum = 0;
-    assert_int_equal(data_dir_each_group(dir, note_group, &sum), 0);
-    assert_int_equal(sum, 15);
-    data_dir_close(dir);
-}
-
-/* The directories must be removed, because later code assumes that an existing directory is durable. */
-static void test_new_group_directories_are_removed_if_sync_fails(void **state)
-{
-    struct fixture *f = *state;
-    struct test_dir p = test_dir_in(f);
-    struct make_wait m = {.req = {.ids = {7, 8}, .n = 2}};
-    struct data_dir *dir;
-
-    assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
-    f->faults.dir_sync_error = ERR_IO;
-    data_dir_make_groups(dir, &m.req, on_made);
-    RUN_UNTIL(f->env, m.done);
-    f->faults.dir_sync_error = 0;
-    assert_false(m.req.is_blank[0] || m.req.is_blank[1]);
-    uint64_t sum = 0;
-    assert_int_equal(data_dir_each_group(dir, note_group, &sum), 0);
-    assert_int_equal(sum, 0);
-    data_dir_close(dir);
-}
-
 static void test_data_dir_open_rejects_invalid_arguments(void **state)
 {
     struct fixture *f = *state;
@@ -259,8 +208,6 @@ int main(void)
         TEST(test_data_dir_opens_despite_bit_flip_in_page_cache),
         TEST(test_lost_identity_file_is_restored_from_journal),
         TEST(test_data_dir_lists_replicas_and_requires_their_journal),
-        TEST(test_data_dir_creates_missing_group_directories),
-        TEST(test_new_group_directories_are_removed_if_sync_fails),
         TEST(test_data_dir_open_rejects_invalid_arguments),
     };
 
