@@ -157,22 +157,32 @@ static int data_dir_find_journal(const struct data_dir *d, bool *is_ours)
     return found;
 }
 
+/* Returns true if there are segments or WAL files. A new replica may exist only in the latter. */
+static bool data_dir_has_replicas(const struct data_dir *d)
+{
+    char wal[FORMAT_PATH_MAX + 8];
+    unsigned entries = 0;
+
+    snprintf(wal, sizeof(wal), "%s/wal", d->path);
+    (void)env_dir_list(d->env, d->groups_path, count_entry, &entries);
+    (void)env_dir_list(d->env, wal, count_entry, &entries);
+    return entries > 0;
+}
+
 /* Rejects a directory that has replicas but no journal. The journal holds the votes, so the node could vote
  * twice in one term. */
 static int data_dir_check_journal(const struct data_dir *d, const struct error_buffer *c)
 {
-    unsigned groups = 0;
     bool is_ours;
 
-    if (data_dir_find_journal(d, &is_ours) != ERR_NOT_FOUND ||
-        env_dir_list(d->env, d->groups_path, count_entry, &groups) != 0 || groups == 0)
+    if (data_dir_find_journal(d, &is_ours) != ERR_NOT_FOUND || !data_dir_has_replicas(d))
         return 0;
     return set_error(
         c, ERR_CORRUPT,
         "%s is missing although there are replicas in %s: restore it, or, while all other nodes are "
         "up and in sync, remove this node's data directory: the node then restarts empty and copies its data "
         "from the others",
-        d->journal_path, d->groups_path);
+        d->journal_path, d->path);
 }
 
 static int data_dir_check_identity(const struct data_dir *d, const struct identity *found,

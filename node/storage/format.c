@@ -17,6 +17,15 @@ void format_path(char out[FORMAT_PATH_MAX], const char *directory, const char *n
     ASSERT(n > 0 && n < FORMAT_PATH_MAX);
 }
 
+void format_parent_path(char out[FORMAT_PATH_MAX], const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    if (slash == NULL)
+        snprintf(out, FORMAT_PATH_MAX, ".");
+    else
+        snprintf(out, FORMAT_PATH_MAX, "%.*s", slash == path ? 1 : (int)(slash - path), path);
+}
+
 void format_segment_path(char out[FORMAT_PATH_MAX], const char *directory, uint64_t base_index,
                          const char *suffix)
 {

@@ -32,6 +32,8 @@ enum {
 /* ---- names ---- */
 
 void format_path(char out[FORMAT_PATH_MAX], const char *directory, const char *name);
+/* Writes the directory that contains `path`, which must not end with a slash. */
+void format_parent_path(char out[FORMAT_PATH_MAX], const char *path);
 /* Writes "<directory>/<base index, 20 digits><suffix>" to `out`. */
 void format_segment_path(char out[FORMAT_PATH_MAX], const char *directory, uint64_t base_index,
                          const char *suffix);

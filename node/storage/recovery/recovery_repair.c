@@ -236,6 +236,15 @@ static int repair_leftovers(struct recovery *r)
     return repair_discard(r, path);
 }
 
+/* A log that failed during its first flush may have created its directory without syncing the parent. */
+static void repair_sync_parent(struct recovery *r)
+{
+    char parent[FORMAT_PATH_MAX];
+
+    format_parent_path(parent, r->directory);
+    repair_failed(r, env_dir_sync(r->env, parent), "sync", parent);
+}
+
 void recovery_repair(struct recovery *r)
 {
     if (r->directory_missing)
@@ -248,4 +257,6 @@ void recovery_repair(struct recovery *r)
         return;
     if (!r->marker_valid)
         repair_failed(r, env_dir_sync(r->env, r->directory), "sync", r->directory);
+    if (r->status == 0 && r->recorded_durable_index == 0)
+        repair_sync_parent(r);
 }

@@ -221,12 +221,7 @@ static int sync_parent(struct segment *s, const char *directory)
 {
     char parent[FORMAT_PATH_MAX];
 
-    snprintf(parent, sizeof(parent), "%s", directory);
-    char *slash = strrchr(parent, '/');
-    if (slash != NULL && slash != parent)
-        *slash = '\0';
-    else
-        snprintf(parent, sizeof(parent), "%s", slash != NULL ? "/" : ".");
+    format_parent_path(parent, directory);
     int status = note_sync(&s->writer.sync_failed, env_dir_sync(s->env, parent));
     s->writer.parent_unsynced = status != 0;
     return status;

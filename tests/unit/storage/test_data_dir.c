@@ -184,6 +184,24 @@ static void test_data_dir_lists_replicas_and_requires_their_journal(void **state
     assert_non_null(strstr(p.message, "journal"));
 }
 
+/* A new replica has no directory while its entries are only in the WAL. */
+static void test_data_dir_with_wal_files_requires_its_journal(void **state)
+{
+    struct fixture *f = *state;
+    struct test_dir p = test_dir_in(f);
+    char path[HELPER_PATH_MAX + 32];
+    struct data_dir *dir;
+
+    assert_int_equal(open_dir(f, &p, 2, "blue", &dir), 0);
+    data_dir_close(dir);
+    file_in(&p, "wal", path);
+    mkdir(path, 0700);
+    file_in(&p, "wal/0", path);
+    assert_int_equal(fclose(fopen(path, "w")), 0);
+    assert_int_equal(open_dir(f, &p, 2, "blue", &dir), ERR_CORRUPT);
+    assert_non_null(strstr(p.message, "journal"));
+}
+
 static void test_data_dir_open_rejects_invalid_arguments(void **state)
 {
     struct fixture *f = *state;
@@ -208,6 +226,7 @@ int main(void)
         TEST(test_data_dir_opens_despite_bit_flip_in_page_cache),
         TEST(test_lost_identity_file_is_restored_from_journal),
         TEST(test_data_dir_lists_replicas_and_requires_their_journal),
+        TEST(test_data_dir_with_wal_files_requires_its_journal),
         TEST(test_data_dir_open_rejects_invalid_arguments),
     };
 

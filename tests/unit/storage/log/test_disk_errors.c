@@ -193,6 +193,18 @@ static void test_new_log_acknowledges_nothing_if_directory_sync_fails(void **sta
     assert_int_equal(flusher_stats(f->flusher)->sync_failures, 1);
 }
 
+/* A log that failed before it synced the parent of its new directory leaves that sync to the next recovery.
+ */
+static void test_reopened_log_without_durable_entries_syncs_parent_directory(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_int_equal(env_dir_create(f->env, f->log_directory), 0);
+    f->faults.dir_syncs = 0;
+    fixture_open(f);
+    assert_int_equal(f->faults.dir_syncs, 2);
+}
+
 /* A temporarily full disk must not cause the directory sync to be skipped. */
 static void test_new_log_syncs_directory_when_space_returns(void **state)
 {
@@ -249,6 +261,7 @@ int main(void)
         TEST(test_log_stays_failed_until_reopened_if_sync_reports_enospc),
         TEST(test_new_log_syncs_data_before_directory),
         TEST(test_new_log_acknowledges_nothing_if_directory_sync_fails),
+        TEST(test_reopened_log_without_durable_entries_syncs_parent_directory),
         TEST(test_new_log_syncs_directory_when_space_returns),
         TEST(test_new_log_syncs_directory_when_descriptors_return),
     };
