@@ -122,7 +122,7 @@ static void create(unsigned node, const char *topic, uint32_t partitions, uint32
  * leader. */
 static void connect_to_leader(unsigned node, const char *topic, uint32_t partition, struct client *c)
 {
-    run_for(3000);
+    run_for(5000); /* An election and the return to the preferred leader. */
     local_nodes_connect(&cluster, node, c);
     uint32_t leader = find_leader(c, topic, partition, 0);
     client_close(c);
@@ -401,6 +401,9 @@ static void test_partition_elects_no_leader_when_two_nodes_lose_its_directory(vo
     uint64_t group =
         metadata_topic(cluster_metadata(cluster.nodes[0]->cluster), "kept")->partitions[0].raft_group_id;
     write_and_kill_all();
+    start_majority(); /* Moves the entries from the WAL to the directory. */
+    run_for(100);
+    kill_all();
     for (unsigned i = 0; i < SURVIVOR; i++) {
         snprintf(path, sizeof path, "%s/%u/groups/%016llx", cluster.directory, i + 1,
                  (unsigned long long)group);
