@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 enum {
-    KEYED_SECONDS = 15,
+    KEYED_SECONDS = 40, /* Long enough to include a checkpoint of every partition. */
     SALE_SECONDS = 10,
     LIGHT_RATE = 100,
     SCALE_PARTITIONS = 1000,
@@ -251,7 +251,7 @@ static const struct cli_command cmd_keyed = {
     .name = "bench keyed",
     .arguments = "",
     .summary = "Produce 10,000 keyed records/s of 1 KiB to 12, 120 and 1,000 partitions",
-    .examples = "  ./run bench keyed\n  ./run bench keyed --sync-limit 500 --partitions 1000 --duration 60s\n"
+    .examples = "  ./run bench keyed\n  ./run bench keyed --sync-limit 500 --partitions 1000 --json\n"
                 "  ./run bench keyed --baseline ../previous/build/release/flotillad --json",
     .run = run_keyed,
 };
