@@ -31,6 +31,7 @@ struct disk_reserve {
     struct measurement current; /* The last measurement, less the bytes charged since it began. */
     bool was_low;               /* The space was not DISK_SPACE_OK after the last measurement. */
     uint64_t charged_bytes;     /* Bytes charged since the newest measurement began. */
+    uint64_t unwritten_bytes;
     struct env_timer timer;
     bool is_measuring;
     void (*closed)(void *data);
@@ -136,7 +137,7 @@ static void on_timer(struct env_timer *timer)
     struct disk_reserve *r = container_of(timer, struct disk_reserve, timer);
 
     r->is_measuring = true;
-    r->charged_bytes = 0;
+    r->charged_bytes = r->unwritten_bytes;
     env_work(r->env, &r->job, measure, on_measured);
 }
 
@@ -174,6 +175,11 @@ void disk_reserve_charge(struct disk_reserve *r, uint64_t bytes)
 {
     r->charged_bytes += bytes;
     r->current.available_bytes -= smaller(bytes, r->current.available_bytes);
+}
+
+void disk_reserve_note_unwritten(struct disk_reserve *r, int64_t change)
+{
+    r->unwritten_bytes += (uint64_t)change;
 }
 
 enum disk_space disk_reserve_space(const struct disk_reserve *r)

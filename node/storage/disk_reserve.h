@@ -32,6 +32,8 @@ void disk_reserve_close(struct disk_reserve *r, void (*cb)(void *data), void *da
 /* Counts bytes that are about to be written, so that a fast producer cannot use up the reserve between two
  * measurements. */
 void disk_reserve_charge(struct disk_reserve *r, uint64_t bytes);
+/* Changes the number of charged bytes that are written much later, and so must count in every measurement. */
+void disk_reserve_note_unwritten(struct disk_reserve *r, int64_t change);
 enum disk_space disk_reserve_space(const struct disk_reserve *r);
 uint64_t disk_reserve_bytes(const struct disk_reserve *r); /* Returns the size that applies to this disk. */
 /* Returns the number of bytes that one file may allocate ahead of its writes. */

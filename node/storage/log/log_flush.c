@@ -311,7 +311,7 @@ static void complete_all(struct list *operations, int status)
 static void log_uncount(struct log *log, const struct operation *op)
 {
     if (op->wal_frame != 0)
-        log->wal.logged_memory -= operation_memory(op);
+        log_wal_count(log, op, -1);
     else
         log->pending_bytes -= op->bytes;
 }

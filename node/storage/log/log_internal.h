@@ -173,7 +173,8 @@ void log_limit_memory(struct log *log);
 /* ---- log_wal.c ---- */
 void log_wal_init(struct log *log);
 void log_wal_close(struct log *log);
-uint64_t operation_memory(const struct operation *op);
+/* Counts (1) or uncounts (-1) the memory and the future disk space of a durable, unwritten operation. */
+void log_wal_count(struct log *log, const struct operation *op, int sign);
 bool log_wal_accepts(struct log *log); /* Returns true if the WAL can take all queued operations. */
 void log_wal_submit(struct log *log);
 void log_wal_note_synced(struct log *log); /* A flush has synced everything that was written. */

@@ -13,9 +13,16 @@ static struct operation *operation_at(const struct list *node)
     return LIST_ITEM(node, struct operation, node);
 }
 
-uint64_t operation_memory(const struct operation *op)
+static uint64_t operation_memory(const struct operation *op)
 {
     return sizeof(*op) + op->bytes + op->capacity * sizeof(op->slices[0]) + op->n * sizeof(struct tail_entry);
+}
+
+void log_wal_count(struct log *log, const struct operation *op, int sign)
+{
+    log->wal.logged_memory += (uint64_t)(sign * (int64_t)operation_memory(op));
+    if (log->options.reserve != NULL)
+        disk_reserve_note_unwritten(log->options.reserve, sign * (int64_t)op->bytes);
 }
 
 /* A log's very first segment can be derived from a record, so its files need not exist yet. */
@@ -104,7 +111,7 @@ static void take_logged(struct log *log, struct list *done)
         struct operation *op = operation_at(list_first(&log->wal.logging));
         list_remove(&op->node);
         list_push(&log->wal.logged, &op->node);
-        log->wal.logged_memory += operation_memory(op);
+        log_wal_count(log, op, 1);
         log->pending_bytes -= op->bytes;
         if (op->last_index > log->durable_index)
             log->durable_index = op->last_index;

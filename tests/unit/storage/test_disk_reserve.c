@@ -108,6 +108,15 @@ static void test_charged_bytes_count_until_the_next_measurement(void **state)
     assert_int_equal(leave(f, DISK), DISK_SPACE_OK);
 }
 
+static void test_unwritten_bytes_count_in_every_measurement(void **state)
+{
+    struct fixture *f = *state;
+    disk_reserve_note_unwritten(f->reserve, DISK - RESERVE + 1);
+    assert_int_equal(leave(f, DISK), DISK_SPACE_LOW);
+    disk_reserve_note_unwritten(f->reserve, -(DISK - RESERVE + 1));
+    assert_int_equal(leave(f, DISK), DISK_SPACE_OK);
+}
+
 static void test_setting_is_limited_by_the_disk_and_zero_disables_it(void **state)
 {
     struct fixture *f = *state;
@@ -127,6 +136,7 @@ int main(void)
         TEST(test_disk_filled_by_another_process_releases_the_file),
         TEST(test_open_on_a_full_disk_releases_the_file_immediately),
         TEST(test_charged_bytes_count_until_the_next_measurement),
+        TEST(test_unwritten_bytes_count_in_every_measurement),
         TEST(test_setting_is_limited_by_the_disk_and_zero_disables_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
