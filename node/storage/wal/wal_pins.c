@@ -64,9 +64,9 @@ void wal_pins_advance(struct wal *w)
     if (w->writer.frame.file == 0)
         return;
     request_checkpoints(w);
-    w->state.first_frame = w->state.synced_frame + 1;
+    w->state.first_frame = oldest_frame(&w->pins, w->state.synced_frame + 1);
     if (!env_sabotaged(w->options.env, SABOTAGE_WAL_FREED_EARLY))
-        w->state.first_frame = oldest_frame(&w->due_pins, oldest_frame(&w->pins, w->state.first_frame));
+        w->state.first_frame = oldest_frame(&w->due_pins, w->state.first_frame);
 }
 
 /* ---- fences and orphans ---- */

@@ -116,6 +116,8 @@ void sim_disk_fail_syncs(struct sim_host *host, unsigned per_million);
 /* Makes the next sync of one file fail in that way. It replaces an earlier request, and does nothing else if
  * `path` is NULL or does not exist. */
 void sim_disk_fail_next_sync(struct sim_host *host, const char *path);
+/* Delays the next sync of one file by `ns`. `path` is treated in the same way. */
+void sim_disk_stall_next_sync(struct sim_host *host, const char *path, uint64_t ns);
 /* These make writes or reads fail with ERR_IO at the given rate. A failed write leaves the file unchanged. */
 void sim_disk_fail_writes(struct sim_host *host, unsigned per_million);
 void sim_disk_fail_reads(struct sim_host *host, unsigned per_million);

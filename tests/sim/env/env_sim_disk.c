@@ -133,6 +133,8 @@ void sim_inode_unref(struct sim_inode *inode)
         return;
     if (inode->disk->failing_file == inode)
         inode->disk->failing_file = NULL;
+    if (inode->disk->stalling_file == inode)
+        inode->disk->stalling_file = NULL;
     inode->disk->used -= inode->live.size;
     dirty_clear(inode);
     content_close(&inode->live);

@@ -59,7 +59,9 @@ struct sim_disk {
     bool is_serial;
     uint64_t busy_until_ns; /* On a serial disk, the end of the last sync. */
     uint64_t sync_count;
-    struct sim_inode *failing_file; /* Its next sync fails. It holds no reference, and may be NULL. */
+    /* The files whose next syncs fail or stall. They hold no reference, and may be NULL. */
+    struct sim_inode *failing_file, *stalling_file;
+    uint64_t stall_ns;
     uint64_t read_ns;
     unsigned failing_syncs; /* This and the following rates are per million operations. */
     unsigned failing_writes;

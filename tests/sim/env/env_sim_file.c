@@ -206,16 +206,26 @@ static void sync_inode(struct sim_process *p, struct sim_inode *inode)
     syncs->all[syncs->count++] = (struct sim_sync){sim_inode_ref(inode), inode->disk->last_change};
 }
 
+/* Applies the faults that wait for this file's next sync, and returns the sync's new result. */
+static int apply_file_faults(const struct sim_file *f, int rv)
+{
+    struct sim_disk *disk = disk_of(f);
+    if (disk->stalling_file == f->inode) {
+        disk->stalling_file = NULL;
+        f->process->job_cost_ns += disk->stall_ns;
+    }
+    if (disk->failing_file != f->inode)
+        return rv;
+    disk->failing_file = NULL;
+    return ERR_IO;
+}
+
 static int file_sync(struct env_file *file)
 {
     struct sim_file *f = file_of(file);
     if (f->inode == NULL)
         return ERR_CLOSED;
-    int rv = sync_begin(f->process);
-    if (disk_of(f)->failing_file == f->inode) {
-        disk_of(f)->failing_file = NULL;
-        rv = ERR_IO;
-    }
+    int rv = apply_file_faults(f, sync_begin(f->process));
     if (rv == 0 && disk_of(f)->is_thin && disk_of(f)->used > disk_of(f)->capacity &&
         !list_empty(&f->inode->dirty))
         rv = ERR_NO_SPACE;
@@ -551,4 +561,10 @@ int sim_disk_lose_file(struct sim_host *host, const char *path)
 void sim_disk_fail_next_sync(struct sim_host *host, const char *path)
 {
     host->disk->failing_file = find_inode(host, path);
+}
+
+void sim_disk_stall_next_sync(struct sim_host *host, const char *path, uint64_t ns)
+{
+    host->disk->stalling_file = find_inode(host, path);
+    host->disk->stall_ns = ns;
 }

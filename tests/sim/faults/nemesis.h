@@ -37,6 +37,7 @@
     X(TRUNCATE_LOG, "truncate-log", 2)         /* A stopped node's log tail is truncated. */                 \
     X(CRASH_CHECKPOINT, "crash-checkpoint", 1) /* A node loses power during a checkpoint. */                 \
     X(CRASH_REPLAY, "crash-replay", 1)         /* A node loses power again during the replay. */             \
+    X(STALL_CHECKPOINT, "stall-checkpoint", 2) /* A segment's sync stalls, so the WAL fills up. */           \
     X(WAL_SYNC_ERROR, "wal-sync-error", 1)     /* One sync of a frame or a checkpoint fails. */              \
     X(CORRUPT_WAL, "corrupt-wal", 2)           /* A stopped node's WAL is corrupted. */                      \
     X(SIDE_INDEX, "side-index", 2)             /* Files of side indexes are lost or corrupted. */            \

@@ -27,6 +27,7 @@ void nemesis_heal_disk(struct nemesis *n, struct sim_node *v)
     sim_disk_thin(v->host, false);
     sim_disk_fail_syncs(v->host, 0);
     sim_disk_fail_next_sync(v->host, NULL);
+    sim_disk_stall_next_sync(v->host, NULL, 0);
     sim_disk_fail_reads(v->host, 0);
     sim_disk_corrupt_reads(v->host, 0);
 }

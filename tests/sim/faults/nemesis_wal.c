@@ -1,4 +1,4 @@
-/* Injects the faults of the write-ahead log: power losses at chosen moments, failed syncs and corruption. */
+/* Injects the faults of the write-ahead log: power losses at chosen moments, bad syncs and corruption. */
 #include "node/storage/journal/journal_internal.h"
 #include "node/storage/log/log_internal.h"
 #include "node/storage/wal/wal_internal.h"
@@ -46,7 +46,7 @@ void nemesis_crash_in_replay(struct nemesis *n, struct sim_node *v)
     cluster_crash(v, nemesis_draw_down_ns(n));
 }
 
-/* ---- failed syncs ---- */
+/* ---- slow and failed syncs ---- */
 
 struct pinned_log {
     struct nemesis *nemesis;
@@ -64,25 +64,40 @@ static void choose_pinned_log(void *data, struct sim_node *node, struct raft_gro
         c->log = log;
 }
 
+/* Chooses a segment that needs a checkpoint. Returns false if there is none. */
+static bool choose_pinned_segment(struct nemesis *n, struct sim_node *node, char path[FORMAT_PATH_MAX])
+{
+    struct pinned_log c = {.nemesis = n};
+    if (cluster_node_is_up(node))
+        cluster_each_group(node, choose_pinned_log, &c);
+    if (c.log != NULL)
+        format_segment_path(path, c.log->directory, log_active(c.log)->header.base_index, ".log");
+    return c.log != NULL;
+}
+
+/* A disk that is slow as a whole also slows down the frames, so its WAL does not fill up. */
+void nemesis_stall_checkpoint(struct nemesis *n, struct sim_node *v)
+{
+    enum { STALL_MAX_MS = 3000 };
+    char path[FORMAT_PATH_MAX];
+    if (choose_pinned_segment(n, v, path))
+        sim_disk_stall_next_sync(v->host, path, nemesis_draw(n, STALL_MAX_MS) * MS);
+}
+
 /* Fails one sync, either of the WAL or of a segment whose only durable copy is in the WAL. At a rate of
  * failures for the whole disk, the node would mostly stop before its next checkpoint. */
 void nemesis_fail_wal_sync(struct nemesis *n, struct sim_node *v)
 {
     struct sim_node *node = nemesis_faulty_disk(n, v);
-    struct pinned_log c = {.nemesis = n};
     char path[FORMAT_PATH_MAX];
-    if (cluster_node_is_up(node))
-        cluster_each_group(node, choose_pinned_log, &c);
-    if (c.log == NULL)
+    if (!choose_pinned_segment(n, node, path))
         return;
     if (nemesis_draw(n, 3) == 0)
         wal_file_path(path, node->node->wal->directory, node->node->wal->writer.frame.file);
-    else
-        format_segment_path(path, c.log->directory, log_active(c.log)->header.base_index, ".log");
     sim_disk_fail_next_sync(node->host, path);
 }
 
-/* ---- what may be corrupted ---- */
+/* ---- the fault budget ---- */
 
 static void track_recorded_frame(struct wal_faults *f, const struct sim_node *node)
 {
@@ -130,7 +145,7 @@ bool nemesis_wal_is_expendable(struct nemesis *n, struct sim_node *node)
     return !s.is_irreplaceable;
 }
 
-/* A copy of what the corruption needs to know, because the process ends before it. */
+/* The WAL's state is copied, because the process ends before the corruption. */
 struct wal_target {
     struct nemesis *nemesis;
     struct sim_node *node;

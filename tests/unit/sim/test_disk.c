@@ -456,6 +456,51 @@ static void test_data_of_completed_job_survives_power_loss(void **state)
     assert_true(lost > 10);
 }
 
+/* ---- faults at chosen places ---- */
+
+enum { SYNCED_STEPS = 4 };
+
+static void write_synced_steps(void *data)
+{
+    struct env_file *file = open_file(data, "/x", ENV_WRITE);
+    for (uint64_t i = 0; i < SYNCED_STEPS; i++) {
+        write_at(file, "s", 1, i);
+        assert_int_equal(env_file_sync(file), 0);
+    }
+}
+
+static void test_power_loss_in_blocking_code_keeps_any_prefix_of_its_steps(void **state)
+{
+    unsigned prefixes = 0;
+    (void)state;
+    for (uint64_t seed = 1; seed <= 100; seed++) {
+        struct fixture f;
+        char content[SYNCED_STEPS + 1] = "";
+        create(&f, seed);
+        open_file(&f, "/x", ENV_WRITE | ENV_CREATE);
+        assert_int_equal(env_dir_sync(f.env, "/"), 0);
+        sim_host_crash_during(f.host, write_synced_steps, &f);
+        restart(&f);
+        ssize_t size = env_file_read(open_file(&f, "/x", ENV_READ), content, SYNCED_STEPS, 0);
+        assert_int_equal(strlen(content), size);
+        prefixes |= 1u << size;
+        sim_destroy(f.sim);
+    }
+    assert_int_equal(prefixes, (2u << SYNCED_STEPS) - 1);
+}
+
+static void test_failure_of_next_sync_hits_one_file_once(void **state)
+{
+    struct fixture *f = *state;
+    struct env_file *x = open_file(f, "/x", ENV_WRITE | ENV_CREATE);
+    struct env_file *y = open_file(f, "/y", ENV_WRITE | ENV_CREATE);
+    sim_disk_fail_next_sync(f->host, "/x");
+    assert_int_equal(env_file_sync(y), 0);
+    assert_int_equal(env_file_sync(x), ERR_IO);
+    assert_int_equal(env_file_sync(x), 0);
+    assert_int_equal(sim_disk_sync_count(f->host), 3);
+}
+
 #define WITH_DISK(test) cmocka_unit_test_setup_teardown(test, set_up, tear_down)
 
 int main(void)
@@ -475,6 +520,8 @@ int main(void)
         WITH_DISK(test_job_with_sync_completes_after_disk_latency),
         WITH_DISK(test_slow_disk_does_not_delay_other_hosts),
         cmocka_unit_test(test_data_of_completed_job_survives_power_loss),
+        cmocka_unit_test(test_power_loss_in_blocking_code_keeps_any_prefix_of_its_steps),
+        WITH_DISK(test_failure_of_next_sync_hits_one_file_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
