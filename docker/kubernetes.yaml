@@ -126,7 +126,7 @@ spec:
             timeoutSeconds: 2
           resources:
             requests: {cpu: "1", memory: 1Gi}
-            limits: {memory: 2Gi}
+            limits: {memory: 2Gi} # memory-bytes defaults to a quarter of this; the rest is page cache
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -1,5 +1,6 @@
 /* Registers the metrics that no lower layer registers: those of the process, the flusher, the WAL and the
  * Raft guards. */
+#include "node/app/memory_metrics.h"
 #include "node/app/node_internal.h"
 #include "node/base/memory.h"
 #include <math.h>
@@ -12,11 +13,13 @@ struct node_metrics {
     struct metric resources[RESOURCE_GAUGES];
     struct env_process_usage process;
     uint64_t sampled_ns;
+    struct memory_metrics *memory;
     struct metric build;
     struct metric uptime;
     struct metric insecure;
     struct metric write, sync;
     struct metric rounds, bytes, failures;
+    struct metric log_cache;
     struct metric wal[WAL_METRICS];
     struct metric guards[CONSENSUS_GUARDS];
 };
@@ -146,6 +149,11 @@ static void add_resources(struct node *n, struct node_metrics *m)
 
 /* ---- lower layers ---- */
 
+static double read_log_cache(void *data)
+{
+    return (double)log_cache_bytes(data);
+}
+
 static void add_flusher(struct node *n, struct node_metrics *m)
 {
     const struct flusher_stats *stats = flusher_stats(n->flusher);
@@ -160,6 +168,8 @@ static void add_flusher(struct node *n, struct node_metrics *m)
                         "", &stats->bytes);
     metrics_add_counter(&n->metrics, &m->failures, "flotilla_log_sync_failures_total",
                         "Syncs that failed; each has stopped a replica.", "", &stats->sync_failures);
+    metrics_add_gauge(&n->metrics, &m->log_cache, "flotilla_log_cache_bytes",
+                      "Memory of the tail caches of all logs.", "", read_log_cache, n->log_cache);
 }
 
 static double read_wal_used(void *data)
@@ -218,6 +228,7 @@ void node_metrics_add(struct node *n)
                       "1 if the setting insecure allows ports that are open to the network.", "",
                       read_insecure, n);
     add_resources(n, m);
+    m->memory = memory_metrics_create(&n->metrics, &n->config);
     add_flusher(n, m);
     add_wal(n, m->wal);
     add_guards(n, m);
@@ -229,8 +240,8 @@ void node_metrics_remove(struct node *n)
     struct node_metrics *m = n->registered;
     if (m == NULL)
         return;
-    struct metric *all[] = {&m->build, &m->uptime, &m->insecure, &m->write,
-                            &m->sync,  &m->rounds, &m->bytes,    &m->failures};
+    struct metric *all[] = {&m->build,  &m->uptime, &m->insecure, &m->write,    &m->sync,
+                            &m->rounds, &m->bytes,  &m->failures, &m->log_cache};
     for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++)
         metrics_remove(all[i]);
     for (unsigned i = 0; i < CONSENSUS_GUARDS; i++)
@@ -239,6 +250,7 @@ void node_metrics_remove(struct node *n)
         metrics_remove(&m->wal[i]);
     for (unsigned i = 0; i < RESOURCE_GAUGES; i++)
         metrics_remove(&m->resources[i]);
+    memory_metrics_destroy(m->memory);
     free(m);
     n->registered = NULL;
 }

@@ -54,6 +54,18 @@ struct slice slice_sub(struct slice s, size_t from, size_t size)
     return sub;
 }
 
+struct slice slice_retain(struct slice s, size_t from, size_t size)
+{
+    /* A bulk batch may share its buffer with more bytes. Its copy would be expensive, and those bytes are
+     * other batches of the same frame, which leave the caches at about the same time. */
+    enum { BULK_BYTES = 64 * 1024, BULK_PIN_FACTOR = 8, PIN_FACTOR = 2 };
+    ASSERT(from <= s.size && size <= s.size - from);
+    size_t factor = size >= BULK_BYTES ? BULK_PIN_FACTOR : PIN_FACTOR;
+    if (s.owner != NULL && size >= s.owner->capacity / factor)
+        return slice_sub(s, from, size);
+    return slice_copy(s.data + from, size);
+}
+
 struct slice slice_copy(const void *data, size_t size)
 {
     struct buf *b = buf_create(size);

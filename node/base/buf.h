@@ -43,6 +43,9 @@ struct slice slice_of(struct buf *b, unsigned char *data, size_t size);
 /* Returns a copy of the slice that holds a new reference. */
 struct slice slice_ref(struct slice s);
 struct slice slice_sub(struct slice s, size_t from, size_t size);
+/* Like slice_sub, for bytes that may stay in a cache for long. Copies them if a reference would keep a much
+ * larger buffer alive, because the cache counts only the slice's size. */
+struct slice slice_retain(struct slice s, size_t from, size_t size);
 /* Copies the bytes into a new buffer and returns a slice that holds its only reference. */
 struct slice slice_copy(const void *data, size_t size);
 /* Drops the reference and empties the slice. */

@@ -275,6 +275,21 @@ bool metrics_print_some(struct metrics_printer *p, struct bytes *out)
     return p->family != NULL;
 }
 
+double metrics_gauge_sum(const struct metrics *m, const char *name)
+{
+    struct metric_family *family;
+    double sum = 0;
+    HASH_FIND_STR(m->families, name, family);
+    if (family == NULL)
+        return 0;
+    LIST_FOR_EACH (node, &family->metrics) {
+        const struct metric *metric = LIST_ITEM(node, struct metric, node);
+        if (metric->kind == METRIC_GAUGE)
+            sum += metric->gauge.read(metric->gauge.data);
+    }
+    return sum;
+}
+
 bool metrics_encode_label(const char *value, char *out, size_t size)
 {
     size_t used = 0;

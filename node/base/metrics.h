@@ -75,6 +75,8 @@ void metrics_add_histogram(struct metrics *m, struct metric *metric, const char 
  * share one string. It must stay valid until the metric is removed. */
 void metrics_borrow_labels(struct metric *metric, const char *labels);
 void metrics_remove(struct metric *metric);
+/* Returns the sum of the gauges with this name, or 0 if there are none. */
+double metrics_gauge_sum(const struct metrics *m, const char *name);
 /* Writes a client's text as a label value. Special and non-ASCII bytes are percent-encoded, because a single
  * label that is not UTF-8 makes Prometheus discard the entire scrape. Returns false if it was truncated. */
 bool metrics_encode_label(const char *value, char *out, size_t size);

@@ -10,7 +10,7 @@ enum {
     DEDICATED_CHUNK_SIZE = 128 * 1024,
     DEDICATED_MIN_READ = 2048,
     /* A pooled reader copies a slice if its buffer is more than this many times larger. */
-    PIN_FACTOR = 4,
+    PIN_FACTOR = 2,
     GROWTH_FACTOR = 4,
     /* After a frame of this size, the next read is limited to PEEK_SIZE. Another large frame usually follows,
      * and the bytes of that read must be copied into its buffer. */
@@ -103,7 +103,7 @@ void frame_reader_set_framing(struct frame_reader *r, frame_end_fn find_end)
 static void move_window(struct frame_reader *r, size_t capacity)
 {
     size_t size = unparsed(r);
-    ASSERT(capacity > size);
+    ASSERT(capacity >= size);
     struct buf *own = buf_create(capacity);
     if (size > 0)
         memcpy(own->data, r->at, size);
@@ -195,16 +195,36 @@ static size_t expected_size(struct frame_reader *r)
     return r->next_size != 0 ? r->next_size : min_size(unparsed(r) * GROWTH_FACTOR, r->max_frame_size);
 }
 
-static void settle_pooled(struct frame_reader *r)
+/* Returns the capacity of the buffer to which a pooled reader must move its window, or 0 if it can stay. */
+static size_t pooled_capacity(struct frame_reader *r)
 {
     size_t size = unparsed(r);
-    if (size == 0) {
+    if (size == 0 || (r->own != NULL && free_space(r) > 0))
+        return 0;
+    size_t justified = max_size(size * GROWTH_FACTOR, READ_FIRST_GROWTH);
+    size_t wanted = min_size(expected_size(r), justified);
+    return max_size(wanted, max_size(size + 1, POOLED_MIN_SIZE));
+}
+
+static void settle_pooled(struct frame_reader *r)
+{
+    size_t capacity = pooled_capacity(r);
+    if (unparsed(r) == 0)
         frame_reader_close(r);
-    } else if (r->own == NULL || free_space(r) == 0) {
-        size_t justified = max_size(size * GROWTH_FACTOR, READ_FIRST_GROWTH);
-        size_t wanted = min_size(expected_size(r), justified);
-        move_window(r, max_size(wanted, max_size(size + 1, POOLED_MIN_SIZE)));
-    }
+    else if (capacity > 0)
+        move_window(r, capacity);
+}
+
+size_t frame_reader_growth(struct frame_reader *r)
+{
+    ASSERT(r->pool != NULL);
+    return measure(r) == 0 && !is_complete(r) ? pooled_capacity(r) : 0;
+}
+
+void frame_reader_park(struct frame_reader *r)
+{
+    if (r->own == NULL)
+        move_window(r, unparsed(r));
 }
 
 static void settle_dedicated(struct frame_reader *r)

@@ -83,6 +83,12 @@ struct slice frame_reader_take(struct frame_reader *r, unsigned char *data, size
 /* Moves the unparsed bytes, which may include complete frames, out of the shared chunk, and makes space for
  * more. Must be called before the next frame_reader_space on any reader of the pool. */
 void frame_reader_settle(struct frame_reader *r);
+/* Returns the size of the buffer that frame_reader_settle would allocate for an incomplete frame, or 0 if it
+ * needs none. Only for pooled readers. */
+size_t frame_reader_growth(struct frame_reader *r);
+/* Moves the unparsed bytes out of the shared chunk without making space for more. An owner that cannot afford
+ * the growth calls it instead of frame_reader_settle, and must settle or close before the next read. */
+void frame_reader_park(struct frame_reader *r);
 
 /* Returns the stream's first FRAME_SNIFF_SIZE bytes; NULL before they arrive and after the first frame. */
 const void *frame_reader_first(const struct frame_reader *r);

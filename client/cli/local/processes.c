@@ -1,7 +1,6 @@
 /* Starts, inspects, signals and waits for the node processes of a local cluster. */
 #include "client/cli/local/local_internal.h"
 
-#include "node/config/memory_budget.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -10,9 +9,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/sysinfo.h>
 #include <sys/wait.h>
 #include <unistd.h>
-#include <uv.h>
 
 enum { POLL_MS = 10 };
 
@@ -94,8 +93,16 @@ double local_cpu_seconds(const struct local_cluster *c)
 
 uint64_t local_host_memory_bytes(void)
 {
-    uint64_t total = uv_get_total_memory(), allowed = uv_get_constrained_memory();
-    return allowed != 0 && allowed < total ? allowed : total;
+    struct sysinfo info;
+    uint64_t machine = sysinfo(&info) == 0 ? (uint64_t)info.totalram * info.mem_unit : 0, group = 0;
+    FILE *f = fopen("/sys/fs/cgroup/memory.max", "re");
+    if (f != NULL) {
+        if (fscanf(f, "%" SCNu64, &group) != 1) {
+            group = 0; /* The file holds "max". */
+        }
+        fclose(f);
+    }
+    return group > 0 && group < machine ? group : machine;
 }
 
 double local_memory_bytes(const struct local_cluster *c)
@@ -178,12 +185,16 @@ static void peers_argument(const struct local_cluster *c, struct arguments *a)
     argument(a, "--peers=%s", peers);
 }
 
-/* Divides the host's memory among the nodes, unless the user has chosen a limit. */
+/* Divides a quarter of the host's memory among the nodes, unless the user has chosen a limit. Each node would
+ * otherwise take a quarter. */
 static void memory_argument(const struct local_cluster *c, struct arguments *a)
 {
-    if (strstr(c->extra, "--memory-bytes") == NULL && getenv("FLOTILLA_MEMORY_BYTES") == NULL) {
-        argument(a, "--memory-bytes=%" PRIu64, memory_budget_default(local_host_memory_bytes() / c->count));
+    enum { MIN_MIB = 128, MAX_MIB = 4096 };
+    if (strstr(c->extra, "--memory-bytes") != NULL || getenv("FLOTILLA_MEMORY_BYTES") != NULL) {
+        return;
     }
+    uint64_t mib = (local_host_memory_bytes() >> 20) / 4 / c->count;
+    argument(a, "--memory-bytes=%" PRIu64 "MiB", mib < MIN_MIB ? MIN_MIB : (mib > MAX_MIB ? MAX_MIB : mib));
 }
 
 static void node_arguments(const struct local_cluster *c, const struct local_node *n, struct arguments *a)

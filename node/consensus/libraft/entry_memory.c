@@ -1,9 +1,10 @@
 /* Computes a Raft group's memory budget, and decides when it needs a snapshot. */
 #include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/libraft/instance.h"
+#include "proto/batch.h"
 
 enum {
-    MIN_SHARE_BYTES = 64 << 10,
+    MIN_SHARE_BYTES = 4 << 10,
     /* A snapshot should cost at most a quarter of the bytes that were appended since the previous one. */
     APPENDED_PER_SNAPSHOT = 4,
     /* A snapshot is postponed only until memory use reaches this multiple of the Raft group's own budget. */
@@ -52,6 +53,20 @@ void entry_memory_note_started(struct libraft *lr)
 {
     uint64_t bytes = 0;
     for (uint64_t index = lr->raft.last_applied; index > lr->raft.log.offset; index--)
-        bytes += entry_size(instance_entry(lr, index));
+        bytes += entry_memory_cost(entry_size(instance_entry(lr, index)));
     entry_memory_set(lr, bytes);
+}
+
+void entry_memory_strip_oldest(struct libraft *lr)
+{
+    uint64_t index = lr->raft.log.offset + 1;
+    const struct raft_entry *entry = instance_entry(lr, index);
+    if (!lr->has_uncounted_entry || index != lr->raft.log.snapshot.last_index || entry == NULL ||
+        entry->type != RAFT_COMMAND)
+        return;
+    struct slice *bytes = entry->buf.base;
+    struct slice header = slice_copy(bytes->data, BATCH_HEADER_SIZE);
+    slice_unref(bytes);
+    *bytes = header;
+    lr->stripped_index = index;
 }

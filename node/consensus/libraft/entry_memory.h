@@ -13,17 +13,27 @@
 
 struct libraft;
 
+/* Returns the memory of an entry with `size` bytes. The addition covers its slots in libraft's ring and
+ * reference table, and the headers of its two allocations. */
+static inline size_t entry_memory_cost(size_t size)
+{
+    return size + 192;
+}
 /* Returns the number of bytes that the Raft group may currently keep in memory. */
 uint64_t entry_memory_budget(const struct libraft *lr);
 /* Returns true if more than half of the budget has been applied since the last snapshot. The threshold is
  * higher after a large snapshot, even if the node is short of memory: a small share would otherwise rewrite
  * megabytes of state into the journal for every few entries. The excess is proportional to that state. */
 bool entry_memory_needs_snapshot(const struct libraft *lr);
-/* Counts an applied entry of `size` bytes, which stays in memory until a snapshot. */
+/* Counts an applied entry that costs `size` bytes and stays in memory until a snapshot. */
 void entry_memory_add(struct libraft *lr, size_t size);
 /* Sets the number of bytes that the instance keeps in memory. */
 void entry_memory_set(struct libraft *lr, uint64_t bytes);
 /* Counts the applied entries that libraft has loaded at its start. */
 void entry_memory_note_started(struct libraft *lr);
+/* Reduces the oldest entry to its batch header if a snapshot has kept only that entry, and it exceeds the
+ * budget. libraft must keep one entry, which would cost a full batch for each partition. It never sends that
+ * entry, because it lacks the term of the one before. */
+void entry_memory_strip_oldest(struct libraft *lr);
 
 #endif

@@ -50,7 +50,7 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
     *result = NULL;
     int rv = batch_header_decode(bytes->data, bytes->size, bytes->size, &header);
     ASSERT(rv == 0); /* The batch was checked when it was proposed, received or loaded. */
-    limit_memory(lr, bytes->size);
+    limit_memory(lr, entry_memory_cost(bytes->size));
     if (index <= lr->restored_index)
         return 0;
     if (batch_is_control(&header))
@@ -64,8 +64,7 @@ static int fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void *
 static bool entry_header(const struct raft_entry *entry, struct batch_header *header)
 {
     struct slice bytes = entry_bytes(entry);
-    return entry->type == RAFT_COMMAND &&
-           batch_header_decode(bytes.data, bytes.size, bytes.size, header) == 0;
+    return entry->type == RAFT_COMMAND && batch_header_decode(bytes.data, bytes.size, SIZE_MAX, header) == 0;
 }
 
 int64_t libraft_memory_start_offset(const struct libraft *lr)
@@ -99,7 +98,7 @@ static unsigned trailing_entries(const struct libraft *lr, size_t *kept)
         const struct raft_entry *entry = instance_entry(lr, index);
         if (!entry || is_cleaned(entry, cleaned_offset))
             break;
-        bytes += entry_size(entry);
+        bytes += entry_memory_cost(entry_size(entry));
         if (bytes > budget / 2)
             break;
         *kept = bytes;
@@ -146,6 +145,7 @@ static int fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsign
     size_t kept;
     raft_set_snapshot_trailing(&lr->raft, trailing_entries(lr, &kept));
     entry_memory_set(lr, kept);
+    lr->has_uncounted_entry = kept == 0;
     raft_set_snapshot_threshold(&lr->raft, UINT_MAX);
     lr->applied_bytes = 0;
     return 0;

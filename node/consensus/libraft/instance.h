@@ -96,11 +96,13 @@ struct libraft {
     uint64_t snapshot_durable_index;
 
     /* ---- fsm.c, entry_memory.c ---- */
-    uint64_t restored_index; /* See libraft_restored_index. */
-    uint64_t applied_bytes;  /* Bytes applied since the last snapshot. */
-    uint64_t snapshot_bytes; /* Size of the last snapshot. */
-    int64_t applied_offset;  /* The first offset after the last snapshot. */
-    uint64_t entry_bytes;    /* Size of the applied entries that are still in memory. */
+    uint64_t restored_index;  /* See libraft_restored_index. */
+    uint64_t applied_bytes;   /* Bytes applied since the last snapshot. */
+    uint64_t snapshot_bytes;  /* Size of the last snapshot. */
+    int64_t applied_offset;   /* The first offset after the last snapshot. */
+    uint64_t entry_bytes;     /* Size of the applied entries that are still in memory. */
+    bool has_uncounted_entry; /* True if the one entry that the last snapshot keeps is over the budget. */
+    uint64_t stripped_index;  /* The last entry that entry_memory_strip_oldest reduced, or 0. */
 
     /* ---- guards.c ---- */
     /* The last index known to match the log of the leader of `match_term`. Acknowledgements are capped at it

@@ -74,7 +74,8 @@ uint64_t libraft_restored_index(const struct libraft *lr);
 int64_t libraft_memory_start_offset(const struct libraft *lr);
 /* Returns the term of an entry in memory or of the snapshot's last entry, otherwise 0. */
 uint64_t libraft_term_at(const struct libraft *lr, uint64_t index);
-/* Returns false if the entry is not in memory. `entry->bytes` is borrowed until libraft runs again. */
+/* Returns false if the entry is not in memory. `entry->bytes` is borrowed until libraft runs again. The
+ * oldest entry may consist of its batch header only (entry_memory_strip_oldest). */
 bool libraft_entry_at(const struct libraft *lr, uint64_t index, struct log_entry *entry);
 
 /* ---- input ---- */

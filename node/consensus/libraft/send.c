@@ -37,6 +37,7 @@ static int send_chunk(struct libraft *lr, struct message *message, const struct 
                       unsigned from, unsigned n)
 {
     uint64_t prev = a->prev_log_index + from;
+    ASSERT(n == 0 || prev >= lr->stripped_index);
     struct log_entry *entries = message_encoder_scratch(&lr->consensus->encoder, n);
     if (from + n < a->n_entries)
         env_limit_exceeded(lr->env, SCALED_LIMIT_APPEND_CHUNK);

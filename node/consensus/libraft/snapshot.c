@@ -1,5 +1,6 @@
 /* raft_io's snapshots. A snapshot is a record in the journal that holds the state machine's state and its log
  * position. The record batches that it covers stay in the log's segment files. */
+#include "node/consensus/libraft/entry_memory.h"
 #include "node/consensus/libraft/instance.h"
 #include "node/env/sabotage.h"
 #include <string.h>
@@ -144,6 +145,8 @@ static bool complete_put(struct libraft *lr)
     lr->put.cb(req, lr->put.install && env_sabotaged(lr->env, SABOTAGE_INSTALL_FAILS) ? RAFT_IOERR : 0);
     if (lr->put.install)
         guard_configuration_installed(lr, lr->put.index);
+    else
+        entry_memory_strip_oldest(lr);
     return true;
 }
 

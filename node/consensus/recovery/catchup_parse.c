@@ -29,7 +29,7 @@ static int parse_control(struct parser *p, const struct slice *chunk, size_t at,
     entry->term = control.term;
     if (batch_control_is_command(control.type)) {
         entry->kind = LOG_DATA;
-        entry->bytes = slice_sub(*chunk, at, size);
+        entry->bytes = slice_retain(*chunk, at, size);
         return 0;
     }
     entry->kind = control.type == BATCH_CONTROL_BARRIER ? LOG_BARRIER : LOG_CHANGE;
@@ -46,7 +46,7 @@ static int parse_data(struct parser *p, const struct batch_header *header, const
     p->next_offset = batch_next_offset(header);
     entry->kind = LOG_DATA;
     entry->term = (uint32_t)header->leader_epoch;
-    entry->bytes = slice_sub(*chunk, at, header->size);
+    entry->bytes = slice_retain(*chunk, at, header->size);
     return 0;
 }
 

@@ -54,7 +54,7 @@ static uint64_t known_commit(const struct raft_group *g)
 static uint64_t batch_digest(struct slice bytes)
 {
     struct batch_header header;
-    int rv = batch_header_decode(bytes.data, bytes.size, bytes.size, &header);
+    int rv = batch_header_decode(bytes.data, bytes.size, SIZE_MAX, &header);
     ASSERT(rv == 0); /* The batch was checked when it was proposed, received or loaded. */
     return UINT64_C(1) << 32 | header.crc;
 }

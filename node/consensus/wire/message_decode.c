@@ -9,8 +9,6 @@
 enum {
     MAX_ENTRIES = 65536,      /* Limit per message. */
     MAX_CONTROL_BYTES = 8192, /* Size limit of a barrier or a configuration. */
-    /* A smaller batch is copied, so that it does not keep the entire receive buffer alive. */
-    COPY_BELOW_BYTES = 4096,
 };
 
 /* ---- entries ---- */
@@ -77,7 +75,7 @@ static int decode_batch(struct entries_decoder *d, const Flotilla__RaftEntryMeta
         (d->next_offset >= 0 && header.base_offset != d->next_offset))
         return ERR_CORRUPT;
     d->next_offset = batch_next_offset(&header);
-    entry->bytes = bytes.size < COPY_BELOW_BYTES ? slice_copy(bytes.data, bytes.size) : slice_ref(bytes);
+    entry->bytes = slice_retain(bytes, 0, bytes.size);
     return 0;
 }
 

@@ -93,6 +93,7 @@ void connection_close(struct connection *c)
     env_task_cancel(s->env, &c->flush);
     env_task_cancel(s->env, &c->resume);
     list_remove(&c->input_node);
+    large_frames_note_closed(c);
     login_close(&c->login);
     prelogin_remove(c);
     c->protocol->detach(c);
@@ -116,6 +117,8 @@ void connection_finish(struct connection *c)
     if (!connection_is_open(c))
         return;
     c->state = CONNECTION_FINISHING;
+    if (!c->parsing)
+        frame_reader_close(&c->input); /* A parked reader has no space for the input to discard. */
     if (c->paused && !c->input_ended)
         env_stream_read_resume(c->stream);
     env_timer_start(c->server->env, &c->timer, CONNECTION_FINISH_TIMEOUT_MS * NS_PER_MS, on_finish_timeout);
@@ -239,12 +242,16 @@ static size_t used_bytes(const struct connection *c)
     return c->charged_bytes > unsent ? c->charged_bytes : unsent;
 }
 
+static bool is_short_of_memory(const struct server *s)
+{
+    return server_is_full(s) || server_is_busy(s);
+}
+
 static size_t limit_bytes(const struct connection *c)
 {
     size_t configured = c->server->config->connection_bytes;
     size_t share = server_fair_share(c->server);
-    return configured > share && (server_is_full(c->server) || server_is_busy(c->server)) ? share
-                                                                                          : configured;
+    return configured > share && is_short_of_memory(c->server) ? share : configured;
 }
 
 bool connection_output_full(const struct connection *c)
@@ -317,12 +324,12 @@ static void reject_bad_frame(struct connection *c, int error)
     stop_parsing(c, error);
 }
 
-/* Rejects a large partial frame while the node is out of memory. Pausing instead could deadlock: every
- * connection would hold a partial frame and wait for the others to free theirs. */
-static void reject_large_frame(struct connection *c)
+void connection_reject_slow_frame(struct connection *c)
 {
-    LOG_REJECTION(c, "closed a connection with a large frame: memory-bytes is used up", "peer=%s",
-                  env_stream_peer(c->stream));
+    if (!connection_is_open(c) || c->input_ended || c->input_error != 0)
+        return;
+    LOG_REJECTION(c, "closed a connection that sent a large frame slowly while others waited for memory",
+                  "peer=%s", env_stream_peer(c->stream));
     stop_parsing(c, ERR_OVERLOADED);
 }
 
@@ -340,6 +347,7 @@ static bool parse_frames(struct connection *c)
             reject_bad_frame(c, rv);
             return true;
         }
+        large_frames_note_frame(c);
         if (prelogin_applies(&c->prelogin))
             prelogin_count_frame(c);
         if (env_clock_ns(env) > end_ns)
@@ -373,13 +381,22 @@ static void defer_input(struct connection *c)
         env_timer_start(s->env, &s->input_timer, 0, on_input_timer);
 }
 
-/* Moves the unparsed input to the connection's own buffer. Returns false if that closed the connection. */
+/* Moves the unparsed input to the connection's own buffer. Returns false if that closed the connection, or if
+ * it must wait for memory. */
 static bool settle_input(struct connection *c)
 {
-    frame_reader_settle(&c->input);
+    size_t growth = frame_reader_growth(&c->input);
+    bool is_admitted = growth == 0 || large_frames_admit(c, growth);
+    if (is_admitted) {
+        frame_reader_settle(&c->input);
+    } else {
+        frame_reader_park(&c->input);
+        pause_reading(c);
+        large_frames_wait(c);
+    }
     if (prelogin_applies(&c->prelogin))
         prelogin_set_held_bytes(c, frame_reader_held(&c->input) + c->charged_bytes + c->login_token_size);
-    return connection_is_open(c);
+    return is_admitted && connection_is_open(c);
 }
 
 static void process_input(struct connection *c)
@@ -396,10 +413,7 @@ static void process_input(struct connection *c)
     }
     if (!settle_input(c))
         return;
-    if (server_is_full(c->server) && frame_reader_held(&c->input) > server_fair_share(c->server) &&
-        !frame_reader_has_frame(&c->input))
-        reject_large_frame(c);
-    else if (must_wait(c))
+    if (must_wait(c))
         pause_reading(c);
     else if (!is_done)
         defer_input(c);
@@ -423,6 +437,10 @@ static void on_alloc(void *data, unsigned char **into, size_t *size)
     frame_reader_space(&c->input, into, size);
     if (prelogin_applies(&c->prelogin) && *size > PRELOGIN_READ_SIZE)
         *size = PRELOGIN_READ_SIZE;
+    /* Bytes in the shared chunk need new memory, whether they become a request or are parked. */
+    if (frame_reader_held(&c->input) == 0 && is_short_of_memory(c->server) &&
+        *size > server_fair_share(c->server))
+        *size = server_fair_share(c->server);
 }
 
 static void on_read(void *data, ssize_t n)

@@ -114,7 +114,7 @@ struct connection {
     bool held;
     bool parsing;
     struct env_task resume;
-    /* Link in the server's deferred_input or slow_senders queue; otherwise unlinked. */
+    /* Link in the server's deferred_input, slow_senders or large_frames queue; otherwise unlinked. */
     struct list input_node;
 
     /* Output state. */
@@ -143,6 +143,8 @@ void connection_close(struct connection *c);
 void connection_finish(struct connection *c);
 /* Sends the error to the client, if the protocol supports that, and then calls connection_finish. */
 void connection_fail(struct connection *c, int error, const char *message);
+/* Discards the incomplete frame and fails the connection with ERR_OVERLOADED; see large_frames.h. */
+void connection_reject_slow_frame(struct connection *c);
 /* Closes the connection once all its requests have responses. Called when the node stops. */
 void connection_drain(struct connection *c);
 

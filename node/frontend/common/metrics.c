@@ -8,13 +8,24 @@ enum { PLAIN_COUNTERS = 6 };
 
 struct server_metrics {
     struct metric plain[PLAIN_COUNTERS];
-    struct metric connections;
+    struct metric connections, buffers, requests;
 };
 
 static double read_connections(void *data)
 {
     const struct server *s = data;
     return (double)s->connection_count;
+}
+
+static double read_buffer_bytes(void *data)
+{
+    return (double)server_buffered_bytes(data);
+}
+
+static double read_request_bytes(void *data)
+{
+    const struct server *s = data;
+    return (double)s->requests_bytes;
 }
 
 static void add_plain(struct server *s)
@@ -45,6 +56,11 @@ void server_metrics_add(struct server *s)
     add_plain(s);
     metrics_add_gauge(s->metrics, &s->registered->connections, "flotilla_connections",
                       "Open client connections.", "", read_connections, s);
+    metrics_add_gauge(s->metrics, &s->registered->buffers, "flotilla_client_buffer_bytes",
+                      "Memory of partial requests, reads for fetches, and unsent responses.", "",
+                      read_buffer_bytes, s);
+    metrics_add_gauge(s->metrics, &s->registered->requests, "flotilla_client_request_bytes",
+                      "Memory of the requests that await their response.", "", read_request_bytes, s);
 }
 
 static double read_listener_connections(void *data)
@@ -72,6 +88,8 @@ void server_metrics_remove(struct server *s)
     for (unsigned i = 0; i < s->listener_count; i++)
         metrics_remove(&s->listeners[i].connections_metric);
     metrics_remove(&m->connections);
+    metrics_remove(&m->buffers);
+    metrics_remove(&m->requests);
     free(m);
     s->registered = NULL;
 }

@@ -18,6 +18,7 @@ void server_init(struct server *s)
     list_init(&s->overflow);
     list_init(&s->deferred_input);
     list_init(&s->slow_senders);
+    list_init(&s->large_frames.waiting);
     list_init(&s->free_requests);
     prelogin_table_init(s);
     server_metrics_add(s);
@@ -133,6 +134,7 @@ void server_close(struct server *s)
     ASSERT(s->connection_count == 0 && s->live_requests == 0 && s->unsent_bytes == 0);
     env_timer_stop(s->env, &s->input_timer);
     env_timer_stop(s->env, &s->slow_sender_timer);
+    env_timer_stop(s->env, &s->large_frames.poll);
     server_metrics_remove(s);
     prelogin_table_close(s);
     for (unsigned i = 0; i < LISTENER_PROTOCOLS; i++)

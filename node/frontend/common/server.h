@@ -10,6 +10,7 @@
 #include "node/base/log_limit.h"
 #include "node/base/metrics.h"
 #include "node/config/config.h"
+#include "node/frontend/common/large_frames.h"
 #include "node/frontend/common/prelogin.h"
 #include "node/net/frame_reader.h"
 #include "node/service/service.h"
@@ -77,6 +78,7 @@ struct server {
     /* Rate-limited connections that send a few bytes at a time and wait for their next read. */
     struct list slow_senders;
     struct env_timer slow_sender_timer;
+    struct large_frames large_frames;
     size_t unsent_bytes; /* Total unsent output of all connections. */
     /* Memory held by pending requests: their frames and their decoded messages. */
     size_t requests_bytes;
@@ -108,11 +110,15 @@ void server_drain(struct server *s, uint64_t timeout_ms, void (*drained)(void *d
  * requests. */
 void server_close(struct server *s);
 
-/* Returns true if the input buffers, unsent output and pending reads of all connections exceed clients_bytes.
- * Connections above their fair share must then wait. */
+/* Returns the memory of the input buffers, unsent output and pending reads of all connections. */
+static inline size_t server_buffered_bytes(const struct server *s)
+{
+    return s->unsent_bytes + s->pool.held_bytes + service_read_bytes(s->service);
+}
+/* Returns true if that memory exceeds clients_bytes. Connections above their fair share must then wait. */
 static inline bool server_is_full(const struct server *s)
 {
-    return s->unsent_bytes + s->pool.held_bytes + service_read_bytes(s->service) > s->config->clients_bytes;
+    return server_buffered_bytes(s) > s->config->clients_bytes;
 }
 /* Returns true if the memory of pending requests exceeds requests_bytes. A connection above its fair share
  * must then wait for its responses. This memory is counted separately from server_is_full, because requests

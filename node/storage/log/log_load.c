@@ -70,7 +70,8 @@ static int load_chunk(struct load *l, struct log_position *at, struct buf *chunk
             return result;
         if (at->index <= l->from)
             continue;
-        struct slice batch = slice_of(chunk, chunk->data + from, header.size);
+        struct slice batch =
+            slice_retain((struct slice){chunk, chunk->data, chunk->capacity}, from, header.size);
         int status = load_entry(l, &before, at, &header, batch);
         slice_unref(&batch);
         if (status != 0)

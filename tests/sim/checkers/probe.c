@@ -7,7 +7,7 @@
 bool probe_entry(const struct raft_group *g, uint64_t index, uint64_t *term, uint32_t *crc)
 {
     struct log_entry entry;
-    if (!g->running || !libraft_entry_at(g->libraft, index, &entry))
+    if (!g->running || index == g->libraft->stripped_index || !libraft_entry_at(g->libraft, index, &entry))
         return false;
     *term = entry.term;
     *crc = crc32c(0, entry.bytes.data, entry.bytes.size);

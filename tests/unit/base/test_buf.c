@@ -79,6 +79,30 @@ static void test_allocating_zero_bytes_does_not_return_null(void **state)
     free(p);
 }
 
+static bool is_retained_by_reference(size_t capacity, size_t size)
+{
+    struct buf *b = buf_create(capacity);
+    struct slice all = {b, b->data, capacity};
+    memset(all.data, 0, capacity);
+    all.data[1] = 7;
+    struct slice part = slice_retain(all, 1, size);
+    bool is_reference = part.owner == b;
+    slice_unref(&all);
+    assert_int_equal(part.size, size);
+    assert_int_equal(part.data[0], 7);
+    slice_unref(&part);
+    return is_reference;
+}
+
+static void test_retained_slice_is_copied_only_out_of_much_larger_buffer(void **state)
+{
+    (void)state;
+    assert_true(is_retained_by_reference(1100, 1024));
+    assert_false(is_retained_by_reference(128 << 10, 16 << 10));
+    assert_true(is_retained_by_reference(1 << 20, 256 << 10));
+    assert_false(is_retained_by_reference(16 << 20, 256 << 10));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -86,6 +110,7 @@ int main(void)
         cmocka_unit_test(test_subslice_may_be_empty_or_cover_entire_slice),
         cmocka_unit_test(test_slice_of_static_bytes_needs_no_owner),
         cmocka_unit_test(test_copied_slice_is_unaffected_by_changes_to_source),
+        cmocka_unit_test(test_retained_slice_is_copied_only_out_of_much_larger_buffer),
         cmocka_unit_test(test_allocating_zero_bytes_does_not_return_null),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -23,8 +23,6 @@ enum {
     MAGIC_AT = 16,
     LENGTH_AT = 8,
     ATTRIBUTES_AT = 21,
-    /* A batch is copied out of its receive buffer if that buffer is more than this many times larger. */
-    PIN_FACTOR = 4,
 };
 
 struct produce_item {
@@ -192,12 +190,13 @@ static int16_t check_records(int16_t version, const struct kafka_bytes *records)
     return KAFKA_ERR_NONE;
 }
 
-static struct slice take_batch(const struct request *r, const struct kafka_bytes *records)
+static struct slice take_batch(struct request *r, const struct kafka_bytes *records)
 {
-    size_t size = (size_t)records->size;
-    if (r->payload.owner != NULL && size >= r->payload.owner->capacity / PIN_FACTOR)
-        return slice_of(r->payload.owner, (unsigned char *)(uintptr_t)records->data, size);
-    return slice_copy(records->data, size);
+    struct slice batch =
+        slice_retain(r->payload, (size_t)(records->data - r->payload.data), (size_t)records->size);
+    if (batch.owner != r->payload.owner)
+        request_hold(r, batch.size);
+    return batch;
 }
 
 static void track_sequence(struct produce_item *item, const struct request *r, struct kafka_string topic)
@@ -212,7 +211,7 @@ static void track_sequence(struct produce_item *item, const struct request *r, s
 static void start_item(struct kafka_produce *produce, struct produce_item *item, struct kafka_string topic,
                        const struct kafka_bytes *records)
 {
-    const struct request *r = produce->request;
+    struct request *r = produce->request;
     const struct kafka_produce_request *m = r->message;
     int16_t error = KAFKA_ERR_INVALID_REQUIRED_ACKS;
     if (item->call.partition.id.is_denied) /* As in Kafka, a denial takes precedence. */
@@ -286,7 +285,9 @@ void kafka_produce(struct request *r)
 {
     const struct kafka_produce_request *m = r->message;
     unsigned count = count_items(m);
-    struct kafka_produce *produce = memory_zalloc(sizeof(*produce) + count * sizeof(produce->items[0]));
+    size_t size = sizeof(struct kafka_produce) + count * sizeof(struct produce_item);
+    struct kafka_produce *produce = memory_zalloc(size);
+    request_hold(r, size);
     produce->request = r;
     produce->version = r->version;
     produce->uncharged_bytes = r->payload.size;

@@ -41,7 +41,7 @@ static void test_groups_get_equal_memory_budgets_once_half_of_total_is_used(void
     assert_int_equal(consensus.entry_bytes, 3 * OWN_BYTES + OWN_BYTES / 2 + 1);
     /* The budget has a minimum, so that not every entry triggers a snapshot. */
     consensus.options.entry_memory_total_bytes = 1;
-    assert_int_equal(entry_memory_budget(&groups[0]), 64 << 10);
+    assert_int_equal(entry_memory_budget(&groups[0]), 4 << 10);
     id_map_close(&consensus.groups_by_id);
 }
 
@@ -120,6 +120,37 @@ static uint64_t applied_bytes_in_memory(const struct raft_group *g)
     return bytes;
 }
 
+/* libraft keeps one entry after a snapshot, however large it is. */
+static void test_batches_larger_than_budget_are_released_after_commit(void **state)
+{
+    (void)state;
+    for (unsigned round = 0; round < 2; round++) {
+        for (unsigned group = 0; group < GROUPS; group++)
+            cluster_propose(cluster, cluster_leader(cluster, group), group, OWN_BYTES);
+        sim_run_for(simulated.sim, 1000ull * MS);
+        simulated_settle(&simulated);
+        assert_int_equal(cluster->acked, (round + 1) * GROUPS);
+        for (unsigned i = 0; i < NODES; i++)
+            for (unsigned group = 0; group < GROUPS; group++)
+                assert_in_range(applied_bytes_in_memory(cluster->nodes[i].groups[group].group), 0,
+                                BATCH_HEADER_SIZE);
+    }
+}
+
+/* These batches fit a Raft group's own budget but not its share, and the node alternates between the two. */
+static void test_entries_in_memory_are_counted_while_budget_alternates(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < 5 * GROUPS; i++) {
+        cluster_propose(cluster, cluster_leader(cluster, i % GROUPS), i % GROUPS, OWN_BYTES * 2 / 5);
+        sim_run_for(simulated.sim, 300ull * MS);
+        for (unsigned group = 0; group < GROUPS; group++) {
+            const struct raft_group *g = cluster->nodes[0].groups[group].group;
+            assert_in_range(applied_bytes_in_memory(g), 0, g->libraft->entry_bytes + PAYLOAD);
+        }
+    }
+}
+
 static void test_entry_memory_stays_within_node_limit_under_load(void **state)
 {
     (void)state;
@@ -155,6 +186,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_groups_get_equal_memory_budgets_once_half_of_total_is_used),
         cmocka_unit_test(test_large_snapshot_postpones_next_snapshot),
+        TEST(test_batches_larger_than_budget_are_released_after_commit),
+        TEST(test_entries_in_memory_are_counted_while_budget_alternates),
         TEST(test_entry_memory_stays_within_node_limit_under_load),
         TEST(test_entry_memory_stays_within_node_limit_after_restart),
     };

@@ -167,6 +167,7 @@ static int set_up(void **state)
     list_init(&server.connections);
     list_init(&server.deferred_input);
     list_init(&server.slow_senders);
+    list_init(&server.large_frames.waiting);
     return 0;
 }
 
@@ -177,6 +178,7 @@ static int tear_down(void **state)
         connection_close(&clients[i]->base);
     env_timer_stop(server.env, &server.input_timer);
     env_timer_stop(server.env, &server.slow_sender_timer);
+    env_timer_stop(server.env, &server.large_frames.poll);
     read_pool_close(&server.pool);
     env_destroy(server.env);
     return 0;
@@ -229,27 +231,86 @@ static void test_complete_frames_are_deferred_while_memory_limit_is_exceeded(voi
     server.unsent_bytes = MEMORY_LIMIT_BYTES + 1; /* Other connections exceed the memory limit. */
     c->base.request_count = 1;
     c->base.charged_bytes = SERVER_SHARE_MAX_BYTES;
-    receive(c, bytes, size);
+    receive(c, bytes, size / 2);
     assert_false(c->rejected);
     assert_int_equal(c->seen, 0);
     c->base.request_count = 0;
     c->base.charged_bytes = 0;
     connection_request_done(&c->base);
     env_run_once(server.env, false);
-    assert_int_equal(c->seen, FRAMES);
+    assert_int_equal(c->seen, FRAMES / 2);
     free(bytes);
 }
 
-static void test_large_partial_frame_is_rejected_while_memory_limit_is_exceeded(void **state)
+enum { LARGE_PAYLOAD = FRAMES * PAYLOAD, LARGE_HEAD = 100 };
+
+/* Fills the node's memory and begins a large frame on two connections. Returns the frame. */
+static unsigned char *begin_two_large_frames(size_t *size)
+{
+    unsigned char *bytes = frames(1, LARGE_PAYLOAD, size);
+    server.unsent_bytes = MEMORY_LIMIT_BYTES + 1;
+    for (unsigned i = 0; i < 2; i++)
+        receive(connect_client(), bytes, LARGE_HEAD);
+    while (clients[0]->base.paused)
+        env_run_once(server.env, true);
+    assert_true(clients[1]->base.paused);
+    assert_int_equal(frame_reader_held(&clients[1]->base.input), LARGE_HEAD);
+    return bytes;
+}
+
+static void receive_rest(struct client *c, const unsigned char *bytes, size_t size)
+{
+    while (c->base.paused)
+        env_run_once(server.env, true);
+    receive(c, bytes + LARGE_HEAD, size - LARGE_HEAD);
+    while (c->seen == 0)
+        env_run_once(server.env, true);
+    assert_false(c->rejected);
+}
+
+static void test_large_frames_are_read_one_at_a_time_while_memory_limit_is_exceeded(void **state)
 {
     (void)state;
     size_t size;
-    unsigned char *bytes = frames(1, FRAMES * PAYLOAD, &size);
-    struct client *c = connect_client();
-    server.unsent_bytes = MEMORY_LIMIT_BYTES + 1;
-    receive(c, bytes, size - 1);
-    env_run_once(server.env, false);
-    assert_true(c->rejected);
+    unsigned char *bytes = begin_two_large_frames(&size);
+    receive_rest(clients[0], bytes, size);
+    receive(clients[0], bytes, LARGE_HEAD); /* Its next frame must queue behind the other connection's. */
+    receive_rest(clients[1], bytes, size);
+    assert_ptr_equal(server.large_frames.overdraft, &clients[1]->base);
+    free(bytes);
+}
+
+static void test_waiting_frame_is_read_when_memory_becomes_free(void **state)
+{
+    (void)state;
+    size_t size;
+    unsigned char *bytes = begin_two_large_frames(&size);
+    config.clients_bytes *= CLIENTS;
+    receive_rest(clients[1], bytes, size);
+    assert_false(clients[0]->rejected);
+    free(bytes);
+}
+
+static void test_stalled_frame_is_rejected_when_another_waits_for_its_overdraft(void **state)
+{
+    (void)state;
+    size_t size;
+    unsigned char *bytes = begin_two_large_frames(&size);
+    server.large_frames.granted_ms -= OVERDRAFT_TIMEOUT_MS;
+    receive_rest(clients[1], bytes, size);
+    while (!clients[0]->rejected)
+        env_run_once(server.env, true);
+    free(bytes);
+}
+
+static void test_waiting_connection_discards_input_when_it_finishes(void **state)
+{
+    (void)state;
+    size_t size;
+    unsigned char *bytes = begin_two_large_frames(&size);
+    connection_finish(&clients[1]->base);
+    receive(clients[1], bytes + LARGE_HEAD, size - LARGE_HEAD);
+    assert_int_equal(clients[1]->seen, 0);
     free(bytes);
 }
 
@@ -314,7 +375,10 @@ int main(void)
         TEST(test_busy_connection_does_not_starve_others),
         TEST(test_small_request_is_read_immediately_while_another_connection_is_busy),
         TEST(test_complete_frames_are_deferred_while_memory_limit_is_exceeded),
-        TEST(test_large_partial_frame_is_rejected_while_memory_limit_is_exceeded),
+        TEST(test_large_frames_are_read_one_at_a_time_while_memory_limit_is_exceeded),
+        TEST(test_waiting_frame_is_read_when_memory_becomes_free),
+        TEST(test_stalled_frame_is_rejected_when_another_waits_for_its_overdraft),
+        TEST(test_waiting_connection_discards_input_when_it_finishes),
         TEST(test_slow_sender_is_rate_limited_but_served),
         TEST(test_paused_slow_senders_are_all_resumed),
         TEST(test_small_frames_and_tcp_segments_are_not_rate_limited),

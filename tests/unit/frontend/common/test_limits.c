@@ -52,24 +52,24 @@ static bool all_sent(void *data)
     return env_stream_pending(((struct client *)data)->wire.stream) == 0;
 }
 
-/* Partial frames share the node's clients-bytes limit. The connection that exceeds it is rejected, and the
- * earlier connection can complete its frame. */
-static void test_partial_frame_over_memory_limit_is_rejected(void **state)
+/* Each frame is larger than the limit that all partial frames share. */
+static void test_frames_over_memory_limit_are_all_received(void **state)
 {
     struct local_nodes *cluster = *state;
-    enum { MIB = 1024 * 1024, FRAME = 17 * MIB, FIRST_PART = 6 * MIB };
+    enum { MIB = 1024 * 1024, FRAME = 24 * MIB, FIRST_PART = 6 * MIB };
     struct client first, second;
     local_nodes_connect(cluster, 0, &first);
     local_nodes_connect(cluster, 0, &second);
     send_part(&first, FRAME, FIRST_PART);
     run_until(cluster->env, all_sent, &first, 10000);
-    send_part(&second, FRAME, FRAME - 1);
-    client_wait_rejection(&second, ERR_OVERLOADED);
-    client_close(&second);
+    send_part(&second, FRAME, FRAME);
     unsigned char *rest = calloc(1, FRAME - FIRST_PART);
     client_send_bytes(&first, rest, FRAME - FIRST_PART);
     free(rest);
     received_free(client_wait(&first, 77));
+    received_free(client_wait(&second, 77));
+    assert_true(local_nodes_metric(cluster, 0, "flotilla_connection_pauses_total") > 0);
+    client_close(&second);
     client_close(&first);
 }
 
@@ -199,7 +199,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_connection_over_max_connections_is_rejected),
-        cmocka_unit_test(test_partial_frame_over_memory_limit_is_rejected),
+        cmocka_unit_test(test_frames_over_memory_limit_are_all_received),
         cmocka_unit_test(test_client_that_stops_reading_is_paused_and_resumed),
         cmocka_unit_test(test_pipelined_fetch_offsets_stay_within_memory_limit),
         cmocka_unit_test(test_pipelined_describe_group_stays_within_memory_limit),

@@ -1,0 +1,54 @@
+/* Tests the default of memory-bytes and its division. */
+#include "node/config/memory_budget.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+#define MIB (UINT64_C(1) << 20)
+#define GIB (UINT64_C(1) << 30)
+
+static void test_default_is_quarter_of_host_within_its_range(void **state)
+{
+    (void)state;
+    assert_int_equal(memory_budget_default(0), 128 * MIB);
+    assert_int_equal(memory_budget_default(256 * MIB), 128 * MIB);
+    assert_int_equal(memory_budget_default(2 * GIB), 512 * MIB);
+    assert_int_equal(memory_budget_default(512 * GIB), 4 * GIB);
+}
+
+static void test_shares_of_any_budget_fit_into_it(void **state)
+{
+    (void)state;
+    for (uint64_t bytes = MEMORY_BUDGET_MIN_BYTES; bytes <= 1024 * GIB; bytes *= 2) {
+        struct node_config c = {.memory_bytes = bytes};
+        memory_budget_divide(&c, 0);
+        uint64_t sum = c.log_cache_bytes + c.entry_memory_total_bytes + c.clients_bytes + c.requests_bytes +
+                       c.producer_state_bytes + c.cleaner_memory_bytes + c.queue_cache_bytes +
+                       c.queue_transient_bytes + c.queue_publish_bytes + c.queue_delivery_bytes +
+                       c.fetch_sessions_bytes;
+        assert_in_range(sum, bytes / 4 * 3, bytes / 10 * 9);
+        /* Reading stops, even with every fair share in use, before a batch has to wait. */
+        assert_true(c.requests_bytes + c.clients_bytes / 2 < c.produce_bytes);
+    }
+}
+
+static void test_division_keeps_limits_that_are_set(void **state)
+{
+    (void)state;
+    struct node_config c = {.cache_bytes = 1000};
+    memory_budget_divide(&c, 8 * GIB);
+    assert_int_equal(c.memory_bytes, 2 * GIB);
+    assert_int_equal(c.cache_bytes, 1000);
+    assert_int_equal(c.entry_memory_bytes, 2 * MIB);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_default_is_quarter_of_host_within_its_range),
+        cmocka_unit_test(test_shares_of_any_budget_fit_into_it),
+        cmocka_unit_test(test_division_keeps_limits_that_are_set),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
