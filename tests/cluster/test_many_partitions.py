@@ -6,6 +6,7 @@ import json
 import re
 import resource
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -81,6 +82,8 @@ def check_logs():
                 fail(f"node {node} logged: {line[0]}")
 
 
+# The nodes are daemons, so a timeout must reach the `finally` block.
+signal.signal(signal.SIGTERM, lambda *_: fail("terminated"))
 try:
     start()
     with open(f"{directory}/c/cluster.json") as layout:
