@@ -90,6 +90,13 @@ bool cluster_replica_is_contradicted(const struct cluster *c, uint64_t raft_grou
     return state.mark == JOURNAL_MARK_CONTRADICTED;
 }
 
+bool cluster_replica_has_wal_loss(const struct cluster *c, uint64_t raft_group_id)
+{
+    struct journal_group state;
+    journal_get(c->options.journal, raft_group_id, &state);
+    return state.mark == JOURNAL_MARK_WAL_LOSS;
+}
+
 /* Returns true if the metadata records the replica's deletion, so its files may be erased. Files are kept if
  * the partition is merely unknown, or if this replica or the metadata replica has committed entries that
  * conflict with a leader's. The other nodes may have been rolled back, leaving these files as the last
@@ -179,6 +186,26 @@ static bool should_campaign(const struct cluster *c, const struct partition_meta
     return state.term == 0 && !state.corrupt && partition->replicas[0] == c->self.id;
 }
 
+/* Returns true if a mark in the journal keeps the replica stopped until the operator intervenes. */
+static bool hold_for_operator(struct cluster *c, struct replica *replica)
+{
+    char name[REPLICA_NAME_SIZE];
+    if (cluster_replica_is_contradicted(c, replica->raft_group_id)) {
+        LOG(c->logger, LOG_ERROR, "a contradicted replica stays stopped; see docs/how-to/lost-majority.md",
+            "group=%s", replica_name(c, replica->raft_group_id, name));
+    } else if (cluster_replica_has_wal_loss(c, replica->raft_group_id)) {
+        LOG(c->logger, LOG_ERROR,
+            "the only replica has lost records in the WAL: it keeps its files and stays stopped; see "
+            "docs/how-to/repair-corruption.md",
+            "group=%s", replica_name(c, replica->raft_group_id, name));
+    } else {
+        return false;
+    }
+    replica->state = REPLICA_FAILED;
+    replica->retry_ns = UINT64_MAX;
+    return true;
+}
+
 static void start(struct cluster *c, struct replica *replica)
 {
     const struct partition_meta *partition;
@@ -189,12 +216,7 @@ static void start(struct cluster *c, struct replica *replica)
         (void)fail(c, replica, retry_pause_ns);
         return;
     }
-    if (cluster_replica_is_contradicted(c, replica->raft_group_id)) {
-        char name[REPLICA_NAME_SIZE];
-        LOG(c->logger, LOG_ERROR, "a contradicted replica stays stopped; see docs/how-to/lost-majority.md",
-            "group=%s", replica_name(c, replica->raft_group_id, name));
-        replica->state = REPLICA_FAILED;
-        replica->retry_ns = UINT64_MAX;
+    if (hold_for_operator(c, replica)) {
         return;
     }
     replica->state = REPLICA_STARTING;
@@ -230,6 +252,15 @@ static void check_after_start(struct cluster *c, struct replica *replica)
     }
 }
 
+static void retry_start(struct cluster *c, struct replica *replica)
+{
+    char name[REPLICA_NAME_SIZE];
+    uint64_t pause_ms = fail(c, replica, retry_pause_ns);
+    LOG(c->logger, LOG_ERROR, "cannot start a replica, will try again",
+        "group=%s error=%s after_ms=%" PRIu64 " failures=%u", replica_name(c, replica->raft_group_id, name),
+        error_name(replica->failure), pause_ms, replica->retry.failures);
+}
+
 void cluster_replica_started(struct cluster *c, uint64_t raft_group_id, int status)
 {
     struct replica *replica = find(&c->reconciler, raft_group_id);
@@ -242,12 +273,10 @@ void cluster_replica_started(struct cluster *c, uint64_t raft_group_id, int stat
         replica->has_caught_up = false;
         retry_note_success(&replica->retry, env_now_ns(c->env));
     } else {
-        char name[REPLICA_NAME_SIZE];
         replica->failure = status;
-        uint64_t pause_ms = fail(c, replica, retry_pause_ns);
-        LOG(c->logger, LOG_ERROR, "cannot start a replica, will try again",
-            "group=%s error=%s after_ms=%" PRIu64 " failures=%u", replica_name(c, raft_group_id, name),
-            error_name(status), pause_ms, replica->retry.failures);
+        if (!hold_for_operator(c, replica)) {
+            retry_start(c, replica);
+        }
     }
     check_after_start(c, replica);
     cluster_wake(c);

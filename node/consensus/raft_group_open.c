@@ -204,7 +204,10 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
     g->fetched.prev_term = state.fetched_after_term;
     note_recovery(g, recovery, &state);
     check_journal(g, &state);
-    only_replica_note_opened(g);
+    if (!only_replica_note_opened(g)) {
+        finish_open(g, ERR_CORRUPT, "the only replica has lost records in the WAL");
+        return;
+    }
     uninitialized_note_opened(g, state.snapshot.size > 0);
     bool empty = log_last_index(log) < log_first_index(log);
     if (!g->life.closing && !g->repair.is_corrupt && empty && log_first_index(log) == 1 &&

@@ -250,16 +250,18 @@ static void test_lost_identity_is_restored_from_journal(void **state)
     scenario_end(s);
 }
 
-/* Restores an old journal, as from a backup. The node has voted since then and must not vote twice in a
- * term. */
-static void test_outdated_journal_is_detected_and_repaired(void **state)
+/* Restores an old journal, as from a backup. The node has voted since then and must not vote twice in a term.
+ * After a kill, it also has acknowledged entries that are only in WAL files which that journal does not name.
+ */
+static void restore_outdated_journal(void (*stop_for_backup)(struct scenario *s, unsigned node),
+                                     void (*stop_for_restore)(struct scenario *s, unsigned node),
+                                     const char *message)
 {
-    (void)state;
     struct scenario *s = scenario_start("old-journal", 1, SCENARIO_ENDLESS, 5000);
     char path[CORRUPTION_PATH_MAX], saved[CORRUPTION_PATH_MAX];
     unsigned node = scenario_leader(s, 0) % 3 + 1;
     scenario_wait_acknowledged(s, 2000);
-    scenario_kill(s, node);
+    stop_for_backup(s, node);
     scenario_data_path(s, node, "journal", path);
     scenario_data_path(s, node, "../saved", saved);
     copy_with_companion(path, saved);
@@ -268,16 +270,25 @@ static void test_outdated_journal_is_detected_and_repaired(void **state)
     scenario_kill(s, leader);
     scenario_wait_acknowledged(s, s->workload.verifier.acknowledged + 3000);
     scenario_restart_node(s, leader);
-    scenario_kill(s, node);
+    stop_for_restore(s, node);
     long from = scenario_log_size(s, node);
     copy_with_companion(saved, path);
     scenario_restart_node(s, node);
-    scenario_wait_log(s, node, from, "the journal is older than the replica's log");
+    scenario_wait_log(s, node, from, message);
     scenario_wait_log(s, node, from, "replica is repaired");
     scenario_end_load(s);
     scenario_verify(s);
     scenario_audit(s);
     scenario_end(s);
+}
+
+static void test_outdated_journal_is_detected_and_repaired(void **state)
+{
+    (void)state;
+    restore_outdated_journal(scenario_stop_node, scenario_stop_node,
+                             "the journal is older than the replica's log");
+    restore_outdated_journal(scenario_stop_node, scenario_kill, "the journal is older than the WAL");
+    restore_outdated_journal(scenario_kill, scenario_kill, "the journal is older than the WAL");
 }
 
 /* Swaps the directories of two partitions. Every batch is valid but belongs to the other partition. */

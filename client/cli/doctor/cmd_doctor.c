@@ -58,6 +58,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     doctor_memory(&report, config);
     doctor_clock(&report);
     doctor_disk(&report, config);
+    doctor_replicas(&report, config);
     doctor_ports(&report, config);
     doctor_addresses(&report, config);
     doctor_security(&report, config);

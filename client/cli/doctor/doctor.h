@@ -36,6 +36,8 @@ void doctor_memory(struct doctor_report *r, const struct node_config *config);
 void doctor_clock(struct doctor_report *r);
 /* Data directory checks (disk.c). */
 void doctor_disk(struct doctor_report *r, const struct node_config *config);
+/* Reports the replicas that wait for the operator, from the journal (replicas.c). */
+void doctor_replicas(struct doctor_report *r, const struct node_config *config);
 /* Network checks (network.c). */
 void doctor_ports(struct doctor_report *r, const struct node_config *config);
 void doctor_addresses(struct doctor_report *r, const struct node_config *config);

@@ -1,5 +1,6 @@
 /* Recovery of a Raft group's only replica. There is no other replica to repair it from, and refusing to vote
  * would make the remaining data unavailable too. It therefore continues with the intact part of its log.
+ * After a loss in the WAL, it does so only on the operator's command (decision 74).
  *
  * The state machine is restored from the newest snapshot, which may be beyond the end of that log. The
  * snapshot's position is then moved back to the end of the log, so that the new entries that replace the lost
@@ -39,20 +40,38 @@ static void fit_to_log(struct raft_group *g, Flotilla__SnapshotRecord *record)
     }
 }
 
-void only_replica_note_opened(struct raft_group *g)
+/* Decides, now that the log is recovered, whether a damaged WAL has cost the last copy of any entry. */
+static bool has_lost_last_copy(struct raft_group *g)
+{
+    struct journal *journal = g->consensus->options.journal;
+    struct journal_group state;
+    journal_get(journal, g->id, &state);
+    if (state.mark == JOURNAL_MARK_WAL_DAMAGED) {
+        state.mark =
+            g->replica_count == 1 && g->repair.is_corrupt ? JOURNAL_MARK_WAL_LOSS : JOURNAL_MARK_NONE;
+        g->survey.mark = state.mark;
+        journal_put_mark(journal, g->id, state.mark);
+    }
+    return state.mark == JOURNAL_MARK_WAL_LOSS;
+}
+
+bool only_replica_note_opened(struct raft_group *g)
 {
     struct journal_group state;
+    if (has_lost_last_copy(g))
+        return false;
     if (g->replica_count != 1)
-        return;
+        return true;
     if (g->repair.is_corrupt)
         accept_corruption(g);
     journal_get(g->consensus->options.journal, g->id, &state);
     if (state.snapshot.size == 0)
-        return;
+        return true;
     Flotilla__SnapshotRecord *record =
         flotilla__snapshot_record__unpack(NULL, state.snapshot.size, state.snapshot.data);
     if (!record)
-        return; /* libraft's start reports the unreadable record. */
+        return true; /* libraft's start reports the unreadable record. */
     fit_to_log(g, record);
     flotilla__snapshot_record__free_unpacked(record, NULL);
+    return true;
 }

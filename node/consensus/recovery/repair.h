@@ -34,7 +34,8 @@ void repair_tick(struct raft_group *g);
 void repair_advance(struct raft_group *g);
 
 /* Lets a Raft group's only replica, which has no source for a repair, continue with its remaining entries
- * (only_replica.c). Call it after opening the log and before starting libraft. */
-void only_replica_note_opened(struct raft_group *g);
+ * (only_replica.c). Call it after opening the log and before starting libraft. Returns false if the replica
+ * must stay stopped instead, with JOURNAL_MARK_WAL_LOSS. */
+bool only_replica_note_opened(struct raft_group *g);
 
 #endif

@@ -41,7 +41,9 @@ static const char *mark_name(uint64_t mark)
     static const char *const names[] = {[JOURNAL_MARK_NONE] = "none",
                                         [JOURNAL_MARK_CONTRADICTED] = "contradicted",
                                         [JOURNAL_MARK_BOOTSTRAP] = "force_bootstrap",
-                                        [JOURNAL_MARK_RECOVER] = "force_recover"};
+                                        [JOURNAL_MARK_RECOVER] = "force_recover",
+                                        [JOURNAL_MARK_WAL_DAMAGED] = "wal_damaged",
+                                        [JOURNAL_MARK_WAL_LOSS] = "wal_loss"};
 
     return mark < sizeof(names) / sizeof(names[0]) ? names[mark] : "unknown";
 }

@@ -54,6 +54,11 @@ enum journal_mark {
     JOURNAL_MARK_BOOTSTRAP = 2,
     /* Operator override: wiped and corrupt replicas may vote for this replica. */
     JOURNAL_MARK_RECOVER = 3,
+    /* The next two are written only from feature level 6 on (decision 74). */
+    /* A replay lacked records of this log, whose segment may have them. Opening the replica resolves this. */
+    JOURNAL_MARK_WAL_DAMAGED = 4,
+    /* The replica must not be opened, because it has lost entries in the WAL and no other replica exists. */
+    JOURNAL_MARK_WAL_LOSS = 5,
 };
 
 /* The progress of compaction in a log (log_cleaning.h). All offsets are 0 in a log that was never compacted.

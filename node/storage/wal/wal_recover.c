@@ -3,6 +3,7 @@
 #include "node/base/memory.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "node/storage/segment/segment.h"
 #include "node/storage/wal/wal_internal.h"
 #include "node/storage/wal/wal_replay.h"
 #include "proto/util/units.h"
@@ -36,6 +37,13 @@ static bool report_problems(const struct wal *w, const struct wal_scan *scan, bo
     return is_damaged;
 }
 
+static bool lacks_synced_records(const struct wal_replica *replica, const struct journal_group *state)
+{
+    return replica->end_is_unknown ||
+           (replica->lost_index != 0 && (replica->lost_index <= replica->durable_index ||
+                                         replica->lost_index <= state->recorded_durable_index));
+}
+
 static void record_result(struct wal *w, const struct wal_replica *replica)
 {
     struct journal *journal = w->options.journal;
@@ -47,6 +55,8 @@ static void record_result(struct wal *w, const struct wal_replica *replica)
             (void)journal_put_durable_index(journal, replica->raft_group_id, replica->durable_index);
         if (replica->end_is_unknown)
             (void)journal_put_corrupt(journal, replica->raft_group_id, true);
+        if (lacks_synced_records(replica, &state) && state.mark == JOURNAL_MARK_NONE)
+            (void)journal_put_mark(journal, replica->raft_group_id, JOURNAL_MARK_WAL_DAMAGED);
     }
     wal_fence(w, replica->raft_group_id);
 }
@@ -59,6 +69,7 @@ struct startup {
     size_t count;
     uint64_t bytes;
     bool is_torn;
+    uint64_t last_unlisted_file; /* 0 if the journal lists every file that has frames. */
 };
 
 static void add_replica(void *data, uint64_t raft_group_id)
@@ -125,6 +136,73 @@ static void record_results(struct startup *s, uint64_t start_ns)
             "replicas=%zu", unknown);
 }
 
+/* ---- files that are newer than the journal ---- */
+
+static void record_unlisted_frame(struct wal *w, const struct wal_frame *frame,
+                                  const unsigned char *directory)
+{
+    for (uint32_t i = 0; i < frame->record_count; i++) {
+        struct wal_replica replica = {.raft_group_id = wal_directory_record(directory, i).raft_group_id,
+                                      .end_is_unknown = true};
+        struct journal_group state;
+        journal_get(w->options.journal, replica.raft_group_id, &state);
+        if (!state.corrupt || state.known_end_index != 0)
+            record_result(w, &replica);
+    }
+}
+
+/* Returns true if the file has frames. Only its first position is safe from bytes that a client chose. */
+static bool record_unlisted_frames(struct wal *w, uint64_t number, const struct bytes *content)
+{
+    struct wal_frame first, frame;
+
+    if (!wal_directory_decode(content->data, content->size, &first) || first.file != number)
+        return false;
+    for (size_t at = 0; at < content->size; at += WAL_ALIGNMENT)
+        if (wal_directory_decode(content->data + at, content->size - at, &frame) &&
+            frame.wal_id == first.wal_id)
+            record_unlisted_frame(w, &frame, content->data + at);
+    return true;
+}
+
+/* A file receives frames only after the journal has listed it. Frames in a later file therefore prove that
+ * the journal was replaced with an old copy. They cannot be replayed without their incarnations and fences,
+ * so their logs count as corrupt. */
+static void check_unlisted_file(void *data, const char *name)
+{
+    struct startup *s = data;
+    struct wal *w = s->wal;
+    char path[FORMAT_PATH_MAX], quoted[FORMAT_PATH_MAX + 64];
+    struct bytes content;
+    uint64_t number;
+
+    if (!format_segment_name_parse(name, ".wal", &number) || number < w->state.end_file)
+        return;
+    wal_file_path(path, w->directory, number);
+    bytes_init(&content);
+    if (segment_read_file(w->options.env, path, WAL_FILE_MAX_BYTES, &content) == 0 &&
+        record_unlisted_frames(w, number, &content)) {
+        LOG(w->options.logger, LOG_ERROR,
+            "the journal is older than the WAL: the replicas with records in this file are treated as "
+            "corrupt",
+            "file=%s", logger_quote(quoted, sizeof(quoted), path));
+        s->last_unlisted_file = number;
+    }
+    bytes_close(&content);
+}
+
+/* Later files get higher numbers than the unlisted ones, which are kept for the operator. */
+static void check_unlisted_files(struct startup *s)
+{
+    struct wal *w = s->wal;
+
+    (void)env_dir_list(w->options.env, w->directory, check_unlisted_file, s);
+    if (s->last_unlisted_file == 0)
+        return;
+    w->state.end_file = s->last_unlisted_file + 1;
+    w->state.is_damaged = true;
+}
+
 int wal_recover(struct wal *w, char *message, size_t message_size)
 {
     struct startup s = {.wal = w};
@@ -136,6 +214,7 @@ int wal_recover(struct wal *w, char *message, size_t message_size)
     int status = replay_in_passes(&s, message, message_size);
     if (status == 0) {
         record_results(&s, start_ns);
+        check_unlisted_files(&s);
         wal_files_discard(w);
     }
     free(s.replicas);

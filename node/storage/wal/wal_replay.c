@@ -96,6 +96,8 @@ static int visit(void *data, const struct wal_frame *frame, const struct wal_rec
         replica->durable_index = replica->invalid_index;
     replica->invalid_frame = bytes == NULL ? frame->number : 0;
     replica->invalid_index = record->last_index;
+    if (bytes == NULL && replica->lost_index == 0)
+        replica->lost_index = record->last_index;
     if (bytes == NULL)
         return 0;
     replica->last_frame = frame->number;
@@ -166,6 +168,8 @@ int wal_replay_run(struct wal_replay *r)
         replica->file = NULL;
         if (replica->invalid_frame != 0 && replica->invalid_frame <= r->scan.synced_frame)
             replica->durable_index = replica->invalid_index;
+        if (r->scan.lost_frame != 0)
+            replica->lost_index = 1;
         replica->end_is_unknown = r->scan.lost_frame > replica->last_frame;
     }
     return status;

@@ -14,6 +14,8 @@ struct wal_replica {
     /* Results. The log had synced the entries up to `durable_index`, so it is corrupt if it ends earlier. */
     uint64_t durable_index;
     bool end_is_unknown; /* Frames after the log's last intact record are missing. */
+    /* The last entry of the first invalid record, which may be torn. 1 if frames are missing, or else 0. */
+    uint64_t lost_index;
 
     uint64_t last_frame; /* private from here */
     uint64_t invalid_frame, invalid_index;

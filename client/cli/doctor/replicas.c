@@ -1,0 +1,59 @@
+/* Finds the replicas that stay stopped after a loss in the WAL. It reads the journal, so the node need not
+ * run. */
+#include "client/cli/doctor/doctor.h"
+
+#include "node/base/memory.h"
+#include "node/storage/inspect/inspect.h"
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct stopped_replicas {
+    uint64_t *ids;
+    size_t count;
+};
+
+static void remove_replica(struct stopped_replicas *s, uint64_t raft_group_id)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        if (s->ids[i] == raft_group_id) {
+            s->ids[i] = s->ids[--s->count];
+            return;
+        }
+    }
+}
+
+static void apply_record(void *data, const struct inspect_journal_record *record)
+{
+    struct stopped_replicas *s = data;
+    if (record->type == INSPECT_JOURNAL_MARK || record->type == INSPECT_JOURNAL_DELETE) {
+        remove_replica(s, record->raft_group_id);
+    }
+    if (record->type == INSPECT_JOURNAL_MARK && strcmp(record->mark, "wal_loss") == 0) {
+        s->ids = memory_realloc(s->ids, (s->count + 1) * sizeof(s->ids[0]));
+        s->ids[s->count++] = record->raft_group_id;
+    }
+}
+
+void doctor_replicas(struct doctor_report *r, const struct node_config *config)
+{
+    static const struct inspect_callbacks callbacks = {.journal_record = apply_record};
+    struct stopped_replicas stopped = {NULL, 0};
+    struct inspect_summary summary;
+    char path[sizeof(config->data_dir) + 16], message[256];
+    struct env *env = env_uv_create(0);
+    snprintf(path, sizeof(path), "%s/journal", config->data_dir);
+    /* A new node has no journal, and doctor_disk reports a directory that is not accessible. */
+    (void)inspect_path(env, path, &callbacks, &stopped, &summary, message, sizeof(message));
+    env_destroy(env);
+    if (stopped.count > 0) {
+        doctor_advise(
+            doctor_add(r, DOCTOR_CHANGE, "replicas",
+                       "%zu partitions, such as groups/%016" PRIx64
+                       ", are stopped: their only replica lost records in the write-ahead log",
+                       stopped.count, stopped.ids[0]),
+            "stop the node, copy its data directory, and accept the loss with flotillad --force-recover; see "
+            "docs/how-to/repair-corruption.md");
+    }
+    free(stopped.ids);
+}
