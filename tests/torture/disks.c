@@ -57,6 +57,25 @@ static bool corrupt_log(struct torture *t)
     return done;
 }
 
+/* Only a killed node has WAL files. */
+static bool corrupt_wal(struct torture *t)
+{
+    static const struct wal_fault {
+        const char *name;
+        bool (*apply)(const char *path);
+    } wal_faults[] = {{"has a flipped bit", corrupt_flip_wal},
+                      {"is truncated", corrupt_truncate_wal},
+                      {"is deleted", corrupt_delete_wal}};
+    const struct wal_fault *wal_fault = &ONE_OF(t, wal_faults);
+    char path[CORRUPTION_PATH_MAX];
+    stop_corrupted_node(t, false);
+    bool done = scenario_find_wal_file(t->scenario, t->corrupted_node, path) && wal_fault->apply(path);
+    log_event(t, "node %u: a WAL file %s%s", t->corrupted_node, wal_fault->name,
+              done ? "" : " (skipped: it has none)");
+    scenario_start_node(t->scenario, t->corrupted_node);
+    return done;
+}
+
 static bool corrupt_metadata(struct torture *t)
 {
     static bool (*const ways[])(struct replica_files *) = {corrupt_flip_active, corrupt_truncate_active,
@@ -158,8 +177,8 @@ static bool break_disk(struct torture *t)
         bool is_fatal;
     } failures[] = {{"fdatasync", true}, {"pwritev", true}, {"pread", true},
                     {"slow", false},     {"full", false},   {"quota", false}};
-    static const char *const paths[] = {"", "journal", "groups/", "groups/0000000000000000/",
-                                        "groups/0000000000000011/"};
+    static const char *const paths[] = {
+        "", "journal", "wal/", "groups/", "groups/0000000000000000/", "groups/0000000000000011/"};
     const struct failure *failure = &ONE_OF(t, failures);
     unsigned node = 1 + random_below(t, NODES);
     char where[64];
@@ -186,6 +205,7 @@ static void restore_disk(struct torture *t)
 }
 
 const struct fault fault_corrupt_log = {"corrupt segment or index", corrupt_log, NULL, SERVICE_CONTINUES};
+const struct fault fault_corrupt_wal = {"corrupt WAL", corrupt_wal, NULL, SERVICE_CONTINUES};
 const struct fault fault_corrupt_state = {"corrupt journal, identity or metadata", corrupt_state, NULL,
                                           SERVICE_CONTINUES};
 const struct fault fault_full_disk = {"full disk", fill, free_space, OUTAGE};

@@ -30,6 +30,7 @@
 static const struct fault *const faults[] = {&fault_rolling_restart,
                                              &fault_renewal,
                                              &fault_corrupt_log,
+                                             &fault_corrupt_wal,
                                              &fault_corrupt_state,
                                              &fault_invalid_connections,
                                              &fault_cut,
@@ -175,6 +176,16 @@ static void check_disks(struct torture *t)
 
 /* ---- setup and main loop ---- */
 
+/* Chooses the WAL's settings for the nodes that start afterwards, so they differ between nodes and between
+ * the runs of one node. A small WAL recycles its files and fills up. */
+static void choose_wal_settings(struct scenario *s)
+{
+    static const char *const sizes[] = {"0", "1MiB", "8MiB", "64MiB", "1GiB"};
+    static const char *const ages[] = {"100ms", "2s", "30s"};
+    setenv("FLOTILLA_WAL_BYTES", sizes[scenario_random(s, COUNT_OF(sizes))], 1);
+    setenv("FLOTILLA_WAL_CHECKPOINT", ages[scenario_random(s, COUNT_OF(ages))], 1);
+}
+
 static void prepare(struct scenario *s)
 {
     char data[CORRUPTION_PATH_MAX], options[32];
@@ -244,6 +255,7 @@ static void test_cluster_loses_no_record_under_random_faults(void **state)
     queues_start(&queues, t.scenario, minutes);
     bank_start(&bank, t.scenario, minutes);
     while (cli_now_ns() - t.began_ns < (uint64_t)minutes * 60 * 1000000000u) {
+        choose_wal_settings(t.scenario);
         play_round(&t, &deck);
         if (random_below(&t, 3) == 0) {
             scenario_wait_settled(t.scenario);

@@ -96,7 +96,8 @@ extern const struct fault fault_rolling_restart, fault_stop, fault_freeze, fault
 extern const struct fault fault_cut, fault_slow_links, fault_invalid_connections;
 
 /* ---- disks.c ---- */
-extern const struct fault fault_corrupt_log, fault_corrupt_state, fault_full_disk, fault_failing_disk;
+extern const struct fault fault_corrupt_log, fault_corrupt_wal, fault_corrupt_state, fault_full_disk,
+    fault_failing_disk;
 /* Makes the corrupted node scrub all of its files, and waits until every replica is repaired. */
 void disks_scrub(struct torture *t);
 

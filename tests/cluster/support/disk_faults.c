@@ -1,8 +1,10 @@
 /* Implements the disk faults of disk_faults.h and lists the file corruptions that the tests apply. */
 #include "tests/cluster/support/disk_faults.h"
 
+#include "node/storage/wal/wal_format.h"
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -267,3 +269,64 @@ const struct disk_fault disk_faults[DISK_FAULT_COUNT] = {
     {"indexes corrupted", corrupt_flip_indexes, true, false},
     {"indexes swapped", corrupt_swap_indexes, true, false},
 };
+
+/* ---- the WAL ---- */
+
+/* Stores frame `n` of the file in `frame` if it exists. Returns the number of frames, without those that
+ * remain from before the file was recycled. */
+static unsigned find_frame(const char *path, unsigned n, struct wal_frame *frame)
+{
+    uint64_t number = strtoull(strrchr(path, '/') + 1, NULL, 10);
+    struct bytes content;
+    struct wal_frame next;
+    unsigned count = 0;
+    assert_true(corruption_read(path, &content));
+    for (uint64_t at = 0;
+         at < content.size && wal_directory_decode(content.data + at, content.size - at, &next) &&
+         next.file == number;
+         at = wal_frame_end(&next)) {
+        if (count++ == n) {
+            *frame = next;
+        }
+    }
+    bytes_close(&content);
+    return count;
+}
+
+bool scenario_find_wal_file(struct scenario *s, unsigned node, char *out)
+{
+    char pattern[CORRUPTION_PATH_MAX];
+    struct wal_frame frame;
+    glob_t files = {0};
+    bool found = false;
+    scenario_data_path(s, node, "wal/*.wal", pattern);
+    for (size_t i = glob(pattern, 0, NULL, &files) == 0 ? files.gl_pathc : 0; i > 0 && !found; i--) {
+        snprintf(out, CORRUPTION_PATH_MAX, "%s", files.gl_pathv[i - 1]);
+        found = find_frame(out, 0, &frame) > 0;
+    }
+    globfree(&files);
+    return found;
+}
+
+static bool find_middle_frame(const char *path, struct wal_frame *frame)
+{
+    return find_frame(path, find_frame(path, 0, frame) / 2, frame) > 0;
+}
+
+bool corrupt_flip_wal(const char *path)
+{
+    struct wal_frame frame;
+    return find_middle_frame(path, &frame) &&
+           corruption_flip(path, wal_frame_bytes_position(&frame) + frame.record_bytes / 2);
+}
+
+bool corrupt_truncate_wal(const char *path)
+{
+    struct wal_frame frame;
+    return find_middle_frame(path, &frame) && corruption_truncate(path, wal_frame_bytes_position(&frame));
+}
+
+bool corrupt_delete_wal(const char *path)
+{
+    return unlink(path) == 0;
+}

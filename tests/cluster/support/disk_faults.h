@@ -13,7 +13,7 @@ struct scenario *scenario_start_files(const char *topic, uint64_t count, uint64_
  * bytes. */
 void scenario_data_path(struct scenario *s, unsigned node, const char *file, char *out);
 void scenario_find_files(struct scenario *s, unsigned node, struct replica_files *files);
-/* Runs `flotilla log verify` on a stopped node and fails the test if it finds a problem. */
+/* Runs `flotilla log verify` on a node's files and fails the test if it finds a problem. */
 void scenario_verify_files(struct scenario *s, unsigned node);
 
 /* These fill and free the node's disk. The node must have a small, dedicated file system. */
@@ -44,6 +44,13 @@ bool corrupt_delete_all(struct replica_files *f);
 bool corrupt_delete_indexes(struct replica_files *f);
 bool corrupt_flip_indexes(struct replica_files *f);
 bool corrupt_swap_indexes(struct replica_files *f);
+
+/* Writes the path of the newest WAL file that has frames to `out`. Returns false if there is none. */
+bool scenario_find_wal_file(struct scenario *s, unsigned node, char *out);
+/* These functions corrupt such a file. The first two hit the frame in the middle. */
+bool corrupt_flip_wal(const char *path); /* Flips a bit in a record. */
+bool corrupt_truncate_wal(const char *path);
+bool corrupt_delete_wal(const char *path);
 
 struct disk_fault {
     const char *name;
