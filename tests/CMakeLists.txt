@@ -126,7 +126,7 @@ foreach(program ${programs})
   set_tests_properties(cluster/${name} PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
 endforeach()
 # These tests mostly wait and measure nothing, so they run in parallel. COST starts them before the short tests.
-foreach(name kill catchup disk disk_state disk_snapshot disk_errors replaced)
+foreach(name kill catchup disk disk_state disk_snapshot disk_errors replaced wal)
   set_tests_properties(cluster/${name} PROPERTIES RUN_SERIAL OFF COST 100)
 endforeach()
 target_link_libraries(cluster_peer_rotation PRIVATE test_certificates)
@@ -140,6 +140,7 @@ foreach(name clock_fault disk_fault sync_meter)
 endforeach()
 add_dependencies(disk_fault clock_fault)
 add_dependencies(cluster_disk_errors disk_fault)
+add_dependencies(cluster_wal_cost sync_meter)
 file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.sh
      ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.py)
 foreach(script ${scripts})
@@ -174,6 +175,16 @@ long_with_sample(disk_state test_node_rejoins_after_losing_data_directory)
 long_with_sample(groups test_killed_member_is_replaced)
 long_with_sample(kill test_kill_of_all_nodes_loses_nothing)
 long_with_sample(replaced test_wiped_node_catches_up)
+long_with_sample(wal test_flipped_bit_in_wal_costs_one_replica)
+long_with_sample(wal_cost test_bulk_batches_are_written_once)
+
+add_executable(upgrade_in_place torture/upgrade_in_place.c)
+target_link_libraries(upgrade_in_place PRIVATE cluster_harness)
+add_dependencies(upgrade_in_place flotillad flotilla)
+set_target_properties(upgrade_in_place PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+add_test(NAME cluster/upgrade_in_place COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/torture/with_old_version.sh ${CMAKE_BINARY_DIR}
+         879765d upgrade_in_place) # the last commit of feature level 5
+set_tests_properties(cluster/upgrade_in_place PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
 
 # The torture test (./run torture) is built only if librdkafka and rabbitmq-c are installed.
 pkg_check_modules(RDKAFKA IMPORTED_TARGET rdkafka)
@@ -201,7 +212,8 @@ if(RDKAFKA_FOUND AND RABBITMQ_FOUND)
   target_link_libraries(rolling_upgrade PRIVATE cluster_harness torture_checkers)
   add_dependencies(rolling_upgrade flotillad flotilla torture_librdkafka)
   set_target_properties(rolling_upgrade PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-  add_test(NAME cluster/rolling_upgrade COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/torture/rolling_upgrade.sh ${CMAKE_BINARY_DIR})
+  add_test(NAME cluster/rolling_upgrade COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/torture/with_old_version.sh ${CMAKE_BINARY_DIR}
+           0c35afb rolling_upgrade) # the last commit of feature level 1
   set_tests_properties(cluster/rolling_upgrade PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)
   add_test(NAME cluster/torture_java COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/torture/with_java.sh ${CMAKE_BINARY_DIR} 3)
   set_tests_properties(cluster/torture_java PROPERTIES TIMEOUT 900 RUN_SERIAL ON SKIP_RETURN_CODE 77 LABELS long)

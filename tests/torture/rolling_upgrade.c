@@ -4,7 +4,7 @@
  *
  *     rolling_upgrade OLD_BINARIES
  *
- * OLD_BINARIES is a directory with flotillad and flotilla binaries of feature level 1. rolling_upgrade.sh
+ * OLD_BINARIES is a directory with flotillad and flotilla binaries of feature level 1. with_old_version.sh
  * provides it. */
 #include "node/base/feature_level.h"
 #include "tests/torture/torture.h"

@@ -1,16 +1,16 @@
 #!/bin/bash
-# rolling_upgrade.sh BUILD_DIRECTORY: runs the rolling upgrade test (rolling_upgrade.c) from the last commit of feature level 1.
+# with_old_version.sh BUILD_DIRECTORY COMMIT TEST: runs an upgrade test, such as rolling_upgrade, with the binaries of COMMIT.
 #
 # The old binaries are built from the git history, once, into build/old-COMMIT. If OLD_BINARIES names a directory
 # with that commit's flotillad and flotilla, they are used instead. Without either, the test is skipped.
 set -euo pipefail
 
-readonly COMMIT=0c35afb
+readonly COMMIT=$2 TEST=$3
 build=$(cd "$1" && pwd)
 root=$(cd "$(dirname "$0")/../.." && pwd)
 old=${OLD_BINARIES:-$root/build/old-$COMMIT}
 
-# That commit looks for libraft with pkg-config and treats warnings as errors. Give it this build's libraft instead, and
+# Early commits look for libraft with pkg-config and treat warnings as errors. Give them this build's libraft instead, and
 # let newer compilers warn.
 build_old_version() {
     local source=$old/source prefix
@@ -39,4 +39,4 @@ fi
 # The old nodes would take the tool's newer variables for unknown settings.
 unset FLOTILLA_{CONTEXT,CA_FILE,SERVER_NAME,CERT_FILE,KEY_FILE,USER,PASSWORD_FILE,TOKEN_FILE,MECHANISM}
 export XDG_CONFIG_HOME=/nonexistent
-exec "$build/rolling_upgrade" "$old"
+exec "$build/$TEST" "$old"

@@ -1,0 +1,320 @@
+/* Tests corrupt, truncated and missing WAL files on killed nodes. The node must name the file in its log. Its
+ * replicas are repaired from their peers, or wait for the operator if no majority has the records. */
+#include "tests/cluster/support/disk_faults.h"
+#include "tests/cluster/support/scrape.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+/* Each partition gets too few bytes for a write to its segment, so only the WAL has the records. */
+enum { NODES = 3, PARTITIONS = 6, RECORDS = 1200, SOLE_RECORDS = 10, TIMEOUT_MS = 60000 };
+
+static struct scenario *start_filled(void)
+{
+    static const char *const no_checkpoints[] = {"--wal-checkpoint=1h"};
+    struct scenario *s = scenario_start_with(&(struct scenario_options){.topic = "logged",
+                                                                        .partitions = PARTITIONS,
+                                                                        .count = RECORDS,
+                                                                        .rate = RECORDS,
+                                                                        .node_options = no_checkpoints,
+                                                                        .node_option_count = 1});
+    scenario_verify(s);
+    scenario_wait_settled(s);
+    return s;
+}
+
+/* Runs `flotilla ARGUMENTS DATA_DIRECTORY`, and checks its exit status and its output. */
+static void expect_tool(struct scenario *s, unsigned node, const char *arguments, int status,
+                        const char *text)
+{
+    char tool[CORRUPTION_PATH_MAX], data[CORRUPTION_PATH_MAX], command[3 * CORRUPTION_PATH_MAX], line[2048];
+    bool found = false;
+    local_program("flotilla", tool, sizeof(tool));
+    scenario_data_path(s, node, "", data);
+    snprintf(command, sizeof(command), "'%s' %s '%s' 2>&1", tool, arguments, data);
+    FILE *pipe = popen(command, "r");
+    assert_non_null(pipe);
+    while (fgets(line, sizeof(line), pipe) != NULL) {
+        found = found || strstr(line, text) != NULL;
+    }
+    int result = pclose(pipe);
+    if (!found || !WIFEXITED(result) || WEXITSTATUS(result) != status) {
+        fail_msg("%s: expected status %d and \"%s\"", command, status, text);
+    }
+}
+
+static unsigned count_in_log(struct scenario *s, unsigned node, const char *text)
+{
+    char path[CORRUPTION_PATH_MAX];
+    struct bytes log;
+    unsigned count = 0;
+    local_node_path(&s->cluster, node, "log", path, sizeof(path));
+    (void)corruption_read(path, &log);
+    bytes_append(&log, "", 1);
+    for (const char *at = (const char *)log.data; (at = strstr(at, text)) != NULL; at++) {
+        count++;
+    }
+    bytes_close(&log);
+    return count;
+}
+
+/* Applies the fault to a killed node, and writes the name of the affected file to `path`. */
+static void corrupt_wal(struct scenario *s, unsigned node, bool (*fault)(const char *path), char *path)
+{
+    scenario_verify_files(s, node);
+    assert_true(scenario_find_wal_file(s, node, path) && fault(path));
+    expect_tool(s, node, "log verify", CLI_DATA_LOSS, path);
+}
+
+static void force_recover(struct scenario *s, unsigned node)
+{
+    static const char *const with_option[] = {"sh", "-c", "exec \"$@\" --force-recover", "sh", NULL};
+    long from = scenario_log_size(s, node);
+    assert_true(local_start_node_under(&s->cluster, node, with_option));
+    scenario_wait_log(s, node, from, "may now lead without an intact majority");
+    assert_true(local_wait_down(&s->cluster, node, TIMEOUT_MS));
+}
+
+/* ---- one node ---- */
+
+static void test_verify_accepts_entries_that_only_the_wal_holds(void **state)
+{
+    (void)state;
+    struct scenario *s = start_filled();
+    cli_sleep_ms(2500); /* The durable index in the journal lags by up to two seconds. */
+    scenario_verify_files(s, 1);
+    local_stop(&s->cluster, true, TIMEOUT_MS);
+    for (unsigned node = 1; node <= NODES; node++) {
+        scenario_verify_files(s, node);
+        expect_tool(s, node, "log dump --records", 0, "\\\"order\\\":1199,");
+        expect_tool(s, node, "log dump --json", 0, "\"kind\":\"wal_record\"");
+        scenario_start_node(s, node);
+        scenario_wait_log(s, node, 0, "WAL replayed");
+    }
+    scenario_wait_settled(s);
+    scenario_audit(s);
+    assert_int_equal(count_in_log(s, 1, "corrupt"), 0);
+    scenario_end(s);
+}
+
+/* Returns the number of replicas that needed a repair. The node is the preferred leader of some partitions,
+ * so the audit reads its repaired files. */
+static unsigned corrupt_and_repair(bool (*fault)(const char *path), const char *reason)
+{
+    struct scenario *s = start_filled();
+    char path[CORRUPTION_PATH_MAX], kept[CORRUPTION_PATH_MAX + 16];
+    unsigned node = scenario_leader(s, 0);
+    scenario_kill(s, node);
+    corrupt_wal(s, node, fault, path);
+    bool exists = access(path, F_OK) == 0;
+    scenario_restart_node(s, node);
+    assert_true(scenario_log_has(s, node, 0, path) && scenario_log_has(s, node, 0, reason));
+    scenario_wait_log(s, node, 0, "replica is repaired");
+    scenario_wait_leader(s, node);
+    scenario_audit(s);
+    scenario_stop_node(s, node);
+    scenario_verify_files(s, node);
+    snprintf(kept, sizeof(kept), "%s.damaged", path);
+    assert_int_equal(access(kept, F_OK) == 0, exists);
+    unsigned repaired = count_in_log(s, node, "replica is repaired");
+    scenario_end(s);
+    return repaired;
+}
+
+static void test_flipped_bit_in_wal_costs_one_replica(void **state)
+{
+    (void)state;
+    assert_int_equal(corrupt_and_repair(corrupt_flip_wal, "a record is corrupt"), 1);
+}
+
+static void test_truncated_wal_file_is_repaired(void **state)
+{
+    (void)state;
+    assert_true(corrupt_and_repair(corrupt_truncate_wal, "the file is truncated") >= PARTITIONS);
+}
+
+static void test_missing_wal_file_is_repaired(void **state)
+{
+    (void)state;
+    assert_true(corrupt_and_repair(corrupt_delete_wal, "the file is missing") >= PARTITIONS);
+}
+
+/* ---- a majority ---- */
+
+/* Kills all nodes, applies the fault to the first `count`, and checks that no partition elects a leader. */
+static void lose_majority(struct scenario *s, unsigned count, bool (*fault)(const char *path))
+{
+    char path[CORRUPTION_PATH_MAX];
+    local_stop(&s->cluster, true, TIMEOUT_MS);
+    for (unsigned node = 1; node <= NODES; node++) {
+        if (node <= count) {
+            corrupt_wal(s, node, fault, path);
+        }
+        scenario_start_node(s, node);
+    }
+    for (unsigned node = 1; node <= count; node++) {
+        scenario_wait_log(s, node, 0,
+                          "group=logged/0 msg=\"a corrupt replica waits for a leader to repair it");
+        assert_int_equal(count_in_log(s, node, "replica is repaired"), 0);
+    }
+    assert_false(local_wait_ready(&s->cluster, 1000));
+}
+
+static void test_majority_with_wal_loss_waits_for_forced_recovery(void **state)
+{
+    (void)state;
+    struct scenario *s = start_filled();
+    lose_majority(s, NODES - 1, corrupt_delete_wal);
+    scenario_stop_node(s, NODES);
+    force_recover(s, NODES);
+    scenario_restart_node(s, NODES);
+    scenario_audit(s);
+    scenario_end(s);
+}
+
+static int64_t produce_one(struct scenario *s, const char *topic)
+{
+    struct flotilla_producer *producer;
+    int64_t offset;
+    assert_int_equal(flotilla_producer_create(&producer, s->client, NULL, NULL, NULL, NULL, 0), 0);
+    assert_int_equal(
+        flotilla_produce_sync(producer, topic, 0, -1, NULL, 0, "value", 5, NULL, 0, &offset, NULL, 0), 0);
+    flotilla_producer_destroy(producer);
+    return offset;
+}
+
+static void test_wal_loss_on_all_nodes_waits_for_forced_recovery(void **state)
+{
+    (void)state;
+    struct scenario *s = start_filled();
+    lose_majority(s, NODES, corrupt_delete_wal);
+    local_stop(&s->cluster, false, TIMEOUT_MS);
+    for (unsigned node = 1; node <= NODES; node++) {
+        force_recover(s, node);
+        scenario_start_node(s, node);
+    }
+    scenario_wait_settled(s);
+    assert_int_equal(produce_one(s, s->topic), 0);
+    scenario_end(s);
+}
+
+/* ---- a partition's only replica ---- */
+
+/* Creates the topic "sole", whose records are the last ones in the WAL. Returns its node. */
+static unsigned fill_sole_replica(struct scenario *s)
+{
+    const struct flotilla_topic_info *info;
+    assert_int_equal(flotilla_topic_create(s->client, "sole", 1, 1, NULL, 0, TIMEOUT_MS, NULL, 0), 0);
+    for (int64_t offset = 0; offset < SOLE_RECORDS; offset++) {
+        assert_int_equal(produce_one(s, "sole"), offset);
+    }
+    assert_int_equal(flotilla_topic_describe(s->client, "sole", TIMEOUT_MS, &info, NULL, 0), 0);
+    unsigned node = info->partitions[0]->replicas[0];
+    flotilla_result_free(info);
+    return node;
+}
+
+static bool reports_loss(void *node)
+{
+    int status = 0;
+    char *body = scrape(node, NULL, "/readyz", &status);
+    bool reports =
+        status == 503 && body != NULL && strstr(body, "lost records in the write-ahead log") != NULL;
+    free(body);
+    return reports;
+}
+
+static void expect_stopped_until_forced(struct scenario *s, unsigned node)
+{
+    char doctor[256];
+    snprintf(doctor, sizeof(doctor), "doctor -- --node-id %u --cluster-id %s --data-dir", node,
+             s->cluster.cluster_id);
+    for (int start = 0; start < 2; start++) {
+        long from = scenario_log_size(s, node);
+        scenario_start_node(s, node);
+        scenario_wait_log(s, node, from, "group=sole/0 msg=\"the only replica has lost records in the WAL");
+        wait_until(reports_loss, &s->cluster.nodes[node - 1], TIMEOUT_MS, "/readyz reports the loss");
+        assert_false(local_wait_ready(&s->cluster, 1000));
+        scenario_audit(s); /* The other topic is not affected. */
+        (start == 0 ? scenario_kill : scenario_stop_node)(s, node);
+        expect_tool(s, node, doctor, CLI_FAILED, "lost records in the write-ahead log");
+    }
+    force_recover(s, node);
+    scenario_restart_node(s, node);
+}
+
+static void test_only_replica_with_missing_wal_file_waits_for_forced_recovery(void **state)
+{
+    (void)state;
+    struct scenario *s = start_filled();
+    char path[CORRUPTION_PATH_MAX];
+    unsigned node = fill_sole_replica(s);
+    scenario_kill(s, node);
+    corrupt_wal(s, node, corrupt_delete_wal, path);
+    expect_stopped_until_forced(s, node);
+    assert_int_equal(produce_one(s, "sole"), 0);
+    scenario_end(s);
+}
+
+/* Flips a bit in the third record of "sole". */
+static bool flip_third_value(const char *path)
+{
+    struct bytes content;
+    assert_true(corruption_read(path, &content));
+    const unsigned char *at = content.data;
+    for (int i = 0; i < 3; i++) {
+        at = memmem(at + 1, content.size - (size_t)(at + 1 - content.data), "value", 5);
+        assert_non_null(at);
+    }
+    uint64_t position = (uint64_t)(at - content.data);
+    bytes_close(&content);
+    return corruption_flip(path, position);
+}
+
+static void test_only_replica_with_corrupt_wal_record_waits_for_forced_recovery(void **state)
+{
+    (void)state;
+    struct scenario *s = start_filled();
+    char path[CORRUPTION_PATH_MAX];
+    unsigned node = fill_sole_replica(s);
+    scenario_kill(s, node);
+    corrupt_wal(s, node, flip_third_value, path);
+    expect_stopped_until_forced(s, node);
+    assert_int_equal(produce_one(s, "sole"), 2);
+    scenario_end(s);
+}
+
+static void test_only_replica_continues_if_wal_corruption_hits_another_replica(void **state)
+{
+    (void)state;
+    struct scenario *s = start_filled();
+    char path[CORRUPTION_PATH_MAX];
+    unsigned node = fill_sole_replica(s);
+    scenario_kill(s, node);
+    corrupt_wal(s, node, corrupt_flip_wal, path);
+    scenario_restart_node(s, node);
+    assert_int_equal(produce_one(s, "sole"), SOLE_RECORDS);
+    scenario_end(s);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_verify_accepts_entries_that_only_the_wal_holds),
+        cmocka_unit_test(test_flipped_bit_in_wal_costs_one_replica),
+        cmocka_unit_test(test_truncated_wal_file_is_repaired),
+        cmocka_unit_test(test_missing_wal_file_is_repaired),
+        cmocka_unit_test(test_majority_with_wal_loss_waits_for_forced_recovery),
+        cmocka_unit_test(test_wal_loss_on_all_nodes_waits_for_forced_recovery),
+        cmocka_unit_test(test_only_replica_with_missing_wal_file_waits_for_forced_recovery),
+        cmocka_unit_test(test_only_replica_with_corrupt_wal_record_waits_for_forced_recovery),
+        cmocka_unit_test(test_only_replica_continues_if_wal_corruption_hits_another_replica),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
