@@ -140,7 +140,7 @@ groups:
         labels: {severity: critical}
         annotations: {summary: "a sync failed on {{ $labels.instance }}: that replica has stopped"}
       - alert: FlotillaSlowDisk
-        expr: histogram_quantile(0.99, rate(flotilla_log_sync_seconds_bucket[5m])) > 0.1
+        expr: histogram_quantile(0.99, rate(flotilla_log_sync_seconds_bucket[5m])) > 0.1 or histogram_quantile(0.99, rate(flotilla_wal_sync_seconds_bucket[5m])) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "syncs of {{ $labels.instance }} take {{ $value }} s at the 99th percentile"}

@@ -480,7 +480,8 @@ queue_metrics = provoke_queue_alerts()
 trigger = f"{directory}/disk"
 preload = {"LD_PRELOAD": f"{build}/disk_fault.so", "DISK_FAULT_TRIGGER": trigger}
 provoke_compaction_alerts()
-local("start", "--nodes", "3", "--node-option", "--max-connections=20", environment=preload)
+local("start", "--nodes", "3", "--node-option", "--max-connections=20",
+      "--node-option", "--wal-checkpoint=100ms", environment=preload)
 try:
     layout = json.load(open(f"{directory}/c/cluster.json"))
     ports = {n["id"] if "id" in n else i + 1: {"client": n["client_port"], "peer": n["peer_port"], "http": n["http_port"],
@@ -525,6 +526,9 @@ try:
     local("restart", "3", environment=preload)
     slow = expect_none("FlotillaRestarted", "FlotillaSlowDisk")
 
+    set_disk("slow /wal/")
+    load(count=5)
+    expect(slow, "FlotillaSlowDisk")
     set_disk("slow /groups/")
     load(count=5)
     expect(slow, "FlotillaSlowDisk")

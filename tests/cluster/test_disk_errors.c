@@ -218,8 +218,14 @@ static unsigned lead_on_failing_disk(struct scenario *s)
 static void test_write_error_on_leader_moves_leadership(void **state)
 {
     static const char *const calls[] = {"fdatasync", "pwritev"};
+    static const char *const early_checkpoints[] = {"--wal-checkpoint=500ms"}; /* These sync the segment. */
     (void)state;
-    struct scenario *s = scenario_start("failing", 1, SCENARIO_ENDLESS, 5000);
+    struct scenario *s = scenario_start_with(&(struct scenario_options){.topic = "failing",
+                                                                        .partitions = 1,
+                                                                        .count = SCENARIO_ENDLESS,
+                                                                        .rate = 5000,
+                                                                        .node_options = early_checkpoints,
+                                                                        .node_option_count = 1});
     unsigned node = 0;
     scenario_wait_acknowledged(s, 2000);
     for (size_t i = 0; i < 2; i++) {
@@ -270,16 +276,15 @@ static void test_node_recovers_without_restart_after_sync_exceeds_disk_quota(voi
 }
 
 /* A new replica waits for disk space for its first entry. That wait must not block the node's shutdown. */
-static void test_shutdown_completes_on_full_disk(void **state)
+static void shut_down_on_full_disk(const char *wal_option, const char *message)
 {
-    static const char *const no_shutdown_wait[] = {"--shutdown-timeout=0ms"};
-    (void)state;
+    const char *const no_shutdown_wait[] = {"--shutdown-timeout=0ms", wal_option};
     struct scenario_options options = {.topic = "stopping",
                                        .partitions = 1,
                                        .count = 1000,
                                        .rate = 5000,
                                        .node_options = no_shutdown_wait,
-                                       .node_option_count = 1};
+                                       .node_option_count = 2};
     struct scenario *s = scenario_start_with(&options);
     scenario_verify(s);
     unsigned node = lead_on_failing_disk(s);
@@ -289,22 +294,29 @@ static void test_shutdown_completes_on_full_disk(void **state)
     flotilla_topic_create(s->client, "new", 1, 3, NULL, 0, 2000, NULL, 0);
     scenario_wait_log(s, node, from, "disk full");
     scenario_stop_node(s, node);
-    assert_true(scenario_log_has(s, node, from, "could not be closed"));
+    assert_true(scenario_log_has(s, node, from, message));
     scenario_restore_disk(s);
     scenario_restart_node(s, node);
     scenario_audit(s);
     scenario_end(s);
 }
 
-/* A node that cannot persist votes must exit and log the reason. It rejoins once the disk works again. */
-static void test_journal_sync_error_stops_node(void **state)
+static void test_shutdown_completes_on_full_disk(void **state)
 {
     (void)state;
+    shut_down_on_full_disk("--wal-bytes=0", "could not be closed");
+    shut_down_on_full_disk("--wal-checkpoint=100ms", "msg=\"stopped\"");
+}
+
+/* A node that cannot persist its votes or its appends must exit and log the reason. It rejoins once the disk
+ * works again. */
+static void fail_syncs_of_node(const char *where)
+{
     struct scenario *s = scenario_start("failing-journal", 3, SCENARIO_ENDLESS, 5000);
     scenario_wait_acknowledged(s, 2000);
     unsigned node = lead_on_failing_disk(s);
     long from = scenario_log_size(s, node);
-    scenario_break_disk(s, "fdatasync", "/journal");
+    scenario_break_disk(s, "fdatasync", where);
     if (!local_wait_down(&s->cluster, node, 20000)) {
         fail_msg("%s", s->cluster.error);
     }
@@ -317,6 +329,18 @@ static void test_journal_sync_error_stops_node(void **state)
     scenario_verify(s);
     scenario_audit(s);
     scenario_end(s);
+}
+
+static void test_journal_sync_error_stops_node(void **state)
+{
+    (void)state;
+    fail_syncs_of_node("/journal");
+}
+
+static void test_wal_sync_error_stops_node(void **state)
+{
+    (void)state;
+    fail_syncs_of_node("/wal/");
 }
 
 /* A sync error in the metadata log stops this node's replica of it. The node recovers after a restart. */
@@ -531,6 +555,7 @@ int main(void)
         cmocka_unit_test(test_node_recovers_without_restart_after_sync_exceeds_disk_quota),
         cmocka_unit_test(test_shutdown_completes_on_full_disk),
         cmocka_unit_test(test_journal_sync_error_stops_node),
+        cmocka_unit_test(test_wal_sync_error_stops_node),
         cmocka_unit_test(test_metadata_sync_error_stops_replica),
         cmocka_unit_test(test_read_error_on_leader_causes_failover),
     };

@@ -6,7 +6,6 @@ Against a secure cluster it must change nothing and receive no byte. The attacke
 knows the cluster id and the end of the log, and the node that it claims to be is down.
 """
 import contextlib
-import glob
 import json
 import os
 import secrets
@@ -145,16 +144,16 @@ class Cluster(contextlib.AbstractContextManager):
 
     def log_end(self):
         """Returns the Raft group of `payments`, and the index and term of its last entry."""
-        for path in glob.glob(f"{self.path}-1/groups/*/*.log"):
-            with open(path, "rb") as segment:
-                data = segment.read()
-            at = index = 0
-            while b"genuine" in data[at:]:
-                size, term = struct.unpack_from(">ii", data, at + 8)
-                at, index = at + 12 + size, index + 1
-            if index:
-                return int(os.path.basename(os.path.dirname(path)), 16), index, term
-        return check(False, "no segment holds the record")
+        dump = subprocess.run([f"{build}/flotilla", "log", "dump", "--json", "--records", f"{self.path}-1"],
+                              capture_output=True, text=True, timeout=TIMEOUT_S, env={}).stdout
+        for item in map(json.loads, dump.splitlines()):
+            if item.get("kind") in ("segment", "wal_record"):
+                group = item["group"]
+            elif item.get("kind") == "batch":
+                batch = item
+            elif item.get("value") == "genuine":
+                return group, batch["index"], batch["term"]
+        return check(False, "no file holds the record")
 
 
 # ---- the attacker ----

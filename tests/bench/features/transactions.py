@@ -23,7 +23,8 @@ from report import Failed, Target
 HERE = Path(__file__).resolve().parent
 PARTITIONS, RECORDS, RECORD_BYTES = 3, 10, 100
 SETTLE_S = 2
-COUNTERS = {"log syncs": "flotilla_log_sync_seconds_count", "Raft messages": "flotilla_raft_messages_sent_total"}
+COUNTERS = {"log syncs": "flotilla_log_sync_seconds_count", "WAL syncs": "flotilla_wal_sync_seconds_count",
+            "Raft messages": "flotilla_raft_messages_sent_total"}
 
 
 class Client:
