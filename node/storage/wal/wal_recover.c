@@ -159,8 +159,8 @@ static bool record_unlisted_frames(struct wal *w, uint64_t number, const struct 
     if (!wal_directory_decode(content->data, content->size, &first) || first.file != number)
         return false;
     for (size_t at = 0; at < content->size; at += WAL_ALIGNMENT)
-        if (wal_directory_decode(content->data + at, content->size - at, &frame) &&
-            frame.wal_id == first.wal_id)
+        if (wal_directory_has_id(content->data + at, content->size - at, first.wal_id) &&
+            wal_directory_decode(content->data + at, content->size - at, &frame))
             record_unlisted_frame(w, &frame, content->data + at);
     return true;
 }
