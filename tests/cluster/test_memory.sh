@@ -5,7 +5,7 @@ set -euo pipefail
 PATH=$(realpath "$1"):$PATH
 fail() { echo "FAILED: $*" >&2; exit 1; }
 directory=$(mktemp -d)
-trap 'kill $(jobs -p) 2>/dev/null || true; flotilla local destroy --dir "$directory/c" >/dev/null 2>&1; rm -rf "$directory"' EXIT
+trap 'kill $(jobs -p) 2>/dev/null || true; flotilla local destroy --dir "$directory/c" >/dev/null 2>&1 || true; rm -rf "$directory"' EXIT
 cd "$directory"
 
 start() { # MIB. The long election timeout prevents elections on a busy machine.
