@@ -212,20 +212,32 @@ static bool changes_access(const struct run_options *o, unsigned old_nodes)
                                                   : o->seed % 5 == 2 && old_nodes == 0;
 }
 
-/* Draws the storage settings. The WAL is small, so its files are recycled and it sometimes fills up. A run
- * with a bug in the WAL always has one. */
+/* Adjusts the settings to a deliberate bug that most of them would hide. */
+static void expose_sabotage(struct sim_storage_options *o, sabotage_mask sabotage)
+{
+    if ((sabotage & WAL_SABOTAGES) != 0 && o->wal_bytes == 0)
+        o->wal_bytes = 1024 * 1024;
+    /* The records of truncated entries must stay in the WAL until the next restart. */
+    if ((sabotage & SABOTAGE_BIT(SABOTAGE_WAL_FENCE_SKIPPED)) != 0)
+        *o = (struct sim_storage_options){.wal_bytes = 8 * 1024 * 1024};
+    /* The replay completes every torn write of entries that the WAL has. */
+    if ((sabotage & SABOTAGE_BIT(SABOTAGE_TORN_TAIL_ACCEPTED)) != 0)
+        o->wal_bytes = 0;
+}
+
+/* Draws the storage settings. The WAL is small, so its files are recycled and it sometimes fills up. */
 static struct sim_storage_options draw_storage(struct run *r)
 {
     static const uint64_t wal_kib[] = {256, 256, 512, 1024, 1024, 2048, 4096, 0};
     static const uint64_t checkpoint_ms[] = {10, 50, 200, 500, 2000, 30000};
-    const size_t sizes = sizeof(wal_kib) / sizeof(wal_kib[0]) - ((r->options->sabotage & WAL_SABOTAGES) != 0);
     struct sim_storage_options o = {0};
-    o.wal_bytes = 1024 * wal_kib[sim_random(r->sim, sizes)];
+    o.wal_bytes = 1024 * wal_kib[sim_random(r->sim, sizeof(wal_kib) / sizeof(wal_kib[0]))];
     o.wal_checkpoint_ms = checkpoint_ms[sim_random(r->sim, sizeof(checkpoint_ms) / sizeof(checkpoint_ms[0]))];
     if (sim_random(r->sim, 3) == 0)
         o.log_cache_bytes = (64 * 1024u) << sim_random(r->sim, 4);
     if (sim_random(r->sim, 3) == 0)
         o.open_segments = 1 + (unsigned)sim_random(r->sim, 4);
+    expose_sabotage(&o, r->options->sabotage);
     return o;
 }
 
