@@ -73,12 +73,11 @@ struct log_options {
     /* May be NULL. Otherwise `directory` must be the group's path in the WAL's data directory. */
     struct wal *wal;
     uint64_t raft_group_id;
-    const char *name;       /* Name for log lines, such as "orders/3". Must outlive the log. */
-    const char *directory;  /* Copied. The directory is created if it is missing. */
-    bool is_blank;          /* True if the directory is new, synced and empty, so recovery can be skipped. */
-    uint64_t segment_bytes; /* Size at which a segment is rolled. */
-    uint64_t segment_ms;    /* Age at which a segment is rolled; 0 disables rolling by age. */
-    uint64_t cache_bytes;   /* Size limit of the tail cache. */
+    const char *name;         /* Name for log lines, such as "orders/3". Must outlive the log. */
+    const char *directory;    /* Copied. The directory is created if it is missing. */
+    uint64_t segment_bytes;   /* Size at which a segment is rolled. */
+    uint64_t segment_ms;      /* Age at which a segment is rolled; 0 disables rolling by age. */
+    uint64_t cache_bytes;     /* Size limit of the tail cache. */
     uint32_t max_batch_bytes; /* Largest batch that recovery and reads accept. */
     void (*failed)(void *data, int status);
     /* Called when log_writable begins to return ERR_NO_SPACE. It must not change the log. May be NULL. */

@@ -12,7 +12,6 @@ struct opening {
     struct wal_restore_req restore;
     struct recovery recovery;
     struct journal_wait wait;
-    struct env_task blank_task;
     struct log_open_req *req;
     void (*cb)(struct log_open_req *req, int status, struct log *log, const struct log_recovery *recovery);
 };
@@ -177,11 +176,6 @@ static void opening_inspected(struct env_work *job)
     journal_wait(journal, &o->wait, sequence, opening_corruption_recorded);
 }
 
-static void opening_is_blank(struct env_task *task)
-{
-    opening_finish(container_of(task, struct opening, blank_task));
-}
-
 static void opening_recover(struct opening *o)
 {
     const struct log_options *options = &o->options;
@@ -193,10 +187,7 @@ static void opening_recover(struct opening *o)
                   state.recorded_durable_index);
     o->recovery.raft_group_id = options->raft_group_id;
     o->recovery.verify_all = state.corrupt;
-    if (options->is_blank && state.recorded_durable_index == 0 && !state.corrupt)
-        env_defer(options->env, &o->blank_task, opening_is_blank);
-    else
-        env_work(options->env, &o->req->job, opening_inspect_work, opening_inspected);
+    env_work(options->env, &o->req->job, opening_inspect_work, opening_inspected);
 }
 
 static void opening_restored(struct wal_restore_req *restore, int status)

@@ -4,7 +4,7 @@
 #include "node/base/memory.h"
 #include <stdlib.h>
 
-enum { TAIL_FIRST_CAPACITY = 16 };
+enum { TAIL_FIRST_CAPACITY = 4 };
 
 void tail_init(struct tail *t)
 {

@@ -38,20 +38,6 @@ static void random_entries_survive(void **state, bool clean)
     assert_true(fixture_count_files(f, ".log") > 2);
 }
 
-static void test_log_skips_recovery_in_newly_created_directory(void **state)
-{
-    struct fixture *f = *state;
-
-    assert_int_equal(env_dir_create(f->env, f->log_directory), 0);
-    f->options.is_blank = true;
-    fixture_open_with(f, 20);
-    fixture_check(f);
-    f->options.is_blank = false;
-    fixture_crash(f);
-    fixture_open(f);
-    fixture_check(f);
-}
-
 static void test_log_entries_survive_clean_restart(void **state)
 {
     random_entries_survive(state, true);
@@ -564,7 +550,6 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_new_log_is_empty),
-        TEST(test_log_skips_recovery_in_newly_created_directory),
         TEST(test_log_entries_survive_clean_restart),
         TEST(test_log_entries_survive_unclean_restart),
         TEST(test_log_entries_survive_kill_9),
