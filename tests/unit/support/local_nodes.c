@@ -51,6 +51,7 @@ static void configure(struct local_nodes *cluster, unsigned index, const uint16_
     c->security.insecure = cluster->sim != NULL; /* Simulated hosts are not on loopback. */
     c->log_level = getenv("LOCAL_NODES_LOG") != NULL ? LOG_DEBUG : LOG_ERROR;
     c->memory_bytes = UINT64_C(4) << 30; /* The limits must not depend on the machine. */
+    c->queue_publish_bytes = c->queue_delivery_bytes = 64 << 20; /* Tests fill these shares. */
     c->offsets_partitions = 2;
     c->disk_reserve_bytes = 256 * 1024; /* The reserve file of a simulated disk takes real memory. */
     c->heartbeat_ms = 30;
