@@ -104,12 +104,16 @@ static uint64_t raise_file_limit(void)
 
 /* Makes malloc keep freed memory. Batches use short-lived buffers of a few hundred KiB. If each were returned
  * to the kernel, every reuse would cost page faults and page zeroing. A timer still releases memory that
- * stays unused for several seconds. */
+ * stays unused for several seconds.
+ *
+ * All threads share one arena. A cache holds buffers from the event loop and from the workers that read
+ * files, and with an arena per thread, each arena would grow to the size of the whole cache. */
 static void keep_freed_memory(void)
 {
     enum { KEEP_BYTES = 32 * 1024 * 1024 };
     mallopt(M_MMAP_THRESHOLD, KEEP_BYTES);
     mallopt(M_TRIM_THRESHOLD, KEEP_BYTES);
+    mallopt(M_ARENA_MAX, 1);
 }
 
 /* Reports readiness as in sd_notify(3). `systemctl start` waits for this message, and fails if the node exits

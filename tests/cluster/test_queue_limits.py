@@ -74,7 +74,9 @@ def cluster(disk_size=None):
     with contextlib.ExitStack() as mounts, contextlib.ExitStack() as cleanup:
         print(f"  the nodes' files are in {directory}", flush=True)
         cleanup.callback(local, "stop", directory)
-        local("start", directory, *(["--port-base", os.environ["PORT_BASE"]] if "PORT_BASE" in os.environ else []))
+        ports = ["--port-base", os.environ["PORT_BASE"]] if "PORT_BASE" in os.environ else []
+        # The caches are shares of memory-bytes, whose default depends on the machine.
+        local("start", directory, "--node-option", "--memory-bytes=2GiB", *ports)
         if disk_size:
             local("stop", directory)
             for data in directory.glob("node-*/data"):

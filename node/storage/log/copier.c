@@ -268,7 +268,7 @@ void copier_init(struct copier *c, const struct log_rewrite_req *req, const char
                          .first = segment_ref(first)};
     bytes_init(&c->scratch);
     bytes_init(&c->buffer);
-    /* Allocate on the loop, because each worker's malloc arena would retain the memory. */
+    /* Reserve a chunk, so that the buffer rarely grows. */
     bytes_extend(&c->buffer, COPIER_CHUNK_BYTES);
     c->buffer.size = 0;
     set_source(c, first, first->end.position);

@@ -402,7 +402,6 @@ static void file_read_start(struct file_read *f)
     log_plan_read(log, &f->plan, s, from);
     f->size = 0;
     buf_unref(f->buf);
-    /* Allocate on the loop, because each worker's malloc arena would retain its peak usage. */
     f->buf = buf_create(file_read_at_most(f, &f->plan.from, file_read_size(f->req)));
     env_work(log->options.env, &f->req->job, file_read_work, file_read_done);
 }
