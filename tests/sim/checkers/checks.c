@@ -19,8 +19,10 @@ struct checked_group {
     uint64_t id;
     char name[TOPIC_NAME_MAX + 16];
     bool is_coordinator; /* True for a partition of the consumer offsets topic. */
-    int topic;           /* Index of the topic in the history, or -1 for any other topic. */
-    uint32_t *leaders;   /* Leader's node id for each term, or 0 if no leader was seen. */
+    /* A node that restarts with older metadata reopens a deleted replica, whose files may be partly gone. */
+    bool is_deleted;
+    int topic;         /* Index of the topic in the history, or -1 for any other topic. */
+    uint32_t *leaders; /* Leader's node id for each term, or 0 if no leader was seen. */
     uint64_t terms;
     uint64_t ready_term; /* Term of the newest ready leader seen so far. */
     /* Highest high watermark seen on a ready leader. For the metadata log, this is the commit index. */
@@ -257,6 +259,19 @@ static void reset_if_wiped(struct checked_group *k, const struct sim_node *n, co
     k->high_watermark = k->start_offset = 0;
 }
 
+static void note_deletions(struct checks *c, const struct sim_node *n)
+{
+    const struct cluster *cluster = n->node->cluster;
+    if (cluster == NULL || cluster->metadata_log.group == NULL)
+        return;
+    uint64_t applied = raft_group_applied_index(cluster->metadata_log.group);
+    if (applied <= c->metadata_index)
+        return;
+    c->metadata_index = applied;
+    for (struct checked_group *k = c->groups; k != NULL; k = k->hh.next)
+        k->is_deleted |= metadata_group_was_deleted(cluster_metadata(cluster), k->id);
+}
+
 static void check_group(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
     struct checks *c = data;
@@ -267,8 +282,9 @@ static void check_group(void *data, struct sim_node *n, struct raft_group *g, st
     count_truncation(c, k, n, g);
     check_applied(c, k, n, g);
     check_snapshot(c, k, n, g);
-    durability_check(&k->logs[n->id - 1].durability, c->history, k->name, n, g,
-                     n == c->faulty || n->was_corrupted);
+    if (!k->is_deleted)
+        durability_check(&k->logs[n->id - 1].durability, c->history, k->name, n, g,
+                         n == c->faulty || n->was_corrupted);
     check_group_limits(c, k, n, g);
     check_retention(c, k, g);
     if (p != NULL)
@@ -297,6 +313,7 @@ void checks_step(struct checks *c, const struct sim_node *faulty)
         if (n->node == NULL || n->stopping || !n->has_run)
             continue; /* A node that has not run is unchanged since the previous step. */
         check_node_limits(c, n);
+        note_deletions(c, n);
         cluster_each_group(n, check_group, c);
     }
 }

@@ -25,6 +25,7 @@ struct checks {
     size_t queue_bytes;
     const struct sim_node *faulty; /* The argument of the current checks_step. */
     struct checked_group *groups;
+    uint64_t metadata_index; /* The highest index that any node has applied. */
     /* Lookup cache for `groups`, indexed by Raft group id. */
     struct checked_group *recent[CHECKS_RECENT];
 };

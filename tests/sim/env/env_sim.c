@@ -288,7 +288,7 @@ static void work_done(struct sim_event *event)
     struct sim_work *w = container_of(event, struct sim_work, event);
     struct env_work *job = w->job;
     w->process->works_pending--;
-    sim_syncs_close(&w->syncs, w->syncs.count);
+    sim_syncs_close(&w->syncs, w->syncs.count, &w->process->syncing);
     free(w);
     job->done(job);
 }
@@ -401,7 +401,7 @@ static void syncs_end(struct sim_process *p, bool power_loss)
     while (!list_empty(&p->syncing)) {
         struct sim_syncs *syncs = LIST_ITEM(list_first(&p->syncing), struct sim_syncs, node);
         unsigned n = syncs->count;
-        sim_syncs_close(syncs, power_loss ? (unsigned)sim_random(p->host->sim, n + 1) : n);
+        sim_syncs_close(syncs, power_loss ? (unsigned)sim_random(p->host->sim, n + 1) : n, &p->syncing);
     }
 }
 

@@ -181,9 +181,33 @@ static void sync_until(struct sim_inode *inode, uint64_t change)
         sim_inode_sync(inode, change);
 }
 
-void sim_syncs_close(struct sim_syncs *syncs, unsigned n)
+static bool includes(const struct sim_syncs *syncs, const struct sim_inode *inode)
 {
+    for (unsigned i = 0; i < syncs->count; i++)
+        if (syncs->all[i].inode == inode)
+            return true;
+    return false;
+}
+
+/* A job makes all its changes at its start. If another job's sync makes its directory entries durable, the
+ * syncs that preceded those entries must have completed too. */
+static void complete_earlier_jobs(struct list *running, const struct sim_syncs *by,
+                                  const struct sim_sync *sync)
+{
+    LIST_FOR_EACH (node, running) {
+        struct sim_syncs *other = LIST_ITEM(node, struct sim_syncs, node);
+        if (other != by && other->last_change <= sync->change && includes(other, sync->inode))
+            other->must_complete = true;
+    }
+}
+
+void sim_syncs_close(struct sim_syncs *syncs, unsigned n, struct list *running)
+{
+    if (syncs->must_complete)
+        n = syncs->count;
     for (unsigned i = 0; i < syncs->count; i++) {
+        if (i < n && syncs->all[i].inode->directory)
+            complete_earlier_jobs(running, syncs, &syncs->all[i]);
         if (i < n)
             sync_until(syncs->all[i].inode, syncs->all[i].change);
         sim_inode_unref(syncs->all[i].inode);

@@ -149,13 +149,14 @@ struct sim_syncs {
     } * all;
     unsigned count;
     uint64_t last_change; /* The disk's newest change when the job finished running. */
+    bool must_complete;   /* Another job has made its last changes durable. */
 };
 void sim_syncs_init(struct sim_syncs *syncs, struct sim_disk *disk);
 /* Records that the job has finished running. */
 void sim_syncs_end(struct sim_syncs *syncs);
 /* Applies the job's first `n` syncs. If the job had further syncs, power was lost during sync n + 1, so the
- * job's changes after that sync began are dropped. */
-void sim_syncs_close(struct sim_syncs *syncs, unsigned n);
+ * job's changes after that sync began are dropped. `running` is process->syncing. */
+void sim_syncs_close(struct sim_syncs *syncs, unsigned n, struct list *running);
 /* Closes the files of a dead process. */
 void sim_files_release(struct sim_process *process);
 /* Frees the file handles of a dead process. */
