@@ -20,9 +20,12 @@ static uint64_t operation_memory(const struct operation *op)
 
 void log_wal_count(struct log *log, const struct operation *op, int sign)
 {
+    enum { NEW_LOG_BYTES = 3 * 4096 }; /* The directory, the index and the segment each begin a block. */
+    int64_t disk_bytes = op->kind == OPERATION_CREATE ? NEW_LOG_BYTES : (int64_t)op->bytes;
+
     log->wal.logged_memory += (uint64_t)(sign * (int64_t)operation_memory(op));
     if (log->options.reserve != NULL)
-        disk_reserve_note_unwritten(log->options.reserve, sign * (int64_t)op->bytes);
+        disk_reserve_note_unwritten(log->options.reserve, sign * disk_bytes);
 }
 
 /* A log's very first segment can be derived from a record, so its files need not exist yet. */
@@ -87,6 +90,8 @@ static void add_record(struct log *log)
     LIST_FOR_EACH (node, &log->wal.logging) {
         struct operation *op = operation_at(node);
         op->wal_frame = frame;
+        /* Preallocation speeds up only frequent syncs, and thousands of logs would fill the disk with it. */
+        op->limit = 0;
         for (unsigned i = 0; i < op->n; i++)
             wal_add_bytes(log->options.wal, op->slices[i].data, op->slices[i].size);
     }
