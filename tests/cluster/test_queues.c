@@ -52,7 +52,8 @@ static struct flotilla_options *options_of(const char *const *list)
     return options;
 }
 
-/* A new client uses its only bootstrap node until that connection fails. */
+/* The client's first sender or receiver uses this node until the connection fails. A later one may use any
+ * node, because a client that has waited for its first connection also connects to the others. */
 static struct flotilla_client *connect_to(unsigned node, const char *const *list)
 {
     struct flotilla_options *options = options_of(list);
@@ -549,10 +550,11 @@ static void test_killed_leader_causes_no_error_and_no_redelivery(void **state)
     (void)state;
     create_queue("failover", NULL);
     unsigned leader = describe("failover").leader;
-    struct flotilla_client *c = connect_to(leader % NODES + 1, NULL);
-    expect(0, flotilla_sender_create(&s, c, NULL, NULL, NULL, ERROR));
+    struct flotilla_client *sending = connect_to(leader % NODES + 1, NULL);
+    struct flotilla_client *receiving = connect_to(leader % NODES + 1, NULL);
+    expect(0, flotilla_sender_create(&s, sending, NULL, NULL, NULL, ERROR));
     send_numbers_async(s, "failover", 0, WORK / 2);
-    struct pool *pool = pool_start(c, "failover", NULL);
+    struct pool *pool = pool_start(receiving, "failover", NULL);
     await(pool->done > 0);
     kill_node(leader);
     send_numbers_async(s, "failover", WORK / 2, WORK);
@@ -560,7 +562,8 @@ static void test_killed_leader_causes_no_error_and_no_redelivery(void **state)
     pool_finish(pool, WORK);
     assert_int_equal(describe("failover").stats.acknowledged, WORK);
     flotilla_sender_destroy(s);
-    flotilla_client_destroy(c);
+    flotilla_client_destroy(sending);
+    flotilla_client_destroy(receiving);
     restart_node(leader);
 }
 
@@ -572,10 +575,11 @@ static void test_killed_node_of_the_client_loses_leases_but_no_message(void **st
     (void)state;
     create_queue("moved", LIST("dedup-window", "10m", "backoff-on", "none"));
     unsigned node = describe("moved").leader % NODES + 1;
-    struct flotilla_client *c = connect_to(node, NULL);
-    expect(0, flotilla_sender_create(&s, c, NULL, NULL, NULL, ERROR));
+    struct flotilla_client *sending = connect_to(node, NULL);
+    struct flotilla_client *receiving = connect_to(node, NULL);
+    expect(0, flotilla_sender_create(&s, sending, NULL, NULL, NULL, ERROR));
     send_numbers_async(s, "moved", 0, COUNT / 2);
-    struct flotilla_receiver *receiver = open_receiver(c, "moved", NULL);
+    struct flotilla_receiver *receiver = open_receiver(receiving, "moved", NULL);
     const struct flotilla_message *held = receive(receiver, "0");
     send_numbers_async(s, "moved", COUNT / 2, COUNT);
     kill_node(node);
@@ -593,7 +597,8 @@ static void test_killed_node_of_the_client_loses_leases_but_no_message(void **st
     assert_idle(receiver);
     flotilla_receiver_destroy(receiver);
     flotilla_sender_destroy(s);
-    flotilla_client_destroy(c);
+    flotilla_client_destroy(sending);
+    flotilla_client_destroy(receiving);
     restart_node(node);
 }
 
