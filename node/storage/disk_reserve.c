@@ -57,16 +57,19 @@ static uint64_t resume_bytes(const struct measurement *m)
 
 /* ---- the file [worker] ---- */
 
-/* Sets the size of the file. After an error, the next measurement tries again. The file has no content, so it
- * needs no sync. */
+/* Sets the size of the file. After an error, the next measurement tries again. The allocation is synced,
+ * because the replay of the WAL may need the space after a crash. */
 static void resize_file(struct disk_reserve *r, uint64_t size)
 {
     struct env_file *file;
 
     if (env_file_open(r->env, r->path, ENV_WRITE | ENV_CREATE, &file) != 0)
         return;
-    if ((size > r->file_bytes ? env_file_allocate(file, 0, size) : env_file_truncate(file, size)) == 0)
+    bool grows = size > r->file_bytes;
+    if ((grows ? env_file_allocate(file, 0, size) : env_file_truncate(file, size)) == 0)
         r->file_bytes = size;
+    if (grows && env_file_sync(file) == 0)
+        (void)env_dir_sync(r->env, r->directory);
     env_file_close(r->env, file);
 }
 

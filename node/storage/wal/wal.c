@@ -18,7 +18,7 @@ bool wal_disk_is_low(const struct wal *w)
 
 bool wal_is_enabled(const struct wal *w)
 {
-    return w->files.count_max > 0 && w->status == 0 && w->closed == NULL &&
+    return w->files.count_max > 0 && w->status == 0 && w->closed == NULL && !w->awaits_replay &&
            data_dir_feature_level(w->options.data_dir) >= FEATURE_WAL;
 }
 
@@ -96,6 +96,10 @@ static void advance(struct env_task *task)
 {
     struct wal *w = container_of(task, struct wal, task);
 
+    if (w->awaits_replay && list_empty(&w->orphans)) {
+        w->awaits_replay = false;
+        wal_files_discard(w);
+    }
     wal_writer_advance(w);
     wal_pins_advance(w);
     wal_files_advance(w);

@@ -40,7 +40,8 @@ struct wal_options {
 /* Copies the records that an earlier process left to their segments, and syncs those. It blocks, and must
  * precede the opening of any log. Corruption is not an error: it is logged, and the journal is updated so
  * that each affected log opens as corrupt. After an I/O error, `message` gives the cause and the remedy, and
- * the WAL is unchanged. */
+ * the WAL is unchanged. A full disk is not an error either: the records that lack space wait for wal_restore.
+ */
 int wal_open(const struct wal_options *options, struct wal **wal, char *message, size_t message_size);
 /* Deletes the files unless a failed log still needs them, frees the WAL, and calls `cb`. All logs must be
  * closed, and the journal must stay open until `cb`. */

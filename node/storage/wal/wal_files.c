@@ -35,6 +35,7 @@ void wal_files_init(struct wal *w)
     if (f->count_max > WAL_FILES_MAX)
         f->count_max = WAL_FILES_MAX;
     f->first_frames = memory_zalloc((f->count_max + 1) * sizeof(f->first_frames[0]));
+    f->first_spare = w->state.first_file;
     w->stats.limit_bytes = f->count_max * f->bytes;
 }
 

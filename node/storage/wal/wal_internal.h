@@ -60,6 +60,10 @@ struct wal {
     /* The pins in the order of their frames. They move to `due_pins` when a checkpoint is requested. */
     struct list pins, due_pins;
     struct list orphans; /* struct wal_orphan */
+    /* The replay at startup has left orphans. The WAL is unavailable until they are gone, and its files stay
+     * as `inherited` describes them. */
+    bool awaits_replay;
+    struct journal_wal inherited;
 
     int status;           /* 0, or the error that failed the WAL. */
     uint64_t resume_ns;   /* After a transient error, the WAL is unavailable until this time. */
@@ -72,7 +76,7 @@ struct wal {
     void *closed_data;
 };
 
-/* The pin of a log that has failed and closed. */
+/* The pin of a log that has failed and closed, or whose replay at startup lacked space. */
 struct wal_orphan {
     struct list node;
     struct wal_client client;
@@ -117,6 +121,7 @@ void wal_files_discard(struct wal *w);
 void wal_pins_advance(struct wal *w);
 bool wal_has_pins(const struct wal *w);
 struct wal_orphan *wal_find_orphan(const struct wal *w, uint64_t raft_group_id);
+void wal_add_orphan(struct wal *w, uint64_t raft_group_id, uint64_t frame);
 void wal_drop_orphan(struct wal *w, struct wal_orphan *orphan);
 void wal_drop_deleted_orphans(struct wal *w);
 

@@ -89,16 +89,21 @@ static uint64_t incarnation_of(const struct wal *w, uint64_t raft_group_id)
     return state.wal_incarnation;
 }
 
-void wal_abandon(struct wal *w, struct wal_client *client, uint64_t raft_group_id)
+void wal_add_orphan(struct wal *w, uint64_t raft_group_id, uint64_t frame)
 {
     struct wal_orphan *orphan = memory_zalloc(sizeof(*orphan));
 
     orphan->raft_group_id = raft_group_id;
     orphan->incarnation = incarnation_of(w, raft_group_id);
     wal_client_init(&orphan->client, NULL);
-    orphan->client.pinned_frame = client->pinned_frame;
+    orphan->client.pinned_frame = frame;
     insert_pin(&w->due_pins, &orphan->client);
     list_push(&w->orphans, &orphan->node);
+}
+
+void wal_abandon(struct wal *w, struct wal_client *client, uint64_t raft_group_id)
+{
+    wal_add_orphan(w, raft_group_id, client->pinned_frame);
     wal_move_pin(w, client, 0);
 }
 

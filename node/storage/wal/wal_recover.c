@@ -106,6 +106,7 @@ static int replay_in_passes(struct startup *s, char *message, size_t message_siz
     for (size_t from = 0; from < s->count; from += files) {
         size_t count = s->count - from < files ? s->count - from : files;
         struct wal_replay replay = replay_of(w, s->replicas + from, count);
+        replay.skips_on_full_disk = true;
         int status = wal_replay_run(&replay);
         if (status != 0) {
             snprintf(message, message_size, "%s", replay.message);
@@ -121,15 +122,23 @@ static int replay_in_passes(struct startup *s, char *message, size_t message_siz
 static void record_results(struct startup *s, uint64_t start_ns)
 {
     struct wal *w = s->wal;
-    size_t unknown = 0;
+    size_t unknown = 0, waiting = 0;
 
     for (size_t i = 0; i < s->count; i++) {
+        if (s->replicas[i].lacks_space) {
+            wal_add_orphan(w, s->replicas[i].raft_group_id, w->state.first_frame);
+            waiting++;
+            continue;
+        }
         record_result(w, &s->replicas[i]);
         unknown += s->replicas[i].end_is_unknown;
     }
-    if (s->count > 0)
+    if (waiting > 0)
+        LOG(w->options.logger, LOG_ERROR, "disk full: replicas wait for space to replay the WAL",
+            "replicas=%zu", waiting);
+    if (s->count > waiting)
         LOG(w->options.logger, LOG_INFO, "WAL replayed", "replicas=%zu bytes=%" PRIu64 " torn=%d ms=%" PRIu64,
-            s->count, s->bytes, s->is_torn, (env_clock_ns(w->options.env) - start_ns) / NS_PER_MS);
+            s->count - waiting, s->bytes, s->is_torn, (env_clock_ns(w->options.env) - start_ns) / NS_PER_MS);
     if (unknown > 0)
         LOG(w->options.logger, LOG_ERROR,
             "replicas may have lost entries in the WAL, and must be repaired from the other replicas",
@@ -214,8 +223,11 @@ int wal_recover(struct wal *w, char *message, size_t message_size)
     int status = replay_in_passes(&s, message, message_size);
     if (status == 0) {
         record_results(&s, start_ns);
+        w->inherited = w->state;
         check_unlisted_files(&s);
-        wal_files_discard(w);
+        w->awaits_replay = !list_empty(&w->orphans);
+        if (!w->awaits_replay)
+            wal_files_discard(w);
     }
     free(s.replicas);
     return status;
@@ -270,9 +282,13 @@ bool wal_restore(struct wal *w, uint64_t raft_group_id, struct wal_restore_req *
     r->req = req;
     r->replica = (struct wal_replica){.raft_group_id = raft_group_id, .incarnation = orphan->incarnation};
     r->replay = replay_of(w, &r->replica, 1);
-    r->replay.scan.state.first_frame = orphan->client.pinned_frame;
-    r->replay.scan.state.first_file = wal_files_find(w, orphan->client.pinned_frame);
-    r->replay.scan.is_live = true;
+    if (w->awaits_replay) {
+        r->replay.scan.state = w->inherited;
+    } else {
+        r->replay.scan.state.first_frame = orphan->client.pinned_frame;
+        r->replay.scan.state.first_file = wal_files_find(w, orphan->client.pinned_frame);
+        r->replay.scan.is_live = true;
+    }
     req->cb = cb;
     env_work(w->options.env, &r->job, restore, on_restored);
     return true;

@@ -26,10 +26,14 @@ static bool selects(void *data, const struct wal_record *record)
     return replica_of(data, record) != NULL;
 }
 
-static int replica_failed(struct wal_replay *r, const struct wal_replica *replica, int status)
+static int replica_failed(struct wal_replay *r, struct wal_replica *replica, int status)
 {
     char directory[FORMAT_PATH_MAX];
 
+    if (status == ERR_NO_SPACE && r->skips_on_full_disk) {
+        replica->lacks_space = true;
+        return 0;
+    }
     data_dir_group_path(r->data_dir, replica->raft_group_id, directory, sizeof(directory));
     snprintf(r->message, sizeof(r->message), "cannot copy records from the WAL to %.120s: %s%s", directory,
              error_text(status), status == ERR_IO ? ": check the disk" : data_dir_advice(status));
@@ -102,13 +106,13 @@ static int visit(void *data, const struct wal_frame *frame, const struct wal_rec
         return 0;
     replica->last_frame = frame->number;
     replica->durable_index = record->last_index;
-    int status = write_record(r, replica, record, bytes);
+    int status = replica->lacks_space ? 0 : write_record(r, replica, record, bytes);
     return status != 0 ? replica_failed(r, replica, status) : 0;
 }
 
 /* ---- syncing ---- */
 
-static int sync_replica(struct wal_replay *r, const struct wal_replica *replica)
+static int sync_replica(struct wal_replay *r, struct wal_replica *replica)
 {
     char directory[FORMAT_PATH_MAX];
     int status = env_file_sync(replica->file);
@@ -131,6 +135,11 @@ static int sync_replicas(struct wal_replay *r)
     }
     format_path(groups, data_dir_path(r->data_dir), "groups");
     int status = r->bytes > 0 ? env_dir_sync(r->scan.env, groups) : 0;
+    if (status == ERR_NO_SPACE && r->skips_on_full_disk) {
+        for (size_t i = 0; i < r->replica_count; i++)
+            r->replicas[i].lacks_space = true;
+        return 0;
+    }
     if (status != 0)
         snprintf(r->message, sizeof(r->message), "cannot sync %.120s: %s", groups, error_text(status));
     return status;

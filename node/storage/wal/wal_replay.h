@@ -16,6 +16,7 @@ struct wal_replica {
     bool end_is_unknown; /* Frames after the log's last intact record are missing. */
     /* The last entry of the first invalid record, which may be torn. 1 if frames are missing, or else 0. */
     uint64_t lost_index;
+    bool lacks_space; /* The replay must be repeated for this replica, whose other results are invalid. */
 
     uint64_t last_frame; /* private from here */
     uint64_t invalid_frame, invalid_index;
@@ -30,6 +31,7 @@ struct wal_replay {
     const struct data_dir *data_dir;
     struct wal_replica *replicas; /* In ascending order of their ids. Each needs an open file. */
     size_t replica_count;
+    bool skips_on_full_disk; /* A lack of space sets the replica's `lacks_space` instead of being an error. */
 
     /* Results. */
     uint64_t bytes;

@@ -13,11 +13,16 @@ enum { NODES = 3, SEEDS = 10 };
 static struct local_nodes cluster;
 static uint32_t victim; /* Index of the node whose disk fills up. */
 
-static void fill_disk(void)
+static uint64_t used_bytes(void)
 {
     uint64_t free_bytes;
     assert_int_equal(env_free_space(local_nodes_env(&cluster, victim), "/", &free_bytes), 0);
-    sim_disk_capacity(cluster.hosts[victim], (UINT64_C(1) << 40) - free_bytes);
+    return (UINT64_C(1) << 40) - free_bytes;
+}
+
+static void fill_disk(void)
+{
+    sim_disk_capacity(cluster.hosts[victim], used_bytes());
 }
 
 static void crash_and_fill_disk(void)
@@ -71,7 +76,7 @@ static void test_controller_with_full_disk_is_replaced(void **state)
     assert_true(sim_run_until(cluster.sim, 5000 * MS, is_ready, NULL));
     local_nodes_connect(&cluster, other, &c);
     sim_disk_thin(cluster.hosts[victim], true);
-    fill_disk();
+    sim_disk_capacity(cluster.hosts[victim], used_bytes() / 2); /* Releasing the reserve is not enough. */
     create_topic(&c, "first", 1, NODES, id);
     create_topic(&c, "second", 1, NODES, id);
     assert_int_not_equal(cluster_controller(cluster.nodes[other]->cluster), victim + 1);
@@ -112,10 +117,9 @@ static void test_catch_up_resumes_when_full_disk_has_space_again(void **state)
     uint8_t id[16];
     (void)state;
     begin_with_follower(&c, id, little_memory);
-    local_nodes_kill_node(&cluster, victim);
+    local_nodes_stop_node(&cluster, victim, false); /* It leaves no WAL files that would free space later. */
     for (unsigned i = 0; i < BATCHES; i++)
         assert_int_equal(produce(&c, id, 0, "x", RECORDS, -1, NULL), 0);
-    (void)sim_host_restart(cluster.hosts[victim]);
     sim_disk_thin(cluster.hosts[victim], true);
     fill_disk();
     local_nodes_start_node(&cluster, victim);
@@ -123,6 +127,42 @@ static void test_catch_up_resumes_when_full_disk_has_space_again(void **state)
     assert_false(is_ready(NULL));
     sim_disk_capacity(cluster.hosts[victim], UINT64_C(1) << 40);
     assert_true(sim_run_until(cluster.sim, 60000 * MS, is_ready, NULL));
+    client_close(&c);
+    local_nodes_close(&cluster);
+}
+
+static bool has_metadata(void *data)
+{
+    (void)data;
+    return cluster_metadata_current(cluster.nodes[victim]->cluster);
+}
+
+/* The WAL has more records than the reserve file has space for. They must survive a second crash too. */
+static void test_replica_whose_replay_lacks_space_waits_while_node_runs(void **state)
+{
+    enum { BATCHES = 12, RECORDS = 1000 };
+    struct client c;
+    uint8_t id[16];
+    (void)state;
+    begin_with_follower(&c, id, NULL);
+    for (unsigned i = 0; i < BATCHES; i++)
+        assert_int_equal(produce(&c, id, 0, "x", RECORDS, -1, NULL), 0);
+    sim_run_for(cluster.sim, 2000 * MS);
+    for (unsigned crash = 0; crash < 2; crash++) {
+        sim_disk_capacity(cluster.hosts[victim], UINT64_C(1) << 40);
+        crash_and_fill_disk();
+        local_nodes_start_node(&cluster, victim);
+        assert_true(sim_run_until(cluster.sim, 5000 * MS, has_metadata, NULL));
+        sim_run_for(cluster.sim, 12000 * MS);
+        assert_false(is_ready(NULL));
+    }
+    sim_disk_capacity(cluster.hosts[victim], UINT64_C(1) << 40);
+    assert_true(sim_run_until(cluster.sim, 60000 * MS, is_ready, NULL));
+    for (unsigned i = 0; i < 3; i++) {
+        assert_int_equal(produce(&c, id, 0, "x", 1, -1, NULL), 0);
+        sim_run_for(cluster.sim, 1000 * MS);
+    }
+    assert_true(local_nodes_metric(&cluster, victim, "flotilla_wal_records_total") > 0);
     client_close(&c);
     local_nodes_close(&cluster);
 }
@@ -195,6 +235,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_node_restarted_on_full_disk_becomes_ready),
         cmocka_unit_test(test_records_stop_when_a_majority_needs_its_reserve_and_other_writes_continue),
+        cmocka_unit_test(test_replica_whose_replay_lacks_space_waits_while_node_runs),
         cmocka_unit_test(test_controller_with_full_disk_is_replaced),
         cmocka_unit_test(test_catch_up_resumes_when_full_disk_has_space_again),
         cmocka_unit_test(test_node_is_not_ready_while_it_lags_because_of_full_disk)};
