@@ -15,18 +15,24 @@ enum {
     PARTITIONS = 100, /* More directories than a node creates concurrently. */
     ROUNDS = 20,
     STEP_MS = 20,
-    SETTLE_MS = 9000, /* Long enough for all pending disk operations to finish. */
+    SETTLE_MS = 45000, /* Long enough for all pending disk operations to finish. */
 };
 
 #define MS UINT64_C(1000000)
 
 static struct local_nodes cluster;
 
+/* A replica's first checkpoint creates its directory. */
+static void early_checkpoints(struct node_config *config)
+{
+    config->wal_checkpoint_ms = 10;
+}
+
 /* Gives the nodes different disk latencies, so the deletion finds each at a different stage. */
 static int setup(void **state)
 {
     *state = &cluster;
-    local_nodes_open_simulated(&cluster, SEED, NODES, NULL);
+    local_nodes_open_simulated(&cluster, SEED, NODES, early_checkpoints);
     sim_run_for(cluster.sim, SETTLE_MS * MS);
     sim_disk_latency(cluster.hosts[1], 30 * MS, 90 * MS);
     sim_disk_latency(cluster.hosts[2], 300 * MS, 400 * MS);

@@ -81,6 +81,8 @@ static void test_two_corrupt_replicas_are_repaired_from_the_third(void **state)
     seen_corrupt = 0;
     assert_true(fixture_run_until(&fixture, 10000, both_corruptions_detected));
     assert_int_equal(seen_corrupt, victims);
+    /* The producers can be faster than a catch-up under the simulator's low throttle. */
+    workload_end(&fixture.workload);
     assert_true(fixture_run_until(&fixture, 20000, is_repaired));
     assert_int_equal(seen_corrupt, victims);
     assert_string_equal(fixture.history.violation, "");
