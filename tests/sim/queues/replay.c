@@ -201,7 +201,8 @@ static void check_queue(struct queue_model *q)
     const struct log_model *log = q->log;
     const struct queue_state *s = queue_table_find(&log->table, q->definition->id);
     pass_settled(q);
-    if (s->open.messages > log->open_limit)
+    /* With key ordering, a cursor may exceed the limit by one message (cursor_capacity). */
+    if (s->open.messages > log->open_limit + q->definition->settings.ordered_by_key)
         replay_fail(q, q->unsettled_from, "is one of %" PRIu64 " open messages", s->open.messages);
     if (log->index % CURSOR_CHECK_INTERVAL == 0)
         replay_check_cursors(q);
