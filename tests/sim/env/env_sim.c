@@ -395,11 +395,12 @@ static struct sim_process *process_create(struct sim_host *host)
 }
 
 /* Completes the syncs in flight when a process dies. After a kill the kernel completes all of them. After a
- * power loss only a random prefix of each job's syncs takes effect. */
+ * power loss only a random prefix of each job's syncs takes effect. The newest job goes first, because it can
+ * force earlier ones to complete. */
 static void syncs_end(struct sim_process *p, bool power_loss)
 {
     while (!list_empty(&p->syncing)) {
-        struct sim_syncs *syncs = LIST_ITEM(list_first(&p->syncing), struct sim_syncs, node);
+        struct sim_syncs *syncs = LIST_ITEM(list_last(&p->syncing), struct sim_syncs, node);
         unsigned n = syncs->count;
         sim_syncs_close(syncs, power_loss ? (unsigned)sim_random(p->host->sim, n + 1) : n, &p->syncing);
     }
