@@ -122,8 +122,9 @@ struct connection {
     unsigned out_count, out_capacity;
     struct buf *out_buf; /* Buffer in which small frames are encoded back to back. */
     size_t out_used;
-    size_t unsent_bytes; /* Bytes that are queued in `out` or belong to a write in flight. */
-    bool output_failed;  /* True after a write has failed. Further output is discarded. */
+    size_t unsent_bytes;         /* Bytes that are queued in `out` or belong to a write in flight. */
+    uint64_t output_progress_ms; /* When a write last completed, or `unsent_bytes` rose from 0. */
+    bool output_failed;          /* True after a write has failed. Further output is discarded. */
     struct env_task flush;
     /* Schedules the next write when the queued output exceeds the limit of one loop iteration. */
     struct env_timer write_timer;

@@ -23,6 +23,10 @@ struct connection_write {
 
 static void count_unsent(struct connection *c, ssize_t change)
 {
+    if (change < 0 || c->unsent_bytes == 0)
+        c->output_progress_ms = env_now_ms(c->server->env);
+    if (change < 0)
+        read_queue_wake(c->server);
     c->unsent_bytes += (size_t)change;
     c->server->unsent_bytes += (size_t)change;
 }

@@ -181,6 +181,23 @@ static bool may_wait(void *data)
     return server_may_wait(r->server, r->held_bytes);
 }
 
+static void on_ticket(struct read_ticket *ticket, bool is_granted)
+{
+    service_fetch_resume(container_of(ticket, struct request, ticket)->state, is_granted);
+}
+
+static bool acquire_memory(void *data)
+{
+    struct request *r = data;
+    return read_queue_acquire(r->server, &r->ticket, on_ticket);
+}
+
+static void release_memory(void *data)
+{
+    struct request *r = data;
+    read_queue_release(r->server, &r->ticket);
+}
+
 static void cancel_fetch(struct request *r)
 {
     service_fetch_cancel(r->state);
@@ -194,7 +211,8 @@ static void expire_fetch(struct request *r)
 void request_fetch(struct request *r, struct fetch_call *call,
                    void (*cb)(struct fetch_call *call, int status))
 {
-    static const struct fetch_limits limits = {limit_result, limit_read, may_wait};
+    static const struct fetch_limits limits = {limit_result, limit_read, may_wait, acquire_memory,
+                                               release_memory};
     ASSERT(r->state == call);
     call->data = r;
     call->limits = &limits;

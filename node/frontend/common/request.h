@@ -20,8 +20,9 @@ struct request {
     struct server *server;
     struct connection *connection; /* NULL once the connection has closed. */
     uint64_t started_ns;
-    size_t held_bytes;    /* Memory that the request uses. */
-    size_t charged_bytes; /* held_bytes plus the memory reserved for the response. */
+    size_t held_bytes;         /* Memory that the request uses. */
+    size_t charged_bytes;      /* held_bytes plus the memory reserved for the response. */
+    struct read_ticket ticket; /* Used by a fetch. */
 
     /* The protocol sets these fields. */
     struct list node; /* Link in one of the connection's request queues. */

@@ -19,6 +19,7 @@ void server_init(struct server *s)
     list_init(&s->deferred_input);
     list_init(&s->slow_senders);
     list_init(&s->large_frames.waiting);
+    list_init(&s->read_queue.waiting);
     list_init(&s->free_requests);
     prelogin_table_init(s);
     server_metrics_add(s);
@@ -135,6 +136,8 @@ void server_close(struct server *s)
     env_timer_stop(s->env, &s->input_timer);
     env_timer_stop(s->env, &s->slow_sender_timer);
     env_timer_stop(s->env, &s->large_frames.poll);
+    env_timer_stop(s->env, &s->read_queue.check);
+    env_task_cancel(s->env, &s->read_queue.grant);
     server_metrics_remove(s);
     prelogin_table_close(s);
     for (unsigned i = 0; i < LISTENER_PROTOCOLS; i++)

@@ -12,6 +12,7 @@
 #include "node/config/config.h"
 #include "node/frontend/common/large_frames.h"
 #include "node/frontend/common/prelogin.h"
+#include "node/frontend/common/read_queue.h"
 #include "node/net/frame_reader.h"
 #include "node/service/service.h"
 
@@ -79,6 +80,7 @@ struct server {
     struct list slow_senders;
     struct env_timer slow_sender_timer;
     struct large_frames large_frames;
+    struct read_queue read_queue;
     size_t unsent_bytes; /* Total unsent output of all connections. */
     /* Memory held by pending requests: their frames and their decoded messages. */
     size_t requests_bytes;

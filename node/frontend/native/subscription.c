@@ -12,10 +12,11 @@ struct subscription {
     struct list waiting_node; /* Link in the connection's push_waiting queue; otherwise unlinked. */
     uint64_t id;
     struct cursor *cursor;
-    struct request *request; /* The SUBSCRIBE request, until the cursor has opened. */
-    size_t reserved_bytes;   /* Part of the connection's window that the current read has reserved. */
-    int64_t pushed_offset;   /* The next_offset that was last sent to the client. */
-    int64_t credit_bytes;    /* Remaining credit. It is negative after a batch that exceeded it. */
+    struct request *request;   /* The SUBSCRIBE request, until the cursor has opened. */
+    size_t reserved_bytes;     /* Part of the connection's window that the current read has reserved. */
+    struct read_ticket ticket; /* Not idle while `reserved_bytes` is above 0. */
+    int64_t pushed_offset;     /* The next_offset that was last sent to the client. */
+    int64_t credit_bytes;      /* Remaining credit. It is negative after a batch that exceeded it. */
 };
 
 static struct subscription *find(const struct native_connection *c, uint64_t id)
@@ -51,20 +52,24 @@ static bool may_push(const struct native_connection *c)
 
 static bool has_work(const struct subscription *s)
 {
-    return s->credit_bytes > 0 && cursor_is_readable(s->cursor);
+    return s->credit_bytes > 0 && s->reserved_bytes == 0 && cursor_is_readable(s->cursor);
 }
+
+static void on_ticket(struct read_ticket *ticket, bool is_granted);
 
 static void start_read(struct subscription *s)
 {
     s->reserved_bytes = min_size((size_t)s->credit_bytes, min_size(window(s->connection), PUSH_MAX_BYTES));
     s->connection->push_reserved += s->reserved_bytes;
-    cursor_read(s->cursor, s->reserved_bytes);
+    if (read_queue_acquire(s->connection->base.server, &s->ticket, on_ticket))
+        cursor_read(s->cursor, s->reserved_bytes);
 }
 
 static void release_window(struct subscription *s)
 {
     s->connection->push_reserved -= s->reserved_bytes;
     s->reserved_bytes = 0;
+    read_queue_release(s->connection->base.server, &s->ticket);
 }
 
 static void read_or_enqueue(struct subscription *s)
@@ -86,6 +91,18 @@ void subscription_resume(struct native_connection *c)
         if (has_work(s))
             start_read(s);
     }
+}
+
+static void on_ticket(struct read_ticket *ticket, bool is_granted)
+{
+    struct subscription *s = container_of(ticket, struct subscription, ticket);
+    if (is_granted && native_is_open(s->connection) && cursor_is_readable(s->cursor)) {
+        cursor_read(s->cursor, s->reserved_bytes);
+        return;
+    }
+    release_window(s);
+    read_or_enqueue(s);
+    subscription_resume(s->connection);
 }
 
 static void add_credit(struct subscription *s, uint64_t bytes)

@@ -153,6 +153,11 @@ static void wait_for_records(struct fetch_op *f)
 
 void fetch_pass_done(struct fetch_op *f)
 {
+    if (f->memory == FETCH_MEMORY_AWAITED && f->session != NULL)
+        return;
+    if (f->memory != FETCH_MEMORY_NONE)
+        f->call->limits->release_memory(f->call->data);
+    f->memory = FETCH_MEMORY_NONE;
     bool is_enough = f->failed || f->full || f->size_bytes >= f->min_bytes;
     if (is_enough || f->expired || f->service->draining || !f->call->limits->may_wait(f->call->data))
         complete(f);
@@ -167,6 +172,14 @@ void service_fetch_expire(struct fetch_call *call)
     f->expired = true;
     if (f->read_count == 0 && !f->awaiting_leader)
         schedule_pass(f);
+}
+
+void service_fetch_resume(struct fetch_call *call, bool has_memory)
+{
+    struct fetch_op *f = call->op;
+    f->memory = has_memory ? FETCH_MEMORY_HELD : FETCH_MEMORY_DENIED;
+    f->expired |= !has_memory;
+    schedule_pass(f);
 }
 
 static void on_deadline(struct env_timer *timer)

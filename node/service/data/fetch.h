@@ -58,6 +58,11 @@ struct fetch_limits {
     size_t (*result_bytes)(void *data, size_t wanted_bytes);
     size_t (*read_bytes)(void *data, size_t wanted_bytes);
     bool (*may_wait)(void *data);
+    /* Called before the first read of a pass. If it returns false, the fetch reads nothing until
+     * service_fetch_resume, even after its deadline. */
+    bool (*acquire_memory)(void *data);
+    /* Releases the memory, or ends the wait for it. */
+    void (*release_memory)(void *data);
 };
 
 struct fetch_op;
@@ -92,6 +97,8 @@ void service_fetch(const struct session *session, struct fetch_call *call,
                    void (*cb)(struct fetch_call *call, int status));
 /* Ends the wait for records as if `max_wait_ms` had passed. May be called only before the callback. */
 void service_fetch_expire(struct fetch_call *call);
+/* Ends the wait that acquire_memory began. Without memory, the fetch completes with no records. */
+void service_fetch_resume(struct fetch_call *call, bool has_memory);
 /* Makes the fetch fail with ERR_CANCELED and no records. May be called only before the callback. */
 void service_fetch_cancel(struct fetch_call *call);
 /* Returns the memory that a fetch allocates, apart from records. */

@@ -19,6 +19,9 @@ struct fetch_item {
     bool on_follower;                /* True if the last fetch_resolve chose a follower. */
 };
 
+/* The result of fetch_limits.acquire_memory. */
+enum fetch_memory { FETCH_MEMORY_NONE, FETCH_MEMORY_AWAITED, FETCH_MEMORY_HELD, FETCH_MEMORY_DENIED };
+
 struct fetch_op {
     struct fetch_call *call;
     void (*cb)(struct fetch_call *call, int status);
@@ -28,6 +31,7 @@ struct fetch_op {
     size_t min_bytes;
     struct partition_call leader_wait;
     bool awaiting_leader;
+    enum fetch_memory memory;
     bool expired;
     bool has_waited;
     struct access_observer observer; /* Added when `has_waited` is set. */

@@ -181,6 +181,13 @@ static bool exceeds_caller_limits(const struct fetch_item *item, size_t size)
     return size > item_capacity(item) || f->size_bytes + f->reserved_bytes + size > f->call->max_bytes;
 }
 
+static bool acquire_memory(struct fetch_op *f)
+{
+    if (f->memory == FETCH_MEMORY_NONE)
+        f->memory = f->call->limits->acquire_memory(f->call->data) ? FETCH_MEMORY_HELD : FETCH_MEMORY_AWAITED;
+    return f->memory == FETCH_MEMORY_HELD;
+}
+
 static size_t limit_read(struct fetch_req *req, size_t wanted_bytes)
 {
     const struct fetch_call *call = container_of(req, struct fetch_read, req)->item->fetch->call;
@@ -227,7 +234,7 @@ static bool read_item(struct fetch_item *item, int64_t offset, size_t batch_byte
     if (status != 0)
         fail_item(item, status);
     if (status != 0 || item->partition->status != 0 || redirect(item, partition, offset) ||
-        has_nothing_to_read(item, partition, offset))
+        has_nothing_to_read(item, partition, offset) || !acquire_memory(f))
         return true;
     if (exceeds_caller_limits(item, batch_bytes)) {
         f->full = true;

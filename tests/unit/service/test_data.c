@@ -218,9 +218,14 @@ static void on_fetched(struct fetch_call *call, int status)
     record(call->data, status);
 }
 
+static void release_nothing(void *data)
+{
+    (void)data;
+}
+
 static void start_read(struct read *r, unsigned node, size_t max_bytes, size_t min_bytes, uint64_t wait_ms)
 {
-    static const struct fetch_limits limits = {unlimited, unlimited, always};
+    static const struct fetch_limits limits = {unlimited, unlimited, always, always, release_nothing};
     *r =
         (struct read){.call = {.data = &r->outcome,
                                .limits = &limits,

@@ -168,6 +168,7 @@ static int set_up(void **state)
     list_init(&server.deferred_input);
     list_init(&server.slow_senders);
     list_init(&server.large_frames.waiting);
+    list_init(&server.read_queue.waiting);
     return 0;
 }
 

@@ -204,6 +204,55 @@ static void test_requests_queued_behind_long_poll_span_several_loop_iterations(v
     kafka_client_call(&greedy, KAFKA_API_LIST_GROUPS, 4, &request, &listed);
 }
 
+/* ---- consumers that do not read ---- */
+
+enum { STALLED = 40, CLIENTS_BYTES = 2 * 1024 * 1024, LARGE_BATCH_RECORDS = 40000, MAX_EMPTY_FETCHES = 20 };
+
+static int32_t send_fetch(struct kafka_client *c, int64_t offset)
+{
+    struct kafka_fetch_request_partition p = kafka_fetch_request_partition_default;
+    struct kafka_fetch_request_topic topic = {.topic = kafka_string_of("t"), .partitions = {&p, 1}};
+    struct kafka_fetch_request request = kafka_fetch_request_default;
+
+    p.fetch_offset = offset;
+    p.partition_max_bytes = 1024;
+    SET_ITEMS(request.topics, &topic, 1);
+    return kafka_client_send(c, KAFKA_API_FETCH, 11, &request);
+}
+
+static size_t fetch_size(int64_t offset)
+{
+    struct kafka_fetch_response response;
+    kafka_client_wait(&node.client, send_fetch(&node.client, offset), KAFKA_API_FETCH, 11, &response);
+    assert_int_equal(response.responses.items[0].partitions.items[0].error_code, KAFKA_ERR_NONE);
+    return (size_t)response.responses.items[0].partitions.items[0].records.size;
+}
+
+static void test_consumers_that_do_not_read_stay_within_memory_limit_and_yield_to_others(void **state)
+{
+    (void)state;
+    static struct kafka_client stalled[STALLED];
+    int64_t offset = kafka_node_produce(&node, "t", LARGE_BATCH_RECORDS);
+    size_t batch_bytes = fetch_size(offset);
+    node.cluster.nodes[0]->config.clients_bytes = CLIENTS_BYTES;
+    for (int i = 0; i < STALLED; i++) {
+        connect_to_node(&stalled[i]);
+        env_stream_read_stop(stalled[i].wire.stream);
+    }
+    for (int i = 0; i < STALLED; i++)
+        send_fetch(&stalled[i], offset);
+    run_loop_for(node.cluster.env, 2 * STALLED_OUTPUT_MS);
+    assert_in_range(server_buffered_bytes(server), CLIENTS_BYTES, CLIENTS_BYTES + 2 * batch_bytes);
+    assert_int_equal(server->connection_count, STALLED + 2); /* No other client has needed the memory. */
+
+    for (int empty = 0; fetch_size(offset) != batch_bytes; empty++)
+        assert_true(empty < MAX_EMPTY_FETCHES);
+    assert_in_range(server->connection_count, 2, STALLED + 1);
+    assert_int_equal(server->read_queue.reserved_bytes, 0);
+    for (int i = 0; i < STALLED; i++)
+        kafka_client_close(&stalled[i]);
+}
+
 #define TEST(function) cmocka_unit_test_setup_teardown(function, set_up, tear_down)
 
 int main(void)
@@ -213,6 +262,7 @@ int main(void)
         TEST(test_timestamp_lookups_stop_when_client_disconnects),
         TEST(test_long_list_offsets_request_is_rejected_when_it_exceeds_memory_limit),
         TEST(test_requests_queued_behind_long_poll_span_several_loop_iterations),
+        TEST(test_consumers_that_do_not_read_stay_within_memory_limit_and_yield_to_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
 /* Tests native subscriptions: their start and end, credit-based flow control, and concurrent streams on one
  * connection. */
+#include "node/app/node_internal.h"
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
@@ -161,12 +162,31 @@ static void test_two_subscriptions_on_one_connection_advance_concurrently(void *
     client_close(&c);
 }
 
+static void test_subscription_without_memory_waits_and_then_continues(void **state)
+{
+    struct local_nodes *cluster = *state;
+    struct server *server = &cluster->nodes[0]->server;
+    struct client c;
+    uint8_t id[16];
+    local_nodes_connect(cluster, 0, &c);
+    create_topic(&c, "memory", 1, 1, id);
+    assert_int_equal(produce(&c, id, 0, "m", 10, -1, NULL), 0);
+    server->unsent_bytes += server->config->clients_bytes; /* Other connections use up the memory. */
+    assert_int_equal(subscribe(&c, id, 1, 0, 1 << 20), 0);
+    run_loop_for(cluster->env, 2 * READ_TICKET_WAIT_MS);
+    server->unsent_bytes -= server->config->clients_bytes;
+    assert_true(list_empty(&c.received));
+    take_pushes(&c, "m", 10);
+    client_close(&c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_subscription_receives_records_until_unsubscribed),
         cmocka_unit_test(test_pushes_stop_when_credit_is_exhausted),
         cmocka_unit_test(test_two_subscriptions_on_one_connection_advance_concurrently),
+        cmocka_unit_test(test_subscription_without_memory_waits_and_then_continues),
     };
     return cmocka_run_group_tests(tests, local_nodes_set_up_one, local_nodes_tear_down);
 }

@@ -1,0 +1,102 @@
+/* Implements the queue of readers that wait for memory for records. */
+#include "node/frontend/common/read_queue.h"
+#include "node/base/memory.h"
+#include "node/frontend/common/connection.h"
+#include "proto/util/units.h"
+
+enum { CHECK_INTERVAL_MS = 100 };
+
+/* Input buffers do not count, because a partial frame may hold its memory indefinitely. */
+static bool has_memory(const struct server *s)
+{
+    return s->unsent_bytes + service_read_bytes(s->service) + s->read_queue.reserved_bytes <
+           s->config->clients_bytes;
+}
+
+static void grant(struct server *s, struct read_ticket *ticket)
+{
+    ticket->state = READ_TICKET_GRANTED;
+    s->read_queue.reserved_bytes += READ_TICKET_BYTES;
+}
+
+static void serve_waiting(struct server *s)
+{
+    while (!list_empty(&s->read_queue.waiting)) {
+        struct read_ticket *ticket = LIST_ITEM(list_first(&s->read_queue.waiting), struct read_ticket, node);
+        bool is_granted = has_memory(s);
+        if (!is_granted && env_now_ms(s->env) < ticket->deadline_ms)
+            return;
+        list_remove(&ticket->node);
+        ticket->state = READ_TICKET_IDLE;
+        if (is_granted)
+            grant(s, ticket);
+        ticket->cb(ticket, is_granted);
+    }
+}
+
+/* Output may keep half of the memory indefinitely, because the other half lets readers make progress. */
+static void close_stalled_connections(struct server *s)
+{
+    size_t allowed_bytes = s->config->clients_bytes / 2;
+    if (s->unsent_bytes <= allowed_bytes)
+        return;
+    for (struct list *node = list_first(&s->connections), *next; node != &s->connections; node = next) {
+        struct connection *c = LIST_ITEM(node, struct connection, node);
+        next = node->next;
+        if (c->unsent_bytes <= allowed_bytes / s->connection_count ||
+            env_now_ms(s->env) - c->output_progress_ms < STALLED_OUTPUT_MS)
+            continue;
+        LOG_REJECTION(c, "closed a connection that did not read its responses while others waited for memory",
+                      "peer=%s unsent_bytes=%zu", env_stream_peer(c->stream), c->unsent_bytes);
+        connection_close(c);
+    }
+}
+
+static void on_check(struct env_timer *timer)
+{
+    struct server *s = container_of(timer, struct server, read_queue.check);
+    if (list_empty(&s->read_queue.waiting))
+        return;
+    env_timer_start(s->env, timer, CHECK_INTERVAL_MS * NS_PER_MS, on_check);
+    close_stalled_connections(s);
+    serve_waiting(s);
+}
+
+static void on_grant(struct env_task *task)
+{
+    serve_waiting(container_of(task, struct server, read_queue.grant));
+}
+
+bool read_queue_acquire(struct server *s, struct read_ticket *ticket,
+                        void (*cb)(struct read_ticket *ticket, bool is_granted))
+{
+    struct read_queue *q = &s->read_queue;
+    if (list_empty(&q->waiting) && has_memory(s)) {
+        grant(s, ticket);
+        return true;
+    }
+    ticket->state = READ_TICKET_WAITING;
+    ticket->deadline_ms = env_now_ms(s->env) + READ_TICKET_WAIT_MS;
+    ticket->cb = cb;
+    list_push(&q->waiting, &ticket->node);
+    if (!env_timer_running(&q->check))
+        env_timer_start(s->env, &q->check, CHECK_INTERVAL_MS * NS_PER_MS, on_check);
+    return false;
+}
+
+void read_queue_release(struct server *s, struct read_ticket *ticket)
+{
+    if (ticket->state == READ_TICKET_WAITING) {
+        list_remove(&ticket->node);
+    } else if (ticket->state == READ_TICKET_GRANTED) {
+        s->read_queue.reserved_bytes -= READ_TICKET_BYTES;
+        read_queue_wake(s);
+    }
+    ticket->state = READ_TICKET_IDLE;
+}
+
+void read_queue_wake(struct server *s)
+{
+    if (!list_empty(&s->read_queue.waiting))
+        env_defer(s->env, &s->read_queue.grant, on_grant);
+}
