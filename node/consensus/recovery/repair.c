@@ -9,7 +9,8 @@
  *
  * There are two exceptions:
  * - If the replica knows where its log ended, all acknowledged entries are at or before that position. It
- *   votes as it would have with its complete log: for any candidate whose log is at least as up to date.
+ *   votes as it would have with its complete log: for any candidate whose log is at least as up to date. Once
+ *   its own durable log is that up to date, it lacks nothing and is repaired, even without a leader.
  * - In a Raft group of two, the other replica has every committed entry, unless it is corrupt too and then
  *   does not campaign. The corrupt replica votes for the other one, and discards the entries that the other
  *   one lacks. */
@@ -72,15 +73,13 @@ static bool may_vote_in_pair(struct raft_group *g, const struct request_vote *vo
     return false;
 }
 
-/* Returns true if the candidate's log is at least as up to date as this one was before the corruption.
- * libraft additionally compares it with the entries received since. */
-static bool candidate_covers_known_end(const struct raft_group *g, const struct request_vote *vote)
+/* Returns true if a log that ends at (term, index) is at least as up to date as this one was before the
+ * corruption (Raft paper, 5.4.1). */
+static bool covers_known_end(const struct repair *repair, uint64_t term, uint64_t index)
 {
-    if (g->repair.known_end_index == 0)
-        return false;
-    return vote->last_log_term > g->repair.known_end_term ||
-           (vote->last_log_term == g->repair.known_end_term &&
-            vote->last_log_index >= g->repair.known_end_index);
+    return repair->known_end_index != 0 &&
+           (term > repair->known_end_term ||
+            (term == repair->known_end_term && index >= repair->known_end_index));
 }
 
 bool repair_rejects(struct raft_group *g, const struct message *message)
@@ -91,10 +90,12 @@ bool repair_rejects(struct raft_group *g, const struct message *message)
         enable_voting(g);
         return false;
     }
-    if (message->type == MESSAGE_REQUEST_VOTE)
-        return !candidate_covers_known_end(g, &message->request_vote) &&
-               !may_vote_in_pair(g, &message->request_vote);
-    return message->type == MESSAGE_TIMEOUT_NOW;
+    if (message->type != MESSAGE_REQUEST_VOTE)
+        return message->type == MESSAGE_TIMEOUT_NOW;
+    /* libraft additionally compares the candidate's log with the entries received since the corruption. */
+    const struct request_vote *vote = &message->request_vote;
+    return !covers_known_end(&g->repair, vote->last_log_term, vote->last_log_index) &&
+           !may_vote_in_pair(g, vote);
 }
 
 static bool will_accept(struct raft_group *g, const struct append_entries *a)
@@ -146,15 +147,30 @@ void repair_tick(struct raft_group *g)
     }
 }
 
+static bool has_applied_target(const struct raft_group *g)
+{
+    const struct libraft *lr = g->libraft;
+    return g->repair.target_term != 0 && g->repair.target_term == libraft_term(lr) &&
+           libraft_applied_index(lr) >= g->repair.target_commit &&
+           libraft_term_at(lr, libraft_commit_index(lr)) == libraft_term(lr);
+}
+
+/* A requested reload is about to discard entries, so the log does not count until it has happened. */
+static bool has_stored_known_end(const struct raft_group *g)
+{
+    uint64_t last = libraft_last_index(g->libraft);
+    return g->reload.from_index == 0 && !libraft_is_writing(g->libraft) &&
+           log_durable_index(g->log) >= last &&
+           covers_known_end(&g->repair, libraft_term_at(g->libraft, last), last);
+}
+
 void repair_advance(struct raft_group *g)
 {
     if (!g->repair.is_corrupt || !g->running || g->life.failed_status != 0 ||
         libraft_state(g->libraft) != LIBRAFT_FOLLOWER || g->catchup)
         return;
-    if (g->repair.target_term == 0 || g->repair.target_term != libraft_term(g->libraft) ||
-        libraft_applied_index(g->libraft) < g->repair.target_commit ||
-        libraft_applied_index(g->libraft) < libraft_restored_index(g->libraft) ||
-        libraft_term_at(g->libraft, libraft_commit_index(g->libraft)) != libraft_term(g->libraft))
+    if (libraft_applied_index(g->libraft) < libraft_restored_index(g->libraft) ||
+        !(has_applied_target(g) || has_stored_known_end(g)))
         return;
     uninitialized_note_repaired(g);
     g->repair.is_corrupt = false;

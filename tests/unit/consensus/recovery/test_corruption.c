@@ -223,6 +223,31 @@ static void test_corrupt_replica_does_not_elect_lagging_replica(void **state)
     simulated_settle(&simulated);
 }
 
+/* The mark outlasts the loss if a read error was transient, or if the leader stops just after it has refilled
+ * the log. The two marked replicas must not elect the lagging one, so one of them has to campaign. */
+static void test_corrupt_replicas_whose_logs_reach_their_former_end_elect_a_leader(void **state)
+{
+    (void)state;
+    simulated_fill(&simulated);
+    unsigned laggard = simulated_follower(&simulated);
+    simulated_kill(&simulated, laggard);
+    simulated_propose(&simulated, 5, 1000);
+    sim_run_for(simulated.sim, 3000ull * MS);
+    for (unsigned i = 0; i < NODES; i++) {
+        if (i == laggard)
+            continue;
+        const struct log *log = raft_group_log(cluster->nodes[i].groups[0].group);
+        journal_put_corrupt_with_end(cluster->nodes[i].journal, GROUP_ID, log_last_term(log),
+                                     log_last_index(log));
+    }
+    sim_run_for(simulated.sim, 50ull * MS);
+    simulated_kill_all(&simulated);
+    simulated_start_all(&simulated);
+    assert_int_not_equal(await_leader(), laggard);
+    simulated_propose(&simulated, 5, 1000);
+    simulated_settle(&simulated);
+}
+
 static void test_corrupt_replica_does_not_vote_if_its_former_log_end_is_unknown(void **state)
 {
     (void)state;
@@ -515,6 +540,7 @@ int main(void)
         TEST(test_failed_replica_keeps_corrupt_flag),
         WITH_SNAPSHOTS(test_repair_reapplies_entries_if_received_snapshot_is_older),
         TEST(test_corrupt_replica_does_not_elect_lagging_replica),
+        TEST(test_corrupt_replicas_whose_logs_reach_their_former_end_elect_a_leader),
         TEST(test_corrupt_replica_does_not_vote_if_its_former_log_end_is_unknown),
         TEST(test_corrupt_replica_does_not_vote_if_its_journal_is_outdated),
         TEST(test_power_loss_at_term_change_does_not_mark_replica_corrupt),
