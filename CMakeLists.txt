@@ -71,19 +71,19 @@ pkg_check_modules(YAML REQUIRED IMPORTED_TARGET yaml-0.1)
 find_package(Threads REQUIRED)
 include(packaging/libraft.cmake)
 
-# The protobuf code is generated from proto/*.proto at build time.
+# The protobuf code is generated from proto/schema/*.proto at build time.
 find_program(PROTOC NAMES protoc protoc-c REQUIRED) # protoc-c is deprecated; protoc needs the plugin protoc-gen-c
 set(GENERATED ${CMAKE_BINARY_DIR}/generated)
-file(GLOB PROTO_FILES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/proto/*.proto)
+file(GLOB PROTO_FILES CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/proto/schema/*.proto)
 foreach(file ${PROTO_FILES})
   get_filename_component(name ${file} NAME_WE)
   add_custom_command(
-    OUTPUT ${GENERATED}/proto/${name}.pb-c.c ${GENERATED}/proto/${name}.pb-c.h
-    COMMAND ${CMAKE_COMMAND} -E make_directory ${GENERATED}/proto
-    COMMAND ${PROTOC} --proto_path=${CMAKE_SOURCE_DIR} --c_out=${GENERATED} proto/${name}.proto
+    OUTPUT ${GENERATED}/proto/schema/${name}.pb-c.c ${GENERATED}/proto/schema/${name}.pb-c.h
+    COMMAND ${CMAKE_COMMAND} -E make_directory ${GENERATED}/proto/schema
+    COMMAND ${PROTOC} --proto_path=${CMAKE_SOURCE_DIR} --c_out=${GENERATED} proto/schema/${name}.proto
     DEPENDS ${PROTO_FILES}
     WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
-  list(APPEND PROTO_GENERATED ${GENERATED}/proto/${name}.pb-c.c)
+  list(APPEND PROTO_GENERATED ${GENERATED}/proto/schema/${name}.pb-c.c)
 endforeach()
 add_library(messages STATIC ${PROTO_GENERATED})
 target_compile_options(messages PRIVATE -w)

@@ -1,7 +1,7 @@
 /* Implements the administration calls for transactions. */
 #include "client/api/admin_coordinators.h"
 #include "client/include/flotilla_transactions.h"
-#include "proto/client_transactions.pb-c.h"
+#include "proto/schema/client_transactions.pb-c.h"
 
 /* Hands `result` to the caller if `rc` is 0, and frees it otherwise. Returns it or NULL. */
 static void *keep_if_ok(void *result, int rc)

@@ -8,9 +8,9 @@
 
 #include "client/driver/uv.h"
 #include "proto/arena.h"
-#include "proto/client.pb-c.h"
 #include "proto/error.h"
 #include "proto/frame.h"
+#include "proto/schema/client.pb-c.h"
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -3,7 +3,7 @@
 #include "node/base/memory.h"
 #include "node/coordinator/coordinator.h"
 #include "proto/error.h"
-#include "proto/peer.pb-c.h"
+#include "proto/schema/peer.pb-c.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <math.h>

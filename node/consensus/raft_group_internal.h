@@ -29,7 +29,7 @@
 #include "node/consensus/recovery/repair.h"
 #include "node/consensus/recovery/survey.h"
 #include "node/consensus/recovery/uninitialized.h"
-#include "proto/storage.pb-c.h"
+#include "proto/schema/storage.pb-c.h"
 
 /* The index and term of the first configuration entry, which is the same on all replicas. */
 enum { FIRST_INDEX = 1, BOOTSTRAP_TERM = 1 };

@@ -4,7 +4,7 @@
 #define COORDINATOR_PARTITION_SET_H
 
 #include "node/cluster/metadata/metadata.h"
-#include "proto/client.pb-c.h"
+#include "proto/schema/client.pb-c.h"
 
 struct topic_partition {
     uint8_t topic_id[TOPIC_ID_SIZE];

@@ -6,7 +6,7 @@
 #ifndef COORDINATOR_SUBSCRIPTIONS_H
 #define COORDINATOR_SUBSCRIPTIONS_H
 
-#include "proto/group.pb-c.h"
+#include "proto/schema/group.pb-c.h"
 #include <stdbool.h>
 #include <stddef.h>
 

@@ -142,7 +142,7 @@ static inline bool partition_is_running(const struct partition *p)
     return p->phase == PARTITION_RUNNING;
 }
 
-/* ---- state.c: the partition's snapshot (PartitionState of proto/storage.proto) ---- */
+/* ---- state.c: the partition's snapshot (PartitionState of proto/schema/storage.proto) ---- */
 
 void partition_state_encode(const struct partition *p, struct bytes *out);
 /* Replaces the producer table and the states of the state machine and the extension with those of a

@@ -4,7 +4,7 @@
 
 #include "node/base/memory.h"
 #include "node/env/sabotage.h"
-#include "proto/storage.pb-c.h"
+#include "proto/schema/storage.pb-c.h"
 #include <stdlib.h>
 
 /* Storage for the messages that a PartitionState points to while it is packed. */

@@ -5,9 +5,9 @@
  * leader plans on a second copy of the table, which includes its uncommitted entries and is discarded when
  * its term ends. See docs/internals/queues.md.
  *
- * Routers and other engines reach the engine through the frames of proto/queue_peer.proto. The engine reaches
- * the rest of the node only through its log and `struct queue_engine_host`. Everything runs on the event
- * loop. */
+ * Routers and other engines reach the engine through the frames of proto/schema/queue_peer.proto. The engine
+ * reaches the rest of the node only through its log and `struct queue_engine_host`. Everything runs on the
+ * event loop. */
 #ifndef QUEUE_ENGINE_H
 #define QUEUE_ENGINE_H
 

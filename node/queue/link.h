@@ -1,6 +1,6 @@
-/* The queue link carries QueueFrames (proto/queue_peer.proto) between the routers and engines of all nodes,
- * including this one. The frames to a node arrive once and in order, and never from inside the sending call.
- * If some may have been lost, in either direction, both nodes get a `reset` before any later frame.
+/* The queue link carries QueueFrames (proto/schema/queue_peer.proto) between the routers and engines of all
+ * nodes, including this one. The frames to a node arrive once and in order, and never from inside the sending
+ * call. If some may have been lost, in either direction, both nodes get a `reset` before any later frame.
  *
  * The link shares the connections of Raft, and keeps only a small window of bytes in them, so that it neither
  * delays heartbeats nor fills their send queues. Senders limit their own bytes in flight.
@@ -10,7 +10,7 @@
 #define QUEUE_LINK_H
 
 #include "node/base/buf.h"
-#include "proto/queue_peer.pb-c.h"
+#include "proto/schema/queue_peer.pb-c.h"
 #include <stdbool.h>
 
 struct env;
@@ -25,7 +25,8 @@ struct queue_peer {
 };
 
 /* `metrics` may be NULL. */
-struct queue_link *queue_link_create(struct env *env, struct metrics *metrics, struct rpc *rpc, uint32_t node_id);
+struct queue_link *queue_link_create(struct env *env, struct metrics *metrics, struct rpc *rpc,
+                                     uint32_t node_id);
 /* Stops using the RPC layer. All later frames are dropped. */
 void queue_link_stop(struct queue_link *link);
 void queue_link_destroy(struct queue_link *link); /* The link must be stopped. */

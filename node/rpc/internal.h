@@ -16,7 +16,7 @@
 #include "node/rpc/rpc.h"
 #include "proto/arena.h"
 #include "proto/error.h"
-#include "proto/peer.pb-c.h"
+#include "proto/schema/peer.pb-c.h"
 
 enum {
     /* The correlation id of the periodic pings. The pings of liveness probes use higher ones. */

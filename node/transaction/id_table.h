@@ -1,5 +1,5 @@
 /* The replicated state of one __transaction_state partition: the last committed state of each transactional
- * id. Every replica derives it from its snapshot and its log (proto/transaction.proto). */
+ * id. Every replica derives it from its snapshot and its log (proto/schema/transaction.proto). */
 #ifndef TRANSACTION_ID_TABLE_H
 #define TRANSACTION_ID_TABLE_H
 

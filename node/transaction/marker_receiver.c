@@ -3,7 +3,7 @@
 
 #include "node/base/memory.h"
 #include "node/partition/transactions/transactions.h"
-#include "proto/transaction.pb-c.h"
+#include "proto/schema/transaction.pb-c.h"
 #include <stdlib.h>
 
 struct received_markers {

@@ -5,7 +5,7 @@
 
 #include "node/base/memory.h"
 #include "node/partition/transactions/transactions.h"
-#include "proto/transaction.pb-c.h"
+#include "proto/schema/transaction.pb-c.h"
 #include "proto/util/units.h"
 #include <stdlib.h>
 

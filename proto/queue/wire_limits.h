@@ -1,4 +1,5 @@
-/* Limits of the native protocol's requests for queues (proto/client_queues.proto), which both sides need. */
+/* Limits of the native protocol's requests for queues (proto/schema/client_queues.proto), which both sides
+ * need. */
 #ifndef PROTO_QUEUE_WIRE_LIMITS_H
 #define PROTO_QUEUE_WIRE_LIMITS_H
 

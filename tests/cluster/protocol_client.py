@@ -1,6 +1,6 @@
 """An independent client of the native protocol, which uses only Python's standard library.
 
-It was written only from docs/reference/protocol.md, docs/reference/disk-format.md and proto/client.proto.
+It was written only from docs/reference/protocol.md, docs/reference/disk-format.md and proto/schema/client.proto.
 It shows that these documents are sufficient, and fails when the node deviates from them.
 
     protocol_client.py CLIENT_PROTO HOST:PORT"""

@@ -3,7 +3,7 @@
 #include "tests/cluster/support/disk_faults.h"
 
 #include "node/storage/journal/journal_format.h"
-#include "proto/storage.pb-c.h"
+#include "proto/schema/storage.pb-c.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>

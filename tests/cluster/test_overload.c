@@ -8,7 +8,7 @@
 #include "client/cli/demo/source.h"
 #include "proto/bytes.h"
 #include "proto/kafka/codec.h"
-#include "proto/peer.pb-c.h"
+#include "proto/schema/peer.pb-c.h"
 #include <inttypes.h>
 #include <setjmp.h>
 #include <signal.h>

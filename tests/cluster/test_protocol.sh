@@ -9,4 +9,4 @@ trap 'flotilla local destroy --dir "$directory/c" >/dev/null 2>&1 || true; rm -r
 
 flotilla local start --nodes 3 --dir "$directory/c" >/dev/null
 eval "$(flotilla local env --dir "$directory/c")"
-python3 -B "$root/tests/cluster/protocol_client.py" "$root/proto/client.proto" "${FLOTILLA_BOOTSTRAP%%,*}"
+python3 -B "$root/tests/cluster/protocol_client.py" "$root/proto/schema/client.proto" "${FLOTILLA_BOOTSTRAP%%,*}"

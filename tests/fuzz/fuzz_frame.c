@@ -1,10 +1,10 @@
 /* Fuzzes frames from the network: the fixed-size head and the protobuf header that follows it. */
 #include "node/base/assert.h"
 #include "proto/arena.h"
-#include "proto/client.pb-c.h"
 #include "proto/error.h"
 #include "proto/frame.h"
-#include "proto/peer.pb-c.h"
+#include "proto/schema/client.pb-c.h"
+#include "proto/schema/peer.pb-c.h"
 #include <stdbool.h>
 #include <string.h>
 

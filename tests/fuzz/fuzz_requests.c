@@ -8,7 +8,7 @@
 #include "node/base/assert.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/service/access/access.h"
-#include "proto/client_queues.pb-c.h"
+#include "proto/schema/client_queues.pb-c.h"
 #include "tests/fuzz/request_generator.h"
 #include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"

@@ -4,7 +4,7 @@
 
 #include "client/api/admin_access.h"
 #include "client/include/flotilla_queues.h"
-#include "proto/client_queues.pb-c.h"
+#include "proto/schema/client_queues.pb-c.h"
 
 /* The arguments that all requests of one public call share. */
 struct queue_admin {

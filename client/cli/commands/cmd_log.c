@@ -4,7 +4,7 @@
 
 #include "node/storage/inspect/inspect.h"
 #include "proto/marker.h"
-#include "proto/metadata.pb-c.h"
+#include "proto/schema/metadata.pb-c.h"
 #include <inttypes.h>
 #include <jansson.h>
 #include <string.h>

@@ -18,7 +18,7 @@
  * leaves the state unchanged, so its repetition continues the work. */
 #include "client/core/producer/transaction.h"
 #include "client/core/consumer/staged.h"
-#include "proto/client_transactions.pb-c.h"
+#include "proto/schema/client_transactions.pb-c.h"
 
 enum transaction_phase { IDLE, OPEN, FLUSHING, COMMITTING, FAILED, ABORTING, FENCED };
 

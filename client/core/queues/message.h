@@ -3,8 +3,8 @@
 #define CLIENT_CORE_QUEUES_MESSAGE_H
 
 #include "client/include/flotilla_queues.h"
-#include "proto/client_queues.pb-c.h"
 #include "proto/queue/message.h"
+#include "proto/schema/client_queues.pb-c.h"
 
 /* Iterates over the messages of one frame, which need not be trusted. All fields are private. */
 struct message_reader {

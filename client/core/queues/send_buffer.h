@@ -9,7 +9,7 @@
 #include "client/core/internal.h"
 #include "client/core/queues/queues.h"
 #include "proto/batch.h"
-#include "proto/client_queues.pb-c.h"
+#include "proto/schema/client_queues.pb-c.h"
 
 /* One message to send. The send buffer copies everything that it points to, except `data` and `opaque`. */
 struct send_message {

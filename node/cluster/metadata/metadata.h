@@ -11,7 +11,7 @@
 #include "node/cluster/metadata/defaults.h"
 #include "node/config/listener.h"
 #include "proto/bytes.h"
-#include "proto/metadata.pb-c.h"
+#include "proto/schema/metadata.pb-c.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>

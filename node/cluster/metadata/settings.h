@@ -3,7 +3,7 @@
 #ifndef CLUSTER_METADATA_SETTINGS_H
 #define CLUSTER_METADATA_SETTINGS_H
 
-#include "proto/metadata.pb-c.h"
+#include "proto/schema/metadata.pb-c.h"
 
 /* A zeroed struct is an empty list. The list owns its strings. */
 struct settings {

@@ -1,5 +1,6 @@
-/* The messages that the replicas of a Raft group exchange, and their protobuf encoding (proto/peer.proto).
- * `struct message` is independent of libraft; libraft/send.c and libraft/receive.c convert it.
+/* The messages that the replicas of a Raft group exchange, and their protobuf encoding
+ * (proto/schema/peer.proto). `struct message` is independent of libraft; libraft/send.c and libraft/receive.c
+ * convert it.
  *
  * Ownership: a received message owns its entries or its snapshot until message_clear. An outgoing message
  * borrows them and is not cleared. Record batches travel by reference: an outgoing frame consists of the
@@ -11,7 +12,7 @@
 
 #include "node/base/list.h"
 #include "node/storage/log/log.h"
-#include "proto/peer.pb-c.h"
+#include "proto/schema/peer.pb-c.h"
 
 /* The largest snapshot. It keeps the frame well below the size that a peer accepts. */
 enum { MESSAGE_SNAPSHOT_MAX_BYTES = 48 << 20 };

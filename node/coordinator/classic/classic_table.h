@@ -5,7 +5,7 @@
 #define COORDINATOR_CLASSIC_CLASSIC_TABLE_H
 
 #include "node/base/hash.h"
-#include "proto/classic.pb-c.h"
+#include "proto/schema/classic.pb-c.h"
 #include <stdbool.h>
 #include <stddef.h>
 

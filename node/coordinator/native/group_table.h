@@ -12,7 +12,7 @@
 #include "node/base/hash.h"
 #include "node/coordinator/partition_set.h"
 #include "proto/bytes.h"
-#include "proto/group.pb-c.h"
+#include "proto/schema/group.pb-c.h"
 
 /* Error message for a request that would exceed the limit on groups. */
 #define GROUPS_FULL_MESSAGE "the coordinator has reached its limit on groups (max-groups)"

@@ -15,7 +15,7 @@
 #include "node/coordinator/outbox.h"
 #include "node/partition/partition.h"
 #include "node/partition/transactions/claim.h"
-#include "proto/group.pb-c.h"
+#include "proto/schema/group.pb-c.h"
 
 enum { OFFSETS_GROUP_MAX = GROUP_NAME_MAX };
 

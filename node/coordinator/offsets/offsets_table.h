@@ -4,7 +4,7 @@
 #define COORDINATOR_OFFSETS_OFFSETS_TABLE_H
 
 #include "proto/bytes.h"
-#include "proto/group.pb-c.h"
+#include "proto/schema/group.pb-c.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>

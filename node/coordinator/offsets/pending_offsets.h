@@ -7,7 +7,7 @@
 #define COORDINATOR_OFFSETS_PENDING_OFFSETS_H
 
 #include "proto/bytes.h"
-#include "proto/group.pb-c.h"
+#include "proto/schema/group.pb-c.h"
 #include <stdbool.h>
 
 /* Starts out zeroed. */

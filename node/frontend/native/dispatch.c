@@ -1,9 +1,9 @@
 /* The table of native request handlers, and the checks that precede them. */
 #include "node/frontend/native/dispatch.h"
 #include "node/base/memory.h"
-#include "proto/client_queues.pb-c.h"
-#include "proto/client_transactions.pb-c.h"
 #include "proto/error.h"
+#include "proto/schema/client_queues.pb-c.h"
+#include "proto/schema/client_transactions.pb-c.h"
 #include <stdio.h>
 
 struct handler {

@@ -5,7 +5,7 @@
 #include "node/frontend/common/request.h"
 #include "node/frontend/native/native_connection.h"
 #include "node/service/partition_call.h"
-#include "proto/client.pb-c.h"
+#include "proto/schema/client.pb-c.h"
 
 /* Sends the response and ends the request. request_respond_payload also takes ownership of the payload's
  * references. */

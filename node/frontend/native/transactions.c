@@ -1,8 +1,8 @@
 /* Handles TRANSACTION_INIT, _END, _LIST, _DESCRIBE and _ABORT. */
 #include "node/service/transactions/transactions.h"
 #include "node/frontend/native/dispatch.h"
-#include "proto/client_transactions.pb-c.h"
 #include "proto/error.h"
+#include "proto/schema/client_transactions.pb-c.h"
 #include <string.h>
 #include <strings.h>
 

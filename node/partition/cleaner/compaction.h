@@ -9,7 +9,7 @@
 #define PARTITION_CLEANER_COMPACTION_H
 
 #include "proto/batch.h"
-#include "proto/storage.pb-c.h"
+#include "proto/schema/storage.pb-c.h"
 
 enum { COMPACTION_CHECKPOINTS_MAX = 8 };
 

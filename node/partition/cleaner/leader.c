@@ -7,7 +7,7 @@
 #include "node/partition/internal.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/storage/log/log_rewrite.h"
-#include "proto/peer.pb-c.h"
+#include "proto/schema/peer.pb-c.h"
 #include <stdlib.h>
 
 /* Both messages have at most one varint and one boolean per partition. */

@@ -1,5 +1,5 @@
-/* One step of a scan (QueueScan in proto/queue_peer.proto): lists, counts, discards or redrives the unsettled
- * messages that a selector matches. */
+/* One step of a scan (QueueScan in proto/schema/queue_peer.proto): lists, counts, discards or redrives the
+ * unsettled messages that a selector matches. */
 #ifndef QUEUE_LEADER_SCAN_H
 #define QUEUE_LEADER_SCAN_H
 

@@ -3,8 +3,8 @@
 #ifndef CLUSTER_SUPPORT_RAW_H
 #define CLUSTER_SUPPORT_RAW_H
 
-#include "proto/client.pb-c.h"
 #include "proto/frame.h"
+#include "proto/schema/client.pb-c.h"
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>

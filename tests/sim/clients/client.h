@@ -7,8 +7,8 @@
 #define SIM_CLIENTS_CLIENT_H
 
 #include "client/core/core.h"
-#include "proto/client.pb-c.h"
 #include "proto/frame.h"
+#include "proto/schema/client.pb-c.h"
 #include "tests/sim/checkers/history.h"
 #include "tests/sim/env/env_sim.h"
 #include "tests/sim/security/accounts.h"

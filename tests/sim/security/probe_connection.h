@@ -5,8 +5,8 @@
 
 #include "node/env/env.h"
 #include "proto/bytes.h"
-#include "proto/client.pb-c.h"
 #include "proto/frame.h"
+#include "proto/schema/client.pb-c.h"
 
 struct probe_frame {
     struct frame_head head;

@@ -1,8 +1,8 @@
 #include "tests/sim/transactions/queue_reader.h"
 #include "client/core/queues/lease_buffer.h"
 #include "node/base/memory.h"
-#include "proto/client_queues.pb-c.h"
 #include "proto/error.h"
+#include "proto/schema/client_queues.pb-c.h"
 #include "proto/util/units.h"
 
 #define QUEUE      "qtxn"

@@ -7,9 +7,9 @@
 
 #include "proto/batch.h"
 #include "proto/bytes.h"
-#include "proto/client.pb-c.h"
 #include "proto/error.h"
 #include "proto/frame.h"
+#include "proto/schema/client.pb-c.h"
 #include <stdbool.h>
 #include <stdint.h>
 

@@ -1,6 +1,6 @@
 /* Tests the arena allocator. */
 #include "proto/arena.h"
-#include "proto/client.pb-c.h"
+#include "proto/schema/client.pb-c.h"
 #include "tests/unit/proto/helper_cmocka.h"
 #include <stdalign.h>
 #include <stdlib.h>

@@ -6,7 +6,7 @@
 
 #include "node/net/native_frame.h"
 #include "proto/bytes.h"
-#include "proto/client.pb-c.h"
+#include "proto/schema/client.pb-c.h"
 #include "tests/unit/support/wire.h"
 
 struct received {

@@ -1,7 +1,7 @@
 /* Handles QUEUE_CHANGE, which creates, changes and deletes queues, exchanges, bindings and virtual hosts. */
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/queues/queue_call.h"
-#include "proto/client_queues.pb-c.h"
+#include "proto/schema/client_queues.pb-c.h"
 
 /* The arguments of a call stay here until its callback. */
 struct change {

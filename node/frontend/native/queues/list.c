@@ -4,7 +4,7 @@
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/queues/queue_call.h"
 #include "node/service/metadata_view.h"
-#include "proto/client_queues.pb-c.h"
+#include "proto/schema/client_queues.pb-c.h"
 
 static char *text(const char *value)
 {

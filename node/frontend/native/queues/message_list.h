@@ -1,11 +1,11 @@
 /* Collects messages for one frame: their records form the payload, and parallel lists in the header describe
- * them (Messages in proto/client_queues.proto). A zeroed list is empty. */
+ * them (Messages in proto/schema/client_queues.proto). A zeroed list is empty. */
 #ifndef FRONTEND_NATIVE_QUEUES_MESSAGE_LIST_H
 #define FRONTEND_NATIVE_QUEUES_MESSAGE_LIST_H
 
 #include "node/base/buf.h"
-#include "proto/client_queues.pb-c.h"
 #include "proto/queue/message.h"
+#include "proto/schema/client_queues.pb-c.h"
 
 struct ref_list {
     size_t count;                                 /* Read-only. */

@@ -1,8 +1,8 @@
 /* Handles QUEUE_STATS, which describes several queues concurrently. */
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/queues/queue_call.h"
-#include "proto/client_queues.pb-c.h"
 #include "proto/queue/wire_limits.h"
+#include "proto/schema/client_queues.pb-c.h"
 
 struct stats_entry {
     struct queue_call call;

@@ -5,7 +5,7 @@
 #include <stddef.h>
 #include <cmocka.h>
 // clang-format on
-#include "proto/client_transactions.pb-c.h"
+#include "proto/schema/client_transactions.pb-c.h"
 #include "tests/unit/client/helper_consumer.h"
 
 enum { PARTITIONS = 2, PRODUCER_ID = 7, PENDING = 1 };

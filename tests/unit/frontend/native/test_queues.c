@@ -4,8 +4,8 @@
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/queues/receivers.h"
 #include "node/frontend/native/queues/senders.h"
-#include "proto/client_queues.pb-c.h"
 #include "proto/queue/wire_limits.h"
+#include "proto/schema/client_queues.pb-c.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/message_text.h"
 #include <setjmp.h>

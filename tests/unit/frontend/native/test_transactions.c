@@ -1,8 +1,8 @@
 /* Tests the native protocol's requests for transactions against one node. */
 #include "node/frontend/native/dispatch.h"
 #include "proto/batch.h"
-#include "proto/client_transactions.pb-c.h"
 #include "proto/error.h"
+#include "proto/schema/client_transactions.pb-c.h"
 #include "tests/unit/support/local_nodes.h"
 #include "tests/unit/support/message_text.h"
 #include <setjmp.h>
