@@ -1,21 +1,18 @@
 /* Starts a node: creates its modules in dependency order and connects their callbacks. */
 #include "node/app/listeners.h"
+#include "node/app/node_events.h"
 #include "node/app/node_internal.h"
 #include "node/base/memory.h"
 #include "node/config/cluster_id.h"
 #include "node/config/memory_budget.h"
 #include "node/queue/host.h"
-#include "node/service/access/access.h"
 #include "node/service/groups/coordinators.h"
-#include "node/service/metadata_view.h"
 #include "node/service/queues/queue_router.h"
-#include "node/service/session.h"
 #include "node/transaction/host.h"
 #include "proto/batch.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
 #include <unistd.h>
 
 #define SOFTWARE "flotillad/" FLOTILLA_VERSION
@@ -25,128 +22,6 @@ struct start {
     char *message;
     size_t message_size;
 };
-
-/* ---- callbacks from the lower layers ---- */
-
-/* Reports an unrecoverable error to the node's owner. Only the first error is reported. */
-static void node_fail(struct node *n, const char *message)
-{
-    char quoted[320];
-    if (n->failed)
-        return;
-    n->failed = true;
-    LOG(n->logger, LOG_ERROR, "the node cannot continue", "reason=%s",
-        logger_quote(quoted, sizeof(quoted), message));
-    if (n->fatal != NULL)
-        n->fatal(n->fatal_data, message);
-}
-
-static void on_journal_durable(void *data, uint64_t sequence)
-{
-    struct node *n = data;
-    if (n->consensus != NULL)
-        consensus_journal_durable(n->consensus, sequence);
-}
-
-static void on_journal_failed(void *data, int status)
-{
-    struct node *n = data;
-    char message[1400];
-    snprintf(
-        message, sizeof(message),
-        "the journal in %.1000s can't be written (%s), so Raft votes can't be stored: check the disk, then "
-        "start the node again",
-        n->config.data_dir, error_text(status));
-    node_fail(n, message);
-}
-
-static void on_wal_failed(void *data, int status)
-{
-    struct node *n = data;
-    char message[1400];
-    snprintf(
-        message, sizeof(message),
-        "the write-ahead log in %.1000s can't be written (%s): check the disk, then start the node again",
-        n->config.data_dir, error_text(status));
-    node_fail(n, message);
-}
-
-static void on_leader_changed(void *data, uint64_t group_id, uint32_t node_id, uint64_t term)
-{
-    struct node *n = data;
-    if (n->cluster != NULL)
-        cluster_leader_changed(n->cluster, group_id, node_id, term);
-    if (n->service.transaction_host != NULL)
-        transaction_host_leader_changed(n->service.transaction_host, group_id);
-    service_leader_changed(&n->service, group_id);
-    if (n->serves_queues)
-        queue_router_leader_changed(n->service.queue_router, group_id);
-}
-
-static void on_peer_changed(void *data, uint32_t node_id, bool up)
-{
-    struct node *n = data;
-    (void)node_id;
-    (void)up;
-    service_peer_changed(&n->service);
-}
-
-/* Returns true if the user has a password, or if a certificate or a token could have this name. */
-static bool may_log_in(const struct node *n, const char *name)
-{
-    const struct security_config *s = &n->config.security;
-    const struct metadata *m = view_metadata(&n->service);
-    /* A cluster that cannot store users yet will create the initial users after its upgrade. */
-    for (size_t i = 0; metadata_user_count(m) == 0 && i < n->initial_users.count; i++)
-        if (strcmp(n->initial_users.items[i].name, name) == 0)
-            return true;
-    bool fits_certificate = s->tls_client_user != CERTIFICATE_SUBJECT || strchr(name, '=') != NULL;
-    bool fits_token = strncmp(name, s->oauth_user_prefix, strlen(s->oauth_user_prefix)) == 0;
-    return metadata_user(m, name) != NULL || strcmp(name, SESSION_ANONYMOUS) == 0 ||
-           (s->tls_client_ca_file[0] != '\0' && fits_certificate) ||
-           (s->oauth_issuer[0] != '\0' && fits_token);
-}
-
-static void check_super_users(struct node *n)
-{
-    const struct security_config *s = &n->config.security;
-    char names[sizeof(s->super_users)], quoted[320], *rest;
-    if (s->super_users[0] == '\0' || !access_is_ready(&n->service))
-        return;
-    strcpy(names, s->super_users);
-    const char *name = strtok_r(names, ";", &rest);
-    while (name != NULL && !may_log_in(n, name))
-        name = strtok_r(NULL, ";", &rest);
-    if (name == NULL && !n->lacks_super_user)
-        LOG(n->logger, LOG_WARN, "no super user can log in: check super-users", "super_users=%s",
-            logger_quote(quoted, sizeof(quoted), s->super_users));
-    n->lacks_super_user = name == NULL;
-}
-
-static void on_access_changed(void *data)
-{
-    struct node *n = data;
-    access_changed(&n->service);
-    check_super_users(n);
-}
-
-static void on_queues_changed(void *data)
-{
-    struct node *n = data;
-    if (!n->serves_queues)
-        return;
-    queue_host_definitions_changed(n->service.queue_host);
-    queue_router_definitions_changed(n->service.queue_router);
-}
-
-static void on_cluster_started(void *data, int status, const char *message)
-{
-    struct node *n = data;
-    if (status == 0)
-        LOG(n->logger, LOG_INFO, "cluster metadata open", "cluster=%s", n->config.cluster_id);
-    else if (!n->stopping)
-        node_fail(n, message != NULL && message[0] != '\0' ? message : error_text(status));
-}
 
 /* ---- startup steps, in order ---- */
 
@@ -263,8 +138,8 @@ static int open_journal(struct start *s)
                                             .logger = n->logger,
                                             .path = data_dir_journal_path(n->data_dir),
                                             .owner = data_dir_owner(n->data_dir),
-                                            .durable = on_journal_durable,
-                                            .failed = on_journal_failed,
+                                            .durable = node_on_journal_durable,
+                                            .failed = node_on_journal_failed,
                                             .data = n};
     return journal_open(&options, &n->journal, s->message, s->message_size);
 }
@@ -280,7 +155,7 @@ static int open_wal(struct start *s)
                                         .bytes = n->config.wal_bytes,
                                         .checkpoint_ms = n->config.wal_checkpoint_ms,
                                         .replay_files = n->files.segment_files,
-                                        .failed = on_wal_failed,
+                                        .failed = node_on_wal_failed,
                                         .data = n};
     return wal_open(&options, &n->wal, s->message, s->message_size);
 }
@@ -335,7 +210,7 @@ static int start_consensus(struct start *s)
                                               .inflight_bytes = c->inflight_bytes,
                                               .max_batch_bytes = BATCH_MAX_SIZE,
                                               .guards = GUARD_ALL & ~c->guards_off,
-                                              .leader_changed = on_leader_changed,
+                                              .leader_changed = node_on_leader_changed,
                                               .data = n};
     n->consensus = consensus_create(&options);
     n->service.consensus = n->consensus;
@@ -454,17 +329,17 @@ static int start_cluster(struct start *s)
                                             .access_control = n->config.security.access_control,
                                             .initial_users = n->initial_users.items,
                                             .initial_user_count = n->initial_users.count,
-                                            .access_changed = on_access_changed,
-                                            .queues_changed = on_queues_changed,
+                                            .access_changed = node_on_access_changed,
+                                            .queues_changed = node_on_queues_changed,
                                             .data = n};
-    int rv = cluster_start(&options, &n->cluster, on_cluster_started);
+    int rv = cluster_start(&options, &n->cluster, node_on_cluster_started);
     if (rv != 0) {
         snprintf(s->message, s->message_size, "can't open the cluster's metadata: %s", error_text(rv));
         return rv;
     }
     n->service.cluster = n->cluster;
     /* The observer is added last, so the lower layers handle an event before clients are notified. */
-    n->peer_observer = (struct rpc_observer){.data = n, .peer_changed = on_peer_changed};
+    n->peer_observer = (struct rpc_observer){.data = n, .peer_changed = node_on_peer_changed};
     rpc_add_observer(n->rpc, &n->peer_observer);
     n->endpoints.service = &n->service;
     broker_set_cluster(n->broker, n->cluster);

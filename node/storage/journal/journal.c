@@ -1,4 +1,4 @@
-/* Implements the journal's puts, flushes and compaction. */
+/* Implements the journal's flushes and compaction. */
 #include "node/storage/journal/journal.h"
 #include "node/base/assert.h"
 #include "node/base/memory.h"
@@ -362,7 +362,7 @@ void journal_close(struct journal *j, void (*closed)(void *data), void *data)
 
 /* ---- puts ---- */
 
-static uint64_t journal_put(struct journal *j, const struct journal_record *record, bool lazy)
+uint64_t journal_put(struct journal *j, const struct journal_record *record, bool lazy)
 {
     journal_record_encode(&j->pending, record->type, record->raft_group_id, record->payload,
                           record->payload_size);
@@ -375,178 +375,6 @@ static uint64_t journal_put(struct journal *j, const struct journal_record *reco
         env_defer(j->options.env, &j->task, journal_flush_task);
     }
     return j->sequence;
-}
-
-static uint64_t journal_put_numbers(struct journal *j, enum journal_record_type type, uint64_t raft_group_id,
-                                    uint64_t a, uint64_t b, size_t size, bool lazy)
-{
-    unsigned char payload[16];
-
-    store_be64(payload, a);
-    store_be64(payload + 8, b);
-    struct journal_record record = {type, raft_group_id, payload, size, {a, b, 0}};
-    return journal_put(j, &record, lazy);
-}
-
-uint64_t journal_put_hard_state(struct journal *j, uint64_t raft_group_id, uint64_t term, uint64_t vote)
-{
-    return journal_put_numbers(j, JOURNAL_HARD_STATE, raft_group_id, term, vote, 16, false);
-}
-
-void journal_put_hard_state_lazy(struct journal *j, uint64_t raft_group_id, uint64_t term, uint64_t vote)
-{
-    (void)journal_put_numbers(j, JOURNAL_HARD_STATE, raft_group_id, term, vote, 16, true);
-}
-
-uint64_t journal_put_durable_index(struct journal *j, uint64_t raft_group_id, uint64_t recorded_durable_index)
-{
-    return journal_put_numbers(j, JOURNAL_DURABLE_INDEX, raft_group_id, recorded_durable_index, 0, 8, false);
-}
-
-void journal_put_durable_index_lazy(struct journal *j, uint64_t raft_group_id,
-                                    uint64_t recorded_durable_index)
-{
-    (void)journal_put_numbers(j, JOURNAL_DURABLE_INDEX, raft_group_id, recorded_durable_index, 0, 8, true);
-}
-
-static uint64_t journal_put_flags(struct journal *j, uint64_t raft_group_id, unsigned char flags)
-{
-    struct journal_record record = {
-        JOURNAL_CORRUPT, raft_group_id, &flags, JOURNAL_CORRUPT_SIZE, {flags, 0, 0}};
-
-    return journal_put(j, &record, false);
-}
-
-uint64_t journal_put_corrupt(struct journal *j, uint64_t raft_group_id, bool corrupt)
-{
-    struct journal_group recorded;
-
-    journal_get(j, raft_group_id, &recorded);
-    if (corrupt && recorded.wiped)
-        return journal_put_wiped(j, raft_group_id);
-    return journal_put_flags(j, raft_group_id, corrupt ? JOURNAL_IS_CORRUPT : 0);
-}
-
-uint64_t journal_put_wiped(struct journal *j, uint64_t raft_group_id)
-{
-    return journal_put_flags(j, raft_group_id, JOURNAL_IS_CORRUPT | JOURNAL_IS_WIPED);
-}
-
-static bool is_before(uint64_t term, uint64_t index, uint64_t other_term, uint64_t other_index)
-{
-    return term < other_term || (term == other_term && index < other_index);
-}
-
-static uint64_t journal_put_end(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
-                                uint64_t end_index, bool is_frozen)
-{
-    unsigned char payload[JOURNAL_KNOWN_END_SIZE] = {JOURNAL_IS_CORRUPT |
-                                                     (is_frozen ? JOURNAL_IS_FROZEN : 0)};
-    struct journal_group recorded;
-
-    journal_get(j, raft_group_id, &recorded);
-    bool unknown = end_index == 0 || (recorded.corrupt && recorded.known_end_index == 0);
-    if (unknown && !recorded.is_frozen)
-        return journal_put_corrupt(j, raft_group_id, true);
-    if (unknown || (recorded.corrupt &&
-                    is_before(end_term, end_index, recorded.known_end_term, recorded.known_end_index))) {
-        end_term = recorded.known_end_term;
-        end_index = recorded.known_end_index;
-    }
-    store_be64(payload + 1, end_term);
-    store_be64(payload + 9, end_index);
-    struct journal_record record = {
-        JOURNAL_CORRUPT, raft_group_id, payload, sizeof(payload), {payload[0], end_term, end_index}};
-    return journal_put(j, &record, false);
-}
-
-uint64_t journal_put_corrupt_with_end(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
-                                      uint64_t end_index)
-{
-    return journal_put_end(j, raft_group_id, end_term, end_index, false);
-}
-
-uint64_t journal_put_corrupt_frozen(struct journal *j, uint64_t raft_group_id, uint64_t end_term,
-                                    uint64_t end_index)
-{
-    return journal_put_end(j, raft_group_id, end_term, end_index, true);
-}
-
-static uint64_t journal_put_snapshot_record(struct journal *j, uint64_t raft_group_id, struct slice snapshot,
-                                            bool lazy)
-{
-    struct journal_record record = {JOURNAL_SNAPSHOT, raft_group_id, snapshot.data, snapshot.size, {0}};
-
-    return journal_put(j, &record, lazy);
-}
-
-uint64_t journal_put_snapshot(struct journal *j, uint64_t raft_group_id, struct slice snapshot)
-{
-    return journal_put_snapshot_record(j, raft_group_id, snapshot, false);
-}
-
-uint64_t journal_put_snapshot_lazy(struct journal *j, uint64_t raft_group_id, struct slice snapshot)
-{
-    return journal_put_snapshot_record(j, raft_group_id, snapshot, true);
-}
-
-uint64_t journal_put_fetched(struct journal *j, uint64_t raft_group_id, uint64_t from, uint64_t after_term)
-{
-    return journal_put_numbers(j, JOURNAL_FETCHED, raft_group_id, from, after_term, 16, false);
-}
-
-void journal_put_commit_lazy(struct journal *j, uint64_t raft_group_id, uint64_t index, uint64_t term)
-{
-    (void)journal_put_numbers(j, JOURNAL_COMMIT, raft_group_id, index, term, 16, true);
-}
-
-uint64_t journal_put_mark(struct journal *j, uint64_t raft_group_id, enum journal_mark mark)
-{
-    return journal_put_numbers(j, JOURNAL_MARK, raft_group_id, mark, 0, 8, false);
-}
-
-uint64_t journal_put_cleaning(struct journal *j, uint64_t raft_group_id, struct log_cleaning cleaning)
-{
-    unsigned char payload[JOURNAL_CLEANING_SIZE];
-
-    journal_cleaning_encode(payload, cleaning);
-    struct journal_record record = {JOURNAL_CLEANING,
-                                    raft_group_id,
-                                    payload,
-                                    sizeof payload,
-                                    {(uint64_t)cleaning.cleaned_offset, (uint64_t)cleaning.horizon_offset,
-                                     (uint64_t)cleaning.purged_offset}};
-    return journal_put(j, &record, false);
-}
-
-uint64_t journal_put_incarnation(struct journal *j, uint64_t raft_group_id, uint64_t wal_incarnation)
-{
-    return journal_put_numbers(j, JOURNAL_INCARNATION, raft_group_id, wal_incarnation, 0, 8, false);
-}
-
-static uint64_t journal_put_wal_record(struct journal *j, const struct journal_wal *wal, bool lazy)
-{
-    unsigned char payload[JOURNAL_WAL_SIZE];
-    struct journal_record record = journal_wal_record(payload, wal);
-
-    return journal_put(j, &record, lazy);
-}
-
-uint64_t journal_put_wal(struct journal *j, const struct journal_wal *wal)
-{
-    return journal_put_wal_record(j, wal, false);
-}
-
-void journal_put_wal_lazy(struct journal *j, const struct journal_wal *wal)
-{
-    (void)journal_put_wal_record(j, wal, true);
-}
-
-uint64_t journal_delete_group(struct journal *j, uint64_t raft_group_id)
-{
-    struct journal_record record = {JOURNAL_DELETE, raft_group_id, NULL, 0, {0}};
-
-    return journal_put(j, &record, false);
 }
 
 uint64_t journal_durable(const struct journal *j)

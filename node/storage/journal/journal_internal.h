@@ -68,6 +68,11 @@ struct journal {
     void *closed_data;
 };
 
+/* ---- journal.c ---- */
+/* Applies the record in memory and queues it for the next flush, which a lazy record does not start. Returns
+ * its sequence number. */
+uint64_t journal_put(struct journal *j, const struct journal_record *record, bool lazy);
+
 /* ---- journal_state.c ---- */
 void journal_apply(struct journal *j, const struct journal_record *record);
 /* Encodes groups, starting with `e`, until `out` holds `enough` bytes. Returns the next group to encode, or

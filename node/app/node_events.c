@@ -1,0 +1,132 @@
+/* Passes each event of a lower layer to the modules that react to it. */
+#include "node/app/node_events.h"
+#include "node/app/node_internal.h"
+#include "node/queue/host.h"
+#include "node/service/access/access.h"
+#include "node/service/metadata_view.h"
+#include "node/service/queues/queue_router.h"
+#include "node/service/session.h"
+#include "node/transaction/host.h"
+#include "proto/error.h"
+#include <stdio.h>
+#include <string.h>
+
+/* Reports an unrecoverable error to the node's owner. Only the first error is reported. */
+static void node_fail(struct node *n, const char *message)
+{
+    char quoted[320];
+    if (n->failed)
+        return;
+    n->failed = true;
+    LOG(n->logger, LOG_ERROR, "the node cannot continue", "reason=%s",
+        logger_quote(quoted, sizeof(quoted), message));
+    if (n->fatal != NULL)
+        n->fatal(n->fatal_data, message);
+}
+
+void node_on_journal_durable(void *data, uint64_t sequence)
+{
+    struct node *n = data;
+    if (n->consensus != NULL)
+        consensus_journal_durable(n->consensus, sequence);
+}
+
+void node_on_journal_failed(void *data, int status)
+{
+    struct node *n = data;
+    char message[1400];
+    snprintf(
+        message, sizeof(message),
+        "the journal in %.1000s can't be written (%s), so Raft votes can't be stored: check the disk, then "
+        "start the node again",
+        n->config.data_dir, error_text(status));
+    node_fail(n, message);
+}
+
+void node_on_wal_failed(void *data, int status)
+{
+    struct node *n = data;
+    char message[1400];
+    snprintf(
+        message, sizeof(message),
+        "the write-ahead log in %.1000s can't be written (%s): check the disk, then start the node again",
+        n->config.data_dir, error_text(status));
+    node_fail(n, message);
+}
+
+void node_on_leader_changed(void *data, uint64_t group_id, uint32_t node_id, uint64_t term)
+{
+    struct node *n = data;
+    if (n->cluster != NULL)
+        cluster_leader_changed(n->cluster, group_id, node_id, term);
+    if (n->service.transaction_host != NULL)
+        transaction_host_leader_changed(n->service.transaction_host, group_id);
+    service_leader_changed(&n->service, group_id);
+    if (n->serves_queues)
+        queue_router_leader_changed(n->service.queue_router, group_id);
+}
+
+void node_on_peer_changed(void *data, uint32_t node_id, bool up)
+{
+    struct node *n = data;
+    (void)node_id;
+    (void)up;
+    service_peer_changed(&n->service);
+}
+
+/* Returns true if the user has a password, or if a certificate or a token could have this name. */
+static bool may_log_in(const struct node *n, const char *name)
+{
+    const struct security_config *s = &n->config.security;
+    const struct metadata *m = view_metadata(&n->service);
+    /* A cluster that cannot store users yet will create the initial users after its upgrade. */
+    for (size_t i = 0; metadata_user_count(m) == 0 && i < n->initial_users.count; i++)
+        if (strcmp(n->initial_users.items[i].name, name) == 0)
+            return true;
+    bool fits_certificate = s->tls_client_user != CERTIFICATE_SUBJECT || strchr(name, '=') != NULL;
+    bool fits_token = strncmp(name, s->oauth_user_prefix, strlen(s->oauth_user_prefix)) == 0;
+    return metadata_user(m, name) != NULL || strcmp(name, SESSION_ANONYMOUS) == 0 ||
+           (s->tls_client_ca_file[0] != '\0' && fits_certificate) ||
+           (s->oauth_issuer[0] != '\0' && fits_token);
+}
+
+static void check_super_users(struct node *n)
+{
+    const struct security_config *s = &n->config.security;
+    char names[sizeof(s->super_users)], quoted[320], *rest;
+    if (s->super_users[0] == '\0' || !access_is_ready(&n->service))
+        return;
+    strcpy(names, s->super_users);
+    const char *name = strtok_r(names, ";", &rest);
+    while (name != NULL && !may_log_in(n, name))
+        name = strtok_r(NULL, ";", &rest);
+    if (name == NULL && !n->lacks_super_user)
+        LOG(n->logger, LOG_WARN, "no super user can log in: check super-users", "super_users=%s",
+            logger_quote(quoted, sizeof(quoted), s->super_users));
+    n->lacks_super_user = name == NULL;
+}
+
+void node_on_access_changed(void *data)
+{
+    struct node *n = data;
+    access_changed(&n->service);
+    check_super_users(n);
+}
+
+void node_on_queues_changed(void *data)
+{
+    struct node *n = data;
+    if (!n->serves_queues)
+        return;
+    queue_host_definitions_changed(n->service.queue_host);
+    queue_router_definitions_changed(n->service.queue_router);
+}
+
+void node_on_cluster_started(void *data, int status, const char *message)
+{
+    struct node *n = data;
+    if (status == 0)
+        LOG(n->logger, LOG_INFO, "cluster metadata open", "cluster=%s", n->config.cluster_id);
+    else if (!n->stopping)
+        node_fail(n, message != NULL && message[0] != '\0' ? message : error_text(status));
+}

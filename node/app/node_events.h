@@ -1,0 +1,18 @@
+/* The callbacks that a node gives to its lower layers. `data` is the struct node. They run on the event loop,
+ * and the options of each layer describe their arguments. */
+#ifndef APP_NODE_EVENTS_H
+#define APP_NODE_EVENTS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+void node_on_journal_durable(void *data, uint64_t sequence);
+void node_on_journal_failed(void *data, int status);
+void node_on_wal_failed(void *data, int status);
+void node_on_leader_changed(void *data, uint64_t group_id, uint32_t node_id, uint64_t term);
+void node_on_peer_changed(void *data, uint32_t node_id, bool up);
+void node_on_access_changed(void *data);
+void node_on_queues_changed(void *data);
+void node_on_cluster_started(void *data, int status, const char *message);
+
+#endif
