@@ -31,7 +31,7 @@ if not shutil.which("openssl"):
     print("skipped: openssl is not installed")
     sys.exit(77)
 directory = tempfile.mkdtemp(prefix="flotilla-peer-attack-")
-proto = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../proto")
+proto = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../proto/schema")
 schema = read_schema(f"{proto}/peer.proto") | read_schema(f"{proto}/metadata.proto")
 
 

@@ -31,7 +31,10 @@ def lines(path):
 
 def newer_definitions():
     """Yields the path, the line number and the text of each definition that level 1 does not have."""
-    for path in sorted((ROOT / "proto").glob("*.proto")):
+    schemas = sorted((ROOT / "proto/schema").glob("*.proto"))
+    if not schemas:
+        sys.exit("proto/schema has no .proto files; update this test")
+    for path in schemas:
         if path.name.startswith("client"):  # clients tolerate unknown fields and requests
             continue
         highest = 0
