@@ -144,7 +144,8 @@ void nemesis_schedule_corruption(struct nemesis *n, struct sim_node *node, enum 
     if (c.group == NULL)
         return;
     const struct log *log = raft_group_log(c.group);
-    if (log_durable_index(log) == log_last_index(log))
+    /* The first entries of an empty log would be corrupted before the journal records them as durable. */
+    if (log_durable_index(log) == log_last_index(log) && log_last_index(log) >= log_first_index(log))
         n->corruption = (struct pending_corruption){.node = node,
                                                     .raft_group_id = raft_group_id(c.group),
                                                     .kind = kind,
