@@ -63,7 +63,9 @@ static void advance_end(struct leader *l)
 
 static void read_clock(struct leader *l)
 {
+    enum { STEP_MIN_MS = 100 }; /* An estimate of the majority's time varies by less. */
     int64_t now_ms = l->log->ops->time_ms(l->log);
+    l->clock_stepped_back |= now_ms < l->now_ms - STEP_MIN_MS;
     l->now_ms =
         now_ms > 0 ? now_ms : 1; /* A time of 0 means none, and operations have no negative numbers. */
     l->clock_trusted = l->log->ops->clock_trusted(l->log);
@@ -120,6 +122,7 @@ static void plan_queues(struct leader *l)
         if (oldest != NULL)
             needed = min_i64(needed, oldest->first);
     }
+    l->clock_stepped_back = false;
     if (is_complete)
         l->fresh_end = l->end;
     record_cache_release_below(l->records, needed);

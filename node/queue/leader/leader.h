@@ -18,6 +18,7 @@ struct leader {
     int64_t fresh_end; /* The records from here on have not been offered to the consumers yet. */
     int64_t now_ms;    /* The log's time in the current pass or request. */
     bool clock_trusted;
+    bool clock_stepped_back; /* Since the last pass that planned the queues. */
 
     struct queue_plan plan;
     struct outputs outputs;

@@ -148,7 +148,7 @@ void leases_revoke(struct served_queue *q, const struct holder_id *holder)
 
 /* ---- time ---- */
 
-void leases_inherit(struct served_queue *q)
+void leases_limit_waits(struct served_queue *q)
 {
     const struct range *r;
     for (int64_t offset = 0; (r = range_set_from(&q->state->open, offset)) != NULL;) {

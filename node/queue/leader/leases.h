@@ -5,9 +5,9 @@
 
 #include "node/queue/leader/served_queue.h"
 
-/* Limits the waits that a predecessor began to their original duration, because its clock may have been
- * ahead. */
-void leases_inherit(struct served_queue *q);
+/* Limits each remaining wait to its original duration, because the clock that began it may have been ahead.
+ * Call it at the start of a term, and after the clock has stepped back. */
+void leases_limit_waits(struct served_queue *q);
 /* Ends the leases and the back-offs whose time has come. */
 void leases_expire(struct served_queue *q);
 

@@ -62,7 +62,7 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     q->limits = limits_create();
     q->holders = holders_create(q);
     timer_start(q);
-    leases_inherit(q);
+    leases_limit_waits(q);
     apply_settings(q, meta);
     holders_inherit_trip(q);
     return q;
@@ -114,6 +114,8 @@ static bool run_step(struct served_queue *q, unsigned records, void (*step)(stru
  * never subject to them. */
 void served_queue_plan(struct served_queue *q, unsigned records)
 {
+    if (q->leader->clock_stepped_back)
+        leases_limit_waits(q);
     holders_end_grace(q);
     bool is_waiting = run_step(q, records, backlog_note_losses);
     is_waiting |= run_step(q, records, leases_expire);
