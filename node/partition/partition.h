@@ -156,7 +156,8 @@ struct fetch_req {
     void *data;
     struct isolation isolation; /* Set by the caller. */
     /* Set by the caller with read_committed and no filter. If the result has transactional batches, the fetch
-     * adds the aborted transactions that overlap it. */
+     * adds the aborted transactions that overlap it. It fails with ERR_OFFSET_NOT_AVAILABLE if compaction has
+     * removed the marker of a transaction that is listed already: the response must then end. */
     struct aborted_list *aborted;
     /* The result is in read.slices, read.size and read.next_offset. The callback must release the slices.
      * With a filter, next_offset can advance although there are none. */

@@ -3,6 +3,7 @@
 #include "node/env/sabotage.h"
 #include "node/partition/internal.h"
 #include "node/partition/transactions/abort_set.h"
+#include "node/storage/log/log_cleaning.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -41,7 +42,32 @@ static void add_aborted(void *data, const struct log_abort *abort)
         list->capacity = list->capacity * 2 + 8;
         list->items = memory_realloc(list->items, list->capacity * sizeof *list->items);
     }
-    list->items[list->count++] = (struct aborted_transaction){abort->producer_id, abort->first_offset};
+    list->items[list->count++] =
+        (struct aborted_transaction){abort->producer_id, abort->first_offset, abort->marker_offset};
+}
+
+static bool has_marker_at(const struct log_read_req *read, int64_t offset)
+{
+    struct batch_header header;
+    for (unsigned i = 0; i < read->n; i++)
+        for (size_t at = 0; batch_at(&read->slices[i], at, &header); at += header.size)
+            if (header.base_offset == offset)
+                return batch_is_marker(&header);
+    return false;
+}
+
+/* A response consists of several reads, and compaction can remove an abort marker after an earlier read has
+ * listed its transaction. The client would then skip the producer's committed batches too. */
+static bool lacks_listed_marker(const struct fetch_req *req, const struct log *log)
+{
+    int64_t horizon = log_cleaning(log).horizon_offset;
+    int64_t end = horizon < req->read.next_offset ? horizon : req->read.next_offset;
+    for (size_t i = 0; req->offset < end && i < req->aborted->count; i++) {
+        int64_t offset = req->aborted->items[i].marker_offset;
+        if (offset >= req->offset && offset < end && !has_marker_at(&req->read, offset))
+            return true;
+    }
+    return false;
 }
 
 static int compare_aborted(const void *left, const void *right)
@@ -135,9 +161,13 @@ int isolation_apply(struct fetch_req *req)
 {
     const struct partition *p = req->partition;
     struct isolation isolation = req->isolation;
-    if ((!isolation.read_committed && !isolation.is_filtered) || !has_transactional_batch(&req->read))
+    if (!isolation.read_committed && !isolation.is_filtered)
         return 0;
     const struct log *log = raft_group_log(p->group);
+    if (!isolation.is_filtered && lacks_listed_marker(req, log))
+        return ERR_OFFSET_NOT_AVAILABLE;
+    if (!has_transactional_batch(&req->read))
+        return 0;
     /* Retention may have deleted the batches during the read, and their markers with them. */
     if (req->offset < log_start_offset(log))
         return ERR_OFFSET_OUT_OF_RANGE;

@@ -18,6 +18,7 @@ struct isolation {
 struct aborted_transaction {
     int64_t producer_id;
     int64_t first_offset;
+    int64_t marker_offset;
 };
 
 /* All zeros is an empty list. The owner frees `items`. */

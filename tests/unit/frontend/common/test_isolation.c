@@ -3,6 +3,7 @@
 #include "node/app/node_internal.h"
 #include "node/base/memory.h"
 #include "node/partition/transactions/transactions.h"
+#include "node/storage/log/log_cleaning.h"
 #include "proto/kafka/errors.h"
 #include "tests/unit/support/kafka_client.h"
 #include "tests/unit/support/local_nodes.h"
@@ -264,6 +265,38 @@ static void test_kafka_fetch_lists_aborts_of_its_range_by_first_offset(void **st
     assert_true(p->last_stable_offset == 6 && p->aborted_transactions.count == KAFKA_NULL);
 }
 
+static void on_fetched(struct fetch_req *req, int status)
+{
+    for (unsigned i = 0; i < req->read.n; i++)
+        slice_unref(&req->read.slices[i]);
+    *(int *)req->data = status;
+}
+
+/* Continues a response at offset 1, after an earlier read has listed a transaction with this marker. */
+static int continue_response(int64_t marker_offset)
+{
+    enum { PENDING = 1 };
+    int status = PENDING;
+    struct aborted_list list = {memory_alloc(sizeof(*list.items)), 1, 1};
+    struct fetch_req req = {.data = &status, .isolation.read_committed = true, .aborted = &list};
+    list.items[0] = (struct aborted_transaction){.producer_id = 1, .marker_offset = marker_offset};
+    partition_fetch(partition, &req, 1, 1 << 20, NULL, on_fetched);
+    while (status == PENDING)
+        client_ping(&native);
+    free(list.items);
+    return status;
+}
+
+static void test_response_ends_if_compaction_has_removed_a_listed_marker(void **state)
+{
+    (void)state;
+    write_history();
+    log_set_cleaning(raft_group_log(partition_group(partition)),
+                     (struct log_cleaning){.cleaned_offset = 6, .horizon_offset = 6});
+    assert_int_equal(continue_response(5), 0);
+    assert_int_equal(continue_response(2), ERR_OFFSET_NOT_AVAILABLE); /* There is no marker at 2. */
+}
+
 static void test_kafka_fetch_waits_for_the_last_stable_offset_without_reading(void **state)
 {
     (void)state;
@@ -339,6 +372,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_kafka_produce_reports_verification_errors_by_version),
         TEST(test_kafka_fetch_lists_aborts_of_its_range_by_first_offset),
+        TEST(test_response_ends_if_compaction_has_removed_a_listed_marker),
         TEST(test_kafka_fetch_waits_for_the_last_stable_offset_without_reading),
         TEST(test_kafka_list_offsets_ends_at_the_last_stable_offset),
         TEST(test_native_fetch_hides_markers_and_by_default_undecided_and_aborted_batches),
