@@ -1,6 +1,7 @@
 /* Implements the log functions that the broker calls, on the batches of a fake_group. */
 #include "node/base/memory.h"
 #include "node/storage/log/log_aborts.h"
+#include "node/storage/log/log_cleaning.h"
 #include "proto/marker.h"
 #include "tests/unit/partition/helper_fake_group.h"
 #include <assert.h>
@@ -8,6 +9,12 @@
 static struct fake_group *of_log(const struct log *log)
 {
     return (struct fake_group *)log;
+}
+
+struct log_cleaning log_cleaning(const struct log *log)
+{
+    (void)log;
+    return (struct log_cleaning){0};
 }
 
 int64_t log_start_offset(const struct log *log)
