@@ -202,6 +202,30 @@ static void test_transfer_of_quiescent_group_succeeds(void **state)
     await_quiescence();
 }
 
+static bool leader_is_quiescent_without_follower(void *data)
+{
+    (void)data;
+    return raft_group_is_quiescent(replica(leader)) && !is_in_sync(follower);
+}
+
+/* The follower runs just long enough to respond to an old message, and sends no node heartbeat. */
+static void test_absent_follower_that_responds_once_does_not_stay_in_sync(void **state)
+{
+    (void)state;
+    sim_host_freeze(simulated.hosts[follower]);
+    assert_true(simulated_run_until(&simulated, PATIENCE_MS, leader_is_quiescent_without_follower, NULL));
+    struct raft_group *g = replica(leader);
+    struct message result = {.type = MESSAGE_APPEND_ENTRIES_RESULT,
+                             .peer = follower + 1,
+                             .raft_group_id = g->id,
+                             .term = raft_group_term(g),
+                             .append_entries_result.last_log_index = raft_group_commit_index(g)};
+    raft_inbox_receive(g, &result);
+    assert_true(is_in_sync(follower));
+    run_ms(PATIENCE_MS);
+    assert_false(is_in_sync(follower));
+}
+
 /* ---- the leader fails ---- */
 
 static void test_frozen_leader_is_replaced_and_follows_after_thaw(void **state)
@@ -424,6 +448,7 @@ int main(void)
         TEST(test_proposal_to_quiescent_group_commits_without_waiting_for_tick),
         TEST(test_read_index_of_quiescent_leader_needs_majority_but_no_wake_up),
         TEST(test_transfer_of_quiescent_group_succeeds),
+        TEST(test_absent_follower_that_responds_once_does_not_stay_in_sync),
         TEST(test_frozen_leader_is_replaced_and_follows_after_thaw),
         TEST(test_killed_leader_is_replaced_immediately),
         TEST(test_leader_restart_within_timeout_wakes_followers),
