@@ -23,6 +23,22 @@ def local(*arguments):
                           check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
+def renegotiates(port):
+    """Returns true if the server begins a second handshake. testssl.sh closes the input of its client right after the
+    request, so on a busy machine it misses the rejection and reports a vulnerability."""
+    client = subprocess.Popen(["openssl", "s_client", "-tls1_2", "-state", "-connect", f"127.0.0.1:{port}"], text=True,
+                              stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE)
+    with client:
+        client.stdin.write("R\n")
+        client.stdin.flush()
+        if "RENEGOTIATING\n" not in client.stderr:
+            sys.exit("FAILED: openssl s_client did not request a renegotiation")
+        # A server that rejects the request closes the connection or sends an alert, and the client then exits.
+        accepts = any("read server hello" in line for line in client.stderr)
+        client.kill()
+    return accepts
+
+
 def scan(protocol, node, ca_file):
     """Returns the serious findings."""
     report = f"{directory}/{protocol}.json"
@@ -31,6 +47,8 @@ def scan(protocol, node, ca_file):
                    stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
     with open(report) as file:
         findings = json.load(file)
+    if not renegotiates(node[PORTS[protocol]]):
+        findings = [f for f in findings if f["id"] != "secure_client_renego"]
     for f in findings:
         if f["severity"] in ("MEDIUM", *SERIOUS):
             print(f"{protocol}: {f['severity']}: {f['id']}: {f['finding']}", flush=True)
