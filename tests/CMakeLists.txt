@@ -229,7 +229,7 @@ function(fuzz_target name corpus mutations library)
   else()
     add_executable(fuzz_${name} fuzz/fuzz_${name}.c fuzz/fuzz_main.c ${ARGN})
     add_test(NAME fuzz/${name} COMMAND fuzz_${name} ${CMAKE_CURRENT_SOURCE_DIR}/${corpus} ${mutations})
-    set_tests_properties(fuzz/${name} PROPERTIES TIMEOUT 120)
+    set_tests_properties(fuzz/${name} PROPERTIES TIMEOUT 300) # the slowest needs 45 s of CPU time with ASan
   endif()
   target_link_libraries(fuzz_${name} PRIVATE ${library} base)
 endfunction()

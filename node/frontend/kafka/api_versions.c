@@ -93,7 +93,10 @@ void kafka_api_versions(struct request *r)
     }
     for (size_t i = 0; i < kafka_api_count(); i++) {
         const struct kafka_api *api = kafka_api_at(i);
-        if (!kafka_is_supported(api->key))
+        /* As in Kafka, a client that is too new learns only how to retry. With the whole list, franz-go keeps
+         * this response, which cannot contain the features. */
+        if (!kafka_is_supported(api->key) ||
+            (response.error_code == KAFKA_ERR_UNSUPPORTED_VERSION && api->key != KAFKA_API_API_VERSIONS))
             continue;
         response.api_keys.items[response.api_keys.count++] =
             (struct kafka_api_versions_response_api_key){api->key, api->oldest_version, api->newest_version};

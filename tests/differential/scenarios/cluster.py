@@ -26,7 +26,7 @@ def api_versions(s):
 def api_versions_from_the_future(s):
     connection = s.connect()
     connection.send("ApiVersions", 99, SOFTWARE, "client")
-    s.observe("unsupported version", error_only(connection.receive("ApiVersions", 0)))
+    s.observe("unsupported version", connection.receive("ApiVersions", 0))
 
 
 def own_topics(s):

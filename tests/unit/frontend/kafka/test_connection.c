@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-static void test_api_versions_lists_supported_versions_when_request_is_too_new(void **state)
+static void test_api_versions_lists_only_its_own_versions_when_request_is_too_new(void **state)
 {
     struct kafka_node *n = *state;
     struct kafka_client *c = &n->client;
@@ -16,7 +16,9 @@ static void test_api_versions_lists_supported_versions_when_request_is_too_new(v
     kafka_client_send_bytes(c, request, sizeof(request));
     kafka_client_wait(c, 7, KAFKA_API_API_VERSIONS, 0, &response);
     assert_int_equal(response.error_code, KAFKA_ERR_UNSUPPORTED_VERSION);
-    assert_true(response.api_keys.count > 20);
+    assert_int_equal(response.api_keys.count, 1);
+    assert_true(response.api_keys.items[0].api_key == KAFKA_API_API_VERSIONS &&
+                response.api_keys.items[0].max_version == 4);
     struct kafka_api_versions_request named = kafka_api_versions_request_default;
     named.client_software_name = kafka_string_of("-wrong");
     named.client_software_version = kafka_string_of("1.0");
@@ -76,7 +78,7 @@ static void test_malformed_request_closes_only_its_connection(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_api_versions_lists_supported_versions_when_request_is_too_new),
+        cmocka_unit_test(test_api_versions_lists_only_its_own_versions_when_request_is_too_new),
         cmocka_unit_test(test_api_versions_finalizes_metadata_version_in_epoch_of_feature_level),
         cmocka_unit_test(test_malformed_request_closes_only_its_connection),
     };
