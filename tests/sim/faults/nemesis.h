@@ -88,7 +88,8 @@ struct pending_corruption {
  * time of recording. */
 struct truncation_point {
     uint64_t raft_group_id, index, end;
-    bool is_durable; /* True if the journal's durable index is beyond `index`. */
+    bool is_durable;    /* True if the journal's durable index is beyond `index`. */
+    bool may_be_hidden; /* True while the replay of the WAL could hide a truncation. */
 };
 
 /* The pending faults of the write-ahead log. */

@@ -1,5 +1,6 @@
 /* Injects disk faults: slow, full and failing disks, and corruption of durable data. */
 #include "node/storage/journal/journal_internal.h"
+#include "node/storage/log/log_internal.h"
 #include "tests/sim/faults/nemesis_internal.h"
 #include <inttypes.h>
 #include <string.h>
@@ -174,6 +175,22 @@ void nemesis_mark_durable_points(struct nemesis *n, const struct journal *journa
     }
 }
 
+/* Returns true if the WAL has records of the log, while its newest entries may be only in the segment and are
+ * not recorded in the journal. The replay could then restore all recorded entries, and the loss of the others
+ * would look like a torn tail (decision 2). */
+static bool replay_could_hide_truncation(const struct sim_node *node, uint64_t raft_group_id)
+{
+    const struct journal *journal = node->node->journal;
+    const struct partition *p = broker_partition(node->node->broker, raft_group_id);
+    const struct raft_group *g = p != NULL ? partition_group(p) : NULL;
+    const struct log *log = g != NULL ? raft_group_log(g) : NULL;
+    if (log == NULL)
+        return true;
+    bool is_recorded =
+        log->recorded_durable_index >= log_last_index(log) && journal_durable(journal) == journal->sequence;
+    return log->wal.incarnation != 0 && log->wal.client.pinned_frame == 0 && !is_recorded;
+}
+
 /* Marks a truncation point as not durable if Raft has since truncated a conflicting suffix at that point. The
  * journal on disk may not cover the replacement entries, even once the journal in memory does. */
 void nemesis_recheck_durable_points(struct nemesis *n, const struct sim_node *node)
@@ -184,6 +201,9 @@ void nemesis_recheck_durable_points(struct nemesis *n, const struct sim_node *no
             journal_get(node->node->journal, n->truncation_points[i].raft_group_id, &state);
         if (state.recorded_durable_index <= n->truncation_points[i].index)
             n->truncation_points[i].is_durable = false;
+        else
+            n->truncation_points[i].may_be_hidden =
+                replay_could_hide_truncation(node, n->truncation_points[i].raft_group_id);
     }
 }
 
@@ -234,7 +254,7 @@ void nemesis_truncate_logs(struct nemesis *n)
     char path[128];
     for (unsigned i = 0; i < n->truncation_point_count; i++) {
         const struct truncation_point *o = &n->truncation_points[i];
-        if (!o->is_durable || o->end == 0) /* The log has no data that the journal records as durable. */
+        if (!o->is_durable || o->may_be_hidden || o->end == 0) /* Recovery could not detect the loss. */
             continue;
         snprintf(path, sizeof(path), "/data/groups/%016" PRIx64 "/%020d.log", o->raft_group_id, 1);
         uint64_t end = nemesis_draw(n, 4) != 0 ? o->end : nemesis_draw(n, o->end);
