@@ -76,7 +76,7 @@ void in_sync_check(struct raft_group *g)
     if (!raft_group_is_ready_leader(g) || !update(g))
         return;
     in_sync_announce(g);
-    quiescence_wake(g); /* An absent follower has responded, and only a tick can remove it again. */
+    quiescence_wake(g); /* Only a tick removes a follower that responds once and then stops. */
 }
 
 void in_sync_note_response(struct raft_group *g, const struct follower *f)

@@ -63,7 +63,7 @@ static void advance_end(struct leader *l)
 
 static void read_clock(struct leader *l)
 {
-    enum { STEP_MIN_MS = 100 }; /* An estimate of the majority's time varies by less. */
+    enum { STEP_MIN_MS = 100 }; /* Ignores jitter, because each step visits every open range. */
     int64_t now_ms = l->log->ops->time_ms(l->log);
     l->clock_stepped_back |= now_ms < l->now_ms - STEP_MIN_MS;
     l->now_ms =
