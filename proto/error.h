@@ -117,7 +117,11 @@ enum error_class {
     X(INSTANCE_IN_USE, -97, BAD_ARGUMENT, "another member still uses the instance id")                       \
     X(UNSUPPORTED_ASSIGNOR, -98, BAD_ARGUMENT, "there is no such assignor")                                  \
     X(INVALID_PATTERN, -99, BAD_ARGUMENT, "invalid regular expression")                                      \
-    X(OFFSET_NOT_AVAILABLE, -100, RETRIABLE, "this replica has not reached the offset yet")
+    X(OFFSET_NOT_AVAILABLE, -100, RETRIABLE, "this replica has not reached the offset yet")                  \
+    X(CONFLICT, -101, BAD_ARGUMENT, "another operation has changed the object or is still changing it")      \
+    X(NODE_RETIRED, -102, BAD_ARGUMENT, "the node has been removed from the cluster")                        \
+    X(NO_MOVE, -103, BAD_ARGUMENT, "the partition is not being moved")                                       \
+    X(UNSAFE, -104, BAD_ARGUMENT, "the operation would break a replication factor or a quorum")
 
 enum error_code {
     ERROR_OK = 0,

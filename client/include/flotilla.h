@@ -137,7 +137,11 @@ enum flotilla_error {
     FLOTILLA_ERR_INSTANCE_IN_USE = -97,
     FLOTILLA_ERR_UNSUPPORTED_ASSIGNOR = -98,
     FLOTILLA_ERR_INVALID_PATTERN = -99,
-    FLOTILLA_ERR_OFFSET_NOT_AVAILABLE = -100
+    FLOTILLA_ERR_OFFSET_NOT_AVAILABLE = -100,
+    FLOTILLA_ERR_CONFLICT = -101,
+    FLOTILLA_ERR_NODE_RETIRED = -102,
+    FLOTILLA_ERR_NO_MOVE = -103,
+    FLOTILLA_ERR_UNSAFE = -104
 };
 
 /* Returns a stable name for logs and JSON, such as "not_leader", or "unknown" for an unknown code. */

@@ -44,9 +44,12 @@ enum feature_level {
     FEATURE_WAL = 6,        /* Small appends become durable through the node's write-ahead log. */
     FEATURE_QUIESCENCE = 6, /* An idle Raft group sends no heartbeats. */
 
+    /* Level 7. */
+    FEATURE_MEMBERSHIP = 7, /* Nodes join and leave, and Raft groups change their members. */
+
     /* The range that this binary supports. */
     FEATURE_LEVEL_MIN = 1,
-    FEATURE_LEVEL_MAX = 6,
+    FEATURE_LEVEL_MAX = 7,
 };
 
 /* An inclusive range of levels. */

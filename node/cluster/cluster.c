@@ -427,7 +427,7 @@ bool cluster_node_down_for(struct cluster *c, uint32_t node_id, uint64_t for_ns)
 }
 
 unsigned cluster_in_sync(const struct cluster *c, const struct partition_meta *partition,
-                         uint32_t ids[PARTITION_REPLICAS_MAX])
+                         uint32_t ids[PARTITION_NODES_MAX])
 {
     unsigned count = 0;
     if (!cluster_node_alive(c, cluster_leader(c, partition->raft_group_id, NULL))) {

@@ -25,6 +25,7 @@ struct cluster;
  * it. */
 struct replica_start {
     bool campaign_immediately; /* The replica is new and is the preferred leader. */
+    bool joins;                /* See struct raft_group_options. */
 };
 
 struct cluster_replica_callbacks {
@@ -34,8 +35,8 @@ struct cluster_replica_callbacks {
                   struct replica_start start);
     /* Applies a change of the topic's configuration or of the partition's start offset. */
     void (*configure)(void *data, const struct topic_meta *topic, const struct partition_meta *partition);
-    /* Closes a replica and, if `erase` is true, removes its files. The implementation must call
-     * cluster_replica_stopped exactly once. */
+    /* Closes a replica and, if `erase` is true, removes its files, but not its state in the journal. The
+     * implementation must call cluster_replica_stopped exactly once. */
     void (*stop)(void *data, uint64_t raft_group_id, bool erase);
     /* Returns the Raft group of a running replica, or NULL if the replica is not running. */
     struct raft_group *(*group)(void *data, uint64_t raft_group_id);
@@ -100,6 +101,8 @@ void cluster_replica_stopped(struct cluster *c, uint64_t raft_group_id);
 /* Reports that a running replica has failed with an error that reopening can fix. The reconciler closes the
  * replica and reopens it after a backoff. */
 void cluster_replica_failed(struct cluster *c, uint64_t raft_group_id);
+/* Reports that a running replica's members have changed (raft_group_callbacks.members_changed). */
+void cluster_replica_members_changed(struct cluster *c, uint64_t raft_group_id);
 /* Reports a leader change. The owner of the consensus layer must forward its leader_changed callback here. */
 void cluster_leader_changed(struct cluster *c, uint64_t raft_group_id, uint32_t node_id, uint64_t term);
 
@@ -122,7 +125,7 @@ bool cluster_node_down_for(struct cluster *c, uint32_t node_id, uint64_t for_ns)
  * number. A replica is in sync if the leader reports it as caught up and this node can reach it. Returns 0
  * while there is no leader. */
 unsigned cluster_in_sync(const struct cluster *c, const struct partition_meta *partition,
-                         uint32_t ids[PARTITION_REPLICAS_MAX]);
+                         uint32_t ids[PARTITION_NODES_MAX]);
 /* Returns true if all replicas assigned to this node are running and have caught up; otherwise writes the
  * cause to `reason`. /readyz reports this result. Leader changes do not affect it. */
 bool cluster_ready(struct cluster *c, char *reason, size_t reason_size);

@@ -334,6 +334,9 @@ void controller_close(struct cluster *c);
 /* ---- background_tasks.c ---- */
 
 void controller_step(struct cluster *c);
+/* Proposes a command that no request waits for. `*in_flight` is true from a successful proposal until its
+ * outcome, and the module is then woken. The caller detects a failure by finding the metadata unchanged. */
+void controller_propose_task(struct cluster *c, const Flotilla__MetadataCommand *command, bool *in_flight);
 /* Returns true if every static peer is in the metadata. */
 bool controller_knows_all_nodes(const struct cluster *c);
 /* Returns true while the automatic upgrade of a new cluster is due or in progress. */
@@ -368,6 +371,10 @@ void requests_close(struct cluster *c);
 void topic_id_generate(struct env *env, uint8_t id[TOPIC_ID_SIZE]);
 /* Runs the second phase of an upgrade: raises the level to `op->feature_level`, and then calls `op->cb`. */
 void operation_raise_feature_level(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms);
+/* Starts an operation that needs FEATURE_MEMBERSHIP, and that is complete once this node has applied it. */
+void operation_change_membership(struct cluster *c, struct cluster_op *op,
+                                 const Flotilla__ControllerRequest *request, uint64_t timeout_ms,
+                                 void (*cb)(struct cluster_op *op));
 void operations_step(struct cluster *c);
 void operations_close(struct cluster *c);
 void membership_step(struct cluster *c);

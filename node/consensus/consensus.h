@@ -43,8 +43,9 @@ enum consensus_guard {
     GUARD_SINGLE_VOTER = 1 << 10,    /* G11: makes a single voter start a new term. */
     GUARD_IMMEDIATE_RETRY = 1 << 11, /* G12: resends immediately after a rejection. */
     GUARD_HOLD_UNTIL_DURABLE = 1 << 12,
-    GUARD_LOG_START = 1 << 13, /* G13: skips entries that the snapshot covers. */
-    GUARD_ALL = (1 << 14) - 1
+    GUARD_LOG_START = 1 << 13,    /* G13: skips entries that the snapshot covers. */
+    GUARD_LEARNER_VOTE = 1 << 14, /* G14: lets a replica vote before it knows of its promotion. */
+    GUARD_ALL = (1 << 15) - 1
 };
 
 struct consensus_options {
@@ -94,8 +95,9 @@ void consensus_enable_quiescence(struct consensus *c);
 /* Returns the node id of the Raft group's leader, or 0 if none is known, and stores its term in `term` unless
  * that is NULL. This node need not have a replica of the group. */
 uint32_t consensus_leader_of(const struct consensus *c, uint64_t raft_group_id, uint64_t *term);
-/* Returns true if the group's leader reports the node's replica as caught up (in_sync.c); false for all nodes
- * while no leader is known. Works on every node, with or without a replica of the group. */
+/* Returns true if the group's leader reports the node's replica as a voter that is caught up (in_sync.c);
+ * false for all nodes while no leader is known. Works on every node, with or without a replica of the group.
+ */
 bool consensus_in_sync(const struct consensus *c, uint64_t raft_group_id, uint32_t node_id);
 /* Removes the Raft groups for which `is_deleted` returns true from the table of leaders. */
 void consensus_evict_deleted_groups(struct consensus *c,
@@ -104,7 +106,7 @@ void consensus_evict_deleted_groups(struct consensus *c,
 
 /* consensus_guard_counts returns how often each guard has intervened, indexed by its bit number in enum
  * consensus_guard. */
-enum { CONSENSUS_GUARDS = 14 };
+enum { CONSENSUS_GUARDS = 15 };
 const uint64_t *consensus_guard_counts(const struct consensus *c);
 
 #endif

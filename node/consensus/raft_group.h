@@ -50,6 +50,8 @@ struct raft_group_callbacks {
      * Records that this callback writes to the journal are durable before the replica counts as repaired.
      * Used only with detects_wiped_disk; may be NULL. */
     void (*joined)(void *data);
+    /* Reports that the replica's members have changed, or that a change has ended. May be NULL. */
+    void (*members_changed)(void *data);
     /* Reports that the replica has stopped and that its log accepts no more writes. The owner should raise an
      * alarm or reopen the replica (raft_group_may_reopen). */
     void (*failed)(void *data, int status, const char *message);
@@ -72,9 +74,16 @@ struct raft_group_options {
     uint64_t raft_group_id;
     const char *name;      /* Name in log lines and metrics, such as "orders/3". Copied. */
     const char *directory; /* Directory of the log. Copied. */
-    /* Node ids of the initial voters, with the preferred leader first. Copied. */
+    /* Node ids of the voters as the caller knows them, with the preferred leader first. Copied. They form the
+     * first entry of a new log. Afterwards the log decides who the members are. */
     const uint32_t *replicas;
     unsigned replica_count;
+    /* True if the Raft group may have been founded without this node, or may have changed since. A replica
+     * without any state then writes no first entry, and starts as wiped: it votes once a leader has filled
+     * it. */
+    bool joins;
+    /* A new log's elections begin above this term. It is 0 unless the Raft group restarts empty. */
+    uint64_t first_term;
     uint64_t segment_bytes;
     uint64_t segment_ms;
     uint64_t cache_bytes;
@@ -124,7 +133,6 @@ uint64_t raft_group_durable_snapshot_index(struct raft_group *g);
 int64_t raft_group_memory_start_offset(const struct raft_group *g);
 size_t raft_group_inflight_bytes(const struct raft_group *g);
 uint32_t raft_group_leader(const struct raft_group *g); /* Returns 0 if the leader is unknown. */
-const uint32_t *raft_group_replicas(const struct raft_group *g, unsigned *count);
 /* Returns true if this node leads and the replica is in sync: it needs only entries that are still in memory,
  * its link is up, it was in contact within the last election timeout, and its disk is not full. The leader
  * itself is always in sync. */
@@ -137,7 +145,7 @@ bool raft_group_disk_is_full(const struct raft_group *g);
 /* Returns true if the disk of some replica has reached `level`, and the other replicas that can store entries
  * are not a majority. A commit then depends on that disk's reserve. */
 bool raft_group_lacks_space(const struct raft_group *g, enum disk_space level);
-unsigned raft_group_in_sync_count(const struct raft_group *g);
+unsigned raft_group_in_sync_count(const struct raft_group *g); /* Counts only voters. */
 /* Returns true on a ready leader whose published in-sync set (consensus_in_sync) lacks a replica. */
 bool raft_group_under_replicated(const struct raft_group *g);
 /* Returns true on a ready leader, and on a follower that has applied everything that its leader has announced
@@ -233,9 +241,44 @@ struct read_index_req {
 int raft_group_read_index(struct raft_group *g, struct read_index_req *req,
                           void (*cb)(struct read_index_req *req, int status));
 
-/* Transfers leadership to `node_id` or, if that is 0, to the most up-to-date live replica. Proposals fail
- * with ERR_NOT_LEADER until the transfer ends or times out. Returns an error, or 0 and later calls `cb`: with
- * 0 if another node leads, otherwise with an error. */
+/* ---- members (docs/internals/membership.md) ----
+ *
+ * The members are those of the newest configuration in this replica's log, committed or not. A learner
+ * receives the log, but counts in no quorum. A replica that is being added or was removed may be no member.
+ */
+
+enum { RAFT_GROUP_MEMBERS_MAX = 136 }; /* Every node of the largest cluster, and some that await removal. */
+
+/* Both functions return node ids that are valid until the next event of this Raft group. The voters come
+ * first, in order of preference, so the result of raft_group_voters is a prefix of raft_group_replicas. */
+const uint32_t *raft_group_replicas(const struct raft_group *g, unsigned *count);
+const uint32_t *raft_group_voters(const struct raft_group *g, unsigned *count);
+bool raft_group_has_replica(const struct raft_group *g, uint32_t node_id);
+bool raft_group_has_voter(const struct raft_group *g, uint32_t node_id);
+/* Sets the nodes that should have a replica, with the preferred leader first. This changes no member. It
+ * orders the voters, and so their turns in an election. */
+void raft_group_expect_replicas(struct raft_group *g, const uint32_t *node_ids, unsigned count);
+/* On a ready leader without a change in progress, returns the index of the configuration entry, which is then
+ * committed. Otherwise returns 0. */
+uint64_t raft_group_settled_members_index(const struct raft_group *g);
+/* Returns true if this node leads, and the member is in sync, intact and close to the end of the log. */
+bool raft_group_replica_is_ready(const struct raft_group *g, uint32_t node_id);
+
+/* A voter never becomes a learner: remove it, and add it again. */
+enum member_change { MEMBER_ADD_LEARNER, MEMBER_PROMOTE, MEMBER_REMOVE };
+/* Starts a change of one member (thesis 4.1), which needs FEATURE_MEMBERSHIP. Proposals are accepted
+ * meanwhile, but wait until the change is committed, and for at most 50 ms before that. The change may still
+ * be given up, so the caller checks the members again on `members_changed`. Returns 0 or one of these errors:
+ *   ERR_NOT_LEADER         This node is not the ready leader, or it is transferring leadership.
+ *   ERR_CONFLICT           Another change is in progress.
+ *   ERR_INVALID_ARGUMENT   The change does not fit the node's role, or it would remove this leader.
+ *   ERR_UNREACHABLE        The learner is not ready (raft_group_replica_is_ready).
+ *   ERR_UNSAFE             The ready voters would not be a majority afterwards. */
+int raft_group_change_member(struct raft_group *g, enum member_change change, uint32_t node_id);
+
+/* Transfers leadership to the voter `node_id` or, if that is 0, to the most up-to-date live voter. Proposals
+ * fail with ERR_NOT_LEADER until the transfer ends or times out. Returns an error, or 0 and later calls `cb`:
+ * with 0 if another node leads, otherwise with an error. */
 int raft_group_transfer(struct raft_group *g, uint32_t node_id, void (*cb)(void *data, int status),
                         void *data);
 

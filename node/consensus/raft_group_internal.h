@@ -98,7 +98,6 @@ static inline bool raft_group_is_interrupted(const struct raft_group *g)
     return raft_inbox_is_holding(&g->inbox) || g->reload.from_index != 0;
 }
 
-bool raft_group_has_replica(const struct raft_group *g, uint32_t node_id);
 /* Returns true if followers_find would find the node, without the cache misses of that search. */
 bool raft_group_has_peer(const struct raft_group *g, uint32_t node_id);
 

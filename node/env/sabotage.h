@@ -81,6 +81,21 @@
     X(WAL_LOSS_IGNORED, "the replicas that lost records in a corrupt WAL keep voting")                       \
     X(QUIET_FOREVER, "a quiescent follower does not notice that its leader's node is silent")                \
     X(QUIET_TOO_EARLY, "a leader becomes quiescent while a follower lacks the commit index")                 \
+    X(CHANGE_BEFORE_READY, "a leader changes the members before it has committed an entry of its term")      \
+    X(LEADER_REMOVED, "a leader removes itself from its Raft group")                                         \
+    X(START_COMMITS_MEMBERS, "a restarted replica treats its newest configuration as committed")             \
+    X(DEPOSED_ROLLS_BACK, "a deposed leader lets libraft roll back its configuration")                       \
+    X(MAJORITY_UNCHECKED, "a change of members leaves the live voters without a majority")                   \
+    X(LAGGING_PROMOTED, "a learner is promoted before it has the entire log")                                \
+    X(LEARNER_CONFIRMS_READS, "a learner counts in the quorum of a read")                                    \
+    X(REMOVED_DISRUPTS, "a removed replica's early election deposes the leader")                             \
+    X(NEWCOMER_BOOTSTRAPS, "an added replica writes a first entry of its own")                               \
+    X(TOMBSTONE_SKIPPED, "an erased replica loses its term and vote")                                        \
+    X(ERASED_TOO_EARLY, "a replica is erased because of metadata that is older than its log")                \
+    X(STALE_MOVE, "a leader changes the members before the metadata has its last change")                    \
+    X(NODE_ID_REUSED, "a joining node receives the id of a retired one")                                     \
+    X(RETIRED_ACCEPTED, "a retired node is accepted as a peer")                                              \
+    X(SHORTEST_RECOVERED, "the recovery from a lost majority continues with the shortest log")               \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
     X(APPEND_FAILS, "an append is reported to libraft as failed")                                            \

@@ -338,7 +338,7 @@ static void count_partition(struct partition_counter *partition_counter,
                             const struct partition_meta *partition)
 {
     const struct service *s = partition_counter->service;
-    uint32_t in_sync[PARTITION_REPLICAS_MAX];
+    uint32_t in_sync[PARTITION_NODES_MAX];
     uint32_t leader_id = view_live_leader(s, partition);
     partition_counter->status->partitions++;
     partition_counter->status->leaderless += leader_id == 0;

@@ -94,9 +94,9 @@ struct partition_view {
     /* True if the partition is new and its preferred replica is about to campaign. */
     bool awaits_first_leader;
     /* Node ids in replica order; empty if there is no live leader. */
-    uint32_t in_sync[PARTITION_REPLICAS_MAX];
+    uint32_t in_sync[PARTITION_NODES_MAX];
     unsigned in_sync_count;
-    uint32_t offline[PARTITION_REPLICAS_MAX]; /* Replicas on nodes that this node cannot reach. */
+    uint32_t offline[PARTITION_NODES_MAX]; /* Replicas on nodes that this node cannot reach. */
     unsigned offline_count;
 };
 void view_partition(const struct service *s, const struct partition_meta *partition,

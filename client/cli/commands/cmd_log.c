@@ -266,6 +266,10 @@ static void print_journal_record_json(const struct inspect_journal_record *r)
         json_object_set_new(object, "purged_offset", json_integer(r->purged_offset));
     } else if (r->type == INSPECT_JOURNAL_INCARNATION) {
         json_object_set_new(object, "incarnation", json_sprintf("%016" PRIx64, r->wal_incarnation));
+    } else if (r->type == INSPECT_JOURNAL_MEMBERS) {
+        json_object_set_new(object, "index", json_integer((json_int_t)r->members.index));
+        json_object_set_new(object, "term", json_integer((json_int_t)r->members.term));
+        json_object_set_new(object, "only_voter", json_boolean(r->members.is_only_voter));
     } else if (r->type == INSPECT_JOURNAL_WAL) {
         add_wal_state(object, &r->wal);
     } else if (r->type == INSPECT_JOURNAL_CORRUPT) {
@@ -322,6 +326,10 @@ static void print_journal_record(void *data, const struct inspect_journal_record
         break;
     case INSPECT_JOURNAL_INCARNATION:
         printf(" %016" PRIx64, r->wal_incarnation);
+        break;
+    case INSPECT_JOURNAL_MEMBERS:
+        printf(" index %" PRIu64 " term %" PRIu64 "%s", r->members.index, r->members.term,
+               r->members.is_only_voter ? ", only voter" : "");
         break;
     case INSPECT_JOURNAL_WAL:
         print_wal_state(&r->wal);

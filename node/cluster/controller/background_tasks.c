@@ -28,7 +28,7 @@ static void on_done(struct metadata_log_proposal *p, int status)
     cluster_wake(c);
 }
 
-static void propose(struct cluster *c, const Flotilla__MetadataCommand *command, bool *in_flight)
+void controller_propose_task(struct cluster *c, const Flotilla__MetadataCommand *command, bool *in_flight)
 {
     struct task *task = memory_zalloc(sizeof *task);
     task->cluster = c;
@@ -53,7 +53,7 @@ static void register_peer(struct cluster *c, const struct peer_state *peer)
     body.node = &node;
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_REGISTER_NODE;
     command.register_node = &body;
-    propose(c, &command, &c->controller.is_registering);
+    controller_propose_task(c, &command, &c->controller.is_registering);
 }
 
 static const struct peer_state *first_unknown(const struct cluster *c)
@@ -145,7 +145,7 @@ static void create_offsets_topic(struct cluster *c)
     struct plan plan = {0};
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     if (plan_internal_topic(c, OFFSETS_TOPIC, c->options.offsets_partitions, &plan, &command) == 0) {
-        propose(c, &command, &controller->is_creating_offsets);
+        controller_propose_task(c, &command, &controller->is_creating_offsets);
     }
     plan_free(&plan);
 }

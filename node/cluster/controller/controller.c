@@ -83,9 +83,7 @@ static void on_applied(struct metadata_log_proposal *p, int status)
     }
 }
 
-/* Proposes the command and returns true. If that fails, responds to the request, frees it and returns
- * false. */
-static bool propose(struct controller_request *r, const Flotilla__MetadataCommand *command)
+bool controller_propose(struct controller_request *r, const Flotilla__MetadataCommand *command)
 {
     r->proposal.data = r;
     int rc = metadata_log_propose(&r->cluster->metadata_log, &r->proposal, command, on_applied);
@@ -99,8 +97,7 @@ static bool propose(struct controller_request *r, const Flotilla__MetadataComman
     return rc == 0;
 }
 
-/* Sends r->reply without proposing a command, for a request that was rejected or changes nothing. */
-static void respond_now(struct controller_request *r)
+void controller_respond(struct controller_request *r)
 {
     r->reply.version = metadata_version(r->cluster->metadata_log.metadata);
     finish(r, 0);
@@ -111,7 +108,7 @@ static bool propose_queue_changes(struct controller_request *r)
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_QUEUES;
     command.change_queues = r->request->change_queues;
-    return propose(r, &command);
+    return controller_propose(r, &command);
 }
 
 static enum plan_result make_plan(struct controller_request *r, struct plan *plan,
@@ -138,9 +135,9 @@ static bool propose_planned(struct controller_request *r)
     enum plan_result result = make_plan(r, &plan, &command);
     bool proposed = false;
     if (result == PLAN_PROPOSE) {
-        proposed = propose(r, &command);
+        proposed = controller_propose(r, &command);
     } else {
-        respond_now(r);
+        controller_respond(r);
     }
     plan_free(&plan);
     return proposed;
@@ -220,13 +217,13 @@ static void serve_delete(struct controller_request *r)
     const struct topic_meta *topic = metadata_topic(r->cluster->metadata_log.metadata, name);
     if (topic == NULL || !topic_id_matches(r, topic)) {
         (void)controller_reject(r, ERR_UNKNOWN_TOPIC, "there is no topic %.249s", name);
-        respond_now(r);
+        controller_respond(r);
         return;
     }
     if (topic->internal) {
         (void)controller_reject(r, ERR_INVALID_ARGUMENT,
                                 "%s is internal: coordinators keep their state in it", name);
-        respond_now(r);
+        controller_respond(r);
         return;
     }
     (void)snprintf(r->summary, sizeof r->summary, "change=delete_topic topic=%s", topic->name);
@@ -237,7 +234,7 @@ static void serve_delete(struct controller_request *r)
     body.id = (ProtobufCBinaryData){sizeof id, id};
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_TOPIC;
     command.delete_topic = &body;
-    (void)propose(r, &command);
+    (void)controller_propose(r, &command);
 }
 
 static void serve_drain(struct controller_request *r)
@@ -245,7 +242,7 @@ static void serve_drain(struct controller_request *r)
     Flotilla__DrainNode *body = r->request->drain_node;
     if (metadata_node(r->cluster->metadata_log.metadata, body->node_id) == NULL) {
         (void)controller_reject(r, ERR_NOT_FOUND, "there is no node %" PRIu32, body->node_id);
-        respond_now(r);
+        controller_respond(r);
         return;
     }
     (void)snprintf(r->summary, sizeof r->summary, "change=%s node_id=%" PRIu32,
@@ -253,7 +250,7 @@ static void serve_drain(struct controller_request *r)
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_DRAIN_NODE;
     command.drain_node = body;
-    (void)propose(r, &command);
+    (void)controller_propose(r, &command);
 }
 
 static void serve_register(struct controller_request *r)
@@ -261,14 +258,14 @@ static void serve_register(struct controller_request *r)
     Flotilla__RegisterNode *body = r->request->register_node;
     if (body->node == NULL || cluster_peer_state(r->cluster, body->node->id) == NULL) {
         (void)controller_reject(r, ERR_NOT_FOUND, "the node is not in the controller's list of peers");
-        respond_now(r);
+        controller_respond(r);
         return;
     }
     (void)snprintf(r->summary, sizeof r->summary, "change=register node_id=%" PRIu32, body->node->id);
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_REGISTER_NODE;
     command.register_node = body;
-    (void)propose(r, &command);
+    (void)controller_propose(r, &command);
 }
 
 static void serve_allocate(struct controller_request *r)
@@ -276,7 +273,15 @@ static void serve_allocate(struct controller_request *r)
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_ALLOCATE_PRODUCER_IDS;
     command.allocate_producer_ids = r->request->allocate_producer_ids;
-    (void)propose(r, &command);
+    (void)controller_propose(r, &command);
+}
+
+static void serve_report_members(struct controller_request *r)
+{
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_REPORT_MEMBERS;
+    command.report_members = r->request->report_members;
+    (void)controller_propose(r, &command);
 }
 
 static void serve_delete_records(struct controller_request *r)
@@ -286,13 +291,13 @@ static void serve_delete_records(struct controller_request *r)
                  metadata_topic_by_id(r->cluster->metadata_log.metadata, body->id.data) != NULL;
     if (!known) {
         (void)controller_reject(r, ERR_UNKNOWN_TOPIC, "there is no such topic");
-        respond_now(r);
+        controller_respond(r);
         return;
     }
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_DELETE_RECORDS;
     command.delete_records = body;
-    (void)propose(r, &command);
+    (void)controller_propose(r, &command);
 }
 
 /* Raises the feature level. The sender has already verified that every node has prepared (upgrade.h). */
@@ -305,14 +310,14 @@ static void serve_raise_level(struct controller_request *r)
                                 body->level);
     }
     if (r->reply.error != 0 || body->level <= metadata_feature_level(r->cluster->metadata_log.metadata)) {
-        respond_now(r);
+        controller_respond(r);
         return;
     }
     (void)snprintf(r->summary, sizeof r->summary, "change=upgrade feature_level=%" PRIu32, body->level);
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RAISE_FEATURE_LEVEL;
     command.raise_feature_level = body;
-    (void)propose(r, &command);
+    (void)controller_propose(r, &command);
 }
 
 static void serve_change_access(struct controller_request *r)
@@ -331,7 +336,7 @@ static void serve_change_access(struct controller_request *r)
         (void)controller_reject(r, rc, "%s", reason);
     }
     if (rc != 0 || plan->only_check) {
-        respond_now(r);
+        controller_respond(r);
         return;
     }
     /* The audit log of the requesting node has the details. */
@@ -341,14 +346,14 @@ static void serve_change_access(struct controller_request *r)
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_ACCESS;
     command.change_access = &change;
-    (void)propose(r, &command);
+    (void)controller_propose(r, &command);
 }
 
 static void on_leadership_confirmed(struct read_index_req *read, int status)
 {
     struct controller_request *r = read->data;
     if (status == 0) {
-        respond_now(r);
+        controller_respond(r);
     } else {
         finish(r, ERR_NOT_LEADER);
     }
@@ -368,7 +373,7 @@ static void serve(struct controller_request *r)
     int rc = request_check_size(r->request, reason, sizeof reason);
     if (rc != 0) {
         (void)controller_reject(r, rc, "%s", reason);
-        respond_now(r);
+        controller_respond(r);
         return;
     }
     if (controller_needs_placement(r->request)) {
@@ -400,6 +405,9 @@ static void serve(struct controller_request *r)
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_RAISE_FEATURE_LEVEL:
         serve_raise_level(r);
         break;
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_REPORT_MEMBERS:
+        serve_report_members(r);
+        break;
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_ACCESS:
         serve_change_access(r);
         break;
@@ -407,7 +415,7 @@ static void serve(struct controller_request *r)
         (void)controller_reject(
             r, ERR_UNSUPPORTED,
             "the controller does not support this request because it runs an older version");
-        respond_now(r);
+        controller_respond(r);
         break;
     }
 }

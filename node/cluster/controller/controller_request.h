@@ -25,6 +25,12 @@ struct controller_request {
 __attribute__((format(printf, 3, 4))) int controller_reject(struct controller_request *r, int error,
                                                             const char *format, ...);
 
+/* Proposes the command and returns true; the response follows once it is applied. If that fails, responds to
+ * the request, frees it and returns false. */
+bool controller_propose(struct controller_request *r, const Flotilla__MetadataCommand *command);
+/* Sends r->reply without proposing a command, for a request that was rejected or changes nothing. */
+void controller_respond(struct controller_request *r);
+
 /* ---- plan.c ---- */
 
 /* Storage for the messages that a planned command points to. The caller zeroes it and later calls

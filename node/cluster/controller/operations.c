@@ -20,6 +20,7 @@ enum operation_kind {
     OPERATION_RAISE_LEVEL,
     OPERATION_CHANGE_ACCESS,
     OPERATION_ALTER_DEFAULTS,
+    OPERATION_MEMBERSHIP,
 };
 
 struct operation {
@@ -174,6 +175,7 @@ static void check(struct operation *o, bool is_late)
     case OPERATION_RAISE_LEVEL:
     case OPERATION_CHANGE_ACCESS:
     case OPERATION_ALTER_DEFAULTS:
+    case OPERATION_MEMBERSHIP:
         finish(o, 0, "%s", "");
         break;
     case OPERATION_DRAIN:
@@ -266,19 +268,28 @@ static void on_rejected(struct env_timer *timer)
     finish(o, o->op->status, "%s", reason);
 }
 
+static int reject_below_level(const struct operation *o, const char *subject, uint32_t needed)
+{
+    (void)snprintf(o->op->message, sizeof o->op->message,
+                   "%s need feature level %" PRIu32 ", but the cluster is at level %" PRIu32
+                   ": run flotilla cluster upgrade",
+                   subject, needed, metadata_feature_level(o->cluster->metadata_log.metadata));
+    return ERR_UNSUPPORTED;
+}
+
 /* Returns 0 if the request may be sent, or an error and a message in the operation. */
 static int check_request(const struct operation *o, const Flotilla__ControllerRequest *request)
 {
-    uint32_t level = metadata_feature_level(o->cluster->metadata_log.metadata);
-    bool is_access = o->kind == OPERATION_CHANGE_ACCESS;
-    uint32_t needed = is_access ? FEATURE_ACCESS_CONTROL : FEATURE_CLUSTER_SETTINGS;
-    if (is_access ? level < needed
-                  : o->kind == OPERATION_ALTER_DEFAULTS && cluster_awaits_upgrade(o->cluster, needed)) {
-        (void)snprintf(o->op->message, sizeof o->op->message,
-                       "%s need feature level %" PRIu32 ", but the cluster is at level %" PRIu32
-                       ": run flotilla cluster upgrade",
-                       is_access ? "users, ACLs and quotas" : "cluster-wide defaults", needed, level);
-        return ERR_UNSUPPORTED;
+    const struct cluster *c = o->cluster;
+    if (o->kind == OPERATION_CHANGE_ACCESS &&
+        metadata_feature_level(c->metadata_log.metadata) < FEATURE_ACCESS_CONTROL) {
+        return reject_below_level(o, "users, ACLs and quotas", FEATURE_ACCESS_CONTROL);
+    }
+    if (o->kind == OPERATION_ALTER_DEFAULTS && cluster_awaits_upgrade(c, FEATURE_CLUSTER_SETTINGS)) {
+        return reject_below_level(o, "cluster-wide defaults", FEATURE_CLUSTER_SETTINGS);
+    }
+    if (o->kind == OPERATION_MEMBERSHIP && cluster_awaits_upgrade(c, FEATURE_MEMBERSHIP)) {
+        return reject_below_level(o, "changes of nodes and replicas", FEATURE_MEMBERSHIP);
     }
     return request_check_size(request, o->op->message, sizeof o->op->message);
 }
@@ -504,4 +515,11 @@ void operation_raise_feature_level(struct cluster *c, struct cluster_op *op, uin
     request.raise_feature_level = &body;
     begin(c, op, OPERATION_RAISE_LEVEL, "", &request, timeout_ms, op->cb,
           memory_zalloc(sizeof(struct operation)));
+}
+
+void operation_change_membership(struct cluster *c, struct cluster_op *op,
+                                 const Flotilla__ControllerRequest *request, uint64_t timeout_ms,
+                                 void (*cb)(struct cluster_op *op))
+{
+    begin(c, op, OPERATION_MEMBERSHIP, "", request, timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
 }

@@ -50,7 +50,7 @@ static bool node_record_ok(const Flotilla__NodeRecord *r)
     return r->id != 0 && strlen(r->peer_address) <= NODE_TEXT_MAX &&
            strlen(r->client_host) <= NODE_TEXT_MAX && strlen(r->rack) <= NODE_TEXT_MAX &&
            strlen(r->software) <= NODE_TEXT_MAX && r->client_port <= UINT16_MAX &&
-           r->kafka_port <= UINT16_MAX && r->http_port <= UINT16_MAX;
+           r->kafka_port <= UINT16_MAX && r->http_port <= UINT16_MAX && r->state < NODE_STATES;
 }
 
 static struct node_meta *node_insert(struct metadata *m, uint32_t id)
@@ -63,18 +63,21 @@ static struct node_meta *node_insert(struct metadata *m, uint32_t id)
     return m->nodes[at];
 }
 
-int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool keep_draining)
+int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool is_registration)
 {
     bool has_listeners = m->feature_level >= FEATURE_LISTENER_LISTS;
     if (!node_record_ok(record) || (has_listeners && !node_listeners_are_valid(record, m->feature_level))) {
         return ERR_INVALID_ARGUMENT;
     }
     struct node_meta *node = tables_node(m, record->id);
-    bool draining = record->draining;
+    struct node_meta kept = {.draining = record->draining,
+                             .state = (enum node_state)record->state,
+                             .directory_id = record->directory_id,
+                             .replaces = record->replaces};
     if (node == NULL) {
         node = node_insert(m, record->id);
     } else {
-        draining = keep_draining ? node->draining : draining;
+        kept = is_registration ? *node : kept;
         node_clear(node);
     }
     *node = (struct node_meta){
@@ -87,7 +90,7 @@ int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool
         .rack = memory_strdup(record->rack),
         .software = memory_strdup(record->software),
         .replica_capacity = record->replica_capacity,
-        .draining = draining,
+        .draining = kept.draining,
         .feature_levels = {FEATURE_BASE, FEATURE_BASE},
     };
     /* Older binaries drop fields that they do not know. To keep the metadata identical, every node must
@@ -99,7 +102,25 @@ int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool
     if (has_listeners) {
         node_listeners_decode(record, node);
     }
+    if (m->feature_level >= FEATURE_MEMBERSHIP) {
+        node->state = kept.state;
+        node->directory_id = kept.directory_id;
+        node->replaces = kept.replaces;
+        node->address_version = record->address_version;
+    }
     return 0;
+}
+
+void tables_remove_node(struct metadata *m, uint32_t id)
+{
+    struct node_meta *node = tables_node(m, id);
+    if (node == NULL) {
+        return;
+    }
+    size_t at = node_position(m, id);
+    memmove(m->nodes + at, m->nodes + at + 1, (--m->node_count - at) * sizeof *m->nodes);
+    node_clear(node);
+    free(node);
 }
 
 const struct node_meta *metadata_node(const struct metadata *m, uint32_t id)
@@ -149,6 +170,9 @@ static void topic_destroy(void *item)
     struct topic_entry *topic = item;
     sorted_set_clear(&topic->queues, NULL);
     settings_clear(&topic->meta.settings);
+    for (uint32_t i = 0; i < topic->meta.partition_count; i++) {
+        free(topic->meta.partitions[i].move);
+    }
     free(topic->meta.partitions);
     free(topic);
 }
@@ -174,13 +198,27 @@ bool tables_has_group(const struct metadata *m, uint64_t raft_group_id)
     return find_group(m, raft_group_id) != NULL;
 }
 
+struct partition_meta *tables_partition(const struct metadata *m, uint64_t raft_group_id,
+                                        struct topic_entry **topic)
+{
+    struct group_entry *group = find_group(m, raft_group_id);
+    if (group == NULL) {
+        return NULL;
+    }
+    if (topic != NULL) {
+        *topic = group->topic;
+    }
+    return &group->topic->meta.partitions[group->partition];
+}
+
 static int check_replicas(const struct metadata *m, const Flotilla__PartitionRecord *record)
 {
     if (record->n_replicas < 1 || record->n_replicas > PARTITION_REPLICAS_MAX) {
         return ERR_INVALID_REPLICATION;
     }
     for (size_t i = 0; i < record->n_replicas; i++) {
-        if (tables_node(m, record->replicas[i]) == NULL) {
+        if (tables_node(m, record->replicas[i]) == NULL &&
+            !metadata_node_is_retired(m, record->replicas[i])) {
             return ERR_INVALID_REPLICATION;
         }
         for (size_t j = 0; j < i; j++) {
@@ -230,6 +268,7 @@ void tables_add_partitions(struct metadata *m, struct topic_entry *topic,
         struct partition_meta *partition = &meta->partitions[meta->partition_count];
         *partition = (struct partition_meta){
             .index = records[i]->index,
+            .is_pinned = records[i]->pinned && m->feature_level >= FEATURE_MEMBERSHIP,
             .raft_group_id = records[i]->raft_group_id,
             .replica_count = (unsigned)records[i]->n_replicas,
             .start_offset = records[i]->start_offset > 0 ? records[i]->start_offset : 0,
@@ -272,6 +311,9 @@ static int check_topic(const struct metadata *m, const Flotilla__TopicRecord *re
         tables_topic_by_id(m, record->id.data, record->id.len) != NULL) {
         return ERR_INVALID_ARGUMENT;
     }
+    if (record->wanted_replicas > PARTITION_REPLICAS_MAX) {
+        return ERR_INVALID_REPLICATION;
+    }
     if (record->n_partitions == 0) {
         return ERR_INVALID_PARTITIONS;
     }
@@ -299,6 +341,7 @@ int tables_add_topic(struct metadata *m, const Flotilla__TopicRecord *record)
     memcpy(topic->meta.id, record->id.data, TOPIC_ID_SIZE);
     topic->meta.internal = record->internal;
     topic->meta.queue_id = record->queue_id;
+    topic->meta.wanted_replicas = m->feature_level >= FEATURE_MEMBERSHIP ? record->wanted_replicas : 0;
     topic->meta.inherited_producer_ids = record->inherited_producer_ids;
     rc = tables_put_settings(&topic->meta.settings, record->config, record->n_config);
     if (rc != 0) {
@@ -328,6 +371,7 @@ void tables_remove_topic(struct metadata *m, struct topic_entry *topic)
         struct group_entry *group = find_group(m, topic->meta.partitions[i].raft_group_id);
         HASH_DELETE(by_group, m->groups, group);
         free(group);
+        tables_end_move(m, &topic->meta.partitions[i]);
     }
     m->partition_count -= topic->meta.partition_count;
     HASH_DELETE(by_id, m->topics_by_id, topic);
@@ -354,6 +398,7 @@ void metadata_destroy(struct metadata *m)
     }
     free(m->topics);
     free(m->nodes);
+    free(m->retired);
     defaults_close(&m->defaults);
     access_tables_close(&m->access);
     queue_tables_close(&m->queues);

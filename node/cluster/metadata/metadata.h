@@ -8,6 +8,7 @@
 #define CLUSTER_METADATA_METADATA_H
 
 #include "node/base/feature_level.h"
+#include "node/base/node_set.h"
 #include "node/cluster/metadata/defaults.h"
 #include "node/config/listener.h"
 #include "proto/bytes.h"
@@ -19,7 +20,10 @@
 enum {
     TOPIC_ID_SIZE = 16,
     TOPIC_NAME_MAX = 249,
-    PARTITION_REPLICAS_MAX = 7,
+    PARTITION_REPLICAS_MAX = 7, /* The largest replication factor. */
+    /* The most nodes that a partition names during a move: its target and its current members. */
+    PARTITION_NODES_MAX = PARTITION_REPLICAS_MAX + NODE_SET_MAX,
+    CLUSTER_NODES_MAX = 128,
     TOPIC_PARTITIONS_MAX = 10000,
     CLUSTER_PARTITIONS_MAX = 100000,
     METADATA_GROUP_ID = 0, /* The Raft group id of the metadata log. */
@@ -29,14 +33,53 @@ enum {
 #define OFFSETS_TOPIC        "__consumer_offsets"
 #define PRIVATE_TOPIC_PREFIX "__queue." /* The name of a private topic is this prefix and the queue's id. */
 
+/* The values are stored in the metadata log. */
+enum move_reason {
+    MOVE_CLEANUP = 0, /* The members return to an unchanged target, for example after a cancellation. */
+    MOVE_REQUESTED = 1,
+    MOVE_REPLICATION_FACTOR = 2,
+    MOVE_NODE_LEAVING = 3,
+    MOVE_NODE_LOST = 4, /* The node is retired, or has been down for too long. */
+    MOVE_RACK_SPREAD = 5,
+    MOVE_DISK_USAGE = 6,
+    MOVE_BALANCE = 7,
+    MOVE_REASONS
+};
+
+/* The state of a partition whose members differ from its target (docs/internals/membership.md). The
+ * partition's own log decides who the members are; the metadata has a copy, which its leader reports. */
+struct partition_move {
+    struct node_set target; /* The wanted voters, with the preferred leader first. */
+    struct node_set origin; /* The target before the move. Cancelling returns to it. */
+    struct node_set voters;
+    struct node_set learners;
+    enum move_reason reason;
+    int64_t started_ms; /* Wall-clock time at which the target was set; 0 if unknown. */
+};
+
 struct partition_meta {
     uint32_t index;
+    bool is_pinned; /* The operator chose the nodes, so the balancer only replaces leaving and lost ones. */
     uint64_t raft_group_id;
-    uint32_t replicas[PARTITION_REPLICAS_MAX]; /* Node ids; the first is the preferred leader. */
+    /* The ids of all nodes that run a replica: the target, followed during a move by the other members. The
+     * first is the preferred leader. A retired node stays listed until it is replaced. */
+    uint32_t replicas[PARTITION_NODES_MAX];
     unsigned replica_count;
+    struct partition_move *move; /* NULL if the members are the target. */
+    /* The term of the leader that last reported the members, and the index of their configuration entry. Both
+     * are 0 before the first report. */
+    uint64_t members_term;
+    uint64_t members_index;
     /* Records below this offset were deleted by DeleteRecords. It never decreases. */
     int64_t start_offset;
 };
+
+/* Returns true if `replicas` lists the node. */
+bool partition_has_replica(const struct partition_meta *p, uint32_t node_id);
+/* These three work with and without a move. The size of the target is the replication factor. */
+struct node_set partition_target(const struct partition_meta *p);
+struct node_set partition_voters(const struct partition_meta *p);
+struct node_set partition_learners(const struct partition_meta *p);
 
 struct topic_meta {
     char name[TOPIC_NAME_MAX + 1];
@@ -45,6 +88,9 @@ struct topic_meta {
     uint64_t queue_id; /* If not 0, this is the private topic of that queue, and clients cannot see it. */
     struct partition_meta *partitions;
     uint32_t partition_count;
+    /* If not 0, the topic was created with a default replication factor that the cluster was too small for,
+     * and grows to this one as nodes join. */
+    uint32_t wanted_replicas;
     struct topic_config config;
     struct settings settings; /* The settings that were set for this topic. */
     /* Producers with an id below this may have written to a deleted topic of the same name. Kafka clients
@@ -54,9 +100,23 @@ struct topic_meta {
     uint64_t changed;
 };
 
+/* The values are stored in the metadata log. A retired node has no record; see metadata_node_is_retired. */
+enum node_state {
+    NODE_ACTIVE = 0,
+    /* The node has not caught up with the metadata log yet, and must receive no replicas: it would take them
+     * for the contents of a lost disk. */
+    NODE_JOINING = 1,
+    NODE_LEAVING = 2, /* Its replicas move to other nodes, and then it is retired. */
+    NODE_STATES
+};
+
 struct node_meta {
     uint32_t id;
+    enum node_state state;
+    uint64_t directory_id; /* The random id of the data directory with which it joined; 0 for a founder. */
+    uint32_t replaces;     /* The retired node whose replicas this one takes over, or 0. */
     char *peer_address;
+    uint64_t address_version; /* The node raises it whenever its peer address changes. */
     /* All of the node's listeners. The list is empty until the node has registered at FEATURE_LISTENER_LISTS
      * or higher. */
     struct endpoint *listeners;
@@ -121,6 +181,13 @@ const struct topic_meta *metadata_topic_by_group(const struct metadata *m, uint6
  * reused, so an id that is below the next id and missing from the metadata is deleted permanently. */
 bool metadata_group_was_deleted(const struct metadata *m, uint64_t raft_group_id);
 const struct node_meta *metadata_node(const struct metadata *m, uint32_t id);
+/* A retired node has left the cluster for good, and its id is never used again. */
+bool metadata_node_is_retired(const struct metadata *m, uint32_t id);
+const uint32_t *metadata_retired_nodes(const struct metadata *m, size_t *count); /* Oldest first. */
+/* Returns an id above that of every current and retired node, or 0 if there is none. */
+uint32_t metadata_next_node_id(const struct metadata *m);
+size_t metadata_move_count(const struct metadata *m); /* The number of partitions that have a move. */
+bool metadata_balancer_is_paused(const struct metadata *m);
 /* Calls `each` for every topic that is not private, in name order. metadata_each_node visits the nodes in id
  * order. */
 void metadata_each_topic(const struct metadata *m, void (*each)(void *data, const struct topic_meta *t),

@@ -24,7 +24,11 @@ static int check_new_group_ids(const struct metadata *m, Flotilla__PartitionReco
 static int apply_register_node(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__RegisterNode *command = message->register_node;
-    return command->node == NULL ? ERR_INVALID_ARGUMENT : tables_put_node(m, command->node, true);
+    if (command->node == NULL) {
+        return ERR_INVALID_ARGUMENT;
+    }
+    return metadata_node_is_retired(m, command->node->id) ? ERR_NODE_RETIRED
+                                                          : tables_put_node(m, command->node, true);
 }
 
 static uint32_t name_hash(const char *name)
@@ -230,6 +234,12 @@ static const struct command_type {
     {FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_ACCESS, FEATURE_ACCESS_CONTROL, access_apply},
     {FLOTILLA__METADATA_COMMAND__COMMAND_CHANGE_QUEUES, FEATURE_QUEUES, queues_apply},
     {FLOTILLA__METADATA_COMMAND__COMMAND_SET_DEFAULTS, FEATURE_CLUSTER_SETTINGS, apply_set_defaults},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_ADD_NODE, FEATURE_MEMBERSHIP, membership_apply_add_node},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_SET_NODE_STATE, FEATURE_MEMBERSHIP, membership_apply_set_node_state},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_RETIRE_NODES, FEATURE_MEMBERSHIP, membership_apply_retire_nodes},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_SET_TARGETS, FEATURE_MEMBERSHIP, membership_apply_set_targets},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_REPORT_MEMBERS, FEATURE_MEMBERSHIP, membership_apply_report_members},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_PAUSE_BALANCER, FEATURE_MEMBERSHIP, membership_apply_pause_balancer},
 };
 
 static const struct command_type *find_type(const Flotilla__MetadataCommand *command)

@@ -27,6 +27,10 @@ static void fill_node(Flotilla__NodeRecord *record, const struct node_meta *node
     record->software = node->software;
     record->replica_capacity = node->replica_capacity;
     record->draining = node->draining;
+    record->state = node->state;
+    record->directory_id = node->directory_id;
+    record->replaces = node->replaces;
+    record->address_version = node->address_version;
     record->min_feature_level = encode_level(node->feature_levels.min);
     record->max_feature_level = encode_level(node->feature_levels.max);
 }
@@ -50,6 +54,7 @@ static void fill_partitions(struct topic_pack *pack, const struct topic_meta *to
         record->n_replicas = topic->partitions[i].replica_count;
         record->replicas = topic->partitions[i].replicas;
         record->start_offset = topic->partitions[i].start_offset;
+        membership_encode_partition(&topic->partitions[i], record);
         pack->partition_list[i] = record;
     }
     pack->record.n_partitions = topic->partition_count;
@@ -63,6 +68,7 @@ static void topic_pack_fill(struct topic_pack *pack, struct topic_meta *topic)
     pack->record.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, topic->id};
     pack->record.internal = topic->internal;
     pack->record.queue_id = topic->queue_id;
+    pack->record.wanted_replicas = topic->wanted_replicas;
     pack->record.inherited_producer_ids = topic->inherited_producer_ids;
     fill_partitions(pack, topic);
     pack->record.n_config = topic->settings.count;
@@ -71,6 +77,9 @@ static void topic_pack_fill(struct topic_pack *pack, struct topic_meta *topic)
 
 static void topic_pack_free(struct topic_pack *pack)
 {
+    for (size_t i = 0; i < pack->record.n_partitions; i++) {
+        free(pack->partitions[i].move);
+    }
     free(pack->partitions);
     free(pack->partition_list);
     free(pack->record.config);
@@ -135,6 +144,9 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     snapshot.next_producer_id = m->next_producer_id;
     snapshot.n_nodes = m->node_count;
     snapshot.nodes = node_list;
+    snapshot.n_retired_nodes = m->retired_count;
+    snapshot.retired_nodes = m->retired;
+    snapshot.balancer_paused = m->is_balancer_paused;
     snapshot.n_topics = topic_count;
     snapshot.topics = topic_list;
     snapshot.n_defaults = m->defaults.settings.count;
@@ -194,6 +206,29 @@ static int read_deleted(struct deleted_topics *deleted, const Flotilla__Metadata
     return 0;
 }
 
+static int read_nodes(struct metadata *m, const Flotilla__MetadataSnapshot *snapshot)
+{
+    for (size_t i = 0; i < snapshot->n_nodes; i++) {
+        if (tables_node(m, snapshot->nodes[i]->id) != NULL ||
+            tables_put_node(m, snapshot->nodes[i], false) != 0) {
+            return ERR_CORRUPT;
+        }
+    }
+    for (size_t i = 0; i < snapshot->n_retired_nodes; i++) {
+        tables_retire_node(m, snapshot->retired_nodes[i]);
+    }
+    return 0;
+}
+
+static int read_topic(struct metadata *m, const Flotilla__TopicRecord *topic)
+{
+    int rc = check_group_ids(m, topic) != 0 || tables_add_topic(m, topic) != 0 ? ERR_CORRUPT : 0;
+    for (size_t i = 0; rc == 0 && i < topic->n_partitions; i++) {
+        rc = membership_decode_partition(m, topic->partitions[i]);
+    }
+    return rc;
+}
+
 static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *snapshot)
 {
     m->feature_level = feature_level_decode(snapshot->feature_level);
@@ -207,17 +242,13 @@ static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *s
     m->deleted = snapshot->version + 1;
     m->next_group_id = snapshot->next_group_id;
     m->next_producer_id = snapshot->next_producer_id;
-    if (tables_set_defaults(m, snapshot->defaults, snapshot->n_defaults) != 0) {
+    m->is_balancer_paused = snapshot->balancer_paused;
+    if (tables_set_defaults(m, snapshot->defaults, snapshot->n_defaults) != 0 ||
+        read_nodes(m, snapshot) != 0) {
         return ERR_CORRUPT;
     }
-    for (size_t i = 0; i < snapshot->n_nodes; i++) {
-        if (tables_node(m, snapshot->nodes[i]->id) != NULL ||
-            tables_put_node(m, snapshot->nodes[i], false) != 0) {
-            return ERR_CORRUPT;
-        }
-    }
     for (size_t i = 0; i < snapshot->n_topics; i++) {
-        if (check_group_ids(m, snapshot->topics[i]) != 0 || tables_add_topic(m, snapshot->topics[i]) != 0) {
+        if (read_topic(m, snapshot->topics[i]) != 0) {
             return ERR_CORRUPT;
         }
     }

@@ -1,5 +1,5 @@
 /* The private data structures behind metadata.h. They are shared by metadata.c (storage and lookups),
- * metadata_apply.c (commands), metadata_snapshot.c and topic_settings.c. */
+ * metadata_apply.c and membership_tables.c (commands), metadata_snapshot.c and topic_settings.c. */
 #ifndef CLUSTER_METADATA_METADATA_TABLES_H
 #define CLUSTER_METADATA_METADATA_TABLES_H
 
@@ -52,6 +52,10 @@ struct metadata {
     struct deleted_topics deleted_topics;
     struct node_meta **nodes; /* Sorted by id. */
     size_t node_count;
+    uint32_t *retired; /* The ids of the retired nodes, oldest first. */
+    size_t retired_count;
+    size_t move_count;
+    bool is_balancer_paused;
     struct topic_entry **topics; /* Sorted by name, without the private topics. */
     size_t topic_count;
     struct sorted_set stored_topics; /* All topics, by change_number. */
@@ -64,9 +68,10 @@ struct metadata {
     struct queue_tables queues;
 };
 
-/* Adds or replaces a node. If `keep_draining` is true, an existing node keeps its draining flag. Returns 0 or
- * ERR_INVALID_ARGUMENT. */
-int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool keep_draining);
+/* Adds or replaces a node. If `is_registration` is true, an existing node keeps the fields that the
+ * controller sets: draining, state, directory_id and replaces. Returns 0 or ERR_INVALID_ARGUMENT. */
+int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool is_registration);
+void tables_remove_node(struct metadata *m, uint32_t id);
 struct node_meta *tables_node(const struct metadata *m, uint32_t id);
 struct topic_entry *tables_topic_by_id(const struct metadata *m, const void *id, size_t size);
 
@@ -78,13 +83,17 @@ int tables_create_topic(struct metadata *m, const Flotilla__TopicRecord *record)
 /* No queue may read the topic. */
 void tables_remove_topic(struct metadata *m, struct topic_entry *topic);
 /* Validates new partitions: their indexes must be consecutive from `first_index`, their replicas must be
- * distinct known nodes, and all partition and replica limits must hold. Returns 0 or an error. */
+ * distinct current or retired nodes, and all partition and replica limits must hold. Returns 0 or an error.
+ */
 int tables_check_partitions(const struct metadata *m, Flotilla__PartitionRecord *const *records, size_t count,
                             size_t first_index);
 void tables_note_change(struct metadata *m, struct topic_entry *topic);
 void tables_add_partitions(struct metadata *m, struct topic_entry *topic,
                            Flotilla__PartitionRecord *const *records, size_t count);
 bool tables_has_group(const struct metadata *m, uint64_t raft_group_id);
+/* Returns the partition, or NULL. Stores its topic in `topic` unless that is NULL. */
+struct partition_meta *tables_partition(const struct metadata *m, uint64_t raft_group_id,
+                                        struct topic_entry **topic);
 
 /* Validates topic settings and adds them to `settings`. Returns 0, or ERR_INVALID_CONFIG with some of them
  * added. A key that this version does not know is stored unchecked. */
@@ -92,5 +101,21 @@ int tables_put_settings(struct settings *settings, Flotilla__TopicConfigRecord *
 /* Replaces all cluster-wide defaults and reconfigures the topics. Returns 0, or ERR_INVALID_CONFIG with
  * nothing changed. */
 int tables_set_defaults(struct metadata *m, Flotilla__TopicConfigRecord *const *records, size_t count);
+
+/* ---- membership_tables.c ---- */
+
+int membership_apply_add_node(struct metadata *m, const Flotilla__MetadataCommand *message);
+int membership_apply_set_node_state(struct metadata *m, const Flotilla__MetadataCommand *message);
+int membership_apply_retire_nodes(struct metadata *m, const Flotilla__MetadataCommand *message);
+int membership_apply_set_targets(struct metadata *m, const Flotilla__MetadataCommand *message);
+int membership_apply_report_members(struct metadata *m, const Flotilla__MetadataCommand *message);
+int membership_apply_pause_balancer(struct metadata *m, const Flotilla__MetadataCommand *message);
+void tables_retire_node(struct metadata *m, uint32_t id);
+/* Frees the partition's move, if it has one. */
+void tables_end_move(struct metadata *m, struct partition_meta *p);
+/* Adds the partition's members to its snapshot record. The caller frees `record->move`. */
+void membership_encode_partition(struct partition_meta *p, Flotilla__PartitionRecord *record);
+/* Restores the members of a partition that has just been added. Returns 0 or ERR_CORRUPT. */
+int membership_decode_partition(struct metadata *m, const Flotilla__PartitionRecord *record);
 
 #endif

@@ -73,6 +73,7 @@ enum inspect_journal_type {
     INSPECT_JOURNAL_CLEANING = 9,
     INSPECT_JOURNAL_INCARNATION = 10,
     INSPECT_JOURNAL_WAL = 11,
+    INSPECT_JOURNAL_MEMBERS = 12,
 };
 
 struct inspect_journal_record {
@@ -98,6 +99,7 @@ struct inspect_journal_record {
     int64_t cleaned_offset, horizon_offset, purged_offset; /* Set in CLEANING records. */
     uint64_t wal_incarnation;                              /* Set in INCARNATION records. */
     struct journal_wal wal;                                /* Set in WAL records, which have no group. */
+    struct journal_members members;                        /* Set in MEMBERS records. */
 };
 
 enum inspect_severity {

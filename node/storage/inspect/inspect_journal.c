@@ -32,6 +32,8 @@ const char *inspect_journal_type_name(enum inspect_journal_type type)
         return "incarnation";
     case INSPECT_JOURNAL_WAL:
         return "wal";
+    case INSPECT_JOURNAL_MEMBERS:
+        return "members";
     }
     return "unknown";
 }
@@ -117,6 +119,8 @@ static void show_record(struct inspect *in, const char *path, uint64_t position,
     shown.wal_incarnation = r->type == JOURNAL_INCARNATION ? r->numbers[0] : 0;
     if (r->type == JOURNAL_WAL)
         shown.wal = journal_wal_of(r);
+    if (r->type == JOURNAL_MEMBERS)
+        shown.members = journal_members_of(r);
     if (r->type == JOURNAL_CLEANING) {
         shown.cleaned_offset = (int64_t)r->numbers[0];
         shown.horizon_offset = (int64_t)r->numbers[1];

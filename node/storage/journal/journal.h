@@ -71,6 +71,14 @@ struct log_cleaning {
     int64_t purged_offset;  /* Their removal is complete below this offset. */
 };
 
+/* The newest configuration that a replica has stored, apart from its first entry. It is recorded before the
+ * entry is written, so it is known even if the log is corrupt or erased. All fields are zero at first. */
+struct journal_members {
+    uint64_t term;
+    uint64_t index;
+    bool is_only_voter; /* True if this replica is the configuration's only voter. */
+};
+
 /* The journal's state for one Raft group. All fields are zero or empty for an unknown group. */
 struct journal_group {
     uint64_t term;
@@ -98,6 +106,7 @@ struct journal_group {
     uint64_t commit_term;
     enum journal_mark mark;
     struct log_cleaning cleaning;
+    struct journal_members members;
     /* The WAL's records of this group are valid if they have this random number. 0 if there are none. */
     uint64_t wal_incarnation;
     /* A packed SnapshotRecord, owned by the journal and valid until the next put for the group. */
@@ -148,6 +157,8 @@ uint64_t journal_put_cleaning(struct journal *j, uint64_t raft_group_id, struct 
 uint64_t journal_put_incarnation(struct journal *j, uint64_t raft_group_id, uint64_t wal_incarnation);
 uint64_t journal_put_wal(struct journal *j, const struct journal_wal *wal);
 void journal_put_wal_lazy(struct journal *j, const struct journal_wal *wal);
+/* Needs FEATURE_MEMBERSHIP. */
+uint64_t journal_put_members(struct journal *j, uint64_t raft_group_id, struct journal_members members);
 uint64_t journal_delete_group(struct journal *j,
                               uint64_t raft_group_id); /* Deletes all state of the group. */
 uint64_t journal_durable(const struct journal *j);

@@ -88,6 +88,12 @@ static int journal_record_numbers(struct journal_record *record)
                 return ERR_CORRUPT;
         }
         return 1;
+    case JOURNAL_MEMBERS:
+        if (record->payload_size != JOURNAL_MEMBERS_SIZE)
+            return ERR_CORRUPT;
+        for (unsigned i = 0; i < 3; i++)
+            record->numbers[i] = load_be64(p + 8 * i);
+        return 1;
     case JOURNAL_WAL:
         if (record->payload_size != JOURNAL_WAL_SIZE)
             return ERR_CORRUPT;
@@ -117,6 +123,18 @@ struct journal_wal journal_wal_of(const struct journal_record *record)
     const uint64_t *n = record->numbers;
 
     return (struct journal_wal){n[0], n[1], n[2], n[3], n[4], n[5], n[6] != 0};
+}
+
+struct journal_members journal_members_of(const struct journal_record *record)
+{
+    return (struct journal_members){record->numbers[0], record->numbers[1], record->numbers[2] != 0};
+}
+
+void journal_members_encode(unsigned char payload[JOURNAL_MEMBERS_SIZE], struct journal_members members)
+{
+    store_be64(payload, members.term);
+    store_be64(payload + 8, members.index);
+    store_be64(payload + 16, members.is_only_voter);
 }
 
 /* ---- frames ---- */

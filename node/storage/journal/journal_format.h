@@ -43,8 +43,15 @@ enum journal_record_type {
     /* The next two are written only from feature level 6 on. */
     JOURNAL_INCARNATION = 10, /* Payload: journal_group.wal_incarnation. */
     JOURNAL_WAL = 11,         /* Payload: the fields of struct journal_wal, as u64. It has no group. */
+    /* Payload: the fields of struct journal_members, as u64. Written only from feature level 7 on. */
+    JOURNAL_MEMBERS = 12,
 };
-enum { JOURNAL_CLEANING_SIZE = 24, JOURNAL_WAL_NUMBERS = 7, JOURNAL_WAL_SIZE = 8 * JOURNAL_WAL_NUMBERS };
+enum {
+    JOURNAL_MEMBERS_SIZE = 24,
+    JOURNAL_CLEANING_SIZE = 24,
+    JOURNAL_WAL_NUMBERS = 7,
+    JOURNAL_WAL_SIZE = 8 * JOURNAL_WAL_NUMBERS
+};
 
 struct journal_record {
     enum journal_record_type type;
@@ -55,6 +62,8 @@ struct journal_record {
 };
 
 struct journal_wal journal_wal_of(const struct journal_record *record); /* Its type must be JOURNAL_WAL. */
+struct journal_members journal_members_of(const struct journal_record *record); /* For JOURNAL_MEMBERS. */
+void journal_members_encode(unsigned char payload[JOURNAL_MEMBERS_SIZE], struct journal_members members);
 
 struct journal_header {
     uint32_t version;

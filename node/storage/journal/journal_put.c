@@ -149,6 +149,19 @@ uint64_t journal_put_incarnation(struct journal *j, uint64_t raft_group_id, uint
     return journal_put_numbers(j, JOURNAL_INCARNATION, raft_group_id, wal_incarnation, 0, 8, false);
 }
 
+uint64_t journal_put_members(struct journal *j, uint64_t raft_group_id, struct journal_members members)
+{
+    unsigned char payload[JOURNAL_MEMBERS_SIZE];
+
+    journal_members_encode(payload, members);
+    struct journal_record record = {JOURNAL_MEMBERS,
+                                    raft_group_id,
+                                    payload,
+                                    sizeof payload,
+                                    {members.term, members.index, members.is_only_voter}};
+    return journal_put(j, &record, false);
+}
+
 static uint64_t journal_put_wal_record(struct journal *j, const struct journal_wal *wal, bool lazy)
 {
     unsigned char payload[JOURNAL_WAL_SIZE];

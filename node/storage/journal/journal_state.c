@@ -91,6 +91,9 @@ void journal_apply(struct journal *j, const struct journal_record *record)
     case JOURNAL_INCARNATION:
         e->state.wal_incarnation = record->numbers[0];
         break;
+    case JOURNAL_MEMBERS:
+        e->state.members = journal_members_of(record);
+        break;
     case JOURNAL_WAL:
         j->wal = journal_wal_of(record);
         break;
@@ -168,6 +171,9 @@ static void encode_group(struct bytes *out, const struct journal_entry *e)
     store_be64(numbers, e->state.wal_incarnation);
     if (e->state.wal_incarnation != 0)
         journal_record_encode(out, JOURNAL_INCARNATION, e->raft_group_id, numbers, 8);
+    journal_members_encode(numbers, e->state.members);
+    if (e->state.members.index != 0)
+        journal_record_encode(out, JOURNAL_MEMBERS, e->raft_group_id, numbers, JOURNAL_MEMBERS_SIZE);
 }
 
 const struct journal_entry *journal_encode_groups(const struct journal_entry *e, size_t enough,

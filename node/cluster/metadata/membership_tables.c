@@ -1,0 +1,301 @@
+/* The commands that add and retire nodes, and those that move partitions. */
+#include "node/base/memory.h"
+#include "node/cluster/metadata/metadata_tables.h"
+#include "proto/error.h"
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- nodes ---- */
+
+bool metadata_node_is_retired(const struct metadata *m, uint32_t id)
+{
+    for (size_t i = 0; i < m->retired_count; i++)
+        if (m->retired[i] == id)
+            return true;
+    return false;
+}
+
+const uint32_t *metadata_retired_nodes(const struct metadata *m, size_t *count)
+{
+    *count = m->retired_count;
+    return m->retired;
+}
+
+uint32_t metadata_next_node_id(const struct metadata *m)
+{
+    uint32_t highest = m->node_count > 0 ? m->nodes[m->node_count - 1]->id : 0;
+    for (size_t i = 0; i < m->retired_count; i++)
+        highest = m->retired[i] > highest ? m->retired[i] : highest;
+    return highest + 1;
+}
+
+void tables_retire_node(struct metadata *m, uint32_t id)
+{
+    if (metadata_node_is_retired(m, id))
+        return;
+    tables_remove_node(m, id);
+    m->retired = memory_realloc(m->retired, (m->retired_count + 1) * sizeof *m->retired);
+    m->retired[m->retired_count++] = id;
+}
+
+int membership_apply_add_node(struct metadata *m, const Flotilla__MetadataCommand *message)
+{
+    const Flotilla__NodeRecord *record = message->add_node->node;
+    if (record == NULL || metadata_node_is_retired(m, record->id))
+        return ERR_INVALID_ARGUMENT;
+    if (tables_node(m, record->id) != NULL)
+        return ERR_EXISTS;
+    if (m->node_count >= CLUSTER_NODES_MAX)
+        return ERR_TOO_LARGE;
+    Flotilla__NodeRecord joining = *record;
+    joining.state = NODE_JOINING;
+    return tables_put_node(m, &joining, false);
+}
+
+int membership_apply_set_node_state(struct metadata *m, const Flotilla__MetadataCommand *message)
+{
+    const Flotilla__SetNodeState *command = message->set_node_state;
+    struct node_meta *node = tables_node(m, command->node_id);
+    if (node == NULL)
+        return ERR_NOT_FOUND;
+    if (command->state >= NODE_STATES)
+        return ERR_INVALID_ARGUMENT;
+    if (command->expected_state != node->state)
+        return ERR_CONFLICT;
+    node->state = (enum node_state)command->state;
+    return 0;
+}
+
+int membership_apply_retire_nodes(struct metadata *m, const Flotilla__MetadataCommand *message)
+{
+    const Flotilla__RetireNodes *command = message->retire_nodes;
+    for (size_t i = 0; i < command->n_node_ids; i++)
+        if (tables_node(m, command->node_ids[i]) == NULL &&
+            !metadata_node_is_retired(m, command->node_ids[i]))
+            return ERR_NOT_FOUND;
+    for (size_t i = 0; i < command->n_node_ids; i++)
+        tables_retire_node(m, command->node_ids[i]);
+    return 0;
+}
+
+/* ---- the replicas of a partition ---- */
+
+bool partition_has_replica(const struct partition_meta *p, uint32_t node_id)
+{
+    for (unsigned i = 0; i < p->replica_count; i++)
+        if (p->replicas[i] == node_id)
+            return true;
+    return false;
+}
+
+struct node_set partition_target(const struct partition_meta *p)
+{
+    if (p->move != NULL)
+        return p->move->target;
+    struct node_set target = {.count = p->replica_count};
+    memcpy(target.ids, p->replicas, p->replica_count * sizeof *p->replicas);
+    return target;
+}
+
+struct node_set partition_voters(const struct partition_meta *p)
+{
+    return p->move != NULL ? p->move->voters : partition_target(p);
+}
+
+struct node_set partition_learners(const struct partition_meta *p)
+{
+    return p->move != NULL ? p->move->learners : (struct node_set){0};
+}
+
+/* Returns the partition's move, or one that changes nothing. */
+static struct partition_move current_move(const struct partition_meta *p)
+{
+    struct node_set target = partition_target(p);
+    return p->move != NULL ? *p->move
+                           : (struct partition_move){.target = target, .origin = target, .voters = target};
+}
+
+static void add_replicas(struct partition_meta *p, const struct node_set *nodes)
+{
+    for (unsigned i = 0; i < nodes->count; i++)
+        if (!partition_has_replica(p, nodes->ids[i]))
+            p->replicas[p->replica_count++] = nodes->ids[i];
+}
+
+/* Stores the move, or ends it if the members are the target, and derives the list of replicas. */
+static void put_move(struct metadata *m, struct partition_meta *p, const struct partition_move *move)
+{
+    p->replica_count = 0;
+    add_replicas(p, &move->target);
+    add_replicas(p, &move->voters);
+    add_replicas(p, &move->learners);
+    tables_end_move(m, p);
+    if (node_set_equal(&move->voters, &move->target) && move->learners.count == 0)
+        return;
+    p->move = memory_alloc(sizeof *p->move);
+    *p->move = *move;
+    m->move_count++;
+}
+
+void tables_end_move(struct metadata *m, struct partition_meta *p)
+{
+    m->move_count -= p->move != NULL;
+    free(p->move);
+    p->move = NULL;
+}
+
+size_t metadata_move_count(const struct metadata *m)
+{
+    return m->move_count;
+}
+
+/* ---- targets ---- */
+
+/* Stores in `target` what the record asks for. A target may keep a retired node, but not gain one. */
+static int parse_target(const struct metadata *m, const struct partition_meta *p,
+                        const Flotilla__PartitionTarget *record, struct node_set *target)
+{
+    if (record->reason >= MOVE_REASONS)
+        return ERR_INVALID_ARGUMENT;
+    if (record->n_replicas == 0)
+        *target = current_move(p).origin;
+    else if (record->n_replicas > PARTITION_REPLICAS_MAX ||
+             !node_set_parse(target, record->replicas, record->n_replicas))
+        return ERR_INVALID_REPLICATION;
+    for (unsigned i = 0; i < target->count; i++)
+        if (tables_node(m, target->ids[i]) == NULL && !partition_has_replica(p, target->ids[i]))
+            return ERR_INVALID_REPLICATION;
+    return 0;
+}
+
+static void set_target(struct metadata *m, const Flotilla__PartitionTarget *record, int64_t time_ms)
+{
+    struct topic_entry *topic;
+    struct partition_meta *p = tables_partition(m, record->raft_group_id, &topic);
+    if (p == NULL)
+        return;
+    struct partition_move move = current_move(p);
+    if (parse_target(m, p, record, &move.target) != 0)
+        return; /* An earlier record of the same command has changed the partition. */
+    move.reason = (enum move_reason)record->reason;
+    move.started_ms = time_ms;
+    p->is_pinned = record->pinned;
+    put_move(m, p, &move);
+    tables_note_change(m, topic);
+}
+
+int membership_apply_set_targets(struct metadata *m, const Flotilla__MetadataCommand *message)
+{
+    const Flotilla__SetTargets *command = message->set_targets;
+    struct topic_entry *topic = tables_topic_by_id(m, command->topic_id.data, command->topic_id.len);
+    if (command->wanted_replicas > PARTITION_REPLICAS_MAX)
+        return ERR_INVALID_REPLICATION;
+    for (size_t i = 0; i < command->n_targets; i++) {
+        struct node_set target;
+        const struct partition_meta *p = tables_partition(m, command->targets[i]->raft_group_id, NULL);
+        int rc = p != NULL ? parse_target(m, p, command->targets[i], &target) : 0;
+        if (rc != 0)
+            return rc;
+    }
+    for (size_t i = 0; i < command->n_targets; i++)
+        set_target(m, command->targets[i], command->time_ms);
+    if (topic != NULL)
+        topic->meta.wanted_replicas = command->wanted_replicas;
+    return 0;
+}
+
+/* ---- members ---- */
+
+static bool parse_members(struct partition_move *move, const uint32_t *voters, size_t voter_count,
+                          const uint32_t *learners, size_t learner_count)
+{
+    return voter_count > 0 && voter_count + learner_count <= NODE_SET_MAX &&
+           node_set_parse(&move->voters, voters, voter_count) &&
+           node_set_parse(&move->learners, learners, learner_count) &&
+           node_set_minus(&move->learners, &move->voters).count == learner_count;
+}
+
+static bool is_newer(const Flotilla__MembersRecord *record, const struct partition_meta *p)
+{
+    return record->term > p->members_term ||
+           (record->term == p->members_term && record->index > p->members_index);
+}
+
+/* Skips a report that is outdated, invalid or about a deleted partition, because reports of unrelated
+ * partitions share a command. */
+static void put_members(struct metadata *m, const Flotilla__MembersRecord *record)
+{
+    struct topic_entry *topic;
+    struct partition_meta *p = tables_partition(m, record->raft_group_id, &topic);
+    if (p == NULL || !is_newer(record, p))
+        return;
+    struct partition_move move = current_move(p);
+    if (!parse_members(&move, record->voters, record->n_voters, record->learners, record->n_learners))
+        return;
+    p->members_term = record->term;
+    p->members_index = record->index;
+    put_move(m, p, &move);
+    tables_note_change(m, topic);
+}
+
+int membership_apply_report_members(struct metadata *m, const Flotilla__MetadataCommand *message)
+{
+    for (size_t i = 0; i < message->report_members->n_partitions; i++)
+        put_members(m, message->report_members->partitions[i]);
+    return 0;
+}
+
+/* ---- the balancer ---- */
+
+int membership_apply_pause_balancer(struct metadata *m, const Flotilla__MetadataCommand *message)
+{
+    m->is_balancer_paused = message->pause_balancer->paused;
+    return 0;
+}
+
+bool metadata_balancer_is_paused(const struct metadata *m)
+{
+    return m->is_balancer_paused;
+}
+
+/* ---- snapshots ---- */
+
+void membership_encode_partition(struct partition_meta *p, Flotilla__PartitionRecord *record)
+{
+    record->members_term = p->members_term;
+    record->members_index = p->members_index;
+    record->pinned = p->is_pinned;
+    if (p->move == NULL)
+        return;
+    record->n_replicas = p->move->target.count;
+    record->move = memory_alloc(sizeof *record->move);
+    flotilla__move_record__init(record->move);
+    record->move->n_origin = p->move->origin.count;
+    record->move->origin = p->move->origin.ids;
+    record->move->n_voters = p->move->voters.count;
+    record->move->voters = p->move->voters.ids;
+    record->move->n_learners = p->move->learners.count;
+    record->move->learners = p->move->learners.ids;
+    record->move->reason = p->move->reason;
+    record->move->started_ms = p->move->started_ms;
+}
+
+int membership_decode_partition(struct metadata *m, const Flotilla__PartitionRecord *record)
+{
+    const Flotilla__MoveRecord *stored = record->move;
+    struct partition_meta *p = tables_partition(m, record->raft_group_id, NULL);
+    p->members_term = record->members_term;
+    p->members_index = record->members_index;
+    if (stored == NULL)
+        return 0;
+    struct partition_move move = {.target = partition_target(p),
+                                  .reason = (enum move_reason)stored->reason,
+                                  .started_ms = stored->started_ms};
+    if (stored->reason >= MOVE_REASONS || stored->n_origin == 0 ||
+        stored->n_origin > PARTITION_REPLICAS_MAX ||
+        !node_set_parse(&move.origin, stored->origin, stored->n_origin) ||
+        !parse_members(&move, stored->voters, stored->n_voters, stored->learners, stored->n_learners))
+        return ERR_CORRUPT;
+    put_move(m, p, &move);
+    return 0;
+}
