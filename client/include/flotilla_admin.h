@@ -50,6 +50,12 @@ struct flotilla_partition_info {
     const struct flotilla_compaction_info *compaction;
     /* The first offset of the oldest open transaction, or else the high watermark; -1 if that is unknown. */
     int64_t last_stable_offset;
+    /* The first `replication_factor` of `replicas` are the wanted ones. A move is removing the others. */
+    size_t replication_factor;
+    const uint32_t
+        *adding; /* The nodes that a move is adding. flotilla_topic_list omits this and `pinned`. */
+    size_t adding_count;
+    int pinned; /* Nonzero if an operator chose the nodes, so that the balancer leaves them. */
 };
 struct flotilla_topic_info {
     const char *name;

@@ -5,11 +5,21 @@
 
 #include "node/cluster/metadata/metadata.h"
 
+/* Node ids as a client sent them, with the preferred leader first. The controller validates them. */
+struct replica_list {
+    const uint32_t *ids;
+    size_t count;
+};
+
 struct cluster_op {
     void *data;
     /* For create, alter, upgrade and access changes: validate the request and fill in the results, but change
      * nothing. */
     bool only_check;
+    /* For create and alter: the nodes of each new partition, which is then pinned to them. Without any, the
+     * controller chooses. The lists are copied when the operation starts, and need FEATURE_MEMBERSHIP. */
+    const struct replica_list *assignment;
+    size_t assignment_count;
     int status; /* This and the following result fields are set before `cb` is called. */
     char message[256];
     uint8_t topic_id[TOPIC_ID_SIZE];

@@ -107,12 +107,33 @@ struct node_set partition_learners(const struct partition_meta *p)
     return p->move != NULL ? p->move->learners : (struct node_set){0};
 }
 
+struct node_set partition_adding(const struct partition_meta *p)
+{
+    struct node_set adding = {0};
+    for (unsigned i = 0; p->move != NULL && i < p->move->target.count; i++) {
+        uint32_t id = p->move->target.ids[i];
+        if (!node_set_has(&p->move->origin, id) || !node_set_has(&p->move->voters, id))
+            node_set_add(&adding, id);
+    }
+    return adding;
+}
+
+struct node_set partition_removing(const struct partition_meta *p)
+{
+    struct node_set removing = {0};
+    for (unsigned i = partition_target(p).count; i < p->replica_count; i++)
+        node_set_add(&removing, p->replicas[i]);
+    return removing;
+}
+
 /* Returns the partition's move, or one that changes nothing. */
 static struct partition_move current_move(const struct partition_meta *p)
 {
     struct node_set target = partition_target(p);
-    return p->move != NULL ? *p->move
-                           : (struct partition_move){.target = target, .origin = target, .voters = target};
+    return p->move != NULL
+               ? *p->move
+               : (struct partition_move){
+                     .target = target, .origin = target, .origin_is_pinned = p->is_pinned, .voters = target};
 }
 
 static void add_replicas(struct partition_meta *p, const struct node_set *nodes)
@@ -272,6 +293,7 @@ void membership_encode_partition(struct partition_meta *p, Flotilla__PartitionRe
     flotilla__move_record__init(record->move);
     record->move->n_origin = p->move->origin.count;
     record->move->origin = p->move->origin.ids;
+    record->move->origin_pinned = p->move->origin_is_pinned;
     record->move->n_voters = p->move->voters.count;
     record->move->voters = p->move->voters.ids;
     record->move->n_learners = p->move->learners.count;
@@ -289,6 +311,7 @@ int membership_decode_partition(struct metadata *m, const Flotilla__PartitionRec
     if (stored == NULL)
         return 0;
     struct partition_move move = {.target = partition_target(p),
+                                  .origin_is_pinned = stored->origin_pinned,
                                   .reason = (enum move_reason)stored->reason,
                                   .started_ms = stored->started_ms};
     if (stored->reason >= MOVE_REASONS || stored->n_origin == 0 ||

@@ -51,6 +51,7 @@ enum move_reason {
 struct partition_move {
     struct node_set target; /* The wanted voters, with the preferred leader first. */
     struct node_set origin; /* The target before the move. Cancelling returns to it. */
+    bool origin_is_pinned;
     struct node_set voters;
     struct node_set learners;
     enum move_reason reason;
@@ -80,6 +81,10 @@ bool partition_has_replica(const struct partition_meta *p, uint32_t node_id);
 struct node_set partition_target(const struct partition_meta *p);
 struct node_set partition_voters(const struct partition_meta *p);
 struct node_set partition_learners(const struct partition_meta *p);
+/* Return the nodes of the target that have not been voters throughout the move, and the replicas outside the
+ * target. Both sets are empty without a move. */
+struct node_set partition_adding(const struct partition_meta *p);
+struct node_set partition_removing(const struct partition_meta *p);
 
 struct topic_meta {
     char name[TOPIC_NAME_MAX + 1];
