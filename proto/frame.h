@@ -103,7 +103,8 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(PEER_PING, 69)                                                                                         \
     X(PEER_HEARTBEATS, 70)                                                                                   \
     X(PEER_QUEUE, 71)      /* level 4 */                                                                     \
-    X(PEER_QUIESCENCE, 72) /* level 6 */
+    X(PEER_QUIESCENCE, 72) /* level 6 */                                                                     \
+    X(PEER_JOIN, 74)       /* level 7 */
 
 enum frame_type {
 #define X(name, number) FRAME_##name = number,

@@ -17,6 +17,8 @@ enum problem_severity {
     X(STARTING, "starting", NOT_READY, "Wait. If this lasts, read the node's log.")                          \
     X(AWAITING_BOOTSTRAP, "awaiting_bootstrap", NOT_READY,                                                   \
       "For a new cluster, start every node. If disks were lost, see docs/how-to/lost-majority.md.")          \
+    X(JOINING, "joining", NOT_READY,                                                                         \
+      "Wait. If this lasts, check that the other nodes can reach this node's peer port.")                    \
     X(NO_MAJORITY, "no_majority", NOT_READY,                                                                 \
       "Start the other nodes, or repair the network to their peer ports. Check that their versions match.")  \
     X(NO_CONTROLLER, "no_controller", NOT_READY,                                                             \

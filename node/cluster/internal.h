@@ -109,6 +109,7 @@ struct controller {
     uint64_t since_ns;   /* Time at which this node became the controller, or 0 if it is not. */
     bool is_registering; /* A command that registers a static peer is in flight. */
     bool is_creating_offsets;
+    bool is_activating;              /* A command that makes a joining node active is in flight. */
     struct cluster_op first_upgrade; /* The automatic upgrade of a new cluster. */
     bool is_upgrading;
 };

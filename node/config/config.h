@@ -84,13 +84,18 @@ struct security_config {
 };
 
 struct node_config {
+    /* config_identify (identify.h) decides these two ids, unless the operator has set them. */
     uint32_t node_id;
+    char cluster_id[64];
+    bool node_id_is_set;
     char data_dir[1024];
-    char cluster_id[64]; /* If it is not set, config_complete derives it from the peer list. */
     struct config_peer
         peers[CONFIG_PEERS_MAX]; /* All nodes of the cluster, from --peers. Empty for a single node. */
     unsigned peer_count;
-    char listen_host[ADDRESS_HOST_SIZE];    /* config_complete fills this if it is empty. */
+    struct address join[CONFIG_PEERS_MAX]; /* Peer ports of the cluster that a new node joins. */
+    unsigned join_count;
+    uint32_t replaces;                   /* The lost node whose replicas a joining node takes over, or 0. */
+    char listen_host[ADDRESS_HOST_SIZE]; /* config_complete fills this if it is empty. */
     char advertise_host[ADDRESS_HOST_SIZE]; /* config_complete fills this if it is empty. */
     bool advertise_host_is_derived;         /* True if advertise-host was not set. */
     /* The `listeners` setting, which may be empty. Use config_listeners to resolve it. */

@@ -45,11 +45,31 @@ int membership_apply_add_node(struct metadata *m, const Flotilla__MetadataComman
         return ERR_INVALID_ARGUMENT;
     if (tables_node(m, record->id) != NULL)
         return ERR_EXISTS;
-    if (m->node_count >= CLUSTER_NODES_MAX)
+    bool retires = tables_node(m, record->replaces) != NULL;
+    if (m->node_count >= CLUSTER_NODES_MAX && !retires)
         return ERR_TOO_LARGE;
     Flotilla__NodeRecord joining = *record;
     joining.state = NODE_JOINING;
-    return tables_put_node(m, &joining, false);
+    int rc = tables_put_node(m, &joining, false);
+    if (rc == 0 && retires)
+        tables_retire_node(m, record->replaces);
+    return rc;
+}
+
+int membership_apply_readmit_node(struct metadata *m, const Flotilla__MetadataCommand *message)
+{
+    const Flotilla__ReadmitNode *command = message->readmit_node;
+    struct node_meta *node = tables_node(m, command->node_id);
+    if (node == NULL)
+        return ERR_NOT_FOUND;
+    if (strlen(command->peer_address) > NODE_TEXT_MAX)
+        return ERR_INVALID_ARGUMENT;
+    free(node->peer_address);
+    node->peer_address = memory_strdup(command->peer_address);
+    node->address_version = command->address_version;
+    node->directory_id = command->directory_id;
+    node->feature_levels = (struct feature_range){command->min_feature_level, command->max_feature_level};
+    return 0;
 }
 
 int membership_apply_set_node_state(struct metadata *m, const Flotilla__MetadataCommand *message)

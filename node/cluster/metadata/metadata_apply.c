@@ -198,9 +198,23 @@ static int apply_allocate_producer_ids(struct metadata *m, const Flotilla__Metad
     return 0;
 }
 
+/* A node may join after an upgrade has checked the nodes, and before it raises the level. */
+static bool has_node_below(const struct metadata *m, uint32_t level)
+{
+    for (size_t i = 0; i < m->node_count; i++) {
+        if (m->nodes[i]->directory_id != 0 && m->nodes[i]->feature_levels.max < level) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static int apply_raise_feature_level(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     uint32_t level = message->raise_feature_level->level;
+    if (has_node_below(m, level)) {
+        return ERR_UPGRADE_BLOCKED;
+    }
     if (level > FEATURE_LEVEL_MAX) {
         return ERR_UNSUPPORTED_VERSION;
     }
@@ -240,6 +254,7 @@ static const struct command_type {
     {FLOTILLA__METADATA_COMMAND__COMMAND_SET_TARGETS, FEATURE_MEMBERSHIP, membership_apply_set_targets},
     {FLOTILLA__METADATA_COMMAND__COMMAND_REPORT_MEMBERS, FEATURE_MEMBERSHIP, membership_apply_report_members},
     {FLOTILLA__METADATA_COMMAND__COMMAND_PAUSE_BALANCER, FEATURE_MEMBERSHIP, membership_apply_pause_balancer},
+    {FLOTILLA__METADATA_COMMAND__COMMAND_READMIT_NODE, FEATURE_MEMBERSHIP, membership_apply_readmit_node},
 };
 
 static const struct command_type *find_type(const Flotilla__MetadataCommand *command)

@@ -105,6 +105,7 @@ int tables_set_defaults(struct metadata *m, Flotilla__TopicConfigRecord *const *
 /* ---- membership_tables.c ---- */
 
 int membership_apply_add_node(struct metadata *m, const Flotilla__MetadataCommand *message);
+int membership_apply_readmit_node(struct metadata *m, const Flotilla__MetadataCommand *message);
 int membership_apply_set_node_state(struct metadata *m, const Flotilla__MetadataCommand *message);
 int membership_apply_retire_nodes(struct metadata *m, const Flotilla__MetadataCommand *message);
 int membership_apply_set_targets(struct metadata *m, const Flotilla__MetadataCommand *message);
