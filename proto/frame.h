@@ -94,6 +94,7 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(TRANSACTION_DESCRIBE, 54)                                                                              \
     X(TRANSACTION_ABORT, 55)                                                                                 \
     X(CLUSTER_SETTINGS, 56)                                                                                  \
+    X(REMOVE_NODE, 57)                                                                                       \
     X(REASSIGN, 60)                                                                                          \
     X(PEER_HELLO, 64)                                                                                        \
     X(PEER_RAFT, 65)                                                                                         \

@@ -324,6 +324,7 @@ static int start_cluster(struct start *s)
                                             .default_partitions = n->config.default_partitions,
                                             .default_replicas = n->config.default_replicas,
                                             .offsets_partitions = n->config.offsets_partitions,
+                                            .voter_replace_delay_ms = n->config.voter_replace_delay_ms,
                                             .replicas = &broker_replica_callbacks,
                                             .replicas_data = n->broker,
                                             .access_control = n->config.security.access_control,

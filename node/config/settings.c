@@ -150,6 +150,10 @@ static const struct setting table[] = {
     {"offsets-partitions", SETTING_NUMBER, FIELD(offsets_partitions), 1, 1000, "16", NULL,
      "Number of partitions of __consumer_offsets. It applies only when the cluster starts for the first "
      "time."},
+    {"voter-replace-delay-ms", SETTING_DURATION, FIELD(voter_replace_delay_ms), 100, DAY, "5min", NULL,
+     "Time after which a node that is down loses its vote on the metadata to another node, if one is "
+     "available. "
+     "The controller's value applies."},
     {"heartbeat", SETTING_DURATION, FIELD(heartbeat_ms), 5, 10 * SECOND, "100ms", NULL,
      "Interval between a leader's Raft heartbeats. A partition that has been idle for two election timeouts "
      "sends none; one heartbeat per pair of nodes and direction then stands in for all such partitions."},

@@ -86,6 +86,28 @@ int membership_apply_set_node_state(struct metadata *m, const Flotilla__Metadata
     return 0;
 }
 
+struct node_search {
+    uint32_t id;
+    size_t partitions;
+};
+
+static void count_replicas(void *data, const struct topic_meta *topic)
+{
+    struct node_search *search = data;
+    for (uint32_t i = 0; i < topic->partition_count; i++)
+        search->partitions += partition_has_replica(&topic->partitions[i], search->id);
+}
+
+bool metadata_node_is_vacated(const struct metadata *m, uint32_t id)
+{
+    const struct node_meta *node = metadata_node(m, id);
+    struct node_search search = {.id = id};
+    if (node == NULL || node->state != NODE_LEAVING)
+        return false;
+    metadata_each_stored_topic(m, count_replicas, &search);
+    return search.partitions == 0;
+}
+
 int membership_apply_retire_nodes(struct metadata *m, const Flotilla__MetadataCommand *message)
 {
     const Flotilla__RetireNodes *command = message->retire_nodes;
@@ -93,6 +115,9 @@ int membership_apply_retire_nodes(struct metadata *m, const Flotilla__MetadataCo
         if (tables_node(m, command->node_ids[i]) == NULL &&
             !metadata_node_is_retired(m, command->node_ids[i]))
             return ERR_NOT_FOUND;
+    for (size_t i = 0; command->only_if_vacated && i < command->n_node_ids; i++)
+        if (!metadata_node_is_vacated(m, command->node_ids[i]))
+            return ERR_CONFLICT;
     for (size_t i = 0; i < command->n_node_ids; i++)
         tables_retire_node(m, command->node_ids[i]);
     return 0;
