@@ -26,7 +26,7 @@ struct drain_scan {
 static uint32_t best_target(const struct cluster *c, struct raft_group *group)
 {
     unsigned count;
-    const uint32_t *replicas = raft_group_replicas(group, &count);
+    const uint32_t *replicas = raft_group_voters(group, &count);
     uint32_t second_best = 0;
     for (unsigned i = 0; i < count; i++) {
         if (replicas[i] == c->self.id || !cluster_node_alive(c, replicas[i]) ||
@@ -44,7 +44,7 @@ static uint32_t best_target(const struct cluster *c, struct raft_group *group)
 static bool has_live_peer(const struct cluster *c, struct raft_group *group)
 {
     unsigned count;
-    const uint32_t *replicas = raft_group_replicas(group, &count);
+    const uint32_t *replicas = raft_group_voters(group, &count);
     for (unsigned i = 0; i < count; i++) {
         if (replicas[i] != c->self.id && cluster_node_alive(c, replicas[i])) {
             return true;

@@ -95,7 +95,7 @@ bool leadership_move(struct cluster *c, struct raft_group *group, struct leader_
 static bool must_step_down(const struct cluster *c, const struct raft_group *group)
 {
     unsigned count;
-    (void)raft_group_replicas(group, &count);
+    (void)raft_group_voters(group, &count);
     return cluster_node_draining(c, c->self.id) || (count > 2 && raft_group_disk_is_full(group));
 }
 
@@ -158,7 +158,7 @@ static void check_replica(struct cluster *c, struct replica *replica, uint64_t n
         return;
     }
     unsigned count;
-    const uint32_t *replicas = raft_group_replicas(group, &count);
+    const uint32_t *replicas = raft_group_voters(group, &count);
     uint32_t target = choose_leader_node(c, group, replicas, count);
     if (replicas[0] != c->self.id) {
         c->leadership.leads_only_own = false;
@@ -178,7 +178,7 @@ static void check_metadata_log(struct cluster *c, uint64_t now)
         return;
     }
     unsigned count;
-    const uint32_t *voters = raft_group_replicas(c->metadata_log.group, &count);
+    const uint32_t *voters = raft_group_voters(c->metadata_log.group, &count);
     uint32_t target = c->self.id;
     if (must_step_down(c, c->metadata_log.group)) {
         target = choose_leader_node(c, c->metadata_log.group, voters, count);

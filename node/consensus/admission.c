@@ -2,6 +2,7 @@
  * ones. */
 #include "node/consensus/admission.h"
 #include "node/consensus/raft_group_internal.h"
+#include "node/env/sabotage.h"
 
 bool streak_is_confirmed(const struct raft_group *g, struct streak *s)
 {
@@ -16,24 +17,6 @@ bool streak_is_confirmed(const struct raft_group *g, struct streak *s)
         return false;
     s->count = 0;
     return true;
-}
-
-/* ---- configurations ---- */
-
-bool admission_configuration_is_valid(const struct raft_group *g, struct slice encoded)
-{
-    return configuration_has_voters(encoded, g->replicas, g->replica_count);
-}
-
-static bool changes_voters(const struct raft_group *g, const struct message *message)
-{
-    const struct append_entries *a = &message->append_entries;
-    if (message->type == MESSAGE_INSTALL_SNAPSHOT)
-        return !admission_configuration_is_valid(g, message->install_snapshot.configuration);
-    for (unsigned i = 0; message->type == MESSAGE_APPEND_ENTRIES && i < a->n_entries; i++)
-        if (a->entries[i].kind == LOG_CHANGE && !admission_configuration_is_valid(g, a->entries[i].bytes))
-            return true;
-    return false;
 }
 
 /* ---- terms ---- */
@@ -76,22 +59,22 @@ const char *admission_check_as_leader(struct raft_group *g, const struct message
 
 /* ---- checks of every message ---- */
 
-static const char *check(const struct raft_group *g, const struct message *message)
+/* A replica that was removed, but does not know it, may start an early election. That must depose no leader.
+ */
+static void disarm_outsider(const struct raft_group *g, struct message *message)
 {
-    const char *reason = message_check(message);
-    if (reason)
-        return reason;
-    if (!raft_group_has_peer(g, message->peer))
-        return "sender has no replica of this group";
-    return changes_voters(g, message) ? "configuration differs from the group's replicas" : NULL;
+    if (message->type == MESSAGE_REQUEST_VOTE && !raft_group_has_voter(g, message->peer) &&
+        !env_sabotaged(raft_group_env(g), SABOTAGE_REMOVED_DISRUPTS))
+        message->request_vote.disrupt_leader = false;
 }
 
 void admission_receive(struct raft_group *g, struct message *message)
 {
     uint32_t from = message->peer;
-    const char *reason = check(g, message);
+    const char *reason = message_check(message);
     bool jumps = !reason && g->running && term_jumps(g, message);
     if (!reason && !jumps) {
+        disarm_outsider(g, message);
         raft_inbox_receive(g, message);
         return;
     }

@@ -22,8 +22,6 @@ void admission_receive(struct raft_group *g, struct message *message);
 /* Returns the reason why this replica, if it leads, must reject the message; otherwise NULL. Call it just
  * before libraft gets the message: the role can change while a message is queued. */
 const char *admission_check_as_leader(struct raft_group *g, const struct message *message);
-/* Returns true if the encoded configuration has exactly the group's replicas, all of them voters. */
-bool admission_configuration_is_valid(const struct raft_group *g, struct slice encoded);
 /* Counts one message. Returns true, and resets the count, once such messages have kept arriving for an
  * election timeout. A real peer repeats its messages, while a forged or corrupt one arrives only once. */
 bool streak_is_confirmed(const struct raft_group *g, struct streak *s);

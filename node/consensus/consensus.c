@@ -84,6 +84,9 @@ static void add_metrics(struct consensus *c)
                       read_quiescent_groups, c);
     metrics_add_counter(m, &c->metrics[11], "flotilla_raft_quiescences_total",
                         "Times that a replica on this node became quiescent.", "", &c->counts.quiescences);
+    metrics_add_counter(m, &c->metrics[12], "flotilla_raft_member_changes_total",
+                        "Configuration entries that leaders on this node appended.", "",
+                        &c->counts.member_changes);
 }
 
 struct consensus *consensus_create(const struct consensus_options *options)

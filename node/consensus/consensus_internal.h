@@ -7,6 +7,7 @@
 #include "node/base/id_map.h"
 #include "node/base/log_limit.h"
 #include "node/base/memory.h"
+#include "node/base/node_set.h"
 #include "node/consensus/consensus.h"
 #include "node/consensus/quiescence/presence.h"
 #include "node/consensus/raft_group.h"
@@ -15,7 +16,7 @@
 #include "node/storage/throttle.h"
 #include "proto/arena.h"
 
-enum { IN_SYNC_MAX = 7 }; /* Maximum number of replicas of a partition. */
+enum { IN_SYNC_MAX = NODE_SET_MAX }; /* Maximum number of voters of a Raft group. */
 
 /* The last known leader of one Raft group (leaders.c). */
 struct leadership {
@@ -68,9 +69,9 @@ struct consensus {
     uint64_t guard_counts[CONSENSUS_GUARDS];
     struct {
         uint64_t messages_sent, messages_received, messages_dropped, messages_corrupt, elections_early;
-        uint64_t elections_begun, elections_won, catchups_done, catchup_bytes, quiescences;
+        uint64_t elections_begun, elections_won, catchups_done, catchup_bytes, quiescences, member_changes;
     } counts;
-    struct metric metrics[12];
+    struct metric metrics[13];
 
     bool closing;
     void (*closed)(void *data);

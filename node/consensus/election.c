@@ -45,8 +45,9 @@ void election_close(struct election *election)
 static unsigned rank(const struct raft_group *g, uint32_t dead)
 {
     unsigned n = 0;
-    for (unsigned i = 0; i < g->replica_count && g->replicas[i] != g->consensus->options.node_id; i++)
-        n += g->replicas[i] != dead && rpc_peer_is_up(g->consensus->rpc, g->replicas[i]);
+    for (unsigned i = 0; i < g->members.voter_count && g->members.ids[i] != g->consensus->options.node_id;
+         i++)
+        n += g->members.ids[i] != dead && rpc_peer_is_up(g->consensus->rpc, g->members.ids[i]);
     return n;
 }
 
@@ -148,10 +149,11 @@ static void on_timer(struct env_timer *timer)
 
 static bool was_led_by(const struct raft_group *g, uint32_t node_id)
 {
-    if (!g->running || libraft_state(g->libraft) != LIBRAFT_FOLLOWER || !raft_group_has_replica(g, node_id))
+    if (!g->running || libraft_state(g->libraft) != LIBRAFT_FOLLOWER ||
+        !raft_group_has_voter(g, g->consensus->options.node_id))
         return false;
     uint32_t leader = libraft_leader(g->libraft);
-    return leader == node_id || leader == 0;
+    return leader == node_id || (leader == 0 && raft_group_has_voter(g, node_id));
 }
 
 void election_leader_died(struct consensus *c, uint32_t node_id)

@@ -69,11 +69,14 @@ static void hold(struct raft_inbox *inbox, struct message *message)
 static void deliver_result(struct raft_group *g, struct message *message)
 {
     struct follower *f = followers_find(&g->followers, message->peer);
+    if (f == NULL)
+        return; /* The sender was removed while its response was delayed. */
     f->last_response_ms = env_now_ms(raft_group_env(g));
     repair_note_rejection(g, message);
     uninitialized_filter_result(g, f, message);
     libraft_receive(g->libraft, message);
     in_sync_note_response(g, f);
+    change_note_response(g, f);
 }
 
 /* Runs the remaining checks on a message that no longer waits for pending writes, and passes it to libraft.
@@ -115,9 +118,26 @@ static void deliver(struct raft_group *g, struct message *message)
     libraft_receive(lr, message);
 }
 
+/* A request may come from any node: a replica that lags must follow a leader, and vote for a candidate, that
+ * its own configuration does not have yet (thesis 4.1). */
+static bool accepts_sender(const struct raft_group *g, const struct message *message)
+{
+    switch (message->type) {
+    case MESSAGE_APPEND_ENTRIES:
+    case MESSAGE_REQUEST_VOTE:
+    case MESSAGE_INSTALL_SNAPSHOT:
+    case MESSAGE_TIMEOUT_NOW:
+    case MESSAGE_READ_INDEX:
+    case MESSAGE_SURVEY:
+        return true;
+    default:
+        return followers_find(&g->followers, message->peer) != NULL;
+    }
+}
+
 void raft_inbox_receive(struct raft_group *g, struct message *message)
 {
-    if (!g->running || !raft_group_has_peer(g, message->peer) || uninitialized_rejects(g, message) ||
+    if (!g->running || !accepts_sender(g, message) || uninitialized_rejects(g, message) ||
         repair_rejects(g, message)) {
         message_clear(message);
         return;

@@ -72,8 +72,10 @@ static void annotate(const struct raft_group *g, struct message *message)
     /* Until a leader is ready, its commit index may be lower than its predecessor's. */
     if (message->type == MESSAGE_APPEND_ENTRIES && g->leader.is_ready)
         message->commit = libraft_commit_index(g->libraft);
-    if (message->type == MESSAGE_REQUEST_VOTE)
+    if (message->type == MESSAGE_REQUEST_VOTE) {
         message->forced = survey_forces(g);
+        message->has_more_peers = g->members.count > 2;
+    }
     uninitialized_annotate(g, message);
 }
 

@@ -137,8 +137,8 @@ uint32_t raft_group_leader(const struct raft_group *g); /* Returns 0 if the lead
  * its link is up, it was in contact within the last election timeout, and its disk is not full. The leader
  * itself is always in sync. */
 bool raft_group_replica_in_sync(const struct raft_group *g, uint32_t node_id);
-/* Returns true if the replica is in sync and has all committed entries, so a leadership transfer to it would
- * not wait for its disk. */
+/* Returns true if the replica is a voter, is in sync and has all committed entries, so a leadership transfer
+ * to it would not wait for its disk. */
 bool raft_group_replica_can_take_over(const struct raft_group *g, uint32_t node_id);
 /* Returns true if the replica's log or the journal is waiting for free disk space. */
 bool raft_group_disk_is_full(const struct raft_group *g);
@@ -267,9 +267,9 @@ bool raft_group_replica_is_ready(const struct raft_group *g, uint32_t node_id);
 /* A voter never becomes a learner: remove it, and add it again. */
 enum member_change { MEMBER_ADD_LEARNER, MEMBER_PROMOTE, MEMBER_REMOVE };
 /* Starts a change of one member (thesis 4.1), which needs FEATURE_MEMBERSHIP. Proposals are accepted
- * meanwhile, but wait until the change is committed, and for at most 50 ms before that. The change may still
- * be given up, so the caller checks the members again on `members_changed`. Returns 0 or one of these errors:
- *   ERR_NOT_LEADER         This node is not the ready leader, or it is transferring leadership.
+ * meanwhile, but wait until the change is committed, and normally for at most 50 ms before that. The change
+ * may still be given up, so the caller checks the members again on `members_changed`. Returns 0 or one of
+ * these errors: ERR_NOT_LEADER         This node is not the ready leader, or it is transferring leadership.
  *   ERR_CONFLICT           Another change is in progress.
  *   ERR_INVALID_ARGUMENT   The change does not fit the node's role, or it would remove this leader.
  *   ERR_UNREACHABLE        The learner is not ready (raft_group_replica_is_ready).

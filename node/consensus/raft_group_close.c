@@ -10,6 +10,7 @@ void raft_group_stop(struct raft_group *g)
     quiescence_wake(g);
     g->running = false; /* Cleared first, so that no callback below can re-enter libraft. */
     transfer_cancel(g, ERR_CANCELED);
+    change_cancel(g);
     proposals_fail(g);
     read_index_fail(g);
     libraft_close(g->libraft);
@@ -69,6 +70,7 @@ void raft_group_free(struct raft_group *g)
     env_timer_stop(c->options.env, &g->transfer.timer);
     libraft_destroy(g->libraft);
     followers_close(&g->followers);
+    members_close(&g->members);
     free(g->name);
     free(g->life.directory);
     free(g->life.failed_message);

@@ -82,8 +82,9 @@ static bool step(struct raft_group *g)
                         reason[0] ? reason : "a leader contradicts this replica's committed entries");
         return false;
     }
-    return libraft_complete_sends(lr) || libraft_complete_snapshot(lr) || leader_advance(g) ||
-           libraft_complete_append(lr) || raft_inbox_deliver_held(g) || reload_when_idle(g);
+    return libraft_complete_sends(lr) || libraft_complete_snapshot(lr) || members_advance(g) ||
+           leader_advance(g) || libraft_complete_append(lr) || change_advance(g) ||
+           raft_inbox_deliver_held(g) || reload_when_idle(g);
 }
 
 void raft_group_advance(struct raft_group *g)
@@ -115,6 +116,12 @@ void raft_group_advance(struct raft_group *g)
 
 /* ---- events ---- */
 
+static bool may_campaign(const struct raft_group *g)
+{
+    return !g->repair.is_corrupt && raft_group_has_voter(g, g->consensus->options.node_id) &&
+           !survey_blocks_campaign(g) && !election_is_postponed(g);
+}
+
 void raft_group_tick(struct raft_group *g)
 {
     if (!g->running)
@@ -123,8 +130,7 @@ void raft_group_tick(struct raft_group *g)
     election_tick(g);
     repair_tick(g);
     in_sync_check(g);
-    if (libraft_state(g->libraft) != LIBRAFT_LEADER &&
-        (g->repair.is_corrupt || survey_blocks_campaign(g) || election_is_postponed(g)))
+    if (libraft_state(g->libraft) != LIBRAFT_LEADER && !may_campaign(g))
         libraft_expire_leader(g->libraft);
     else
         libraft_tick(g->libraft);

@@ -12,6 +12,7 @@
 #include "node/consensus/election.h"
 #include "node/consensus/follower_reads.h"
 #include "node/consensus/inbox.h"
+#include "node/consensus/leader/change.h"
 #include "node/consensus/leader/followers.h"
 #include "node/consensus/leader/in_sync.h"
 #include "node/consensus/leader/leader.h"
@@ -20,6 +21,7 @@
 #include "node/consensus/leader/transfer.h"
 #include "node/consensus/libraft/configuration.h"
 #include "node/consensus/libraft/libraft.h"
+#include "node/consensus/members.h"
 #include "node/consensus/outbox.h"
 #include "node/consensus/quiescence/quiescence.h"
 #include "node/consensus/raft_group_drive.h"
@@ -52,6 +54,7 @@ struct raft_group {
      * and no log entry written until the journal is durable up to this sequence. */
     uint64_t hard_sequence;
 
+    struct members members;
     struct drive drive;
     struct tick_state tick;
     struct quiescence quiescence;
@@ -65,6 +68,7 @@ struct raft_group {
     struct proposals proposals;
     struct reads reads;
     struct transfer transfer;
+    struct change change;
 
     struct repair repair;
     struct uninitialized uninitialized;
@@ -75,10 +79,6 @@ struct raft_group {
 
     struct reload reload;
     struct lifecycle life;
-
-    unsigned replica_count;
-    /* Node ids of all replicas, including this one, with the preferred leader first. */
-    uint32_t replicas[CONFIGURATION_MAX_SERVERS];
 };
 
 static inline struct env *raft_group_env(const struct raft_group *g)
@@ -97,8 +97,5 @@ static inline bool raft_group_is_interrupted(const struct raft_group *g)
 {
     return raft_inbox_is_holding(&g->inbox) || g->reload.from_index != 0;
 }
-
-/* Returns true if followers_find would find the node, without the cache misses of that search. */
-bool raft_group_has_peer(const struct raft_group *g, uint32_t node_id);
 
 #endif

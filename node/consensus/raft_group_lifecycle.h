@@ -17,6 +17,7 @@ struct lifecycle {
     uint64_t segment_ms;
     uint64_t cache_bytes;
     bool bypasses_wal;
+    uint64_t first_term;
 
     bool opening;
     bool reopened; /* True if loading found corruption and the log was opened a second time. */

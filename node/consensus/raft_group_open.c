@@ -15,8 +15,8 @@ int raft_group_start(struct raft_group *g, char *message, size_t message_size)
     int rv = libraft_start(g->libraft);
     g->reload.discards_all = false;
     if (rv == 0) {
+        members_reload(g);
         contradiction_load_commit(g);
-        repair_note_started(g);
         return 0;
     }
     if (rv == ERR_CORRUPT)
@@ -69,32 +69,6 @@ static void reopen_corrupt_log(struct raft_group *g)
     log_close(g->log, false, on_closed_for_reopen, g);
 }
 
-static bool has_replicas(const struct raft_group *g, const uint64_t *ids, unsigned count)
-{
-    bool same = count == g->replica_count;
-    for (unsigned i = 0; i < count && same; i++)
-        same = raft_group_has_replica(g, (uint32_t)ids[i]);
-    return same;
-}
-
-/* Returns ERR_CLUSTER_MISMATCH if the configured replicas differ from those in the log. The replica set must
- * not change, because new replicas could form a majority that has none of the existing entries. */
-static int check_replicas(struct raft_group *g, char *message, size_t message_size)
-{
-    uint64_t found[CONFIGURATION_MAX_SERVERS];
-    unsigned count = libraft_members(g->libraft, found, CONFIGURATION_MAX_SERVERS);
-    char ids[256] = "";
-    size_t size = 0;
-    if (count == 0 || has_replicas(g, found, count)) /* a corrupt replica may have no configuration */
-        return 0;
-    for (unsigned i = 0; i < count && size < sizeof ids; i++)
-        size += (size_t)snprintf(ids + size, sizeof ids - size, "%s%llu", i > 0 ? ", " : "",
-                                 (unsigned long long)found[i]);
-    snprintf(message, message_size, "%s belongs to node%s %s", g->name, count > 1 ? "s" : "", ids);
-    raft_group_stop(g);
-    return ERR_CLUSTER_MISMATCH;
-}
-
 static void start_replica(struct raft_group *g)
 {
     char message[256] = "";
@@ -107,8 +81,6 @@ static void start_replica(struct raft_group *g)
         reopen_corrupt_log(g);
         return;
     }
-    if (rv == 0)
-        rv = check_replicas(g, message, sizeof message);
     if (rv == 0)
         election_campaign_if_preferred(g);
     finish_open(g, rv, message);
@@ -140,12 +112,16 @@ static void start_new_replica(struct raft_group *g)
  * in that term, so the journal need not store it until the first vote. */
 static void bootstrap(struct raft_group *g, uint64_t term)
 {
-    if (term == 0)
+    const struct node_set *voters = &g->members.assumed;
+    if (term < g->life.first_term)
+        raft_group_await_record(
+            g, journal_put_hard_state(g->consensus->options.journal, g->id, g->life.first_term, 0));
+    else if (term == 0)
         journal_put_hard_state_lazy(g->consensus->options.journal, g->id, BOOTSTRAP_TERM, 0);
     struct log_entry entry = {.index = 1,
                               .term = BOOTSTRAP_TERM,
                               .kind = LOG_CHANGE,
-                              .bytes = configuration_encode_voters(g->replicas, g->replica_count)};
+                              .bytes = configuration_encode_voters(voters->ids, voters->count)};
     log_append(g->log, &g->life.bootstrap_req, &entry, 1, on_bootstrapped);
     slice_unref(&entry.bytes);
     start_new_replica(g);
@@ -189,6 +165,13 @@ static void note_recovery(struct raft_group *g, const struct log_recovery *recov
         journal_put_corrupt(g->consensus->options.journal, g->id, true);
 }
 
+/* Returns true if the replica has no entries, and is not known to have lost any. */
+static bool is_blank(const struct raft_group *g, const struct journal_group *state)
+{
+    return !g->repair.is_corrupt && log_first_index(g->log) == FIRST_INDEX &&
+           log_last_index(g->log) < FIRST_INDEX && state->snapshot.size == 0;
+}
+
 static void on_log_open(struct log_open_req *req, int status, struct log *log,
                         const struct log_recovery *recovery)
 {
@@ -204,14 +187,14 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
     g->fetched.prev_term = state.fetched_after_term;
     note_recovery(g, recovery, &state);
     check_journal(g, &state);
+    if (is_blank(g, &state))
+        uninitialized_note_blank(g, &state);
     if (!only_replica_note_opened(g)) {
         finish_open(g, ERR_CORRUPT, "the only replica has lost records in the WAL");
         return;
     }
     uninitialized_note_opened(g, state.snapshot.size > 0);
-    bool empty = log_last_index(log) < log_first_index(log);
-    if (!g->life.closing && !g->repair.is_corrupt && empty && log_first_index(log) == 1 &&
-        state.snapshot.size == 0)
+    if (!g->life.closing && is_blank(g, &state))
         bootstrap(g, state.term);
     else
         start_replica(g);
@@ -256,15 +239,8 @@ static int open_log(struct raft_group *g)
     return log_open(&options, &g->life.open_req, on_log_open);
 }
 
-/* The only place that changes the replica list, so that the followers always match it. */
-static void set_replicas(struct raft_group *g, const uint32_t *node_ids, unsigned count)
-{
-    memcpy(g->replicas, node_ids, count * sizeof *node_ids);
-    g->replica_count = count;
-    followers_rebuild(&g->followers, node_ids, count, g->consensus->options.node_id);
-}
-
-static struct raft_group *group_create(struct consensus *c, const struct raft_group_options *o)
+static struct raft_group *group_create(struct consensus *c, const struct raft_group_options *o,
+                                       const struct node_set *voters)
 {
     struct raft_group *g = memory_zalloc(sizeof *g);
     g->consensus = c;
@@ -281,11 +257,12 @@ static struct raft_group *group_create(struct consensus *c, const struct raft_gr
                                  .segment_ms = o->segment_ms,
                                  .cache_bytes = o->cache_bytes,
                                  .bypasses_wal = o->bypasses_wal,
+                                 .first_term = o->first_term,
                                  .opening = true};
     g->entry_memory_bytes =
         o->entry_memory_bytes != 0 ? o->entry_memory_bytes : c->options.entry_memory_bytes;
     g->libraft = libraft_create(g);
-    set_replicas(g, o->replicas, o->replica_count);
+    members_init(g, voters, o->joins);
     raft_inbox_init(&g->inbox);
     raft_outbox_init(&g->outbox);
     election_init(&g->election, o->campaign_immediately);
@@ -303,13 +280,14 @@ int raft_group_open(struct consensus *c, const struct raft_group_options *o, str
 {
     if (consensus_group(c, o->raft_group_id))
         return ERR_EXISTS;
-    if (o->replica_count == 0 || o->replica_count > CONFIGURATION_MAX_SERVERS)
+    struct node_set voters;
+    if (!node_set_parse(&voters, o->replicas, o->replica_count) || voters.count == 0)
         return ERR_INVALID_ARGUMENT;
     struct journal_group state;
     journal_get(c->options.journal, o->raft_group_id, &state);
     if (state.mark == JOURNAL_MARK_CONTRADICTED)
         return RAFT_GROUP_CONTRADICTED;
-    struct raft_group *g = group_create(c, o);
+    struct raft_group *g = group_create(c, o, &voters);
     g->survey.mark = state.mark;
     g->life.opened = cb;
     int rv = open_log(g);

@@ -1,19 +1,6 @@
 /* Accessors of a Raft group, and the trimming of its log. */
 #include "node/consensus/raft_group_internal.h"
 
-bool raft_group_has_replica(const struct raft_group *g, uint32_t node_id)
-{
-    for (unsigned i = 0; i < g->replica_count; i++)
-        if (g->replicas[i] == node_id)
-            return true;
-    return false;
-}
-
-bool raft_group_has_peer(const struct raft_group *g, uint32_t node_id)
-{
-    return node_id != g->consensus->options.node_id && raft_group_has_replica(g, node_id);
-}
-
 struct log *raft_group_log(const struct raft_group *g)
 {
     return g->log;
@@ -79,12 +66,6 @@ uint32_t raft_group_leader(const struct raft_group *g)
     return g->running ? libraft_leader(g->libraft) : 0;
 }
 
-const uint32_t *raft_group_replicas(const struct raft_group *g, unsigned *count)
-{
-    *count = g->replica_count;
-    return g->replicas;
-}
-
 bool raft_group_replica_in_sync(const struct raft_group *g, uint32_t node_id)
 {
     if (!raft_group_leads(g))
@@ -102,7 +83,7 @@ bool raft_group_replica_in_sync(const struct raft_group *g, uint32_t node_id)
 
 bool raft_group_replica_can_take_over(const struct raft_group *g, uint32_t node_id)
 {
-    return raft_group_replica_in_sync(g, node_id) &&
+    return raft_group_has_voter(g, node_id) && raft_group_replica_in_sync(g, node_id) &&
            libraft_match_index(g->libraft, node_id) >= libraft_commit_index(g->libraft);
 }
 
@@ -116,14 +97,14 @@ bool raft_group_lacks_space(const struct raft_group *g, enum disk_space level)
 {
     const struct consensus *c = g->consensus;
     unsigned short_of_space = 0, others = 0;
-    for (unsigned i = 0; i < g->replica_count; i++) {
-        uint32_t node_id = g->replicas[i];
+    for (unsigned i = 0; i < g->members.voter_count; i++) {
+        uint32_t node_id = g->members.ids[i];
         if (consensus_disk_space(c, node_id) >= level)
             short_of_space++;
         else if (node_id == c->options.node_id || consensus_peer_can_store(c, node_id))
             others++;
     }
-    bool is_lacking = short_of_space > 0 && others <= g->replica_count / 2;
+    bool is_lacking = short_of_space > 0 && !members_is_majority(&g->members, others);
     /* Replicas on equal disks run short together, so the reports that still allow writes must be recent. */
     if (short_of_space > 0 && !is_lacking)
         rpc_refresh_status(c->rpc);
@@ -133,8 +114,8 @@ bool raft_group_lacks_space(const struct raft_group *g, enum disk_space level)
 unsigned raft_group_in_sync_count(const struct raft_group *g)
 {
     unsigned n = 0;
-    for (unsigned i = 0; i < g->replica_count; i++)
-        n += raft_group_replica_in_sync(g, g->replicas[i]);
+    for (unsigned i = 0; i < g->members.voter_count; i++)
+        n += raft_group_replica_in_sync(g, g->members.ids[i]);
     return n;
 }
 

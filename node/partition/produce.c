@@ -143,7 +143,7 @@ static int check_in_sync(const struct partition *p, struct produce_req *req)
 {
     unsigned in_sync = raft_group_in_sync_count(p->group);
     unsigned replicas;
-    raft_group_replicas(p->group, &replicas);
+    raft_group_voters(p->group, &replicas);
     /* As in Kafka, a setting above the number of replicas requires all of them. */
     if (in_sync < p->config.min_insync_replicas && in_sync < replicas)
         return produce_fail(req, ERR_NOT_ENOUGH_REPLICAS, "%u replicas are in sync, min.insync.replicas=%u",

@@ -3,13 +3,17 @@
 #include "node/base/memory.h"
 #include <stdlib.h>
 
-void followers_rebuild(struct followers *followers, const uint32_t *replicas, unsigned count, uint32_t self)
+void followers_rebuild(struct followers *followers, const uint32_t *replicas, unsigned count,
+                       unsigned voter_count, uint32_t self)
 {
     struct followers rebuilt = {.array = memory_alloc(count * sizeof *rebuilt.array)};
     for (unsigned i = 0; i < count; i++) {
         const struct follower *old = followers_find(followers, replicas[i]);
-        if (replicas[i] != self)
-            rebuilt.array[rebuilt.count++] = old ? *old : (struct follower){.node_id = replicas[i]};
+        if (replicas[i] == self)
+            continue;
+        struct follower *f = &rebuilt.array[rebuilt.count++];
+        *f = old ? *old : (struct follower){.node_id = replicas[i]};
+        f->is_voter = i < voter_count;
     }
     followers_close(followers);
     *followers = rebuilt;

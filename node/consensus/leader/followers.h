@@ -31,6 +31,7 @@ enum follower_quiescence { FOLLOWER_AWAKE, FOLLOWER_ASKED, FOLLOWER_QUIESCENT };
 
 struct follower {
     uint32_t node_id;
+    bool is_voter;
     enum follower_quiescence quiescence;
 
     /* The following fields are reset when this node becomes the leader. */
@@ -39,6 +40,7 @@ struct follower {
     struct follower_lag lag;
     /* True once it has acknowledged more than the first entry (recovery/uninitialized.h). */
     bool has_acknowledged;
+    bool was_ready;       /* For a learner, the last result of raft_group_replica_is_ready (change.h). */
     uint64_t incarnation; /* The follower's RPC session id while it reports a wiped disk; otherwise 0. */
     /* For a wiped follower, the index of the entry that must commit before its acknowledgements count; 0 if
      * that entry is not appended yet (recovery/uninitialized.c). */
@@ -61,9 +63,10 @@ struct followers {
 #define FOLLOWERS_FOREACH(f, followers)                                                                      \
     for (struct follower *f = (followers)->array; f && f < (followers)->array + (followers)->count; f++)
 
-/* Makes the set match a new list of replicas, without `self`. A node that remains keeps its state, and a new
- * one starts with zeros. */
-void followers_rebuild(struct followers *followers, const uint32_t *replicas, unsigned count, uint32_t self);
+/* Makes the set match a new list of replicas, without `self`. The voters come first. A node that remains
+ * keeps its state, and a new one starts with zeros. */
+void followers_rebuild(struct followers *followers, const uint32_t *replicas, unsigned count,
+                       unsigned voter_count, uint32_t self);
 void followers_close(struct followers *followers);
 /* Returns the follower, or NULL for this node and for a node without a replica. */
 struct follower *followers_find(const struct followers *followers, uint32_t node_id);

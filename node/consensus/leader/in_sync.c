@@ -55,12 +55,12 @@ static bool update(struct raft_group *g)
 
 void in_sync_announce(struct raft_group *g)
 {
-    uint32_t members[CONFIGURATION_MAX_SERVERS];
+    uint32_t members[IN_SYNC_MAX];
     size_t count = 0;
-    for (unsigned i = 0; i < g->replica_count; i++) {
-        const struct follower *f = followers_find(&g->followers, g->replicas[i]);
+    for (unsigned i = 0; i < g->members.voter_count; i++) {
+        const struct follower *f = followers_find(&g->followers, g->members.ids[i]);
         if (!f || f->lag.is_in_sync) /* f is NULL for the leader itself */
-            members[count++] = g->replicas[i];
+            members[count++] = g->members.ids[i];
     }
     leaders_announce(g->consensus, g->id, g->leader.term, members, count);
 }
@@ -90,7 +90,7 @@ bool raft_group_under_replicated(const struct raft_group *g)
     if (!raft_group_is_ready_leader(g))
         return false;
     FOLLOWERS_FOREACH (f, &g->followers)
-        if (!f->lag.is_in_sync)
+        if (f->is_voter && !f->lag.is_in_sync)
             return true;
     return false;
 }

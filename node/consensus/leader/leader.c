@@ -32,7 +32,7 @@ static void begin_term(struct raft_group *g)
     FOLLOWERS_FOREACH (f, &g->followers) {
         f->last_response_ms = 0;
         f->probe = (struct follower_probe){0};
-        f->has_acknowledged = false;
+        f->has_acknowledged = f->was_ready = false;
         f->incarnation = f->proof_index = 0;
     }
     catchup_abort(g, "became leader");
@@ -51,6 +51,7 @@ static void step_down(struct raft_group *g)
 {
     struct leader former = g->leader;
     clear_term(&g->leader); /* Cleared first, because the callbacks below may check it. */
+    change_cancel(g);
     proposals_fail(g);
     read_index_fail(g);
     if (former.is_ready)

@@ -24,12 +24,17 @@ static void finish(struct raft_group *g, struct proposal *p, int status)
     p->cb(p, status);
 }
 
-/* Returns true if the leader may append. Appends pause during a leadership transfer, and while a message with
- * a newer term waits for the disk (guard G3). */
-static bool may_append(const struct raft_group *g)
+/* Proposals are rejected during a leadership transfer, and while a message with a newer term waits for the
+ * disk (guard G3). */
+static bool may_accept(const struct raft_group *g)
 {
     return raft_group_leads(g) && g->leader.is_ready && !libraft_is_transferring(g->libraft) &&
            !raft_group_is_interrupted(g);
+}
+
+static bool may_append(const struct raft_group *g)
+{
+    return may_accept(g) && !change_holds_proposals(&g->change);
 }
 
 static void fail_batched(struct raft_group *g)
@@ -77,7 +82,7 @@ static int check_writable_leader(const struct raft_group *g)
 {
     if (g->life.failed_status != 0)
         return ERR_REPLICA_FAILED;
-    if (g->life.closing || !may_append(g) || g->transfer.state != TRANSFER_NONE ||
+    if (g->life.closing || !may_accept(g) || g->transfer.state != TRANSFER_NONE ||
         g->leader.term != libraft_term(g->libraft))
         return ERR_NOT_LEADER;
     int rv = log_writable(g->log);
@@ -105,7 +110,8 @@ static void assign_position(struct raft_group *g, struct proposal *p,
     if (g->proposals.batched_count == 0)
         g->proposals.next_offset = log_end_offset(g->log);
     p->cb = cb;
-    p->index = libraft_last_index(g->libraft) + g->proposals.batched_count + 1;
+    p->index =
+        libraft_last_index(g->libraft) + change_reserves_index(&g->change) + g->proposals.batched_count + 1;
     p->base_offset = g->proposals.next_offset;
 }
 

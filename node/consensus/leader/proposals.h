@@ -6,7 +6,8 @@
  * A proposal skips `stored` if a majority commits it before this node's disk has it.
  *
  * Invariants: stored, unstored and batched, read in that order, are sorted by index. A batched proposal
- * already has its index and offset, so no other entry may be appended while `batched_count` is nonzero. */
+ * already has its index and offset, so no other entry may be appended while `batched_count` is nonzero,
+ * except at an index that a change of members has reserved (change.h). */
 #ifndef CONSENSUS_LEADER_PROPOSALS_H
 #define CONSENSUS_LEADER_PROPOSALS_H
 

@@ -39,14 +39,19 @@ static void send_round(struct raft_group *g, uint32_t to, enum message_type type
     raft_outbox_send(g, &message);
 }
 
+static bool confirms_reads(const struct raft_group *g, const struct follower *f)
+{
+    return f->is_voter || env_sabotaged(raft_group_env(g), SABOTAGE_LEARNER_CONFIRMS_READS);
+}
+
 static bool has_majority(const struct raft_group *g)
 {
     if (env_sabotaged(raft_group_env(g), SABOTAGE_STALE_LEADER_READS))
         return true;
     unsigned confirmed = 1; /* the leader itself */
     FOLLOWERS_FOREACH (f, &g->followers)
-        confirmed += f->read_round == g->reads.round;
-    return 2 * confirmed > g->replica_count;
+        confirmed += confirms_reads(g, f) && f->read_round == g->reads.round;
+    return members_is_majority(&g->members, confirmed);
 }
 
 static void start_round(struct raft_group *g)
@@ -54,7 +59,8 @@ static void start_round(struct raft_group *g)
     g->reads.round++;
     list_move(&g->reads.next, &g->reads.current);
     FOLLOWERS_FOREACH (f, &g->followers)
-        send_round(g, f->node_id, MESSAGE_READ_INDEX, g->leader.term, g->reads.round);
+        if (confirms_reads(g, f))
+            send_round(g, f->node_id, MESSAGE_READ_INDEX, g->leader.term, g->reads.round);
 }
 
 /* Completes rounds for as long as they have a majority. A single replica has one immediately. */

@@ -83,7 +83,7 @@ static uint32_t most_caught_up(struct raft_group *g)
     uint64_t best_match = 0;
     FOLLOWERS_FOREACH (f, &g->followers) {
         uint64_t match = libraft_match_index(g->libraft, f->node_id);
-        if (match > best_match && raft_group_replica_in_sync(g, f->node_id)) {
+        if (f->is_voter && match > best_match && raft_group_replica_in_sync(g, f->node_id)) {
             best = f->node_id;
             best_match = match;
         }
@@ -100,9 +100,9 @@ int raft_group_transfer(struct raft_group *g, uint32_t node_id, void (*cb)(void 
                         void *data)
 {
     if (!raft_group_is_ready_leader(g) || g->transfer.state != TRANSFER_NONE ||
-        libraft_is_transferring(g->libraft) || g->life.closing)
+        libraft_is_transferring(g->libraft) || g->change.state != CHANGE_NONE || g->life.closing)
         return ERR_NOT_LEADER;
-    if (node_id != 0 && !followers_find(&g->followers, node_id))
+    if (node_id == g->consensus->options.node_id || (node_id != 0 && !raft_group_has_voter(g, node_id)))
         return ERR_INVALID_ARGUMENT;
     uint32_t target = node_id != 0 ? node_id : most_caught_up(g);
     if (target == 0 || !rpc_peer_is_up(g->consensus->rpc, target))

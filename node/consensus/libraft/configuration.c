@@ -26,11 +26,27 @@ static int decode_server(struct reader *r, struct raft_configuration *configurat
     uint64_t id = read_le64(r);
     const char *address = r->failed ? NULL : read_address(r);
     int role = reader_u8(r);
-    if (r->failed || !address || id == 0)
+    if (r->failed || !address || id == 0 || id > UINT32_MAX)
         return ERR_CORRUPT;
     if (role != RAFT_VOTER && role != RAFT_STANDBY && role != RAFT_SPARE)
         return ERR_CORRUPT;
     return raft_configuration_add(configuration, id, address, role) == 0 ? 0 : ERR_CORRUPT;
+}
+
+static unsigned count_voters(const struct raft_configuration *configuration)
+{
+    unsigned voters = 0;
+    for (unsigned i = 0; i < configuration->n; i++)
+        voters += configuration->servers[i].role == RAFT_VOTER;
+    return voters;
+}
+
+uint64_t configuration_only_voter(const struct raft_configuration *configuration)
+{
+    for (unsigned i = 0; i < configuration->n; i++)
+        if (configuration->servers[i].role == RAFT_VOTER)
+            return count_voters(configuration) == 1 ? configuration->servers[i].id : 0;
+    return 0;
 }
 
 int configuration_decode(const void *data, size_t size, struct raft_configuration *configuration)
@@ -41,7 +57,7 @@ int configuration_decode(const void *data, size_t size, struct raft_configuratio
     if (size > CONFIGURATION_MAX_BYTES || reader_u8(&r) != FORMAT)
         return ERR_CORRUPT;
     uint64_t n = read_le64(&r);
-    if (r.failed || n > CONFIGURATION_MAX_SERVERS)
+    if (r.failed || n > RAFT_GROUP_MEMBERS_MAX)
         return ERR_CORRUPT;
     for (uint64_t i = 0; i < n; i++) {
         if (decode_server(&r, configuration) != 0) {
@@ -49,7 +65,11 @@ int configuration_decode(const void *data, size_t size, struct raft_configuratio
             return ERR_CORRUPT;
         }
     }
-    return 0;
+    unsigned voters = count_voters(configuration);
+    if (voters > 0 && voters <= NODE_SET_MAX)
+        return 0;
+    raft_configuration_close(configuration);
+    return ERR_CORRUPT;
 }
 
 struct slice configuration_encode(const struct raft_configuration *configuration)
@@ -94,25 +114,4 @@ bool configuration_is_well_formed(struct slice encoded)
         return false;
     raft_configuration_close(&configuration);
     return true;
-}
-
-static bool is_listed(uint64_t id, const uint32_t *node_ids, unsigned count)
-{
-    for (unsigned i = 0; i < count; i++)
-        if (node_ids[i] == id)
-            return true;
-    return false;
-}
-
-bool configuration_has_voters(struct slice encoded, const uint32_t *node_ids, unsigned count)
-{
-    struct raft_configuration configuration;
-    if (configuration_decode(encoded.data, encoded.size, &configuration) != 0)
-        return false;
-    bool same = configuration.n == count; /* The decoder has rejected duplicate ids. */
-    for (unsigned i = 0; i < configuration.n && same; i++)
-        same = configuration.servers[i].role == RAFT_VOTER &&
-               is_listed(configuration.servers[i].id, node_ids, count);
-    raft_configuration_close(&configuration);
-    return same;
 }

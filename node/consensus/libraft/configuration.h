@@ -10,13 +10,12 @@
 #include "node/base/buf.h"
 #include <stdbool.h>
 
-enum { CONFIGURATION_MAX_SERVERS = 64, CONFIGURATION_MAX_BYTES = 8192 };
+enum { CONFIGURATION_MAX_BYTES = 8192 };
 
 /* Encodes a configuration in which all given nodes are voters. The same list gives the same bytes on every
  * node. The caller owns the result. */
 struct slice configuration_encode_voters(const uint32_t *node_ids, unsigned count);
+/* Returns true if the configuration can be decoded, and has 1 to NODE_SET_MAX voters. */
 bool configuration_is_well_formed(struct slice encoded);
-/* Returns true if the configuration is well-formed and has exactly these nodes, all as voters. */
-bool configuration_has_voters(struct slice encoded, const uint32_t *node_ids, unsigned count);
 
 #endif

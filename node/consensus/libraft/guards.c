@@ -3,6 +3,7 @@
  * detects its defect. */
 #include "node/consensus/libraft/guards.h"
 #include "node/consensus/libraft/instance.h"
+#include "node/env/sabotage.h"
 
 static bool guard_on(const struct libraft *lr, enum consensus_guard guard)
 {
@@ -238,9 +239,19 @@ bool guard_configuration_snapshot(struct libraft *lr)
     return true;
 }
 
-void guard_configuration_installed(struct libraft *lr, uint64_t index)
+/* Second defect: at a start, libraft takes the newest configuration for committed, and applying an older one
+ * then moves its index back. The other checks of this guard would miss that configuration. */
+void guard_configuration_started(struct libraft *lr)
 {
-    if (guard_on(lr, GUARD_CONFIGURATION) && lr->raft.configuration_uncommitted_index <= index)
+    if (guard_on(lr, GUARD_CONFIGURATION) && lr->raft.configuration_index > lr->raft.commit_index &&
+        !env_sabotaged(lr->env, SABOTAGE_START_COMMITS_MEMBERS))
+        lr->raft.configuration_uncommitted_index = lr->raft.configuration_index;
+}
+
+/* An install replaces the entire log, and with it any uncommitted configuration. */
+void guard_configuration_installed(struct libraft *lr)
+{
+    if (guard_on(lr, GUARD_CONFIGURATION))
         lr->raft.configuration_uncommitted_index = 0;
 }
 
@@ -248,7 +259,10 @@ uint64_t guard_configuration_rollback(struct libraft *lr, const struct message *
 {
     const struct append_entries *a = &message->append_entries;
     if (!guard_on(lr, GUARD_CONFIGURATION) || message->type != MESSAGE_APPEND_ENTRIES ||
-        message->term < lr->raft.current_term || lr->raft.state == RAFT_LEADER)
+        message->term < lr->raft.current_term)
+        return 0;
+    /* A leader is not exempt: libraft steps down and rolls back in one call. */
+    if (lr->raft.state == RAFT_LEADER && env_sabotaged(lr->env, SABOTAGE_DEPOSED_ROLLS_BACK))
         return 0;
     for (unsigned i = 0; i < a->n_entries; i++) {
         uint64_t index = a->prev_log_index + 1 + i;
@@ -283,21 +297,18 @@ void guard_prevote_term(struct libraft *lr, struct raft_request_vote_result *res
 }
 
 /* Defect: the only voter elects itself without starting a new term, so it could write a different entry with
- * the same index and term. Returns true if the term must be incremented at load. */
+ * the same index and term. Returns true if the term must be incremented at load.
+ *
+ * The log of a corrupt replica, or of one that is being filled, may end at a time when it was the only voter.
+ * libraft would elect it inside raft_start, so the instance has no id until that call has returned. */
 bool guard_single_voter(struct libraft *lr, const struct raft_configuration *configuration)
 {
-    unsigned voters = 0;
-    bool self = false;
-    for (unsigned i = 0; i < configuration->n; i++) {
-        if (configuration->servers[i].role != RAFT_VOTER)
-            continue;
-        voters++;
-        self = self || configuration->servers[i].id == lr->consensus->options.node_id;
-    }
-    if (!guard_on(lr, GUARD_SINGLE_VOTER) || voters != 1 || !self)
+    if (!guard_on(lr, GUARD_SINGLE_VOTER) || configuration_only_voter(configuration) != lr->raft.id)
         return false;
     count(lr, GUARD_SINGLE_VOTER);
-    return true;
+    if (lr->group->repair.is_corrupt && !members_is_only_voter(lr->group))
+        lr->raft.id = 0;
+    return lr->raft.id != 0;
 }
 
 /* ---- G12: immediate retry ----
@@ -358,6 +369,24 @@ void guard_log_start(struct libraft *lr, struct message *message)
     a->prev_log_index = lr->raft.log.snapshot.last_index;
     a->prev_log_term = term;
     cap_commit(a);
+}
+
+/* ---- G14: learner vote ----
+ *
+ * Defect: a replica votes only if its own configuration lists it as a voter. One that has not received its
+ * promotion yet may be needed for a majority, and the Raft group then has no leader to deliver the promotion.
+ * A replica that has lost its configuration has the same problem. Returns true if libraft must see a
+ * configuration in which this follower votes while it handles the message. That is safe, because the
+ * candidate counts only the voters of its own configuration (thesis 4.1). */
+bool guard_learner_vote(struct libraft *lr, const struct message *message)
+{
+    if (!guard_on(lr, GUARD_LEARNER_VOTE) || message->type != MESSAGE_REQUEST_VOTE ||
+        lr->raft.state != RAFT_FOLLOWER)
+        return false;
+    if (lr->raft.configuration.n > 0 && raft_group_has_voter(lr->group, (uint32_t)lr->raft.id))
+        return false;
+    count(lr, GUARD_LEARNER_VOTE);
+    return true;
 }
 
 /* ---- receive window ----

@@ -60,8 +60,11 @@ void libraft_init(struct libraft *lr)
 
 int libraft_start(struct libraft *lr)
 {
-    switch (raft_start(&lr->raft)) {
+    int rv = raft_start(&lr->raft);
+    lr->raft.id = lr->consensus->options.node_id; /* See guard_single_voter. */
+    switch (rv) {
     case 0:
+        guard_configuration_started(lr);
         entry_memory_note_started(lr);
         return 0;
     case RAFT_CORRUPT:
@@ -126,20 +129,6 @@ uint32_t libraft_leader(const struct libraft *lr)
     if (lr->raft.state == RAFT_LEADER)
         return (uint32_t)lr->raft.id;
     return lr->raft.state == RAFT_FOLLOWER ? (uint32_t)lr->raft.follower_state.current_leader.id : 0;
-}
-
-unsigned libraft_members(const struct libraft *lr, uint64_t *ids, unsigned capacity)
-{
-    unsigned n = 0;
-    for (; n < lr->raft.configuration.n && n < capacity; n++)
-        ids[n] = lr->raft.configuration.servers[n].id;
-    return n;
-}
-
-void libraft_assume_voters(struct libraft *lr, const uint32_t *node_ids, unsigned count)
-{
-    if (lr->raft.configuration.n == 0)
-        configuration_of_voters(&lr->raft.configuration, node_ids, count);
 }
 
 /* ---- the log ---- */

@@ -2,6 +2,7 @@
  * this folder share. It includes <raft.h>, so the rest of the node must use libraft.h instead.
  *
  *   instance.c   lifecycle, accessors and operations
+ *   membership.c the configuration and its changes
  *   load.c       raft_io.load
  *   raft_io.c    raft_io's appends, truncation, term and vote
  *   snapshot.c   raft_io's snapshots
@@ -57,6 +58,9 @@ struct libraft {
     raft_io_recv_cb recv;
     struct raft_transfer transfer_req;
     void (*transfer_ended)(struct raft_group *g);
+
+    /* ---- membership.c ---- */
+    struct raft_change change_req;
 
     /* ---- receive.c ---- */
     /* The message that libraft is processing, or NULL. Its entries have been moved out. */
@@ -148,6 +152,13 @@ int configuration_decode(const void *data, size_t size, struct raft_configuratio
 struct slice configuration_encode(const struct raft_configuration *configuration);
 /* Initializes `configuration` with the given nodes as voters, in this order. */
 void configuration_of_voters(struct raft_configuration *configuration, const uint32_t *node_ids, unsigned n);
+/* Returns the id of the only voter, or 0 if there are several or none. */
+uint64_t configuration_only_voter(const struct raft_configuration *configuration);
+
+/* ---- membership.c ---- */
+
+/* Passes an entry that is about to be appended to members_record, if it is a configuration. */
+void membership_record_entry(struct libraft *lr, const struct log_entry *entry);
 
 /* ---- raft_io.c, load.c, send.c, fsm.c ---- */
 
@@ -185,9 +196,11 @@ bool guard_tick_gate(struct libraft *lr);
 bool guard_release_step(struct libraft *lr, const struct append_op *op);
 void guard_backoff_hint(struct libraft *lr, struct raft_append_entries_result *result);
 bool guard_configuration_snapshot(struct libraft *lr);
-void guard_configuration_installed(struct libraft *lr, uint64_t index);
+void guard_configuration_started(struct libraft *lr);
+void guard_configuration_installed(struct libraft *lr);
 void guard_prevote_term(struct libraft *lr, struct raft_request_vote_result *result);
 bool guard_single_voter(struct libraft *lr, const struct raft_configuration *configuration);
 void guard_immediate_retry(struct libraft *lr, const struct message *message);
+bool guard_learner_vote(struct libraft *lr, const struct message *message);
 
 #endif

@@ -10,6 +10,7 @@
 #ifndef CONSENSUS_LIBRAFT_LIBRAFT_H
 #define CONSENSUS_LIBRAFT_LIBRAFT_H
 
+#include "node/consensus/raft_group.h"
 #include "node/consensus/wire/message.h"
 
 struct libraft;
@@ -47,11 +48,25 @@ uint64_t libraft_term(const struct libraft *lr);
 /* These two functions return a node id, or 0 if there is none. */
 uint32_t libraft_voted_for(const struct libraft *lr);
 uint32_t libraft_leader(const struct libraft *lr);
-/* Writes the ids in the current configuration to `ids`, at most `capacity`, and returns how many it wrote. */
-unsigned libraft_members(const struct libraft *lr, uint64_t *ids, unsigned capacity);
-/* Makes the given nodes the voters if the instance has no configuration because its log is empty. libraft
- * does not vote without one. Nothing is stored. */
-void libraft_assume_voters(struct libraft *lr, const uint32_t *node_ids, unsigned count);
+
+/* ---- the configuration ---- */
+
+/* libraft adds a node as a spare, which receives nothing. */
+enum server_role { SERVER_ABSENT, SERVER_SPARE, SERVER_LEARNER, SERVER_VOTER };
+struct server {
+    uint32_t node_id;
+    enum server_role role;
+};
+
+/* Copies the newest configuration, and returns its size. That is 0 if the log has none. */
+unsigned libraft_servers(const struct libraft *lr, struct server servers[RAFT_GROUP_MEMBERS_MAX]);
+uint32_t libraft_first_spare(const struct libraft *lr); /* Returns 0 if there is none. */
+/* Returns the index of the newest configuration, or 0. */
+uint64_t libraft_configuration_index(const struct libraft *lr);
+/* Returns true while the newest configuration is not known to be committed. */
+bool libraft_is_changing(const struct libraft *lr);
+/* Appends a configuration in which the node has its new role. leader/change.h has the preconditions. */
+void libraft_change(struct libraft *lr, struct server server);
 
 /* ---- the log ----
  *

@@ -271,7 +271,7 @@ static bool strays_were_fetched(const struct libraft *lr, const struct load_plan
 {
     struct journal_group state;
     journal_get(lr->consensus->options.journal, lr->group->id, &state);
-    return lr->group->replica_count > 1 && (plan->snapshot || state.snapshot.size == 0);
+    return !members_is_only_voter(lr->group) && (plan->snapshot || state.snapshot.size == 0);
 }
 
 static int plan_and_load(struct libraft *lr, struct load_plan *plan, struct loader *loader)

@@ -9,10 +9,10 @@ enum { AHEAD_MAX_BYTES = 16 << 20 };
 
 uint64_t quorum_match(const struct libraft *lr, uint64_t self)
 {
-    uint64_t matches[CONFIGURATION_MAX_SERVERS];
+    uint64_t matches[NODE_SET_MAX];
     unsigned n = 0;
     const struct raft_configuration *configuration = &lr->raft.configuration;
-    for (unsigned i = 0; i < configuration->n && n < CONFIGURATION_MAX_SERVERS; i++) {
+    for (unsigned i = 0; i < configuration->n && n < NODE_SET_MAX; i++) {
         if (configuration->servers[i].role != RAFT_VOTER)
             continue;
         bool own = configuration->servers[i].id == lr->raft.id;

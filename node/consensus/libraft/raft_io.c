@@ -162,8 +162,10 @@ static void append_to_log(struct libraft *lr, struct append_op *op, const struct
     if (drop_abandoned_suffix(lr, op->first) && entries_continue(lr, converted, n)) {
         op->submitted = true;
         op->began_ns = env_clock_ns(lr->env);
-        for (unsigned i = 0; i < n; i++)
+        for (unsigned i = 0; i < n; i++) {
             op->bytes += converted[i].bytes.size;
+            membership_record_entry(lr, &converted[i]);
+        }
         raft_group_await_record(lr->group, log_prepare_append(lr->group->log));
         /* A term must be durable in the journal before its entries are written to the log. */
         op->req.journal_sequence = lr->group->hard_sequence;

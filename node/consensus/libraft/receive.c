@@ -109,10 +109,17 @@ void libraft_receive(struct libraft *lr, struct message *message)
     char address[ADDRESS_SIZE];
     struct raft_message m = {.server_id = message->peer,
                              .server_address = format_address(message->peer, address)};
+    struct raft_configuration own = lr->raft.configuration;
+    struct raft_server voter = {.id = lr->raft.id, .address = lr->raft.address, .role = RAFT_VOTER};
+    bool poses_as_voter = guard_learner_vote(lr, message);
     guard_immediate_retry(lr, message);
     convert(message, &m);
     message_clear(message);
     lr->current = message;
+    if (poses_as_voter)
+        lr->raft.configuration = (struct raft_configuration){.servers = &voter, .n = 1};
     lr->recv(&lr->io, &m);
+    if (poses_as_voter)
+        lr->raft.configuration = own;
     lr->current = NULL;
 }

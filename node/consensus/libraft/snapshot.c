@@ -120,6 +120,9 @@ int snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snapshot_
     lr->put.sequence = 0;
     lr->put.record = snapshot_pack(snapshot);
     lr->inflight++;
+    if (install)
+        members_record(lr->group, (struct journal_members){.term = snapshot->term,
+                                                           .index = snapshot->configuration_index});
     record_snapshot(lr);
     if (install) {
         /* catchup.c has fetched all entries. */
@@ -143,10 +146,12 @@ static bool complete_put(struct libraft *lr)
     lr->put.req = NULL;
     lr->inflight--;
     lr->put.cb(req, lr->put.install && env_sabotaged(lr->env, SABOTAGE_INSTALL_FAILS) ? RAFT_IOERR : 0);
-    if (lr->put.install)
-        guard_configuration_installed(lr, lr->put.index);
-    else
+    if (lr->put.install) {
+        guard_configuration_installed(lr);
+        members_reload(lr->group);
+    } else {
         entry_memory_strip_oldest(lr);
+    }
     return true;
 }
 

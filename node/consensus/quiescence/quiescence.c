@@ -23,7 +23,8 @@ static bool is_settled(const struct raft_group *g)
     return !g->stays_awake && raft_group_caught_up(g) &&
            libraft_applied_index(lr) == libraft_last_index(lr) && !libraft_is_writing(lr) &&
            !libraft_is_transferring(lr) && g->transfer.state == TRANSFER_NONE &&
-           !raft_group_is_interrupted(g) && !survey_is_active(g) && !raft_group_disk_is_full(g);
+           g->change.state == CHANGE_NONE && !raft_group_is_interrupted(g) && !survey_is_active(g) &&
+           !raft_group_disk_is_full(g);
 }
 
 static bool is_in_state(const struct raft_group *g, uint32_t leader, uint64_t term, uint64_t index)
@@ -169,9 +170,9 @@ static bool followers_are_settled(const struct raft_group *g)
             return false;
         if (f->lag.is_in_sync != (is_present && consensus_peer_can_store(g->consensus, f->node_id)))
             return false;
-        present += is_present;
+        present += is_present && f->is_voter;
     }
-    return 2 * present > g->replica_count;
+    return members_is_majority(&g->members, present);
 }
 
 static void begin_round(struct raft_group *g)
@@ -264,8 +265,8 @@ void quiescence_receive(struct raft_group *g, uint32_t from, const struct quiesc
 {
     struct follower *f = followers_find(&g->followers, from);
     if (f == NULL)
-        consensus_reject(g->consensus, from, g->name, "sender has no replica of this group");
-    else if (message->type == QUIESCENCE_REQUEST)
+        return; /* The sender has been removed, or this replica has not learned of it yet. */
+    if (message->type == QUIESCENCE_REQUEST)
         receive_request(g, from, message);
     else if (message->type == QUIESCENCE_ACCEPT)
         receive_acceptance(g, f, message);

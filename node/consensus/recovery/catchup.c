@@ -34,10 +34,12 @@ static size_t chunk_bytes(const struct consensus *c)
 static int spare_replicas(const struct raft_group *g)
 {
     const struct consensus *c = g->consensus;
-    int in_sync = 0;
-    for (unsigned i = 0; i < g->replica_count; i++)
-        in_sync += g->replicas[i] != c->options.node_id && leaders_lists_in_sync(c, g->id, g->replicas[i]);
-    return in_sync - (int)(g->replica_count / 2 + 1);
+    const struct members *m = &g->members;
+    int in_sync = 0, voters = (int)m->voter_count;
+    for (unsigned i = 0; i < m->voter_count; i++)
+        in_sync += m->ids[i] != c->options.node_id && leaders_lists_in_sync(c, g->id, m->ids[i]);
+    /* A learner of a partition that has all its voters restores no redundancy, so it goes last. */
+    return in_sync == voters ? NODE_SET_MAX : in_sync - (voters / 2 + 1);
 }
 
 static void on_admitted(struct throttle_req *permit)
@@ -273,14 +275,15 @@ static void reject_batches(struct catchup *u)
     reject_response(u, "catch-up response has invalid batches");
 }
 
-/* Returns true if the entries lie within the snapshot's index and term, and do not change the voters. */
+/* Returns true if the entries lie within the snapshot's index and term, and their configurations are
+ * well-formed. */
 static bool entries_are_valid(const struct catchup *u, const struct log_entry *entries, unsigned n)
 {
     for (unsigned i = 0; i < n; i++) {
         const struct log_entry *e = &entries[i];
         if (e->index > target_index(u) || e->term == 0 || e->term > u->install.install_snapshot.last_term)
             return false;
-        if (e->kind == LOG_CHANGE && !admission_configuration_is_valid(u->group, e->bytes))
+        if (e->kind == LOG_CHANGE && !configuration_is_well_formed(e->bytes))
             return false;
     }
     return true;

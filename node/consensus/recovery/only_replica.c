@@ -48,7 +48,7 @@ static bool has_lost_last_copy(struct raft_group *g)
     journal_get(journal, g->id, &state);
     if (state.mark == JOURNAL_MARK_WAL_DAMAGED) {
         state.mark =
-            g->replica_count == 1 && g->repair.is_corrupt ? JOURNAL_MARK_WAL_LOSS : JOURNAL_MARK_NONE;
+            members_is_only_voter(g) && g->repair.is_corrupt ? JOURNAL_MARK_WAL_LOSS : JOURNAL_MARK_NONE;
         g->survey.mark = state.mark;
         journal_put_mark(journal, g->id, state.mark);
     }
@@ -60,7 +60,7 @@ bool only_replica_note_opened(struct raft_group *g)
     struct journal_group state;
     if (has_lost_last_copy(g))
         return false;
-    if (g->replica_count != 1)
+    if (!members_is_only_voter(g))
         return true;
     if (g->repair.is_corrupt)
         accept_corruption(g);

@@ -30,19 +30,6 @@ void repair_note_end(struct raft_group *g, uint64_t term, uint64_t index)
     g->repair.target_term = 0;
 }
 
-/* Gives libraft the list of voters. If the log's first entry is lost, libraft has no configuration and would
- * not vote. */
-static void enable_voting(struct raft_group *g)
-{
-    libraft_assume_voters(g->libraft, g->replicas, g->replica_count);
-}
-
-void repair_note_started(struct raft_group *g)
-{
-    if (g->repair.is_corrupt && (g->replica_count == 2 || g->repair.known_end_index != 0))
-        enable_voting(g);
-}
-
 /* Returns the index of this replica's first entry that the candidate cannot have, or 0. */
 static uint64_t first_index_beyond_candidate(struct raft_group *g, const struct request_vote *vote)
 {
@@ -60,9 +47,10 @@ static uint64_t first_index_beyond_candidate(struct raft_group *g, const struct 
  * candidate gets no vote, because its disk was replaced. If this replica has entries that the candidate
  * lacks, libraft would reject the vote. Those entries were never committed, so a reload removes them, and the
  * candidate's next request succeeds. */
-static bool may_vote_in_pair(struct raft_group *g, const struct request_vote *vote)
+static bool may_vote_in_pair(struct raft_group *g, const struct message *message)
 {
-    if (g->replica_count != 2 || vote->last_log_index <= FIRST_INDEX)
+    const struct request_vote *vote = &message->request_vote;
+    if (!members_is_pair_with(g, message) || vote->last_log_index <= FIRST_INDEX)
         return false;
     uint64_t beyond = first_index_beyond_candidate(g, vote);
     if (beyond == 0)
@@ -86,16 +74,14 @@ bool repair_rejects(struct raft_group *g, const struct message *message)
 {
     if (!g->repair.is_corrupt || env_sabotaged(raft_group_env(g), SABOTAGE_CORRUPT_REPLICA_VOTES))
         return false;
-    if (message->type == MESSAGE_REQUEST_VOTE && message->forced) {
-        enable_voting(g);
+    if (message->type == MESSAGE_REQUEST_VOTE && message->forced)
         return false;
-    }
     if (message->type != MESSAGE_REQUEST_VOTE)
         return message->type == MESSAGE_TIMEOUT_NOW;
     /* libraft additionally compares the candidate's log with the entries received since the corruption. */
     const struct request_vote *vote = &message->request_vote;
     return !covers_known_end(&g->repair, vote->last_log_term, vote->last_log_index) &&
-           !may_vote_in_pair(g, vote);
+           !may_vote_in_pair(g, message);
 }
 
 static bool will_accept(struct raft_group *g, const struct append_entries *a)
@@ -133,7 +119,8 @@ void repair_tick(struct raft_group *g)
 {
     enum { FIRST_ALARM_MS = 5000, REPEAT_MS = 60000 };
     uint64_t now_ms = env_now_ms(raft_group_env(g));
-    if (!g->repair.is_corrupt || raft_group_leader(g) != 0) {
+    if (!g->repair.is_corrupt || raft_group_leader(g) != 0 ||
+        !raft_group_has_voter(g, g->consensus->options.node_id)) {
         g->repair.alarm_ms = 0;
     } else if (g->repair.alarm_ms == 0) {
         g->repair.alarm_ms = now_ms + FIRST_ALARM_MS;
@@ -172,11 +159,15 @@ void repair_advance(struct raft_group *g)
     if (libraft_applied_index(g->libraft) < libraft_restored_index(g->libraft) ||
         !(has_applied_target(g) || has_stored_known_end(g)))
         return;
+    /* A replica that has just been added loses nothing, so its first filling is no reason for a warning. */
+    bool is_voter = raft_group_has_voter(g, g->consensus->options.node_id);
     uninitialized_note_repaired(g);
     g->repair.is_corrupt = false;
     g->repair.known_end_term = g->repair.known_end_index = 0;
     g->repair.sequence = journal_put_corrupt(g->consensus->options.journal, g->id, false);
-    LOG(g->consensus->options.logger, LOG_WARN, "replica is repaired", "group=%s term=%llu commit=%llu",
-        g->name, (unsigned long long)libraft_term(g->libraft),
-        (unsigned long long)libraft_commit_index(g->libraft));
+    if (!is_voter)
+        raft_group_await_record(g, g->repair.sequence); /* The leader promotes it upon its next response. */
+    LOG(g->consensus->options.logger, is_voter ? LOG_WARN : LOG_INFO,
+        is_voter ? "replica is repaired" : "learner has caught up", "group=%s term=%llu commit=%llu", g->name,
+        (unsigned long long)libraft_term(g->libraft), (unsigned long long)libraft_commit_index(g->libraft));
 }

@@ -22,8 +22,6 @@ struct repair {
 
 /* Marks the replica as corrupt before its entries up to (term, index) are discarded. */
 void repair_note_end(struct raft_group *g, uint64_t term, uint64_t index);
-/* Restores a corrupt replica's configuration if it is allowed to vote. Call it when libraft has started. */
-void repair_note_started(struct raft_group *g);
 /* Returns true if the message must be dropped because this replica may not vote or campaign. */
 bool repair_rejects(struct raft_group *g, const struct message *message);
 /* Sets the commit index that completes the repair, from an AppendEntries of a current, ready leader. */

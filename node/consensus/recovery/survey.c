@@ -163,9 +163,9 @@ static bool has_intact_majority(struct raft_group *g)
 {
     unsigned intact = 1; /* the leader itself */
     FOLLOWERS_FOREACH (f, &g->followers)
-        intact +=
-            libraft_match_index(g->libraft, f->node_id) >= g->leader.barrier_index && f->incarnation == 0;
-    return intact > g->replica_count / 2;
+        intact += f->is_voter && libraft_match_index(g->libraft, f->node_id) >= g->leader.barrier_index &&
+                  f->incarnation == 0;
+    return members_is_majority(&g->members, intact);
 }
 
 /* ---- periodic work ---- */

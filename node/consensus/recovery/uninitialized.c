@@ -54,9 +54,20 @@ static void mark_wiped(struct raft_group *g)
         g->repair.sequence = journal_put_wiped(g->consensus->options.journal, g->id);
 }
 
+/* An added replica is treated as wiped, because this node may have held a replica of the Raft group before.
+ * It must not write a first entry either: one with today's voters would found a second Raft group. */
+void uninitialized_note_blank(struct raft_group *g, const struct journal_group *state)
+{
+    if (!g->members.joins || state->mark == JOURNAL_MARK_RECOVER || state->members.is_only_voter ||
+        env_sabotaged(raft_group_env(g), SABOTAGE_NEWCOMER_BOOTSTRAPS))
+        return;
+    g->repair.is_corrupt = g->uninitialized.is_wiped = true;
+    g->repair.sequence = journal_put_wiped(g->consensus->options.journal, g->id);
+}
+
 void uninitialized_note_opened(struct raft_group *g, bool has_snapshot)
 {
-    if (!g->detects_wiped_disk || g->replica_count == 1 ||
+    if (!g->detects_wiped_disk || members_is_only_voter(g) ||
         env_sabotaged(raft_group_env(g), SABOTAGE_WIPED_REPLICA_VOTES))
         return;
     bool is_blank =
@@ -71,14 +82,9 @@ bool raft_group_joined(const struct raft_group *g)
     return !g->uninitialized.is_joining;
 }
 
-static bool needs_proof(const struct raft_group *g)
-{
-    return g->replica_count > 2;
-}
-
 bool uninitialized_trusts_commit(const struct raft_group *g, const struct message *message)
 {
-    return !g->uninitialized.is_wiped || !needs_proof(g) ||
+    return !g->uninitialized.is_wiped || members_is_pair(g) ||
            message->incarnation == rpc_session(g->consensus->rpc);
 }
 
@@ -95,11 +101,12 @@ bool uninitialized_rejects(struct raft_group *g, const struct message *message)
 {
     bool is_uninitialized = g->uninitialized.is_joining && !g->repair.is_corrupt;
     if (is_uninitialized && message->type == MESSAGE_REQUEST_VOTE)
-        return g->replica_count > 2 && message->request_vote.last_log_index > FIRST_INDEX && !message->forced;
+        return !members_is_pair_with(g, message) && message->request_vote.last_log_index > FIRST_INDEX &&
+               !message->forced;
     if (message->type == MESSAGE_TIMEOUT_NOW)
         return survey_blocks_campaign(g);
     if (message->type == MESSAGE_READ_INDEX)
-        return needs_proof(g) && (g->uninitialized.is_joining || g->uninitialized.is_wiped);
+        return !members_is_pair(g) && (g->uninitialized.is_joining || g->uninitialized.is_wiped);
     if (!carries_entries(message) || message->term < libraft_term(g->libraft))
         return false;
     if (is_uninitialized && !message->founding)
@@ -127,15 +134,21 @@ void uninitialized_note_repaired(struct raft_group *g)
 
 /* ---- the leader's side ---- */
 
+static bool needs_proof(const struct raft_group *g, const struct follower *f)
+{
+    return !f->is_voter || g->members.voter_count > 2;
+}
+
 static bool is_proven(const struct raft_group *g, const struct follower *f)
 {
-    return survey_forces(g) || (f->proof_index != 0 && libraft_commit_index(g->libraft) >= f->proof_index);
+    return !needs_proof(g, f) || survey_forces(g) ||
+           (f->proof_index != 0 && libraft_commit_index(g->libraft) >= f->proof_index);
 }
 
 static void cap_unproven_result(struct raft_group *g, struct follower *f, struct message *message)
 {
     struct append_entries_result *result = &message->append_entries_result;
-    if (!raft_group_leads(g) || message->term != libraft_term(g->libraft) || !needs_proof(g))
+    if (!raft_group_leads(g) || message->term != libraft_term(g->libraft))
         return;
     if (f->incarnation != message->incarnation) {
         f->incarnation = message->incarnation;
@@ -163,14 +176,14 @@ void uninitialized_annotate(const struct raft_group *g, struct message *message)
     const struct follower *f = followers_find(&g->followers, message->peer);
     if (!f || !raft_group_leads(g) || g->leader.term != libraft_term(g->libraft))
         return;
-    message->founding = g->leader.bootstraps && !f->has_acknowledged;
+    message->founding = g->leader.bootstraps && g->members.index == FIRST_INDEX && !f->has_acknowledged;
     if (message->type == MESSAGE_APPEND_ENTRIES && is_proven(g, f))
         message->incarnation = f->incarnation;
 }
 
-static bool awaits_proof_entry(const struct follower *f)
+static bool awaits_proof_entry(const struct raft_group *g, const struct follower *f)
 {
-    return f->incarnation != 0 && f->proof_index == 0;
+    return f->incarnation != 0 && needs_proof(g, f) && f->proof_index == 0;
 }
 
 /* Appends one barrier for all wiped followers that have responded since the last one. Batched proposals go
@@ -181,15 +194,15 @@ static void append_proof(struct raft_group *g)
     if (!raft_group_is_ready_leader(g))
         return;
     FOLLOWERS_FOREACH (f, &g->followers)
-        is_needed = is_needed || awaits_proof_entry(f);
+        is_needed = is_needed || awaits_proof_entry(g, f);
     if (!is_needed || g->proposals.batched_count > 0 || libraft_is_transferring(g->libraft) ||
-        raft_group_is_interrupted(g))
+        raft_group_is_interrupted(g) || change_reserves_index(&g->change))
         return;
     uint64_t index = libraft_last_index(g->libraft) + 1;
     if (!libraft_append_barrier(g->libraft, NULL))
         return;
     FOLLOWERS_FOREACH (f, &g->followers)
-        if (awaits_proof_entry(f))
+        if (awaits_proof_entry(g, f))
             f->proof_index = index;
     g->drive.needs_pass = true; /* libraft has sends to complete. */
 }

@@ -8,6 +8,7 @@
 #define CONSENSUS_RECOVERY_UNINITIALIZED_H
 
 #include "node/consensus/wire/message.h"
+#include "node/storage/journal/journal.h"
 
 struct follower;
 struct raft_group;
@@ -21,6 +22,8 @@ struct uninitialized {
 
 /* Returns true if the node's journal knows another Raft group than this one. */
 bool uninitialized_node_has_other_groups(const struct raft_group *g);
+/* Marks a replica without entries as wiped if it joins an existing Raft group (raft_group_options.joins). */
+void uninitialized_note_blank(struct raft_group *g, const struct journal_group *state);
 /* Classifies the replica. Call it when its log is open. */
 void uninitialized_note_opened(struct raft_group *g, bool has_snapshot);
 /* Returns true if the message must be dropped. An uninitialized replica does not vote for a candidate with a

@@ -115,8 +115,9 @@ struct message {
     uint64_t prev_digest; /* AppendEntries: contradiction_digest of the previous entry, or 0 */
     /* AppendEntries and its result: the RPC session id of a wiped follower (recovery/uninitialized.h). */
     uint64_t incarnation;
-    bool founding; /* AppendEntries, InstallSnapshot: the recipient is a bootstrap member */
-    bool forced;   /* RequestVote: part of a forced recovery (recovery/survey.h) */
+    bool founding;       /* AppendEntries, InstallSnapshot: the recipient is a bootstrap member */
+    bool forced;         /* RequestVote: part of a forced recovery (recovery/survey.h) */
+    bool has_more_peers; /* RequestVote: the candidate knows a member besides itself and the recipient */
 };
 
 /* Releases the entries or the snapshot of a received message. The numeric fields remain valid. */

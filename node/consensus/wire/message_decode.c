@@ -207,6 +207,7 @@ int message_decode(const Flotilla__RaftMessage *h, const struct slice *payload, 
         return 0;
     case MESSAGE_REQUEST_VOTE:
         message->forced = h->forced;
+        message->has_more_peers = h->has_more_peers;
         return decode_vote(h, &message->request_vote);
     case MESSAGE_REQUEST_VOTE_RESULT:
         return decode_vote_result(h, &message->request_vote_result);

@@ -135,6 +135,7 @@ void message_encode(struct message_encoder *e, const struct message *message)
     case MESSAGE_REQUEST_VOTE:
         encode_vote(&e->header, &message->request_vote);
         e->header.forced = message->forced;
+        e->header.has_more_peers = message->has_more_peers;
         break;
     case MESSAGE_REQUEST_VOTE_RESULT:
         encode_vote_result(&e->header, &message->request_vote_result);

@@ -41,7 +41,7 @@ uint32_t read_replica_choose(const struct session *session, const struct partiti
         return 0;
     unsigned count;
     const struct raft_group *group = partition_group(leader);
-    const uint32_t *replicas = raft_group_replicas(group, &count);
+    const uint32_t *replicas = raft_group_voters(group, &count);
     for (unsigned i = 0; i < count; i++)
         if (is_in_rack(s, replicas[i], rack) && can_serve(session, group, replicas[i]))
             return replicas[i];

@@ -79,6 +79,12 @@ struct journal_members {
     bool is_only_voter; /* True if this replica is the configuration's only voter. */
 };
 
+static inline bool journal_members_are_newer(const struct journal_members *members, uint64_t term,
+                                             uint64_t index)
+{
+    return members->term > term || (members->term == term && members->index > index);
+}
+
 /* The journal's state for one Raft group. All fields are zero or empty for an unknown group. */
 struct journal_group {
     uint64_t term;

@@ -16,7 +16,7 @@ bool probe_entry(const struct raft_group *g, uint64_t index, uint64_t *term, uin
 
 bool probe_is_corrupt(const struct raft_group *g)
 {
-    return g->repair.is_corrupt && g->replica_count > 2;
+    return g->repair.is_corrupt && !members_is_pair(g);
 }
 
 bool probe_needs_repair(const struct raft_group *g)

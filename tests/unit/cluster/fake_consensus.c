@@ -395,6 +395,11 @@ const uint32_t *raft_group_replicas(const struct raft_group *g, unsigned *count)
     return g->replicas;
 }
 
+const uint32_t *raft_group_voters(const struct raft_group *g, unsigned *count)
+{
+    return raft_group_replicas(g, count);
+}
+
 bool raft_group_replica_in_sync(const struct raft_group *g, uint32_t node_id)
 {
     return fake_node(g->world, node_id)->is_up && g->world->lagging_node != node_id &&

@@ -120,6 +120,11 @@ const uint32_t *raft_group_replicas(const struct raft_group *g, unsigned *count)
     return NULL;
 }
 
+const uint32_t *raft_group_voters(const struct raft_group *g, unsigned *count)
+{
+    return raft_group_replicas(g, count);
+}
+
 bool raft_group_disk_is_full(const struct raft_group *g)
 {
     return of_group(g)->disk_is_full;

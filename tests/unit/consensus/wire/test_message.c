@@ -126,7 +126,8 @@ static void test_install_snapshot_survives_round_trip(void **state)
     round_trip(&message, &decoded);
     assert_int_equal(decoded.install_snapshot.last_index, 50);
     assert_int_equal(decoded.install_snapshot.last_term, 5);
-    assert_true(configuration_has_voters(decoded.install_snapshot.configuration, ids, 3));
+    assert_memory_equal(decoded.install_snapshot.configuration.data, s->configuration.data,
+                        s->configuration.size);
     assert_memory_equal(decoded.install_snapshot.data.data, "state", 5);
     message_clear(&decoded);
     message_clear(&message);

@@ -1,0 +1,150 @@
+/* Derives the list of members from libraft's configuration. */
+#include "node/consensus/members.h"
+#include "node/consensus/raft_group_internal.h"
+#include <stdlib.h>
+
+/* ---- building the list ---- */
+
+static unsigned assumed_servers(const struct members *m, struct server *servers)
+{
+    for (unsigned i = 0; i < m->assumed.count; i++)
+        servers[i] = (struct server){m->assumed.ids[i], SERVER_VOTER};
+    return m->assumed.count;
+}
+
+static void list_members(struct members *m, const struct server *servers, unsigned count)
+{
+    m->ids = memory_realloc(m->ids, count * sizeof *m->ids);
+    m->count = 0;
+    for (unsigned rank = 0; rank < m->preferred.count; rank++)
+        for (unsigned i = 0; i < count; i++)
+            if (servers[i].role == SERVER_VOTER && servers[i].node_id == m->preferred.ids[rank])
+                m->ids[m->count++] = servers[i].node_id;
+    for (unsigned i = 0; i < count; i++)
+        if (servers[i].role == SERVER_VOTER && !node_set_has(&m->preferred, servers[i].node_id))
+            m->ids[m->count++] = servers[i].node_id;
+    m->voter_count = m->count;
+    for (unsigned i = 0; i < count; i++)
+        if (servers[i].role != SERVER_VOTER)
+            m->ids[m->count++] = servers[i].node_id;
+}
+
+void members_reload(struct raft_group *g)
+{
+    struct members *m = &g->members;
+    struct server servers[RAFT_GROUP_MEMBERS_MAX];
+    bool was_pair = members_is_pair(g);
+    unsigned count = g->running ? libraft_servers(g->libraft, servers) : 0;
+    m->index = count > 0 ? libraft_configuration_index(g->libraft) : 0;
+    list_members(m, servers, count > 0 ? count : assumed_servers(m, servers));
+    followers_rebuild(&g->followers, m->ids, m->count, m->voter_count, g->consensus->options.node_id);
+    if (was_pair && !members_is_pair(g))
+        g->repair.target_term = 0; /* Only a pair may trust a commit index without a proof. */
+}
+
+bool members_advance(struct raft_group *g)
+{
+    if (libraft_configuration_index(g->libraft) == g->members.index)
+        return false;
+    quiescence_wake(g);
+    members_reload(g);
+    if (raft_group_is_ready_leader(g))
+        in_sync_announce(g);
+    members_report(g);
+    return true;
+}
+
+void members_report(struct raft_group *g)
+{
+    if (g->callbacks->members_changed)
+        g->callbacks->members_changed(g->data);
+}
+
+void members_init(struct raft_group *g, const struct node_set *voters, bool joins)
+{
+    g->members = (struct members){
+        .assumed = *voters, .preferred = *voters, .expected_count = voters->count, .joins = joins};
+    members_reload(g);
+}
+
+void members_close(struct members *members)
+{
+    free(members->ids);
+}
+
+void raft_group_expect_replicas(struct raft_group *g, const uint32_t *node_ids, unsigned count)
+{
+    struct members *m = &g->members;
+    m->expected_count = count;
+    m->preferred = (struct node_set){0};
+    for (unsigned i = 0; i < count && i < NODE_SET_MAX; i++)
+        node_set_add(&m->preferred, node_ids[i]);
+    members_reload(g);
+}
+
+/* ---- queries ---- */
+
+static bool has_among_first(const struct members *m, unsigned count, uint32_t node_id)
+{
+    for (unsigned i = 0; i < count; i++)
+        if (m->ids[i] == node_id)
+            return true;
+    return false;
+}
+
+bool raft_group_has_replica(const struct raft_group *g, uint32_t node_id)
+{
+    return has_among_first(&g->members, g->members.count, node_id);
+}
+
+bool raft_group_has_voter(const struct raft_group *g, uint32_t node_id)
+{
+    return has_among_first(&g->members, g->members.voter_count, node_id);
+}
+
+const uint32_t *raft_group_replicas(const struct raft_group *g, unsigned *count)
+{
+    *count = g->members.count;
+    return g->members.ids;
+}
+
+const uint32_t *raft_group_voters(const struct raft_group *g, unsigned *count)
+{
+    *count = g->members.voter_count;
+    return g->members.ids;
+}
+
+bool members_is_pair(const struct raft_group *g)
+{
+    const struct members *m = &g->members;
+    return m->count == 2 && m->voter_count == 2 && m->expected_count <= 2 &&
+           raft_group_has_voter(g, g->consensus->options.node_id);
+}
+
+bool members_is_pair_with(const struct raft_group *g, const struct message *request)
+{
+    return members_is_pair(g) && raft_group_has_voter(g, request->peer) && !request->has_more_peers;
+}
+
+/* ---- the journal ---- */
+
+bool members_is_only_voter(const struct raft_group *g)
+{
+    struct journal_group state;
+    journal_get(g->consensus->options.journal, g->id, &state);
+    if (state.wiped)
+        return false;
+    if (state.members.index != 0)
+        return state.members.is_only_voter;
+    return g->members.assumed.count == 1 && !g->members.joins;
+}
+
+void members_record(struct raft_group *g, struct journal_members members)
+{
+    struct journal *journal = g->consensus->options.journal;
+    struct journal_group state;
+    journal_get(journal, g->id, &state);
+    if (members.index > FIRST_INDEX &&
+        journal_members_are_newer(&members, state.members.term, state.members.index))
+        raft_group_await_record(g, journal_put_members(journal, g->id, members));
+}
