@@ -104,7 +104,7 @@ static void end_process(struct sim_node *n, uint64_t down_ns)
     assert_unregister_logger(n->logger);
     n->node = NULL;
     n->failed = n->stopped = n->stopping = n->frozen = false;
-    n->restart_ns = now_ns(n) + down_ns;
+    n->restart_ns = cluster_node_is_member(n) ? now_ns(n) + down_ns : UINT64_MAX;
 }
 
 static void prepare_process(struct sim_node *n)
@@ -167,7 +167,7 @@ void cluster_init(struct sim_cluster *c, struct sim *sim, const struct sim_clust
 {
     memset(c, 0, sizeof(*c));
     c->sim = sim;
-    c->count = options->count;
+    c->founders = c->count = options->count;
     c->counters = counters;
     c->sabotage = options->sabotage;
     c->small_limits = options->small_limits;
@@ -294,8 +294,19 @@ void cluster_thaw(struct sim_node *n)
 
 /* ---- restarts ---- */
 
+static void note_retirements(struct sim_cluster *c, const struct sim_node *n)
+{
+    size_t count;
+    const uint32_t *ids = metadata_retired_nodes(cluster_metadata(n->node->cluster), &count);
+    for (size_t i = 0; i < count; i++)
+        c->nodes[ids[i] - 1].is_retired = true;
+}
+
 void cluster_step(struct sim_cluster *c)
 {
+    for (unsigned i = 0; i < c->count; i++)
+        if (c->nodes[i].node != NULL && !c->nodes[i].stopping)
+            note_retirements(c, &c->nodes[i]);
     for (unsigned i = 0; i < c->count; i++) {
         struct sim_node *n = &c->nodes[i];
         if (n->node == NULL) {
@@ -321,6 +332,63 @@ void cluster_step(struct sim_cluster *c)
 bool cluster_node_is_up(const struct sim_node *n)
 {
     return n->node != NULL && !n->frozen && !n->stopping && !n->failed;
+}
+
+bool cluster_node_is_member(const struct sim_node *n)
+{
+    return !n->is_retired && !n->is_lost;
+}
+
+uint32_t cluster_node_bit(const struct sim_node *n)
+{
+    return 1u << (n->id - 1);
+}
+
+uint32_t cluster_members(const struct sim_cluster *c)
+{
+    uint32_t mask = 0;
+    for (unsigned i = 0; i < c->count; i++)
+        mask |= (uint32_t)cluster_node_is_member(&c->nodes[i]) << i;
+    return mask;
+}
+
+uint32_t cluster_mask_of(const struct node_set *set)
+{
+    uint32_t mask = 0;
+    for (unsigned i = 0; i < set->count; i++)
+        mask |= 1u << (set->ids[i] - 1);
+    return mask;
+}
+
+struct sim_node *cluster_draw_node(struct sim_cluster *c, uint32_t mask)
+{
+    if (mask == 0)
+        return NULL;
+    for (uint64_t skipped = sim_random(c->sim, (uint64_t)__builtin_popcount(mask)); skipped > 0; skipped--)
+        mask &= mask - 1;
+    return &c->nodes[__builtin_ctz(mask)];
+}
+
+const struct metadata *cluster_newest_metadata(const struct sim_cluster *c)
+{
+    const struct metadata *newest = NULL;
+    for (const struct sim_node *n = c->nodes; n < c->nodes + c->count; n++) {
+        const struct metadata *m =
+            n->node != NULL && !n->stopping ? cluster_metadata(n->node->cluster) : NULL;
+        if (m != NULL && (newest == NULL || metadata_version(m) > metadata_version(newest)))
+            newest = m;
+    }
+    return newest;
+}
+
+struct raft_group *cluster_replica_on(const struct sim_node *n, uint64_t raft_group_id)
+{
+    if (n->node == NULL || n->stopping)
+        return NULL;
+    if (raft_group_id == METADATA_GROUP_ID)
+        return n->node->cluster->is_opening ? NULL : n->node->cluster->metadata_log.group;
+    const struct partition *p = broker_partition(n->node->broker, raft_group_id);
+    return p != NULL ? partition_group(p) : NULL;
 }
 
 struct each_group {

@@ -15,7 +15,8 @@
 #define CLUSTER_RACK_FORMAT "rack%u" /* Each node has its own rack, which is named after its id. */
 
 enum {
-    CLUSTER_MAX_NODES = 7,
+    CLUSTER_MAX_FOUNDERS = 7,
+    CLUSTER_MAX_NODES = 11, /* The founders and all nodes that join later. */
     CLUSTER_KAFKA_PORT = 9092,
     CLUSTER_CLIENT_PORT = 9192,
     CLUSTER_PEER_PORT = 9292,
@@ -40,6 +41,9 @@ struct sim_node {
     uint32_t disk_of;
     /* The injected large jump of the wall clock. Small steps of a few minutes are not included. */
     int64_t clock_jump_ms;
+    /* A node that is retired or lost is not restarted, unless the operator sets `restart_ns`. */
+    bool is_retired; /* True once any node has applied its retirement. */
+    bool is_lost;    /* True if its machine has failed for good. */
     bool frozen;
     bool failed;  /* True if the node has reported a fatal error. */
     bool stopped; /* True once a graceful stop has completed. */
@@ -61,8 +65,9 @@ struct cluster_observer {
 
 struct sim_cluster {
     struct sim *sim;
-    unsigned count;
-    struct sim_node nodes[CLUSTER_MAX_NODES];
+    unsigned founders;
+    unsigned count;                           /* It includes the retired and lost nodes. */
+    struct sim_node nodes[CLUSTER_MAX_NODES]; /* Indexed by node id - 1. */
     struct counters *counters;
     sabotage_mask sabotage;
     unsigned small_limits;
@@ -118,6 +123,19 @@ void cluster_thaw(struct sim_node *n);
 
 /* Returns true if the node is running and is not frozen, stopping or failed. */
 bool cluster_node_is_up(const struct sim_node *n);
+/* Returns true if the node is neither retired nor lost, so it must be running after the faults. */
+bool cluster_node_is_member(const struct sim_node *n);
+/* These return sets of nodes as masks of 1 << (id - 1). */
+uint32_t cluster_node_bit(const struct sim_node *n);
+uint32_t cluster_members(const struct sim_cluster *c);
+uint32_t cluster_mask_of(const struct node_set *set);
+/* Returns a random node of the mask, or NULL if that is empty. */
+struct sim_node *cluster_draw_node(struct sim_cluster *c, uint32_t mask);
+/* Returns the newest metadata that a running node has, or NULL if no node is running. It is valid until the
+ * simulation continues. */
+const struct metadata *cluster_newest_metadata(const struct sim_cluster *c);
+/* Returns the node's running replica of the Raft group, or NULL. */
+struct raft_group *cluster_replica_on(const struct sim_node *n, uint64_t raft_group_id);
 /* Calls `each` for every Raft group on the node, starting with the metadata log, for which `p` is NULL. */
 void cluster_each_group(struct sim_node *n,
                         void (*each)(void *data, struct sim_node *n, struct raft_group *g,

@@ -84,7 +84,7 @@ static bool parse_number(struct command *c, const char *name, uint64_t number)
         o->minutes = number;
     else if (strcmp(name, "--jobs") == 0 && number > 0 && number <= SUITE_JOBS_MAX)
         o->jobs = (unsigned)number;
-    else if (strcmp(name, "--nodes") == 0 && number <= CLUSTER_MAX_NODES)
+    else if (strcmp(name, "--nodes") == 0 && number <= CLUSTER_MAX_FOUNDERS)
         o->run.nodes = (unsigned)number;
     else if (strcmp(name, "--clients") == 0 && number <= WORKLOAD_MACHINES)
         o->run.clients = (unsigned)number;

@@ -199,7 +199,8 @@ static unsigned old_binaries(struct run *r)
     bool is_upgrade_run = o->sabotage != 0 || o->guards_off != 0
                               ? (o->sabotage >> SABOTAGE_UPGRADE_UNPREPARED & 1) != 0
                               : o->seed % 3 == 0 && !has_transactions(o) && !has_compaction(o);
-    return is_upgrade_run ? 1u << o->seed / 3 % 3 | (unsigned)sim_random(r->sim, 1u << CLUSTER_MAX_NODES) : 0;
+    return is_upgrade_run ? 1u << o->seed / 3 % 3 | (unsigned)sim_random(r->sim, 1u << CLUSTER_MAX_FOUNDERS)
+                          : 0;
 }
 
 /* Returns true if the run changes users, ACLs and quotas. Every fifth run does, unless it has old binaries.
@@ -292,7 +293,7 @@ static void set_up(struct run *r, struct run_result *result)
     r->workload.recompresses = true;
     r->workload.kafka = has_kafka_clients(r->options);
     r->workload.verbose = r->options->verbose;
-    members_init(&r->members, &r->workload, member_count(r->options));
+    members_set_up(&r->members, &r->workload, member_count(r->options));
     if (has_queues(r->options)) {
         r->queues = queue_workload_create(&r->cluster, &r->workload);
         r->checks.queue_bytes = 1024 * 1024;

@@ -8,6 +8,7 @@
 #include "proto/error.h"
 #include "tests/sim/checkers/compacted_logs.h"
 #include "tests/sim/checkers/durability.h"
+#include "tests/sim/checkers/member_history.h"
 #include "tests/sim/checkers/probe.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -33,10 +34,10 @@ struct checked_group {
         uint32_t crc;
     } * applied; /* Applied entries, by log index. */
     uint64_t applied_size;
-    /* For a Raft group with one replica: the wipe count of its node at the last check. */
-    unsigned wipe_count;
+    struct member_history members;
     struct {
-        unsigned incarnation; /* The node's incarnation at the last check. */
+        uint64_t visit;                   /* The value of checks.visits at the last check. */
+        unsigned incarnation, wipe_count; /* Of the node at the last check. */
         uint64_t last_index;
         uint64_t applied; /* Highest applied index that has been checked. */
         struct durability durability;
@@ -59,6 +60,7 @@ static struct checked_group *checked_add(struct checks *c, uint64_t id, const st
         snprintf(k->name, sizeof(k->name), "%s/%u", partition_topic(p), partition_index(p));
     k->topic = p != NULL ? history_topic_index(partition_topic(p)) : -1;
     k->is_coordinator = p != NULL && strcmp(partition_topic(p), OFFSETS_TOPIC) == 0;
+    k->members = (struct member_history){.history = c->history, .raft_group_id = id, .name = k->name};
     HASH_ADD(hh, c->groups, id, sizeof(k->id), k);
     return k;
 }
@@ -167,11 +169,14 @@ static void check_applied_entry(struct checks *c, struct checked_group *k, uint3
 }
 
 /* Compares newly applied entries with those of the other replicas. It skips entries that are no longer in
- * memory: they were checked earlier or arrived as part of a snapshot. */
+ * memory: they were checked earlier or arrived as part of a snapshot. The first entry may list its voters in
+ * any order, so member_history.c compares it. */
 static void check_applied(struct checks *c, struct checked_group *k, const struct sim_node *n,
                           const struct raft_group *g)
 {
     uint64_t *seen = &k->logs[n->id - 1].applied, applied = raft_group_applied_index(g);
+    if (*seen == 0 || *seen > applied) /* The replica is new, or was erased and added again. */
+        *seen = 1;
     for (; *seen < applied; ++*seen) {
         struct applied now;
         if (probe_entry(g, *seen + 1, &now.term, &now.crc))
@@ -248,11 +253,14 @@ static void check_nothing_expires(struct checks *c, const struct checked_group *
  * an empty log. */
 static void reset_if_wiped(struct checked_group *k, const struct sim_node *n, const struct raft_group *g)
 {
-    unsigned replicas;
-    raft_group_replicas(g, &replicas);
-    if (replicas != 1 || k->wipe_count == n->wipe_count)
+    unsigned voters;
+    if (k->logs[n->id - 1].wipe_count == n->wipe_count)
         return;
-    k->wipe_count = n->wipe_count;
+    k->logs[n->id - 1].wipe_count = n->wipe_count;
+    raft_group_voters(g, &voters);
+    if (voters != 1 || !raft_group_has_voter(g, n->id))
+        return;
+    member_history_reset(&k->members);
     if (k->applied_size > 0)
         memset(k->applied, 0, k->applied_size * sizeof(*k->applied));
     k->ready_term = 0;
@@ -272,19 +280,32 @@ static void note_deletions(struct checks *c, const struct sim_node *n)
         k->is_deleted |= metadata_group_was_deleted(cluster_metadata(cluster), k->id);
 }
 
+/* Checks the durability of voters only, because any other replica of a partition may be erased. */
+static void check_durability(struct checks *c, struct checked_group *k, const struct sim_node *n,
+                             const struct raft_group *g)
+{
+    durability_check(&k->logs[n->id - 1].durability, c->history, k->name, n, g,
+                     n == c->faulty || n->was_corrupted);
+    uint32_t voters = member_history_voters(&k->members);
+    for (unsigned i = 0; i < c->cluster->count && k->id != METADATA_GROUP_ID && voters != 0; i++)
+        k->logs[i].durability.was_intact &= (voters >> i & 1) != 0;
+}
+
 static void check_group(void *data, struct sim_node *n, struct raft_group *g, struct partition *p)
 {
     struct checks *c = data;
     struct checked_group *k = checked_get(c, raft_group_id(g), p);
+    k->logs[n->id - 1].visit = c->visits;
     if (raft_group_log(g) == NULL)
         return;
     reset_if_wiped(k, n, g);
     count_truncation(c, k, n, g);
     check_applied(c, k, n, g);
     check_snapshot(c, k, n, g);
-    if (!k->is_deleted)
-        durability_check(&k->logs[n->id - 1].durability, c->history, k->name, n, g,
-                         n == c->faulty || n->was_corrupted);
+    if (!k->is_deleted) {
+        member_history_check(&k->members, n, g);
+        check_durability(c, k, n, g);
+    }
     check_group_limits(c, k, n, g);
     check_retention(c, k, g);
     if (p != NULL)
@@ -314,7 +335,11 @@ void checks_step(struct checks *c, const struct sim_node *faulty)
             continue; /* A node that has not run is unchanged since the previous step. */
         check_node_limits(c, n);
         note_deletions(c, n);
+        c->visits++;
         cluster_each_group(n, check_group, c);
+        for (struct checked_group *k = c->groups; k != NULL; k = k->hh.next)
+            if (!k->is_deleted && k->logs[i].visit != 0 && k->logs[i].visit != c->visits)
+                member_history_check_absent(&k->members, n, n == faulty);
     }
 }
 
@@ -360,7 +385,8 @@ struct group_visitor {
 static void visit(struct group_visitor *e, struct replicas *r, const uint32_t *nodes, unsigned count)
 {
     for (unsigned i = 0; i < count; i++) {
-        if (add_replica(r, &e->checks->cluster->nodes[nodes[i] - 1]))
+        struct sim_node *n = &e->checks->cluster->nodes[nodes[i] - 1];
+        if (cluster_node_is_member(n) && add_replica(r, n))
             continue;
         if (e->why != NULL)
             snprintf(e->why, e->why_size, "node %u is not running %s/%u", nodes[i], r->name, r->index);
@@ -384,10 +410,14 @@ static void visit_topic(void *data, const struct topic_meta *t)
 /* Calls `e->each` for every Raft group until a call returns false. Returns true if all calls succeeded. */
 static bool visit_all(struct group_visitor *e, struct sim_node *controller)
 {
-    static const uint32_t ids[CLUSTER_MAX_NODES] = {1, 2, 3, 4, 5, 6, 7};
+    uint32_t ids[CLUSTER_MAX_NODES];
+    unsigned count = 0;
+    for (unsigned i = 0; i < e->checks->cluster->count; i++)
+        if (cluster_node_is_member(&e->checks->cluster->nodes[i]))
+            ids[count++] = i + 1;
     struct replicas r = {.checks = e->checks, .raft_group_id = METADATA_GROUP_ID, .name = "metadata log"};
     e->all = true;
-    visit(e, &r, ids, e->checks->cluster->count);
+    visit(e, &r, ids, count);
     if (e->all)
         metadata_each_topic(cluster_metadata(controller->node->cluster), visit_topic, e);
     return e->all;
@@ -426,7 +456,7 @@ bool checks_converged(struct checks *c, char *why, size_t why_size)
 {
     for (unsigned i = 0; i < c->cluster->count; i++) {
         struct sim_node *n = &c->cluster->nodes[i];
-        if (cluster_node_is_up(n) && n->node->cluster != NULL && !n->node->cluster->is_opening)
+        if (!cluster_node_is_member(n) || (cluster_node_is_up(n) && !n->node->cluster->is_opening))
             continue;
         snprintf(why, why_size, "node %u is not running", n->id);
         return false;
@@ -510,7 +540,7 @@ static void compare(const struct replicas *r, unsigned i, const struct digests *
 static bool compare_replicas(struct replicas *r, void *data)
 {
     r->corrupt_node = data;
-    uint64_t from = 1, to = log_last_index(raft_group_log(r->groups[0]));
+    uint64_t from = 2, to = log_last_index(raft_group_log(r->groups[0]));
     struct digests reference = {0};
     for (unsigned i = 0; i < r->count; i++) {
         compacted_range_add(&reference.compacted, r->partitions[i]);

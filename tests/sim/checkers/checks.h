@@ -6,6 +6,7 @@
  * - The high watermark and the log start offset of a ready leader never decrease.
  * - All replicas apply the same entry at each index, and their logs are identical at the end of the run.
  * - A restart loses no durable entry (durability.h).
+ * - The members of a Raft group change safely (member_history.h).
  * - A snapshot never covers entries that are not durable.
  * - Nodes respect their memory limits, and retention deletes no record too early. */
 #ifndef SIM_CHECKERS_CHECKS_H
@@ -25,6 +26,7 @@ struct checks {
     size_t queue_bytes;
     const struct sim_node *faulty; /* The argument of the current checks_step. */
     struct checked_group *groups;
+    uint64_t visits;         /* The number of checks of any node so far. */
     uint64_t metadata_index; /* The highest index that any node has applied. */
     /* Lookup cache for `groups`, indexed by Raft group id. */
     struct checked_group *recent[CHECKS_RECENT];
@@ -35,7 +37,8 @@ void checks_init(struct checks *c, struct sim_cluster *cluster, struct history *
  * whose disk may lose data, or NULL. */
 void checks_step(struct checks *c, const struct sim_node *faulty);
 /* Returns true if all nodes are running, every Raft group has one ready leader, and all its replicas have
- * stored and applied the same last index. Otherwise `why` describes the unmet condition. */
+ * stored and applied the same last index. Retired and lost nodes do not count. Otherwise `why` describes the
+ * unmet condition. */
 bool checks_converged(struct checks *c, char *why, size_t why_size);
 /* Verifies that the replicas of each Raft group have identical entries, or identical records where they are
  * compacted. Call it once checks_converged has returned true. `corrupt_node` is the node whose disk may have

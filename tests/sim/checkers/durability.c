@@ -16,7 +16,7 @@ static void check_restart(const struct durability *d, struct history *history, c
 {
     uint64_t last_index = log_last_index(raft_group_log(g));
     unsigned replicas;
-    raft_group_replicas(g, &replicas);
+    raft_group_voters(g, &replicas);
     if (disk_is_faulty && replicas == 1)
         return; /* An only replica may continue with the intact part of its log. */
     counters_add(history->counters, "restarted_replicas_checked", 1);

@@ -121,6 +121,8 @@ bool metadata_checks_listeners_published(const struct metadata_checks *c, char *
     for (unsigned i = 0; i < c->cluster->count; i++) {
         const struct sim_node *n = &c->cluster->nodes[i];
         for (uint32_t id = 1; id <= c->cluster->count; id++) {
+            if (!cluster_node_is_member(n) || !cluster_node_is_member(&c->cluster->nodes[id - 1]))
+                continue;
             if (n->node == NULL || !knows_outside_addresses(n->node, id)) {
                 snprintf(why, why_size, "node %u does not know the outside listeners of node %u", n->id, id);
                 return false;

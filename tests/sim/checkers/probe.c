@@ -24,6 +24,11 @@ bool probe_needs_repair(const struct raft_group *g)
     return g->repair.is_corrupt;
 }
 
+uint64_t probe_repair_sequence(const struct raft_group *g)
+{
+    return g->repair.sequence;
+}
+
 bool probe_vote(const struct raft_group *g, struct probed_vote *v)
 {
     if (!g->running)

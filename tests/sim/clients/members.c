@@ -385,7 +385,7 @@ unsigned members_of_seed(uint64_t seed)
     return seed % 3 == 1 ? 2 + (unsigned)(seed / 3 % (MEMBERS_MAX - 1)) : 0;
 }
 
-void members_init(struct members *m, struct workload *workload, unsigned count)
+void members_set_up(struct members *m, struct workload *workload, unsigned count)
 {
     memset(m, 0, sizeof(*m));
     m->sim = workload->sim;

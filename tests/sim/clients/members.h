@@ -47,7 +47,7 @@ struct members {
 };
 
 /* Initializes `count` native members. If the workload has Kafka clients, it adds a group of Kafka members. */
-void members_init(struct members *m, struct workload *workload, unsigned count);
+void members_set_up(struct members *m, struct workload *workload, unsigned count);
 /* Returns the default number of native members for a seed. */
 unsigned members_of_seed(uint64_t seed);
 void members_start(struct members *m);

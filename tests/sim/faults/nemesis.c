@@ -82,7 +82,7 @@ static struct sim_node *victim(struct nemesis *n)
     uint64_t kind = nemesis_draw(n, 3);
     if (kind == 0)
         return cluster_controller_node(n->cluster);
-    struct sim_node *any = &n->cluster->nodes[nemesis_draw(n, n->cluster->count)];
+    struct sim_node *any = cluster_draw_node(n->cluster, cluster_members(n->cluster));
     bool leads = kind == 1;
     if (!cluster_node_is_up(any))
         return NULL;

@@ -148,7 +148,8 @@ struct nemesis {
     struct scenario scenario;
     struct sim_node *swapped[2]; /* The nodes whose disks are swapped, or NULL. */
     uint64_t swap_end_ns;
-    uint32_t draining; /* Id of the drained node, or 0. */
+    uint32_t draining;    /* Id of the drained node, or 0. */
+    bool nodes_may_leave; /* If true, the cluster may shrink to three nodes. */
     bool verbose;
 };
 
@@ -168,10 +169,11 @@ void nemesis_heal(struct nemesis *n);
 
 /* ---- for fault scenarios ---- */
 
+/* Returns true if all nodes are up, except the retired and lost ones. */
 bool nemesis_all_nodes_up(const struct nemesis *n);
 /* Heals all links and disks, ends clock drift and thaws frozen nodes. Nodes that are down stay down. */
 void nemesis_heal_environment(struct nemesis *n);
-/* Returns true if no running node has a replica that is corrupt or wiped and not repaired yet. */
+/* Returns true if no running node has a voter that is corrupt or wiped and not repaired yet. */
 bool nemesis_all_replicas_intact(struct sim_cluster *cluster);
 
 #endif

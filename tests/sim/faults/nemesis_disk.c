@@ -105,7 +105,7 @@ static void choose(void *data, struct sim_node *node, struct raft_group *g, stru
     struct choice *c = data;
     unsigned replicas;
     (void)node, (void)p;
-    raft_group_replicas(g, &replicas);
+    raft_group_voters(g, &replicas);
     if (replicas >= 3 && raft_group_role(g) != RAFT_GROUP_FAILED && nemesis_draw(c->nemesis, ++c->seen) == 0)
         c->group = g;
 }
@@ -127,7 +127,7 @@ static void record_truncation_point(void *data, struct sim_node *node, struct ra
     const struct log *log = raft_group_log(g);
     unsigned replicas;
     (void)node;
-    raft_group_replicas(g, &replicas);
+    raft_group_voters(g, &replicas);
     if (p != NULL && n->truncation_point_count < TRUNCATION_POINTS_MAX && replicas >= 3 &&
         raft_group_role(g) != RAFT_GROUP_FAILED && log_durable_index(log) == log_last_index(log) &&
         !has_truncation_point(n, raft_group_id(g)))

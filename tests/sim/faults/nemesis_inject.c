@@ -55,9 +55,10 @@ static void roll(struct nemesis *n, struct sim_node *v)
 void nemesis_roll_next(struct nemesis *n)
 {
     struct sim_node *node = &n->cluster->nodes[n->rolling - 1];
-    if (!cluster_node_is_up(node))
+    if (cluster_node_is_up(node))
+        cluster_stop(node);
+    else if (cluster_node_is_member(node))
         return;
-    cluster_stop(node);
     n->rolling--;
 }
 
@@ -160,10 +161,11 @@ void nemesis_end_swap(struct nemesis *n)
     s[0] = s[1] = NULL;
 }
 
+/* Only founders have their id in their settings. Any other node takes its id from the disk. */
 static void begin_swap(struct nemesis *n, struct sim_node *v)
 {
-    struct sim_node *other = &n->cluster->nodes[nemesis_draw(n, n->cluster->count)];
-    if (other == v || other->node == NULL || n->swapped[0] != NULL)
+    struct sim_node *other = &n->cluster->nodes[nemesis_draw(n, n->cluster->founders)];
+    if (other == v || v->id > n->cluster->founders || other->node == NULL || n->swapped[0] != NULL)
         return;
     cluster_kill(v, 20 * MS);
     cluster_kill(other, 20 * MS);
@@ -182,11 +184,11 @@ static void step_clock(struct nemesis *n, struct sim_node *v)
 {
     static const int64_t jump_ms = INT64_C(30) * 24 * 3600 * 1000;
     int64_t minutes = (int64_t)nemesis_draw(n, 41) - 20;
-    if (n->cluster->count < 3 || nemesis_draw(n, 3) == 0) {
+    if (n->cluster->founders < 3 || nemesis_draw(n, 3) == 0) {
         sim_host_step_wall_clock(v->host, minutes * 60000);
         return;
     }
-    v = &n->cluster->nodes[nemesis_draw(n, (n->cluster->count - 1) / 2)];
+    v = &n->cluster->nodes[n->nodes_may_leave ? 0 : nemesis_draw(n, (n->cluster->founders - 1) / 2)];
     int64_t error_ms = v->clock_jump_ms != 0 ? 0 : minutes >= -5 ? jump_ms : -jump_ms;
     sim_host_step_wall_clock(v->host, error_ms - v->clock_jump_ms);
     v->clock_jump_ms = error_ms;

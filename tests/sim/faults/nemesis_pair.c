@@ -21,13 +21,16 @@ static void find_group(void *data, struct sim_node *n, struct raft_group *g, str
 static const struct log *log_of(struct sim_node *n, uint64_t id)
 {
     struct group_search l = {.raft_group_id = id};
-    unsigned replicas = 0;
+    unsigned replicas, voters;
     if (cluster_node_is_up(n))
         cluster_each_group(n, find_group, &l);
     if (l.group == NULL)
         return NULL;
     raft_group_replicas(l.group, &replicas);
-    return replicas == REPLICAS ? raft_group_log(l.group) : NULL;
+    raft_group_voters(l.group, &voters);
+    return replicas == REPLICAS && voters == REPLICAS && raft_group_has_voter(l.group, n->id)
+               ? raft_group_log(l.group)
+               : NULL;
 }
 
 /* Returns true if the entire log is durable and its first segment still exists and is sealed. */

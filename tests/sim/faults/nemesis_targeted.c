@@ -1,6 +1,7 @@
 /* Implements targeted disk faults (see struct targeted_fault). */
-#include "node/consensus/raft_group_internal.h"
+#include "node/cluster/cluster.h"
 #include "node/storage/journal/journal_internal.h"
+#include "tests/sim/checkers/probe.h"
 #include "tests/sim/faults/nemesis_internal.h"
 #include "tests/sim/faults/nemesis_pair.h"
 #include <inttypes.h>
@@ -34,7 +35,7 @@ static bool lagging_node_leads(const struct nemesis *n)
 bool nemesis_all_nodes_up(const struct nemesis *n)
 {
     for (unsigned i = 0; i < n->cluster->count; i++)
-        if (!cluster_node_is_up(&n->cluster->nodes[i]))
+        if (cluster_node_is_member(&n->cluster->nodes[i]) && !cluster_node_is_up(&n->cluster->nodes[i]))
             return false;
     return true;
 }
@@ -44,37 +45,48 @@ bool nemesis_all_nodes_up(const struct nemesis *n)
 static void isolate_minority(struct nemesis *n, const struct sim_node *victim)
 {
     bool freezes = n->targeted.kind == TARGETED_WIPE && nemesis_draw(n, 2) == 0;
-    unsigned left = (n->cluster->count - 1) / 2, first = (unsigned)nemesis_draw(n, n->cluster->count);
-    for (unsigned i = 0; left > 0; i++) {
-        struct sim_node *node = &n->cluster->nodes[(first + i) % n->cluster->count];
-        if (node == victim)
-            continue;
-        n->targeted.lagging |= 1u << (node->id - 1);
+    uint32_t members = cluster_members(n->cluster);
+    for (int left = (__builtin_popcount(members) - 1) / 2; left > 0; left--) {
+        struct sim_node *node =
+            cluster_draw_node(n->cluster, members & ~cluster_node_bit(victim) & ~n->targeted.lagging);
+        n->targeted.lagging |= cluster_node_bit(node);
         sim_host_isolate(node->host);
         if (freezes)
             cluster_freeze(node);
-        left--;
     }
 }
 
 struct corruption_search {
+    const struct sim_node *node;
     const struct journal *journal;
     bool found;
 };
+
+/* Returns false if neither the replica nor the metadata counts the node as a voter. An added replica starts
+ * as wiped, and an erased one may stay marked, but no quorum depends on them. */
+static bool may_be_voter(const struct sim_node *node, uint64_t raft_group_id)
+{
+    const struct partition_meta *p;
+    const struct raft_group *g = cluster_replica_on(node, raft_group_id);
+    if (metadata_topic_by_group(cluster_newest_metadata(node->cluster), raft_group_id, &p) == NULL)
+        return true;
+    struct node_set voters = partition_voters(p);
+    return node_set_has(&voters, node->id) || (g != NULL && raft_group_has_voter(g, node->id));
+}
 
 static void find_corrupt_flag(void *data, uint64_t raft_group_id)
 {
     struct corruption_search *search = data;
     struct journal_group state = {0};
     journal_get(search->journal, raft_group_id, &state);
-    search->found |= state.corrupt;
+    search->found |= state.corrupt && may_be_voter(search->node, raft_group_id);
 }
 
 static void find_unsynced_repair(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
 {
     struct corruption_search *search = data;
     (void)node, (void)p;
-    search->found |= journal_durable(search->journal) < g->repair.sequence;
+    search->found |= journal_durable(search->journal) < probe_repair_sequence(g);
 }
 
 /* This function reads the journals, so it also covers replicas that are not open yet.
@@ -87,9 +99,9 @@ bool nemesis_all_replicas_intact(struct sim_cluster *cluster)
     bool found = false;
     for (unsigned i = 0; i < cluster->count && !found; i++) {
         struct sim_node *node = &cluster->nodes[i];
-        if (!cluster_node_is_up(node))
+        if (!cluster_node_is_up(node) || !cluster_node_is_member(node))
             continue;
-        struct corruption_search search = {.journal = node->node->journal};
+        struct corruption_search search = {.node = node, .journal = node->node->journal};
         journal_each(search.journal, find_corrupt_flag, &search);
         cluster_each_group(node, find_unsynced_repair, &search);
         found = search.found;
@@ -97,10 +109,30 @@ bool nemesis_all_replicas_intact(struct sim_cluster *cluster)
     return !found;
 }
 
+static void find_small_move(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
+{
+    const struct partition_meta *meta = NULL;
+    unsigned voters, replicas;
+    (void)p;
+    raft_group_voters(g, &voters);
+    raft_group_replicas(g, &replicas);
+    metadata_topic_by_group(cluster_newest_metadata(node->cluster), raft_group_id(g), &meta);
+    *(bool *)data |= voters < 3 && (replicas > voters || (meta != NULL && meta->move != NULL));
+}
+
+/* Returns true if the node has a replica of a Raft group that has fewer than three voters and is changing its
+ * members. Only the operator can recover such a group from the loss of a voter's data. */
+static bool has_small_move(struct sim_node *node)
+{
+    bool found = false;
+    cluster_each_group(node, find_small_move, &found);
+    return found;
+}
+
 static bool begin_targeted_fault(struct nemesis *n, struct sim_node *victim, enum targeted_kind kind)
 {
     if (n->swapped[0] != NULL || n->rolling > 0 || !nemesis_all_nodes_up(n) ||
-        !nemesis_all_replicas_intact(n->cluster))
+        !cluster_node_is_member(victim) || !nemesis_all_replicas_intact(n->cluster))
         return false;
     nemesis_heal_environment(n);
     n->faulty_disk = victim;
@@ -186,7 +218,7 @@ static void find_metadata_entries(void *data, struct sim_node *node, struct raft
 {
     (void)node, (void)p;
     if (raft_group_id(g) == METADATA_GROUP_ID)
-        *(bool *)data = log_last_index(raft_group_log(g)) > FIRST_INDEX;
+        *(bool *)data = log_last_index(raft_group_log(g)) > 1; /* Entry 1 is its own configuration. */
 }
 
 /* Once the victim has received its first metadata entries, schedules the crash. It happens either immediately
@@ -221,7 +253,8 @@ void nemesis_step_targeted_fault(struct nemesis *n)
     } else if (a->wiped) {
         trigger_targeted_fault(n);
         a->due_ns = now_ns + REPAIR_WAIT_MS * (uint64_t)MS;
-    } else if (!cluster_node_is_up(a->node) || !nemesis_all_replicas_intact(n->cluster)) {
+    } else if (!cluster_node_is_up(a->node) || !nemesis_all_replicas_intact(n->cluster) ||
+               (a->kind == TARGETED_WIPE && has_small_move(a->node))) {
         nemesis_heal_environment(n);
         *a = (struct targeted_fault){0};
     } else if ((a->kind != TARGETED_WIPE && lagging_node_leads(n)) ||

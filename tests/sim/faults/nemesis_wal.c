@@ -129,7 +129,7 @@ static void find_irreplaceable(void *data, uint64_t raft_group_id)
         return;
     const struct partition *p = broker_partition(s->node->node->broker, raft_group_id);
     if (p != NULL && partition_group(p) != NULL)
-        raft_group_replicas(partition_group(p), &replicas);
+        raft_group_voters(partition_group(p), &replicas);
     s->is_irreplaceable |= replicas < 3;
 }
 

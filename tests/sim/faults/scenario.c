@@ -119,7 +119,7 @@ static void record_led_partition(void *data, struct sim_node *node, struct raft_
 static struct sim_node *pick_leader(struct nemesis *n)
 {
     struct scenario *p = &n->scenario;
-    struct sim_node *node = &n->cluster->nodes[draw(n, n->cluster->count)];
+    struct sim_node *node = cluster_draw_node(n->cluster, cluster_members(n->cluster));
     memset(p->ends, -1, sizeof(p->ends));
     cluster_each_group(node, record_led_partition, n);
     for (unsigned t = 0; t < HISTORY_TOPICS; t++)
@@ -368,7 +368,7 @@ static void begin_voter_crash(struct nemesis *n)
 {
     struct sim_cluster *c = n->cluster;
     nemesis_heal_environment(n);
-    n->scenario.node = &c->nodes[draw(n, c->count)];
+    n->scenario.node = cluster_draw_node(c, cluster_members(c));
     for (unsigned i = 0; i < c->count; i++) {
         uint64_t worst_ms = 40 + draw(n, 120);
         sim_disk_latency(c->nodes[i].host, 200000, worst_ms * MS);

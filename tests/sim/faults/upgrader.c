@@ -130,6 +130,8 @@ bool upgrader_finish(struct upgrader *u, char *why, size_t why_size)
     struct sim_node *behind = NULL;
     for (unsigned i = 0; i < u->cluster->count; i++) {
         struct sim_node *n = &u->cluster->nodes[i];
+        if (!cluster_node_is_member(n))
+            continue;
         install_new_binary(n);
         if (!cluster_node_is_up(n) || data_dir_feature_level(n->node->data_dir) < FEATURE_LEVEL_MAX ||
             metadata_feature_level(cluster_metadata(n->node->cluster)) < FEATURE_LEVEL_MAX)

@@ -75,7 +75,8 @@ void access_history_step(struct access_history *h)
 bool access_history_is_applied(const struct access_history *h)
 {
     for (unsigned i = 0; i < h->cluster->count; i++)
-        if (applied_version(&h->cluster->nodes[i]) < h->acknowledged)
+        if (cluster_node_is_member(&h->cluster->nodes[i]) &&
+            applied_version(&h->cluster->nodes[i]) < h->acknowledged)
             return false;
     return true;
 }
@@ -115,6 +116,8 @@ void access_history_check_nodes(const struct access_history *h)
 {
     static const char *const names[ATTRIBUTES] = {"password", "right to write", "right to read", "quota"};
     for (unsigned i = 0; i < h->cluster->count; i++) {
+        if (!cluster_node_is_member(&h->cluster->nodes[i]))
+            continue;
         const struct metadata *m = cluster_metadata(h->cluster->nodes[i].node->cluster);
         for (const struct target *t = h->targets; t < h->targets + h->target_count; t++)
             for (enum attribute a = 0; a < ATTRIBUTES; a++)

@@ -510,10 +510,11 @@ void probes_expect_success(struct probes *p)
 
 bool probes_have_succeeded(const struct probes *p, char *why, size_t why_size)
 {
-    const char *missing = p->login_nodes != (1u << p->access->cluster->count) - 1 ? "log in on every node"
-                          : !p->has_produced                                      ? "produce"
-                          : !p->has_read                                          ? "read"
-                                                                                  : NULL;
+    const char *missing = (cluster_members(p->access->cluster) & ~p->login_nodes) != 0
+                              ? "log in on every node"
+                          : !p->has_produced ? "produce"
+                          : !p->has_read     ? "read"
+                                             : NULL;
     if (missing != NULL)
         snprintf(why, why_size, "a user with all rights cannot %s", missing);
     return missing == NULL;
