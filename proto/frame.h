@@ -95,6 +95,8 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(TRANSACTION_ABORT, 55)                                                                                 \
     X(CLUSTER_SETTINGS, 56)                                                                                  \
     X(REMOVE_NODE, 57)                                                                                       \
+    X(DESCRIBE_BALANCE, 58)                                                                                  \
+    X(PAUSE_BALANCER, 59)                                                                                    \
     X(REASSIGN, 60)                                                                                          \
     X(PEER_HELLO, 64)                                                                                        \
     X(PEER_RAFT, 65)                                                                                         \

@@ -324,6 +324,8 @@ static int start_cluster(struct start *s)
                                             .default_partitions = n->config.default_partitions,
                                             .default_replicas = n->config.default_replicas,
                                             .offsets_partitions = n->config.offsets_partitions,
+                                            .balancer_moves_per_node = n->config.balancer_moves_per_node,
+                                            .replica_refill_delay_ms = n->config.replica_refill_delay_ms,
                                             .voter_replace_delay_ms = n->config.voter_replace_delay_ms,
                                             .replicas = &broker_replica_callbacks,
                                             .replicas_data = n->broker,

@@ -62,8 +62,10 @@ struct cluster_options {
     const struct cluster_peer *peers; /* The static peer list, including this node. */
     unsigned peer_count;
     uint32_t default_partitions;
-    uint32_t default_replicas;       /* Default replication factor, capped at the number of nodes. */
-    uint32_t offsets_partitions;     /* Number of partitions of __consumer_offsets. */
+    uint32_t default_replicas;        /* Default replication factor, capped at the number of nodes. */
+    uint32_t offsets_partitions;      /* Number of partitions of __consumer_offsets. */
+    uint32_t balancer_moves_per_node; /* 0 disables the balancer. */
+    uint64_t replica_refill_delay_ms; /* 0 disables the refill of nodes that are down. */
     uint64_t voter_replace_delay_ms; /* Downtime that costs a node its vote on the metadata; 0 means never. */
     const struct cluster_replica_callbacks *replicas;
     void *replicas_data; /* The `data` argument of the replica callbacks. */

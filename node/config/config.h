@@ -111,6 +111,8 @@ struct node_config {
     bool auto_create_topics; /* Applies only to clients that allow it. */
     bool allow_fault_injection;
     uint32_t offsets_partitions;
+    uint32_t balancer_moves_per_node;
+    uint64_t replica_refill_delay_ms; /* 0 disables the refill. */
     uint64_t voter_replace_delay_ms;
     uint64_t heartbeat_ms;
     uint64_t election_timeout_ms;

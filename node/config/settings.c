@@ -154,6 +154,12 @@ static const struct setting table[] = {
      "Time after which a node that is down loses its vote on the metadata to another node, if one is "
      "available. "
      "The controller's value applies."},
+    {"balancer-moves-per-node", SETTING_NUMBER, FIELD(balancer_moves_per_node), 1, 1000, "2", NULL,
+     "Number of partitions that the balancer lets a node receive at a time, and also the number that it lets "
+     "a node send. The controller's value applies."},
+    {"replica-refill-delay-ms", SETTING_DURATION, FIELD(replica_refill_delay_ms), 0, 30 * DAY, "30min", NULL,
+     "Time for which a node must be down before its replicas are rebuilt on other nodes. The node stays a "
+     "member of the cluster. 0 disables this. The controller's value applies."},
     {"heartbeat", SETTING_DURATION, FIELD(heartbeat_ms), 5, 10 * SECOND, "100ms", NULL,
      "Interval between a leader's Raft heartbeats. A partition that has been idle for two election timeouts "
      "sends none; one heartbeat per pair of nodes and direction then stands in for all such partitions."},

@@ -290,6 +290,8 @@ static void on_ping(struct inbound *in, const struct frame *frame)
         struct rpc_node_status status = rpc->status_source(rpc->status_data);
         response.disk_is_full = status.disk_is_full;
         response.disk_space = status.disk_space;
+        response.disk_bytes = status.disk_bytes;
+        response.disk_used_bytes = status.disk_used_bytes;
     }
     response.wall_ms = env_wall_ms(rpc->options.env);
     respond(in, frame, &response.base);

@@ -381,6 +381,8 @@ static void on_ping_response(struct rpc_peer *p, const struct frame *frame)
         rpc_unpack(p->rpc, &flotilla__peer_ping_response__descriptor, frame);
     p->status.disk_is_full = r != NULL && r->disk_is_full;
     p->status.disk_space = r != NULL ? r->disk_space : 0;
+    p->status.disk_bytes = r != NULL ? r->disk_bytes : 0;
+    p->status.disk_used_bytes = r != NULL ? r->disk_used_bytes : 0;
     if (r != NULL)
         report_clock(p, r->wall_ms);
 }

@@ -112,6 +112,8 @@ void rpc_remove_observer(struct rpc_observer *observer);
 struct rpc_node_status {
     bool disk_is_full;
     uint32_t disk_space; /* An enum disk_space (node/storage/disk_reserve.h). */
+    uint64_t disk_bytes; /* The size of the data directory's disk; 0 if unknown. */
+    uint64_t disk_used_bytes;
 };
 /* Sets the function that supplies this node's status. With NULL, the node reports all zeros. */
 void rpc_set_status_source(struct rpc *rpc, struct rpc_node_status (*source)(void *data), void *data);
@@ -180,6 +182,7 @@ enum rpc_request_type {
     RPC_REQUEST_VERIFY_TRANSACTION = 5, /* level 5: VerifyRequest, no response header */
     RPC_REQUEST_WRITE_MARKERS = 6,      /* level 5: MarkersRequest, MarkersResponse */
     RPC_REQUEST_CLEANER_PROGRESS = 7,   /* level 5: CleanerProgressRequest, CleanerProgressResponse */
+    RPC_REQUEST_REPLICA_SIZES = 10,     /* level 7: ReplicaSizesRequest, ReplicaSizesResponse */
     RPC_REQUEST_TYPE_END
 };
 

@@ -22,6 +22,7 @@ static const uint64_t interval_ns = 250 * NS_PER_MS;
 struct measurement {
     uint64_t reserve_bytes;   /* 0 if the disk could not be measured. */
     uint64_t available_bytes; /* The free space plus the size of the reserve file. */
+    struct env_disk_usage disk;
 };
 
 struct disk_reserve {
@@ -92,6 +93,7 @@ static void measure(struct env_work *job)
     r->next = (struct measurement){0};
     if (env_disk_usage(r->env, r->directory, &disk) != 0)
         return;
+    r->next.disk = (struct env_disk_usage){smaller(disk.free_bytes, disk.size_bytes), disk.size_bytes};
     r->next.reserve_bytes = smaller(r->configured_bytes, disk.size_bytes / DISK_PART_MAX);
     r->next.available_bytes = disk.free_bytes + r->file_bytes;
     uint64_t size = r->file_bytes;
@@ -120,8 +122,7 @@ static void adopt_measurement(struct disk_reserve *r)
         LOG(r->logger, LOG_INFO, "disk space is available again: the reserve is restored",
             "available_bytes=%" PRIu64, r->current.available_bytes);
     r->was_low = is_low;
-    if (r->configured_bytes > 0)
-        env_timer_start(r->env, &r->timer, interval_ns, on_timer);
+    env_timer_start(r->env, &r->timer, interval_ns, on_timer);
 }
 
 static void on_measured(struct env_work *job)
@@ -193,6 +194,11 @@ enum disk_space disk_reserve_space(const struct disk_reserve *r)
         return DISK_SPACE_CRITICAL;
     return m->available_bytes < (r->was_low ? resume_bytes(m) : m->reserve_bytes) ? DISK_SPACE_LOW
                                                                                   : DISK_SPACE_OK;
+}
+
+struct env_disk_usage disk_reserve_usage(const struct disk_reserve *r)
+{
+    return r != NULL ? r->current.disk : (struct env_disk_usage){0};
 }
 
 uint64_t disk_reserve_bytes(const struct disk_reserve *r)
