@@ -41,6 +41,9 @@ static void run_steps(struct env_task *task)
         readiness_step(c);
     }
     reconciler_run(c);
+    if (c->phase == CLUSTER_RUNNING) {
+        replica_mover_step(c);
+    }
 }
 
 void cluster_wake(struct cluster *c)
@@ -147,6 +150,7 @@ static struct cluster *create(const struct cluster_options *options,
     list_init(&c->controller.placing);
     list_init(&c->leadership.transfers);
     reconciler_init(&c->reconciler);
+    replica_mover_init(&c->mover);
     ids_init(&c->ids);
     queue_batches_init(&c->queues);
     catch_up_init(&c->catch_up);
@@ -340,6 +344,7 @@ void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), vo
     c->phase = CLUSTER_CLOSING;
     clock_stop(c);
     leadership_stop(c);
+    replica_mover_stop(c);
     prepared_level_stop(c);
     upgrades_close(c);
     controller_close(c);

@@ -8,7 +8,8 @@
  *   from a node that is draining or about to stop.
  *
  * Invariants: the metadata changes only by applying committed commands, and a replica's files are erased only
- * if the metadata records its deletion. All functions must be called on the event loop. */
+ * if the metadata records its deletion or its move to another node. All functions must be called on the event
+ * loop. */
 #ifndef CLUSTER_CLUSTER_H
 #define CLUSTER_CLUSTER_H
 
@@ -101,6 +102,9 @@ void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), vo
 /* These two functions report the results of the `start` and `stop` replica callbacks. */
 void cluster_replica_started(struct cluster *c, uint64_t raft_group_id, int status);
 void cluster_replica_stopped(struct cluster *c, uint64_t raft_group_id);
+/* Reports, before cluster_replica_stopped, that the replica's files are gone. Removes its state from the
+ * journal. */
+void cluster_replica_erased(struct cluster *c, uint64_t raft_group_id);
 /* Reports that a running replica has failed with an error that reopening can fix. The reconciler closes the
  * replica and reopens it after a backoff. */
 void cluster_replica_failed(struct cluster *c, uint64_t raft_group_id);

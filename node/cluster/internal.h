@@ -11,6 +11,7 @@
 #include "node/cluster/cluster.h"
 #include "node/cluster/health.h"
 #include "node/cluster/metadata/metadata_log.h"
+#include "node/cluster/moves/replica_mover.h"
 #include "node/cluster/retry.h"
 #include "node/cluster/upgrade.h"
 #include "proto/util/units.h"
@@ -42,6 +43,7 @@ enum replica_state {
     REPLICA_FAILED,  /* The replica has failed and will be retried at retry_ns. */
     REPLICA_LEAVING, /* The replica is queued for stopping. */
     REPLICA_STOPPING,
+    REPLICA_MARKING, /* The replica has stopped, and waits for the journal before it is erased. */
 };
 
 struct replica {
@@ -59,7 +61,9 @@ struct replica {
     struct topic_config config; /* The topic configuration that was last passed to the replica. */
     int64_t start_offset;       /* The log start offset that was last passed to the replica. */
     struct leader_state led;
-    struct list node; /* Link in the reconciler's `waiting` or `leaving` queue. */
+    struct list node;            /* Link in the reconciler's `waiting` or `leaving` queue. */
+    struct list mover_node;      /* Link in one of the mover's lists. */
+    struct journal_wait marking; /* Used in state REPLICA_MARKING. */
     UT_hash_handle hh;
 };
 
@@ -199,6 +203,7 @@ struct cluster {
     struct rpc_observer peer_observer;
     struct metadata_log metadata_log;
     struct reconciler reconciler;
+    struct replica_mover mover;
     struct leadership leadership;
     struct controller controller;
     struct membership membership;
@@ -290,6 +295,7 @@ enum { REPLICA_NAME_SIZE = TOPIC_NAME_MAX + 16 };
 /* Writes the partition's name, such as "orders/3", to `name` and returns it. */
 const char *replica_name(const struct cluster *c, uint64_t raft_group_id, char name[REPLICA_NAME_SIZE]);
 void reconciler_init(struct reconciler *r);
+void reconciler_queue_stop(struct reconciler *r, struct replica *replica, bool erase);
 /* Compares the metadata with the running replicas, and starts, reconfigures or stops replicas to match. While
  * the cluster is closing, it stops all replicas instead and then calls cluster_replicas_closed. */
 void reconciler_run(struct cluster *c);

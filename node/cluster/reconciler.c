@@ -1,7 +1,8 @@
 /* The reconciler makes the local replicas match the cluster metadata. It starts missing replicas,
- * reconfigures changed ones, and stops and erases deleted ones. The number of concurrent starts and stops is
- * limited; other replicas wait in queues. */
+ * reconfigures changed ones, and stops and erases deleted and moved ones. The number of concurrent starts and
+ * stops is limited; other replicas wait in queues. */
 #include "node/cluster/internal.h"
+#include "node/cluster/moves/removal.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -40,6 +41,7 @@ static struct replica *add(struct reconciler *r, uint64_t raft_group_id)
     struct replica *replica = memory_zalloc(sizeof *replica);
     replica->raft_group_id = raft_group_id;
     list_init(&replica->node);
+    list_init(&replica->mover_node);
     HASH_ADD(hh, r->replicas, raft_group_id, sizeof replica->raft_group_id, replica);
     return replica;
 }
@@ -47,8 +49,23 @@ static struct replica *add(struct reconciler *r, uint64_t raft_group_id)
 static void drop(struct reconciler *r, struct replica *replica)
 {
     list_remove(&replica->node);
+    list_remove(&replica->mover_node);
     HASH_DEL(r->replicas, replica);
     free(replica);
+}
+
+static bool is_in_transition(const struct replica *replica)
+{
+    return replica->state != REPLICA_WAITING && replica->state != REPLICA_RUNNING &&
+           replica->state != REPLICA_FAILED;
+}
+
+/* Returns the replica's partition, or NULL if it was deleted. */
+static const struct partition_meta *partition_of(const struct cluster *c, uint64_t raft_group_id)
+{
+    const struct partition_meta *partition = NULL;
+    (void)metadata_topic_by_group(c->metadata_log.metadata, raft_group_id, &partition);
+    return partition;
 }
 
 /* If the topic was deleted, the name is the Raft group id, which is also the replica's directory name. */
@@ -110,7 +127,7 @@ static bool may_erase(const struct cluster *c, uint64_t raft_group_id)
 
 /* ---- stopping ---- */
 
-static void queue_stop(struct reconciler *r, struct replica *replica, bool erase)
+void reconciler_queue_stop(struct reconciler *r, struct replica *replica, bool erase)
 {
     list_remove(&replica->node);
     replica->state = REPLICA_LEAVING;
@@ -139,7 +156,11 @@ void cluster_replica_stopped(struct cluster *c, uint64_t raft_group_id)
         return;
     }
     c->reconciler.stopping--;
-    if (replica->will_reopen && c->phase == CLUSTER_RUNNING) {
+    const struct partition_meta *partition = partition_of(c, raft_group_id);
+    bool has_files = !replica->erase_after_stop && c->phase == CLUSTER_RUNNING;
+    if (has_files && partition != NULL && removal_is_allowed(c, partition)) {
+        removal_begin(c, replica);
+    } else if (has_files && replica->will_reopen) {
         replica->will_reopen = false;
         char name[REPLICA_NAME_SIZE];
         uint64_t pause_ms = fail(c, replica, reopen_pause_ns);
@@ -148,7 +169,12 @@ void cluster_replica_stopped(struct cluster *c, uint64_t raft_group_id)
             replica->retry.failures);
         /* Force a full comparison: the topic may have been deleted during the stop. */
         c->reconciler.has_run = false;
+    } else if (has_files && (partition != NULL || may_erase(c, raft_group_id))) {
+        /* The metadata changed while the replica was stopping for its removal. */
+        (void)fail(c, replica, reopen_pause_ns);
+        c->reconciler.has_run = false;
     } else {
+        c->reconciler.has_run &= partition == NULL || !partition_has_replica(partition, c->self.id);
         drop(&c->reconciler, replica);
     }
     cluster_wake(c);
@@ -163,7 +189,7 @@ void cluster_replica_failed(struct cluster *c, uint64_t raft_group_id)
     const struct raft_group *group = c->options.replicas->group(c->options.replicas_data, raft_group_id);
     replica->failure = group != NULL ? raft_group_failure(group, NULL) : 0;
     replica->will_reopen = true;
-    queue_stop(&c->reconciler, replica, false);
+    reconciler_queue_stop(&c->reconciler, replica, false);
     cluster_wake(c);
 }
 
@@ -175,7 +201,37 @@ static bool is_current(const struct replica *replica, const struct topic_meta *t
            replica->start_offset == partition->start_offset;
 }
 
+/* Passes the partition's preferred order to a running replica, and lets the mover check it. */
+static void note_placement(struct cluster *c, struct replica *replica, const struct partition_meta *partition)
+{
+    struct raft_group *group = c->options.replicas->group(c->options.replicas_data, replica->raft_group_id);
+    if (group == NULL) {
+        return;
+    }
+    raft_group_expect_replicas(group, partition->replicas, partition->replica_count);
+    c->leadership.leads_only_own = false;
+    replica_mover_note_change(c, replica);
+}
+
+void cluster_replica_members_changed(struct cluster *c, uint64_t raft_group_id)
+{
+    struct replica *replica = find(&c->reconciler, raft_group_id);
+    c->leadership.leads_only_own = false;
+    if (replica != NULL && c->phase == CLUSTER_RUNNING) {
+        replica_mover_note_change(c, replica);
+    }
+}
+
 /* ---- starting ---- */
+
+/* Returns false for an initial voter of a partition that has never changed, and for an only replica, which
+ * has nobody to be filled by. */
+static bool joins(const struct cluster *c, const struct partition_meta *partition)
+{
+    struct node_set voters = partition_voters(partition);
+    return !node_set_has(&voters, c->self.id) ||
+           (partition->members_index != 0 && partition->replica_count > 1);
+}
 
 /* Returns true if the replica is new (it has never seen a term) and is the preferred leader. Such a replica
  * campaigns without waiting for an election timeout. */
@@ -183,7 +239,7 @@ static bool should_campaign(const struct cluster *c, const struct partition_meta
 {
     struct journal_group state;
     journal_get(c->options.journal, partition->raft_group_id, &state);
-    return state.term == 0 && !state.corrupt && partition->replicas[0] == c->self.id;
+    return state.term == 0 && !state.corrupt && partition->replicas[0] == c->self.id && !joins(c, partition);
 }
 
 /* Returns true if a mark in the journal keeps the replica stopped until the operator intervenes. */
@@ -220,7 +276,8 @@ static void start(struct cluster *c, struct replica *replica)
         return;
     }
     replica->state = REPLICA_STARTING;
-    struct replica_start options = {.campaign_immediately = should_campaign(c, partition)};
+    struct replica_start options = {.campaign_immediately = should_campaign(c, partition),
+                                    .joins = joins(c, partition)};
     replica->config = topic->config;
     replica->start_offset = partition->start_offset;
     c->reconciler.starting++;
@@ -241,14 +298,18 @@ static void start_next(struct cluster *c)
     }
 }
 
-/* Forces a full comparison if the topic was deleted or changed while the replica was starting. */
+/* Forces a full comparison if the topic was deleted, changed or moved while the replica was starting. */
 static void check_after_start(struct cluster *c, struct replica *replica)
 {
     const struct partition_meta *partition;
     const struct topic_meta *topic =
         metadata_topic_by_group(c->metadata_log.metadata, replica->raft_group_id, &partition);
-    if (topic == NULL || !is_current(replica, topic, partition)) {
+    if (topic == NULL || !is_current(replica, topic, partition) ||
+        !partition_has_replica(partition, c->self.id)) {
         c->reconciler.has_run = false;
+    }
+    if (topic != NULL && replica->state == REPLICA_RUNNING) {
+        note_placement(c, replica, partition);
     }
 }
 
@@ -312,15 +373,16 @@ static bool has_caught_up(const struct cluster *c)
            (cluster_controller(c) != 0 && metadata_log_caught_up(&c->metadata_log));
 }
 
-/* Returns false while opening the replica could bring back a deleted partition. After a restart the metadata
- * begins at its last snapshot, which may predate a deletion that this node has already carried out. A replica
- * without local state therefore waits for current metadata. Existing replicas do not wait, so they can serve
- * without a controller. */
-static bool may_open(const struct cluster *c, uint64_t raft_group_id)
+/* Returns false while opening the replica could bring back a deleted or moved one. After a restart the
+ * metadata begins at its last snapshot, which may predate a deletion that this node has already carried out.
+ * A replica without local state therefore waits for current metadata. Existing replicas do not wait, so they
+ * can serve without a controller. */
+static bool may_open(const struct cluster *c, const struct partition_meta *partition)
 {
     struct journal_group state;
-    journal_get(c->options.journal, raft_group_id, &state);
-    return state.term != 0 || state.corrupt || has_caught_up(c);
+    journal_get(c->options.journal, partition->raft_group_id, &state);
+    bool may_be_erased = state.wiped && removal_metadata_is_behind(c, partition);
+    return ((state.term != 0 || state.corrupt) && !may_be_erased) || has_caught_up(c);
 }
 
 static void reconcile_partition(struct cluster *c, const struct topic_meta *topic,
@@ -328,7 +390,7 @@ static void reconcile_partition(struct cluster *c, const struct topic_meta *topi
 {
     struct reconciler *r = &c->reconciler;
     struct replica *replica = find(r, partition->raft_group_id);
-    if (replica == NULL && !may_open(c, partition->raft_group_id)) {
+    if (replica == NULL && !may_open(c, partition)) {
         r->has_deferred = true;
         return;
     }
@@ -337,6 +399,9 @@ static void reconcile_partition(struct cluster *c, const struct topic_meta *topi
         replica->is_established = !r->orphans_checked;
         list_push(&r->waiting, &replica->node);
     }
+    if (replica->state == REPLICA_RUNNING) {
+        note_placement(c, replica, partition);
+    }
     if (replica->state == REPLICA_RUNNING && !is_current(replica, topic, partition)) {
         replica->config = topic->config;
         replica->start_offset = partition->start_offset;
@@ -344,22 +409,24 @@ static void reconcile_partition(struct cluster *c, const struct topic_meta *topi
     }
 }
 
-static bool has_replica_on(const struct partition_meta *partition, uint32_t node_id)
+/* Stops a replica that the partition no longer needs. The rest of its removal follows in
+ * cluster_replica_stopped. */
+static void reconcile_unnamed(struct cluster *c, const struct partition_meta *partition)
 {
-    for (unsigned i = 0; i < partition->replica_count; i++) {
-        if (partition->replicas[i] == node_id) {
-            return true;
-        }
+    struct replica *replica = find(&c->reconciler, partition->raft_group_id);
+    if (replica != NULL && !is_in_transition(replica) && removal_is_allowed(c, partition)) {
+        reconciler_queue_stop(&c->reconciler, replica, false);
     }
-    return false;
 }
 
 static void reconcile_topic(void *data, const struct topic_meta *topic)
 {
     struct cluster *c = data;
     for (uint32_t i = 0; i < topic->partition_count; i++) {
-        if (has_replica_on(&topic->partitions[i], c->self.id)) {
+        if (partition_has_replica(&topic->partitions[i], c->self.id)) {
             reconcile_partition(c, topic, &topic->partitions[i]);
+        } else {
+            reconcile_unnamed(c, &topic->partitions[i]);
         }
     }
 }
@@ -375,10 +442,8 @@ static void stop_deleted(struct cluster *c)
     struct replica *replica;
     struct replica *next;
     HASH_ITER (hh, c->reconciler.replicas, replica, next) {
-        bool is_in_transition = replica->state == REPLICA_STARTING || replica->state == REPLICA_STOPPING ||
-                                replica->state == REPLICA_LEAVING;
-        if (!is_in_transition && metadata_topic_by_group(m, replica->raft_group_id, NULL) == NULL) {
-            queue_stop(&c->reconciler, replica, may_erase(c, replica->raft_group_id));
+        if (!is_in_transition(replica) && partition_of(c, replica->raft_group_id) == NULL) {
+            reconciler_queue_stop(&c->reconciler, replica, may_erase(c, replica->raft_group_id));
         }
     }
     consensus_evict_deleted_groups(c->options.consensus, was_deleted, m);
@@ -410,18 +475,35 @@ static void check_orphan(void *data, uint64_t raft_group_id)
     char name[REPLICA_NAME_SIZE];
     LOG(c->logger, LOG_INFO, "erasing the files of a deleted partition", "group=%s",
         replica_name(c, raft_group_id, name));
-    queue_stop(&c->reconciler, add(&c->reconciler, raft_group_id), true);
+    reconciler_queue_stop(&c->reconciler, add(&c->reconciler, raft_group_id), true);
 }
 
-/* Scans the data directory and the journal for deleted partitions. This runs once, after this node has caught
- * up with the metadata. */
+/* Handles the directory of a partition that exists, but does not name this node. If the replica knows newer
+ * members than the metadata, it may be needed, and runs until the metadata has decided. */
+static void check_directory(void *data, uint64_t raft_group_id)
+{
+    struct cluster *c = data;
+    const struct partition_meta *partition = partition_of(c, raft_group_id);
+    if (partition == NULL) {
+        check_orphan(c, raft_group_id);
+    } else if (partition_has_replica(partition, c->self.id) || find(&c->reconciler, raft_group_id) != NULL) {
+        return;
+    } else if (removal_metadata_is_behind(c, partition)) {
+        list_push(&c->reconciler.waiting, &add(&c->reconciler, raft_group_id)->node);
+    } else if (removal_is_allowed(c, partition)) {
+        removal_begin(c, add(&c->reconciler, raft_group_id));
+    }
+}
+
+/* Scans the data directory and the journal for deleted and moved partitions. This runs once, after this node
+ * has caught up with the metadata. */
 static void check_orphans(struct cluster *c)
 {
     if (c->reconciler.orphans_checked || !has_caught_up(c)) {
         return;
     }
     c->reconciler.orphans_checked = true;
-    int rc = data_dir_each_group(c->options.data_dir, check_orphan, c);
+    int rc = data_dir_each_group(c->options.data_dir, check_directory, c);
     if (rc != 0) {
         LOG(c->logger, LOG_WARN, "cannot list the data directory", "error=%s", error_name(rc));
     }
@@ -455,7 +537,7 @@ static void mark_topic_wiped(void *data, const struct topic_meta *topic)
 {
     struct cluster *c = data;
     for (uint32_t i = 0; i < topic->partition_count; i++) {
-        if (has_replica_on(&topic->partitions[i], c->self.id)) {
+        if (partition_has_replica(&topic->partitions[i], c->self.id)) {
             mark_wiped(c, &topic->partitions[i]);
         }
     }
@@ -475,8 +557,11 @@ static void close_step(struct cluster *c)
     struct replica *next;
     HASH_ITER (hh, r->replicas, replica, next) {
         if (replica->state == REPLICA_RUNNING) {
-            queue_stop(r, replica, false);
+            reconciler_queue_stop(r, replica, false);
         } else if (replica->state == REPLICA_WAITING || replica->state == REPLICA_FAILED) {
+            drop(r, replica);
+        } else if (replica->state == REPLICA_MARKING) {
+            journal_wait_cancel(&replica->marking);
             drop(r, replica);
         }
     }

@@ -50,7 +50,7 @@ struct raft_group_callbacks {
      * Records that this callback writes to the journal are durable before the replica counts as repaired.
      * Used only with detects_wiped_disk; may be NULL. */
     void (*joined)(void *data);
-    /* Reports that the replica's members have changed, or that a change has ended. May be NULL. */
+    /* Reports that the members have changed, or that a further change may be possible now. May be NULL. */
     void (*members_changed)(void *data);
     /* Reports that the replica has stopped and that its log accepts no more writes. The owner should raise an
      * alarm or reopen the replica (raft_group_may_reopen). */

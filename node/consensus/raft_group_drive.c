@@ -37,8 +37,10 @@ static void report_role(struct raft_group *g)
         "group=%s role=%s term=%llu ready=%d last=%llu commit=%llu", g->name, role_name(role),
         (unsigned long long)term, is_ready, (unsigned long long)libraft_last_index(g->libraft),
         (unsigned long long)libraft_commit_index(g->libraft));
-    if (became_ready)
+    if (became_ready) {
         in_sync_start(g);
+        members_report(g);
+    }
     if (g->callbacks->role_changed)
         g->callbacks->role_changed(g->data, role, term, is_ready);
 }

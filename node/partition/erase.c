@@ -1,4 +1,4 @@
-/* Removes the files and the journal record of a deleted replica. */
+/* Removes the files and the journal record of a deleted or moved replica. */
 #include "node/partition/internal.h"
 
 #include "node/base/memory.h"
@@ -26,7 +26,7 @@ static void on_removed(struct env_work *job)
     /* Remove the journal record last. Files without a record would look like a replica that has lost its
      * vote. */
     if (e->status == 0 || e->status == ERR_NOT_FOUND)
-        journal_delete_group(b->options.journal, e->raft_group_id);
+        cluster_replica_erased(b->cluster, e->raft_group_id);
     else
         LOG(b->options.logger, LOG_WARN, "cannot remove a replica's files", "directory=%s error=%s",
             e->directory, error_name(e->status));

@@ -198,6 +198,12 @@ static void on_failed(void *data, int status, const char *message)
         cluster_replica_failed(p->broker->cluster, p->raft_group_id);
 }
 
+static void on_members_changed(void *data)
+{
+    struct partition *p = data;
+    cluster_replica_members_changed(p->broker->cluster, p->raft_group_id);
+}
+
 static const struct raft_group_callbacks partition_group_callbacks = {
     .apply = on_apply,
     .command = on_command,
@@ -207,6 +213,7 @@ static const struct raft_group_callbacks partition_group_callbacks = {
     .role_changed = on_role_changed,
     .snapshot = on_snapshot,
     .restore = on_restore,
+    .members_changed = on_members_changed,
     .failed = on_failed,
 };
 
@@ -292,12 +299,15 @@ int partition_open(struct partition *p, const struct partition_meta *meta, struc
     struct broker *b = p->broker;
     char directory[4096];
     partition_directory(p, directory, sizeof directory);
+    struct node_set voters = partition_voters(meta);
     struct raft_group_options options = {
         .raft_group_id = p->raft_group_id,
         .name = p->name,
         .directory = directory,
-        .replicas = meta->replicas,
-        .replica_count = meta->replica_count,
+        .replicas = voters.ids,
+        .replica_count = voters.count,
+        .joins = start.joins,
+        .first_term = meta->members_term,
         .segment_bytes = segment_bytes(p),
         .segment_ms = segment_ms(p),
         .cache_bytes = b->options.cache_bytes,

@@ -406,6 +406,28 @@ bool raft_group_replica_in_sync(const struct raft_group *g, uint32_t node_id)
            g->world->full_node != node_id;
 }
 
+void raft_group_expect_replicas(struct raft_group *g, const uint32_t *node_ids, unsigned count)
+{
+    (void)g, (void)node_ids, (void)count;
+}
+
+/* The members of a fake Raft group never change. */
+uint64_t raft_group_settled_members_index(const struct raft_group *g)
+{
+    return raft_group_is_ready_leader(g) ? 1 : 0;
+}
+
+bool raft_group_replica_is_ready(const struct raft_group *g, uint32_t node_id)
+{
+    return raft_group_replica_in_sync(g, node_id);
+}
+
+int raft_group_change_member(struct raft_group *g, enum member_change change, uint32_t node_id)
+{
+    (void)g, (void)change, (void)node_id;
+    return ERR_CONFLICT;
+}
+
 bool raft_group_replica_can_take_over(const struct raft_group *g, uint32_t node_id)
 {
     return raft_group_replica_in_sync(g, node_id);
@@ -725,6 +747,36 @@ uint64_t journal_put_wiped(struct journal *j, uint64_t group)
     assert_true(node->wiped_count < FAKE_DISK_MAX);
     node->wiped[node->wiped_count++] = group;
     return node->wiped_count;
+}
+
+uint64_t journal_delete_group(struct journal *j, uint64_t group)
+{
+    (void)j, (void)group;
+    return 0;
+}
+
+uint64_t journal_put_hard_state(struct journal *j, uint64_t group, uint64_t term, uint64_t vote)
+{
+    (void)j, (void)group, (void)term, (void)vote;
+    return 0;
+}
+
+uint64_t journal_put_members(struct journal *j, uint64_t group, struct journal_members members)
+{
+    (void)j, (void)group, (void)members;
+    return 0;
+}
+
+void journal_wait(struct journal *j, struct journal_wait *wait, uint64_t sequence,
+                  void (*cb)(struct journal_wait *wait, int status))
+{
+    (void)j, (void)sequence;
+    cb(wait, 0);
+}
+
+void journal_wait_cancel(struct journal_wait *wait)
+{
+    (void)wait;
 }
 
 void journal_each(const struct journal *j, void (*each)(void *data, uint64_t raft_group_id), void *data)

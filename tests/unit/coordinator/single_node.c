@@ -24,6 +24,16 @@ void cluster_replica_stopped(struct cluster *c, uint64_t group_id)
 }
 
 /* Fails the test, because a single replica cannot be repaired. */
+void cluster_replica_erased(struct cluster *c, uint64_t group_id)
+{
+    (void)c, (void)group_id;
+}
+
+void cluster_replica_members_changed(struct cluster *c, uint64_t group_id)
+{
+    (void)c, (void)group_id;
+}
+
 void cluster_replica_failed(struct cluster *c, uint64_t group_id)
 {
     (void)c;

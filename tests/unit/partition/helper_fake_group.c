@@ -348,6 +348,16 @@ void cluster_replica_stopped(struct cluster *c, uint64_t raft_group_id)
     f->group = NULL;
 }
 
+void cluster_replica_erased(struct cluster *c, uint64_t raft_group_id)
+{
+    (void)c, (void)raft_group_id;
+}
+
+void cluster_replica_members_changed(struct cluster *c, uint64_t raft_group_id)
+{
+    (void)c, (void)raft_group_id;
+}
+
 void cluster_replica_failed(struct cluster *c, uint64_t raft_group_id)
 {
     struct fixture *f = (struct fixture *)c;

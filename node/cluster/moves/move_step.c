@@ -1,0 +1,71 @@
+/* The order of the steps of a move. */
+#include "node/cluster/moves/move_step.h"
+
+static const struct move_step wait = {STEP_WAIT, 0};
+
+static struct node_set common(const struct node_set *a, const struct node_set *b)
+{
+    struct node_set only_a = node_set_minus(a, b);
+    return node_set_minus(a, &only_a);
+}
+
+static struct move_step drop_learner(const struct partition_move *move)
+{
+    struct node_set unwanted = node_set_minus(&move->learners, &move->target);
+    return unwanted.count > 0 ? (struct move_step){STEP_REMOVE, unwanted.ids[0]} : wait;
+}
+
+static struct move_step add_learner(const struct partition_move *move, const struct move_view *view)
+{
+    struct node_set missing = node_set_minus(&move->target, &move->voters);
+    missing = node_set_minus(&missing, &move->learners);
+    missing = node_set_minus(&missing, &view->retired);
+    bool has_space = move->voters.count + move->learners.count < NODE_SET_MAX;
+    return missing.count > 0 && has_space ? (struct move_step){STEP_ADD_LEARNER, missing.ids[0]} : wait;
+}
+
+/* Returns true if a voter that this move has added is not ready, for example because it died right
+ * afterwards. */
+static bool has_failed_replacement(const struct partition_move *move, const struct move_view *view)
+{
+    struct node_set added = common(&move->target, &move->voters);
+    added = node_set_minus(&added, &move->origin);
+    return node_set_minus(&added, &view->ready).count > 0;
+}
+
+/* Voters that are not ready go first, and the leader goes last. */
+static struct move_step drop_voter(const struct partition_move *move, const struct move_view *view)
+{
+    if (move->voters.count <= move->target.count)
+        return wait;
+    struct node_set unwanted = node_set_minus(&move->voters, &move->target);
+    struct node_set unready = node_set_minus(&unwanted, &view->ready);
+    if (unready.count > 0)
+        return (struct move_step){STEP_REMOVE, unready.ids[0]};
+    if (has_failed_replacement(move, view))
+        return wait;
+    node_set_remove(&unwanted, view->leader);
+    if (unwanted.count > 0)
+        return (struct move_step){STEP_REMOVE, unwanted.ids[0]};
+    struct node_set successors = common(&move->target, &move->voters);
+    successors = common(&successors, &view->ready);
+    return successors.count > 0 ? (struct move_step){STEP_TRANSFER, successors.ids[0]} : wait;
+}
+
+/* Two voters survive no failure, so a single voter waits until it can become one of three. */
+static struct move_step promote(const struct partition_move *move, const struct move_view *view)
+{
+    struct node_set ready = common(&move->learners, &view->ready);
+    unsigned needed = move->voters.count == 1 && move->learners.count > 1 ? 2 : 1;
+    return ready.count >= needed ? (struct move_step){STEP_PROMOTE, ready.ids[0]} : wait;
+}
+
+struct move_step move_next_step(const struct partition_move *move, const struct move_view *view)
+{
+    struct move_step step = drop_learner(move);
+    if (step.kind == STEP_WAIT)
+        step = add_learner(move, view);
+    if (step.kind == STEP_WAIT)
+        step = drop_voter(move, view);
+    return step.kind == STEP_WAIT ? promote(move, view) : step;
+}

@@ -1,0 +1,64 @@
+/* The conditions for erasing a moved replica, and its records in the journal. */
+#include "node/cluster/moves/removal.h"
+#include "node/cluster/internal.h"
+#include "node/env/sabotage.h"
+#include <inttypes.h>
+
+bool removal_metadata_is_behind(const struct cluster *c, const struct partition_meta *partition)
+{
+    struct journal_group state;
+    journal_get(c->options.journal, partition->raft_group_id, &state);
+    return journal_members_are_newer(&state.members, partition->members_term, partition->members_index);
+}
+
+/* If the metadata is behind, the replica may have been added again and be a voter by now. A replica with data
+ * in a partition that never changed has not been removed at all: the metadata must have been rolled back, so
+ * these files may be the last copy. */
+bool removal_is_allowed(const struct cluster *c, const struct partition_meta *partition)
+{
+    struct journal_group state;
+    journal_get(c->options.journal, partition->raft_group_id, &state);
+    return metadata_feature_level(c->metadata_log.metadata) >= FEATURE_MEMBERSHIP &&
+           !partition_has_replica(partition, c->self.id) &&
+           (partition->members_index != 0 || state.wiped || state.term == 0) &&
+           (!removal_metadata_is_behind(c, partition) || env_sabotaged(c->env, SABOTAGE_ERASED_TOO_EARLY)) &&
+           state.mark != JOURNAL_MARK_CONTRADICTED && !cluster_replica_is_contradicted(c, METADATA_GROUP_ID);
+}
+
+static void on_marked(struct journal_wait *wait, int status)
+{
+    struct cluster *c = wait->data;
+    if (status != 0)
+        return; /* The journal has failed, so the node is about to stop. */
+    reconciler_queue_stop(&c->reconciler, container_of(wait, struct replica, marking), true);
+    cluster_wake(c);
+}
+
+void removal_begin(struct cluster *c, struct replica *replica)
+{
+    char name[REPLICA_NAME_SIZE];
+    struct journal *journal = c->options.journal;
+    LOG(c->logger, LOG_INFO, "erasing a replica that has moved to another node", "group=%s",
+        replica_name(c, replica->raft_group_id, name));
+    replica->state = REPLICA_MARKING;
+    replica->marking.data = c;
+    journal_wait(journal, &replica->marking, journal_put_wiped(journal, replica->raft_group_id), on_marked);
+}
+
+/* The records of one loop iteration become durable together, so the replica is never without a state. */
+void cluster_replica_erased(struct cluster *c, uint64_t raft_group_id)
+{
+    struct journal *journal = c->options.journal;
+    const struct partition_meta *partition;
+    struct journal_group state;
+    journal_get(journal, raft_group_id, &state);
+    journal_delete_group(journal, raft_group_id);
+    if (metadata_topic_by_group(c->metadata_log.metadata, raft_group_id, &partition) == NULL ||
+        env_sabotaged(c->env, SABOTAGE_TOMBSTONE_SKIPPED))
+        return;
+    journal_put_hard_state(journal, raft_group_id, state.term, state.vote);
+    journal_put_wiped(journal, raft_group_id);
+    journal_put_members(
+        journal, raft_group_id,
+        (struct journal_members){.term = partition->members_term, .index = partition->members_index});
+}
