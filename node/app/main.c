@@ -5,6 +5,7 @@
 #include "node/config/config.h"
 #include "node/env/env.h"
 #include "node/env/heap_trim_timer.h"
+#include "proto/error.h"
 #include "proto/util/units.h"
 #include <malloc.h>
 #include <signal.h>
@@ -24,6 +25,7 @@ enum exit_status {
     EXIT_NOT_STARTED = 1,
     EXIT_CONFIGURATION = 2,
     EXIT_FAILED = 3,
+    EXIT_EXPELLED = 4, /* The node is retired, or another process runs as this node. */
 };
 
 /* Time allowed for closing the node after its leaderships have been transferred. */
@@ -84,11 +86,11 @@ static void on_hangup(void *data, int number)
         node_reload(d->node);
 }
 
-static void on_fatal(void *data, const char *message)
+static void on_fatal(void *data, int status, const char *message)
 {
     struct daemon *d = data;
     fprintf(stderr, "flotillad: %s\n", message);
-    d->status = EXIT_FAILED;
+    d->status = status == ERR_NODE_RETIRED || status == ERR_NODE_MISMATCH ? EXIT_EXPELLED : EXIT_FAILED;
     stop(d, false);
 }
 
@@ -146,10 +148,11 @@ static int run(struct node_config *config)
     signal(SIGPIPE, SIG_IGN);
     signal(SIGHUP, SIG_IGN); /* Until on_hangup is registered. */
     keep_freed_memory();
-    if (node_start(d.env, config, &d.node, message, sizeof(message)) != 0) {
+    int rv = node_start(d.env, config, &d.node, message, sizeof(message));
+    if (rv != 0) {
         fprintf(stderr, "flotillad: %s\n", message);
         env_destroy(d.env);
-        return EXIT_NOT_STARTED;
+        return rv == ERR_NODE_RETIRED ? EXIT_EXPELLED : EXIT_NOT_STARTED;
     }
     heap_trim_timer_start(&d.heap_trim_timer, d.env, NS_PER_S);
     node_on_fatal(d.node, on_fatal, &d);

@@ -78,6 +78,26 @@ static int check_feature_level(struct start *s)
     return ERR_UNSUPPORTED_VERSION;
 }
 
+/* A corrupt address book is no reason to stop: the other nodes connect to this one, and the metadata lists
+ * them all. */
+static int read_address_book(struct start *s)
+{
+    struct node *n = s->node;
+    int rv = address_book_read(n->env, n->config.data_dir, &n->addresses);
+    n->has_addresses = rv != ERR_NOT_FOUND;
+    if (address_book_is_retired(&n->addresses, n->config.node_id)) {
+        node_explain_retirement(n, "its data directory records this", s->message, s->message_size);
+        return ERR_NODE_RETIRED;
+    }
+    if (rv == ERR_CORRUPT)
+        LOG(n->logger, LOG_WARN, "the address book is corrupt and will be rebuilt", "file=addresses");
+    if (rv == 0 || rv == ERR_NOT_FOUND || rv == ERR_CORRUPT)
+        return 0;
+    snprintf(s->message, s->message_size, "cannot read %s/addresses: %s%s", n->config.data_dir,
+             error_text(rv), data_dir_advice(rv));
+    return rv;
+}
+
 /* Runs before the journal opens, which may need the space of the reserve file. */
 static int open_disk_reserve(struct start *s)
 {
@@ -321,6 +341,7 @@ static int start_cluster(struct start *s)
                                             .self = &n->self,
                                             .peers = peers,
                                             .peer_count = list_peers(n, peers),
+                                            .addresses = n->has_addresses ? &n->addresses : NULL,
                                             .default_partitions = n->config.default_partitions,
                                             .default_replicas = n->config.default_replicas,
                                             .offsets_partitions = n->config.offsets_partitions,
@@ -334,6 +355,7 @@ static int start_cluster(struct start *s)
                                             .initial_user_count = n->initial_users.count,
                                             .access_changed = node_on_access_changed,
                                             .queues_changed = node_on_queues_changed,
+                                            .expelled = node_on_expelled,
                                             .data = n};
     int rv = cluster_start(&options, &n->cluster, node_on_cluster_started);
     if (rv != 0) {
@@ -404,23 +426,37 @@ static void log_started(struct node *n)
         FLOTILLA_VERSION, n->config.cluster_id,
         logger_quote(directory, sizeof(directory), n->config.data_dir), n->config.listen_host,
         node_client_port(n), node_kafka_port(n), node_amqp_port(n), node_peer_port(n), node_http_port(n),
-        n->config.advertise_host, n->config.peer_count > 0 ? n->config.peer_count : 1,
-        (unsigned long long)n->config.memory_bytes);
+        n->config.advertise_host, cluster_peer_count(n->cluster), (unsigned long long)n->config.memory_bytes);
 }
 
 int node_start(struct env *env, const struct node_config *config, struct node **node, char *message,
                size_t message_size)
 {
-    static int (*const steps[])(struct start * s) = {
-        check_file_limit,    open_keyring,      read_initial_users, open_data_dir,
-        check_feature_level, open_disk_reserve, divide_files,       open_audit_log,
-        open_oauth,          listen_clients,    open_journal,       open_wal,
-        start_rpc,           start_consensus,   create_broker,      create_transaction_host,
-        create_queue_host,   start_cluster,     start_cleaner};
+    static int (*const steps[])(struct start * s) = {check_file_limit,
+                                                     open_keyring,
+                                                     read_initial_users,
+                                                     open_data_dir,
+                                                     check_feature_level,
+                                                     read_address_book,
+                                                     open_disk_reserve,
+                                                     divide_files,
+                                                     open_audit_log,
+                                                     open_oauth,
+                                                     listen_clients,
+                                                     open_journal,
+                                                     open_wal,
+                                                     start_rpc,
+                                                     start_consensus,
+                                                     create_broker,
+                                                     create_transaction_host,
+                                                     create_queue_host,
+                                                     start_cluster,
+                                                     start_cleaner};
     struct start s = {create(env, config), message, message_size};
     int rv = config_complete(&s.node->config, message, message_size);
     for (size_t i = 0; rv == 0 && i < sizeof(steps) / sizeof(steps[0]); i++)
         rv = steps[i](&s);
+    address_book_close(&s.node->addresses);
     if (rv != 0) {
         abort_start(s.node);
         return rv;
@@ -441,7 +477,7 @@ void node_reload(struct node *n)
 
 /* ---- accessors ---- */
 
-void node_on_fatal(struct node *n, void (*fatal)(void *data, const char *message), void *data)
+void node_on_fatal(struct node *n, void (*fatal)(void *data, int status, const char *message), void *data)
 {
     n->fatal = fatal;
     n->fatal_data = data;

@@ -22,8 +22,9 @@ void node_stop(struct node *n, bool planned, void (*stopped)(void *data), void *
 /* Checks the certificate, key and secret files now, and reloads those that have changed. */
 void node_reload(struct node *n);
 /* Registers a callback for errors from which the node cannot recover, such as a journal failure. The owner
- * should then stop the node. */
-void node_on_fatal(struct node *n, void (*fatal)(void *data, const char *message), void *data);
+ * should then stop the node. After the statuses ERR_NODE_RETIRED and ERR_NODE_MISMATCH (another process runs
+ * as this node), the node must not be restarted automatically. */
+void node_on_fatal(struct node *n, void (*fatal)(void *data, int status, const char *message), void *data);
 
 uint16_t node_peer_port(const struct node *n);
 /* These functions return the bound port of the first listener of each protocol, or 0 if there is none. */

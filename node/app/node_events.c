@@ -12,7 +12,7 @@
 #include <string.h>
 
 /* Reports an unrecoverable error to the node's owner. Only the first error is reported. */
-static void node_fail(struct node *n, const char *message)
+static void node_fail(struct node *n, int status, const char *message)
 {
     char quoted[320];
     if (n->failed)
@@ -21,7 +21,7 @@ static void node_fail(struct node *n, const char *message)
     LOG(n->logger, LOG_ERROR, "the node cannot continue", "reason=%s",
         logger_quote(quoted, sizeof(quoted), message));
     if (n->fatal != NULL)
-        n->fatal(n->fatal_data, message);
+        n->fatal(n->fatal_data, status, message);
 }
 
 void node_on_journal_durable(void *data, uint64_t sequence)
@@ -40,7 +40,7 @@ void node_on_journal_failed(void *data, int status)
         "the journal in %.1000s can't be written (%s), so Raft votes can't be stored: check the disk, then "
         "start the node again",
         n->config.data_dir, error_text(status));
-    node_fail(n, message);
+    node_fail(n, status, message);
 }
 
 void node_on_wal_failed(void *data, int status)
@@ -51,7 +51,7 @@ void node_on_wal_failed(void *data, int status)
         message, sizeof(message),
         "the write-ahead log in %.1000s can't be written (%s): check the disk, then start the node again",
         n->config.data_dir, error_text(status));
-    node_fail(n, message);
+    node_fail(n, status, message);
 }
 
 void node_on_leader_changed(void *data, uint64_t group_id, uint32_t node_id, uint64_t term)
@@ -128,5 +128,26 @@ void node_on_cluster_started(void *data, int status, const char *message)
     if (status == 0)
         LOG(n->logger, LOG_INFO, "cluster metadata open", "cluster=%s", n->config.cluster_id);
     else if (!n->stopping)
-        node_fail(n, message != NULL && message[0] != '\0' ? message : error_text(status));
+        node_fail(n, status, message != NULL && message[0] != '\0' ? message : error_text(status));
+}
+
+void node_explain_retirement(const struct node *n, const char *evidence, char *message, size_t message_size)
+{
+    snprintf(
+        message, message_size,
+        "node %u has been removed from the cluster and cannot return (%s). To use this machine again, delete "
+        "%.400s and start flotillad with --join",
+        n->config.node_id, evidence, n->config.data_dir);
+}
+
+void node_on_expelled(void *data, int status, const char *reason)
+{
+    struct node *n = data;
+    char message[900];
+    if (status == ERR_NODE_RETIRED)
+        node_explain_retirement(n, reason, message, sizeof message);
+    else
+        snprintf(message, sizeof message, "the cluster rejects this process, because %s", reason);
+    if (!n->stopping)
+        node_fail(n, status, message);
 }

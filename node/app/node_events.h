@@ -14,5 +14,6 @@ void node_on_peer_changed(void *data, uint32_t node_id, bool up);
 void node_on_access_changed(void *data);
 void node_on_queues_changed(void *data);
 void node_on_cluster_started(void *data, int status, const char *message);
+void node_on_expelled(void *data, int status, const char *reason);
 
 #endif

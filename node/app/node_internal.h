@@ -29,6 +29,8 @@ struct node {
     struct metrics metrics;
     struct node_metrics *registered;
     struct data_dir *data_dir;
+    struct address_book addresses; /* As read at the start, and empty afterwards. */
+    bool has_addresses;
     struct keyring *keyring;
     struct audit *audit;
     struct initial_users initial_users;
@@ -63,11 +65,14 @@ struct node {
     bool clean;
     bool failed;
     bool lacks_super_user; /* The node has warned that no super user can log in. */
-    void (*fatal)(void *data, const char *message);
+    void (*fatal)(void *data, int status, const char *message);
     void *fatal_data;
     void (*stopped)(void *data);
     void *stopped_data;
 };
+
+/* Writes the exit message of a retired node. `evidence` tells how it knows (node_events.c). */
+void node_explain_retirement(const struct node *n, const char *evidence, char *message, size_t message_size);
 
 /* These functions register and remove the node-level metrics (node_metrics.c). */
 void node_metrics_add(struct node *n);

@@ -168,8 +168,8 @@ void node_stop(struct node *n, bool planned, void (*stopped)(void *data), void *
     n->stopped_data = data;
     if (n->server_open)
         server_stop_listening(&n->server);
-    bool has_peers = n->config.peer_count > 1;
-    if (planned && has_peers && n->cluster != NULL && n->config.shutdown_timeout_ms > 0 && !n->failed) {
+    bool has_peers = n->cluster != NULL && cluster_peer_count(n->cluster) > 1;
+    if (planned && has_peers && n->config.shutdown_timeout_ms > 0 && !n->failed) {
         LOG(n->logger, LOG_INFO, "stopping: transferring leaderships", "timeout_ms=%" PRIu64,
             n->config.shutdown_timeout_ms);
         cluster_transfer_leaderships(n->cluster, n->config.shutdown_timeout_ms, on_leaderships_transferred,

@@ -1,10 +1,11 @@
 /* Provides the cluster's wall-clock time. This file passes the local clock readings and the peers' samples to
- * clock_check.h, and logs each change of the verdict. */
+ * clock_check.h, and logs each change of the verdict. Only the voters of the metadata log are compared with
+ * this node, so the cost does not grow with the cluster. */
 #include "node/cluster/internal.h"
 #include "node/env/sabotage.h"
 #include <inttypes.h>
 
-_Static_assert((int)STATIC_NODES_MAX <= (int)CLOCK_NODES_MAX, "every peer needs a sample");
+_Static_assert((int)NODE_SET_MAX < (int)CLOCK_NODES_MAX, "every voter needs a sample");
 
 static const uint64_t update_interval_ns = 1000 * NS_PER_MS;
 
@@ -35,6 +36,16 @@ static void log_verdict(const struct cluster *c, struct clock_verdict verdict)
         "offset_ms=%" PRId64, verdict.offset_ms);
 }
 
+static void follow_voters(struct cluster *c)
+{
+    struct node_set others = c->tracking.voters;
+    node_set_remove(&others, c->self.id);
+    if (!node_set_equal(&others, &c->clock.others)) {
+        c->clock.others = others;
+        clock_check_set_nodes(&c->clock.check, others.count + 1);
+    }
+}
+
 /* Updates the verdict and logs a change. CLOCK_UNCONFIRMED is not logged, because its cause, an unreachable
  * peer, is logged elsewhere. */
 static void update(struct cluster *c)
@@ -49,13 +60,14 @@ static void update(struct cluster *c)
 static void on_timer(struct env_timer *timer)
 {
     struct cluster *c = container_of(timer, struct cluster, clock.timer);
+    follow_voters(c);
     update(c);
     env_timer_start(c->env, timer, update_interval_ns, on_timer);
 }
 
 void clock_start(struct cluster *c)
 {
-    c->clock.check = (struct clock_check){.node_count = c->peer_count};
+    c->clock.check = (struct clock_check){.node_count = 1};
     c->clock.logged = CLOCK_TRUSTED;
     on_timer(&c->clock.timer);
 }
@@ -68,10 +80,12 @@ void clock_stop(struct cluster *c)
 void clock_on_sample(void *data, uint32_t node_id, int64_t wall_ms)
 {
     struct cluster *c = data;
-    const struct peer_state *peer = cluster_peer_state(c, node_id);
-    if (peer != NULL) {
-        clock_check_sample(&c->clock.check, (unsigned)(peer - c->peers), wall_ms, env_uptime_ms(c->env));
-        update(c);
+    follow_voters(c);
+    for (unsigned i = 0; i < c->clock.others.count; i++) {
+        if (c->clock.others.ids[i] == node_id) {
+            clock_check_sample(&c->clock.check, i, wall_ms, env_uptime_ms(c->env));
+            update(c);
+        }
     }
 }
 

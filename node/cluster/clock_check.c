@@ -108,6 +108,14 @@ static struct clock_verdict verdict_of(const struct clock_check *c, const struct
     return verdict;
 }
 
+void clock_check_set_nodes(struct clock_check *c, unsigned node_count)
+{
+    c->node_count = node_count;
+    for (unsigned i = 0; i < CLOCK_NODES_MAX; i++) {
+        c->samples[i].is_set = false;
+    }
+}
+
 void clock_check_sample(struct clock_check *c, unsigned peer, int64_t peer_wall_ms, int64_t uptime_ms)
 {
     ASSERT(peer < c->node_count && c->node_count <= CLOCK_NODES_MAX);

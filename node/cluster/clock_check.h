@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 enum {
-    CLOCK_NODES_MAX = 7,
+    CLOCK_NODES_MAX = 9,
     /* Two clocks agree if they differ by at most this much. The value exceeds the longest delay of a
      * sample. */
     CLOCK_TOLERANCE_MS = 5000,
@@ -58,6 +58,8 @@ struct clock_check {
     int64_t stepped_at_ms; /* Local uptime at which the pending step was detected. */
 };
 
+/* Starts to compare another set of nodes. Drops the samples, but keeps the accepted time. */
+void clock_check_set_nodes(struct clock_check *c, unsigned node_count);
 /* Records a sample of a peer's wall clock. `peer` is the peer's index and must be below node_count. A time
  * before 1970 or after the year 9999 is ignored. */
 void clock_check_sample(struct clock_check *c, unsigned peer, int64_t peer_wall_ms, int64_t uptime_ms);

@@ -22,8 +22,11 @@ static void run_steps(struct env_task *task)
     if (c->is_opening || c->phase == CLUSTER_CLOSED) {
         return;
     }
-    if (c->phase == CLUSTER_CLOSING && c->prepared.is_writing) {
+    if (c->phase == CLUSTER_CLOSING && (c->prepared.is_writing || c->tracking.is_saving)) {
         return;
+    }
+    if (c->phase == CLUSTER_RUNNING) {
+        peers_step(c); /* It may report an expulsion, and the owner may then close the cluster. */
     }
     if (c->phase == CLUSTER_RUNNING) {
         prepared_level_step(c);
@@ -63,55 +66,6 @@ static void on_metadata_joined(void *data)
 
 /* ---- start ---- */
 
-static int compare_peers(const void *a, const void *b)
-{
-    const struct peer_state *left = a;
-    const struct peer_state *right = b;
-    return left->id < right->id ? -1 : left->id > right->id;
-}
-
-/* Validates the static peer list. Returns 0, or an error with the reason in c->start_message. */
-static int check_peers(struct cluster *c, const struct cluster_options *options)
-{
-    bool has_self = false;
-    if (options->peer_count > STATIC_NODES_MAX) {
-        (void)snprintf(c->start_message, sizeof c->start_message,
-                       "the list of peers names %u nodes, at most %d are possible", options->peer_count,
-                       STATIC_NODES_MAX);
-        return ERR_INVALID_ARGUMENT;
-    }
-    for (unsigned i = 0; i < options->peer_count; i++) {
-        has_self = has_self || options->peers[i].id == options->self->id;
-        for (unsigned j = 0; j < i; j++) {
-            if (options->peers[j].id == options->peers[i].id) {
-                (void)snprintf(c->start_message, sizeof c->start_message,
-                               "the list of peers names node %" PRIu32 " twice", options->peers[i].id);
-                return ERR_INVALID_ARGUMENT;
-            }
-        }
-    }
-    if (!has_self) {
-        (void)snprintf(c->start_message, sizeof c->start_message,
-                       "this is node %" PRIu32 ", which is not in its own list of peers", options->self->id);
-        return ERR_INVALID_ARGUMENT;
-    }
-    return 0;
-}
-
-static void copy_peers(struct cluster *c, const struct cluster_options *options)
-{
-    for (unsigned i = 0; i < options->peer_count; i++) {
-        c->peers[i] = (struct peer_state){
-            .id = options->peers[i].id,
-            .host = memory_strdup(options->peers[i].host),
-            .port = options->peers[i].port,
-            .lost_ns = env_now_ns(c->env),
-        };
-    }
-    c->peer_count = options->peer_count;
-    qsort(c->peers, c->peer_count, sizeof c->peers[0], compare_peers);
-}
-
 static char *copy_text(const char *text)
 {
     return memory_strdup(text == NULL ? "" : text);
@@ -137,13 +91,12 @@ static struct cluster *create(const struct cluster_options *options,
     struct cluster *c = memory_zalloc(sizeof *c);
     c->options = *options;
     c->options.peers = NULL;
+    c->options.addresses = NULL;
     c->env = options->env;
     c->logger = options->logger;
     c->started = started;
     c->id = copy_text(options->cluster_id);
     copy_self(c, options->self);
-    /* cluster_close unlinks this queue node even if the start failed. */
-    list_init(&c->peer_observer.node);
     list_init(&c->requests);
     list_init(&c->operations);
     list_init(&c->upgrades);
@@ -159,9 +112,7 @@ static struct cluster *create(const struct cluster_options *options,
 
 static void destroy(struct cluster *c)
 {
-    for (unsigned i = 0; i < c->peer_count; i++) {
-        free(c->peers[i].host);
-    }
+    peers_close(c);
     free(c->self.peer_address);
     free(c->self.listeners);
     free(c->self.client_host);
@@ -174,28 +125,12 @@ static void destroy(struct cluster *c)
     free(c);
 }
 
-/* Returns `reason` extended with advice for the operator. In a single-node cluster the reported topic count
- * is exact, because the node has loaded all of its metadata by this point. */
-static const char *explain_mismatch(struct cluster *c, const char *reason)
-{
-    const struct metadata *m = c->metadata_log.metadata;
-    size_t topics = metadata_topic_count(m) - (metadata_topic(m, OFFSETS_TOPIC) != NULL) -
-                    (metadata_topic(m, TRANSACTIONS_TOPIC) != NULL);
-    (void)snprintf(
-        c->start_message, sizeof c->start_message,
-        "%s, but the peers setting lists different nodes: the set of nodes of a cluster cannot change. To "
-        "keep its topics (known: %zu), restore the previous peers setting, or remove it if this node ran "
-        "alone; to join another cluster without them, give this node an empty data directory",
-        reason, topics);
-    return c->start_message;
-}
-
 static void on_metadata_opened(void *data, int status, const char *message)
 {
     struct cluster *c = data;
     c->is_opening = false;
-    if (status == ERR_CLUSTER_MISMATCH) {
-        message = explain_mismatch(c, message);
+    if (status == 0 && (status = peers_check_founders(c)) != 0) {
+        message = c->start_message;
     }
     if (c->phase == CLUSTER_CLOSING) {
         cluster_wake(c);
@@ -221,22 +156,19 @@ static bool should_campaign_first(const struct cluster *c)
 {
     struct journal_group state;
     journal_get(c->options.journal, METADATA_GROUP_ID, &state);
-    return state.term == 0 && c->peers[0].id == c->self.id;
+    return state.term == 0 && !c->tracking.has_book && c->peers[0].id == c->self.id;
 }
 
 static int open_metadata_log(struct cluster *c)
 {
-    uint32_t voters[STATIC_NODES_MAX];
-    for (unsigned i = 0; i < c->peer_count; i++) {
-        voters[i] = c->peers[i].id;
-    }
     const struct metadata_log_options options = {
         .env = c->env,
         .logger = c->logger,
         .consensus = c->options.consensus,
         .data_dir = c->options.data_dir,
-        .voters = voters,
-        .voter_count = c->peer_count,
+        .voters = c->tracking.voters.ids,
+        .voter_count = c->tracking.voters.count,
+        .joins = c->tracking.has_book,
         .campaign_immediately = should_campaign_first(c),
         .joined = on_metadata_joined,
         .changed = on_metadata_changed,
@@ -245,51 +177,25 @@ static int open_metadata_log(struct cluster *c)
     return metadata_log_open(&c->metadata_log, &options, on_metadata_opened);
 }
 
-static void on_peer_changed(void *data, uint32_t node_id, bool up)
-{
-    struct cluster *c = data;
-    struct peer_state *peer = cluster_peer_state(c, node_id);
-    if (peer != NULL) {
-        peer->up_since_ns = up ? env_now_ns(c->env) : 0;
-        peer->lost_ns = up ? 0 : env_now_ns(c->env);
-    }
-    cluster_wake(c);
-}
-
 static void register_with_rpc(struct cluster *c)
 {
-    c->peer_observer =
-        (struct rpc_observer){.data = c, .peer_changed = on_peer_changed, .clock_sample = clock_on_sample};
-    rpc_add_observer(c->options.rpc, &c->peer_observer);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_CONTROLLER, controller_handle_request, c);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_PREPARE_LEVEL, upgrade_handle_prepare, c);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_AWAIT_VERSION, catch_up_handle_await, c);
-}
-
-static void connect_peers(struct cluster *c)
-{
-    for (unsigned i = 0; i < c->peer_count; i++) {
-        struct peer_state *peer = &c->peers[i];
-        if (peer->id != c->self.id) {
-            rpc_set_peer(c->options.rpc, peer->id, peer->host, peer->port);
-        }
-    }
 }
 
 int cluster_start(const struct cluster_options *options, struct cluster **cluster,
                   void (*started)(void *data, int status, const char *message))
 {
     struct cluster *c = create(options, started);
-    c->start_status = check_peers(c, options);
+    c->start_status = peers_start(c, options);
     if (c->start_status != 0) {
         c->phase = CLUSTER_STOPPED;
         env_defer(c->env, &c->step_task, on_start_failed);
         *cluster = c;
         return 0;
     }
-    copy_peers(c, options);
     prepared_level_start(c);
-    connect_peers(c);
     int rc = open_metadata_log(c);
     if (rc != 0) {
         destroy(c);
@@ -310,7 +216,6 @@ static void on_closed(struct env_task *task)
     struct cluster *c = container_of(task, struct cluster, step_task);
     void (*closed)(void *data) = c->closed;
     void *data = c->closed_data;
-    rpc_remove_observer(&c->peer_observer);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_CONTROLLER, NULL, NULL);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_PREPARE_LEVEL, NULL, NULL);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_AWAIT_VERSION, NULL, NULL);
@@ -346,6 +251,7 @@ void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), vo
     leadership_stop(c);
     replica_mover_stop(c);
     prepared_level_stop(c);
+    peers_stop(c);
     upgrades_close(c);
     controller_close(c);
     requests_close(c);
@@ -367,16 +273,6 @@ void cluster_leader_changed(struct cluster *c, uint64_t raft_group_id, uint32_t 
     (void)term;
     c->leadership.leads_only_own = false;
     cluster_wake(c);
-}
-
-struct peer_state *cluster_peer_state(struct cluster *c, uint32_t node_id)
-{
-    for (unsigned i = 0; i < c->peer_count; i++) {
-        if (c->peers[i].id == node_id) {
-            return &c->peers[i];
-        }
-    }
-    return NULL;
 }
 
 /* ---- queries ---- */

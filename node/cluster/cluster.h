@@ -20,6 +20,7 @@
 #include "node/consensus/raft_group.h"
 #include "node/rpc/rpc.h"
 
+struct address_book;
 struct cluster;
 
 /* Options for starting a replica. This node runs one replica for each partition that the metadata assigns to
@@ -59,9 +60,14 @@ struct cluster_options {
     const struct disk_reserve *reserve; /* For health reports. May be NULL. */
     struct journal *journal;
     const char *cluster_id;
-    const struct node_meta *self;     /* The record that this node publishes in the metadata. */
-    const struct cluster_peer *peers; /* The static peer list, including this node. */
+    const struct node_meta *self; /* The record that this node publishes in the metadata. */
+    /* The founders, or only this node if it is none. This node's entry gives its current peer address. */
+    const struct cluster_peer *peers;
     unsigned peer_count;
+    /* The data directory's address book, which overrides `peers`. NULL if there is none, and empty if it is
+     * corrupt. It is only used during cluster_start. */
+    const struct address_book *addresses;
+    bool joins; /* This node must not found a cluster. An address book implies that. */
     uint32_t default_partitions;
     uint32_t default_replicas;        /* Default replication factor, capped at the number of nodes. */
     uint32_t offsets_partitions;      /* Number of partitions of __consumer_offsets. */
@@ -80,6 +86,9 @@ struct cluster_options {
     /* Called after metadata_queues_version has changed, before the callback of the operation that changed it.
      * It is never called while a command is being applied. May be NULL. */
     void (*queues_changed)(void *data);
+    /* Called once if this node must stop for good: with ERR_NODE_RETIRED after that has been recorded in the
+     * data directory, or with ERR_NODE_MISMATCH if another process runs as this node. May be NULL. */
+    void (*expelled)(void *data, int status, const char *reason);
     void *data;
 };
 
@@ -159,6 +168,11 @@ bool cluster_awaits_upgrade(const struct cluster *c, uint32_t level);
 /* Returns true if this node's metadata replica has failed in a multi-node cluster. The other nodes keep
  * changing the metadata, so the local copy stays stale until the replica is repaired. */
 bool cluster_metadata_failed(const struct cluster *c);
+/* The nodes of the cluster in id order, including this one. Unlike the metadata, the list is available from
+ * the start. It can change in each loop iteration. */
+unsigned cluster_peer_count(const struct cluster *c);
+struct cluster_peer cluster_peer_at(const struct cluster *c, unsigned index);
+bool cluster_has_peer(const struct cluster *c, uint32_t node_id);
 
 /* ---- Feature levels (base/feature_level.h). metadata_feature_level returns the current level. ---- */
 

@@ -12,12 +12,12 @@
 #include "node/cluster/health.h"
 #include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/moves/replica_mover.h"
+#include "node/cluster/nodes/peers.h"
 #include "node/cluster/retry.h"
 #include "node/cluster/upgrade.h"
 #include "proto/util/units.h"
 
 enum {
-    STATIC_NODES_MAX = 7,
     OPERATION_TIMEOUT_MS = 15000, /* Used when the caller passes a timeout of 0. */
     /* Timeout of one attempt to reach the controller. It keeps a frozen controller from using up the whole
      * timeout of the request. */
@@ -111,7 +111,7 @@ struct controller {
     unsigned placing_count;
     bool is_placing;     /* A placement request is proposed but not yet applied. */
     uint64_t since_ns;   /* Time at which this node became the controller, or 0 if it is not. */
-    bool is_registering; /* A command that registers a static peer is in flight. */
+    bool is_registering; /* A command that registers a founder is in flight. */
     bool is_creating_offsets;
     bool is_activating;              /* A command that makes a joining node active is in flight. */
     struct cluster_op first_upgrade; /* The automatic upgrade of a new cluster. */
@@ -166,6 +166,7 @@ struct readiness {
 
 struct cluster_clock {
     struct clock_check check;
+    struct node_set others; /* The nodes whose samples `check` has, in its order. */
     struct env_timer timer;
     enum clock_state logged;
 };
@@ -175,15 +176,6 @@ struct id_range {
     int64_t end;
     bool is_requesting;
     struct list waiters;
-};
-
-struct peer_state {
-    uint32_t id;
-    char *host;
-    uint16_t port;
-    uint64_t up_since_ns; /* Time at which the peer connected, or 0 if it is down. */
-    /* Time at which the peer went down, or this node's start time if it never connected. */
-    uint64_t lost_ns;
 };
 
 enum cluster_phase { CLUSTER_STARTING, CLUSTER_RUNNING, CLUSTER_STOPPED, CLUSTER_CLOSING, CLUSTER_CLOSED };
@@ -198,9 +190,9 @@ struct cluster {
     bool is_opening; /* The metadata log is being opened. */
     struct node_meta self;
     char *id;
-    struct peer_state peers[STATIC_NODES_MAX]; /* All nodes, including this one, sorted by id. */
+    struct peer_state peers[CLUSTER_NODES_MAX]; /* See nodes/peers.h. */
     unsigned peer_count;
-    struct rpc_observer peer_observer;
+    struct peer_tracking tracking;
     struct metadata_log metadata_log;
     struct reconciler reconciler;
     struct replica_mover mover;
@@ -252,8 +244,6 @@ unsigned readiness_contradicted(const struct cluster *c);
 bool readiness_awaits_bootstrap(const struct cluster *c, char *peers, size_t peers_size);
 /* Continues cluster_close once all replicas have stopped, by closing the metadata log. */
 void cluster_replicas_closed(struct cluster *c);
-/* Returns the node's entry in the static peer list, or NULL if it has none. */
-struct peer_state *cluster_peer_state(struct cluster *c, uint32_t node_id);
 bool cluster_node_draining(const struct cluster *c, uint32_t node_id);
 
 /* ---- access_state.c ---- */
@@ -344,7 +334,7 @@ void controller_step(struct cluster *c);
 /* Proposes a command that no request waits for. `*in_flight` is true from a successful proposal until its
  * outcome, and the module is then woken. The caller detects a failure by finding the metadata unchanged. */
 void controller_propose_task(struct cluster *c, const Flotilla__MetadataCommand *command, bool *in_flight);
-/* Returns true if every static peer is in the metadata. */
+/* Returns true if every founder is in the metadata. */
 bool controller_knows_all_nodes(const struct cluster *c);
 /* Returns true while the automatic upgrade of a new cluster is due or in progress. */
 bool controller_upgrades_new_cluster(const struct cluster *c);

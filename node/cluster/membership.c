@@ -23,6 +23,11 @@ static bool stores_level_ranges(const struct cluster *c)
     return metadata_feature_level(c->metadata_log.metadata) >= FEATURE_NODE_LEVEL_RANGES;
 }
 
+static bool stores_address_versions(const struct cluster *c)
+{
+    return metadata_feature_level(c->metadata_log.metadata) >= FEATURE_MEMBERSHIP;
+}
+
 static bool has_own_levels(const struct cluster *c, const struct node_meta *node)
 {
     return !stores_level_ranges(c) || (node->feature_levels.min == c->self.feature_levels.min &&
@@ -58,7 +63,8 @@ static bool is_registered(const struct cluster *c, const struct node_meta *self)
            strcmp(node->software, self->software) == 0 && node->client_port == self->client_port &&
            node->kafka_port == self->kafka_port && node->http_port == self->http_port &&
            (!publishes_listeners(c) || node_listeners_equal(node, self)) &&
-           node->replica_capacity == self->replica_capacity && has_own_levels(c, node);
+           node->replica_capacity == self->replica_capacity && has_own_levels(c, node) &&
+           (!stores_address_versions(c) || node->address_version == self->address_version);
 }
 
 static void on_response(void *data, int status, const Flotilla__ControllerResponse *response, bool uncertain)
@@ -149,6 +155,9 @@ void membership_step(struct cluster *c)
     if (stores_level_ranges(c)) {
         node.min_feature_level = c->self.feature_levels.min;
         node.max_feature_level = c->self.feature_levels.max;
+    }
+    if (stores_address_versions(c)) {
+        node.address_version = c->self.address_version;
     }
     body.node = &node;
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_REGISTER_NODE;

@@ -34,8 +34,8 @@ struct queue_batch {
     uint64_t version; /* A metadata version that includes the batch. */
     uint64_t deadline_ns;
     char placement_message[256]; /* The controller's reason if a private topic could not be placed. */
-    struct rpc_request peers[STATIC_NODES_MAX];
     unsigned awaited_peers;
+    struct rpc_request peers[CLUSTER_NODES_MAX];
 };
 
 /* ---- completing ---- */

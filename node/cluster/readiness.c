@@ -208,7 +208,7 @@ bool cluster_metadata_current(const struct cluster *c)
 
 bool cluster_metadata_failed(const struct cluster *c)
 {
-    return c->metadata_log.has_failed && c->metadata_log.options.voter_count > 1;
+    return c->metadata_log.has_failed && c->peer_count > 1;
 }
 
 /* Resets the caught-up state of all replicas. A node that was cut off from the majority cannot know which
@@ -248,20 +248,21 @@ static void report_no_controller(const struct cluster *c, struct problem_list *l
 {
     char peers[256];
     unsigned reached = 0;
-    for (unsigned i = 0; i < c->peer_count; i++) {
-        reached += cluster_node_alive(c, c->peers[i].id) ? 1 : 0;
+    const struct node_set *voters = &c->tracking.voters;
+    for (unsigned i = 0; i < voters->count; i++) {
+        reached += cluster_node_alive(c, voters->ids[i]) ? 1 : 0;
     }
     if (readiness_awaits_bootstrap(c, peers, sizeof peers)) {
         problem_add(list, PROBLEM_AWAITING_BOOTSTRAP, "this node is empty and waits for its peers: %s",
                     peers);
-    } else if (2 * reached <= c->peer_count) {
+    } else if (2 * reached <= voters->count) {
         problem_add(list, PROBLEM_NO_MAJORITY, "no controller: a majority of the nodes is unreachable");
     } else if (!raft_group_joined(c->metadata_log.group) && raft_group_catching_up(c->metadata_log.group)) {
         problem_add(list, PROBLEM_NO_CONTROLLER,
                     "no controller: this node has lost its disk and waits for a majority of intact nodes");
     } else {
         problem_add(list, PROBLEM_NO_CONTROLLER, "no controller, although %u of %u nodes are reachable",
-                    reached, c->peer_count);
+                    reached, voters->count);
     }
 }
 

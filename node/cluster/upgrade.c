@@ -15,6 +15,7 @@ static const uint64_t poll_interval_ns = 10 * NS_PER_MS;
 
 struct participant {
     struct upgrade *upgrade;
+    uint32_t node_id;
     struct rpc_request request;
     bool is_in_flight;
     int status; /* Status of the node's last response. 0 means that it has prepared for `level`. */
@@ -32,7 +33,9 @@ struct upgrade {
     uint64_t deadline_ns;
     struct env_timer timer;
     unsigned in_flight;
-    struct participant participants[STATIC_NODES_MAX]; /* Indexed like cluster.peers. */
+    /* The nodes at the start of the upgrade. A node that joins later prepares when it loads the metadata. */
+    unsigned participant_count;
+    struct participant participants[];
 };
 
 uint32_t cluster_node_max_feature_level(const struct cluster *c, uint32_t node_id)
@@ -133,9 +136,14 @@ static void on_prepare_response(struct rpc_request *request, int status, const s
     free_if_unused(p->upgrade);
 }
 
-static void ask_to_prepare(struct upgrade *u, struct participant *p, uint32_t node_id)
+static void ask_to_prepare(struct upgrade *u, struct participant *p)
 {
     struct cluster *c = u->cluster;
+    uint32_t node_id = p->node_id;
+    if (!cluster_has_peer(c, node_id)) {
+        p->status = 0; /* The node has been retired meanwhile. */
+        return;
+    }
     if (node_id == c->self.id) {
         p->status = prepared_level_raise(c, u->level);
         return;
@@ -156,8 +164,8 @@ static void ask_to_prepare(struct upgrade *u, struct participant *p, uint32_t no
 static void begin_round(struct upgrade *u, uint32_t level)
 {
     u->level = level;
-    for (unsigned i = 0; i < u->cluster->peer_count; i++) {
-        u->participants[i] = (struct participant){.upgrade = u, .status = ERR_INTERRUPTED};
+    for (unsigned i = 0; i < u->participant_count; i++) {
+        u->participants[i].status = ERR_INTERRUPTED;
     }
 }
 
@@ -165,10 +173,10 @@ static void begin_round(struct upgrade *u, uint32_t level)
 static bool ask_all(struct upgrade *u)
 {
     bool all_confirmed = true;
-    for (unsigned i = 0; i < u->cluster->peer_count; i++) {
+    for (unsigned i = 0; i < u->participant_count; i++) {
         struct participant *p = &u->participants[i];
         if (p->status != 0 && !p->is_in_flight) {
-            ask_to_prepare(u, p, u->cluster->peers[i].id);
+            ask_to_prepare(u, p);
         }
         all_confirmed = all_confirmed && p->status == 0;
     }
@@ -178,10 +186,10 @@ static bool ask_all(struct upgrade *u)
 static void fail_unprepared(struct upgrade *u)
 {
     explain(u, "not all nodes have prepared for feature level %" PRIu32, u->op->feature_level);
-    for (unsigned i = 0; i < u->cluster->peer_count; i++) {
+    for (unsigned i = 0; i < u->participant_count; i++) {
         int status = u->participants[i].status;
         if (status != 0) {
-            explain(u, "; node %" PRIu32 ": %s", u->cluster->peers[i].id,
+            explain(u, "; node %" PRIu32 ": %s", u->participants[i].node_id,
                     error_text(status == ERR_INTERRUPTED ? ERR_TIMED_OUT : status));
         }
     }
@@ -224,11 +232,11 @@ static void fail_blocked(struct upgrade *u, uint32_t level, bool after_probe)
     const struct cluster *c = u->cluster;
     const char *separator = ":";
     explain(u, "feature level %" PRIu32 " needs every node up and on the new version", level);
-    for (unsigned i = 0; i < c->peer_count; i++) {
-        bool is_silent = after_probe && u->participants[i].status != 0;
-        uint32_t max = is_silent ? 0 : cluster_node_max_feature_level(c, c->peers[i].id);
-        if (max < level) {
-            explain(u, "%s node %" PRIu32 " is %s", separator, c->peers[i].id, max == 0 ? "down" : "too old");
+    for (unsigned i = 0; i < u->participant_count; i++) {
+        const struct participant *p = &u->participants[i];
+        uint32_t max = after_probe && p->status != 0 ? 0 : cluster_node_max_feature_level(c, p->node_id);
+        if (max < level && cluster_has_peer(c, p->node_id)) {
+            explain(u, "%s node %" PRIu32 " is %s", separator, p->node_id, max == 0 ? "down" : "too old");
             separator = ",";
         }
     }
@@ -282,7 +290,11 @@ bool cluster_awaits_upgrade(const struct cluster *c, uint32_t level)
 void cluster_upgrade(struct cluster *c, struct cluster_op *op, uint64_t timeout_ms,
                      void (*cb)(struct cluster_op *op))
 {
-    struct upgrade *u = memory_zalloc(sizeof *u);
+    struct upgrade *u = memory_zalloc(sizeof *u + c->peer_count * sizeof u->participants[0]);
+    u->participant_count = c->peer_count;
+    for (unsigned i = 0; i < c->peer_count; i++) {
+        u->participants[i] = (struct participant){.upgrade = u, .node_id = c->peers[i].id};
+    }
     op->cb = cb;
     op->message[0] = '\0';
     u->cluster = c;

@@ -2,7 +2,7 @@
  *
  *   1. The first two bytes show whether the connection uses TLS, which peer-security may require or exclude.
  *   2. With TLS, the other side proves its membership. Nothing is parsed before that.
- *   3. The first frame must be a HELLO that identifies a configured peer of this cluster.
+ *   3. The first frame must be a HELLO that identifies a node of this cluster.
  *
  * Until then, the number of such connections, their lifetime and their frame size are limited, and they have
  * no effect on the state of any peer. */
@@ -157,6 +157,13 @@ void inbound_close_all(struct rpc *rpc)
 
 /* ---- handshake ---- */
 
+/* Returns true if the link to the sender's id reaches another process. */
+static bool is_duplicate(const struct rpc *rpc, const Flotilla__PeerHello *hello)
+{
+    const struct rpc_peer *p = peer_find(rpc, hello->node_id);
+    return p != NULL && p->state == PEER_UP && p->session != hello->session;
+}
+
 /* Returns 0, or an error code and an explanation in `message`. */
 static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, char *message, size_t size)
 {
@@ -172,6 +179,11 @@ static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, 
             hello->node_id, hello->min_version, hello->max_version, FRAME_PROTOCOL_MIN, FRAME_PROTOCOL_MAX);
         return ERR_UNSUPPORTED_VERSION;
     }
+    if (peer_is_retired(rpc, hello->node_id)) {
+        snprintf(message, size, "node %u reports that node %u is retired", rpc->options.node_id,
+                 hello->node_id);
+        return ERR_NODE_RETIRED;
+    }
     if (hello->to_node_id != rpc->options.node_id) {
         snprintf(message, size, "node %u expects node %u at this address, but this is node %u",
                  hello->node_id, hello->to_node_id, rpc->options.node_id);
@@ -182,15 +194,18 @@ static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, 
         return ERR_NODE_MISMATCH;
     }
     const struct rpc_peer *p = peer_find(rpc, hello->node_id);
-    if (p == NULL) {
-        snprintf(message, size, "node %u is not in node %u's peers: they must be the same on every node",
+    if (p == NULL && !peer_may_be_guest(rpc, hello)) {
+        snprintf(message, size,
+                 "node %u is not in node %u's peers: they must be the same on every founder, and other nodes "
+                 "start with --join",
                  hello->node_id, rpc->options.node_id);
         return ERR_NODE_MISMATCH;
     }
-    if (p->state == PEER_UP && p->session != hello->session) {
+    if (is_duplicate(rpc, hello)) {
         snprintf(message, size,
-                 "node %u runs at %.100s:%u already: set node-id to the number that peers gives to this host",
-                 hello->node_id, p->host, p->port);
+                 "node %u runs at %.100s:%u already: check node-id, and never start a copy of a running "
+                 "node's data directory",
+                 hello->node_id, peer_target(p)->host, peer_target(p)->port);
         return ERR_NODE_MISMATCH;
     }
     return rpc_check_feature_levels(rpc, hello->node_id, hello->min_feature_level, hello->max_feature_level,
@@ -235,7 +250,8 @@ static bool authenticate_hello(struct inbound *in, const Flotilla__PeerHello *he
 
 /* The session lets its holder pass as this node in an open cluster, so no rejection contains it. A sender
  * that does not know the cluster id gets no fact about this node at all. */
-static void respond_to_hello(struct inbound *in, const struct frame *frame, int status, char *message)
+static void respond_to_hello(struct inbound *in, const struct frame *frame, const Flotilla__PeerHello *hello,
+                             int status, char *message)
 {
     const struct rpc *rpc = in->rpc;
     char other_cluster[] =
@@ -247,6 +263,12 @@ static void respond_to_hello(struct inbound *in, const struct frame *frame, int 
         response.version = FRAME_PROTOCOL_MAX;
         response.min_feature_level = rpc->feature_levels.min;
         response.max_feature_level = rpc->feature_levels.max;
+    }
+    response.is_duplicate = status == ERR_NODE_MISMATCH && is_duplicate(rpc, hello);
+    if (status == 0 && rpc->address.host != NULL) {
+        response.host = rpc->address.host;
+        response.port = rpc->address.port;
+        response.address_version = rpc->address_version;
     }
     if (status == 0) {
         response.node_id = rpc->options.node_id;
@@ -267,14 +289,15 @@ static int on_hello(struct inbound *in, const struct frame *frame)
     if (!authenticate_hello(in, hello))
         return ERR_CLOSED;
     int status = check_hello(rpc, hello, message, sizeof message);
-    respond_to_hello(in, frame, status, message);
+    struct rpc_peer *p = status == 0 ? peer_accept_hello(rpc, hello) : NULL;
+    respond_to_hello(in, frame, hello, status, message);
     if (status != 0) {
         security_report_rejection(rpc, in->stream, REJECTION_HELLO, message);
         in->is_rejected = true;
         return 0; /* The other node closes the connection after it has read the reason. */
     }
     in->max_feature_level = feature_level_decode(hello->max_feature_level);
-    attach_to_peer(in, peer_find(rpc, hello->node_id), hello->session);
+    attach_to_peer(in, p, hello->session);
     return 0;
 }
 

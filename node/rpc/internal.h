@@ -1,6 +1,7 @@
 /* The state that the files of the RPC layer share:
  *
  *   rpc.c        creation, shutdown, observers, dispatch by frame type
+ *   peer_set.c   the set of peers and their addresses
  *   peer.c       the outbound connection: connect, handshake, pings, reconnect
  *   send.c       its send queue
  *   inbound.c    accepted connections and their handshake
@@ -69,12 +70,25 @@ struct request_window {
     size_t bytes;
 };
 
+struct peer_address {
+    char *host; /* NULL if the address is not set. */
+    uint16_t port;
+};
+
 struct rpc_peer {
     struct list node; /* Link in rpc.peers. */
     struct rpc *rpc;
     uint32_t id;
-    char *host;
-    uint16_t port;
+    struct peer_address address;
+    uint64_t address_version;
+    struct peer_address fallback;
+    bool uses_fallback; /* The current or next connection goes to `fallback`. */
+    /* The peer has connected without rpc_set_peer. It is removed once it has been unreachable for a while. */
+    bool is_guest;
+    bool is_removed; /* The struct is freed when its last stream has closed. */
+    unsigned open_streams;
+    unsigned
+        duplicate_rejections; /* Consecutive responses that report another process with this node's id. */
     enum peer_state state;
     uint64_t session;       /* Identifies the process that completed the last handshake. */
     uint64_t ended_session; /* The last process that was reported as dead or was replaced, or 0. */
@@ -132,7 +146,14 @@ struct rpc {
     uint64_t session;
     struct feature_range feature_levels;
     struct env_listener *listener;
-    struct list peers;    /* Queue of struct rpc_peer. They are freed after the last stream has closed. */
+    struct peer_address address; /* This node's own. */
+    uint64_t address_version;
+    bool was_accepted;       /* A link of this process has come up. */
+    struct list peers;       /* Queue of struct rpc_peer. */
+    struct rpc_peer **index; /* The same peers, sorted by id. */
+    unsigned peer_count;
+    uint32_t *retired;
+    size_t retired_count;
     struct list inbounds; /* Accepted connections, oldest first. */
     unsigned handshakes;  /* Number of accepted connections that have not passed the handshake. */
     unsigned open_streams;
@@ -189,10 +210,30 @@ void rpc_dispatch(struct rpc_peer *p, uint64_t session, const struct frame *fram
 /* Must be called from every stream's close callback. After rpc_close, the last call frees `rpc`. */
 void rpc_stream_closed(struct rpc *rpc);
 
-/* ---- peer.c ---- */
+/* ---- peer_set.c ---- */
 
 /* Returns NULL for an unknown node. */
 struct rpc_peer *peer_find(const struct rpc *rpc, uint32_t id);
+bool peer_is_retired(const struct rpc *rpc, uint32_t id);
+void peer_remove(struct rpc_peer *p);
+void peer_free_if_unused(struct rpc_peer *p);
+/* Frees all peers. Their streams must have closed. */
+void peer_set_close(struct rpc *rpc);
+/* Returns true if the sender, which is not a peer, may become one. It must have been a node of a cluster
+ * whose nodes can change, which a founder with a mistake in its list of peers has not. */
+bool peer_may_be_guest(const struct rpc *rpc, const Flotilla__PeerHello *hello);
+/* Takes note of the addresses in a HELLO that has passed all checks, and returns its sender. */
+struct rpc_peer *peer_accept_hello(struct rpc *rpc, const Flotilla__PeerHello *hello);
+/* Takes note of the address in the response with which the link has come up. */
+void peer_learn_address(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r);
+
+/* ---- peer.c ---- */
+
+/* Returns the address of the current or next connection. */
+static inline const struct peer_address *peer_target(const struct rpc_peer *p)
+{
+    return p->uses_fallback ? &p->fallback : &p->address;
+}
 static inline bool peer_is_up(const struct rpc_peer *p)
 {
     return p != NULL && p->state == PEER_UP && !p->blocked;
@@ -205,8 +246,8 @@ void peer_suspect(struct rpc_peer *p);
 void peer_reconnect(struct rpc_peer *p);
 /* Closes the link without a reconnect. */
 void peer_disconnect(struct rpc_peer *p);
-/* Frees the peer. Its streams must have closed. */
-void peer_destroy(struct rpc_peer *p);
+/* Closes the link, if there is one, and connects without a backoff. */
+void peer_connect_anew(struct rpc_peer *p);
 
 /* ---- send.c ---- */
 
@@ -241,7 +282,7 @@ void security_close(struct rpc *rpc);
 void security_add_peer(struct rpc_peer *p);
 void security_remove_peer(struct rpc_peer *p);
 /* Checks who is at the other end of a stream whose TLS handshake, if any, has succeeded. A certificate must
- * name this cluster and that peer, or any peer if `node_id` is 0. Plain text and the shared secret name no
+ * name this cluster and that node, or any node if `node_id` is 0. Plain text and the shared secret name no
  * node, and pass. Returns true, or false and an explanation in `message`. */
 bool security_check_identity(const struct rpc *rpc, const struct env_stream *stream, uint32_t node_id,
                              char *message, size_t size);

@@ -21,6 +21,9 @@ enum {
     PING_INTERVAL_MS = 500,
     REFRESH_INTERVAL_MS = 50,
     PING_TIMEOUT_MS = 3000, /* Detects a half-open connection. */
+    GUEST_EXPIRY_MS = 60000,
+    /* These take much longer than a peer needs to notice that this node's previous process is gone. */
+    DUPLICATE_REJECTIONS_MAX = 20,
 };
 
 static void peer_connect(struct rpc_peer *p);
@@ -36,56 +39,7 @@ static void timer_start(struct rpc_peer *p, uint64_t delay_ms)
     env_timer_start(env_of(p), &p->timer, delay_ms * NS_PER_MS, on_timer);
 }
 
-/* ---- the set of peers ---- */
-
-struct rpc_peer *peer_find(const struct rpc *rpc, uint32_t id)
-{
-    LIST_FOR_EACH (node, &rpc->peers) {
-        struct rpc_peer *p = LIST_ITEM(node, struct rpc_peer, node);
-        if (p->id == id)
-            return p;
-    }
-    return NULL;
-}
-
-static struct rpc_peer *peer_create(struct rpc *rpc, uint32_t id)
-{
-    struct rpc_peer *p = memory_zalloc(sizeof *p);
-    p->rpc = rpc;
-    p->id = id;
-    frame_reader_init(&p->reader, NULL, native_frame_end, HANDSHAKE_FRAME_SIZE_MAX);
-    list_init(&p->sent.requests);
-    list_init(&p->received.requests);
-    list_push(&rpc->peers, &p->node);
-    security_add_peer(p);
-    return p;
-}
-
-void peer_destroy(struct rpc_peer *p)
-{
-    list_remove(&p->node);
-    security_remove_peer(p);
-    request_detach_received(p);
-    free(p->host);
-    free(p->output.slices);
-    free(p);
-}
-
-void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port)
-{
-    ASSERT(node_id != 0 && node_id != rpc->options.node_id && !rpc->closing);
-    struct rpc_peer *p = peer_find(rpc, node_id);
-    if (p == NULL)
-        p = peer_create(rpc, node_id);
-    else if (strcmp(p->host, host) == 0 && p->port == port)
-        return;
-    free(p->host);
-    p->host = memory_strdup(host);
-    p->port = port;
-    peer_disconnect(p);
-    p->backoff_ms = BACKOFF_MIN_MS;
-    peer_connect(p);
-}
+/* ---- queries ---- */
 
 bool rpc_peer_is_up(const struct rpc *rpc, uint32_t node_id)
 {
@@ -105,7 +59,7 @@ bool rpc_session_has_ended(const struct rpc *rpc, uint32_t node_id, uint64_t ses
     /* An unknown session can belong to a new process. That holds even while the link is up, because the link
      * to a crashed host stays up until it times out. */
     const struct rpc_peer *p = peer_find(rpc, node_id);
-    return p != NULL && session == p->ended_session;
+    return p != NULL ? session == p->ended_session : peer_is_retired(rpc, node_id);
 }
 
 struct rpc_node_status rpc_peer_status(const struct rpc *rpc, uint32_t node_id)
@@ -130,7 +84,11 @@ void rpc_block_peers(struct rpc *rpc, const uint32_t *node_ids, unsigned count)
 
 static void on_stream_closed(void *data)
 {
-    rpc_stream_closed(data);
+    struct rpc_peer *p = data;
+    struct rpc *rpc = p->rpc;
+    p->open_streams--;
+    peer_free_if_unused(p);
+    rpc_stream_closed(rpc);
 }
 
 void peer_disconnect(struct rpc_peer *p)
@@ -144,7 +102,7 @@ void peer_disconnect(struct rpc_peer *p)
     peer_drop_unflushed(p);
     frame_reader_close(&p->reader);
     if (stream != NULL)
-        env_stream_close(stream, on_stream_closed, p->rpc);
+        env_stream_close(stream, on_stream_closed, p);
     if (!was_up)
         return;
     liveness_peer_lost(p);
@@ -154,6 +112,7 @@ void peer_disconnect(struct rpc_peer *p)
 
 static void retry_later(struct rpc_peer *p)
 {
+    p->uses_fallback = !p->uses_fallback && p->fallback.host != NULL;
     timer_start(p, p->backoff_ms);
     p->backoff_ms = p->backoff_ms * 2 > BACKOFF_MAX_MS ? BACKOFF_MAX_MS : p->backoff_ms * 2;
 }
@@ -186,8 +145,8 @@ static void log_unreachable(struct rpc_peer *p, int status, const char *stage)
         return;
     p->unreachable_log_ms = now_ms + UNREACHABLE_LOG_INTERVAL_MS;
     LOG(p->rpc->options.logger, LOG_WARN, "peer is unreachable",
-        "peer=%u host=%s port=%u for_s=%" PRIu64 " at=%s reason=\"%s\"", p->id, p->host, p->port,
-        (now_ms - p->down_since_ms) / 1000, stage, explain_failure(p, status));
+        "peer=%u host=%s port=%u for_s=%" PRIu64 " at=%s reason=\"%s\"", p->id, peer_target(p)->host,
+        peer_target(p)->port, (now_ms - p->down_since_ms) / 1000, stage, explain_failure(p, status));
 }
 
 /* The first reconnect is immediate, because a refused connection shows that the peer's process is dead and
@@ -212,12 +171,17 @@ void peer_fail(struct rpc_peer *p, int status, const char *stage)
     }
 }
 
-void peer_reconnect(struct rpc_peer *p)
+void peer_connect_anew(struct rpc_peer *p)
 {
     peer_disconnect(p);
-    p->suspect = true; /* The peer may exit just now. */
     p->backoff_ms = BACKOFF_MIN_MS;
     peer_connect(p);
+}
+
+void peer_reconnect(struct rpc_peer *p)
+{
+    p->suspect = true; /* The peer may exit just now. */
+    peer_connect_anew(p);
 }
 
 /* ---- handshake and pings ---- */
@@ -235,6 +199,13 @@ static void send_hello(struct rpc_peer *p)
     hello.software = "flotilla " FLOTILLA_VERSION;
     hello.min_feature_level = rpc->feature_levels.min;
     hello.max_feature_level = rpc->feature_levels.max;
+    if (rpc->address.host != NULL) {
+        hello.host = rpc->address.host;
+        hello.port = rpc->address.port;
+        hello.address_version = rpc->address_version;
+    }
+    hello.to_address_version = p->address_version;
+    hello.to_address_has_failed = p->uses_fallback;
     p->state = PEER_HANDSHAKING;
     p->last_ping_ms = env_now_ms(env_of(p));
     peer_send(p,
@@ -247,7 +218,7 @@ static void log_tls_failure(struct rpc_peer *p, const char *reason)
     char quoted[512];
     LOG_LIMITED(&rpc->log_limit, env_now_ms(env_of(p)), env_stream_peer(p->stream), rpc->options.logger,
                 LOG_ERROR, "cannot secure the link to a peer", "peer=%u host=%s port=%u reason=%s", p->id,
-                p->host, p->port, logger_quote(quoted, sizeof quoted, reason));
+                peer_target(p)->host, peer_target(p)->port, logger_quote(quoted, sizeof quoted, reason));
 }
 
 struct tls_wait {
@@ -310,6 +281,16 @@ static bool accept_feature_levels(struct rpc_peer *p, const Flotilla__PeerHelloR
     return false;
 }
 
+/* Of two processes with one id, only the one that no peer has ever accepted gives up. */
+static void report_expulsion(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r)
+{
+    p->duplicate_rejections = r->is_duplicate ? p->duplicate_rejections + 1 : 0;
+    if (r->error == ERR_NODE_RETIRED)
+        NOTIFY_OBSERVERS(p->rpc, expelled, ERR_NODE_RETIRED, r->message);
+    else if (p->duplicate_rejections >= DUPLICATE_REJECTIONS_MAX && !p->rpc->was_accepted)
+        NOTIFY_OBSERVERS(p->rpc, expelled, ERR_NODE_MISMATCH, r->message);
+}
+
 static void on_hello_response(struct rpc_peer *p, const struct frame *frame)
 {
     struct rpc *rpc = p->rpc;
@@ -323,9 +304,10 @@ static void on_hello_response(struct rpc_peer *p, const struct frame *frame)
         char quoted[256];
         LOG_LIMITED(
             &rpc->log_limit, env_now_ms(env_of(p)), env_stream_peer(p->stream), rpc->options.logger,
-            LOG_ERROR, "peer rejected the connection", "peer=%u host=%s port=%u reason=%s", p->id, p->host,
-            p->port,
+            LOG_ERROR, "peer rejected the connection", "peer=%u host=%s port=%u reason=%s", p->id,
+            peer_target(p)->host, peer_target(p)->port,
             logger_quote(quoted, sizeof quoted, r->error ? r->message : "responded with another node id"));
+        report_expulsion(p, r);
         p->backoff_ms = BACKOFF_MAX_MS;
         peer_fail(p, r->error ? (int)r->error : ERR_NODE_MISMATCH, "hello");
         return;
@@ -339,12 +321,14 @@ static void on_hello_response(struct rpc_peer *p, const struct frame *frame)
         p->ended_session = 0; /* A firewall, not an exit, had rejected the connection. */
     p->session = r->session;
     p->state = PEER_UP;
+    rpc->was_accepted = true;
+    peer_learn_address(p, r);
     p->unreachable_log_ms = 0;
     p->suspect = false;
     p->last_response_ms = env_now_ms(env_of(p));
     timer_start(p, PING_INTERVAL_MS);
-    LOG(rpc->options.logger, LOG_INFO, "peer link up", "peer=%u host=%s port=%u encrypted=%s", p->id, p->host,
-        p->port, p->credentials != NULL ? "yes" : "no");
+    LOG(rpc->options.logger, LOG_INFO, "peer link up", "peer=%u host=%s port=%u encrypted=%s", p->id,
+        peer_target(p)->host, peer_target(p)->port, p->credentials != NULL ? "yes" : "no");
     report_clock(p, r->wall_ms);
     inbound_close_other_session(p);
     if (restarted)
@@ -464,7 +448,7 @@ static void on_connected(void *data, struct env_stream *stream, int status)
         start_handshake(p);
         return;
     }
-    bool is_dead = status == ERR_CONNECTION_REFUSED && p->suspect && !p->blocked;
+    bool is_dead = status == ERR_CONNECTION_REFUSED && p->suspect && !p->blocked && !p->uses_fallback;
     peer_fail(p, status, "connect");
     if (is_dead) {
         p->suspect = false;
@@ -477,8 +461,8 @@ static void on_connected(void *data, struct env_stream *stream, int status)
 static void peer_connect(struct rpc_peer *p)
 {
     env_timer_stop(env_of(p), &p->timer);
-    int rv =
-        env_connect(env_of(p), p->host, p->port, CONNECT_TIMEOUT_MS * NS_PER_MS, &p->stream, on_connected, p);
+    int rv = env_connect(env_of(p), peer_target(p)->host, peer_target(p)->port,
+                         CONNECT_TIMEOUT_MS * NS_PER_MS, &p->stream, on_connected, p);
     if (rv != 0) {
         p->stream = NULL;
         log_unreachable(p, rv, "connect");
@@ -486,13 +470,24 @@ static void peer_connect(struct rpc_peer *p)
         return;
     }
     p->state = PEER_CONNECTING;
+    p->open_streams++;
     p->rpc->open_streams++;
+}
+
+static bool is_expired_guest(const struct rpc_peer *p)
+{
+    const struct tls_context *credentials;
+    return p->is_guest && p->state == PEER_DOWN &&
+           env_now_ms(env_of(p)) - p->down_since_ms > GUEST_EXPIRY_MS &&
+           inbound_stream(p, &credentials) == NULL;
 }
 
 static void on_timer(struct env_timer *timer)
 {
     struct rpc_peer *p = container_of(timer, struct rpc_peer, timer);
-    if (p->state == PEER_DOWN)
+    if (is_expired_guest(p))
+        peer_remove(p);
+    else if (p->state == PEER_DOWN)
         peer_connect(p);
     else if (p->state != PEER_UP)
         peer_fail(p, ERR_TIMED_OUT, "hello");

@@ -87,8 +87,7 @@ static void destroy(struct rpc *rpc)
 {
     void (*closed)(void *) = rpc->closed;
     void *data = rpc->closed_data;
-    while (!list_empty(&rpc->peers))
-        peer_destroy(LIST_ITEM(list_first(&rpc->peers), struct rpc_peer, node));
+    peer_set_close(rpc);
     if (rpc->options.metrics != NULL)
         for (size_t i = 0; i < sizeof rpc->metrics / sizeof rpc->metrics[0]; i++)
             metrics_remove(&rpc->metrics[i]);

@@ -1,6 +1,9 @@
 /* RPC: all communication between the nodes of a cluster. This layer moves frames (proto/frame.h) and does not
  * interpret their content; the layers above register handlers for the types that they define.
  *
+ * The peers are the nodes given to rpc_set_peer and, from FEATURE_MEMBERSHIP on, other nodes of the cluster
+ * that connect by themselves (guests): a node whose metadata lags behind must be able to follow a new leader.
+ *
  * For each peer, `struct rpc` keeps one outbound connection (the link), which it reconnects for as long as it
  * exists, and accepts one inbound connection. A connection carries frames in one direction only, except for
  * the responses to the handshake and to pings. There are two ways to use a link:
@@ -70,14 +73,22 @@ void rpc_close(struct rpc *rpc, void (*closed)(void *data), void *data);
 
 /* ---- peers ---- */
 
-/* Adds a peer or changes its address. `node_id` must be neither 0 nor this node's id. */
-void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port);
+/* Adds a peer or changes its address, unless an address with a higher version is known or the node is
+ * retired. For this node's id, sets the address that its handshakes announce. `node_id` must not be 0. */
+void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port, uint64_t version);
+/* Gives a peer a second address, which is tried in turn with the first until a link comes up. */
+void rpc_set_fallback_address(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port);
+/* Closes the peer's connections, fails the requests to it, and frees it. An unknown node is ignored. Must not
+ * be called from a handler or an observer. */
+void rpc_remove_peer(struct rpc *rpc, uint32_t node_id);
+/* Works like rpc_remove_peer, and rejects the node's handshakes with ERR_NODE_RETIRED from now on. */
+void rpc_retire_peer(struct rpc *rpc, uint32_t node_id);
 /* Returns true if the link to the node has passed the handshake; false for unknown nodes and for this one. */
 bool rpc_peer_is_up(const struct rpc *rpc, uint32_t node_id);
 /* Returns the rpc_session of the peer's process that last completed a handshake, or 0. */
 uint64_t rpc_peer_session(const struct rpc *rpc, uint32_t node_id);
 /* Returns true if the node's process `session` is known to have exited: it was reported as dead, or the node
- * runs another one. The node may be this one. */
+ * runs another one or is retired. The node may be this one. */
 bool rpc_session_has_ended(const struct rpc *rpc, uint32_t node_id, uint64_t session);
 /* Sets the range of feature levels at which this node may run. The default is all levels that the binary
  * supports. The handshake rejects a peer whose range does not overlap. Existing connections to peers that do
@@ -102,6 +113,14 @@ struct rpc_observer {
     /* Called with the peer's wall clock when the link comes up, and then every 500 ms. The sample is at most
      * 3 s old, and is not validated. */
     void (*clock_sample)(void *data, uint32_t node_id, int64_t wall_ms);
+    /* Called when a peer is removed or retired, after its link went down. Its state can be freed. */
+    void (*peer_removed)(void *data, uint32_t node_id);
+    /* Called when a handshake has revealed a newer address of a peer, or has raised the version of this
+     * node's own address. */
+    void (*address_changed)(void *data, uint32_t node_id, const char *host, uint16_t port, uint64_t version);
+    /* Called, possibly repeatedly, when a peer reports that this node is retired (ERR_NODE_RETIRED), or that
+     * another process runs as this node (ERR_NODE_MISMATCH). */
+    void (*expelled)(void *data, int status, const char *reason);
     struct list node; /* private */
 };
 /* The observer must stay in place until it is removed or rpc_close is called. */

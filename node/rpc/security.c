@@ -8,6 +8,7 @@
 #include "node/rpc/internal.h"
 #include "proto/util/units.h"
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 /* One connection is replaced per interval, so it is back before the next one is closed, and a leader keeps
@@ -22,16 +23,14 @@ static const char *const rejection_labels[REJECTIONS] = {
 
 /* ---- identity ---- */
 
-static bool certificate_names(const struct env_stream *stream, const char *cluster_id, uint32_t node_id)
+/* Returns the node of this cluster that the URI names, or 0. */
+static uint32_t node_of_uri(const char *uri, const char *cluster_id)
 {
-    char expected[TLS_NAME_SIZE], uri[TLS_NAME_SIZE];
-    int rv;
-    keyring_peer_uri(cluster_id, node_id, expected);
-    for (unsigned i = 0; (rv = tls_stream_certificate_name(stream, TLS_NAME_URI, i, uri)) != ERR_NOT_FOUND;
-         i++)
-        if (rv == 0 && strcmp(uri, expected) == 0)
-            return true;
-    return false;
+    char expected[TLS_NAME_SIZE];
+    const char *slash = strrchr(uri, '/');
+    uint32_t id = slash != NULL ? (uint32_t)strtoul(slash + 1, NULL, 10) : 0;
+    keyring_peer_uri(cluster_id, id, expected);
+    return strcmp(uri, expected) == 0 ? id : 0;
 }
 
 bool security_check_identity(const struct rpc *rpc, const struct env_stream *stream, uint32_t node_id,
@@ -40,15 +39,17 @@ bool security_check_identity(const struct rpc *rpc, const struct env_stream *str
     if (!tls_stream_is_encrypted(stream) || tls_stream_used_psk(stream))
         return true;
     uint32_t named = 0;
-    LIST_FOR_EACH (node, &rpc->peers) {
-        uint32_t id = LIST_ITEM(node, struct rpc_peer, node)->id;
-        if (!certificate_names(stream, rpc->cluster_id, id))
+    char name[TLS_NAME_SIZE];
+    int rv;
+    for (unsigned i = 0; (rv = tls_stream_certificate_name(stream, TLS_NAME_URI, i, name)) != ERR_NOT_FOUND;
+         i++) {
+        uint32_t id = rv == 0 ? node_of_uri(name, rpc->cluster_id) : 0;
+        if (id == 0)
             continue;
         if (node_id == 0 || id == node_id)
             return true;
         named = id;
     }
-    char name[TLS_NAME_SIZE];
     if (named != 0)
         snprintf(message, size, "the certificate belongs to node %u, not to node %u: check peers and node-id",
                  named, node_id);

@@ -437,6 +437,30 @@ void data_dir_raise_feature_level(struct data_dir *dir, struct data_dir_level_re
     env_work(dir->env, &req->job, raise_level_work, raise_level_done);
 }
 
+/* ---- address book ---- */
+
+static void save_addresses_work(struct env_work *job)
+{
+    struct data_dir_addresses_req *req = container_of(job, struct data_dir_addresses_req, job);
+
+    req->status = address_book_write(req->dir->env, req->dir->path, &req->book);
+}
+
+static void save_addresses_done(struct env_work *job)
+{
+    struct data_dir_addresses_req *req = container_of(job, struct data_dir_addresses_req, job);
+
+    req->cb(req, req->status);
+}
+
+void data_dir_save_addresses(struct data_dir *dir, struct data_dir_addresses_req *req,
+                             void (*cb)(struct data_dir_addresses_req *req, int status))
+{
+    req->dir = dir;
+    req->cb = cb;
+    env_work(dir->env, &req->job, save_addresses_work, save_addresses_done);
+}
+
 /* ---- replica directories ---- */
 
 struct group_listing {

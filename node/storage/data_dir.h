@@ -1,6 +1,7 @@
 /* The node's data directory. It belongs to one node of one cluster and is locked while it is open.
  *
  *    <data>/identity            node id, cluster id and feature level (text with a CRC)
+ *    <data>/addresses           see address_book.h
  *    <data>/lock
  *    <data>/journal             and its identical copy, journal.copy
  *    <data>/reserve             see disk_reserve.h
@@ -11,6 +12,7 @@
 
 #include "node/base/logger.h"
 #include "node/env/env.h"
+#include "node/storage/address_book.h"
 
 struct data_dir;
 
@@ -45,6 +47,17 @@ struct data_dir_level_req {
  * error, the disk may hold the old or the new level. */
 void data_dir_raise_feature_level(struct data_dir *dir, struct data_dir_level_req *req,
                                   void (*cb)(struct data_dir_level_req *req, int status));
+
+struct data_dir_addresses_req {
+    struct address_book book;
+    struct data_dir *dir; /* private from here */
+    struct env_work job;
+    int status;
+    void (*cb)(struct data_dir_addresses_req *req, int status);
+};
+/* Replaces the address book with `req->book`, under the rules of data_dir_raise_feature_level. */
+void data_dir_save_addresses(struct data_dir *dir, struct data_dir_addresses_req *req,
+                             void (*cb)(struct data_dir_addresses_req *req, int status));
 
 /* Calls `each` for every directory under groups/. Used to find replicas that no longer belong on this
  * node. */

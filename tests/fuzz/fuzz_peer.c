@@ -73,7 +73,7 @@ static void start_node(struct target *t, struct env *env, struct logger *logger,
                                               .security = mode,
                                               .keyring = t->keyring});
     rpc_set_message_handler(t->rpc, FRAME_PEER_RAFT, on_frame, t);
-    rpc_set_peer(t->rpc, 2, "sender", PORT);
+    rpc_set_peer(t->rpc, 2, "sender", PORT, 0);
     rv = rpc_listen(t->rpc, "node", PORT);
     ASSERT(rv == 0);
 }

@@ -85,8 +85,9 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     }
 }
 
-static void on_fatal(void *data, const char *message)
+static void on_fatal(void *data, int status, const char *message)
 {
+    (void)status;
     struct sim_node *n = data;
     (void)message;
     n->failed = true;

@@ -1,4 +1,4 @@
-/* Tasks that the controller runs without a request. It adds the static peers to the metadata, so that they
+/* Tasks that the controller runs without a request. It adds the founders to the metadata, so that they
  * are listed even before their first start. In a new cluster, it also raises the feature level and creates
  * __consumer_offsets. */
 #include "node/cluster/controller/controller_request.h"
@@ -59,7 +59,7 @@ static void register_peer(struct cluster *c, const struct peer_state *peer)
 static const struct peer_state *first_unknown(const struct cluster *c)
 {
     for (unsigned i = 0; i < c->peer_count; i++) {
-        if (metadata_node(c->metadata_log.metadata, c->peers[i].id) == NULL) {
+        if (peers_is_unregistered_founder(c, c->peers[i].id)) {
             return &c->peers[i];
         }
     }
@@ -71,7 +71,7 @@ bool controller_knows_all_nodes(const struct cluster *c)
     return first_unknown(c) == NULL;
 }
 
-/* Registers the static peers that are missing from the metadata, one at a time. */
+/* Registers the founders that are missing from the metadata, one at a time. */
 static void register_peers(struct cluster *c)
 {
     const struct peer_state *peer = first_unknown(c);

@@ -256,8 +256,11 @@ static void serve_drain(struct controller_request *r)
 static void serve_register(struct controller_request *r)
 {
     Flotilla__RegisterNode *body = r->request->register_node;
-    if (body->node == NULL || cluster_peer_state(r->cluster, body->node->id) == NULL) {
-        (void)controller_reject(r, ERR_NOT_FOUND, "the node is not in the controller's list of peers");
+    if (body->node == NULL || (metadata_node(r->cluster->metadata_log.metadata, body->node->id) == NULL &&
+                               !peers_is_unregistered_founder(r->cluster, body->node->id))) {
+        (void)controller_reject(
+            r, ERR_NOT_FOUND,
+            "the node is not a node of this cluster: start it with --join and an empty data directory");
         controller_respond(r);
         return;
     }

@@ -244,6 +244,7 @@ static int open_group(struct metadata_log *g, struct raft_group **group,
         .directory = directory,
         .replicas = g->voters,
         .replica_count = g->options.voter_count,
+        .joins = g->options.joins,
         .segment_bytes =
             env_limit(g->options.env, SCALED_LIMIT_METADATA_LOG, SEGMENT_BYTES, SMALL_SEGMENT_BYTES),
         .entry_memory_bytes =

@@ -19,6 +19,7 @@ struct metadata_log_options {
     struct data_dir *data_dir;
     const uint32_t *voters; /* The array is copied. */
     unsigned voter_count;
+    bool joins; /* See struct raft_group_options. */
     bool campaign_immediately;
     /* Called on a node with a replaced disk, once the metadata includes everything that was committed before
      * the node rejoined. See raft_group_callbacks.joined. */

@@ -51,8 +51,9 @@ static void test_records_survive_a_restart(void **state)
     }
 }
 
-static void note_reason(void *data, const char *message)
+static void note_reason(void *data, int status, const char *message)
 {
+    (void)status;
     snprintf(data, 1024, "%s", message);
 }
 

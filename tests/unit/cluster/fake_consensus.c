@@ -566,11 +566,31 @@ void rpc_remove_observer(struct rpc_observer *observer)
     list_remove(&observer->node);
 }
 
-void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port)
+void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port, uint64_t version)
 {
-    (void)host;
-    (void)port;
+    (void)rpc, (void)node_id, (void)host, (void)port, (void)version;
+}
+
+void rpc_set_fallback_address(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port)
+{
+    (void)rpc, (void)node_id, (void)host, (void)port;
+}
+
+void rpc_remove_peer(struct rpc *rpc, uint32_t node_id)
+{
     assert_int_not_equal(node_id, node_of(rpc)->node_id);
+}
+
+void rpc_retire_peer(struct rpc *rpc, uint32_t node_id)
+{
+    assert_int_not_equal(node_id, node_of(rpc)->node_id);
+}
+
+void data_dir_save_addresses(struct data_dir *dir, struct data_dir_addresses_req *req,
+                             void (*cb)(struct data_dir_addresses_req *req, int status))
+{
+    (void)dir;
+    cb(req, 0);
 }
 
 bool rpc_peer_is_up(const struct rpc *rpc, uint32_t node_id)

@@ -340,7 +340,7 @@ void node_connect(struct test_cluster *c)
     for (unsigned i = 0; i < c->n; i++)
         for (unsigned k = 0; k < c->n; k++)
             if (i != k && c->nodes[i].up && !c->nodes[i].closing && c->nodes[k].port != 0)
-                rpc_set_peer(c->nodes[i].rpc, c->nodes[k].id, c->nodes[k].host, c->nodes[k].port);
+                rpc_set_peer(c->nodes[i].rpc, c->nodes[k].id, c->nodes[k].host, c->nodes[k].port, 0);
 }
 
 void node_abandon(struct test_node *node)

@@ -49,7 +49,7 @@ void node_start(struct nodes *s, struct test_node *n, uint32_t id, const char *c
     assert_int_equal(rpc_listen(n->rpc, sim_host_name(n->host), PORT), 0);
     for (uint32_t peer = 1; peer <= NODES; peer++)
         if (peer != id)
-            rpc_set_peer(n->rpc, peer, host_names[peer], PORT);
+            rpc_set_peer(n->rpc, peer, host_names[peer], PORT, 0);
 }
 
 void node_restart(struct nodes *s, struct test_node *n)

@@ -95,7 +95,7 @@ static void test_reconnects_back_off_if_link_breaks_after_each_handshake(void **
     uint64_t end_ns = sim_now_ns(s->sim) + UINT64_C(10000000000);
     /* Keep node 2 from connecting to node 1. Otherwise node 1 would reconnect immediately whenever that
      * inbound connection breaks. */
-    rpc_set_peer(s->node[2].rpc, 1, "spare", PORT);
+    rpc_set_peer(s->node[2].rpc, 1, "spare", PORT, 0);
     while (sim_now_ns(s->sim) < end_ns) {
         assert_true(sim_run_until(s->sim, UINT64_C(1000000000), node_1_reaches_2, s));
         sim_link_reset(s->node[1].host, s->node[2].host);
@@ -107,13 +107,13 @@ static void test_reconnects_back_off_if_link_breaks_after_each_handshake(void **
 static void test_unreachable_peer_is_logged_at_limited_rate(void **state)
 {
     struct nodes *s = *state;
-    rpc_set_peer(s->node[1].rpc, 2, "n2", PORT + 1);
+    rpc_set_peer(s->node[1].rpc, 2, "n2", PORT + 1, 0);
     run_ms(s, 3000);
     assert_int_equal(count_log_lines(s, "peer is unreachable"), 0);
     run_ms(s, 57000);
     assert_int_equal(count_log_lines(s, "peer is unreachable"), 2);
     assert_int_equal(count_log_lines(s, error_text(ERR_CONNECTION_REFUSED)), 2);
-    rpc_set_peer(s->node[1].rpc, 2, "n2", PORT);
+    rpc_set_peer(s->node[1].rpc, 2, "n2", PORT, 0);
     run_ms(s, 60000);
     assert_int_equal(count_log_lines(s, "peer is unreachable"), 2);
 }

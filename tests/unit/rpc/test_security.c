@@ -297,7 +297,7 @@ static size_t intercept(struct nodes *s, struct tls_context *context)
     struct env_listener *listener;
     a->context = context;
     assert_int_equal(env_listen(env_of(s, 0), "spare", 0, &listener, on_intercepted, a), 0);
-    rpc_set_peer(s->node[1].rpc, 3, "spare", env_listener_port(listener));
+    rpc_set_peer(s->node[1].rpc, 3, "spare", env_listener_port(listener), 0);
     run_ms(s, 100);
     assert_non_null(a->stream);
     return a->received_size;

@@ -1,0 +1,462 @@
+/* Keeps the peer table, the RPC layer's links and the address book in step with the cluster. See peers.h. */
+#include "node/cluster/internal.h"
+#include "proto/error.h"
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+static const uint64_t save_backoff_ns = 1000 * NS_PER_MS;
+
+/* ---- the table ---- */
+
+/* Returns the position of the first entry whose id is not below `node_id`. */
+static unsigned position_of(const struct cluster *c, uint32_t node_id)
+{
+    unsigned low = 0, high = c->peer_count;
+    while (low < high) {
+        unsigned middle = (low + high) / 2;
+        if (c->peers[middle].id < node_id)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+struct peer_state *cluster_peer_state(struct cluster *c, uint32_t node_id)
+{
+    unsigned at = position_of(c, node_id);
+    return at < c->peer_count && c->peers[at].id == node_id ? &c->peers[at] : NULL;
+}
+
+static bool is_retired(const struct cluster *c, uint32_t node_id)
+{
+    for (size_t i = 0; i < c->tracking.retired_count; i++)
+        if (c->tracking.retired[i] == node_id)
+            return true;
+    return false;
+}
+
+static void store_address(struct cluster *c, struct peer_state *peer, const char *host, uint16_t port,
+                          uint64_t version)
+{
+    char *previous = peer->host; /* `host` may be the same string. */
+    peer->host = memory_strdup(host);
+    free(previous);
+    peer->port = port;
+    peer->address_version = version;
+    if (peer->id == c->self.id)
+        c->self.address_version = version;
+    c->tracking.is_dirty = true;
+}
+
+static void set_address(struct cluster *c, struct peer_state *peer, const char *host, uint16_t port,
+                        uint64_t version)
+{
+    store_address(c, peer, host, port, version);
+    rpc_set_peer(c->options.rpc, peer->id, peer->host, port, version);
+}
+
+/* Returns false if the table is full. */
+static bool add_peer(struct cluster *c, uint32_t node_id, const char *host, uint16_t port, uint64_t version)
+{
+    if (c->peer_count == CLUSTER_NODES_MAX)
+        return false;
+    unsigned at = position_of(c, node_id);
+    struct peer_state *peer = &c->peers[at];
+    uint64_t now_ns = env_now_ns(c->env);
+    memmove(peer + 1, peer, (c->peer_count++ - at) * sizeof *peer);
+    /* The node may have connected before the metadata listed it. */
+    bool is_up = node_id != c->self.id && rpc_peer_is_up(c->options.rpc, node_id);
+    *peer =
+        (struct peer_state){.id = node_id, .up_since_ns = is_up ? now_ns : 0, .lost_ns = is_up ? 0 : now_ns};
+    c->tracking.is_expected = false;
+    set_address(c, peer, host, port, version);
+    return true;
+}
+
+static void remove_peer(struct cluster *c, struct peer_state *peer)
+{
+    free(peer->host);
+    c->peer_count--;
+    memmove(peer, peer + 1, (size_t)(c->peers + c->peer_count - peer) * sizeof *peer);
+    c->tracking.is_dirty = true;
+    c->tracking.is_expected = false;
+}
+
+static void note_retired(struct cluster *c, uint32_t node_id)
+{
+    struct peer_tracking *t = &c->tracking;
+    t->retired = memory_realloc(t->retired, (t->retired_count + 1) * sizeof *t->retired);
+    t->retired[t->retired_count++] = node_id;
+    t->is_dirty = true;
+}
+
+static void expel(struct cluster *c, int status, const char *reason)
+{
+    struct peer_tracking *t = &c->tracking;
+    if (t->expulsion != 0)
+        return;
+    t->expulsion = status;
+    snprintf(t->expulsion_reason, sizeof t->expulsion_reason, "%s", reason);
+    if (status == ERR_NODE_RETIRED)
+        note_retired(c, c->self.id);
+    cluster_wake(c);
+}
+
+static void retire(struct cluster *c, uint32_t node_id)
+{
+    if (node_id == c->self.id) {
+        expel(c, ERR_NODE_RETIRED, "the cluster metadata lists it as retired");
+        return;
+    }
+    struct peer_state *peer = cluster_peer_state(c, node_id);
+    note_retired(c, node_id);
+    if (peer != NULL) {
+        LOG(c->logger, LOG_INFO, "peer retired", "peer=%" PRIu32, node_id);
+        remove_peer(c, peer);
+    }
+    rpc_retire_peer(c->options.rpc, node_id);
+}
+
+/* ---- events of the RPC layer ---- */
+
+static void on_peer_changed(void *data, uint32_t node_id, bool up)
+{
+    struct cluster *c = data;
+    struct peer_state *peer = cluster_peer_state(c, node_id);
+    if (peer != NULL) {
+        peer->up_since_ns = up ? env_now_ns(c->env) : 0;
+        peer->lost_ns = up ? 0 : env_now_ns(c->env);
+    }
+    cluster_wake(c);
+}
+
+static void on_address_changed(void *data, uint32_t node_id, const char *host, uint16_t port,
+                               uint64_t version)
+{
+    struct cluster *c = data;
+    struct peer_state *peer = cluster_peer_state(c, node_id);
+    if (peer != NULL) {
+        store_address(c, peer, host, port, version);
+        cluster_wake(c);
+    }
+}
+
+static void on_expelled(void *data, int status, const char *reason)
+{
+    expel(data, status, reason);
+}
+
+/* ---- start ---- */
+
+__attribute__((format(printf, 3, 4))) static int fail_start(struct cluster *c, int status, const char *format,
+                                                            ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(c->start_message, sizeof c->start_message, format, arguments);
+    va_end(arguments);
+    return status;
+}
+
+static const struct cluster_peer *find_listed(const struct cluster_options *options, uint32_t node_id)
+{
+    for (unsigned i = 0; i < options->peer_count; i++)
+        if (options->peers[i].id == node_id)
+            return &options->peers[i];
+    return NULL;
+}
+
+static int check_list(struct cluster *c, const struct cluster_options *options)
+{
+    if (options->peer_count > FOUNDERS_MAX)
+        return fail_start(c, ERR_INVALID_ARGUMENT,
+                          "the list of peers names %u nodes, at most %d are possible", options->peer_count,
+                          FOUNDERS_MAX);
+    if (find_listed(options, c->self.id) == NULL)
+        return fail_start(c, ERR_INVALID_ARGUMENT,
+                          "this is node %" PRIu32 ", which is not in its own list of peers", c->self.id);
+    for (unsigned i = 0; i < options->peer_count; i++)
+        if (find_listed(options, options->peers[i].id) != &options->peers[i])
+            return fail_start(c, ERR_INVALID_ARGUMENT, "the list of peers names node %" PRIu32 " twice",
+                              options->peers[i].id);
+    return 0;
+}
+
+static bool has_address(const struct peer_state *peer, const char *host, uint16_t port)
+{
+    return strcmp(peer->host, host) == 0 && peer->port == port;
+}
+
+static void add_self(struct cluster *c, const struct cluster_peer *own, const struct address_book *book)
+{
+    const struct address_entry *stored = book != NULL ? address_book_find(book, own->id) : NULL;
+    bool has_moved = stored != NULL && (strcmp(stored->host, own->host) != 0 || stored->port != own->port);
+    (void)add_peer(c, own->id, own->host, own->port, stored != NULL ? stored->version + has_moved : 0);
+    c->tracking.is_dirty = stored == NULL || has_moved;
+    if (has_moved)
+        LOG(c->logger, LOG_INFO, "this node's peer address has changed",
+            "host=%s port=%u previous_host=%s previous_port=%u", own->host, own->port, stored->host,
+            stored->port);
+}
+
+static void load_book(struct cluster *c, const struct address_book *book)
+{
+    bool was_dirty = c->tracking.is_dirty;
+    for (size_t i = 0; i < book->retired_count; i++)
+        retire(c, book->retired[i]);
+    for (size_t i = 0; i < book->node_count; i++) {
+        const struct address_entry *e = &book->nodes[i];
+        if (e->id != c->self.id && !is_retired(c, e->id))
+            (void)add_peer(c, e->id, e->host, e->port, e->version);
+    }
+    c->tracking.is_dirty = was_dirty;
+}
+
+/* The address book overrides the list. A listed address is still tried if the stored one fails, because nodes
+ * that all moved at the same time have no other way to find each other. */
+static void load_listed(struct cluster *c, const struct cluster_peer *listed, const struct address_book *book)
+{
+    const struct peer_state *peer = cluster_peer_state(c, listed->id);
+    if (is_retired(c, listed->id)) {
+        LOG(c->logger, LOG_INFO, "ignoring a retired node in the peers setting", "peer=%" PRIu32, listed->id);
+    } else if (peer == NULL && book != NULL && book->node_count > 0) {
+        c->tracking.lists_unknown_node = true;
+    } else if (peer == NULL) {
+        (void)add_peer(c, listed->id, listed->host, listed->port, 0);
+    } else if (!has_address(peer, listed->host, listed->port)) {
+        LOG(c->logger, LOG_INFO, "the data directory overrides an address in the peers setting",
+            "peer=%" PRIu32 " host=%s port=%u", peer->id, peer->host, peer->port);
+        rpc_set_fallback_address(c->options.rpc, listed->id, listed->host, listed->port);
+    }
+}
+
+int peers_start(struct cluster *c, const struct cluster_options *options)
+{
+    struct peer_tracking *t = &c->tracking;
+    const struct address_book *book = options->addresses;
+    int status = check_list(c, options);
+    if (status != 0)
+        return status;
+    t->has_book = book != NULL || options->joins;
+    t->observer = (struct rpc_observer){.data = c,
+                                        .peer_changed = on_peer_changed,
+                                        .clock_sample = clock_on_sample,
+                                        .address_changed = on_address_changed,
+                                        .expelled = on_expelled};
+    rpc_add_observer(options->rpc, &t->observer);
+    add_self(c, find_listed(options, c->self.id), book);
+    if (book != NULL)
+        load_book(c, book);
+    for (unsigned i = 0; i < options->peer_count; i++)
+        load_listed(c, &options->peers[i], book);
+    for (unsigned i = 0; i < c->peer_count && i < FOUNDERS_MAX; i++)
+        node_set_add(&t->voters, c->peers[i].id);
+    return 0;
+}
+
+static struct node_set read_voters(const struct cluster *c)
+{
+    struct node_set voters = {0};
+    unsigned count = 0;
+    const struct raft_group *group = c->metadata_log.group;
+    const uint32_t *ids = group != NULL ? raft_group_voters(group, &count) : NULL;
+    return count > 0 && node_set_parse(&voters, ids, count) ? voters : c->tracking.voters;
+}
+
+/* A list that does not fit the data directory means that the operator expects another cluster. If both have
+ * the same id, their Raft logs would meet. The voters cannot have changed before the node has prepared for
+ * FEATURE_MEMBERSHIP. In a single-node cluster the reported topic count is exact, because all metadata is
+ * loaded by now. */
+int peers_check_founders(struct cluster *c)
+{
+    const struct metadata *m = c->metadata_log.metadata;
+    const struct node_set voters = read_voters(c);
+    char ids[NODE_SET_TEXT_SIZE];
+    bool may_have_changed =
+        c->tracking.has_book || data_dir_feature_level(c->options.data_dir) >= FEATURE_MEMBERSHIP;
+    if (!c->tracking.lists_unknown_node && (may_have_changed || node_set_equal(&voters, &c->tracking.voters)))
+        return 0;
+    size_t topics = metadata_topic_count(m) - (metadata_topic(m, OFFSETS_TOPIC) != NULL) -
+                    (metadata_topic(m, TRANSACTIONS_TOPIC) != NULL);
+    return fail_start(
+        c, ERR_CLUSTER_MISMATCH,
+        "metadata/0 belongs to node%s %s, but the peers setting lists different nodes: nodes are added "
+        "with --join. To keep its topics (known: %zu), restore the previous peers setting, or remove it if "
+        "this "
+        "node ran alone; to join another cluster without them, give this node an empty data directory",
+        voters.count > 1 ? "s" : "", node_set_format(&voters, ids), topics);
+}
+
+/* ---- following the metadata ---- */
+
+bool peers_is_unregistered_founder(const struct cluster *c, uint32_t node_id)
+{
+    const struct metadata *m = c->metadata_log.metadata;
+    return metadata_node(m, node_id) == NULL && !metadata_node_is_retired(m, node_id) &&
+           node_set_has(&c->tracking.voters, node_id) && cluster_has_peer(c, node_id);
+}
+
+static void follow_node(void *data, const struct node_meta *node)
+{
+    struct cluster *c = data;
+    struct peer_state *peer = cluster_peer_state(c, node->id);
+    struct address address;
+    char message[200];
+    if ((peer != NULL && node->address_version <= peer->address_version) || is_retired(c, node->id) ||
+        address_parse(node->peer_address, &address, message, sizeof message) != 0 || address.host[0] == '\0')
+        return;
+    if (peer == NULL) {
+        if (add_peer(c, node->id, address.host, address.port, node->address_version))
+            LOG(c->logger, LOG_INFO, "peer added", "peer=%" PRIu32 " host=%s port=%u", node->id, address.host,
+                address.port);
+    } else if (peer->id == c->self.id) { /* The counter was lost with the disk. */
+        set_address(c, peer, peer->host, peer->port,
+                    node->address_version + !has_address(peer, address.host, address.port));
+    } else {
+        set_address(c, peer, address.host, address.port, node->address_version);
+    }
+}
+
+/* Removes the nodes that current metadata does not know. They come from a mistake in the peers setting of an
+ * empty node, or from metadata that was lost with a majority. */
+static void remove_unknown(struct cluster *c)
+{
+    for (unsigned i = c->peer_count; i-- > 0;) {
+        uint32_t id = c->peers[i].id;
+        if (id != c->self.id && metadata_node(c->metadata_log.metadata, id) == NULL &&
+            !peers_is_unregistered_founder(c, id)) {
+            LOG(c->logger, LOG_WARN, "removing a peer that the cluster metadata does not list",
+                "peer=%" PRIu32, id);
+            remove_peer(c, &c->peers[i]);
+            rpc_remove_peer(c->options.rpc, id);
+        }
+    }
+}
+
+static void follow_metadata(struct cluster *c)
+{
+    struct peer_tracking *t = &c->tracking;
+    const struct metadata *m = c->metadata_log.metadata;
+    bool becomes_ready = !t->is_ready && cluster_metadata_current(c) && metadata_node(m, c->self.id) != NULL;
+    if (metadata_feature_level(m) < FEATURE_MEMBERSHIP ||
+        (metadata_version(m) == t->version && !becomes_ready))
+        return;
+    t->version = metadata_version(m);
+    size_t count;
+    const uint32_t *retired = metadata_retired_nodes(m, &count);
+    for (size_t i = 0; i < count; i++)
+        if (!is_retired(c, retired[i]))
+            retire(c, retired[i]);
+    if (becomes_ready) {
+        t->is_ready = true;
+        remove_unknown(c);
+    }
+    metadata_each_node(m, follow_node, c);
+}
+
+static void expect_replicas(struct cluster *c)
+{
+    uint32_t ids[CLUSTER_NODES_MAX];
+    if (c->metadata_log.group == NULL)
+        c->tracking.is_expected = false; /* The reopened Raft group will need the list again. */
+    if (c->metadata_log.group == NULL || c->tracking.is_expected)
+        return;
+    for (unsigned i = 0; i < c->peer_count; i++)
+        ids[i] = c->peers[i].id;
+    raft_group_expect_replicas(c->metadata_log.group, ids, c->peer_count);
+    c->tracking.is_expected = true;
+}
+
+/* ---- saving ---- */
+
+static void on_backoff_over(struct env_timer *timer)
+{
+    struct cluster *c = container_of(timer, struct cluster, tracking.backoff);
+    c->tracking.is_backing_off = false;
+    cluster_wake(c);
+}
+
+static void on_saved(struct data_dir_addresses_req *req, int status)
+{
+    struct cluster *c = container_of(req, struct cluster, tracking.save);
+    struct peer_tracking *t = &c->tracking;
+    address_book_close(&req->book);
+    t->is_saving = false;
+    if (status != 0 && c->phase == CLUSTER_RUNNING) {
+        LOG(c->logger, LOG_WARN, "cannot save the address book, will try again", "error=%s",
+            error_name(status));
+        t->is_dirty = true;
+        t->is_backing_off = true;
+        env_timer_start(c->env, &t->backoff, save_backoff_ns, on_backoff_over);
+    }
+    cluster_wake(c);
+}
+
+static void save(struct cluster *c)
+{
+    struct peer_tracking *t = &c->tracking;
+    bool is_enabled = t->has_book || t->expulsion == ERR_NODE_RETIRED ||
+                      metadata_feature_level(c->metadata_log.metadata) >= FEATURE_MEMBERSHIP;
+    if (!is_enabled || !t->is_dirty || t->is_saving || t->is_backing_off)
+        return;
+    for (unsigned i = 0; i < c->peer_count; i++) {
+        const struct peer_state *peer = &c->peers[i];
+        address_book_add(&t->save.book, peer->id, peer->host, peer->port, peer->address_version);
+    }
+    for (size_t i = 0; i < t->retired_count; i++)
+        address_book_add_retired(&t->save.book, t->retired[i]);
+    t->is_dirty = false;
+    t->is_saving = true;
+    data_dir_save_addresses(c->options.data_dir, &t->save, on_saved);
+}
+
+void peers_step(struct cluster *c)
+{
+    struct peer_tracking *t = &c->tracking;
+    t->voters = read_voters(c);
+    follow_metadata(c);
+    expect_replicas(c);
+    save(c);
+    /* If the save has failed, the node is rejected again after its next start. */
+    if (t->expulsion != 0 && !t->is_saving && !t->has_reported_expulsion && c->options.expelled != NULL) {
+        t->has_reported_expulsion = true;
+        c->options.expelled(c->options.data, t->expulsion, t->expulsion_reason);
+    }
+}
+
+void peers_stop(struct cluster *c)
+{
+    env_timer_stop(c->env, &c->tracking.backoff);
+}
+
+void peers_close(struct cluster *c)
+{
+    if (c->tracking.observer.data != NULL)
+        rpc_remove_observer(&c->tracking.observer);
+    for (unsigned i = 0; i < c->peer_count; i++)
+        free(c->peers[i].host);
+    free(c->tracking.retired);
+}
+
+/* ---- queries ---- */
+
+unsigned cluster_peer_count(const struct cluster *c)
+{
+    return c->peer_count;
+}
+
+struct cluster_peer cluster_peer_at(const struct cluster *c, unsigned index)
+{
+    const struct peer_state *peer = &c->peers[index];
+    return (struct cluster_peer){peer->id, peer->host, peer->port};
+}
+
+bool cluster_has_peer(const struct cluster *c, uint32_t node_id)
+{
+    unsigned at = position_of(c, node_id);
+    return at < c->peer_count && c->peers[at].id == node_id;
+}

@@ -1,0 +1,67 @@
+/* The peer table (cluster.peers): the nodes of the cluster and their peer addresses
+ * (docs/decisions/0076-address-book.md).
+ *
+ * Below FEATURE_MEMBERSHIP the table is the list of founders. From that level on it starts from the address
+ * book, follows the metadata and the addresses that nodes send in their handshakes, and is saved in the
+ * address book again. Of two addresses of a node, the one with the higher version wins.
+ *
+ * Invariants:
+ * - The table is sorted by id, contains this node, and contains no other node that is retired.
+ * - The RPC layer has a link to each other node in the table, and rejects each retired node.
+ * - Only peers_step adds and removes entries, so a pointer to an entry is valid until the next step. */
+#ifndef CLUSTER_NODES_PEERS_H
+#define CLUSTER_NODES_PEERS_H
+
+#include "node/cluster/cluster.h"
+#include "node/storage/data_dir.h"
+
+enum { FOUNDERS_MAX = 7 };
+
+struct peer_state {
+    uint32_t id;
+    char *host;
+    uint16_t port;
+    uint64_t address_version;
+    uint64_t up_since_ns; /* Time at which the peer connected, or 0 if it is down. */
+    /* Time at which the peer went down, or entered the table if it never connected. */
+    uint64_t lost_ns;
+};
+
+/* The state behind the table. */
+struct peer_tracking {
+    struct rpc_observer observer;
+    bool has_book;           /* The table did not start from the list of founders alone. */
+    bool lists_unknown_node; /* The list of founders names a node that the address book has never known. */
+    bool is_ready;           /* The entries have been compared with metadata that was current. */
+    uint64_t version;        /* The metadata version that the table follows. */
+    uint32_t *retired;       /* The retired ids from the address book and the metadata. */
+    size_t retired_count;
+    /* The voters of the metadata log. They stay as last seen while this node's replica is closed. */
+    struct node_set voters;
+    bool is_expected; /* The metadata log's Raft group has the current list of nodes. */
+    bool is_dirty;    /* The address book differs from the table. */
+    bool is_saving;
+    struct data_dir_addresses_req save;
+    struct env_timer backoff; /* Delays the next save after a failed one. */
+    bool is_backing_off;
+    int expulsion; /* The status for cluster_options.expelled, or 0. */
+    char expulsion_reason[256];
+    bool has_reported_expulsion;
+};
+
+/* Fills the table and connects to its nodes. Returns 0, or an error with the reason in c->start_message. */
+int peers_start(struct cluster *c, const struct cluster_options *options);
+/* Checks that the list of founders agrees with the metadata log, which has just been opened. Returns 0, or
+ * ERR_CLUSTER_MISMATCH with the reason in c->start_message. */
+int peers_check_founders(struct cluster *c);
+void peers_step(struct cluster *c);
+/* Stops retrying. A save may still be in flight afterwards; its completion calls cluster_wake. */
+void peers_stop(struct cluster *c);
+void peers_close(struct cluster *c);
+
+/* Returns the node's entry, or NULL if it has none. */
+struct peer_state *cluster_peer_state(struct cluster *c, uint32_t node_id);
+/* Returns true if the node is a founder that the metadata does not list yet. */
+bool peers_is_unregistered_founder(const struct cluster *c, uint32_t node_id);
+
+#endif

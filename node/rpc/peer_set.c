@@ -1,0 +1,256 @@
+/* The set of peers and their addresses (docs/decisions/0076-address-book.md).
+ *
+ * A node that has moved announces its new address in HELLO. That address only becomes the peer's fallback: it
+ * replaces the known one after the known one has failed and a link to the fallback has come up. A second
+ * process with the same id therefore cannot take the place of a node that still responds. */
+#include "node/config/address.h"
+#include "node/env/sabotage.h"
+#include "node/rpc/internal.h"
+#include <stdlib.h>
+#include <string.h>
+
+/* A node with an empty disk knows only the founders, so every other node of a cluster can be its guest. */
+enum { GUESTS_MAX = 128 };
+
+/* ---- the set ---- */
+
+/* Returns the position of the first peer in the index whose id is not below `id`. */
+static unsigned position_of(const struct rpc *rpc, uint32_t id)
+{
+    unsigned low = 0, high = rpc->peer_count;
+    while (low < high) {
+        unsigned middle = (low + high) / 2;
+        if (rpc->index[middle]->id < id)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+struct rpc_peer *peer_find(const struct rpc *rpc, uint32_t id)
+{
+    unsigned at = position_of(rpc, id);
+    return at < rpc->peer_count && rpc->index[at]->id == id ? rpc->index[at] : NULL;
+}
+
+static struct rpc_peer *peer_create(struct rpc *rpc, uint32_t id)
+{
+    struct rpc_peer *p = memory_zalloc(sizeof *p);
+    p->rpc = rpc;
+    p->id = id;
+    frame_reader_init(&p->reader, NULL, native_frame_end, HANDSHAKE_FRAME_SIZE_MAX);
+    list_init(&p->sent.requests);
+    list_init(&p->received.requests);
+    list_push(&rpc->peers, &p->node);
+    unsigned at = position_of(rpc, id);
+    rpc->index = memory_realloc(rpc->index, (rpc->peer_count + 1) * sizeof(struct rpc_peer *));
+    memmove(&rpc->index[at + 1], &rpc->index[at], (rpc->peer_count++ - at) * sizeof(struct rpc_peer *));
+    rpc->index[at] = p;
+    security_add_peer(p);
+    return p;
+}
+
+static void peer_unlink(struct rpc_peer *p)
+{
+    struct rpc *rpc = p->rpc;
+    unsigned at = position_of(rpc, p->id);
+    memmove(&rpc->index[at], &rpc->index[at + 1], (--rpc->peer_count - at) * sizeof(struct rpc_peer *));
+    list_remove(&p->node);
+    security_remove_peer(p);
+    request_detach_received(p);
+    p->is_removed = true;
+}
+
+void peer_free_if_unused(struct rpc_peer *p)
+{
+    if (!p->is_removed || p->open_streams > 0)
+        return;
+    free(p->address.host);
+    free(p->fallback.host);
+    free(p->output.slices);
+    free(p);
+}
+
+void peer_remove(struct rpc_peer *p)
+{
+    struct rpc *rpc = p->rpc;
+    inbound_close_peer(p);
+    peer_unlink(p);
+    peer_disconnect(p);
+    if (peer_is_retired(rpc, p->id) && p->ended_session != p->session)
+        NOTIFY_OBSERVERS(rpc, peer_dead, p->id);
+    NOTIFY_OBSERVERS(rpc, peer_removed, p->id);
+    peer_free_if_unused(p);
+}
+
+void peer_set_close(struct rpc *rpc)
+{
+    while (!list_empty(&rpc->peers)) {
+        struct rpc_peer *p = LIST_ITEM(list_first(&rpc->peers), struct rpc_peer, node);
+        peer_unlink(p);
+        peer_free_if_unused(p);
+    }
+    free(rpc->index);
+    free(rpc->retired);
+    free(rpc->address.host);
+}
+
+void rpc_remove_peer(struct rpc *rpc, uint32_t node_id)
+{
+    struct rpc_peer *p = peer_find(rpc, node_id);
+    if (p != NULL)
+        peer_remove(p);
+}
+
+bool peer_is_retired(const struct rpc *rpc, uint32_t id)
+{
+    for (size_t i = 0; i < rpc->retired_count; i++)
+        if (rpc->retired[i] == id)
+            return true;
+    return false;
+}
+
+void rpc_retire_peer(struct rpc *rpc, uint32_t node_id)
+{
+    if (!peer_is_retired(rpc, node_id) && !env_sabotaged(rpc->options.env, SABOTAGE_RETIRED_ACCEPTED)) {
+        rpc->retired = memory_realloc(rpc->retired, (rpc->retired_count + 1) * sizeof *rpc->retired);
+        rpc->retired[rpc->retired_count++] = node_id;
+    }
+    rpc_remove_peer(rpc, node_id);
+}
+
+/* ---- addresses ---- */
+
+static bool address_equals(const struct peer_address *a, const char *host, uint32_t port)
+{
+    return a->host != NULL && strcmp(a->host, host) == 0 && a->port == port;
+}
+
+/* A NULL host clears the address. */
+static void address_set(struct peer_address *a, const char *host, uint32_t port)
+{
+    free(a->host);
+    a->host = host != NULL ? memory_strdup(host) : NULL;
+    a->port = (uint16_t)port;
+}
+
+static bool address_is_valid(const char *host, uint32_t port)
+{
+    char parsed[ADDRESS_HOST_SIZE], message[200];
+    return host[0] != '\0' && port > 0 && port <= UINT16_MAX &&
+           host_parse(host, parsed, message, sizeof message) == 0;
+}
+
+static void drop_fallback(struct rpc_peer *p)
+{
+    address_set(&p->fallback, NULL, 0);
+    p->uses_fallback = false;
+}
+
+static void report_address(const struct rpc_peer *p)
+{
+    NOTIFY_OBSERVERS(p->rpc, address_changed, p->id, p->address.host, p->address.port, p->address_version);
+}
+
+void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port, uint64_t version)
+{
+    ASSERT(node_id != 0 && !rpc->closing);
+    if (node_id == rpc->options.node_id) {
+        address_set(&rpc->address, host, port);
+        rpc->address_version = version;
+        return;
+    }
+    if (peer_is_retired(rpc, node_id))
+        return;
+    struct rpc_peer *p = peer_find(rpc, node_id);
+    if (p == NULL)
+        p = peer_create(rpc, node_id);
+    p->is_guest = false;
+    if (version < p->address_version) {
+        report_address(p);
+        return;
+    }
+    p->address_version = version;
+    if (address_equals(&p->address, host, port))
+        return;
+    address_set(&p->address, host, port);
+    drop_fallback(p);
+    peer_connect_anew(p);
+}
+
+void rpc_set_fallback_address(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port)
+{
+    struct rpc_peer *p = peer_find(rpc, node_id);
+    if (p != NULL && p->state != PEER_UP && !address_equals(&p->address, host, port))
+        address_set(&p->fallback, host, port);
+}
+
+/* ---- handshakes ---- */
+
+/* Returns true if either side has prepared for FEATURE_MEMBERSHIP. A node with an empty disk has not. */
+static bool addresses_may_change(const struct rpc *rpc, uint32_t peer_min_level)
+{
+    return rpc->feature_levels.min >= FEATURE_MEMBERSHIP || peer_min_level >= FEATURE_MEMBERSHIP;
+}
+
+bool peer_may_be_guest(const struct rpc *rpc, const Flotilla__PeerHello *hello)
+{
+    unsigned guests = 0;
+    for (unsigned i = 0; i < rpc->peer_count; i++)
+        guests += rpc->index[i]->is_guest;
+    return hello->min_feature_level >= FEATURE_MEMBERSHIP && address_is_valid(hello->host, hello->port) &&
+           guests < GUESTS_MAX;
+}
+
+static struct rpc_peer *add_guest(struct rpc *rpc, const Flotilla__PeerHello *hello)
+{
+    struct rpc_peer *p = peer_create(rpc, hello->node_id);
+    p->is_guest = true;
+    p->address_version = hello->address_version;
+    address_set(&p->address, hello->host, hello->port);
+    LOG(rpc->options.logger, LOG_INFO, "accepted a peer that this node does not know yet",
+        "peer=%u host=%s port=%u", p->id, p->address.host, p->address.port);
+    peer_connect_anew(p);
+    return p;
+}
+
+/* The counter of this node's address is behind that of a peer if it was lost with the disk. */
+static void catch_up_own_version(struct rpc *rpc, const Flotilla__PeerHello *hello)
+{
+    uint64_t needed = hello->to_address_version + (hello->to_address_has_failed ? 1 : 0);
+    if (rpc->address.host == NULL || needed <= rpc->address_version)
+        return;
+    rpc->address_version = needed;
+    NOTIFY_OBSERVERS(rpc, address_changed, rpc->options.node_id, rpc->address.host, rpc->address.port,
+                     needed);
+}
+
+struct rpc_peer *peer_accept_hello(struct rpc *rpc, const Flotilla__PeerHello *hello)
+{
+    struct rpc_peer *p = peer_find(rpc, hello->node_id);
+    if (!addresses_may_change(rpc, hello->min_feature_level))
+        return p;
+    catch_up_own_version(rpc, hello);
+    if (p == NULL)
+        return add_guest(rpc, hello);
+    if (address_is_valid(hello->host, hello->port))
+        rpc_set_fallback_address(rpc, p->id, hello->host, (uint16_t)hello->port);
+    return p;
+}
+
+void peer_learn_address(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r)
+{
+    bool is_newer = addresses_may_change(p->rpc, r->min_feature_level) &&
+                    r->address_version > p->address_version && address_is_valid(r->host, r->port);
+    if (is_newer || !p->uses_fallback)
+        drop_fallback(p);
+    if (!is_newer)
+        return;
+    if (!address_equals(&p->address, r->host, r->port))
+        LOG(p->rpc->options.logger, LOG_INFO, "peer address changed", "peer=%u host=%s port=%u", p->id,
+            r->host, r->port);
+    address_set(&p->address, r->host, r->port);
+    p->address_version = r->address_version;
+    report_address(p);
+}

@@ -1,0 +1,166 @@
+/* Reads and writes the address book. */
+#include "node/storage/address_book.h"
+#include "node/base/memory.h"
+#include "node/storage/segment/segment.h"
+#include "proto/crc32c.h"
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define FIRST_LINE "flotilla-addresses\n"
+
+enum {
+    FILE_BYTES_MAX = 4 << 20, /* Enough for 200,000 retired nodes. */
+    LINE_SIZE = ADDRESS_BOOK_HOST_SIZE + 80,
+};
+
+void address_book_add(struct address_book *book, uint32_t id, const char *host, uint16_t port,
+                      uint64_t version)
+{
+    book->nodes = memory_realloc(book->nodes, (book->node_count + 1) * sizeof *book->nodes);
+    struct address_entry *entry = &book->nodes[book->node_count++];
+    *entry = (struct address_entry){.id = id, .port = port, .version = version};
+    snprintf(entry->host, sizeof entry->host, "%s", host);
+}
+
+void address_book_add_retired(struct address_book *book, uint32_t id)
+{
+    book->retired = memory_realloc(book->retired, (book->retired_count + 1) * sizeof *book->retired);
+    book->retired[book->retired_count++] = id;
+}
+
+const struct address_entry *address_book_find(const struct address_book *book, uint32_t id)
+{
+    for (size_t i = 0; i < book->node_count; i++)
+        if (book->nodes[i].id == id)
+            return &book->nodes[i];
+    return NULL;
+}
+
+bool address_book_is_retired(const struct address_book *book, uint32_t id)
+{
+    for (size_t i = 0; i < book->retired_count; i++)
+        if (book->retired[i] == id)
+            return true;
+    return false;
+}
+
+void address_book_close(struct address_book *book)
+{
+    free(book->nodes);
+    free(book->retired);
+    *book = (struct address_book){0};
+}
+
+/* ---- reading ---- */
+
+static bool decode_line(const char *line, struct address_book *book)
+{
+    struct address_entry e;
+    if (sscanf(line, "retired=%" SCNu32, &e.id) == 1) {
+        address_book_add_retired(book, e.id);
+        return e.id != 0;
+    }
+    if (sscanf(line, "node=%" SCNu32 " version=%" SCNu64 " port=%" SCNu16 " host=%255s", &e.id, &e.version,
+               &e.port, e.host) != 4 ||
+        e.id == 0 || address_book_find(book, e.id) != NULL)
+        return false;
+    address_book_add(book, e.id, e.host, e.port, e.version);
+    return true;
+}
+
+/* Overwrites the line ends in `text`. */
+static int decode(char *text, struct address_book *book)
+{
+    char *end = strstr(text, "\ncrc=");
+    char *position;
+    uint32_t crc;
+    if (end == NULL || sscanf(end, "\ncrc=%8" SCNx32, &crc) != 1 ||
+        crc != crc32c(0, text, (size_t)(end + 1 - text)) ||
+        strncmp(text, FIRST_LINE, strlen(FIRST_LINE)) != 0)
+        return ERR_CORRUPT;
+    end[1] = '\0';
+    for (char *line = strtok_r(text + strlen(FIRST_LINE), "\n", &position); line != NULL;
+         line = strtok_r(NULL, "\n", &position)) {
+        if (!decode_line(line, book)) {
+            address_book_close(book);
+            return ERR_CORRUPT;
+        }
+    }
+    return 0;
+}
+
+static int read_file(struct env_file *file, struct address_book *book)
+{
+    uint64_t size;
+    int status = env_file_size(file, &size);
+    if (status != 0 || size > FILE_BYTES_MAX)
+        return status != 0 ? status : ERR_CORRUPT;
+    char *text = memory_zalloc(size + 1);
+    ssize_t n = env_file_read(file, text, size, 0);
+    status = n < 0 ? (int)n : decode(text, book);
+    free(text);
+    return status;
+}
+
+int address_book_read(struct env *env, const char *directory, struct address_book *book)
+{
+    char path[FORMAT_PATH_MAX];
+    struct env_file *file;
+    *book = (struct address_book){0};
+    format_path(path, directory, "addresses");
+    int status = env_file_open(env, path, ENV_READ, &file);
+    if (status != 0)
+        return status;
+    status = read_file(file, book);
+    /* The corruption may exist only in the page cache, so read again from the disk. */
+    if (status == ERR_CORRUPT) {
+        env_file_drop_cache(file, 0, ENV_TO_THE_END);
+        status = read_file(file, book);
+    }
+    env_file_close(env, file);
+    return status;
+}
+
+/* ---- writing ---- */
+
+__attribute__((format(printf, 2, 3))) static void append_line(struct bytes *out, const char *format, ...)
+{
+    char line[LINE_SIZE];
+    va_list arguments;
+    va_start(arguments, format);
+    int size = vsnprintf(line, sizeof line, format, arguments);
+    va_end(arguments);
+    bytes_append(out, line, (size_t)size);
+}
+
+static void encode(const struct address_book *book, struct bytes *out)
+{
+    append_line(out, FIRST_LINE);
+    for (size_t i = 0; i < book->node_count; i++) {
+        const struct address_entry *e = &book->nodes[i];
+        append_line(out, "node=%" PRIu32 " version=%" PRIu64 " port=%u host=%s\n", e->id, e->version, e->port,
+                    e->host);
+    }
+    for (size_t i = 0; i < book->retired_count; i++)
+        append_line(out, "retired=%" PRIu32 "\n", book->retired[i]);
+    append_line(out, "crc=%08" PRIx32 "\n", crc32c(0, out->data, out->size));
+}
+
+int address_book_write(struct env *env, const char *directory, const struct address_book *book)
+{
+    char path[FORMAT_PATH_MAX];
+    char new_path[FORMAT_PATH_MAX];
+    struct bytes content;
+    bytes_init(&content);
+    encode(book, &content);
+    format_path(path, directory, "addresses");
+    format_path(new_path, directory, "addresses.new");
+    int status = segment_write_file(env, new_path, &content);
+    bytes_close(&content);
+    if (status == 0)
+        status = env_rename(env, new_path, path);
+    return status != 0 ? status : env_dir_sync(env, directory);
+}

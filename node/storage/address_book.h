@@ -1,0 +1,42 @@
+/* The address book: the file "addresses" of a data directory. It lists the nodes of the cluster, so that a
+ * node can reach the others before it has loaded any metadata. It is human-readable text with a CRC
+ * (docs/reference/disk-format.md), and exists from FEATURE_MEMBERSHIP on. */
+#ifndef STORAGE_ADDRESS_BOOK_H
+#define STORAGE_ADDRESS_BOOK_H
+
+#include "node/env/env.h"
+
+enum { ADDRESS_BOOK_HOST_SIZE = 256 };
+
+struct address_entry {
+    uint32_t id;
+    char host[ADDRESS_BOOK_HOST_SIZE];
+    uint16_t port;
+    uint64_t version; /* Of two addresses of one node, the one with the higher version is the newer. */
+};
+
+/* A zeroed struct is an empty book. */
+struct address_book {
+    struct address_entry *nodes; /* Includes the directory's own node. */
+    size_t node_count;
+    uint32_t *retired; /* Includes the directory's own node once that is retired. */
+    size_t retired_count;
+};
+
+/* The book must not list the node yet. `host` is copied. */
+void address_book_add(struct address_book *book, uint32_t id, const char *host, uint16_t port,
+                      uint64_t version);
+void address_book_add_retired(struct address_book *book, uint32_t id);
+/* Returns the node's entry, or NULL. */
+const struct address_entry *address_book_find(const struct address_book *book, uint32_t id);
+bool address_book_is_retired(const struct address_book *book, uint32_t id);
+/* Frees the contents, and leaves the book empty. */
+void address_book_close(struct address_book *book);
+
+/* Reads "<directory>/addresses", blocking. Returns 0, or ERR_NOT_FOUND, ERR_CORRUPT or an I/O error and an
+ * empty book. */
+int address_book_read(struct env *env, const char *directory, struct address_book *book);
+/* Writes the file atomically and durably, blocking. A running node uses data_dir_save_addresses. */
+int address_book_write(struct env *env, const char *directory, const struct address_book *book);
+
+#endif
