@@ -35,6 +35,7 @@ static void run_steps(struct env_task *task)
         membership_step(c);
         access_state_step(c);
         controller_step(c);
+        metadata_members_step(c);
         queue_changes_step(c);
         requests_step(c);
         operations_step(c);
@@ -347,5 +348,5 @@ unsigned cluster_in_sync(const struct cluster *c, const struct partition_meta *p
 bool cluster_node_draining(const struct cluster *c, uint32_t node_id)
 {
     const struct node_meta *node = metadata_node(c->metadata_log.metadata, node_id);
-    return node != NULL && node->draining;
+    return node != NULL && (node->draining || node->state == NODE_LEAVING);
 }

@@ -12,6 +12,7 @@
 #include "node/cluster/health.h"
 #include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/moves/replica_mover.h"
+#include "node/cluster/nodes/metadata_members.h"
 #include "node/cluster/nodes/peers.h"
 #include "node/cluster/retry.h"
 #include "node/cluster/upgrade.h"
@@ -199,6 +200,7 @@ struct cluster {
     struct leadership leadership;
     struct controller controller;
     struct membership membership;
+    struct metadata_members metadata_members;
     struct access_state access;
     struct queue_batches queues;
     struct catch_up catch_up;

@@ -83,6 +83,7 @@ int membership_apply_set_node_state(struct metadata *m, const Flotilla__Metadata
     if (command->expected_state != node->state)
         return ERR_CONFLICT;
     node->state = (enum node_state)command->state;
+    node->may_shrink = command->may_shrink && node->state == NODE_LEAVING;
     return 0;
 }
 

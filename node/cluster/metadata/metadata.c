@@ -72,6 +72,7 @@ int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool
     struct node_meta *node = tables_node(m, record->id);
     struct node_meta kept = {.draining = record->draining,
                              .state = (enum node_state)record->state,
+                             .may_shrink = record->may_shrink,
                              .directory_id = record->directory_id,
                              .replaces = record->replaces};
     if (node == NULL) {
@@ -104,6 +105,7 @@ int tables_put_node(struct metadata *m, const Flotilla__NodeRecord *record, bool
     }
     if (m->feature_level >= FEATURE_MEMBERSHIP) {
         node->state = kept.state;
+        node->may_shrink = kept.may_shrink;
         node->directory_id = kept.directory_id;
         node->replaces = kept.replaces;
         node->address_version = record->address_version;

@@ -118,6 +118,7 @@ enum node_state {
 struct node_meta {
     uint32_t id;
     enum node_state state;
+    bool may_shrink; /* The node is leaving, and replication factors may be lowered to the remaining nodes. */
     uint64_t directory_id; /* The random id of the data directory with which it joined; 0 for a founder. */
     uint32_t replaces;     /* The retired node whose replicas this one takes over, or 0. */
     char *peer_address;

@@ -151,6 +151,12 @@ static void on_role_changed(void *data, enum raft_group_role role, uint64_t term
     g->options.changed(g->options.data);
 }
 
+static void on_members_changed(void *data)
+{
+    struct metadata_log *g = data;
+    g->options.changed(g->options.data);
+}
+
 static void on_snapshot(void *data, struct bytes *out)
 {
     struct metadata_log *g = data;
@@ -208,6 +214,7 @@ static const struct raft_group_callbacks raft_group_callbacks = {
     .snapshot = on_snapshot,
     .restore = on_restore,
     .joined = on_joined,
+    .members_changed = on_members_changed,
     .failed = on_failed,
 };
 

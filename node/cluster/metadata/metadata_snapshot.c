@@ -28,6 +28,7 @@ static void fill_node(Flotilla__NodeRecord *record, const struct node_meta *node
     record->replica_capacity = node->replica_capacity;
     record->draining = node->draining;
     record->state = node->state;
+    record->may_shrink = node->may_shrink;
     record->directory_id = node->directory_id;
     record->replaces = node->replaces;
     record->address_version = node->address_version;

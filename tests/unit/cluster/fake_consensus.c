@@ -397,7 +397,75 @@ const uint32_t *raft_group_replicas(const struct raft_group *g, unsigned *count)
 
 const uint32_t *raft_group_voters(const struct raft_group *g, unsigned *count)
 {
-    return raft_group_replicas(g, count);
+    *count = g->replica_count - g->learner_count;
+    return g->replicas;
+}
+
+/* Returns the node's position among the members, or their number if it is none. */
+static unsigned member_position(const struct raft_group *g, uint32_t node_id)
+{
+    unsigned i = 0;
+    while (i < g->replica_count && g->replicas[i] != node_id) {
+        i++;
+    }
+    return i;
+}
+
+bool raft_group_has_replica(const struct raft_group *g, uint32_t node_id)
+{
+    return member_position(g, node_id) < g->replica_count;
+}
+
+bool raft_group_has_voter(const struct raft_group *g, uint32_t node_id)
+{
+    return member_position(g, node_id) < g->replica_count - g->learner_count;
+}
+
+bool raft_group_replica_is_ready(const struct raft_group *g, uint32_t node_id)
+{
+    return raft_group_replica_in_sync(g, node_id);
+}
+
+uint64_t raft_group_settled_members_index(const struct raft_group *g)
+{
+    return raft_group_is_ready_leader(g) ? 1 + g->member_changes : 0;
+}
+
+static void change_member(struct raft_group *g, enum member_change change, uint32_t node_id)
+{
+    unsigned at = member_position(g, node_id);
+    unsigned voters = g->replica_count - g->learner_count;
+    if (change == MEMBER_ADD_LEARNER) {
+        g->replicas[g->replica_count++] = node_id;
+        g->learner_count++;
+    } else if (change == MEMBER_PROMOTE) {
+        g->replicas[at] = g->replicas[voters];
+        g->replicas[voters] = node_id;
+        g->learner_count--;
+    } else {
+        g->learner_count -= at >= voters;
+        g->replica_count--;
+        memmove(&g->replicas[at], &g->replicas[at + 1], (g->replica_count - at) * sizeof *g->replicas);
+    }
+    g->member_changes++;
+    g->callbacks->members_changed(g->data);
+}
+
+/* Only the metadata log changes its members. A change is committed on all nodes immediately. */
+int raft_group_change_member(struct raft_group *g, enum member_change change, uint32_t node_id)
+{
+    if (g->id != METADATA_GROUP_ID) {
+        return ERR_CONFLICT;
+    }
+    assert_true(raft_group_is_ready_leader(g) && node_id != g->node_id);
+    assert_true(raft_group_has_replica(g, node_id) == (change != MEMBER_ADD_LEARNER));
+    for (unsigned i = 0; i < g->world->node_count; i++) {
+        struct raft_group *other = g->world->nodes[i].metadata_log;
+        if (other != NULL) {
+            change_member(other, change, node_id);
+        }
+    }
+    return 0;
 }
 
 bool raft_group_replica_in_sync(const struct raft_group *g, uint32_t node_id)
@@ -409,23 +477,6 @@ bool raft_group_replica_in_sync(const struct raft_group *g, uint32_t node_id)
 void raft_group_expect_replicas(struct raft_group *g, const uint32_t *node_ids, unsigned count)
 {
     (void)g, (void)node_ids, (void)count;
-}
-
-/* The members of a fake Raft group never change. */
-uint64_t raft_group_settled_members_index(const struct raft_group *g)
-{
-    return raft_group_is_ready_leader(g) ? 1 : 0;
-}
-
-bool raft_group_replica_is_ready(const struct raft_group *g, uint32_t node_id)
-{
-    return raft_group_replica_in_sync(g, node_id);
-}
-
-int raft_group_change_member(struct raft_group *g, enum member_change change, uint32_t node_id)
-{
-    (void)g, (void)change, (void)node_id;
-    return ERR_CONFLICT;
 }
 
 bool raft_group_replica_can_take_over(const struct raft_group *g, uint32_t node_id)

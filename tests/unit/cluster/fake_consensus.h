@@ -23,6 +23,8 @@ struct raft_group {
     uint64_t id;
     uint32_t replicas[PARTITION_REPLICAS_MAX];
     unsigned replica_count;
+    unsigned learner_count; /* The learners come last in `replicas`. */
+    unsigned member_changes;
     uint64_t applied; /* Number of applied entries; used only for the metadata log. */
     const struct raft_group_callbacks *callbacks;
     void *data;

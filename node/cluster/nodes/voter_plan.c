@@ -1,0 +1,172 @@
+/* Chooses the next change of the metadata log's members.
+ *
+ * The steps end because each promotion either adds a missing lasting voter or spreads the voters over more
+ * racks, and no removal takes either gain back. */
+#include "node/cluster/nodes/voter_plan.h"
+#include <string.h>
+
+struct census {
+    unsigned active;
+    unsigned voters;
+    unsigned ready_voters;
+    unsigned lasting_voters;
+    unsigned candidates;
+};
+
+static bool is_active(const struct member_view *n)
+{
+    return !n->is_retired && n->state == NODE_ACTIVE;
+}
+
+/* Returns true for a voter that has no reason of its own to give up its vote. */
+static bool is_lasting_voter(const struct member_view *n)
+{
+    return n->role == ROLE_VOTER && is_active(n) && !n->is_lost;
+}
+
+static bool is_candidate(const struct member_view *n)
+{
+    return n->role == ROLE_LEARNER && is_active(n) && n->is_ready && !n->is_lost;
+}
+
+static struct census take_census(const struct members_view *v)
+{
+    struct census census = {0};
+    for (const struct member_view *n = v->nodes; n < v->nodes + v->count; n++) {
+        census.active += is_active(n);
+        census.voters += n->role == ROLE_VOTER;
+        census.ready_voters += n->role == ROLE_VOTER && n->is_ready;
+        census.lasting_voters += is_lasting_voter(n);
+        census.candidates += is_candidate(n);
+    }
+    return census;
+}
+
+static unsigned voters_in_rack(const struct members_view *v, const char *rack)
+{
+    unsigned count = 0;
+    for (const struct member_view *n = v->nodes; n < v->nodes + v->count; n++)
+        count += is_lasting_voter(n) && strcmp(n->rack, rack) == 0;
+    return count;
+}
+
+unsigned voter_plan_wanted(unsigned active_nodes)
+{
+    return active_nodes < 3 ? 1 : active_nodes < 5 ? 3 : 5;
+}
+
+/* ---- promotion ---- */
+
+/* Returns the first candidate whose rack has the fewest voters, or NULL. */
+static const struct member_view *best_candidate(const struct members_view *v)
+{
+    const struct member_view *best = NULL;
+    for (const struct member_view *n = v->nodes; n < v->nodes + v->count; n++)
+        if (is_candidate(n) && (best == NULL || voters_in_rack(v, n->rack) < voters_in_rack(v, best->rack)))
+            best = n;
+    return best;
+}
+
+/* Returns true if exchanging some voter for the candidate would spread the voters more evenly. */
+static bool improves_spread(const struct members_view *v, const struct member_view *candidate)
+{
+    for (const struct member_view *n = v->nodes; n < v->nodes + v->count; n++)
+        if (is_lasting_voter(n) && voters_in_rack(v, n->rack) > voters_in_rack(v, candidate->rack) + 1)
+            return true;
+    return false;
+}
+
+static const struct member_view *choose_promotion(const struct members_view *v, const struct census *census)
+{
+    const struct member_view *candidate = best_candidate(v);
+    unsigned wanted = voter_plan_wanted(census->active);
+    if (candidate == NULL)
+        return NULL;
+    /* Two voters survive no failure, so a sole voter waits until the third one can follow immediately. */
+    if (census->voters == 1 && census->lasting_voters == 1 && census->candidates < 2)
+        return NULL;
+    if (census->lasting_voters < wanted)
+        return candidate;
+    bool is_calm = census->voters == wanted && census->ready_voters == wanted;
+    return is_calm && improves_spread(v, candidate) ? candidate : NULL;
+}
+
+/* ---- removal ---- */
+
+/* Returns true if the voter is not needed. A cluster that shrinks to two nodes keeps both votes, so that each
+ * change of the metadata is still on two disks. */
+static bool is_dispensable(const struct member_view *n, const struct census *census)
+{
+    unsigned wanted = voter_plan_wanted(census->active);
+    if (is_lasting_voter(n))
+        return census->lasting_voters > (wanted > 2 ? wanted : 2);
+    /* A retired voter never returns, so it waits only for a successor that is ready now. */
+    return census->voters > wanted || (n->is_retired && census->candidates == 0);
+}
+
+static bool majority_survives(const struct member_view *n, const struct census *census)
+{
+    return 2 * (census->ready_voters - n->is_ready) > census->voters - 1;
+}
+
+/* Returns true if `a` should lose its vote before `b`. */
+static bool goes_before(const struct members_view *v, const struct member_view *a,
+                        const struct member_view *b)
+{
+    if (is_lasting_voter(a) != is_lasting_voter(b))
+        return !is_lasting_voter(a);
+    if (a->is_ready != b->is_ready)
+        return !a->is_ready;
+    if (voters_in_rack(v, a->rack) != voters_in_rack(v, b->rack))
+        return voters_in_rack(v, a->rack) > voters_in_rack(v, b->rack);
+    return b->id == v->leader || (a->id != v->leader && a->id > b->id);
+}
+
+static const struct member_view *choose_removal(const struct members_view *v, const struct census *census)
+{
+    const struct member_view *worst = NULL;
+    for (const struct member_view *n = v->nodes; n < v->nodes + v->count; n++)
+        if (n->role == ROLE_VOTER && is_dispensable(n, census) && majority_survives(n, census) &&
+            (worst == NULL || goes_before(v, n, worst)))
+            worst = n;
+    return worst;
+}
+
+/* Returns the step that removes the voter, or that prepares the removal of the leader. */
+static struct voter_step remove_voter(const struct members_view *v, const struct member_view *voter)
+{
+    if (voter->id != v->leader)
+        return (struct voter_step){VOTER_REMOVE, voter->id};
+    for (const struct member_view *n = v->nodes; n < v->nodes + v->count; n++)
+        if (n != voter && is_lasting_voter(n) && n->is_ready)
+            return (struct voter_step){VOTER_TRANSFER, n->id};
+    return (struct voter_step){VOTER_WAIT, 0};
+}
+
+/* ---- the next step ---- */
+
+static struct voter_step next_for_learners(const struct members_view *v)
+{
+    for (const struct member_view *n = v->nodes; n < v->nodes + v->count; n++)
+        if (n->is_retired && n->role == ROLE_LEARNER)
+            return (struct voter_step){VOTER_REMOVE, n->id};
+    for (const struct member_view *n = v->nodes; n < v->nodes + v->count; n++)
+        if (!n->is_retired && n->role == ROLE_NONE)
+            return (struct voter_step){VOTER_ADD_LEARNER, n->id};
+    return (struct voter_step){VOTER_WAIT, 0};
+}
+
+struct voter_step voter_plan_next(const struct members_view *v)
+{
+    struct census census = take_census(v);
+    struct voter_step step = next_for_learners(v);
+    /* The operator chose the founders, so an upgrade does not take their votes away. */
+    bool is_untouched = v->is_as_founded && census.voters == v->count && census.active == v->count;
+    if (step.action != VOTER_WAIT || is_untouched)
+        return step;
+    const struct member_view *voter = choose_removal(v, &census);
+    if (voter != NULL)
+        step = remove_voter(v, voter);
+    const struct member_view *learner = step.action == VOTER_WAIT ? choose_promotion(v, &census) : NULL;
+    return learner != NULL ? (struct voter_step){VOTER_PROMOTE, learner->id} : step;
+}
