@@ -168,6 +168,8 @@ static bool followers_are_settled(const struct raft_group *g)
         bool is_present = presence_is_present(g->consensus, f->node_id);
         if (is_present && libraft_match_index(g->libraft, f->node_id) != libraft_last_index(g->libraft))
             return false;
+        if (is_present && f->incarnation != 0)
+            return false; /* Only a further response can show that the wiped replica is repaired. */
         if (f->lag.is_in_sync != (is_present && consensus_peer_can_store(g->consensus, f->node_id)))
             return false;
         present += is_present && f->is_voter;

@@ -436,6 +436,19 @@ static void test_message_that_is_truncated_or_of_unknown_type_is_rejected(void *
     assert_int_equal(quiescence_message_decode(&r, &received), ERR_PROTOCOL);
 }
 
+/* The repair of a wiped replica ends after its last response, so the leader needs one more. */
+static void test_leader_with_wiped_follower_learns_of_repair(void **state)
+{
+    (void)state;
+    replica(follower)->uninitialized.is_wiped = true;
+    simulated_propose(&simulated, 1, 100);
+    run_ms(10 * TIMEOUT_MS);
+    assert_false(raft_group_replica_is_ready(replica(leader), follower + 1));
+    replica(follower)->uninitialized.is_wiped = false;
+    await_quiescence();
+    assert_true(raft_group_replica_is_ready(replica(leader), follower + 1));
+}
+
 int main(void)
 {
 #define TEST(name)             cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
@@ -464,6 +477,7 @@ int main(void)
         TEST_OWN_CLUSTER(test_frozen_node_causes_elections_only_in_groups_that_it_led),
         TEST_OWN_CLUSTER(test_frozen_node_on_slow_network_is_replaced_without_split_votes),
         cmocka_unit_test(test_message_that_is_truncated_or_of_unknown_type_is_rejected),
+        TEST(test_leader_with_wiped_follower_learns_of_repair),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
