@@ -35,6 +35,7 @@ static void run_steps(struct env_task *task)
         membership_step(c);
         access_state_step(c);
         controller_step(c);
+        balancer_step(c);
         metadata_members_step(c);
         queue_changes_step(c);
         requests_step(c);
@@ -206,6 +207,7 @@ int cluster_start(const struct cluster_options *options, struct cluster **cluste
     register_with_rpc(c);
     clock_start(c);
     cluster_metrics_add(c);
+    balancer_start(c);
     *cluster = c;
     return 0;
 }
@@ -255,6 +257,7 @@ void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), vo
     peers_stop(c);
     upgrades_close(c);
     controller_close(c);
+    balancer_close(c);
     requests_close(c);
     operations_close(c);
     queue_batches_close(c);

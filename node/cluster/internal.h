@@ -23,7 +23,8 @@ enum {
     /* Timeout of one attempt to reach the controller. It keeps a frozen controller from using up the whole
      * timeout of the request. */
     ATTEMPT_TIMEOUT_MS = 2000,
-    PEER_WAIT_MS = 1000, /* The longest time that a change of definitions waits for a peer to apply it. */
+    INTERNAL_REPLICAS = 3, /* The replication factor of the internal topics, if there are enough nodes. */
+    PEER_WAIT_MS = 1000,   /* The longest time that a change of definitions waits for a peer to apply it. */
     QUEUE_CHANGE_BYTES_MAX = 128 << 10, /* Limit on the encoded size of one such change. */
 };
 
@@ -199,6 +200,7 @@ struct cluster {
     struct replica_mover mover;
     struct leadership leadership;
     struct controller controller;
+    struct balancer *balancer;
     struct membership membership;
     struct metadata_members metadata_members;
     struct access_state access;
@@ -340,6 +342,16 @@ void controller_propose_task(struct cluster *c, const Flotilla__MetadataCommand 
 bool controller_knows_all_nodes(const struct cluster *c);
 /* Returns true while the automatic upgrade of a new cluster is due or in progress. */
 bool controller_upgrades_new_cluster(const struct cluster *c);
+
+/* ---- balancer/ ---- */
+
+struct controller_request;
+void balancer_start(struct cluster *c);
+void balancer_step(struct cluster *c);
+void balancer_close(struct cluster *c);
+/* These two serve requests on the controller. The first returns the result of controller_propose. */
+bool balancer_propose_pause(struct controller_request *r);
+void balancer_serve_report(struct controller_request *r);
 
 /* ---- request_size.c ---- */
 

@@ -60,6 +60,7 @@ bool controller_needs_placement(const Flotilla__ControllerRequest *request)
         return needs_private_topics(request->change_queues);
     }
     return request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC ||
+           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_PAUSE_BALANCER ||
            request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC ||
            request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_DEFAULTS;
 }
@@ -126,6 +127,9 @@ static enum plan_result make_plan(struct controller_request *r, struct plan *pla
 
 static bool propose_planned(struct controller_request *r)
 {
+    if (r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_PAUSE_BALANCER) {
+        return balancer_propose_pause(r);
+    }
     if (r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_QUEUES) {
         plan_private_topics(r);
         return propose_queue_changes(r);
@@ -389,6 +393,9 @@ static void serve(struct controller_request *r)
         break;
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_READ_VERSION:
         serve_read_version(r);
+        break;
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_DESCRIBE_BALANCE:
+        balancer_serve_report(r);
         break;
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_DELETE_TOPIC:
         serve_delete(r);

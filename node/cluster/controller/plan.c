@@ -364,7 +364,6 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
 int plan_internal_topic(struct cluster *c, const char *name, uint32_t partitions, struct plan *plan,
                         Flotilla__MetadataCommand *command)
 {
-    enum { INTERNAL_REPLICAS = 3 };
     uint8_t id[TOPIC_ID_SIZE];
     struct candidates candidates = list_candidates(c);
     /* Ignore capacities, because the cluster cannot work without its internal topics. A node that lacks the

@@ -650,6 +650,26 @@ bool rpc_peer_is_up(const struct rpc *rpc, uint32_t node_id)
     return c->is_up && fake_node(c->world, node_id)->is_up && fake_node(c->world, node_id)->cluster != NULL;
 }
 
+struct rpc_node_status rpc_peer_status(const struct rpc *rpc, uint32_t node_id)
+{
+    (void)rpc;
+    (void)node_id;
+    return (struct rpc_node_status){0};
+}
+
+/* The fixture disables the balancer, which is the only caller. */
+struct log *raft_group_log(const struct raft_group *g)
+{
+    (void)g;
+    abort();
+}
+
+uint64_t log_size_bytes(const struct log *log)
+{
+    (void)log;
+    abort();
+}
+
 bool consensus_in_sync(const struct consensus *c, uint64_t group, uint32_t node_id)
 {
     uint32_t leader = consensus_leader_of(c, group, NULL);

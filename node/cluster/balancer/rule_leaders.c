@@ -1,0 +1,151 @@
+/* The rule that evens out the preferred leaders. It only reorders targets, so no data moves.
+ *
+ * A node passes a partition to another of its replicas that leads at least two fewer. If the two nodes share
+ * no partition, a chain of such steps connects them, and the nodes in between keep their counts. That is a
+ * cost-reducing path, and the result is optimal when none is left (Harvey, Ladner, Lovász and Tamir,
+ * "Semi-matchings for bipartite graphs and load balancing", 2003). */
+#include "node/base/memory.h"
+#include "node/cluster/balancer/layout.h"
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- single steps ---- */
+
+static bool may_reorder(const struct layout_partition *p)
+{
+    return layout_is_peer(p->replicas[0]) && layout_is_movable(p);
+}
+
+/* Only a node that leads at least `source_min` partitions gives one up. */
+static bool pass_directly(struct layout_partition *p, uint32_t source_min)
+{
+    unsigned best = 0;
+    if (p->replicas[0]->load.leaders < source_min || !may_reorder(p))
+        return false;
+    for (unsigned i = 1; i < p->count; i++)
+        if (layout_is_peer(p->replicas[i]) && p->replicas[i]->load.leaders < p->replicas[best]->load.leaders)
+            best = i;
+    if (p->replicas[best]->load.leaders + 2 > p->replicas[0]->load.leaders)
+        return false;
+    layout_prefer(p, best);
+    return true;
+}
+
+/* Visits the partitions with a stride, so that the changes are spread over all topics. The stride is a prime
+ * above the number of partitions, which makes the order a permutation. */
+static size_t sweep(struct layout *l, uint32_t source_min)
+{
+    static const uint64_t stride = 2654435761;
+    size_t changes = 0;
+    for (uint64_t i = 0; i < l->partition_count; i++)
+        changes += pass_directly(&l->partitions[i * stride % l->partition_count], source_min);
+    return changes;
+}
+
+/* ---- chains ---- */
+
+struct graph {
+    struct layout *layout;
+    /* Entry [a][b] is a partition that node a led when the graph was built, and could pass to node b. */
+    struct layout_partition **edges;
+    unsigned *previous; /* For the search: the node from which each one was reached, or `unreached`. */
+    unsigned *queue;
+};
+static const unsigned unreached = ~0U;
+
+static void find_edges(struct graph *g)
+{
+    const struct layout *l = g->layout;
+    memset(g->edges, 0, (size_t)l->node_count * l->node_count * sizeof *g->edges);
+    for (size_t i = 0; i < l->partition_count; i++) {
+        struct layout_partition *p = &l->partitions[i];
+        for (unsigned k = 1; k < p->count && may_reorder(p); k++)
+            if (layout_is_peer(p->replicas[k]))
+                g->edges[(p->replicas[0] - l->nodes) * l->node_count + (p->replicas[k] - l->nodes)] = p;
+    }
+}
+
+/* Returns NULL if there is no edge, or if an earlier chain has used its partition. */
+static struct layout_partition *edge(const struct graph *g, unsigned from, unsigned to)
+{
+    struct layout_partition *p = g->edges[from * g->layout->node_count + to];
+    return p != NULL && p->replicas[0] == &g->layout->nodes[from] ? p : NULL;
+}
+
+/* Searches breadth first for a node that leads at least two fewer than `source`. Returns it, or `unreached`.
+ */
+static unsigned search(struct graph *g, unsigned source)
+{
+    const struct layout *l = g->layout;
+    unsigned queued = 0;
+    for (unsigned i = 0; i < l->node_count; i++)
+        g->previous[i] = unreached;
+    g->previous[source] = source;
+    g->queue[queued++] = source;
+    for (unsigned at = 0; at < queued; at++) {
+        for (unsigned to = 0; to < l->node_count; to++) {
+            if (g->previous[to] != unreached || edge(g, g->queue[at], to) == NULL)
+                continue;
+            g->previous[to] = g->queue[at];
+            g->queue[queued++] = to;
+            if (l->nodes[to].load.leaders + 2 <= l->nodes[source].load.leaders)
+                return to;
+        }
+    }
+    return unreached;
+}
+
+static bool pass_along_chain(struct graph *g, unsigned source)
+{
+    unsigned end = search(g, source);
+    for (unsigned to = end; end != unreached && to != source; to = g->previous[to]) {
+        struct layout_partition *p = edge(g, g->previous[to], to);
+        layout_prefer(p, (unsigned)layout_position(p, &g->layout->nodes[to]));
+    }
+    return end != unreached;
+}
+
+static void pass_along_chains(struct layout *l)
+{
+    struct graph g = {
+        .layout = l,
+        .edges = memory_alloc((size_t)l->node_count * l->node_count * sizeof *g.edges),
+        .previous = memory_alloc(l->node_count * sizeof *g.previous),
+        .queue = memory_alloc(l->node_count * sizeof *g.queue),
+    };
+    for (bool changed = true; changed;) {
+        changed = false;
+        find_edges(&g);
+        for (unsigned i = 0; i < l->node_count; i++)
+            while (pass_along_chain(&g, i))
+                changed = true;
+    }
+    free(g.edges);
+    free(g.previous);
+    free(g.queue);
+}
+
+/* ---- the rule ---- */
+
+static bool is_even(const struct layout *l)
+{
+    uint32_t min = UINT32_MAX;
+    uint32_t max = 0;
+    for (unsigned i = 0; i < l->peer_count; i++) {
+        min = l->peers[i]->load.leaders < min ? l->peers[i]->load.leaders : min;
+        max = l->peers[i]->load.leaders > max ? l->peers[i]->load.leaders : max;
+    }
+    return max - min <= 1;
+}
+
+void rule_even_out_leaders(struct layout *l)
+{
+    uint32_t sum = 0;
+    for (unsigned i = 0; i < l->peer_count; i++)
+        sum += l->peers[i]->load.leaders;
+    /* Single steps do most of the work, and only from above the mean, so that none has to be undone. */
+    while (!is_even(l) && sweep(l, sum / l->peer_count + 1) > 0) {
+    }
+    if (!is_even(l))
+        pass_along_chains(l);
+}
