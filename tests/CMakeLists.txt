@@ -308,7 +308,7 @@ file(GLOB ONE_GROUP_SOURCES CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/co
 add_executable(sim_consensus ${ONE_GROUP_SOURCES} sim/checkers/probe.c unit/consensus/helper_cluster.c)
 target_include_directories(sim_consensus PRIVATE unit/consensus)
 target_link_libraries(sim_consensus PRIVATE consensus sim_env)
-add_test(NAME sim/consensus COMMAND sim_consensus 30)
+add_test(NAME sim/consensus COMMAND sim_consensus 46)
 add_test(NAME sim/consensus_sabotage COMMAND sim_consensus sabotage)
 set_tests_properties(sim/consensus sim/consensus_sabotage PROPERTIES TIMEOUT 300
                      ENVIRONMENT "ASAN_OPTIONS=detect_leaks=0:abort_on_error=1")

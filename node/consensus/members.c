@@ -29,7 +29,7 @@ static void list_members(struct members *m, const struct server *servers, unsign
             m->ids[m->count++] = servers[i].node_id;
 }
 
-void members_reload(struct raft_group *g)
+static void rebuild(struct raft_group *g)
 {
     struct members *m = &g->members;
     struct server servers[RAFT_GROUP_MEMBERS_MAX];
@@ -42,6 +42,12 @@ void members_reload(struct raft_group *g)
         g->repair.target_term = 0; /* Only a pair may trust a commit index without a proof. */
 }
 
+void members_reload(struct raft_group *g)
+{
+    rebuild(g);
+    members_report(g);
+}
+
 bool members_advance(struct raft_group *g)
 {
     if (libraft_configuration_index(g->libraft) == g->members.index)
@@ -50,7 +56,6 @@ bool members_advance(struct raft_group *g)
     members_reload(g);
     if (raft_group_is_ready_leader(g))
         in_sync_announce(g);
-    members_report(g);
     return true;
 }
 
@@ -64,7 +69,7 @@ void members_init(struct raft_group *g, const struct node_set *voters, bool join
 {
     g->members = (struct members){
         .assumed = *voters, .preferred = *voters, .expected_count = voters->count, .joins = joins};
-    members_reload(g);
+    rebuild(g);
 }
 
 void members_close(struct members *members)
@@ -79,7 +84,7 @@ void raft_group_expect_replicas(struct raft_group *g, const uint32_t *node_ids, 
     m->preferred = (struct node_set){0};
     for (unsigned i = 0; i < count && i < NODE_SET_MAX; i++)
         node_set_add(&m->preferred, node_ids[i]);
-    members_reload(g);
+    rebuild(g);
 }
 
 /* ---- queries ---- */

@@ -2,7 +2,6 @@
 #include "tests/sim/checkers/probe.h"
 #include "node/consensus/libraft/instance.h"
 #include "proto/crc32c.h"
-#include <stdlib.h>
 
 bool probe_entry(const struct raft_group *g, uint64_t index, uint64_t *term, uint32_t *crc)
 {
@@ -80,20 +79,4 @@ bool probe_libraft(const struct raft_group *g, struct probed_libraft *core)
     };
     find_unstored_entry(g, core);
     return true;
-}
-
-static void on_changed(struct raft_change *req, int status)
-{
-    (void)status;
-    free(req);
-}
-
-bool probe_change_configuration(struct raft_group *g, uint64_t server_id)
-{
-    struct raft_change *req = memory_zalloc(sizeof *req);
-    bool done = g->running && raft_add(&g->libraft->raft, req, server_id, "spare", on_changed) == 0;
-    if (!done)
-        free(req);
-    raft_group_advance(g);
-    return done;
 }

@@ -41,9 +41,5 @@ bool probe_libraft(const struct raft_group *g, struct probed_libraft *core);
 uint64_t probe_snapshot_index(const struct raft_group *g);
 /* Returns the term of the entry at `index`, or 0 if the entry is no longer in memory. */
 uint64_t probe_term(const struct raft_group *g, uint64_t index);
-/* Makes the leader append a configuration with an additional spare server, which receives no entries and does
- * not vote. libraft supports such changes, but a node never makes them. Unlike the other probes, this one
- * modifies the group. Returns false if libraft rejects the change. */
-bool probe_change_configuration(struct raft_group *g, uint64_t server_id);
 
 #endif

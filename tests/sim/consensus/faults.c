@@ -1,6 +1,7 @@
 /* The random faults, their profiles, and the loop that injects them. */
 #include "tests/sim/consensus/faults.h"
 #include "node/env/limits.h"
+#include "tests/sim/consensus/changes.h"
 #include <string.h>
 
 enum { FAULTS_MS = 10000 };
@@ -94,21 +95,28 @@ struct profile {
     unsigned disk_ms;    /* Initial maximum disk latency; 0 keeps the default. */
     unsigned network_ms; /* Initial maximum network latency; 0 keeps the default. */
     enum targeted_fault targeted_fault;
-    bool uneven; /* True if about half of the disks stay fast. */
+    bool uneven;            /* True if about half of the disks stay fast. */
+    unsigned change_gap_ms; /* The mean time between requests to change a member; 0 for none. */
 };
 static const struct profile profiles[] = {
     /* A mix of most faults. */
-    {{1, 3, 1, 3, 2, 1, 1, 1, 1, 1, 1, 4, 0, 0}, 120, 0, 0, TARGET_NONE, false},
+    {{1, 3, 1, 3, 2, 1, 1, 1, 1, 1, 1, 4, 0, 0}, 120, 0, 0, TARGET_NONE, false, 0},
     /* Elections on slow disks. */
-    {{1, 8, 2, 2, 1, 3, 0, 1, 0, 1, 0, 4, 1, 1}, 60, 150, 2, TARGET_NONE, false},
+    {{1, 8, 2, 2, 1, 3, 0, 1, 0, 1, 0, 4, 1, 1}, 60, 150, 2, TARGET_NONE, false, 0},
     /* Leaders are isolated on a slow network. */
-    {{0, 2, 0, 6, 4, 1, 3, 1, 1, 2, 0, 8, 2, 0}, 60, 5, 25, TARGET_NONE, false},
+    {{0, 2, 0, 6, 4, 1, 3, 1, 1, 2, 0, 8, 2, 0}, 60, 5, 25, TARGET_NONE, false, 0},
     /* One node after the other is isolated. */
-    {{0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 12, 0}, 300, 20, 10, TARGET_FIRST_COMMIT, false},
+    {{0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 12, 0}, 300, 20, 10, TARGET_FIRST_COMMIT, false, 0},
     /* Two nodes cannot reach each other, and both need the third one's vote. */
-    {{0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 6}, 200, 120, 1, TARGET_ELECTION, false},
+    {{0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 6}, 200, 120, 1, TARGET_ELECTION, false, 0},
     /* Old leaders return with a stale suffix, and half of the disks are slow. */
-    {{0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 12, 0}, 400, 150, 1, TARGET_FIRST_COMMIT, true},
+    {{0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 12, 0}, 400, 150, 1, TARGET_FIRST_COMMIT, true, 0},
+    /* The members change under a mix of most faults. */
+    {{1, 3, 1, 3, 2, 1, 1, 1, 1, 2, 1, 6, 0, 0}, 120, 0, 0, TARGET_NONE, false, 5},
+    /* The members change on slow disks, with many power losses. */
+    {{1, 8, 1, 2, 1, 1, 0, 1, 0, 2, 1, 4, 1, 1}, 200, 20, 2, TARGET_NONE, true, 3},
+    /* The members change while one node after the other is isolated. */
+    {{0, 1, 0, 0, 0, 0, 0, 0, 2, 2, 0, 2, 12, 0}, 300, 3, 3, TARGET_FIRST_COMMIT, false, 2},
 };
 _Static_assert(sizeof profiles / sizeof profiles[0] == FAULT_PROFILES, "FAULT_PROFILES must match the table");
 
@@ -274,9 +282,16 @@ static void inject_targeted_fault(struct random_run *f)
     }
 }
 
+unsigned faults_node_count(unsigned profile, uint64_t seed)
+{
+    return profiles[profile].change_gap_ms != 0 ? 3 + (unsigned)(seed % 3) : seed % 8 >= 6 ? 5 : 3;
+}
+
 void faults_prepare(struct one_group *r, unsigned profile)
 {
     const struct profile *p = &profiles[profile];
+    if (p->change_gap_ms != 0)
+        r->cluster.founders = 1 + (unsigned)sim_random(r->sim, 3);
     if (p->network_ms)
         sim_network_latency(r->sim, 30000, p->network_ms * (uint64_t)MS);
     r->cluster.entry_memory_bytes = sim_random(r->sim, 2) ? 64 << 10 : 1 << 20;
@@ -298,6 +313,8 @@ const char *faults_run(struct one_group *r, unsigned profile)
         one_group_propose(r);
         if (f.trims && sim_random(r->sim, 200) == 0)
             trim(r);
+        if (f.profile->change_gap_ms != 0 && sim_random(r->sim, 2 * f.profile->change_gap_ms) == 0)
+            changes_request_random(r);
         if (f.profile->targeted_fault)
             inject_targeted_fault(&f);
         if (one_group_now_ms(r) >= next_fault_ms) {

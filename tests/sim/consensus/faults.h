@@ -5,8 +5,9 @@
 
 #include "tests/sim/consensus/one_group.h"
 
-enum { FAULT_PROFILES = 6 };
+enum { FAULT_PROFILES = 9 };
 
+unsigned faults_node_count(unsigned profile, uint64_t seed);
 /* Applies the profile's initial settings. Call it before the nodes start. */
 void faults_prepare(struct one_group *r, unsigned profile);
 /* Runs a workload under the profile's faults. Returns NULL, or a description of the violation. */

@@ -53,10 +53,12 @@ static bool run_seed(uint64_t seed, unsigned kind, struct broken broken, bool ex
     const unsigned guards = GUARD_ALL & ~broken.guards;
     bool random = kind < FAULT_PROFILES;
     enum raft_scenario scenario = random ? RAFT_SCENARIOS : (enum raft_scenario)(kind - FAULT_PROFILES);
-    one_group_init(&r, seed, !random ? raft_scenario_nodes(scenario) : seed % 8 >= 6 ? 5 : 3, guards);
+    one_group_init(&r, seed, !random ? raft_scenario_nodes(scenario) : faults_node_count(kind, seed), guards);
     r.sabotage = broken.sabotage;
     if (random)
         faults_prepare(&r, kind);
+    else
+        r.cluster.founders = raft_scenario_founders(scenario);
     one_group_start_due(&r, true);
     const char *problem = random ? faults_run(&r, kind) : raft_scenario_run(&r, scenario);
     if (!problem)
@@ -66,10 +68,11 @@ static bool run_seed(uint64_t seed, unsigned kind, struct broken broken, bool ex
                (unsigned long long)one_group_now_ms(&r), problem);
         print_state(&r);
     } else if (!problem && getenv("VERBOSE")) {
-        printf("seed %llu ok: committed %llu acked %llu lost %llu rejected %llu hash %016llx\n",
+        printf("seed %llu ok: committed %llu acked %llu lost %llu rejected %llu changes %u hash %016llx\n",
                (unsigned long long)seed, (unsigned long long)r.cluster.committed,
                (unsigned long long)r.cluster.acked, (unsigned long long)r.cluster.lost,
-               (unsigned long long)r.cluster.rejected, (unsigned long long)sim_hash(r.sim));
+               (unsigned long long)r.cluster.rejected, r.verifier.members.changes,
+               (unsigned long long)sim_hash(r.sim));
     }
     bool ok = !problem;
     one_group_close(&r);
@@ -104,8 +107,8 @@ static bool is_caught(uint64_t seed, unsigned kind, struct broken broken)
 #define SCENARIO(name) (FAULT_PROFILES + RAFT_SCENARIO_##name)
 
 /* The defects that sabotage runs introduce, each with the kind of run that detects it. A defect either
- * disables a workaround for libraft (a "guard"; libraft/guards.c describes G1 to G13) or violates a rule of
- * the raft_io contract. */
+ * disables a workaround for libraft (a "guard"; libraft/guards.c describes G1 to G14) or violates a rule of
+ * the raft_io contract or of changing members. */
 static const struct omission {
     struct broken broken;
     const char *name;
@@ -125,6 +128,15 @@ static const struct omission {
     {{GUARD_IMMEDIATE_RETRY, 0}, "retry_at_once (G12)", SCENARIO(FIRST_COMMIT)},
     {{GUARD_HOLD_UNTIL_DURABLE, 0}, "hold_until_durable", 1},
     {{GUARD_LOG_START, 0}, "log_start (G13)", SCENARIO(LOST_RESPONSE)},
+    {{GUARD_LEARNER_VOTE, 0}, "learner_vote (G14)", SCENARIO(MISSED_PROMOTION)},
+    {{0, SABOTAGE_BIT(SABOTAGE_START_COMMITS_MEMBERS)}, "configuration at start (G9)", 7},
+    {{0, SABOTAGE_BIT(SABOTAGE_DEPOSED_ROLLS_BACK)}, "deposed leaders (G9)", SCENARIO(DEPOSED)},
+    {{0, SABOTAGE_BIT(SABOTAGE_CHANGE_BEFORE_READY)}, "changes by ready leaders", 8},
+    {{0, SABOTAGE_BIT(SABOTAGE_LEADER_REMOVED)}, "leaders that stay", 6},
+    {{0, SABOTAGE_BIT(SABOTAGE_LAGGING_PROMOTED)}, "promotions at the log's end", 6},
+    {{0, SABOTAGE_BIT(SABOTAGE_MAJORITY_UNCHECKED)}, "changes that keep a majority", SCENARIO(DEAD_VOTER)},
+    {{0, SABOTAGE_BIT(SABOTAGE_LEARNER_CONFIRMS_READS)}, "reads confirmed by voters", SCENARIO(LEARNER_READ)},
+    {{0, SABOTAGE_BIT(SABOTAGE_REMOVED_DISRUPTS)}, "harmless removed replicas", SCENARIO(REMOVED_VOTER)},
     {{0, SABOTAGE_BIT(SABOTAGE_COMPLETED_SYNCHRONOUSLY)}, "completion later (G10)", 0},
     {{0, SABOTAGE_BIT(SABOTAGE_COMPLETED_OUT_OF_ORDER)}, "completion in order (G10)", 0},
     {{0, SABOTAGE_BIT(SABOTAGE_APPEND_FAILS)}, "appends that succeed (G10)", 0},

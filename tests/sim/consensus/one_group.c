@@ -1,6 +1,8 @@
 /* Starting, stopping and loading the simulated nodes of one Raft group. */
 #include "tests/sim/consensus/one_group.h"
+#include "node/base/memory.h"
 #include "node/env/env_ops.h"
+#include "tests/sim/consensus/changes.h"
 #include <stdio.h>
 #include <string.h>
 
@@ -119,6 +121,12 @@ void one_group_propose(struct one_group *r)
 
 /* ---- setup and convergence ---- */
 
+static void on_members_changed(struct test_group *t)
+{
+    members_verifier_note_change(&container_of(t->node->cluster, struct one_group, cluster)->verifier.members,
+                                 t);
+}
+
 void one_group_init(struct one_group *r, uint64_t seed, unsigned nodes, unsigned guards)
 {
     memset(r, 0, sizeof *r);
@@ -126,6 +134,7 @@ void one_group_init(struct one_group *r, uint64_t seed, unsigned nodes, unsigned
     cluster_init_bare(&r->cluster, nodes, 1);
     verifier_init(&r->verifier);
     r->cluster.guards = guards;
+    r->cluster.members_changed = on_members_changed;
     for (unsigned i = 0; i < nodes; i++) {
         struct test_node *node = &r->cluster.nodes[i];
         snprintf(node->host, sizeof node->host, "n%u", i + 1);
@@ -160,6 +169,7 @@ const char *one_group_converge(struct one_group *r)
     while (one_group_now_ms(r) < end_ms && one_group_step(r, MS)) {
         if (one_group_now_ms(r) < load_until_ms && r->cluster.acked < r->acked_before + 100)
             one_group_propose(r);
+        changes_add_missing(r);
         if (has_converged(r))
             return NULL;
     }

@@ -1,137 +1,6 @@
-/* The fault scenarios for one Raft group, and the conditions that they wait for. */
+/* The fault scenarios for one Raft group with fixed members, and the table of all scenarios. */
 #include "tests/sim/consensus/scenarios.h"
-
-enum { SETTLE_MS = 5000, FAST_DISK_NS = 300000 };
-
-/* ---- waiting ---- */
-
-typedef bool condition(struct one_group *r, unsigned node, uint64_t value);
-
-struct awaited_condition {
-    struct one_group *r;
-    condition *holds;
-    unsigned node;
-    uint64_t value;
-};
-
-static bool condition_holds(void *data)
-{
-    const struct awaited_condition *w = data;
-    return w->holds(w->r, w->node, w->value);
-}
-
-/* Runs until the first event after which the condition holds. Returns false on a timeout or a violation. */
-static bool await(struct one_group *r, uint64_t at_most_ms, condition *holds, unsigned node, uint64_t value)
-{
-    struct awaited_condition w = {r, holds, node, value};
-    for (bool done = false; at_most_ms > 0; at_most_ms--) {
-        done = sim_run_until(r->sim, MS, condition_holds, &w);
-        if (!one_group_step(r, 0) || done)
-            return done;
-    }
-    return false;
-}
-
-static void wait_ms(struct one_group *r, uint64_t ms)
-{
-    while (ms-- > 0 && one_group_step(r, MS))
-        ;
-}
-
-static const struct test_group *group_on(const struct one_group *r, unsigned i)
-{
-    const struct test_node *node = &r->cluster.nodes[i];
-    return node->up && node->groups[0].open ? &node->groups[0] : NULL;
-}
-
-static bool leads_after(struct one_group *r, unsigned node, uint64_t term)
-{
-    const struct test_group *t = group_on(r, node);
-    return t && t->role == RAFT_GROUP_LEADER && t->term > term;
-}
-
-static bool other_leads_after(struct one_group *r, unsigned except, uint64_t term)
-{
-    for (unsigned i = 0; i < r->cluster.n; i++)
-        if (i != except && leads_after(r, i, term))
-            return true;
-    return false;
-}
-
-static bool is_ready(struct one_group *r, unsigned node, uint64_t unused)
-{
-    const struct test_group *t = group_on(r, node);
-    (void)unused;
-    return t && raft_group_is_ready_leader(t->group);
-}
-
-static bool is_settled(struct one_group *r, unsigned node, uint64_t unused)
-{
-    struct test_cluster *c = &r->cluster;
-    (void)node, (void)unused;
-    return all_open(c, NULL) && has_leader(c, NULL) && all_applied(c, NULL) && nothing_in_flight(c, NULL);
-}
-
-static bool is_stored(struct one_group *r, unsigned node, uint64_t index)
-{
-    const struct test_group *t = group_on(r, node);
-    return t && log_durable_index(raft_group_log(t->group)) >= index;
-}
-
-static bool has_term(struct one_group *r, unsigned node, uint64_t term)
-{
-    struct probed_libraft core;
-    const struct test_group *t = group_on(r, node);
-    return t && probe_libraft(t->group, &core) && core.term >= term;
-}
-
-static bool is_candidate(struct one_group *r, unsigned node, uint64_t after_term)
-{
-    struct probed_libraft core;
-    const struct test_group *t = group_on(r, node);
-    return t && probe_libraft(t->group, &core) && core.campaigns && core.term > after_term;
-}
-
-/* ---- roles ---- */
-
-/* The nodes of a settled Raft group: the leader, and two followers in random order. */
-struct roles {
-    unsigned leader, second, third;
-    uint64_t term;
-};
-
-static bool assign_roles(struct one_group *r, struct roles *roles)
-{
-    one_group_reset_faults(r);
-    one_group_start_due(r, true);
-    if (!await(r, SETTLE_MS, is_settled, 0, 0))
-        return false;
-    const struct test_node *leader = cluster_leader(&r->cluster, 0);
-    unsigned step = 1 + (unsigned)sim_random(r->sim, 2);
-    roles->leader = leader->id - 1;
-    roles->second = (roles->leader + step) % r->cluster.n;
-    roles->third = (roles->leader + 2 * step) % r->cluster.n;
-    roles->term = leader->groups[0].term;
-    return true;
-}
-
-static uint64_t last_index(const struct one_group *r, unsigned i)
-{
-    const struct test_group *t = group_on(r, i);
-    return t ? log_last_index(raft_group_log(t->group)) : 0;
-}
-
-static void slow_disk(struct one_group *r, unsigned i, uint64_t ms)
-{
-    sim_disk_latency(r->hosts[i], ms * MS / 2, ms * MS);
-}
-
-static void reset_links(struct one_group *r, unsigned a)
-{
-    for (unsigned b = 0; b < r->cluster.n; b++)
-        if (a != b)
-            sim_link_reset(r->hosts[a], r->hosts[b]);
-}
+#include "tests/sim/consensus/scenario_steps.h"
 
 static uint64_t median(uint64_t *all, unsigned n)
 {
@@ -422,12 +291,6 @@ static bool has_received(struct one_group *r, unsigned node, uint64_t after)
     return last_index(r, node) > after;
 }
 
-static bool has_snapshot(struct one_group *r, unsigned node, uint64_t after)
-{
-    const struct test_group *t = group_on(r, node);
-    return t && raft_group_snapshot_index(t->group) > after;
-}
-
 /* A new leader has no match index for the follower. Its first entries arrive, but the response is lost. By
  * the time the leader resends them, the follower has compacted them into a snapshot. */
 static const char *lost_response(struct one_group *r)
@@ -453,63 +316,41 @@ static const char *lost_response(struct one_group *r)
     return NULL;
 }
 
-/* Appends until a snapshot covers the first entry, which holds the configuration. Returns false on a
- * timeout. */
-static bool compact_first_entry(struct one_group *r, struct roles *roles)
-{
-    enum { ENTRIES = 60, SMALL_BYTES = 16 << 10 };
-    r->cluster.entry_memory_bytes = SMALL_BYTES;
-    for (unsigned i = 0; i < r->cluster.n; i++)
-        one_group_bring_down(r, i, false, 0);
-    if (!assign_roles(r, roles))
-        return false;
-    for (unsigned i = 0; i < ENTRIES; i++) {
-        one_group_propose_to(r, roles->leader, 1000);
-        one_group_step(r, 100000);
-    }
-    return await(r, 1000, has_snapshot, roles->leader, ENTRIES / 4);
-}
-
-static const char *rolled_back(struct one_group *r)
-{
-    struct roles roles;
-    if (!compact_first_entry(r, &roles))
-        return NULL;
-    sim_host_isolate(r->hosts[roles.leader]);
-    if (!probe_change_configuration(group_on(r, roles.leader)->group, r->cluster.n + 1) ||
-        !await(r, 1000, is_stored, roles.leader, last_index(r, roles.leader)) ||
-        !await(r, 3000, other_leads_after, roles.leader, roles.term))
-        return NULL;
-    wait_ms(r, 50);
-    one_group_propose(r);
-    wait_ms(r, 50);
-    sim_heal_all(r->sim);
-    await(r, 500, has_term, roles.leader, roles.term + 1);
-    wait_ms(r, 200);
-    return NULL;
-}
-
 /* ---- the table of scenarios ---- */
 
 static const struct {
     unsigned nodes;
     unsigned rounds;
     const char *(*run)(struct one_group *r);
+    unsigned founders;
 } table[RAFT_SCENARIOS] = {
-    [RAFT_SCENARIO_STEADY_LOAD] = {3, 2, steady_load},
-    [RAFT_SCENARIO_FIRST_COMMIT] = {3, 1, first_commit},
-    [RAFT_SCENARIO_LONG_SUFFIX] = {3, 2, long_suffix},
-    [RAFT_SCENARIO_CROSSED_TRANSFERS] = {3, 8, crossed_transfers},
-    [RAFT_SCENARIO_OLD_TERM] = {3, 3, old_term},
-    [RAFT_SCENARIO_ONE_REPLICA] = {1, 10, one_replica},
-    [RAFT_SCENARIO_ROLLED_BACK] = {3, 2, rolled_back},
-    [RAFT_SCENARIO_LATE_VOTE] = {3, 24, late_vote},
-    [RAFT_SCENARIO_LOST_RESPONSE] = {3, 1, lost_response},
+    [RAFT_SCENARIO_STEADY_LOAD] = {.nodes = 3, .rounds = 2, .run = steady_load},
+    [RAFT_SCENARIO_FIRST_COMMIT] = {.nodes = 3, .rounds = 1, .run = first_commit},
+    [RAFT_SCENARIO_LONG_SUFFIX] = {.nodes = 3, .rounds = 2, .run = long_suffix},
+    [RAFT_SCENARIO_CROSSED_TRANSFERS] = {.nodes = 3, .rounds = 8, .run = crossed_transfers},
+    [RAFT_SCENARIO_OLD_TERM] = {.nodes = 3, .rounds = 3, .run = old_term},
+    [RAFT_SCENARIO_ONE_REPLICA] = {.nodes = 1, .rounds = 10, .run = one_replica},
+    [RAFT_SCENARIO_ROLLED_BACK] = {.nodes = 3, .rounds = 2, .run = scenario_rolled_back},
+    [RAFT_SCENARIO_LATE_VOTE] = {.nodes = 3, .rounds = 24, .run = late_vote},
+    [RAFT_SCENARIO_LOST_RESPONSE] = {.nodes = 3, .rounds = 1, .run = lost_response},
+    [RAFT_SCENARIO_DEPOSED] = {.nodes = 3, .rounds = 2, .run = scenario_deposed},
+    [RAFT_SCENARIO_DEAD_VOTER] = {.nodes = 4, .rounds = 1, .run = scenario_dead_voter, .founders = 3},
+    [RAFT_SCENARIO_LEARNER_READ] = {.nodes = 4, .rounds = 3, .run = scenario_learner_read, .founders = 3},
+    [RAFT_SCENARIO_REMOVED_VOTER] = {.nodes = 5, .rounds = 1, .run = scenario_removed_voter},
+    [RAFT_SCENARIO_MISSED_PROMOTION] = {.nodes = 2,
+                                        .rounds = 1,
+                                        .run = scenario_missed_promotion,
+                                        .founders = 1},
 };
 
 unsigned raft_scenario_nodes(enum raft_scenario scenario)
 {
     return table[scenario].nodes;
+}
+
+unsigned raft_scenario_founders(enum raft_scenario scenario)
+{
+    return table[scenario].founders;
 }
 
 const char *raft_scenario_run(struct one_group *r, enum raft_scenario scenario)

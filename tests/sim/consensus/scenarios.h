@@ -20,10 +20,17 @@ enum raft_scenario {
     RAFT_SCENARIO_ROLLED_BACK, /* A configuration is rolled back after the previous one was compacted. */
     /* A follower's response is lost, and the follower compacts the entries before they are resent. */
     RAFT_SCENARIO_LOST_RESPONSE,
+    RAFT_SCENARIO_DEPOSED,    /* A leader learns of its successor from a message that rolls back its
+                                 configuration. */
+    RAFT_SCENARIO_DEAD_VOTER, /* A dead voter is replaced, and a live one must not be removed before that. */
+    RAFT_SCENARIO_LEARNER_READ,  /* A deposed leader can reach only a learner, and must not confirm a read. */
+    RAFT_SCENARIO_REMOVED_VOTER, /* A removed voter starts an early election, and must depose nobody. */
+    RAFT_SCENARIO_MISSED_PROMOTION, /* A learner must vote although it has not received its promotion. */
     RAFT_SCENARIOS
 };
 
 unsigned raft_scenario_nodes(enum raft_scenario scenario);
+unsigned raft_scenario_founders(enum raft_scenario scenario); /* Returns 0 if all nodes are voters. */
 /* Runs the scenario. Returns NULL, or a description of the failure. */
 const char *raft_scenario_run(struct one_group *r, enum raft_scenario scenario);
 

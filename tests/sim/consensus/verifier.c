@@ -25,7 +25,7 @@ void verifier_reset_node(struct verifier *v, unsigned node)
     v->seen[node].is_valid = false;
 }
 
-__attribute__((format(printf, 2, 3))) static void violate(struct test_cluster *c, const char *format, ...)
+void verifier_violate(struct test_cluster *c, const char *format, ...)
 {
     va_list arguments;
     if (c->violation[0] != '\0')
@@ -64,11 +64,15 @@ static bool may_have_voted(const struct verifier *v, const struct test_cluster *
 static void count_votes(struct verifier *v, const struct test_cluster *c, uint64_t term, uint32_t leader)
 {
     bool possible[MAX_NODES];
-    unsigned count = 0;
+    const struct raft_group *g = group_of(c, leader - 1);
+    unsigned count = 0, voters;
     v->counted_term = term;
+    if (g == NULL || v->members.changes != v->checked_changes)
+        return; /* The voters may differ from those of the election. */
+    raft_group_voters(g, &voters);
     for (unsigned i = 0; i < c->n; i++)
-        count += possible[i] = may_have_voted(v, c, i, term, leader);
-    for (unsigned i = 0; i < c->n && count == c->n / 2 + 1; i++) {
+        count += possible[i] = raft_group_has_voter(g, i + 1) && may_have_voted(v, c, i, term, leader);
+    for (unsigned i = 0; i < c->n && voters > 1 && count == voters / 2 + 1; i++) {
         if (!possible[i])
             continue;
         v->counted[i].term = term;
@@ -82,8 +86,8 @@ static void check_vote(const struct verifier *v, struct test_cluster *c, unsigne
     if (now->corrupt || now->term > v->counted[i].term ||
         (now->term == v->counted[i].term && now->vote == v->counted[i].vote))
         return;
-    violate(c, "node %u has lost its vote for node %u in term %llu", i + 1, v->counted[i].vote,
-            (unsigned long long)v->counted[i].term);
+    verifier_violate(c, "node %u has lost its vote for node %u in term %llu", i + 1, v->counted[i].vote,
+                     (unsigned long long)v->counted[i].term);
 }
 
 /* ---- term changes ---- */
@@ -98,9 +102,9 @@ static void check_term_change(struct test_cluster *c, unsigned i, const struct p
     if (now->unstored_index == 0 || now->unstored_index > before->unstored_index ||
         probe_term(group_of(c, i), before->unstored_index) != before->unstored_term)
         return;
-    violate(c, "node %u entered term %llu while its entry %llu of term %llu was not on its disk", i + 1,
-            (unsigned long long)now->term, (unsigned long long)before->unstored_index,
-            (unsigned long long)before->unstored_term);
+    verifier_violate(c, "node %u entered term %llu while its entry %llu of term %llu was not on its disk",
+                     i + 1, (unsigned long long)now->term, (unsigned long long)before->unstored_index,
+                     (unsigned long long)before->unstored_term);
 }
 
 /* ---- commits ---- */
@@ -116,22 +120,26 @@ static bool may_have(const struct test_cluster *c, unsigned i, uint64_t index, u
     return log_durable_index(raft_group_log(group_of(c, i))) >= index && (own == term || own == 0);
 }
 
-static void check_commit(struct test_cluster *c, unsigned i, const struct probed_libraft *before,
-                         const struct probed_libraft *now)
+static void check_commit(const struct verifier *v, struct test_cluster *c, unsigned i,
+                         const struct probed_libraft *before, const struct probed_libraft *now)
 {
     uint64_t term = probe_term(group_of(c, i), now->commit);
-    unsigned have = 0;
+    unsigned have = 0, voters;
     if (now->commit <= before->commit || term == 0)
         return;
-    for (unsigned k = 0; k < c->n; k++)
-        have += may_have(c, k, now->commit, term);
-    if (have < c->n / 2 + 1)
-        violate(c, "node %u committed entry %llu of term %llu, which is on only %u of %u disks", i + 1,
-                (unsigned long long)now->commit, (unsigned long long)term, have, c->n);
+    const uint32_t *ids = raft_group_voters(group_of(c, i), &voters);
+    for (unsigned k = 0; k < voters; k++)
+        have += may_have(c, ids[k] - 1, now->commit, term);
+    /* Only a leader whose voters have not changed since the last step shows which ones made the commit. */
+    bool knows_voters =
+        v->members.changes == 0 || (before->leads && now->leads && v->members.changes == v->checked_changes);
+    if (knows_voters && have < voters / 2 + 1)
+        verifier_violate(c, "node %u committed entry %llu of term %llu, which is on only %u of %u disks",
+                         i + 1, (unsigned long long)now->commit, (unsigned long long)term, have, voters);
     if (before->leads && now->leads && before->term == now->term && term != now->term)
-        violate(c, "node %u, leader of term %llu, commits entry %llu of term %llu by counting replicas",
-                i + 1, (unsigned long long)now->term, (unsigned long long)now->commit,
-                (unsigned long long)term);
+        verifier_violate(
+            c, "node %u, leader of term %llu, commits entry %llu of term %llu by counting replicas", i + 1,
+            (unsigned long long)now->term, (unsigned long long)now->commit, (unsigned long long)term);
 }
 
 /* ---- entries ---- */
@@ -146,8 +154,9 @@ static void check_entries(struct verifier *v, struct test_cluster *c, unsigned i
         if (!probe_entry(g, index, &now.term, &now.crc))
             continue;
         if (before->term == now.term && before->crc != now.crc)
-            violate(c, "node %u has an entry %llu of term %llu that differs from the one observed earlier",
-                    i + 1, (unsigned long long)index, (unsigned long long)now.term);
+            verifier_violate(
+                c, "node %u has an entry %llu of term %llu that differs from the one observed earlier", i + 1,
+                (unsigned long long)index, (unsigned long long)now.term);
         *before = now;
     }
 }
@@ -157,8 +166,9 @@ static void check_log_start(const struct verifier *v, struct test_cluster *c, un
 {
     int64_t start = log_start_offset(raft_group_log(group_of(c, i)));
     if (start > v->dropped_before)
-        violate(c, "the log of node %u begins at offset %lld, but retention only deleted offsets before %lld",
-                i + 1, (long long)start, (long long)v->dropped_before);
+        verifier_violate(
+            c, "the log of node %u begins at offset %lld, but retention only deleted offsets before %lld",
+            i + 1, (long long)start, (long long)v->dropped_before);
 }
 
 void verifier_step(struct verifier *v, struct test_cluster *c)
@@ -174,7 +184,7 @@ void verifier_step(struct verifier *v, struct test_cluster *c)
         check_log_start(v, c, i);
         if (v->seen[i].is_valid) {
             check_term_change(c, i, &v->seen[i].core, &now);
-            check_commit(c, i, &v->seen[i].core, &now);
+            check_commit(v, c, i, &v->seen[i].core, &now);
         }
         v->seen[i].is_valid = true;
         v->seen[i].core = now;
@@ -184,4 +194,6 @@ void verifier_step(struct verifier *v, struct test_cluster *c)
         if (v->seen[i].is_valid && now->leads && now->term > v->counted_term && now->term < ORACLE_SIZE)
             count_votes(v, c, now->term, i + 1);
     }
+    members_verifier_step(&v->members, c);
+    v->checked_changes = v->members.changes;
 }

@@ -3,8 +3,8 @@
  *
  * - A vote that elected a leader survives a power failure of the voter.
  * - A node moves to a newer term, in any role, only after all its entries are durable.
- * - A committed entry is on a majority of the disks, and a leader advances its commit index only to an entry
- *   of its own term.
+ * - A committed entry is on a majority of the voters' disks, and a leader advances its commit index only to
+ * an entry of its own term.
  * - A leader creates at most one entry per index in its term.
  * - No log starts beyond the highest offset that retention was asked to delete.
  *
@@ -14,6 +14,7 @@
 
 #include "helper_cluster.h"
 #include "tests/sim/checkers/probe.h"
+#include "tests/sim/consensus/members_verifier.h"
 
 struct verifier {
     int64_t dropped_before; /* The highest offset up to which any node was asked to trim its log. */
@@ -33,8 +34,12 @@ struct verifier {
         uint64_t term; /* 0 if no entry was observed. */
         uint32_t crc;
     } * entries; /* The last observed entry at each index. */
+    struct members_verifier members;
+    unsigned checked_changes; /* The value of members.changes at the previous step. */
 };
 
+/* Stores the description in the cluster's `violation`, unless that has one. */
+__attribute__((format(printf, 2, 3))) void verifier_violate(struct test_cluster *c, const char *format, ...);
 void verifier_init(struct verifier *v);
 void verifier_close(struct verifier *v);
 /* Discards the observed state of a node that has just gone down. */

@@ -95,6 +95,13 @@ static void on_before_append(void *data)
         t->node->cluster->before_append(t);
 }
 
+static void on_members_changed(void *data)
+{
+    struct test_group *t = data;
+    if (t->node->cluster->members_changed != NULL)
+        t->node->cluster->members_changed(t);
+}
+
 static void on_role(void *data, enum raft_group_role role, uint64_t term, bool ready)
 {
     struct test_group *t = data;
@@ -155,6 +162,7 @@ static const struct raft_group_callbacks callbacks = {
     .snapshot = on_snapshot,
     .restore = on_restore,
     .joined = on_joined,
+    .members_changed = on_members_changed,
     .failed = on_failed,
 };
 
@@ -238,8 +246,9 @@ static void open_group(struct test_node *node, unsigned number)
     struct test_group *t = &node->groups[number];
     uint32_t replicas[MAX_NODES];
     char directory[300], name[32];
-    for (unsigned i = 0; i < c->n; i++)
-        replicas[i] = (number + i) % c->n + 1;
+    unsigned founders = c->founders != 0 ? c->founders : c->n;
+    for (unsigned i = 0; i < founders; i++)
+        replicas[i] = (number + i) % founders + 1;
     *t = (struct test_group){.node = node, .number = number};
     snprintf(directory, sizeof directory, "%s/g%u", node->dir, number);
     snprintf(name, sizeof name, "test/%u", number);
@@ -248,7 +257,8 @@ static void open_group(struct test_node *node, unsigned number)
         .name = name,
         .directory = directory,
         .replicas = replicas,
-        .replica_count = c->n,
+        .replica_count = founders,
+        .joins = node->id > founders,
         .segment_bytes = c->segment_bytes,
         .cache_bytes = 1 << 20,
         .detects_wiped_disk = c->detects_wiped_disk,

@@ -57,6 +57,7 @@ struct test_cluster {
     char dir[200];
     /* The following settings must be set before the nodes start. */
     unsigned guards;
+    unsigned founders; /* The first this many nodes are the initial voters; 0 means all. */
     uint64_t heartbeat_ms;
     uint64_t election_timeout_ms;
     uint64_t entry_memory_bytes;
@@ -70,7 +71,8 @@ struct test_cluster {
     uint32_t corrupt_node_id;
     /* Id of a node that keeps very few entries in memory, or 0. */
     uint32_t low_memory_node_id;
-    void (*before_append)(struct test_group *leader); /* See raft_group_callbacks. May be NULL. */
+    void (*before_append)(struct test_group *leader);    /* See raft_group_callbacks. May be NULL. */
+    void (*members_changed)(struct test_group *replica); /* May be NULL. */
     /* The oracle's state. It checks only the first Raft group. */
     uint64_t *hashes;   /* The hash chain after each index. */
     uint64_t *ids;      /* The record id at each index. */

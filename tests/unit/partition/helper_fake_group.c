@@ -350,7 +350,7 @@ void cluster_replica_stopped(struct cluster *c, uint64_t raft_group_id)
 
 void cluster_replica_erased(struct cluster *c, uint64_t raft_group_id)
 {
-    (void)c, (void)raft_group_id;
+    ((struct fixture *)c)->cluster.erased_group_id = raft_group_id;
 }
 
 void cluster_replica_members_changed(struct cluster *c, uint64_t raft_group_id)
@@ -404,10 +404,4 @@ void data_dir_group_path(const struct data_dir *dir, uint64_t raft_group_id, cha
 {
     (void)dir;
     snprintf(out, out_size, "data/groups/%llu", (unsigned long long)raft_group_id);
-}
-
-uint64_t journal_delete_group(struct journal *j, uint64_t raft_group_id)
-{
-    ((struct fixture *)j)->cluster.erased_group_id = raft_group_id;
-    return 1;
 }

@@ -239,9 +239,7 @@ static void test_uncommitted_configuration_postpones_snapshot(void **state)
     assert_false(guard_configuration_snapshot(&instance));
     instance.raft.configuration_uncommitted_index = 11;
     assert_true(guard_configuration_snapshot(&instance));
-    guard_configuration_installed(&instance, 10);
-    assert_int_equal(instance.raft.configuration_uncommitted_index, 11);
-    guard_configuration_installed(&instance, 12);
+    guard_configuration_installed(&instance);
     assert_int_equal(instance.raft.configuration_uncommitted_index, 0);
 }
 

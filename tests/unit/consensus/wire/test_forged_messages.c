@@ -203,7 +203,7 @@ static void test_entry_with_out_of_range_field_is_rejected(void **state)
     assert_true(rejects_entry(term - 1, LOG_BARRIER, slice_copy("barrier!", 8)));
     assert_true(rejects_entry(term + (UINT64_C(1) << 32), LOG_DATA, helper_batch(10, (uint32_t)term, 1)));
     assert_true(rejects_entry(term, LOG_DATA, helper_batch(INT64_MAX, (uint32_t)term, 1)));
-    assert_true(rejects_entry(term, LOG_CHANGE, encoded_voters(9)));
+    assert_true(rejects_entry(term, LOG_CHANGE, encoded_voters(0)));
     assert_elects_and_commits();
 }
 
@@ -286,7 +286,7 @@ static void test_snapshot_with_out_of_range_field_is_rejected(void **state)
     assert_true(rejects_install(follower, (struct install){UINT64_MAX, term, 1, 3, 50, 0}));
     assert_true(rejects_install(follower, (struct install){100, term + 1, 1, 3, 50, 0}));
     assert_true(rejects_install(follower, (struct install){100, term, 101, 3, 50, 0}));
-    assert_true(rejects_install(follower, (struct install){100, term, 1, 9, 50, 0}));
+    assert_true(rejects_install(follower, (struct install){100, term, 1, 0, 50, 0}));
     assert_true(rejects_install(follower, (struct install){100, term, 1, 3, INT64_MAX, 0}));
     assert_true(rejects_install(follower, (struct install){100, term, 1, 3, 50, -1}));
     assert_true(rejects_install(leader, (struct install){100, term, 1, 3, 50, 0}));
