@@ -12,7 +12,10 @@ enum {
     STARTING_MS = 1000,
     STARTING_RETRY_MS = 20,
     NODE_PROBLEMS_MAX = 32, /* Maximum number of problems taken from one node's report. */
+    LINKS_LISTED_MAX = 4,
     MESSAGE_SIZE = 400,
+    STATE_JOINING = 1, /* The values of NodeStatus.state. */
+    STATE_LEAVING = 2,
 };
 
 struct report {
@@ -74,6 +77,9 @@ static void node_fill(struct flotilla_node_info *node, const Flotilla__NodeStatu
     node->preferred = m->preferred;
     node->uptime_ms = m->uptime_ms;
     node->software = m->software;
+    node->joining = m->state == STATE_JOINING;
+    node->leaving = m->state == STATE_LEAVING;
+    node->voter = !m->is_learner;
 }
 
 static int compare_nodes(const void *a, const void *b)
@@ -217,6 +223,7 @@ static void fill_overview(struct survey *s)
     info->topics = m->topics;
     info->partitions = m->partitions;
     info->leaderless = m->leaderless;
+    info->moving = m->moving;
     info->metadata_missing = m->metadata_missing;
     info->nodes = (const struct flotilla_node_info *const *)nodes;
     info->node_count = m->n_nodes;
@@ -294,6 +301,24 @@ static void check_unresponsive_node(struct survey *s, const struct flotilla_node
                        "down or unreachable");
 }
 
+/* Lists the first few links that are down, and counts the others. A joining node is still connecting. */
+static void check_links(struct survey *s, const struct flotilla_node_info *node,
+                        const Flotilla__ClusterStatusResponse *m)
+{
+    static const char advice[] =
+        "Check the network and the peer port between the two, and that neither runs a "
+        "version that is too old. This node's log has the reason.";
+    size_t down = 0;
+    for (size_t i = 0; i < s->info->node_count && !node->joining; i++) {
+        const struct flotilla_node_info *peer = s->info->nodes[i];
+        if ((peer->alive || peer->answered) && !peer->joining && !reaches(m, peer->id) &&
+            ++down <= LINKS_LISTED_MAX)
+            problem_derive(s, node->id, "link_down", advice, "cannot reach node %u", peer->id);
+    }
+    if (down > LINKS_LISTED_MAX)
+        problem_derive(s, node->id, "link_down", advice, "cannot reach %zu nodes in all", down);
+}
+
 static void check_node(struct survey *s, const struct flotilla_node_info *node, bool has_majority)
 {
     const Flotilla__ClusterStatusResponse *m = report_of(s, node->id);
@@ -307,14 +332,7 @@ static void check_node(struct survey *s, const struct flotilla_node_info *node, 
         if (has_majority || strcmp(p->code, "no_majority") != 0)
             problem_add(s, (struct flotilla_problem){node->id, p->code, p->message, p->advice, p->warning});
     }
-    for (size_t i = 0; i < s->info->node_count; i++) {
-        const struct flotilla_node_info *peer = s->info->nodes[i];
-        if ((peer->alive || peer->answered) && !reaches(m, peer->id))
-            problem_derive(s, node->id, "link_down",
-                           "Check the network and the peer port between the two, and that neither runs a "
-                           "version that is too old. This node's log has the reason.",
-                           "cannot reach node %u", peer->id);
-    }
+    check_links(s, node, m);
 }
 
 static bool has_listener(const struct flotilla_node_info *node, const struct flotilla_listener_info *wanted)
@@ -372,13 +390,33 @@ static void check_feature_level(struct survey *s)
             .warning = true});
 }
 
+static void check_retired_nodes(struct survey *s)
+{
+    const Flotilla__ClusterStatusResponse *m = best_report(s);
+    if (m->without_majority > 0)
+        problem_derive(s, 0, "majority_lost",
+                       "Run flotilla cluster recover --lost with the ids of the removed nodes, to see which "
+                       "records survive.",
+                       "partitions that have lost their majority with removed nodes: %u",
+                       m->without_majority);
+    if (m->on_retired_nodes > 0)
+        problem_derive(
+            s, 0, "replica_missing",
+            "If flotilla cluster moves shows no progress, add a node, or lower the replication factor with "
+            "flotilla topic alter --replicas.",
+            "partitions that lack the replica of a removed node: %u", m->on_retired_nodes);
+}
+
 static void find_problems(struct survey *s)
 {
     struct flotilla_cluster_info *info = s->info;
-    size_t alive = 0;
-    for (size_t i = 0; i < info->node_count; i++)
-        alive += info->nodes[i]->alive != 0;
-    bool has_majority = 2 * alive > info->node_count;
+    size_t voters = 0, alive = 0;
+    for (size_t i = 0; i < info->node_count; i++) {
+        voters += info->nodes[i]->voter != 0;
+        alive += info->nodes[i]->voter && info->nodes[i]->alive;
+    }
+    /* A node whose metadata replica is closed lists no voters. */
+    bool has_majority = voters == 0 || 2 * alive > voters;
 
     s->problem_capacity = (info->node_count + 1) * NODE_PROBLEMS_MAX;
     s->problems = client_result_alloc(info, s->problem_capacity * sizeof(*s->problems));
@@ -391,7 +429,8 @@ static void find_problems(struct survey *s)
     if (!has_majority)
         problem_derive(s, 0, "no_majority",
                        "Bring more nodes back. No acknowledged record is lost by waiting.",
-                       "no majority: only %zu of %zu nodes are connected", alive, info->node_count);
+                       "no majority: only %zu of %zu %snodes are connected", alive, voters,
+                       voters < info->node_count ? "voting " : "");
     if (info->leaderless > 0)
         problem_derive(s, 0, "leaderless",
                        "A partition needs a majority of its replicas: see flotilla topic describe.",
@@ -399,6 +438,7 @@ static void find_problems(struct survey *s)
     if (info->under_replicated > 0)
         problem_derive(s, 0, "under_replicated", "Stop no other node until they are in sync again.",
                        "partitions with a replica that is not in sync: %u", info->under_replicated);
+    check_retired_nodes(s);
     check_feature_level(s);
 }
 

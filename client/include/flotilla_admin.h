@@ -99,6 +99,9 @@ struct flotilla_node_info {
     const struct flotilla_listener_info *const *listeners; /* Empty if not reported yet. */
     size_t listener_count;
     uint32_t max_feature_level; /* Highest feature level that the node supports; 0 if unknown. */
+    int joining;                /* Nonzero until a new node has caught up with the metadata. */
+    int leaving;                /* Nonzero while the node is being decommissioned. */
+    int voter; /* Nonzero if the node votes on the metadata. The other nodes only follow it. */
 };
 struct flotilla_problem {
     uint32_t node_id;    /* 0 for a problem of the whole cluster. */
@@ -123,6 +126,17 @@ struct flotilla_cluster_info {
     const struct flotilla_problem *const *problems;
     size_t problem_count;
     uint32_t feature_level; /* See flotilla_cluster_upgrade. */
+    uint32_t moving;        /* Partitions whose replicas are being moved. */
+};
+/* The progress of a node's removal. A node that is neither leaving nor retired stays in the cluster. */
+struct flotilla_departure {
+    int leaving;
+    int retired;       /* Nonzero once the node has left for good. */
+    int voter;         /* Nonzero while the node votes on the metadata. */
+    uint32_t replicas; /* Partitions that still list the node. */
+    uint32_t leads;
+    uint32_t without_majority; /* Those of its partitions that have lost their majority for good. */
+    const char *obstacle;      /* The reason why a leaving node cannot finish now, or an empty string. */
 };
 struct flotilla_group_offset {
     const char *topic; /* Empty if the topic no longer exists. */
@@ -159,6 +173,19 @@ int flotilla_topic_delete(struct flotilla_client *client, const char *topic, int
 
 int flotilla_cluster_status(struct flotilla_client *client, int timeout_ms,
                             const struct flotilla_cluster_info **info, char *error, size_t error_size);
+enum flotilla_removal {
+    FLOTILLA_REMOVAL_DESCRIBE,     /* Changes nothing. */
+    FLOTILLA_REMOVAL_DECOMMISSION, /* The cluster moves everything off the node, and then retires it. */
+    FLOTILLA_REMOVAL_SHRINK,       /* Likewise, and lowers replication factors to the remaining nodes. */
+    FLOTILLA_REMOVAL_CANCEL,       /* Keeps a node that is still leaving. */
+    FLOTILLA_REMOVAL_DEAD,         /* Retires a node that is down. This cannot be undone. */
+};
+/* Starts, cancels or describes the removal of a node, and returns without waiting for replicas to move. Every
+ * action may be repeated. Fails with FLOTILLA_ERR_UNSAFE if the remaining nodes could not keep a replication
+ * factor or a majority, or if a node that is called dead is up. */
+int flotilla_cluster_remove_node(struct flotilla_client *client, uint32_t node_id,
+                                 enum flotilla_removal action, int timeout_ms,
+                                 const struct flotilla_departure **departure, char *error, size_t error_size);
 /* Transfers leadership away from a node if `drain` is nonzero, or allows the node to lead again.
  * `still_leads` (may be NULL) receives the number of partitions that the node still leads. */
 int flotilla_cluster_drain(struct flotilla_client *client, uint32_t node_id, int drain, int timeout_ms,

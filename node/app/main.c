@@ -91,7 +91,7 @@ static void on_fatal(void *data, int status, const char *message)
     struct daemon *d = data;
     fprintf(stderr, "flotillad: %s\n", message);
     d->status = status == ERR_NODE_RETIRED || status == ERR_NODE_MISMATCH ? EXIT_EXPELLED : EXIT_FAILED;
-    stop(d, false);
+    stop(d, status == ERR_NODE_RETIRED); /* A decommissioned node completes the requests of its clients. */
 }
 
 /* Raises the soft limit of open files to the hard one. Returns the limit in effect. */

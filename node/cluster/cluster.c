@@ -37,6 +37,7 @@ static void run_steps(struct env_task *task)
         controller_step(c);
         balancer_step(c);
         metadata_members_step(c);
+        departures_step(c);
         queue_changes_step(c);
         requests_step(c);
         operations_step(c);

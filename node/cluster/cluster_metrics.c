@@ -68,6 +68,49 @@ static double read_nodes_alive(void *data)
     return count.alive;
 }
 
+struct role_count {
+    const struct cluster *cluster;
+    unsigned in_state[NODE_STATES];
+    unsigned voters;
+    unsigned voters_alive;
+};
+
+static void count_role(void *data, const struct node_meta *node)
+{
+    struct role_count *count = data;
+    bool votes = cluster_node_votes(count->cluster, node->id);
+    count->in_state[node->state]++;
+    count->voters += votes;
+    count->voters_alive += votes && cluster_node_alive(count->cluster, node->id);
+}
+
+static struct role_count count_roles(const struct cluster *c)
+{
+    struct role_count count = {.cluster = c};
+    metadata_each_node(c->metadata_log.metadata, count_role, &count);
+    return count;
+}
+
+static double read_nodes_joining(void *data)
+{
+    return count_roles(data).in_state[NODE_JOINING];
+}
+
+static double read_nodes_leaving(void *data)
+{
+    return count_roles(data).in_state[NODE_LEAVING];
+}
+
+static double read_voters(void *data)
+{
+    return count_roles(data).voters;
+}
+
+static double read_voters_alive(void *data)
+{
+    return count_roles(data).voters_alive;
+}
+
 static double read_users(void *data)
 {
     return (double)metadata_user_count(cluster_metadata(data));
@@ -219,6 +262,12 @@ static const struct gauge_entry gauges[] = {
      read_feature_level_supported},
     {"flotilla_nodes", "Nodes in the metadata", read_nodes},
     {"flotilla_nodes_alive", "Nodes that this node reaches, itself included", read_nodes_alive},
+    {"flotilla_nodes_joining", "Nodes that have not caught up with the metadata since they joined",
+     read_nodes_joining},
+    {"flotilla_nodes_leaving", "Nodes that are being decommissioned", read_nodes_leaving},
+    {"flotilla_metadata_voters", "Nodes that vote on the metadata", read_voters},
+    {"flotilla_metadata_voters_alive", "Voting nodes that this node reaches, itself included",
+     read_voters_alive},
     {"flotilla_users", "Users with SCRAM credentials in the metadata", read_users},
     {"flotilla_acls", "ACLs in the metadata", read_acls},
     {"flotilla_quotas", "Quotas in the metadata", read_quotas},

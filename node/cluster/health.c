@@ -72,6 +72,17 @@ static void check_clock(const struct cluster *c, struct problem_list *list)
     }
 }
 
+/* Returns true if a move is adding or removing this node's replica, which is then in no in-sync set. */
+static bool is_in_transit(const struct cluster *c, uint64_t raft_group_id)
+{
+    const struct partition_meta *p = NULL;
+    if (metadata_topic_by_group(c->metadata_log.metadata, raft_group_id, &p) == NULL) {
+        return true;
+    }
+    struct node_set voters = partition_voters(p), target = partition_target(p);
+    return !node_set_has(&voters, c->self.id) || !node_set_has(&target, c->self.id);
+}
+
 /* Reports running replicas that their leaders consider out of sync. A replica cannot detect this itself. */
 static void check_in_sync(const struct cluster *c, struct problem_list *list)
 {
@@ -79,7 +90,8 @@ static void check_in_sync(const struct cluster *c, struct problem_list *list)
     for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
         count += r->state == REPLICA_RUNNING &&
                  cluster_node_alive(c, cluster_leader(c, r->raft_group_id, NULL)) &&
-                 !consensus_in_sync(c->options.consensus, r->raft_group_id, c->self.id);
+                 !consensus_in_sync(c->options.consensus, r->raft_group_id, c->self.id) &&
+                 !is_in_transit(c, r->raft_group_id);
     }
     if (count > 0) {
         problem_add(list, PROBLEM_OUT_OF_SYNC, "%u replica%s not in sync", count,

@@ -12,6 +12,7 @@
 #include "node/cluster/health.h"
 #include "node/cluster/metadata/metadata_log.h"
 #include "node/cluster/moves/replica_mover.h"
+#include "node/cluster/nodes/leave_internal.h"
 #include "node/cluster/nodes/metadata_members.h"
 #include "node/cluster/nodes/peers.h"
 #include "node/cluster/retry.h"
@@ -203,6 +204,7 @@ struct cluster {
     struct balancer *balancer;
     struct membership membership;
     struct metadata_members metadata_members;
+    struct departures departures;
     struct access_state access;
     struct queue_batches queues;
     struct catch_up catch_up;

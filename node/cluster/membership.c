@@ -131,7 +131,8 @@ void membership_step(struct cluster *c)
     membership_check_loaded(c);
     struct endpoint endpoints[LISTENERS_MAX];
     const struct node_meta self = published_self(c, endpoints);
-    if (c->membership.is_registering || cluster_controller(c) == 0 || is_registered(c, &self) ||
+    if (c->membership.is_registering || metadata_node_is_retired(c->metadata_log.metadata, c->self.id) ||
+        cluster_controller(c) == 0 || is_registered(c, &self) ||
         metadata_version(c->metadata_log.metadata) < c->membership.version ||
         env_now_ns(c->env) < c->membership.not_before_ns) {
         return;

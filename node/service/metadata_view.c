@@ -1,5 +1,7 @@
 /* Implements the metadata view on top of the cluster module and the local replicas. */
 #include "node/service/metadata_view.h"
+#include "node/cluster/nodes/leave.h"
+#include "node/cluster/nodes/metadata_members.h"
 #include "node/config/config.h"
 #include "node/partition/cleaner/cleaner.h"
 #include "node/partition/partition.h"
@@ -309,11 +311,14 @@ size_t view_nodes(const struct service *s, struct node_view *nodes)
     metadata_each_node(view_metadata(s), add_registered_node, &list);
     for (unsigned i = 0; i < s->config->peer_count; i++) {
         const struct config_peer *peer = &s->config->peers[i];
-        if (metadata_node(view_metadata(s), peer->id) == NULL)
+        if (metadata_node(view_metadata(s), peer->id) == NULL &&
+            !metadata_node_is_retired(view_metadata(s), peer->id))
             nodes[list.count++] = (struct node_view){.id = peer->id, .peer_host = peer->host};
     }
-    for (size_t i = 0; i < list.count; i++)
+    for (size_t i = 0; i < list.count; i++) {
         nodes[i].is_alive = view_node_is_alive(s, nodes[i].id);
+        nodes[i].is_learner = !cluster_node_votes(s->cluster, nodes[i].id);
+    }
     qsort(nodes, list.count, sizeof(nodes[0]), compare_node_ids);
     return list.count;
 }
@@ -334,6 +339,26 @@ static struct node_view *find_node(const struct node_list *nodes, uint32_t id)
     return NULL;
 }
 
+/* Counts the partition if a move or a retired node affects it. */
+static void count_membership(const struct metadata *m, const struct partition_meta *partition,
+                             struct cluster_status *status)
+{
+    struct node_set target = partition_target(partition);
+    bool names_retired = false;
+    for (unsigned i = 0; i < target.count; i++)
+        names_retired |= metadata_node_is_retired(m, target.ids[i]);
+    status->moving += partition->move != NULL;
+    status->on_retired_nodes += names_retired;
+    status->without_majority += partition_lost_majority(m, partition);
+}
+
+/* Returns the number of replicas that should be in sync. Those that a move adds or removes do not count. */
+static unsigned expected_in_sync(const struct partition_meta *partition)
+{
+    unsigned voters = partition_voters(partition).count, factor = partition_target(partition).count;
+    return voters < factor ? voters : factor;
+}
+
 static void count_partition(struct partition_counter *partition_counter,
                             const struct partition_meta *partition)
 {
@@ -343,8 +368,9 @@ static void count_partition(struct partition_counter *partition_counter,
     partition_counter->status->partitions++;
     partition_counter->status->leaderless += leader_id == 0;
     if (leader_id == s->config->node_id &&
-        cluster_in_sync(s->cluster, partition, in_sync) < partition->replica_count)
+        cluster_in_sync(s->cluster, partition, in_sync) < expected_in_sync(partition))
         partition_counter->status->under_replicated++;
+    count_membership(view_metadata(s), partition, partition_counter->status);
 
     struct node_view *node = find_node(&partition_counter->nodes, leader_id);
     if (node != NULL)

@@ -159,6 +159,7 @@ struct node_view {
     const struct node_meta *meta; /* NULL for a configured peer that has not registered yet. */
     const char *peer_host;        /* Host from the peer list. Set only if `meta` is NULL. */
     bool is_alive;
+    bool is_learner; /* The node has no vote on the metadata. */
     /* Partition counts, which only view_cluster_status fills. */
     uint32_t replicas, leaders, preferred_leaders;
 };
@@ -175,7 +176,10 @@ struct cluster_status {
     uint32_t leaderless;
     /* Counts only partitions that this node leads, so the counts of all nodes can be summed. */
     uint32_t under_replicated;
-    uint64_t uptime_ms; /* Uptime of this node. */
+    uint32_t moving;
+    uint32_t on_retired_nodes; /* Partitions that name a retired node, and that no move repairs yet. */
+    uint32_t without_majority; /* Partitions that can never elect a leader, because of retired nodes. */
+    uint64_t uptime_ms;        /* Uptime of this node. */
     struct problem_list problems;
 };
 /* Lists this node's problems, and counts the partitions, in total and for each of `nodes` (from view_nodes).

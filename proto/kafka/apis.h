@@ -56,6 +56,7 @@ enum { KAFKA_NEVER = INT8_MAX }; /* A version number greater than every real ver
     X(ALTER_USERS, alter_users, "AlterUserScramCredentials", 51, 0, 0, 0)                                    \
     X(DESCRIBE_CLUSTER, describe_cluster, "DescribeCluster", 60, 0, 2, 0)                                    \
     X(DESCRIBE_PRODUCERS, describe_producers, "DescribeProducers", 61, 0, 0, 0)                              \
+    X(UNREGISTER_BROKER, unregister_broker, "UnregisterBroker", 64, 0, 0, 0)                                 \
     X(DESCRIBE_TRANSACTIONS, describe_transactions, "DescribeTransactions", 65, 0, 0, 0)                     \
     X(LIST_TRANSACTIONS, list_transactions, "ListTransactions", 66, 0, 1, 0)                                 \
     X(CONSUMER_GROUP_HEARTBEAT, consumer_heartbeat, "ConsumerGroupHeartbeat", 68, 0, 1, 0)                   \

@@ -144,6 +144,10 @@ static void cluster_round(struct worker *w)
     flotilla_result_free(info);
     uint32_t node = 1 + w->rounds % NODES, left = 0;
     CALL(w, flotilla_cluster_drain, w->client, node, 0, TIMEOUT_MS, &left, ERROR_OF(w));
+    const struct flotilla_departure *departure = NULL;
+    CALL(w, flotilla_cluster_remove_node, w->client, node, FLOTILLA_REMOVAL_DESCRIBE, TIMEOUT_MS, &departure,
+         ERROR_OF(w));
+    flotilla_result_free(departure);
     uint64_t min = 0, max = 0;
     CALL(w, flotilla_node_throttle, w->client, node, &min, &max, NULL, TIMEOUT_MS, ERROR_OF(w));
     CALL(w, flotilla_node_control, w->client, node, "info", NULL, 0, TIMEOUT_MS, ERROR_OF(w));

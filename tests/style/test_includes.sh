@@ -14,6 +14,7 @@ frontend_headers=(
     node/cluster/metadata/metadata.h
     node/cluster/metadata/metadata_access.h
     node/cluster/metadata/metadata_queues.h
+    node/cluster/nodes/departure.h
     node/cluster/metadata/settings.h
     node/cluster/metadata/topic_config.h
     node/coordinator/classic/classic_messages.h

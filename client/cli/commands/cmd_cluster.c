@@ -8,7 +8,10 @@
 #include <string.h>
 #include <time.h>
 
-enum { SETTLE_MS = 300 };
+enum {
+    SETTLE_MS = 300,
+    LISTED_NODES_MAX = 9, /* The listeners of a larger cluster would hide the rest of the status. */
+};
 
 static json_t *problems_json(const struct flotilla_cluster_info *info)
 {
@@ -56,6 +59,9 @@ static void print_cluster_json(const struct flotilla_cluster_info *info)
                              (json_int_t)n->uptime_ms));
         json_object_set_new(json_array_get(nodes, i), "rack",
                             n->rack[0] != '\0' ? cli_json_text(n->rack) : json_null());
+        json_object_set_new(json_array_get(nodes, i), "joining", json_boolean(n->joining));
+        json_object_set_new(json_array_get(nodes, i), "leaving", json_boolean(n->leaving));
+        json_object_set_new(json_array_get(nodes, i), "voter", json_boolean(n->voter));
         json_object_set_new(json_array_get(nodes, i), "listeners", listeners_json(n));
         json_object_set_new(json_array_get(nodes, i), "max_feature_level",
                             n->max_feature_level != 0 ? json_integer(n->max_feature_level) : json_null());
@@ -66,14 +72,24 @@ static void print_cluster_json(const struct flotilla_cluster_info *info)
                              "leaderless", count_json(info, info->leaderless), "under_replicated",
                              count_json(info, info->under_replicated), "nodes", nodes, "healthy",
                              info->healthy, "problems", problems_json(info));
+    json_object_set_new(root, "moving", count_json(info, info->moving));
     json_object_set_new(root, "feature_level", count_json(info, info->feature_level));
     cli_print_json(root);
 }
 
 static const char *node_state(const struct flotilla_node_info *n)
 {
+    if (!n->alive && n->answered) {
+        return "isolated";
+    }
+    if (n->joining) {
+        return n->alive ? "joining" : "down,joining";
+    }
+    if (n->leaving) {
+        return n->alive ? "leaving" : "down,leaving";
+    }
     if (!n->alive) {
-        return n->answered ? "isolated" : "down";
+        return "down";
     }
     return n->draining ? "draining" : "up";
 }
@@ -149,9 +165,10 @@ static void print_summary(const struct flotilla_cluster_info *info)
     printf(", feature level %" PRIu32, info->feature_level);
     printf(", %" PRIu32 " topic%s, %" PRIu32 " partition%s", info->topics, info->topics == 1 ? "" : "s",
            info->partitions, info->partitions == 1 ? "" : "s");
-    printf(", %s%" PRIu32 " without leader, %" PRIu32 " under-replicated%s\n\n",
+    printf(", %s%" PRIu32 " without leader, %" PRIu32 " under-replicated%s",
            info->leaderless + info->under_replicated > 0 ? cli_colour(stdout, CLI_YELLOW) : "",
            info->leaderless, info->under_replicated, cli_colour(stdout, CLI_PLAIN));
+    printf(info->moving > 0 ? ", %" PRIu32 " moving\n\n" : "\n\n", info->moving);
 }
 
 static bool has_racks(const struct flotilla_cluster_info *info)
@@ -164,11 +181,22 @@ static bool has_racks(const struct flotilla_cluster_info *info)
     return false;
 }
 
+static bool has_learners(const struct flotilla_cluster_info *info)
+{
+    for (size_t i = 0; i < info->node_count; i++) {
+        if (!info->nodes[i]->voter) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void print_cluster(const struct flotilla_cluster_info *info)
 {
-    static const char *const headings[] = {"NODE",      "STATE",    "ADDRESS", "LEADS",
-                                           "PREFERRED", "REPLICAS", "RACK"};
-    static const bool right[] = {true, false, false, true, true, true, false};
+    static const char *const headings[] = {"NODE",      "STATE",    "ADDRESS",  "LEADS",
+                                           "PREFERRED", "REPLICAS", "METADATA", "RACK"};
+    static const bool right[] = {true, false, false, true, true, true, false, false};
+    bool shows_roles = has_learners(info);
     bool shows_racks = has_racks(info);
     char address[ADDRESS_SIZE];
     print_summary(info);
@@ -181,13 +209,16 @@ static void print_cluster(const struct flotilla_cluster_info *info)
         cli_table_cell(table, "%" PRIu32, n->leads);
         cli_table_cell(table, "%" PRIu32, n->preferred);
         cli_table_cell(table, "%" PRIu32, n->replicas);
+        cli_table_cell(table, "%s", !shows_roles ? "" : n->voter ? "voter" : "learner");
         if (shows_racks) {
             cli_table_cell(table, "%s", n->rack[0] != '\0' ? n->rack : "-");
         }
     }
     cli_table_print(table, stdout);
     cli_table_destroy(table);
-    if (has_named_listeners(info)) {
+    if (has_named_listeners(info) && info->node_count > LISTED_NODES_MAX) {
+        printf("\nThe listeners of all nodes are shown with --json.\n");
+    } else if (has_named_listeners(info)) {
         print_listeners(info);
     }
     print_problems(info);
@@ -234,8 +265,7 @@ static int status(const struct cli_command *self, int argc, char **argv)
     return rc;
 }
 
-/* Parses a node id. Returns 0 after printing an error. */
-static uint32_t parse_node(const struct cli_command *self, const char *text)
+uint32_t cli_parse_node(const struct cli_command *self, const char *text)
 {
     char *end;
     unsigned long id = strtoul(text, &end, 10);
@@ -259,7 +289,7 @@ static int drain(const struct cli_command *self, int argc, char **argv)
     if (rc >= 0) {
         return rc;
     }
-    uint32_t id = parse_node(self, s.rest[0]);
+    uint32_t id = cli_parse_node(self, s.rest[0]);
     if (id != 0) {
         rc = flotilla_cluster_drain(s.client, id, !undo, (int)s.target.timeout_ms, &left, CLI_ERROR(s));
     }
@@ -320,7 +350,7 @@ static int log_level(const struct cli_command *self, int argc, char **argv)
     if (rc >= 0) {
         return rc;
     }
-    uint32_t id = parse_node(self, s.rest[0]);
+    uint32_t id = cli_parse_node(self, s.rest[0]);
     if (id != 0) {
         rc = flotilla_node_control(s.client, id, s.rest[1], NULL, 0, (int)s.target.timeout_ms, CLI_ERROR(s));
     }
@@ -397,7 +427,7 @@ static int throttle(const struct cli_command *self, int argc, char **argv)
     if (s.rest_count == 0) {
         rc = throttle_all(self, &s, (uint64_t)min, (uint64_t)max);
     } else {
-        uint32_t id = parse_node(self, s.rest[0]);
+        uint32_t id = cli_parse_node(self, s.rest[0]);
         rc = id != 0 ? throttle_node(self, &s, id, (uint64_t)min, (uint64_t)max) : CLI_USAGE;
     }
     cli_end(self, &s, 0);

@@ -65,6 +65,8 @@ const struct cli_command *const cli_commands[] = {
     &cmd_quota_delete,
     &cmd_cluster_status,
     &cmd_cluster_drain,
+    &cmd_cluster_decommission,
+    &cmd_cluster_remove,
     &cmd_cluster_upgrade,
     &cmd_cluster_log_level,
     &cmd_cluster_throttle,

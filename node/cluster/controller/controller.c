@@ -61,6 +61,7 @@ bool controller_needs_placement(const Flotilla__ControllerRequest *request)
     }
     return request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC ||
            request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_PAUSE_BALANCER ||
+           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_DECOMMISSION ||
            request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC ||
            request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_DEFAULTS;
 }
@@ -133,6 +134,9 @@ static bool propose_planned(struct controller_request *r)
     if (r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_QUEUES) {
         plan_private_topics(r);
         return propose_queue_changes(r);
+    }
+    if (r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_DECOMMISSION) {
+        return leave_serve_decommission(r);
     }
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     struct plan plan = {0};
@@ -402,6 +406,9 @@ static void serve(struct controller_request *r)
         break;
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_DRAIN_NODE:
         serve_drain(r);
+        break;
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_REMOVE_DEAD_NODE:
+        leave_serve_remove_dead(r);
         break;
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_REGISTER_NODE:
         serve_register(r);

@@ -49,7 +49,9 @@ static bool add_retired_members(struct survey *s)
             continue;
         if (!metadata_node_is_retired(m, members[i]))
             return false;
-        add_view(s, members[i])->is_retired = true;
+        /* A decommissioned node stays a learner until it disconnects, so that it learns of its retirement. */
+        if (!cluster_node_alive(s->cluster, members[i]) || cluster_node_votes(s->cluster, members[i]))
+            add_view(s, members[i])->is_retired = true;
     }
     return true;
 }

@@ -306,6 +306,8 @@ static void follow_node(void *data, const struct node_meta *node)
     struct peer_state *peer = cluster_peer_state(c, node->id);
     struct address address;
     char message[200];
+    if (peer != NULL)
+        peer->is_leaving = node->state == NODE_LEAVING;
     if ((peer != NULL && node->address_version <= peer->address_version) || is_retired(c, node->id) ||
         address_parse(node->peer_address, &address, message, sizeof message) != 0 || address.host[0] == '\0')
         return;
@@ -337,20 +339,41 @@ static void remove_unknown(struct cluster *c)
     }
 }
 
+/* Returns true while a decommissioned node may still be serving the last requests of its clients. */
+static bool is_parting(struct cluster *c, uint32_t node_id)
+{
+    const uint64_t parting_ns = 5 * NS_PER_S;
+    struct peer_state *peer = cluster_peer_state(c, node_id);
+    if (peer == NULL || node_id == c->self.id || !peer->is_leaving || !cluster_node_alive(c, node_id))
+        return false;
+    if (peer->parted_by_ns == 0)
+        peer->parted_by_ns = env_now_ns(c->env) + parting_ns;
+    return env_now_ns(c->env) < peer->parted_by_ns;
+}
+
+static void follow_retirements(struct cluster *c)
+{
+    size_t count;
+    const uint32_t *retired = metadata_retired_nodes(c->metadata_log.metadata, &count);
+    c->tracking.has_parting_peer = false;
+    for (size_t i = 0; i < count; i++) {
+        if (is_parting(c, retired[i]))
+            c->tracking.has_parting_peer = true;
+        else if (!is_retired(c, retired[i]))
+            retire(c, retired[i]);
+    }
+}
+
 static void follow_metadata(struct cluster *c)
 {
     struct peer_tracking *t = &c->tracking;
     const struct metadata *m = c->metadata_log.metadata;
     bool becomes_ready = !t->is_ready && cluster_metadata_current(c) && metadata_node(m, c->self.id) != NULL;
     if (metadata_feature_level(m) < FEATURE_MEMBERSHIP ||
-        (metadata_version(m) == t->version && !becomes_ready))
+        (metadata_version(m) == t->version && !becomes_ready && !t->has_parting_peer))
         return;
     t->version = metadata_version(m);
-    size_t count;
-    const uint32_t *retired = metadata_retired_nodes(m, &count);
-    for (size_t i = 0; i < count; i++)
-        if (!is_retired(c, retired[i]))
-            retire(c, retired[i]);
+    follow_retirements(c);
     if (becomes_ready) {
         t->is_ready = true;
         remove_unknown(c);

@@ -8,6 +8,8 @@
  * Invariants:
  * - The table is sorted by id, contains this node, and contains no other node that is retired.
  * - The RPC layer has a link to each other node in the table, and rejects each retired node.
+ * - As an exception to both, a decommissioned node keeps its entry and its link for the few seconds in which
+ * it stops, so that it can complete the requests that it has forwarded for its clients.
  * - Only peers_step adds and removes entries, so a pointer to an entry is valid until the next step. */
 #ifndef CLUSTER_NODES_PEERS_H
 #define CLUSTER_NODES_PEERS_H
@@ -25,6 +27,8 @@ struct peer_state {
     uint64_t up_since_ns; /* Time at which the peer connected, or 0 if it is down. */
     /* Time at which the peer went down, or entered the table if it never connected. */
     uint64_t lost_ns;
+    bool is_leaving;       /* The node was leaving when the metadata last listed it. */
+    uint64_t parted_by_ns; /* For a retired node that is still stopping, the deadline; otherwise 0. */
 };
 
 /* The state behind the table. */
@@ -36,6 +40,7 @@ struct peer_tracking {
     uint64_t version;        /* The metadata version that the table follows. */
     uint32_t *retired;       /* The retired ids from the address book and the metadata. */
     size_t retired_count;
+    bool has_parting_peer;
     /* The voters of the metadata log. They stay as last seen while this node's replica is closed. */
     struct node_set voters;
     bool is_expected; /* The metadata log's Raft group has the current list of nodes. */

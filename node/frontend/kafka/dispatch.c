@@ -46,6 +46,7 @@ static handler *const handlers[KAFKA_KEYS] = {
     [KAFKA_API_CREATE_PARTITIONS] = kafka_create_partitions,
     [KAFKA_API_LIST_REASSIGNMENTS] = kafka_list_reassignments,
     [KAFKA_API_ELECT_LEADERS] = kafka_elect_leaders,
+    [KAFKA_API_UNREGISTER_BROKER] = kafka_unregister_broker,
     [KAFKA_API_INCREMENTAL_ALTER_CONFIGS] = kafka_incremental_alter_configs,
     [KAFKA_API_DESCRIBE_CLUSTER] = kafka_describe_cluster,
     [KAFKA_API_DESCRIBE_TOPIC_PARTITIONS] = kafka_describe_topic_partitions,

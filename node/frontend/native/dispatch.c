@@ -2,6 +2,7 @@
 #include "node/frontend/native/dispatch.h"
 #include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/schema/client_nodes.pb-c.h"
 #include "proto/schema/client_queues.pb-c.h"
 #include "proto/schema/client_transactions.pb-c.h"
 #include <stdio.h>
@@ -30,6 +31,7 @@ static const struct handler handlers[NATIVE_REQUEST_TYPES] = {
     [FRAME_FETCH_OFFSETS] = {&flotilla__fetch_offsets_request__descriptor, native_fetch_offsets},
     [FRAME_CLUSTER_STATUS] = {&flotilla__cluster_status_request__descriptor, native_cluster_status},
     [FRAME_DRAIN_NODE] = {&flotilla__drain_node_request__descriptor, native_drain_node},
+    [FRAME_REMOVE_NODE] = {&flotilla__nodes__remove_request__descriptor, native_remove_node},
     [FRAME_PING] = {&flotilla__ping_request__descriptor, native_ping},
     [FRAME_NODE_CONTROL] = {&flotilla__node_control_request__descriptor, native_node_control},
     [FRAME_CLUSTER_SETTINGS] = {&flotilla__cluster_settings_request__descriptor, native_cluster_settings},

@@ -34,6 +34,7 @@ void native_fetch_offsets(struct request *r, const ProtobufCMessage *message);
 void native_cluster_status(struct request *r, const ProtobufCMessage *message);
 void native_upgrade_cluster(struct request *r, const ProtobufCMessage *message);
 void native_drain_node(struct request *r, const ProtobufCMessage *message);
+void native_remove_node(struct request *r, const ProtobufCMessage *message);
 void native_cluster_settings(struct request *r, const ProtobufCMessage *message);
 /* Responds to a CLUSTER_SETTINGS request that has no changes. */
 void native_describe_defaults(struct request *r);

@@ -2,6 +2,7 @@
 #include "node/service/admin/admin.h"
 #include "node/base/memory.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/nodes/leave.h"
 #include "node/config/config.h"
 #include "node/partition/partition.h"
 #include "node/rpc/rpc.h"
@@ -291,6 +292,47 @@ void admin_drain_node(const struct session *session, struct admin_req *req, uint
     audit_node(session, req, drain ? "drain-node" : "undrain-node", node_id, "");
     uint64_t timeout_ms = req->timeout_ms > 0 ? req->timeout_ms : TIMEOUT_DEFAULT_MS;
     cluster_drain_node(s->cluster, &req->op, node_id, drain, timeout_ms, on_done);
+}
+
+static void on_removal_done(struct cluster_op *op)
+{
+    struct node_removal *removal = container_of(op, struct node_removal, req.op);
+    if (op->status == 0 &&
+        cluster_describe_departure(removal->service->cluster, removal->node_id, &removal->departure) != 0) {
+        op->status = ERR_NOT_FOUND;
+        snprintf(op->message, sizeof(op->message), "there is no node %" PRIu32, removal->node_id);
+    }
+    on_done(op);
+}
+
+void admin_remove_node(const struct session *session, struct node_removal *removal, uint32_t node_id,
+                       enum removal_action action, admin_cb cb)
+{
+    struct cluster *cluster = session->service->cluster;
+    struct admin_req *req = &removal->req;
+    uint64_t timeout_ms = admin_timeout_ms(req->timeout_ms);
+    removal->departure = (struct departure){0};
+    removal->service = session->service;
+    removal->node_id = node_id;
+    if (!begin(session, req, action == REMOVAL_DESCRIBE ? ACL_DESCRIBE : ACL_ALTER, ACL_CLUSTER,
+               ACL_CLUSTER_NAME, cb))
+        return;
+    if (action == REMOVAL_DESCRIBE) {
+        cluster_refresh_nodes(cluster, &req->op, timeout_ms, on_removal_done);
+    } else if (action == REMOVAL_DEAD) {
+        audit_node(session, req, "remove-dead-node", node_id, "");
+        cluster_remove_dead_node(cluster, &req->op, node_id, timeout_ms, on_removal_done);
+    } else if (action == REMOVAL_CANCEL) {
+        audit_node(session, req, "cancel-decommission", node_id, "");
+        cluster_decommission_node(cluster, &req->op, node_id, DECOMMISSION_CANCEL, timeout_ms,
+                                  on_removal_done);
+    } else {
+        bool shrinks = action == REMOVAL_SHRINK;
+        audit_node(session, req, "decommission-node", node_id, shrinks ? "shrink" : "");
+        cluster_decommission_node(cluster, &req->op, node_id,
+                                  shrinks ? DECOMMISSION_SHRINK : DECOMMISSION_START, timeout_ms,
+                                  on_removal_done);
+    }
 }
 
 void admin_upgrade_cluster(const struct session *session, struct admin_req *req, admin_cb cb)

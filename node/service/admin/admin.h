@@ -12,6 +12,7 @@
 #define SERVICE_ADMIN_ADMIN_H
 
 #include "node/cluster/cluster_op.h"
+#include "node/cluster/nodes/departure.h"
 #include "node/service/service.h"
 
 struct admin_req;
@@ -103,6 +104,20 @@ void admin_delete_records(const struct session *session, struct admin_req *req, 
  * upper limit. */
 void admin_drain_node(const struct session *session, struct admin_req *req, uint32_t node_id, bool drain,
                       admin_cb cb);
+
+enum removal_action { REMOVAL_DESCRIBE, REMOVAL_DECOMMISSION, REMOVAL_SHRINK, REMOVAL_CANCEL, REMOVAL_DEAD };
+
+struct node_removal {
+    struct admin_req req;
+    struct departure departure; /* The result: the node's state after the action. Zeroed after an error. */
+
+    /* Private. */
+    struct service *service;
+    uint32_t node_id;
+};
+/* Starts, cancels or describes the removal of a node: see cluster/nodes/leave.h. */
+void admin_remove_node(const struct session *session, struct node_removal *removal, uint32_t node_id,
+                       enum removal_action action, admin_cb cb);
 
 /* Raises the cluster's feature level: see cluster_upgrade (cluster/cluster.h). */
 void admin_upgrade_cluster(const struct session *session, struct admin_req *req, admin_cb cb);

@@ -194,13 +194,23 @@ int fixture_begin(void **state)
     return begin_at_level(state, FEATURE_BASE);
 }
 
-int fixture_open_with_queues(void **state)
+static int open_at_level(void **state, uint32_t level)
 {
-    (void)begin_at_level(state, FEATURE_QUEUES);
+    (void)begin_at_level(state, level);
     struct fixture *f = *state;
     RUN_UNTIL(f, all_ready(f));
     fake_world_run(&f->world, 1000); /* The nodes register again at the new level. */
     return 0;
+}
+
+int fixture_open_with_queues(void **state)
+{
+    return open_at_level(state, FEATURE_QUEUES);
+}
+
+int fixture_open_with_membership(void **state)
+{
+    return open_at_level(state, FEATURE_MEMBERSHIP);
 }
 
 int fixture_open(void **state)

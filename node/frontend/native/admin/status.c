@@ -51,6 +51,8 @@ static bool fill_nodes(struct request *r, const struct node_infos *all, const st
         nodes[i].leads = node->leaders;
         nodes[i].replicas = node->replicas;
         nodes[i].preferred = node->preferred_leaders;
+        nodes[i].state = node->meta != NULL ? node->meta->state : NODE_ACTIVE;
+        nodes[i].is_learner = node->is_learner;
         if (node->meta != NULL && node->meta->software != NULL)
             nodes[i].software = node->meta->software;
         if (node->id == s->config->node_id)
@@ -62,6 +64,9 @@ static bool fill_nodes(struct request *r, const struct node_infos *all, const st
     response->partitions = totals->partitions;
     response->leaderless = totals->leaderless;
     response->under_replicated = totals->under_replicated;
+    response->moving = totals->moving;
+    response->on_retired_nodes = totals->on_retired_nodes;
+    response->without_majority = totals->without_majority;
     return true;
 }
 

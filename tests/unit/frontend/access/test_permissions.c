@@ -108,6 +108,10 @@ static const struct rule_row native_rows[] = {
     {FRAME_THROTTLE, "", {CLUSTER(DESCRIBE)}},
     {FRAME_THROTTLE, "max=1000000000", {CLUSTER(ALTER)}},
     {FRAME_DRAIN_NODE, "node_id=1 drain=0", {CLUSTER(ALTER)}},
+    {FRAME_REMOVE_NODE, "node_id=1", {CLUSTER(DESCRIBE)}},
+    {FRAME_REMOVE_NODE, "node_id=1 action=1", {CLUSTER(ALTER)}, .result = ERR_UNSAFE},
+    {FRAME_REMOVE_NODE, "node_id=1 action=2", {CLUSTER(ALTER)}},
+    {FRAME_REMOVE_NODE, "node_id=1 action=3", {CLUSTER(ALTER)}, .result = ERR_UNSAFE},
     {FRAME_UPGRADE_CLUSTER, "dry_run=1", {CLUSTER(ALTER)}},
     {FRAME_NODE_CONTROL, "log_level=error", {CLUSTER(ALTER)}},
     {FRAME_ALTER_USER, "name=$GROUP create=1 changes.mechanism=1 changes.iterations=4096 changes.salt=$KEY "
@@ -256,6 +260,7 @@ static const struct rule_row kafka_rows[] = {
     {KAFKA_API_ELECT_LEADERS, "topic_partitions.topic=$TOPIC topic_partitions.partitions=0", {CLUSTER(ALTER)},
      .result = KAFKA_ERR_ELECTION_NOT_NEEDED},
     {KAFKA_API_ELECT_LEADERS, "topic_partitions=null", {CLUSTER(ALTER)}, .reveals = "$TOPIC"},
+    {KAFKA_API_UNREGISTER_BROKER, "broker_id=9", {CLUSTER(ALTER)}, .result = KAFKA_ERR_BROKER_ID_NOT_REGISTERED},
     {KAFKA_API_DESCRIBE_ACLS, KAFKA_FILTER(""), {CLUSTER(DESCRIBE)}},
     {KAFKA_API_CREATE_ACLS, "creations.resource_type=2 creations.resource_pattern_type=3 "
      "creations.resource_name=other creations.principal=User:bob creations.host=* creations.operation=3 "
