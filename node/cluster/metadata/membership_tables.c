@@ -3,7 +3,6 @@
 #include "node/cluster/metadata/metadata_tables.h"
 #include "proto/error.h"
 #include <stdlib.h>
-#include <string.h>
 
 /* ---- nodes ---- */
 
@@ -125,52 +124,6 @@ int membership_apply_retire_nodes(struct metadata *m, const Flotilla__MetadataCo
 }
 
 /* ---- the replicas of a partition ---- */
-
-bool partition_has_replica(const struct partition_meta *p, uint32_t node_id)
-{
-    for (unsigned i = 0; i < p->replica_count; i++)
-        if (p->replicas[i] == node_id)
-            return true;
-    return false;
-}
-
-struct node_set partition_target(const struct partition_meta *p)
-{
-    if (p->move != NULL)
-        return p->move->target;
-    struct node_set target = {.count = p->replica_count};
-    memcpy(target.ids, p->replicas, p->replica_count * sizeof *p->replicas);
-    return target;
-}
-
-struct node_set partition_voters(const struct partition_meta *p)
-{
-    return p->move != NULL ? p->move->voters : partition_target(p);
-}
-
-struct node_set partition_learners(const struct partition_meta *p)
-{
-    return p->move != NULL ? p->move->learners : (struct node_set){0};
-}
-
-struct node_set partition_adding(const struct partition_meta *p)
-{
-    struct node_set adding = {0};
-    for (unsigned i = 0; p->move != NULL && i < p->move->target.count; i++) {
-        uint32_t id = p->move->target.ids[i];
-        if (!node_set_has(&p->move->origin, id) || !node_set_has(&p->move->voters, id))
-            node_set_add(&adding, id);
-    }
-    return adding;
-}
-
-struct node_set partition_removing(const struct partition_meta *p)
-{
-    struct node_set removing = {0};
-    for (unsigned i = partition_target(p).count; i < p->replica_count; i++)
-        node_set_add(&removing, p->replicas[i]);
-    return removing;
-}
 
 /* Returns the partition's move, or one that changes nothing. */
 static struct partition_move current_move(const struct partition_meta *p)
