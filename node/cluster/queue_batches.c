@@ -3,9 +3,9 @@
  * commands.
  *
  * A batch is complete when the controller has committed it, this node has applied it and read its receipt
- * (metadata/queue_apply.c), and the connected peers have applied it or exceeded PEER_WAIT_MS. */
+ * (metadata/queues/queue_apply.c), and the connected peers have applied it or exceeded PEER_WAIT_MS. */
 #include "node/cluster/internal.h"
-#include "node/cluster/metadata/queue_tables.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>

@@ -2,7 +2,7 @@
  * descriptive message for every rejection, and places the new partitions. */
 #include "node/cluster/controller/controller_request.h"
 #include "node/cluster/controller/placement.h"
-#include "node/cluster/metadata/queue_tables.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>

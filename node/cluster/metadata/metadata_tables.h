@@ -6,7 +6,7 @@
 #include "node/base/hash.h"
 #include "node/cluster/metadata/access_tables.h"
 #include "node/cluster/metadata/metadata.h"
-#include "node/cluster/metadata/queue_tables.h"
+#include "node/cluster/metadata/queues/queue_tables.h"
 
 enum {
     NODE_TEXT_MAX = 255,

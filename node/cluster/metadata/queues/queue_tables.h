@@ -9,8 +9,8 @@
  *
  * Each entry owns a copy of its protobuf record. The public struct points into the record, and a snapshot
  * consists of the records. */
-#ifndef CLUSTER_METADATA_QUEUE_TABLES_H
-#define CLUSTER_METADATA_QUEUE_TABLES_H
+#ifndef CLUSTER_METADATA_QUEUES_QUEUE_TABLES_H
+#define CLUSTER_METADATA_QUEUES_QUEUE_TABLES_H
 
 #include "node/base/list.h"
 #include "node/base/sorted_set.h"
