@@ -32,6 +32,39 @@ int listeners_report_failure(const char *label, const char *host, uint16_t port,
     return status;
 }
 
+static void on_unexpected_connection(void *data, struct env_stream *stream)
+{
+    (void)data;
+    env_stream_close(stream, NULL, NULL);
+}
+
+static int check_port(struct env *env, const char *label, const char *host, uint16_t port, char *message,
+                      size_t message_size)
+{
+    struct env_listener *listener;
+    int rv = env_listen(env, host, port, &listener, on_unexpected_connection, NULL);
+    if (rv != 0)
+        return listeners_report_failure(label, host, port, rv, message, message_size);
+    env_listener_close(listener);
+    return 0;
+}
+
+int listeners_check_ports(struct env *env, const struct node_config *config, char *message,
+                          size_t message_size)
+{
+    struct listener_list list;
+    char label[LISTENER_LABEL_SIZE];
+    config_listeners(config, &list);
+    int rv =
+        check_port(env, "peer-port", config_peer_bind_host(config), config->peer_port, message, message_size);
+    for (unsigned i = 0; rv == 0 && i < list.count; i++) {
+        const struct listener_config *l = &list.items[i];
+        rv = check_port(env, config_listener_label(config, &l->advertised, label), l->bind.host, l->bind.port,
+                        message, message_size);
+    }
+    return rv;
+}
+
 static void on_keys_changed(void *data)
 {
     struct node *n = data;

@@ -3,7 +3,9 @@
 #ifndef APP_LISTENERS_H
 #define APP_LISTENERS_H
 
+#include "node/config/config.h"
 #include "node/config/listener.h"
+#include "node/env/env.h"
 
 struct node;
 struct node_meta;
@@ -19,5 +21,9 @@ void listeners_log(const struct node *n);
  * setting. */
 int listeners_report_failure(const char *label, const char *host, uint16_t port, int status, char *message,
                              size_t message_size);
+/* Checks that the node could bind its peer port and all listeners now. Returns 0, or an error and a message.
+ */
+int listeners_check_ports(struct env *env, const struct node_config *config, char *message,
+                          size_t message_size);
 
 #endif

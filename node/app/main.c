@@ -1,5 +1,6 @@
 /* The entry point of flotillad. It parses the command line, handles signals, and runs one node on the libuv
  * environment. */
+#include "node/app/join.h"
 #include "node/app/node.h"
 #include "node/app/repair_command.h"
 #include "node/config/config.h"
@@ -33,10 +34,12 @@ enum { CLOSE_TIMEOUT_MS = 20000 };
 
 struct daemon {
     struct env *env;
+    const struct node_config *config;
+    struct node_join *join; /* Not NULL while the node waits to join its cluster. */
     struct node *node;
     struct heap_trim_timer heap_trim_timer;
     struct env_timer stop_timer;
-    uint64_t stop_timeout_ms;
+    bool handles_signals;
     bool stopping;
     int status;
 };
@@ -63,7 +66,8 @@ static void stop(struct daemon *d, bool planned)
     if (d->stopping)
         return;
     d->stopping = true;
-    env_timer_start(d->env, &d->stop_timer, d->stop_timeout_ms * NS_PER_MS, on_stop_timeout);
+    env_timer_start(d->env, &d->stop_timer, (d->config->shutdown_timeout_ms + CLOSE_TIMEOUT_MS) * NS_PER_MS,
+                    on_stop_timeout);
     node_stop(d->node, planned, on_stopped, d);
 }
 
@@ -72,18 +76,34 @@ static void stop(struct daemon *d, bool planned)
 static void on_signal(void *data, int number)
 {
     struct daemon *d = data;
-    if (d->stopping)
+    if (d->stopping || (d->join == NULL && d->node == NULL))
         _exit(d->status);
-    LOG(node_logger(d->node), LOG_INFO, "signal received", "signal=%d", number);
-    stop(d, true);
+    LOG(d->join != NULL ? node_join_logger(d->join) : node_logger(d->node), LOG_INFO, "signal received",
+        "signal=%d", number);
+    if (d->join == NULL) {
+        stop(d, true);
+        return;
+    }
+    d->stopping = true;
+    node_join_cancel(d->join);
 }
 
 static void on_hangup(void *data, int number)
 {
     struct daemon *d = data;
     (void)number;
-    if (!d->stopping)
+    if (!d->stopping && d->node != NULL)
         node_reload(d->node);
+}
+
+static void handle_signals(struct daemon *d)
+{
+    if (d->handles_signals)
+        return;
+    d->handles_signals = true;
+    env_on_signal(d->env, SIGTERM, on_signal, d);
+    env_on_signal(d->env, SIGINT, on_signal, d);
+    env_on_signal(d->env, SIGHUP, on_hangup, d);
 }
 
 static void on_fatal(void *data, int status, const char *message)
@@ -138,28 +158,59 @@ static void notify_systemd(void)
     close(fd);
 }
 
+static void report_not_started(struct daemon *d, int status, const char *message)
+{
+    fprintf(stderr, "flotillad: %s\n", message);
+    d->status = status == ERR_NODE_RETIRED ? EXIT_EXPELLED : EXIT_NOT_STARTED;
+}
+
+static void start_node(struct daemon *d)
+{
+    char message[1024];
+    int rv = node_start(d->env, d->config, &d->node, message, sizeof(message));
+    if (rv != 0) {
+        report_not_started(d, rv, message);
+        return;
+    }
+    node_on_fatal(d->node, on_fatal, d);
+    handle_signals(d);
+    notify_systemd();
+}
+
+static void on_joined(void *data, int status, const char *message)
+{
+    struct daemon *d = data;
+    d->join = NULL;
+    if (status != 0 && !d->stopping)
+        report_not_started(d, status, message);
+    env_stop(d->env);
+}
+
+/* Returns true if the node has joined and should start. */
+static bool join(struct daemon *d)
+{
+    char message[1024];
+    int rv = node_join_start(d->env, d->config, &d->join, on_joined, d, message, sizeof(message));
+    if (rv != 0) {
+        report_not_started(d, rv, message);
+        return false;
+    }
+    handle_signals(d);
+    while (d->join != NULL)
+        env_run(d->env);
+    return !d->stopping && d->status == EXIT_STOPPED;
+}
+
 static int run(struct node_config *config)
 {
     config->file_limit = raise_file_limit();
-    struct daemon d = {.env = env_uv_create(0),
-                       .stop_timeout_ms = config->shutdown_timeout_ms + CLOSE_TIMEOUT_MS,
-                       .status = EXIT_STOPPED};
-    char message[1024];
+    struct daemon d = {.env = env_uv_create(0), .config = config, .status = EXIT_STOPPED};
     signal(SIGPIPE, SIG_IGN);
     signal(SIGHUP, SIG_IGN); /* Until on_hangup is registered. */
     keep_freed_memory();
-    int rv = node_start(d.env, config, &d.node, message, sizeof(message));
-    if (rv != 0) {
-        fprintf(stderr, "flotillad: %s\n", message);
-        env_destroy(d.env);
-        return rv == ERR_NODE_RETIRED ? EXIT_EXPELLED : EXIT_NOT_STARTED;
-    }
+    if (!node_must_join(d.env, config) || join(&d))
+        start_node(&d);
     heap_trim_timer_start(&d.heap_trim_timer, d.env, NS_PER_S);
-    node_on_fatal(d.node, on_fatal, &d);
-    env_on_signal(d.env, SIGTERM, on_signal, &d);
-    env_on_signal(d.env, SIGINT, on_signal, &d);
-    env_on_signal(d.env, SIGHUP, on_hangup, &d);
-    notify_systemd();
     while (d.node != NULL)
         env_run(d.env);
     heap_trim_timer_stop(&d.heap_trim_timer);

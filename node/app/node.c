@@ -1,9 +1,10 @@
 /* Starts a node: creates its modules in dependency order and connects their callbacks. */
+#include "node/app/join.h"
 #include "node/app/listeners.h"
 #include "node/app/node_events.h"
 #include "node/app/node_internal.h"
 #include "node/base/memory.h"
-#include "node/config/cluster_id.h"
+#include "node/config/identify.h"
 #include "node/config/memory_budget.h"
 #include "node/queue/host.h"
 #include "node/service/groups/coordinators.h"
@@ -24,6 +25,17 @@ struct start {
 };
 
 /* ---- startup steps, in order ---- */
+
+static int complete_config(struct start *s)
+{
+    struct node *n = s->node;
+    if (node_must_join(n->env, &n->config)) {
+        snprintf(s->message, s->message_size, "the node has not joined its cluster yet");
+        return ERR_NOT_FOUND;
+    }
+    int rv = config_complete(&n->config, s->message, s->message_size);
+    return rv != 0 ? rv : config_identify(n->env, &n->config, s->message, s->message_size);
+}
 
 static int check_file_limit(struct start *s)
 {
@@ -57,8 +69,6 @@ static int open_data_dir(struct start *s)
     struct node *n = s->node;
     int rv = data_dir_open(n->env, n->config.data_dir, n->config.node_id, n->config.cluster_id, &n->data_dir,
                            s->message, s->message_size);
-    if (rv == ERR_CLUSTER_MISMATCH)
-        cluster_id_explain_mismatch(n->env, &n->config, s->message, s->message_size);
     if (rv == 0 && s->message[0] != '\0') {
         char quoted[300];
         LOG(n->logger, LOG_WARN, "the data directory has been repaired", "reason=%s",
@@ -329,34 +339,38 @@ static int start_cluster(struct start *s)
     struct node *n = s->node;
     struct cluster_peer peers[CONFIG_PEERS_MAX];
     describe_self(n);
-    const struct cluster_options options = {.env = n->env,
-                                            .logger = n->logger,
-                                            .metrics = &n->metrics,
-                                            .rpc = n->rpc,
-                                            .consensus = n->consensus,
-                                            .data_dir = n->data_dir,
-                                            .journal = n->journal,
-                                            .reserve = n->reserve,
-                                            .cluster_id = n->config.cluster_id,
-                                            .self = &n->self,
-                                            .peers = peers,
-                                            .peer_count = list_peers(n, peers),
-                                            .addresses = n->has_addresses ? &n->addresses : NULL,
-                                            .default_partitions = n->config.default_partitions,
-                                            .default_replicas = n->config.default_replicas,
-                                            .offsets_partitions = n->config.offsets_partitions,
-                                            .balancer_moves_per_node = n->config.balancer_moves_per_node,
-                                            .replica_refill_delay_ms = n->config.replica_refill_delay_ms,
-                                            .voter_replace_delay_ms = n->config.voter_replace_delay_ms,
-                                            .replicas = &broker_replica_callbacks,
-                                            .replicas_data = n->broker,
-                                            .access_control = n->config.security.access_control,
-                                            .initial_users = n->initial_users.items,
-                                            .initial_user_count = n->initial_users.count,
-                                            .access_changed = node_on_access_changed,
-                                            .queues_changed = node_on_queues_changed,
-                                            .expelled = node_on_expelled,
-                                            .data = n};
+    const struct cluster_options options = {
+        .env = n->env,
+        .logger = n->logger,
+        .metrics = &n->metrics,
+        .rpc = n->rpc,
+        .consensus = n->consensus,
+        .data_dir = n->data_dir,
+        .journal = n->journal,
+        .reserve = n->reserve,
+        .cluster_id = n->config.cluster_id,
+        .self = &n->self,
+        .peers = peers,
+        .peer_count = list_peers(n, peers),
+        .joins = n->config.join_count > 0 || data_dir_directory_id(n->data_dir) != 0,
+        .addresses = n->has_addresses ? &n->addresses : NULL,
+        .default_partitions = n->config.default_partitions,
+        .default_replicas = n->config.default_replicas,
+        .offsets_partitions = n->config.offsets_partitions,
+        .balancer_moves_per_node = n->config.balancer_moves_per_node,
+        .replica_refill_delay_ms = n->config.replica_refill_delay_ms,
+        .voter_replace_delay_ms = n->config.voter_replace_delay_ms,
+        .replicas = &broker_replica_callbacks,
+        .replicas_data = n->broker,
+        .access_control = n->config.security.access_control,
+        .initial_users = n->initial_users.items,
+        .initial_user_count = n->initial_users.count,
+        .accepts_plaintext_joins =
+            n->config.security.access_control != ACCESS_ENFORCE || n->config.security.insecure,
+        .access_changed = node_on_access_changed,
+        .queues_changed = node_on_queues_changed,
+        .expelled = node_on_expelled,
+        .data = n};
     int rv = cluster_start(&options, &n->cluster, node_on_cluster_started);
     if (rv != 0) {
         snprintf(s->message, s->message_size, "can't open the cluster's metadata: %s", error_text(rv));
@@ -388,7 +402,6 @@ static struct node *create(struct env *env, const struct node_config *config)
     n->env = env;
     n->config = *config;
     memory_budget_divide(&n->config, env_memory_bytes(env));
-    n->logger = logger_create(STDERR_FILENO, config->node_id, config->log_level, wall_ms, env);
     metrics_init(&n->metrics);
     return n;
 }
@@ -453,7 +466,8 @@ int node_start(struct env *env, const struct node_config *config, struct node **
                                                      start_cluster,
                                                      start_cleaner};
     struct start s = {create(env, config), message, message_size};
-    int rv = config_complete(&s.node->config, message, message_size);
+    int rv = complete_config(&s);
+    s.node->logger = logger_create(STDERR_FILENO, s.node->config.node_id, config->log_level, wall_ms, env);
     for (size_t i = 0; rv == 0 && i < sizeof(steps) / sizeof(steps[0]); i++)
         rv = steps[i](&s);
     address_book_close(&s.node->addresses);

@@ -1,6 +1,8 @@
 /* The offline repair commands; see repair_command.h. */
 #include "node/app/repair_command.h"
+#include "node/app/join.h"
 #include "node/cluster/metadata/metadata.h"
+#include "node/config/identify.h"
 #include "node/storage/data_dir.h"
 #include "node/storage/format.h"
 #include "node/storage/journal/journal.h"
@@ -206,6 +208,13 @@ int repair_command_run(struct env *env, const struct node_config *config, enum r
     struct node_config complete = *config;
     struct repair r = {.env = env, .config = &complete, .message = message, .message_size = message_size};
     int rv = config_complete(&complete, message, message_size);
+    if (rv == 0 && node_must_join(env, &complete)) {
+        snprintf(message, message_size,
+                 "the node has not joined its cluster yet, so it has nothing to repair");
+        rv = ERR_NOT_FOUND;
+    }
+    if (rv == 0)
+        rv = config_identify(env, &complete, message, message_size);
     if (rv == 0)
         rv = data_dir_open(env, complete.data_dir, complete.node_id, complete.cluster_id, &r.data_dir,
                            message, message_size);

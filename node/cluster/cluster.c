@@ -1,6 +1,7 @@
 /* Starts and closes the cluster object, and implements the queries that need only local state. */
 #include "node/base/assert.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/nodes/join.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -185,6 +186,7 @@ static void register_with_rpc(struct cluster *c)
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_CONTROLLER, controller_handle_request, c);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_PREPARE_LEVEL, upgrade_handle_prepare, c);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_AWAIT_VERSION, catch_up_handle_await, c);
+    rpc_set_join_handler(c->options.rpc, join_handle_request, c);
 }
 
 int cluster_start(const struct cluster_options *options, struct cluster **cluster,
@@ -223,6 +225,7 @@ static void on_closed(struct env_task *task)
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_CONTROLLER, NULL, NULL);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_PREPARE_LEVEL, NULL, NULL);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_AWAIT_VERSION, NULL, NULL);
+    rpc_set_join_handler(c->options.rpc, NULL, NULL);
     destroy(c);
     closed(data);
 }

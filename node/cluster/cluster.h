@@ -67,7 +67,8 @@ struct cluster_options {
     /* The data directory's address book, which overrides `peers`. NULL if there is none, and empty if it is
      * corrupt. It is only used during cluster_start. */
     const struct address_book *addresses;
-    bool joins; /* This node must not found a cluster. An address book implies that. */
+    bool joins;                   /* This node must not found a cluster. An address book implies that. */
+    bool accepts_plaintext_joins; /* A node may join without credentials if peer-security lets it connect. */
     uint32_t default_partitions;
     uint32_t default_replicas;        /* Default replication factor, capped at the number of nodes. */
     uint32_t offsets_partitions;      /* Number of partitions of __consumer_offsets. */

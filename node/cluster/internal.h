@@ -5,6 +5,7 @@
 #define CLUSTER_INTERNAL_H
 
 #include "node/base/hash.h"
+#include "node/base/log_limit.h"
 #include "node/base/memory.h"
 #include "node/base/metrics.h"
 #include "node/cluster/clock_check.h"
@@ -130,6 +131,11 @@ struct membership {
     uint64_t first_new_group_id;
 };
 
+struct joins {
+    unsigned pending; /* The joins that this node has forwarded to the controller (nodes/join.c). */
+    struct log_limit log_limit;
+};
+
 struct access_state {
     bool is_ready;   /* The value that cluster_access_ready returns. */
     bool has_seeded; /* This node has applied its own seed_users change. */
@@ -205,6 +211,7 @@ struct cluster {
     struct membership membership;
     struct metadata_members metadata_members;
     struct departures departures;
+    struct joins joins;
     struct access_state access;
     struct queue_batches queues;
     struct catch_up catch_up;
@@ -325,8 +332,8 @@ void controller_serve(struct cluster *c, const void *request, size_t size, contr
                       void *data);
 /* Handles RPC_REQUEST_CONTROLLER. `data` is the cluster. */
 void controller_handle_request(void *data, struct rpc_call *call, const struct rpc_received *request);
-/* Returns true if the request may place partitions. The controller queues such requests and commits them one
- * at a time. */
+/* Returns true if the request may place partitions or choose a node id. The controller queues such requests
+ * and commits them one at a time. */
 bool controller_needs_placement(const Flotilla__ControllerRequest *request);
 /* Serves the next queued placement request, unless another placement is in flight. */
 void controller_place_next(struct cluster *c);

@@ -129,6 +129,11 @@ bool cluster_partition_is_new(const struct cluster *c, const struct partition_me
 void membership_step(struct cluster *c)
 {
     membership_check_loaded(c);
+    /* The registration activates a joining node. Until its metadata replica has joined, the node would take
+     * every replica that it receives for the contents of a lost disk. */
+    if (c->options.joins && !metadata_log_joined(&c->metadata_log)) {
+        return;
+    }
     struct endpoint endpoints[LISTENERS_MAX];
     const struct node_meta self = published_self(c, endpoints);
     if (c->membership.is_registering || metadata_node_is_retired(c->metadata_log.metadata, c->self.id) ||

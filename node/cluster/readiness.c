@@ -266,6 +266,15 @@ static void report_no_controller(const struct cluster *c, struct problem_list *l
     }
 }
 
+/* Metadata that is still being loaded after a restart may show a join that ended long ago. */
+static bool is_joining(struct cluster *c)
+{
+    const struct node_meta *self = metadata_node(c->metadata_log.metadata, c->self.id);
+    bool is_member = self != NULL && self->state != NODE_JOINING;
+    return c->options.joins && !is_member &&
+           (cluster_metadata_current(c) || !metadata_log_joined(&c->metadata_log));
+}
+
 /* Returns true if the metadata is current enough to list the replicas that this node must run. Otherwise adds
  * the reason to `list`. */
 static bool check_metadata(struct cluster *c, struct problem_list *list)
@@ -273,7 +282,11 @@ static bool check_metadata(struct cluster *c, struct problem_list *list)
     const struct metadata *m = c->metadata_log.metadata;
     membership_check_loaded(c);
     access_state_check_ready(c);
-    if (!has_controller(c)) {
+    if (is_joining(c)) {
+        problem_add(list, PROBLEM_JOINING, "this node is joining the cluster: %s",
+                    cluster_node_alive(c, cluster_controller(c)) ? "it copies the metadata"
+                                                                 : "the controller has not contacted it yet");
+    } else if (!has_controller(c)) {
         report_no_controller(c, list);
     } else if (!update_caught_up(c->metadata_log.group, &c->readiness.metadata_caught_up)) {
         problem_add(list, PROBLEM_CATCHING_UP, "the metadata is catching up");

@@ -2,7 +2,6 @@
 #include "node/config/config.h"
 #include "node/base/assert.h"
 #include "node/base/feature_level.h"
-#include "node/config/cluster_id.h"
 #include "node/config/security_rules.h"
 #include "node/config/settings.h"
 #include "proto/error.h"
@@ -238,14 +237,19 @@ static const char *default_listen_host(const struct node_config *config, const s
     bool local = true;
     for (unsigned i = 0; i < config->peer_count; i++)
         local = local && host_is_loopback(config->peers[i].host);
-    if (self != NULL && strchr(self->host, ':') != NULL)
+    for (unsigned i = 0; i < config->join_count; i++)
+        local = local && host_is_loopback(config->join[i].host);
+    const char *own_host = self != NULL ? self->host : config->join_count > 0 ? config->advertise_host : "";
+    if (strchr(own_host, ':') != NULL)
         return local ? "::1" : "::";
     return local ? "127.0.0.1" : "0.0.0.0";
 }
 
 const char *config_peer_bind_host(const struct node_config *config)
 {
-    bool is_unused = config->peer_count <= 1 && config->security.peer_security == PEER_SECURITY_OFF;
+    bool expects_peers = config->join_count > 0 || config->peer_count > 1 ||
+                         (config->peer_count == 1 && config->security.insecure);
+    bool is_unused = !expects_peers && config->security.peer_security == PEER_SECURITY_OFF;
     return is_unused && !host_is_loopback(config->listen_host) ? "127.0.0.1" : config->listen_host;
 }
 
@@ -389,6 +393,33 @@ static int check_port_settings(const struct settings_state *state, char *message
 
 /* ---- loading and validation ---- */
 
+static const char *join_problem(const struct node_config *config)
+{
+    if (config->join_count == 0)
+        return config->replaces != 0 ? "replaces has no effect without join" : NULL;
+    if (config->peer_count > 0)
+        return "join and peers exclude each other: peers lists the nodes that found a cluster, and join adds "
+               "a "
+               "node to a running one";
+    if (config->node_id_is_set && config->replaces == config->node_id)
+        return "replaces names this node's own id: to keep the id of a node that has lost its disk, omit "
+               "replaces; otherwise omit node-id";
+    if (config->peer_port == 0)
+        return "join needs a fixed peer-port, which the node reports before it listens";
+    if (config->advertise_host_is_derived && host_is_wildcard(config->listen_host))
+        return "join needs advertise-host, the name or address at which the other nodes reach this one";
+    return NULL;
+}
+
+static int check_join(const struct node_config *config, char *message, size_t message_size)
+{
+    const char *problem = join_problem(config);
+    if (problem == NULL)
+        return 0;
+    snprintf(message, message_size, "%s", problem);
+    return ERR_INVALID_CONFIG;
+}
+
 int config_complete(struct node_config *config, char *message, size_t message_size)
 {
     if (config->peer_count > 0 && config_own_peer(config) == NULL) {
@@ -412,8 +443,9 @@ int config_complete(struct node_config *config, char *message, size_t message_si
     }
     complete_hosts(config);
     security_config_complete(&config->security);
-    cluster_id_derive(config);
-    int rv = check_listeners(config, message, message_size);
+    int rv = check_join(config, message, message_size);
+    if (rv == 0)
+        rv = check_listeners(config, message, message_size);
     return rv != 0 ? rv : security_config_check(config, message, message_size);
 }
 
@@ -451,6 +483,7 @@ int config_load(struct node_config *config, int argc, char **argv, char **enviro
     if ((rv = check_port_settings(&state, message, message_size)) != 0)
         return rv;
     complete_peer_port(&state);
+    config->node_id_is_set = settings_source(&state, "node-id") != SOURCE_DEFAULT;
     config->security.peer_security_is_set = settings_source(&state, "peer-security") != SOURCE_DEFAULT;
     config->security.access_control_is_set = settings_source(&state, "access-control") != SOURCE_DEFAULT;
     char reason[768];

@@ -206,7 +206,7 @@ const char *config_listener_label(const struct node_config *config, const struct
 /* Returns this node's entry in `peers`, or NULL if the node runs alone. */
 const struct config_peer *config_own_peer(const struct node_config *config);
 /* Returns the address that the peer port binds: listen-host, or loopback on a single node without peer
- * credentials, to which no other node connects. */
+ * credentials. Such a node opens the port only if it has both `insecure` and its own entry in `peers`. */
 const char *config_peer_bind_host(const struct node_config *config);
 void config_print_help(int fd);
 /* Prints the man page. A test checks that docs/man/flotillad.8 equals this output. */

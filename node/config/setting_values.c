@@ -94,6 +94,9 @@ void setting_range(const struct setting *s, char *out, size_t out_size)
     case SETTING_LISTENERS:
         snprintf(out, out_size, "NAME=PROTOCOL://HOST:PORT,... with 1 to %d listeners", LISTENERS_MAX);
         return;
+    case SETTING_JOIN:
+        snprintf(out, out_size, "HOST:PORT,... with 1 to %d nodes", CONFIG_PEERS_MAX);
+        break;
     case SETTING_PEERS:
         snprintf(out, out_size, "ID@HOST:PORT,... with 1 to %d nodes", CONFIG_PEERS_MAX);
         return;
@@ -187,6 +190,33 @@ static int set_peers(struct node_config *config, const char *text, char *message
             return rv;
         config->peers[config->peer_count++] = peer;
     }
+    return 0;
+}
+
+static int set_join(struct node_config *config, const char *text, char *message, size_t message_size)
+{
+    config->join_count = 0;
+    do {
+        char item[ADDRESS_TEXT_SIZE + 1], reason[160];
+        struct address address;
+        text += strspn(text, " ");
+        size_t size = strcspn(text, ",");
+        snprintf(item, sizeof(item), "%.*s", (int)size, text);
+        text += size;
+        if (address_parse(item, &address, reason, sizeof(reason)) != 0 || address.host[0] == '\0' ||
+            address.port == 0) {
+            snprintf(message, message_size,
+                     "\"%.80s\" is not the address of a peer port; use HOST:PORT, for example 10.0.0.2:9292",
+                     item);
+            return ERR_INVALID_CONFIG;
+        }
+        if (config->join_count == CONFIG_PEERS_MAX) {
+            snprintf(message, message_size, "more than %d addresses; any one running node is enough",
+                     CONFIG_PEERS_MAX);
+            return ERR_INVALID_CONFIG;
+        }
+        config->join[config->join_count++] = address;
+    } while (*text++ == ',');
     return 0;
 }
 
@@ -313,6 +343,8 @@ int setting_set(const struct setting *s, struct node_config *config, const char 
     case SETTING_LISTENERS:
         config->listeners.count = 0;
         return listener_list_parse(&config->listeners, text, message, message_size);
+    case SETTING_JOIN:
+        return set_join(config, text, message, message_size);
     case SETTING_PEERS:
         return set_peers(config, text, message, message_size);
     case SETTING_SWITCH:

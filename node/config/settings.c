@@ -28,17 +28,29 @@ static const char *const access_control_names[] = {"off", "permissive", "enforce
 static const struct setting table[] = {
     {"node-id", SETTING_NUMBER, FIELD(node_id), 1, 65535, "1", NULL,
      "Id of this node. It must appear in peers, if that is set, and cannot change for an existing data "
-     "directory."},
+     "directory. With join, the default is the id in peer-cert-file, or else one that the cluster chooses."},
     {"data-dir", SETTING_PATH, FIELD(data_dir), 1, 0, "flotilla-data", NULL,
      "Directory for this node's data. The node creates it if necessary, records its node id and cluster id "
      "in it, and locks it."},
     {"peers", SETTING_PEERS, FIELD(peers), 0, CONFIG_PEERS_MAX, "", "a single-node cluster",
      "All nodes of the cluster, including this one, as ID@HOST:PORT,... with their peer ports. The list must "
      "be the same on every node."},
-    {"cluster-id", SETTING_TEXT, FIELD(cluster_id), 0, 0, "", "a UUID derived from the peer list",
+    {"join", SETTING_JOIN, FIELD(join), 0, CONFIG_PEERS_MAX, "", "not set",
+     "Peer ports of some nodes of a running cluster, as HOST:PORT,... A node with an empty data directory "
+     "joins "
+     "that cluster; at later starts it does not contact these addresses. Use it instead of peers."},
+    {"replaces", SETTING_NUMBER, FIELD(replaces), 1, 65535, "", "not set",
+     "Id of a node that is gone for good. When this node joins, the cluster removes that node and rebuilds "
+     "its "
+     "replicas here."},
+    {"cluster-id", SETTING_TEXT, FIELD(cluster_id), 0, 0, "",
+     "the id in the data directory; for a new one a UUID derived from peers, the id of the cluster that the "
+     "node "
+     "joins, or a random UUID",
      "Name of the cluster. Nodes, clients and data directories of another cluster are rejected."},
     {"listen-host", SETTING_HOST, FIELD(listen_host), 0, 0, "",
-     "127.0.0.1 when all peers are on this machine, otherwise 0.0.0.0; ::1 and :: when peers has an IPv6 "
+     "127.0.0.1 when all nodes in peers or join are on this machine, otherwise 0.0.0.0; ::1 and :: when "
+     "peers has an IPv6 "
      "address for this node",
      "Address to bind for the peer port and for every listener without a host of its own; :: accepts IPv6 "
      "and IPv4."},
@@ -54,7 +66,7 @@ static const struct setting table[] = {
     {"peer-port", SETTING_PORT, FIELD(peer_port), 0, 65535, "",
      "the port of this node's entry in peers, otherwise 9292",
      "Port for connections from other nodes. 0 selects any free port. A single node without peer credentials "
-     "binds it to loopback."},
+     "binds it to loopback, unless it has insecure and lists itself in peers."},
     {"http-port", SETTING_PORT, FIELD(http_port), 0, 65535, "9392", NULL,
      "Port for /livez, /readyz and /metrics. 0 selects any free port."},
     {"kafka-port", SETTING_PORT, FIELD(kafka_port), 0, 65535, "9092", NULL,
@@ -64,7 +76,7 @@ static const struct setting table[] = {
     {"advertise-host", SETTING_HOST, FIELD(advertise_host), 0, 0, "",
      "this node's host in peers; without peers the listen-host",
      "Host that clients should connect to, without a port or a scheme; a listener can advertise another "
-     "one."},
+     "one. Without peers, the other nodes connect to this host too."},
     {"insecure", SETTING_SWITCH, FIELD(security.insecure), 0, 1, "false", NULL,
      "Whether the node may bind an address other than loopback without full security: peer-security require "
      "on the peer port, and TLS and access-control enforce on every listener. Anyone who reaches such a port "

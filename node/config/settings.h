@@ -16,6 +16,7 @@ enum setting_kind {
     SETTING_SWITCH,   /* Stored as bool. Accepts true and false. */
     SETTING_LEVEL,    /* Stored as enum log_level. */
     SETTING_PEERS,
+    SETTING_JOIN,
     SETTING_LISTENERS,
 };
 

@@ -2,7 +2,7 @@
  *
  *   1. The first two bytes show whether the connection uses TLS, which peer-security may require or exclude.
  *   2. With TLS, the other side proves its membership. Nothing is parsed before that.
- *   3. The first frame must be a HELLO that identifies a node of this cluster.
+ *   3. The first frame must be a HELLO that identifies a node of this cluster, or a join (join.h).
  *
  * Until then, the number of such connections, their lifetime and their frame size are limited, and they have
  * no effect on the state of any peer. */
@@ -32,11 +32,18 @@ struct inbound {
     const struct tls_context *credentials; /* The context that `stream` references, or NULL. */
     char remote_host[REMOTE_HOST_SIZE];
     bool is_from_peer_host;
-    bool is_rejected; /* Its HELLO was rejected, and it stays open only to deliver the response. */
+    /* Its HELLO was rejected or it has sent a join, and it stays open only to deliver the response. */
+    bool is_finished;
+    struct rpc_join_call *join; /* The join that awaits its response, or NULL. */
     unsigned char prefix[sizeof tls_prefix];
     size_t prefix_size;
     struct frame_reader reader;
     unsigned unwritten_responses;
+};
+
+struct rpc_join_call {
+    struct inbound *inbound; /* NULL once the connection has closed. */
+    struct frame request;    /* Only its head is set. */
 };
 
 static uint32_t peer_id(const struct inbound *in)
@@ -97,6 +104,8 @@ static void inbound_close(struct inbound *in)
 {
     if (in->peer == NULL)
         end_handshake(in);
+    if (in->join != NULL)
+        in->join->inbound = NULL;
     list_remove(&in->node);
     frame_reader_close(&in->reader);
     env_stream_close(in->stream, on_stream_closed, in);
@@ -105,7 +114,7 @@ static void inbound_close(struct inbound *in)
 /* Closes a connection that has not passed the handshake. `reason` is logged unless it is NULL. */
 static void reject(struct inbound *in, enum rejection rejection, const char *reason)
 {
-    if (!in->is_rejected)
+    if (!in->is_finished)
         security_report_rejection(in->rpc, in->stream, rejection, reason);
     inbound_close(in);
 }
@@ -293,11 +302,52 @@ static int on_hello(struct inbound *in, const struct frame *frame)
     respond_to_hello(in, frame, hello, status, message);
     if (status != 0) {
         security_report_rejection(rpc, in->stream, REJECTION_HELLO, message);
-        in->is_rejected = true;
+        in->is_finished = true;
         return 0; /* The other node closes the connection after it has read the reason. */
     }
     in->max_feature_level = feature_level_decode(hello->max_feature_level);
     attach_to_peer(in, p, hello->session);
+    return 0;
+}
+
+/* ---- joins ---- */
+
+void rpc_set_join_handler(struct rpc *rpc, rpc_join_handler handler, void *data)
+{
+    rpc->join_handler = handler;
+    rpc->join_data = data;
+}
+
+void rpc_join_respond(struct rpc_join_call *call, const ProtobufCMessage *response)
+{
+    if (call->inbound != NULL) {
+        call->inbound->join = NULL;
+        respond(call->inbound, &call->request, response);
+    }
+    free(call);
+}
+
+/* Returns like on_hello. on_read has checked that a certificate names a node of this cluster. */
+static int on_join(struct inbound *in, const struct frame *frame)
+{
+    struct rpc *rpc = in->rpc;
+    if (rpc->join_handler == NULL)
+        return ERR_PROTOCOL;
+    if (in->credentials != NULL && in->credentials != keyring_peer_context(rpc->options.keyring)) {
+        reject(in, REJECTION_TLS, NULL); /* The credentials changed during the handshake. The node retries. */
+        return ERR_CLOSED;
+    }
+    const struct rpc_join_sender sender = {.address = env_stream_peer(in->stream),
+                                           .is_encrypted = in->credentials != NULL,
+                                           .is_on_loopback = env_stream_is_loopback(in->stream),
+                                           .certified_id =
+                                               security_certified_node(in->stream, rpc->cluster_id)};
+    in->is_finished = true;
+    in->join = memory_alloc(sizeof *in->join);
+    *in->join = (struct rpc_join_call){.inbound = in, .request.head = frame->head};
+    rpc->join_handler(
+        rpc->join_data, in->join, &sender,
+        &(struct rpc_received){.header = frame->header, .header_size = frame->head.header_length});
     return 0;
 }
 
@@ -325,8 +375,12 @@ static int on_frame(struct inbound *in, const struct frame *frame)
 {
     if (in->unwritten_responses == UNWRITTEN_RESPONSES_MAX)
         return ERR_OVERLOADED;
+    if (in->is_finished)
+        return ERR_PROTOCOL;
+    if (in->peer == NULL && frame->head.type == FRAME_PEER_JOIN)
+        return on_join(in, frame);
     if (in->peer == NULL)
-        return frame->head.type == FRAME_PEER_HELLO && !in->is_rejected ? on_hello(in, frame) : ERR_PROTOCOL;
+        return frame->head.type == FRAME_PEER_HELLO ? on_hello(in, frame) : ERR_PROTOCOL;
     if (in->peer->blocked)
         return 0;
     if (frame->head.type == FRAME_PEER_PING)

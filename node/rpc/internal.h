@@ -7,6 +7,7 @@
  *   inbound.c    accepted connections and their handshake
  *   security.c   the identity of a TLS peer, the renewal of connections, reports of rejected handshakes
  *   request.c    requests, responses and flow control
+ *   join_request.c   the connection of a node that joins
  *   liveness.c   the liveness probe */
 #ifndef RPC_INTERNAL_H
 #define RPC_INTERNAL_H
@@ -14,6 +15,7 @@
 #include "node/base/assert.h"
 #include "node/base/log_limit.h"
 #include "node/base/memory.h"
+#include "node/rpc/join.h"
 #include "node/rpc/rpc.h"
 #include "proto/arena.h"
 #include "proto/error.h"
@@ -170,6 +172,8 @@ struct rpc {
         rpc_request_handler handler;
         void *data;
     } request_handlers[RPC_REQUEST_TYPE_END];
+    rpc_join_handler join_handler;
+    void *join_data;
     struct rpc_node_status (*status_source)(void *data);
     void *status_data;
     uint64_t next_refresh_ns; /* See rpc_refresh_status. */
@@ -286,6 +290,8 @@ void security_remove_peer(struct rpc_peer *p);
  * node, and pass. Returns true, or false and an explanation in `message`. */
 bool security_check_identity(const struct rpc *rpc, const struct env_stream *stream, uint32_t node_id,
                              char *message, size_t size);
+/* Returns the first node of the cluster that the other side's certificate names, or 0. */
+uint32_t security_certified_node(const struct env_stream *stream, const char *cluster_id);
 /* Copies the other side's address without the port. */
 void stream_remote_host(const struct env_stream *stream, char host[REMOTE_HOST_SIZE]);
 /* Returns true if a link has connected to this address. That is a hint, and grants no access. */

@@ -33,6 +33,17 @@ static uint32_t node_of_uri(const char *uri, const char *cluster_id)
     return strcmp(uri, expected) == 0 ? id : 0;
 }
 
+uint32_t security_certified_node(const struct env_stream *stream, const char *cluster_id)
+{
+    char name[TLS_NAME_SIZE];
+    uint32_t id = 0;
+    int rv = 0;
+    for (unsigned i = 0; id == 0 && rv != ERR_NOT_FOUND; i++)
+        if ((rv = tls_stream_certificate_name(stream, TLS_NAME_URI, i, name)) == 0)
+            id = node_of_uri(name, cluster_id);
+    return id;
+}
+
 bool security_check_identity(const struct rpc *rpc, const struct env_stream *stream, uint32_t node_id,
                              char *message, size_t size)
 {

@@ -54,6 +54,7 @@ static void listing_entry(void *data, const char *name)
     struct listing *l = data;
 
     if (strcmp(name, "lost+found") == 0 || strcmp(name, "lock") == 0 || strcmp(name, "identity.new") == 0 ||
+        strcmp(name, "identity.copy") == 0 || strncmp(name, "addresses", 9) == 0 ||
         strcmp(name, "groups") == 0 || strcmp(name, "reserve") == 0)
         return;
     l->foreign++;
@@ -119,12 +120,24 @@ static int data_dir_check_empty(const struct data_dir *d, const struct error_buf
     return 0;
 }
 
-static int data_dir_bind(struct data_dir *d, const struct identity *wanted, const struct error_buffer *c)
+static int data_dir_remove_addresses(const struct data_dir *d)
+{
+    char path[FORMAT_PATH_MAX];
+
+    format_path(path, d->path, "addresses");
+    int status = env_remove(d->env, path);
+    return status == ERR_NOT_FOUND ? 0 : status == 0 ? env_dir_sync(d->env, d->path) : status;
+}
+
+static int data_dir_bind(struct data_dir *d, const struct error_buffer *c)
 {
     int status = data_dir_sync_parent(d);
 
+    /* An interrupted join may have left the address book of another cluster. */
+    if (status == 0 && d->identity.directory_id == 0)
+        status = data_dir_remove_addresses(d);
     if (status == 0)
-        status = identity_write(d->env, d->path, wanted);
+        status = identity_write(d->env, d->path, &d->identity);
     if (status != 0)
         return set_error(c, status, "cannot write the identity of %s: %s%s", d->path, error_text(status),
                          data_dir_advice(status));
@@ -189,10 +202,10 @@ static int data_dir_check_identity(const struct data_dir *d, const struct identi
                                    const struct identity *wanted, const struct error_buffer *c)
 {
     if (strcmp(found->cluster_id, wanted->cluster_id) != 0)
-        return set_error(c, ERR_CLUSTER_MISMATCH,
-                         "%s belongs to cluster \"%s\", not \"%s\": choose another directory, or, if this is "
-                         "that cluster and only addresses in peers have changed, set cluster-id: %s",
-                         d->path, found->cluster_id, wanted->cluster_id, found->cluster_id);
+        return set_error(
+            c, ERR_CLUSTER_MISMATCH,
+            "%s belongs to cluster \"%s\", not \"%s\": correct cluster-id, or choose another directory",
+            d->path, found->cluster_id, wanted->cluster_id);
     if (found->node_id != wanted->node_id)
         return set_error(c, ERR_NODE_MISMATCH,
                          "%s belongs to node %" PRIu32 ", not %" PRIu32
@@ -208,16 +221,34 @@ static bool data_dir_is_ours(const struct data_dir *d)
     return data_dir_find_journal(d, &is_ours) == 0 && is_ours;
 }
 
-static int data_dir_restore_identity(struct data_dir *d, const struct identity *wanted,
-                                     const struct error_buffer *c)
+static int data_dir_restore_identity(struct data_dir *d, const struct error_buffer *c)
 {
-    int status = identity_write(d->env, d->path, wanted);
+    int status = identity_write(d->env, d->path, &d->identity);
 
     if (status != 0)
         return set_error(c, status, "cannot write the identity of %s: %s%s", d->path, error_text(status),
                          data_dir_advice(status));
     return set_error(
         c, 0, "%s/identity was corrupt or missing and has been restored from the journal's header", d->path);
+}
+
+static int data_dir_read_copy(const struct data_dir *d, struct identity *copy)
+{
+    char path[FORMAT_PATH_MAX];
+
+    format_path(path, d->path, "identity.copy");
+    return identity_read(d->env, path, copy);
+}
+
+/* The settings cannot supply a random cluster id or an id that the cluster chose, so a corrupt identity can
+ * be restored only with the copy. A failed write does not stop the node, which must start on a full disk. */
+static void data_dir_update_copy(const struct data_dir *d)
+{
+    struct identity copy;
+
+    if (data_dir_read_copy(d, &copy) != 0 || identity_owner(&copy) != d->owner ||
+        copy.directory_id != d->identity.directory_id)
+        (void)identity_write_copy(d->env, d->path, &d->identity);
 }
 
 enum data_dir_owned { OWNED_BY_US, NOT_OWNED, OWNED_WITHOUT_IDENTITY };
@@ -230,6 +261,8 @@ static int data_dir_read_owner(struct data_dir *d, const struct identity *wanted
     struct identity found;
 
     *owned = OWNED_BY_US;
+    if (data_dir_read_copy(d, &found) == 0 && identity_owner(&found) == d->owner)
+        d->identity = found;
     format_path(path, d->path, "identity");
     int status = identity_read(d->env, path, &found);
     if ((status == ERR_NOT_FOUND || status == ERR_CORRUPT) && data_dir_is_ours(d)) {
@@ -254,6 +287,7 @@ static int data_dir_read_owner(struct data_dir *d, const struct identity *wanted
         return set_error(c, status, "cannot read %s: %s%s", path, error_text(status),
                          data_dir_advice(status));
     d->identity.feature_level = found.feature_level;
+    d->identity.directory_id = found.directory_id;
     return env_sabotaged(d->env, SABOTAGE_IDENTITY_IGNORED) ? 0
                                                             : data_dir_check_identity(d, &found, wanted, c);
 }
@@ -265,7 +299,7 @@ static int data_dir_identify(struct data_dir *d, const struct identity *wanted, 
 
     if (status != 0 || owned == OWNED_BY_US)
         return status;
-    return owned == NOT_OWNED ? data_dir_bind(d, wanted, c) : data_dir_restore_identity(d, wanted, c);
+    return owned == NOT_OWNED ? data_dir_bind(d, c) : data_dir_restore_identity(d, c);
 }
 
 static int data_dir_lock(struct data_dir *d, const struct error_buffer *c)
@@ -289,7 +323,7 @@ static int data_dir_lock(struct data_dir *d, const struct error_buffer *c)
     return 0;
 }
 
-static int data_dir_prepare(struct data_dir *d, const struct identity *wanted, const struct error_buffer *c)
+static int data_dir_acquire(struct data_dir *d, const struct error_buffer *c)
 {
     int status = env_dir_create(d->env, d->path);
 
@@ -298,12 +332,18 @@ static int data_dir_prepare(struct data_dir *d, const struct identity *wanted, c
     if (status != 0)
         return set_error(c, status, "cannot create data directory %s: %s%s", d->path, error_text(status),
                          data_dir_advice(status));
-    status = data_dir_lock(d, c);
+    return data_dir_lock(d, c);
+}
+
+static int data_dir_prepare(struct data_dir *d, const struct identity *wanted, const struct error_buffer *c)
+{
+    int status = data_dir_acquire(d, c);
+
+    if (status == 0)
+        status = data_dir_identify(d, wanted, c);
     if (status != 0)
         return status;
-    status = data_dir_identify(d, wanted, c);
-    if (status != 0)
-        return status;
+    data_dir_update_copy(d);
     status = env_dir_create(d->env, d->groups_path);
     if (status == 0)
         status = env_dir_sync(d->env, d->path);
@@ -316,14 +356,27 @@ static int data_dir_prepare(struct data_dir *d, const struct identity *wanted, c
     return 0;
 }
 
-static int data_dir_create(struct env *env, const char *path, uint32_t node_id, const char *cluster_id,
-                           struct identity *wanted, struct data_dir **dir, const struct error_buffer *c)
+static int data_dir_allocate(struct env *env, const char *path, struct data_dir **dir,
+                             const struct error_buffer *c)
 {
     c->message[0] = '\0';
     if (path[0] == '\0' || strlen(path) > FORMAT_DIRECTORY_MAX - 64)
         return set_error(c, ERR_INVALID_ARGUMENT,
                          "the data directory's path is empty or longer than %d bytes",
                          FORMAT_DIRECTORY_MAX - 64);
+
+    struct data_dir *d = memory_zalloc(sizeof(*d));
+    d->env = env;
+    d->path = memory_strdup(path);
+    format_path(d->journal_path, path, "journal");
+    format_path(d->groups_path, path, "groups");
+    *dir = d;
+    return 0;
+}
+
+static int data_dir_create(struct env *env, const char *path, uint32_t node_id, const char *cluster_id,
+                           struct identity *wanted, struct data_dir **dir, const struct error_buffer *c)
+{
     if (cluster_id[0] == '\0' || strlen(cluster_id) > IDENTITY_CLUSTER_MAX ||
         strchr(cluster_id, '\n') != NULL)
         return set_error(c, ERR_INVALID_ARGUMENT, "the cluster id must be 1 to %d characters on one line",
@@ -331,15 +384,12 @@ static int data_dir_create(struct env *env, const char *path, uint32_t node_id, 
     *wanted = (struct identity){.feature_level = FEATURE_LEVEL_MIN, .node_id = node_id};
     snprintf(wanted->cluster_id, sizeof(wanted->cluster_id), "%s", cluster_id);
 
-    struct data_dir *d = memory_zalloc(sizeof(*d));
-    d->env = env;
-    d->path = memory_strdup(path);
-    d->identity = *wanted;
-    d->owner = identity_owner(wanted);
-    format_path(d->journal_path, path, "journal");
-    format_path(d->groups_path, path, "groups");
-    *dir = d;
-    return 0;
+    int status = data_dir_allocate(env, path, dir, c);
+    if (status == 0) {
+        (*dir)->identity = *wanted;
+        (*dir)->owner = identity_owner(wanted);
+    }
+    return status;
 }
 
 int data_dir_open(struct env *env, const char *path, uint32_t node_id, const char *cluster_id,
@@ -402,6 +452,88 @@ const char *data_dir_journal_path(const struct data_dir *dir)
 uint64_t data_dir_owner(const struct data_dir *dir)
 {
     return dir->owner;
+}
+
+/* ---- the identity of a node that has joined ---- */
+
+static int data_dir_find_identity(const struct data_dir *d, struct identity *identity)
+{
+    char path[FORMAT_PATH_MAX];
+    bool is_ours;
+
+    format_path(path, d->path, "identity");
+    int status = identity_read(d->env, path, identity);
+    if (status != ERR_NOT_FOUND && status != ERR_CORRUPT)
+        return status == ERR_UNSUPPORTED_VERSION ? 0 : status;
+    if (data_dir_read_copy(d, identity) == 0 && identity->node_id != 0)
+        return 0;
+    return data_dir_find_journal(d, &is_ours) == 0 ? ERR_CORRUPT : status;
+}
+
+int data_dir_read_identity(struct env *env, const char *path, struct identity *identity)
+{
+    char ignored[1];
+    struct data_dir *d;
+    int status = data_dir_allocate(env, path, &d, &(struct error_buffer){ignored, sizeof(ignored)});
+
+    if (status != 0)
+        return status;
+    status = data_dir_find_identity(d, identity);
+    data_dir_close(d);
+    return status;
+}
+
+static int data_dir_begin_join(struct data_dir *d, const struct error_buffer *c)
+{
+    int status = data_dir_acquire(d, c);
+
+    if (status == 0)
+        status = data_dir_check_empty(d, c);
+    if (status != 0)
+        return status;
+    if (data_dir_read_copy(d, &d->identity) != 0)
+        d->identity = (struct identity){.feature_level = FEATURE_LEVEL_MIN};
+    while (d->identity.directory_id == 0)
+        env_random_bytes(d->env, &d->identity.directory_id, sizeof(d->identity.directory_id));
+    /* An existing id is written again, because the previous process may have been killed before its sync. */
+    status = data_dir_sync_parent(d);
+    if (status == 0)
+        status = identity_write_copy(d->env, d->path, &d->identity);
+    if (status != 0)
+        return set_error(c, status, "cannot write the identity of %s: %s%s", d->path, error_text(status),
+                         data_dir_advice(status));
+    return 0;
+}
+
+int data_dir_open_to_join(struct env *env, const char *path, struct data_dir **dir, char *message,
+                          size_t message_size)
+{
+    struct error_buffer c = {message, message_size};
+    struct data_dir *d;
+    int status = data_dir_allocate(env, path, &d, &c);
+
+    if (status != 0)
+        return status;
+    status = data_dir_begin_join(d, &c);
+    if (status != 0)
+        data_dir_close(d);
+    else
+        *dir = d;
+    return status;
+}
+
+int data_dir_complete_join(struct data_dir *dir, const struct identity *identity)
+{
+    uint64_t directory_id = dir->identity.directory_id;
+
+    dir->identity = *identity;
+    dir->identity.directory_id = directory_id;
+    return identity_write(dir->env, dir->path, &dir->identity);
+}
+
+uint64_t data_dir_directory_id(const struct data_dir *dir)
+{
+    return dir->identity.directory_id;
 }
 
 /* ---- feature level ---- */

@@ -2,6 +2,7 @@
  *
  *    <data>/identity            node id, cluster id and feature level (text with a CRC)
  *    <data>/addresses           see address_book.h
+ *    <data>/identity.copy       the same as of the last start; during a join, only the directory id
  *    <data>/lock
  *    <data>/journal             and its identical copy, journal.copy
  *    <data>/reserve             see disk_reserve.h
@@ -13,6 +14,7 @@
 #include "node/base/logger.h"
 #include "node/env/env.h"
 #include "node/storage/address_book.h"
+#include "node/storage/identity.h"
 
 struct data_dir;
 
@@ -26,6 +28,18 @@ int data_dir_open(struct env *env, const char *path, uint32_t node_id, const cha
  * It blocks, changes nothing, and also works on a directory that is in use. */
 int data_dir_check(struct env *env, const char *path, uint32_t node_id, const char *cluster_id, char *message,
                    size_t message_size);
+/* Reads the identity or its copy, blocking and without the lock. Returns ERR_NOT_FOUND if the directory
+ * belongs to no node yet. data_dir_open explains every other error. */
+int data_dir_read_identity(struct env *env, const char *path, struct identity *identity);
+
+/* Opens and locks a directory that belongs to no node yet, with the errors of data_dir_open. It durably
+ * stores a random directory id, unless an earlier attempt to join has done so. */
+int data_dir_open_to_join(struct env *env, const char *path, struct data_dir **dir, char *message,
+                          size_t message_size);
+/* Durably stores the ids and the feature level, blocking. The directory keeps its directory id. */
+int data_dir_complete_join(struct data_dir *dir, const struct identity *identity);
+uint64_t data_dir_directory_id(const struct data_dir *dir); /* Returns 0 for a bootstrap member. */
+
 void data_dir_close(struct data_dir *dir);
 const char *data_dir_path(const struct data_dir *dir);
 /* Writes "<data>/groups/<hex id>" to `out`. */

@@ -12,6 +12,8 @@ static size_t identity_encode(char out[IDENTITY_MAX], const struct identity *id)
 {
     int n = snprintf(out, IDENTITY_MAX, "flotilla-data\nversion=%" PRIu32 "\nnode=%" PRIu32 "\ncluster=%s\n",
                      id->feature_level, id->node_id, id->cluster_id);
+    if (id->directory_id != 0)
+        n += snprintf(out + n, (size_t)(IDENTITY_MAX - n), "directory=%016" PRIx64 "\n", id->directory_id);
     uint32_t crc = crc32c(0, out, (size_t)n);
 
     return (size_t)n + (size_t)snprintf(out + n, (size_t)(IDENTITY_MAX - n), "crc=%08" PRIx32 "\n", crc);
@@ -27,6 +29,9 @@ static int identity_decode(const char *text, size_t size, struct identity *id)
         return ERR_CORRUPT;
     if (sscanf(text, "flotilla-data\nversion=%" SCNu32 "\nnode=%" SCNu32 "\ncluster=%255[^\n]\n",
                &id->feature_level, &id->node_id, id->cluster_id) < 2)
+        return ERR_CORRUPT;
+    const char *directory_line = strstr(text, "\ndirectory=");
+    if (directory_line != NULL && sscanf(directory_line, "\ndirectory=%16" SCNx64, &id->directory_id) != 1)
         return ERR_CORRUPT;
     return id->feature_level >= FEATURE_LEVEL_MIN && id->feature_level <= FEATURE_LEVEL_MAX
                ? 0
@@ -67,17 +72,27 @@ uint64_t identity_owner(const struct identity *id)
     return (uint64_t)id->node_id << 32 | crc32c(0, id->cluster_id, strlen(id->cluster_id));
 }
 
-int identity_write(struct env *env, const char *directory, const struct identity *id)
+static int write_as(struct env *env, const char *directory, const char *name, const struct identity *id)
 {
     char path[FORMAT_PATH_MAX];
     char new_path[FORMAT_PATH_MAX];
     char text[IDENTITY_MAX];
     struct bytes content = {(unsigned char *)text, identity_encode(text, id), sizeof(text)};
 
-    format_path(path, directory, "identity");
+    format_path(path, directory, name);
     format_path(new_path, directory, "identity.new");
     int status = segment_write_file(env, new_path, &content);
     if (status == 0)
         status = env_rename(env, new_path, path);
     return status != 0 ? status : env_dir_sync(env, directory);
+}
+
+int identity_write(struct env *env, const char *directory, const struct identity *id)
+{
+    return write_as(env, directory, "identity", id);
+}
+
+int identity_write_copy(struct env *env, const char *directory, const struct identity *id)
+{
+    return write_as(env, directory, "identity.copy", id);
 }

@@ -15,6 +15,8 @@ struct identity {
     uint32_t feature_level;
     uint32_t node_id;
     char cluster_id[IDENTITY_CLUSTER_MAX + 1];
+    uint64_t
+        directory_id; /* The random id with which the node joined its cluster; 0 for a bootstrap member. */
 };
 
 /* Reads the file. Returns 0, ERR_NOT_FOUND, ERR_CORRUPT, ERR_UNSUPPORTED_VERSION (with `id` filled in) or an
@@ -24,5 +26,7 @@ int identity_read(struct env *env, const char *path, struct identity *id);
 uint64_t identity_owner(const struct identity *id);
 /* Writes "<directory>/identity" atomically and durably. */
 int identity_write(struct env *env, const char *directory, const struct identity *id);
+/* Writes "<directory>/identity.copy" in the same way. */
+int identity_write_copy(struct env *env, const char *directory, const struct identity *id);
 
 #endif

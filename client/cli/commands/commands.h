@@ -32,12 +32,13 @@ extern const struct cli_command cmd_cluster_status, cmd_cluster_drain, cmd_clust
 extern const struct cli_command cmd_context_create, cmd_context_import, cmd_context_list, cmd_context_show,
     cmd_context_use, cmd_context_delete;
 extern const struct cli_command cmd_local_start, cmd_local_status, cmd_local_env, cmd_local_kill,
-    cmd_local_pause, cmd_local_resume, cmd_local_restart, cmd_local_stop, cmd_local_destroy, cmd_local_logs;
+    cmd_local_add, cmd_local_pause, cmd_local_resume, cmd_local_restart, cmd_local_stop, cmd_local_destroy,
+    cmd_local_logs;
 extern const struct cli_command cmd_bench_produce, cmd_bench_consume, cmd_bench_e2e, cmd_bench_failover,
     cmd_bench_groups;
 extern const struct cli_command cmd_log_dump, cmd_log_verify;
-extern const struct cli_command cmd_init, cmd_cert_issue, cmd_cert_renew, cmd_cert_revoke, cmd_cert_ca,
-    cmd_cert_show;
+extern const struct cli_command cmd_init, cmd_cert_node, cmd_cert_issue, cmd_cert_renew, cmd_cert_revoke,
+    cmd_cert_ca, cmd_cert_show;
 extern const struct cli_command cmd_demo;
 extern const struct cli_command cmd_doctor;
 extern const struct cli_command cmd_completion;

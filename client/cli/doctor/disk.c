@@ -1,7 +1,7 @@
 /* Checks of the data directory: ownership, write access, file system type, free space and sync latency. */
 #include "client/cli/bench/bench.h"
 #include "client/cli/doctor/doctor.h"
-#include "node/config/cluster_id.h"
+#include "node/config/identify.h"
 #include "node/storage/data_dir.h"
 #include "proto/error.h"
 
@@ -108,10 +108,12 @@ static bool check_owner(struct doctor_report *r, const struct node_config *confi
 {
     char message[1400];
     struct env *env = env_uv_create(0);
-    int status =
-        data_dir_check(env, config->data_dir, config->node_id, config->cluster_id, message, sizeof(message));
-    if (status == ERR_CLUSTER_MISMATCH) {
-        cluster_id_explain_mismatch(env, config, message, sizeof(message));
+    struct node_config node = *config;
+    int status = config_identify(env, &node, message, sizeof(message));
+    if (status == 0) {
+        /* A node that must still join has no cluster id, and any id fits its empty directory. */
+        const char *cluster_id = node.cluster_id[0] != 0 ? node.cluster_id : "unknown";
+        status = data_dir_check(env, node.data_dir, node.node_id, cluster_id, message, sizeof(message));
     }
     env_destroy(env);
     if (status == 0) {

@@ -1,5 +1,6 @@
 /* Checks the certificates, keys and secrets by loading them as the node does. */
 #include "client/cli/doctor/doctor.h"
+#include "node/config/identify.h"
 #include "node/security/keyring.h"
 
 #include <unistd.h>
@@ -16,8 +17,10 @@ static void check_credentials(struct doctor_report *r, const struct node_config 
     struct keyring *keyring;
     struct env *env = env_uv_create(0);
     struct logger *logger = logger_create(STDERR_FILENO, config->node_id, LOG_WARN, wall_ms, env);
+    struct node_config node = *config;
     metrics_init(&metrics);
-    if (keyring_open(env, logger, &metrics, config, &keyring, message, sizeof(message)) == 0) {
+    (void)config_identify(env, &node, message, sizeof(message)); /* doctor_disk reports its error. */
+    if (keyring_open(env, logger, &metrics, &node, &keyring, message, sizeof(message)) == 0) {
         doctor_add(r, DOCTOR_FINE, "security", "the node's TLS credentials are valid");
         keyring_close(keyring);
     } else {

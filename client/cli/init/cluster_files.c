@@ -5,6 +5,7 @@
 #include "node/config/address.h"
 #include "node/security/keyring.h"
 #include "proto/security/scram.h"
+#include <errno.h>
 #include <openssl/rand.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,6 +27,12 @@ static bool write_text(struct writer *w, const char *directory, const char *name
 {
     char path[INIT_PATH_SIZE];
     return init_create_file(init_path(path, directory, name), mode, text, strlen(text), w->error);
+}
+
+/* Returns true if one directory serves all nodes. */
+static bool is_shared(const struct cluster_plan *plan)
+{
+    return plan->has_peer_secret && plan->join == NULL;
 }
 
 /* ---- secrets ---- */
@@ -68,8 +75,27 @@ static bool add_initial_user(struct writer *w, enum scram_mechanism mechanism)
     return true;
 }
 
+static bool copy_peer_secret(struct writer *w, const char *directory)
+{
+    const char *path = w->plan->peer_secret_file;
+    char text[4 * PEER_SECRET_DIGITS] = ""; /* The file has two lines during a rotation. */
+    FILE *file = fopen(path, "re");
+    if (file == NULL) {
+        return init_fail(w->error, "cannot read the peer secret \"%.300s\": %s", path, strerror(errno));
+    }
+    bool ok = fread(text, 1, sizeof(text) - 1, file) > 0
+                  ? write_text(w, directory, "peer.secret", MODE_SECRET, text)
+                  : init_fail(w->error, "%.300s is empty", path);
+    fclose(file);
+    explicit_bzero(text, sizeof(text));
+    return ok;
+}
+
 static bool write_peer_secret(struct writer *w, const char *directory)
 {
+    if (w->plan->join != NULL) {
+        return copy_peer_secret(w, directory);
+    }
     char line[PEER_SECRET_DIGITS + sizeof("\n")];
     bool ok = random_hex(w, line, PEER_SECRET_DIGITS) &&
               write_text(w, directory, "peer.secret", MODE_SECRET, strcat(line, "\n"));
@@ -156,23 +182,35 @@ static void print_port(FILE *out, const char *name, uint16_t port, uint16_t defa
     }
 }
 
-static void print_configuration(FILE *out, const struct cluster_plan *plan, const struct planned_node *node)
+static void print_cluster_addresses(FILE *out, const struct cluster_plan *plan,
+                                    const struct planned_node *node)
 {
-    fputs("# Paths are relative to this file. `flotillad --print-defaults` lists all settings.\n", out);
-    if (plan->has_peer_secret) {
-        fputs("# All nodes share this file. Start each with its own --node-id or FLOTILLA_NODE_ID.\n", out);
-    } else {
-        fprintf(out, "node-id: %u\n", node->id);
+    if (plan->join != NULL) {
+        print_quoted(out, "join", plan->join);
+        print_quoted(out, "advertise-host", node->host);
+        fprintf(out, "peer-port: %u\n", node->peer_port);
+        return;
     }
-    print_quoted(out, "cluster-id", plan->cluster_id);
     fputs("peers:\n", out);
     for (unsigned i = 0; i < plan->count; i++) {
         const struct planned_node *peer = &plan->nodes[i];
         char address[ADDRESS_TEXT_SIZE];
         fprintf(out, "  - %u@%s\n", peer->id, address_format(peer->host, peer->peer_port, address));
     }
+}
+
+static void print_configuration(FILE *out, const struct cluster_plan *plan, const struct planned_node *node)
+{
+    fputs("# Paths are relative to this file. `flotillad --print-defaults` lists all settings.\n", out);
+    if (is_shared(plan)) {
+        fputs("# All nodes share this file. Start each with its own --node-id or FLOTILLA_NODE_ID.\n", out);
+    } else {
+        fprintf(out, "node-id: %u\n", node->id);
+    }
+    print_quoted(out, "cluster-id", plan->cluster_id);
+    print_cluster_addresses(out, plan, node);
     print_quoted(out, "data-dir", plan->data_dir != NULL ? plan->data_dir : "data");
-    if (!plan->has_peer_secret && host_is_loopback(node->host)) {
+    if (!is_shared(plan) && host_is_loopback(node->host)) {
         print_quoted(out, "listen-host", node->host);
     }
     print_port(out, "client-port", node->client_port, PLAN_CLIENT_PORT);
@@ -185,8 +223,11 @@ static void print_configuration(FILE *out, const struct cluster_plan *plan, cons
           out);
     fputs("\ntls-cert-file: node.crt\ntls-key-file: node.key\ntls-client-ca-file: ca.crt\n"
           "\ncrl-file: ca.crl\n"
-          "\nsuper-users: " CLUSTER_ADMIN_USER "\ninitial-users-file: initial-users\n",
+          "\nsuper-users: " CLUSTER_ADMIN_USER "\n",
           out);
+    if (plan->join == NULL) { /* A running cluster has its users already. */
+        fputs("initial-users-file: initial-users\n", out);
+    }
 }
 
 static bool write_configuration(struct writer *w, const char *directory, const struct planned_node *node)
@@ -211,7 +252,7 @@ const char *cluster_files_node_directory(const struct cluster_plan *plan, const 
 {
     char name[32];
     snprintf(name, sizeof(name), "node-%u", node->id);
-    return init_path(out, plan->directory, plan->has_peer_secret ? "node" : name);
+    return init_path(out, plan->directory, is_shared(plan) ? "node" : name);
 }
 
 static bool create_directory_with_ca(struct writer *w, const char *directory)
@@ -236,20 +277,19 @@ static bool write_node(struct writer *w, unsigned index)
     char directory[INIT_PATH_SIZE], path[INIT_PATH_SIZE], name[32], url[CRL_URL_SIZE];
     cluster_files_node_directory(w->plan, node, directory);
     snprintf(name, sizeof(name), "Flotilla node %u", node->id);
-    const struct certificate_request request = {.common_name =
-                                                    w->plan->has_peer_secret ? "Flotilla node" : name,
+    const struct certificate_request request = {.common_name = is_shared(w->plan) ? "Flotilla node" : name,
                                                 .names = w->names[index],
                                                 .is_node = true,
                                                 .lifetime_ms = CERTIFICATE_LIFETIME_MS,
                                                 .crl_url = crl_url_of(w->plan, node, url)};
     struct key_pair pair = {0};
-    bool ok = create_directory_with_ca(w, directory) &&
-              authority_issue(&w->authority, &request, &pair, w->error) &&
-              key_pair_write(&pair, init_path(path, directory, "node"), w->error) &&
-              crl_copy(&w->authority, init_path(path, directory, "ca.crl"), w->error) &&
-              (!w->plan->has_peer_secret || write_peer_secret(w, directory)) &&
-              write_text(w, directory, "initial-users", MODE_SECRET, w->initial_users) &&
-              write_configuration(w, directory, node);
+    bool ok =
+        create_directory_with_ca(w, directory) && authority_issue(&w->authority, &request, &pair, w->error) &&
+        key_pair_write(&pair, init_path(path, directory, "node"), w->error) &&
+        crl_copy(&w->authority, init_path(path, directory, "ca.crl"), w->error) &&
+        (!w->plan->has_peer_secret || write_peer_secret(w, directory)) &&
+        (w->plan->join != NULL || write_text(w, directory, "initial-users", MODE_SECRET, w->initial_users)) &&
+        write_configuration(w, directory, node);
     key_pair_close(&pair);
     return ok;
 }
@@ -293,5 +333,18 @@ bool cluster_files_write(const struct cluster_plan *plan, struct init_error *err
     }
     key_pair_close(&w.authority.pair);
     explicit_bzero(&w, sizeof(w));
+    return ok;
+}
+
+bool cluster_files_add_node(const struct cluster_plan *plan, struct init_error *error)
+{
+    struct writer w = {.plan = plan, .error = error};
+    char path[INIT_PATH_SIZE];
+    const char *authority =
+        plan->authority != NULL ? plan->authority : init_path(path, plan->directory, "ca");
+    bool ok = crl_url_check(plan->crl_url, error) && collect_names(&w) &&
+              authority_load(&w.authority, authority, error) && write_node(&w, 0);
+    GENERAL_NAMES_free(w.names[0]);
+    key_pair_close(&w.authority.pair);
     return ok;
 }

@@ -33,7 +33,7 @@ struct planned_node {
 };
 
 struct cluster_plan {
-    const char *directory; /* Must not exist, or be empty. */
+    const char *directory; /* For a new cluster, it must not exist, or be empty. */
     const char *cluster_id;
     const char *data_dir; /* As written to the configuration, or NULL for "data" next to it. */
     const char *crl_url;  /* As in struct certificate_request, or NULL for the nodes' HTTP listeners. */
@@ -41,9 +41,15 @@ struct cluster_plan {
     unsigned count;
     struct cli_list names; /* Further hosts for the certificates: "HOST" for all nodes, "ID=HOST" for one. */
     bool has_peer_secret;  /* If true, the shared configuration has the ports of the first node. */
+    /* These fields are only for cluster_files_add_node. */
+    const char *join;             /* The value of the setting. */
+    const char *authority;        /* The CA's directory, or NULL for DIR/ca. */
+    const char *peer_secret_file; /* The file to copy if `has_peer_secret`. */
 };
 
 bool cluster_files_write(const struct cluster_plan *plan, struct init_error *error);
+/* Adds DIR/node-N/ for the plan's only node, which joins the cluster of an existing directory. */
+bool cluster_files_add_node(const struct cluster_plan *plan, struct init_error *error);
 /* Writes the path of a node's directory to `out` and returns `out`. */
 const char *cluster_files_node_directory(const struct cluster_plan *plan, const struct planned_node *node,
                                          char out[INIT_PATH_SIZE]);

@@ -81,9 +81,12 @@ static int parse_target(const struct cli_command *self, int argc, char **argv, u
     return -1;
 }
 
-static const char *state_name(enum local_state state)
+static const char *state_name(const struct local_node *n, enum local_state state)
 {
-    return state == LOCAL_RUNNING ? "running" : state == LOCAL_PAUSED ? "paused" : "down";
+    return state == LOCAL_RUNNING  ? "running"
+           : state == LOCAL_PAUSED ? "paused"
+           : n->is_retired         ? "retired"
+                                   : "down";
 }
 
 /* Returns the resident memory of a process in bytes, or 0 if it is unknown. */
@@ -112,7 +115,7 @@ static void print_status_json(const struct local_cluster *c)
         enum local_state state = local_node_state(c, n->id, &pid);
         json_array_append_new(nodes,
                               json_pack("{s:i, s:s, s:i, s:I, s:i, s:i, s:i, s:i, s:i}", "id", (int)n->id,
-                                        "state", state_name(state), "pid", (int)pid, "rss_bytes",
+                                        "state", state_name(n, state), "pid", (int)pid, "rss_bytes",
                                         (json_int_t)(pid != 0 ? resident_bytes(pid) : 0), "client_port",
                                         n->client_port, "kafka_port", n->kafka_port, "amqp_port",
                                         n->amqp_port, "peer_port", n->peer_port, "http_port", n->http_port));
@@ -139,7 +142,7 @@ static void print_status(const struct local_cluster *c)
             cli_bytes(memory, sizeof(memory), resident_bytes(pid));
         }
         cli_table_cell(table, "%u", n->id);
-        cli_table_cell(table, "%s", state_name(state));
+        cli_table_cell(table, "%s", state_name(n, state));
         cli_table_cell(table, pid != 0 ? "%d" : "-", (int)pid);
         cli_table_cell(table, "%s", memory);
         cli_table_cell(table, "%u", n->client_port);
@@ -152,12 +155,12 @@ static void print_status(const struct local_cluster *c)
     cli_table_destroy(table);
 }
 
-/* Warns if the options differ from the existing cluster, whose layout cannot be changed. */
+/* Warns if the options differ from the existing cluster, whose layout they do not change. */
 static void warn_about_ignored(const struct cli_command *self, const struct local_cluster *c, int64_t nodes,
                                int64_t port_base, const struct cli_list *node_options)
 {
-    if ((nodes != 0 && nodes != c->count) || (port_base != 0 && port_base != c->nodes[0].client_port) ||
-        node_options->count > 0) {
+    if ((nodes != 0 && nodes != c->count && nodes != c->founders) ||
+        (port_base != 0 && port_base != c->nodes[0].client_port) || node_options->count > 0) {
         cli_error(self,
                   "%s already contains a cluster of %u nodes from port %u, so --nodes, --port-base and "
                   "--node-option are ignored. To replace it, run `flotilla local destroy --dir %s` first",
@@ -172,7 +175,7 @@ static int start(const struct cli_command *self, int argc, char **argv)
     bool json = false, secure = false;
     struct cli_list node_options = {NULL, 0};
     struct cli_option options[] = {
-        {"nodes", 'n', CLI_NUMBER, &nodes, "N", "number of nodes (default: 3)", 1, LOCAL_NODES_MAX},
+        {"nodes", 'n', CLI_NUMBER, &nodes, "N", "number of nodes (default: 3)", 1, LOCAL_FOUNDERS_MAX},
         {"dir", 'd', CLI_TEXT, &directory, "DIR", DIRECTORY_HELP, 0, 0},
         {"port-base", 'p', CLI_NUMBER, &port_base, "PORT",
          "first port; each node reserves ten (default: a free range)", 1024, 65000},
@@ -207,7 +210,8 @@ static int start(const struct cli_command *self, int argc, char **argv)
     }
     cli_list_free(&node_options);
     for (unsigned id = 1; ok && id <= c.count; id++) {
-        ok = local_node_state(&c, id, NULL) != LOCAL_DOWN || local_start_node(&c, id);
+        ok = c.nodes[id - 1].is_retired || local_node_state(&c, id, NULL) != LOCAL_DOWN ||
+             local_start_node(&c, id);
     }
     if (!ok || !local_wait_ready(&c, timeout_ms)) {
         cli_error(self, "%s", c.error);
@@ -222,6 +226,55 @@ static int start(const struct cli_command *self, int argc, char **argv)
         printf("\nTo point other commands at it:  eval \"$(flotilla local env%s%s)\"\n",
                is_default ? "" : " --dir ", is_default ? "" : directory);
     }
+    return CLI_OK;
+}
+
+static bool add_nodes(struct local_cluster *c, unsigned count, unsigned replaces, int64_t timeout_ms)
+{
+    bool ok = false;
+    for (unsigned id = 1; id <= c->count; id++) {
+        ok |= local_node_state(c, id, NULL) == LOCAL_RUNNING;
+    }
+    if (!ok) {
+        return local_fail(c, "no node is running; run `flotilla local start --dir %s` first", c->directory);
+    }
+    for (unsigned i = 0; ok && i < count; i++) {
+        ok = local_add_node(c, replaces) && local_start_node(c, c->count) &&
+             local_wait_joined(c, c->count, timeout_ms);
+    }
+    return ok;
+}
+
+static int add(const struct cli_command *self, int argc, char **argv)
+{
+    const char *directory = DEFAULT_DIRECTORY;
+    int64_t nodes = 1, replaces = 0, timeout_ms = READY_TIMEOUT_MS;
+    bool json = false;
+    const struct cli_option options[] = {
+        {"dir", 'd', CLI_TEXT, &directory, "DIR", DIRECTORY_HELP, 0, 0},
+        {"count", 'n', CLI_NUMBER, &nodes, "N", "number of nodes to add", 1, LOCAL_NODES_MAX - 1},
+        {"replaces", 0, CLI_NUMBER, &replaces, "ID",
+         "remove this node, which is down, and take over its replicas", 1, LOCAL_NODES_MAX},
+        {"timeout", 't', CLI_DURATION, &timeout_ms, "TIME", "how long to wait until each node is active", 1,
+         3600000},
+        {"json", 0, CLI_FLAG, &json, NULL, "print one line of JSON instead of a table", 0, 0},
+    };
+    char **rest = NULL;
+    int count = 0;
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
+    struct local_cluster c;
+    if (status >= 0) {
+        return status;
+    }
+    if (replaces != 0 && nodes != 1) {
+        cli_error(self, "--replaces adds one node; omit --count");
+        return CLI_USAGE;
+    }
+    if (!local_load(&c, directory) || !add_nodes(&c, (unsigned)nodes, (unsigned)replaces, timeout_ms)) {
+        cli_error(self, "%s", c.error);
+        return CLI_FAILED;
+    }
+    json ? print_status_json(&c) : print_status(&c);
     return CLI_OK;
 }
 
@@ -275,6 +328,18 @@ static void print_amqp_urls(const struct local_cluster *c)
     printf("%s\n", c->secure ? "\"" : "");
 }
 
+/* Leaves only the nodes that a client can connect to. Their positions no longer match their ids. */
+static void drop_retired(struct local_cluster *c)
+{
+    unsigned kept = 0;
+    for (unsigned i = 0; i < c->count; i++) {
+        if (!c->nodes[i].is_retired) {
+            c->nodes[kept++] = c->nodes[i];
+        }
+    }
+    c->count = kept;
+}
+
 static int environment(const struct cli_command *self, int argc, char **argv)
 {
     struct local_target t;
@@ -283,6 +348,7 @@ static int environment(const struct cli_command *self, int argc, char **argv)
         return parsed;
     }
     char bootstrap[256];
+    drop_retired(&t.cluster);
     local_bootstrap(&t.cluster, bootstrap, sizeof(bootstrap));
     printf("export FLOTILLA_BOOTSTRAP=%s\nexport KAFKA_BOOTSTRAP=", bootstrap);
     for (unsigned i = 0; i < t.cluster.count; i++) {
@@ -333,7 +399,7 @@ static bool all_nodes_running(const struct local_cluster *c)
 {
     unsigned running = 0;
     for (unsigned id = 1; id <= c->count; id++) {
-        running += local_node_state(c, id, NULL) == LOCAL_RUNNING;
+        running += c->nodes[id - 1].is_retired || local_node_state(c, id, NULL) == LOCAL_RUNNING;
     }
     return running == c->count;
 }
@@ -344,6 +410,11 @@ static int restart_node(const struct cli_command *self, int argc, char **argv)
     int parsed = parse_target(self, argc, argv, TAKES_NODE | TAKES_NOW, &t);
     if (parsed >= 0) {
         return parsed;
+    }
+    if (t.cluster.nodes[t.node - 1].is_retired) {
+        cli_error(self, "node %u has been removed from the cluster; `flotilla local add` starts a new node",
+                  t.node);
+        return CLI_FAILED;
     }
     bool ok = true;
     if (local_node_state(&t.cluster, t.node, NULL) != LOCAL_DOWN) {
@@ -414,6 +485,15 @@ const struct cli_command cmd_local_start = {
     .examples = "  flotilla local start --nodes 3 --dir /tmp/cluster\n  eval \"$(flotilla local env --dir "
                 "/tmp/cluster)\"\n  flotilla local start --secure",
     .run = start,
+};
+
+const struct cli_command cmd_local_add = {
+    .name = "local add",
+    .arguments = "",
+    .summary = "Start a further node, and wait until it has joined the cluster",
+    .examples = "  flotilla local add --dir /tmp/cluster\n  flotilla local add --count 2\n"
+                "  flotilla local kill 2; flotilla local add --replaces 2",
+    .run = add,
 };
 
 const struct cli_command cmd_local_status = {

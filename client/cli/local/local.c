@@ -60,30 +60,41 @@ static bool port_free(uint16_t port)
     return ok;
 }
 
+static struct local_node node_with_ports(unsigned id, int64_t first)
+{
+    return (struct local_node){.id = id,
+                               .host = LOOPBACK,
+                               .client_port = (uint16_t)first,
+                               .peer_port = (uint16_t)(first + 1),
+                               .http_port = (uint16_t)(first + 2),
+                               .kafka_port = (uint16_t)(first + 3),
+                               .amqp_port = (uint16_t)(first + AMQP_PORT_OFFSET)};
+}
+
 static void assign_ports(struct local_cluster *c, int64_t base)
 {
     for (unsigned i = 0; i < c->count; i++) {
-        int64_t first = base + (int64_t)i * PORTS_PER_NODE;
-        c->nodes[i] = (struct local_node){.id = i + 1,
-                                          .host = LOOPBACK,
-                                          .client_port = (uint16_t)first,
-                                          .peer_port = (uint16_t)(first + 1),
-                                          .http_port = (uint16_t)(first + 2),
-                                          .kafka_port = (uint16_t)(first + 3),
-                                          .amqp_port = (uint16_t)(first + AMQP_PORT_OFFSET)};
+        c->nodes[i] = node_with_ports(i + 1, base + (int64_t)i * PORTS_PER_NODE);
     }
+}
+
+static bool node_ports_free(const struct local_node *n, uint16_t *taken)
+{
+    const uint16_t ports[] = {n->client_port, n->peer_port, n->http_port, n->kafka_port, n->amqp_port};
+    for (size_t i = 0; i < CLI_COUNT(ports); i++) {
+        if (!port_free(ports[i])) {
+            *taken = ports[i];
+            return false;
+        }
+    }
+    return true;
 }
 
 static bool ports_free(const struct local_cluster *c, uint16_t *taken)
 {
     for (unsigned i = 0; i < c->count; i++) {
-        const uint16_t ports[] = {c->nodes[i].client_port, c->nodes[i].peer_port, c->nodes[i].http_port,
-                                  c->nodes[i].kafka_port, c->nodes[i].amqp_port};
-        for (size_t k = 0; k < CLI_COUNT(ports); k++) {
-            if (!port_free(ports[k])) {
-                *taken = ports[k];
-                return false;
-            }
+        if (!node_ports_free(&c->nodes[i], taken)) {
+            return false;
         }
     }
     return true;
@@ -111,18 +122,19 @@ static bool choose_ports(struct local_cluster *c, int64_t base)
 
 /* ---- cluster.json ---- */
 
-static bool save(struct local_cluster *c)
+bool local_save(struct local_cluster *c)
 {
     char path[4200];
     snprintf(path, sizeof(path), "%s/cluster.json", c->directory);
-    json_t *root = json_pack("{s:s, s:b, s:s, s:o}", "cluster_id", c->cluster_id, "secure", c->secure,
-                             "node_options", c->extra, "nodes", json_array());
+    json_t *root = json_pack("{s:s, s:b, s:i, s:s, s:o}", "cluster_id", c->cluster_id, "secure", c->secure,
+                             "founders", c->founders, "node_options", c->extra, "nodes", json_array());
     for (unsigned i = 0; i < c->count; i++) {
         const struct local_node *n = &c->nodes[i];
         json_array_append_new(json_object_get(root, "nodes"),
-                              json_pack("{s:i, s:i, s:i, s:i, s:i, s:i}", "id", n->id, "client_port",
+                              json_pack("{s:i, s:i, s:i, s:i, s:i, s:i, s:i}", "id", n->id, "client_port",
                                         n->client_port, "peer_port", n->peer_port, "http_port", n->http_port,
-                                        "kafka_port", n->kafka_port, "amqp_port", n->amqp_port));
+                                        "kafka_port", n->kafka_port, "amqp_port", n->amqp_port, "replaces",
+                                        n->replaces));
     }
     int rc = json_dump_file(root, path, JSON_INDENT(2));
     json_decref(root);
@@ -139,7 +151,8 @@ static bool port_of(json_t *node, const char *key, uint16_t *port)
 static bool load_node(json_t *json, struct local_node *n, unsigned expected_id)
 {
     *n = (struct local_node){.id = (unsigned)json_integer_value(json_object_get(json, "id")),
-                             .host = LOOPBACK};
+                             .host = LOOPBACK,
+                             .replaces = (unsigned)json_integer_value(json_object_get(json, "replaces"))};
     bool has_client_port = port_of(json, "client_port", &n->client_port);
     if (!port_of(json, "amqp_port", &n->amqp_port)) { /* An older version created the cluster. */
         n->amqp_port = (uint16_t)(n->client_port + AMQP_PORT_OFFSET);
@@ -174,21 +187,31 @@ bool local_load(struct local_cluster *c, const char *directory)
         ok = load_node(json_array_get(nodes, i), &c->nodes[i], (unsigned)i + 1);
         c->count++;
     }
+    json_t *founders = json_object_get(root, "founders"); /* An older version could not add nodes. */
+    c->founders = founders != NULL ? (unsigned)json_integer_value(founders) : c->count;
     json_decref(root);
-    return ok || local_fail(c, "%s is corrupt; remove %s and start a new cluster", path, c->directory);
+    if (!ok || c->founders < 1 || c->founders > c->count || c->founders > LOCAL_FOUNDERS_MAX) {
+        return local_fail(c, "%s is corrupt; remove %s and start a new cluster", path, c->directory);
+    }
+    local_find_retired(c);
+    return true;
+}
+
+/* An existing directory is an error, because local_destroy would later delete its contents. */
+static bool make_directory(struct local_cluster *c, unsigned id)
+{
+    char path[4200];
+    local_node_path(c, id, "", path, sizeof(path));
+    return mkdir(path, 0755) == 0 || local_fail(c, "cannot create %s: %s", path, strerror(errno));
 }
 
 static bool make_directories(struct local_cluster *c)
 {
-    char path[4200];
-    for (unsigned i = 0; i < c->count; i++) {
-        local_node_path(c, c->nodes[i].id, "", path, sizeof(path));
-        /* An existing directory is an error, because local_destroy would later delete its contents. */
-        if (mkdir(path, 0755) != 0) {
-            return local_fail(c, "cannot create %s: %s", path, strerror(errno));
-        }
+    bool ok = true;
+    for (unsigned id = 1; ok && id <= c->count; id++) {
+        ok = make_directory(c, id);
     }
-    return true;
+    return ok;
 }
 
 static bool add_node_options(struct local_cluster *c, const struct cli_list *options)
@@ -219,7 +242,7 @@ bool local_create(struct local_cluster *c, const char *directory, unsigned count
                   const struct cli_list *node_options)
 {
     memset(c, 0, sizeof(*c));
-    c->count = count;
+    c->count = c->founders = count;
     make_parents(directory);
     if (mkdir(directory, 0755) != 0 && errno != EEXIST) {
         return local_fail(c, "cannot create %s: %s", directory, strerror(errno));
@@ -234,16 +257,44 @@ bool local_create(struct local_cluster *c, const char *directory, unsigned count
     }
     snprintf(c->cluster_id, sizeof(c->cluster_id), "local-%" PRIx64,
              (uint64_t)cli_wall_ms() << 12 ^ (uint64_t)getpid());
-    return add_node_options(c, node_options) && choose_ports(c, port_base) && make_directories(c) && save(c);
+    return add_node_options(c, node_options) && choose_ports(c, port_base) && make_directories(c) &&
+           local_save(c);
+}
+
+/* Appends an address to a comma-separated list, unless it does not fit. */
+static void append_address(char *list, size_t size, const char *host, uint16_t port)
+{
+    size_t used = strlen(list);
+    if ((size_t)snprintf(list + used, size - used, "%s%s:%u", used > 0 ? "," : "", host, port) >=
+        size - used) {
+        list[used] = 0;
+    }
 }
 
 void local_bootstrap(const struct local_cluster *c, char *out, size_t size)
 {
-    size_t used = 0;
     out[0] = 0;
-    for (unsigned i = 0; i < c->count && used < size; i++) {
-        used += (size_t)snprintf(out + used, size - used, "%s%s:%u", i > 0 ? "," : "", c->nodes[i].host,
-                                 c->nodes[i].client_port);
+    for (const struct local_node *n = c->nodes; n < c->nodes + c->count; n++) {
+        if (!n->is_retired) {
+            append_address(out, size, n->host, n->client_port);
+        }
+    }
+}
+
+/* Running nodes come first, because the list is limited. */
+void local_contacts(const struct local_cluster *c, unsigned id, char out[LOCAL_CONTACTS_SIZE])
+{
+    unsigned listed = 0;
+    out[0] = 0;
+    for (int running = 1; running >= 0; running--) {
+        for (const struct local_node *n = c->nodes; n < c->nodes + c->count && listed < LOCAL_FOUNDERS_MAX;
+             n++) {
+            if (n->id != id && !n->is_retired &&
+                (local_node_state(c, n->id, NULL) == LOCAL_RUNNING) == running) {
+                append_address(out, LOCAL_CONTACTS_SIZE, n->host, n->peer_port);
+                listed++;
+            }
+        }
     }
 }
 
@@ -254,6 +305,17 @@ void local_security_path(const struct local_cluster *c, const char *file, char *
     snprintf(out, size, "%s/security%s%s", c->directory, file[0] != 0 ? "/" : "", file);
 }
 
+static struct planned_node plan_node(const struct local_node *n)
+{
+    return (struct planned_node){.id = n->id,
+                                 .host = n->host,
+                                 .peer_port = n->peer_port,
+                                 .client_port = n->client_port,
+                                 .kafka_port = n->kafka_port,
+                                 .amqp_port = n->amqp_port,
+                                 .http_port = n->http_port};
+}
+
 bool local_secure(struct local_cluster *c)
 {
     char directory[4200];
@@ -261,17 +323,10 @@ bool local_secure(struct local_cluster *c)
     struct cluster_plan plan = {.directory = directory, .cluster_id = c->cluster_id, .count = c->count};
     local_security_path(c, "", directory, sizeof(directory));
     for (unsigned i = 0; i < c->count; i++) {
-        const struct local_node *n = &c->nodes[i];
-        plan.nodes[i] = (struct planned_node){.id = n->id,
-                                              .host = n->host,
-                                              .peer_port = n->peer_port,
-                                              .client_port = n->client_port,
-                                              .kafka_port = n->kafka_port,
-                                              .amqp_port = n->amqp_port,
-                                              .http_port = n->http_port};
+        plan.nodes[i] = plan_node(&c->nodes[i]);
     }
     c->secure = cluster_files_write(&plan, &error);
-    return c->secure ? save(c) : local_fail(c, "%s", error.text);
+    return c->secure ? local_save(c) : local_fail(c, "%s", error.text);
 }
 
 bool local_admin_profile(struct local_cluster *c, struct cli_profile *profile)
@@ -280,4 +335,49 @@ bool local_admin_profile(struct local_cluster *c, struct cli_profile *profile)
     memset(profile, 0, sizeof(*profile));
     local_security_path(c, "admin/context.json", path, sizeof(path));
     return !c->secure || cli_profile_load(profile, path, c->error, sizeof(c->error));
+}
+
+/* ---- further nodes ---- */
+
+static bool choose_next_ports(struct local_cluster *c, struct local_node *n)
+{
+    uint16_t taken;
+    int64_t last = c->nodes[c->count - 1].client_port;
+    for (int64_t first = last + PORTS_PER_NODE; first + PORTS_PER_NODE <= UINT16_MAX;
+         first += PORTS_PER_NODE) {
+        *n = node_with_ports(c->count + 1, first);
+        if (node_ports_free(n, &taken)) {
+            return true;
+        }
+    }
+    return local_fail(c, "no free range of ports above %" PRId64, last);
+}
+
+static bool secure_node(struct local_cluster *c, const struct local_node *n)
+{
+    char directory[4200], contacts[LOCAL_CONTACTS_SIZE];
+    struct init_error error;
+    const struct cluster_plan plan = {.directory = directory,
+                                      .cluster_id = c->cluster_id,
+                                      .nodes = {plan_node(n)},
+                                      .count = 1,
+                                      .join = contacts};
+    local_security_path(c, "", directory, sizeof(directory));
+    local_contacts(c, n->id, contacts);
+    return cluster_files_add_node(&plan, &error) || local_fail(c, "%s", error.text);
+}
+
+bool local_add_node(struct local_cluster *c, unsigned replaces)
+{
+    if (c->count == LOCAL_NODES_MAX) {
+        return local_fail(c, "a local cluster can have %d nodes, including those that have left",
+                          LOCAL_NODES_MAX);
+    }
+    struct local_node *n = &c->nodes[c->count];
+    if (!choose_next_ports(c, n) || (c->secure && !secure_node(c, n)) || !make_directory(c, n->id)) {
+        return false;
+    }
+    n->replaces = replaces;
+    c->count++;
+    return local_save(c);
 }

@@ -9,8 +9,8 @@
  *   DIR/node-N/pid         process id and start time, so a recycled pid is never signalled
  *   DIR/security           for a secure cluster, the files that `flotilla init` writes
  *
- * Node ids are 1 to `count`. Each node runs in its own session and outlives the shell that started it. A
- * function that returns false describes the failure in `error`. */
+ * Node ids are 1 to `count`; those above `founders` have joined later. Each node runs in its own session and
+ * outlives the shell that started it. A function that returns false describes the failure in `error`. */
 #ifndef CLI_LOCAL_LOCAL_H
 #define CLI_LOCAL_LOCAL_H
 
@@ -18,7 +18,10 @@
 #include "client/cli/util/profile.h"
 #include <sys/types.h>
 
-enum { LOCAL_NODES_MAX = 7 };
+enum {
+    LOCAL_FOUNDERS_MAX = 7, /* Limit on the nodes of a new cluster. */
+    LOCAL_NODES_MAX = 128,  /* Includes the nodes that have left. */
+};
 /* If this environment variable is not empty, it names the flotillad to start, such as that of another build.
  */
 #define LOCAL_NODE_PROGRAM "FLOTILLAD"
@@ -31,14 +34,17 @@ struct local_node {
     uint16_t http_port;
     uint16_t kafka_port;
     uint16_t amqp_port;
+    unsigned replaces; /* The node that this one replaced when it joined, or 0. */
+    bool is_retired;   /* See local_find_retired. */
 };
 
 struct local_cluster {
     char directory[4096];
     char cluster_id[64];
     unsigned count;
+    unsigned founders;
     struct local_node nodes[LOCAL_NODES_MAX];
-    char extra[LOCAL_NODES_MAX * 256]; /* Additional flotillad options, one per line. */
+    char extra[2048];        /* Additional flotillad options, one per line. */
     bool secure;             /* Whether the cluster uses TLS and access control; see local_secure. */
     bool owned;              /* Whether the nodes are killed when the thread that started them exits. */
     _Atomic bool destroying; /* Set by local_destroy to prevent other threads from restarting nodes. */
@@ -59,6 +65,14 @@ void local_security_path(const struct local_cluster *c, const char *file, char *
 /* Fills the profile with which a client logs in as the administrator. It is empty if the cluster is open. */
 bool local_admin_profile(struct local_cluster *c, struct cli_profile *profile);
 bool local_load(struct local_cluster *c, const char *directory);
+/* Marks the nodes that have been removed from the cluster. local_load calls this. */
+void local_find_retired(struct local_cluster *c);
+/* Creates the files of a further node, whose id is the new `count`. It joins the cluster when it is started.
+ * If `replaces` is not 0, it replaces that node. */
+bool local_add_node(struct local_cluster *c, unsigned replaces);
+/* Waits until an added node is active. If the cluster rejects the newest node, its files are removed again.
+ */
+bool local_wait_joined(struct local_cluster *c, unsigned id, int64_t timeout_ms);
 bool local_start_node(struct local_cluster *c, unsigned id);
 /* Starts a node under a program such as valgrind, which must run the node in the same process. `wrapper` is
  * that program's NULL-terminated argument list. */
@@ -73,8 +87,8 @@ double local_memory_bytes(const struct local_cluster *c);
 bool local_signal(struct local_cluster *c, unsigned id, int signal);
 /* Waits until the node's process has exited. Returns false after `timeout_ms`. */
 bool local_wait_down(struct local_cluster *c, unsigned id, int64_t timeout_ms);
-/* Waits until all nodes are alive, there is a controller, and every partition has a leader. Returns false if
- * a node exits or the timeout expires. */
+/* Waits until all nodes that are not retired are alive, there is a controller, and every partition has a
+ * leader. Returns false if a node exits or the timeout expires. */
 bool local_wait_ready(struct local_cluster *c, int64_t timeout_ms);
 /* Stops all nodes with SIGTERM, followed by SIGKILL after `timeout_ms`. With `now`, sends SIGKILL
  * immediately. */
@@ -84,7 +98,8 @@ bool local_destroy(struct local_cluster *c);
 /* Writes the path of the Flotilla program `name` to `out`. It looks in the installation of the running
  * program. If the program is not there, it writes just `name`, so the PATH is searched. */
 void local_program(const char *name, char *out, size_t size);
-/* Writes the nodes' client addresses as a bootstrap list, such as "127.0.0.1:9192,127.0.0.1:9202". */
+/* Writes the nodes' client addresses as a bootstrap list, such as "127.0.0.1:9192,127.0.0.1:9202". It omits
+ * retired nodes, and those that do not fit. */
 void local_bootstrap(const struct local_cluster *c, char *out, size_t size);
 void local_node_path(const struct local_cluster *c, unsigned id, const char *file, char *out, size_t size);
 /* Returns the parent directory of scratch clusters: $TMPDIR, or /tmp. */

@@ -8,5 +8,9 @@
 bool local_fail(struct local_cluster *c, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Returns the node with this id. If there is none, sets c->error and returns NULL. */
 struct local_node *local_find_node(struct local_cluster *c, unsigned id);
+bool local_save(struct local_cluster *c);
+/* Writes the peer ports through which the node can join, as the value of the setting `join`. */
+enum { LOCAL_CONTACTS_SIZE = LOCAL_FOUNDERS_MAX * 24 };
+void local_contacts(const struct local_cluster *c, unsigned id, char out[LOCAL_CONTACTS_SIZE]);
 
 #endif

@@ -176,13 +176,26 @@ static void argument(struct arguments *a, const char *format, ...)
 
 static void peers_argument(const struct local_cluster *c, struct arguments *a)
 {
-    char peers[LOCAL_NODES_MAX * 40];
+    char peers[LOCAL_FOUNDERS_MAX * 40];
     size_t used = 0;
-    for (unsigned i = 0; i < c->count; i++) {
+    for (unsigned i = 0; i < c->founders; i++) {
         used += (size_t)snprintf(peers + used, sizeof(peers) - used, "%s%u@%s:%u", i > 0 ? "," : "",
                                  c->nodes[i].id, c->nodes[i].host, c->nodes[i].peer_port);
     }
     argument(a, "--peers=%s", peers);
+}
+
+static void join_arguments(const struct local_cluster *c, const struct local_node *n, struct arguments *a)
+{
+    char contacts[LOCAL_CONTACTS_SIZE];
+    local_contacts(c, n->id, contacts);
+    if (contacts[0] == 0) {
+        return; /* All other nodes have left. */
+    }
+    argument(a, "--join=%s", contacts);
+    if (n->replaces != 0) {
+        argument(a, "--replaces=%u", n->replaces);
+    }
 }
 
 /* Divides a quarter of the host's memory among the nodes, unless the user has chosen a limit. Each node would
@@ -214,7 +227,11 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
     argument(a, "--http-port=%u", n->http_port);
     argument(a, "--kafka-port=%u", n->kafka_port);
     argument(a, "--amqp-port=%u", n->amqp_port);
-    peers_argument(c, a);
+    if (n->id <= c->founders) {
+        peers_argument(c, a);
+    } else {
+        join_arguments(c, n, a);
+    }
     if (!is_other) { /* An older program does not know memory-bytes. */
         memory_argument(c, a);
     }

@@ -1,5 +1,5 @@
-/* Operations on an entire local cluster: waiting until it is ready, starting a scratch cluster, and
- * destroying it. */
+/* Operations on an entire local cluster: waiting until it or a new node is ready, starting a scratch cluster,
+ * and destroying it. */
 #include "client/cli/local/local_internal.h"
 
 #include "flotilla.h"
@@ -43,34 +43,62 @@ static void last_log_line(const struct local_cluster *c, unsigned id, char *out,
     }
 }
 
+static bool check_running(struct local_cluster *c, unsigned id)
+{
+    char line[400];
+    if (local_node_state(c, id, NULL) != LOCAL_DOWN) {
+        return true;
+    }
+    last_log_line(c, id, line, sizeof(line));
+    return local_fail(c, "node %u stopped: %s", id, line);
+}
+
+static unsigned count_members(const struct local_cluster *c)
+{
+    unsigned members = 0;
+    for (unsigned i = 0; i < c->count; i++) {
+        members += !c->nodes[i].is_retired;
+    }
+    return members;
+}
+
 static bool all_running(struct local_cluster *c)
 {
-    for (unsigned id = 1; id <= c->count; id++) {
-        if (local_node_state(c, id, NULL) == LOCAL_DOWN) {
-            char line[300];
-            last_log_line(c, id, line, sizeof(line));
-            return local_fail(c, "node %u stopped: %s", id, line);
+    for (const struct local_node *n = c->nodes; n < c->nodes + c->count; n++) {
+        if (n->is_retired || check_running(c, n->id)) {
+            continue;
+        }
+        local_find_retired(c); /* A node exits when it has left the cluster. */
+        if (!n->is_retired) {
+            return false;
         }
     }
     return true;
 }
 
-bool local_wait_ready(struct local_cluster *c, int64_t timeout_ms)
+static struct flotilla_client *connect_as_admin(struct local_cluster *c)
 {
-    char bootstrap[256];
-    local_bootstrap(c, bootstrap, sizeof(bootstrap));
+    char bootstrap[LOCAL_NODES_MAX * 24];
     struct cli_profile profile;
     struct flotilla_client *client = NULL;
-    if (!local_admin_profile(c, &profile) ||
-        cli_client_create(&client, bootstrap, &profile, NULL, c->error, sizeof(c->error)) != 0) {
+    local_bootstrap(c, bootstrap, sizeof(bootstrap));
+    bool ok = local_admin_profile(c, &profile) &&
+              cli_client_create(&client, bootstrap, &profile, NULL, c->error, sizeof(c->error)) == 0;
+    return ok ? client : NULL;
+}
+
+bool local_wait_ready(struct local_cluster *c, int64_t timeout_ms)
+{
+    struct flotilla_client *client = connect_as_admin(c);
+    if (client == NULL) {
         return false;
     }
     uint64_t deadline = cli_now_ns() + (uint64_t)timeout_ms * 1000000u;
     bool running = true;
     /* Number of consecutive "ready" responses. Successive requests go to different nodes. */
     unsigned ready = 0;
-    while (ready < c->count && running && cli_now_ns() < deadline) {
-        if (cluster_is_ready(client, c->count)) {
+    while (ready < count_members(c) && running && cli_now_ns() < deadline) {
+        if (cluster_is_ready(client, count_members(c))) {
             ready++;
             continue;
         }
@@ -79,11 +107,11 @@ bool local_wait_ready(struct local_cluster *c, int64_t timeout_ms)
         cli_sleep_ms(POLL_MS);
     }
     flotilla_client_destroy(client);
-    if (ready < c->count && running) {
+    if (ready < count_members(c) && running) {
         local_fail(c, "the cluster is not ready after %" PRId64 " ms; see the nodes' logs in %s/node-*/log",
                    timeout_ms, c->directory);
     }
-    return ready == c->count;
+    return ready >= count_members(c);
 }
 
 /* ---- scratch clusters ---- */
@@ -161,4 +189,62 @@ bool local_destroy(struct local_cluster *c)
     }
     return rmdir(c->directory) == 0 || errno == ENOTEMPTY || errno == EEXIST ||
            local_fail(c, "cannot remove %s: %s", c->directory, strerror(errno));
+}
+
+/* ---- nodes that join ---- */
+
+static bool node_is_active(struct flotilla_client *client, unsigned id)
+{
+    const struct flotilla_cluster_info *info = NULL;
+    if (flotilla_cluster_status(client, 1000, &info, NULL, 0) != 0) {
+        return false;
+    }
+    bool is_active = false;
+    for (size_t i = 0; i < info->node_count; i++) {
+        is_active |= info->nodes[i]->id == id && info->nodes[i]->answered && !info->nodes[i]->joining;
+    }
+    flotilla_result_free(info);
+    return is_active;
+}
+
+/* Removes the newest node, which has exited, unless it has received its id. */
+static void remove_rejected_node(struct local_cluster *c)
+{
+    char path[4300], name[32];
+    local_node_path(c, c->count, "data/identity", path, sizeof(path));
+    if (access(path, F_OK) == 0) {
+        return;
+    }
+    local_node_path(c, c->count, "", path, sizeof(path));
+    bool ok = remove_tree(c, path);
+    snprintf(name, sizeof(name), "node-%u", c->count);
+    local_security_path(c, name, path, sizeof(path));
+    if (ok && (!c->secure || remove_tree(c, path))) {
+        c->count--;
+        (void)local_save(c);
+    }
+}
+
+bool local_wait_joined(struct local_cluster *c, unsigned id, int64_t timeout_ms)
+{
+    struct flotilla_client *client = connect_as_admin(c);
+    if (client == NULL) {
+        return false;
+    }
+    uint64_t deadline = cli_now_ns() + (uint64_t)timeout_ms * 1000000u;
+    bool is_active = false, running = true;
+    while (!is_active && running && cli_now_ns() < deadline) {
+        cli_sleep_ms(POLL_MS);
+        running = check_running(c, id);
+        is_active = running && node_is_active(client, id);
+    }
+    flotilla_client_destroy(client);
+    if (!running && id == c->count) {
+        remove_rejected_node(c);
+    } else if (running && !is_active) {
+        local_fail(c, "node %u is not active after %" PRId64 " ms, and keeps trying; see %s/node-%u/log", id,
+                   timeout_ms, c->directory, id);
+    }
+    local_find_retired(c);
+    return is_active;
 }

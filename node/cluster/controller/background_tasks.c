@@ -2,6 +2,7 @@
  * are listed even before their first start. In a new cluster, it also raises the feature level and creates
  * __consumer_offsets. */
 #include "node/cluster/controller/controller_request.h"
+#include "node/cluster/nodes/join.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -162,6 +163,7 @@ void controller_step(struct cluster *c)
         controller->since_ns = env_now_ns(c->env);
     }
     register_peers(c);
+    admit_step(c);
     if (controller_knows_all_nodes(c)) {
         create_offsets_topic(c);
         controller_place_next(c);

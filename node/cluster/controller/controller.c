@@ -3,6 +3,7 @@
  * metadata log, and responds once the command is applied. */
 #include "node/cluster/controller/controller_request.h"
 #include "node/cluster/controller/placement.h"
+#include "node/cluster/nodes/join.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -62,6 +63,7 @@ bool controller_needs_placement(const Flotilla__ControllerRequest *request)
     return request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC ||
            request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_PAUSE_BALANCER ||
            request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_DECOMMISSION ||
+           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_JOIN ||
            request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC ||
            request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_DEFAULTS;
 }
@@ -130,6 +132,9 @@ static bool propose_planned(struct controller_request *r)
 {
     if (r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_PAUSE_BALANCER) {
         return balancer_propose_pause(r);
+    }
+    if (r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_JOIN) {
+        return admit_propose(r);
     }
     if (r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_QUEUES) {
         plan_private_topics(r);

@@ -1,4 +1,5 @@
 /* Tests the startup of a single node: conflicts that prevent it, and data that survives a restart. */
+#include "node/app/node_internal.h"
 #include "proto/error.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
@@ -71,9 +72,7 @@ static void test_single_node_fails_but_keeps_its_data_when_restarted_with_peers(
     uint8_t id[16];
     char reason[1024] = "";
     const struct node_config alone = cluster->configs[0];
-    struct node_config completed = alone;
-    /* config_complete derives the cluster id. */
-    assert_int_equal(config_complete(&completed, reason, sizeof(reason)), 0);
+    const struct node_config completed = cluster->nodes[0]->config;
     local_nodes_connect(cluster, 0, &c);
     create_topic(&c, "alone", 1, 1, id);
     client_close(&c);

@@ -1,6 +1,7 @@
 /* Implements the in-memory consensus, RPC, journal and data directory of fake_consensus.h. */
 #include "tests/unit/cluster/fake_consensus.h"
 #include "node/base/memory.h"
+#include "node/rpc/join.h"
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -760,6 +761,20 @@ static void on_forward_arrived(struct env_task *task)
             &(struct rpc_received){.header = request.data, .header_size = request.size});
     }
     bytes_close(&request);
+}
+
+void rpc_set_join_handler(struct rpc *rpc, rpc_join_handler handler, void *data)
+{
+    (void)rpc; /* The tests call the handler directly. */
+    (void)handler;
+    (void)data;
+}
+
+/* A test passes the address of a struct bytes as the call, and finds the packed response in it. */
+void rpc_join_respond(struct rpc_join_call *call, const ProtobufCMessage *response)
+{
+    struct bytes *out = (struct bytes *)call;
+    protobuf_c_message_pack(response, bytes_extend(out, protobuf_c_message_get_packed_size(response)));
 }
 
 void rpc_set_request_handler(struct rpc *rpc, enum rpc_request_type type, rpc_request_handler handler,

@@ -1,6 +1,7 @@
 /* Tests settings from the file, the environment and flags: values, precedence, and the message for each kind
  * of mistake. */
 #include "node/config/config.h"
+#include "node/config/identify.h"
 #include "proto/error.h"
 #include <fcntl.h>
 #include <setjmp.h>
@@ -77,8 +78,7 @@ static void test_empty_configuration_uses_defaults(void **state)
     assert_int_equal(l.config.heartbeat_ms, 100);
     assert_int_equal(l.config.connection_bytes, 8 << 20);
     assert_int_equal(l.config.log_level, LOG_INFO);
-    assert_int_equal(strlen(l.config.cluster_id), 36);
-    assert_int_equal(l.config.cluster_id[14], '5'); /* The cluster id is a version 5 UUID. */
+    assert_string_equal(l.config.cluster_id, ""); /* config_identify chooses it. */
 }
 
 static void test_flags_of_each_type_are_parsed(void **state)
@@ -117,22 +117,58 @@ static void test_listen_and_advertise_hosts_are_derived_from_peer_list(void **st
     assert_string_equal(l.config.listen_host, "::");
 }
 
+/* Loads a configuration, and chooses its ids as for a new data directory. */
+static void identify(struct load *l, const char *arguments)
+{
+    struct env *env = env_uv_create(0);
+    load_ok(l, arguments, "FLOTILLA_DATA_DIR=/nonexistent");
+    assert_int_equal(config_identify(env, &l->config, l->message, sizeof(l->message)), 0);
+    env_destroy(env);
+}
+
 static void test_cluster_id_is_derived_from_peer_list(void **state)
 {
     (void)state;
     struct load a, b, c;
-    load_ok(&a, "--node-id|1|--peers|" PEERS, "");
-    load_ok(&b, "--node-id|3|--peers|3@127.0.0.1:9294,1@127.0.0.1:9292,2@127.0.0.1:9293", "");
-    load_ok(&c, "--node-id|1|--peers|1@127.0.0.1:9292,2@127.0.0.1:9293,3@127.0.0.1:9295", "");
+    identify(&a, "--node-id|1|--peers|" PEERS);
+    identify(&b, "--node-id|3|--peers|3@127.0.0.1:9294,1@127.0.0.1:9292,2@127.0.0.1:9293");
+    identify(&c, "--node-id|1|--peers|1@127.0.0.1:9292,2@127.0.0.1:9293,3@127.0.0.1:9295");
     assert_string_equal(a.config.cluster_id, b.config.cluster_id);
+    assert_int_equal(a.config.cluster_id[14], '5'); /* The cluster id is a version 5 UUID. */
     assert_string_not_equal(a.config.cluster_id, c.config.cluster_id);
-    load_ok(&a, "--cluster-id|mine", "");
+    identify(&a, "--cluster-id|mine");
     assert_string_equal(a.config.cluster_id, "mine");
+}
+
+static void test_join_is_parsed_and_selects_the_hosts(void **state)
+{
+    (void)state;
+    struct load l;
+    load_ok(&l, "--replaces|3", "FLOTILLA_JOIN=127.0.0.1:9292, [::1]:9293");
+    assert_int_equal(l.config.join_count, 2);
+    assert_string_equal(l.config.join[1].host, "::1");
+    assert_int_equal(l.config.join[1].port, 9293);
+    assert_int_equal(l.config.replaces, 3);
+    assert_false(l.config.node_id_is_set);
+    assert_string_equal(l.config.listen_host, "127.0.0.1");
+    load_ok(&l, "--join|ten:9292|--advertise-host|eleven|--node-id|1", "FLOTILLA_INSECURE=true");
+    assert_true(l.config.node_id_is_set);
+    assert_string_equal(config_peer_bind_host(&l.config), "0.0.0.0");
+    load_ok(&l, "--peers|1@ten:9292", "FLOTILLA_INSECURE=true");
+    assert_string_equal(config_peer_bind_host(&l.config), "0.0.0.0");
 }
 
 static const struct {
     const char *arguments, *environment, *expected;
 } mistakes[] = {
+    {"--join|ten", "", "\"ten\" is not the address of a peer port"},
+    {"--join|a:1,", "", "\"\" is not the address of a peer port"},
+    {"--join|a:1,a:2,a:3,a:4,a:5,a:6,a:7,a:8", "", "more than 7 addresses"},
+    {"--join|localhost:1|--peers|" PEERS, "", "join and peers exclude each other"},
+    {"--join|ten:9292", "", "join needs advertise-host"},
+    {"--join|localhost:1|--peer-port|0", "", "join needs a fixed peer-port"},
+    {"--join|localhost:1|--node-id|2|--replaces|2", "", "replaces names this node's own id"},
+    {"--replaces|2", "", "replaces has no effect without join"},
     {"--nod-id|1", "", "unknown setting \"nod-id\"; did you mean \"node-id\"?"},
     {"--node_id|1", "", "did you mean \"node-id\"?"},
     {"--zzzzzzzzzz|1", "", "unknown setting \"zzzzzzzzzz\"; flotillad --help"},
@@ -698,6 +734,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_flags_of_each_type_are_parsed),
         cmocka_unit_test(test_listen_and_advertise_hosts_are_derived_from_peer_list),
         cmocka_unit_test(test_cluster_id_is_derived_from_peer_list),
+        cmocka_unit_test(test_join_is_parsed_and_selects_the_hosts),
         cmocka_unit_test(test_invalid_settings_are_rejected_with_a_reason),
         cmocka_unit_test(test_unrelated_environment_variables_are_ignored),
         cmocka_unit_test(test_yaml_file_is_parsed),

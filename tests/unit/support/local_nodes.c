@@ -1,7 +1,6 @@
 /* Starts and stops in-process test nodes, and implements the native requests that most tests need. */
 #include "tests/unit/support/local_nodes.h"
 #include "node/app/node_internal.h"
-#include "node/config/cluster_id.h"
 #include "node/service/access/access.h"
 #include "proto/batch.h"
 #include "proto/error.h"

@@ -1,0 +1,239 @@
+/* The controller's decisions about nodes that join. */
+#include "node/cluster/nodes/join.h"
+#include "node/env/sabotage.h"
+#include "proto/error.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { NODE_ID_MAX = 65535 }; /* The limit of the setting node-id. */
+
+/* A node counts as lost after this time, so that a broken connection or a new controller's missing link does
+ * not pass for a lost node. */
+static const uint64_t lost_after_ns = 2000 * NS_PER_MS;
+
+/* The nodes that a request concerns. Each may be NULL. */
+struct matches {
+    const struct cluster *cluster;
+    const Flotilla__JoinRequest *join;
+    const struct node_meta *same_directory;
+    const struct node_meta *same_address; /* Only a node that is up. */
+    uint32_t highest_id;
+};
+
+static void match_node(void *data, const struct node_meta *node)
+{
+    struct matches *m = data;
+    m->highest_id = node->id;
+    if (node->directory_id == m->join->directory_id)
+        m->same_directory = node;
+    if (strcasecmp(node->peer_address, m->join->peer_address) == 0 &&
+        cluster_node_alive(m->cluster, node->id))
+        m->same_address = node;
+}
+
+/* ---- checks, which return 0 or reject the request ---- */
+
+/* An upgrade that has begun to prepare cannot be undone, so its level applies already. */
+static int check_feature_level(struct controller_request *r, const Flotilla__JoinRequest *join)
+{
+    const struct cluster *c = r->cluster;
+    uint32_t current = metadata_feature_level(c->metadata_log.metadata);
+    uint32_t level = c->prepared.wanted > current ? c->prepared.wanted : current;
+    r->reply.joined_feature_level = level;
+    if (join->min_feature_level <= current && join->max_feature_level >= level)
+        return 0;
+    return controller_reject(r, ERR_UNSUPPORTED_VERSION,
+                             "the cluster needs feature level %" PRIu32
+                             ", and this flotillad supports levels "
+                             "%" PRIu32 " to %" PRIu32 ": install the version that the other nodes run",
+                             level, join->min_feature_level, join->max_feature_level);
+}
+
+static int check_lost(struct controller_request *r, uint32_t id, const char *advice)
+{
+    if (cluster_node_alive(r->cluster, id))
+        return controller_reject(r, ERR_NODE_MISMATCH, "node %" PRIu32 " is running at %.100s: %s", id,
+                                 metadata_node(r->cluster->metadata_log.metadata, id)->peer_address, advice);
+    if (!cluster_node_down_for(r->cluster, id, lost_after_ns))
+        return controller_reject(r, ERR_INTERRUPTED,
+                                 "the controller waits to be sure that node %" PRIu32 " is down", id);
+    return 0;
+}
+
+static int check_address(struct controller_request *r, const struct node_meta *owner)
+{
+    if (owner == NULL)
+        return 0;
+    return controller_reject(r, ERR_ADDRESS_IN_USE,
+                             "node %" PRIu32 " has the peer address %.100s already: give this node its own "
+                             "advertise-host or peer-port",
+                             owner->id, owner->peer_address);
+}
+
+/* Retiring a node that is down cannot cost the metadata log its majority: the voters that commit the command
+ * are a majority without that node. */
+static int check_replaced(struct controller_request *r, uint32_t id)
+{
+    const struct metadata *m = r->cluster->metadata_log.metadata;
+    if (id == 0 || metadata_node_is_retired(m, id))
+        return 0;
+    if (metadata_node(m, id) == NULL)
+        return controller_reject(r, ERR_NOT_FOUND,
+                                 "replaces names node %" PRIu32 ", which the cluster never had", id);
+    return check_lost(r, id, "only a node that is down can be replaced; use flotilla cluster decommission");
+}
+
+static int check_new_id(struct controller_request *r, uint32_t id, uint32_t replaces)
+{
+    const struct metadata *m = r->cluster->metadata_log.metadata;
+    if (metadata_node_is_retired(m, id))
+        return controller_reject(r, ERR_NODE_RETIRED,
+                                 "node %" PRIu32
+                                 " has been removed from the cluster, and its id is never used "
+                                 "again: omit node-id, or use a certificate for an unused id",
+                                 id);
+    if (id == 0 || id > NODE_ID_MAX)
+        return controller_reject(r, ERR_INVALID_ARGUMENT,
+                                 "node ids end at %d: set node-id to a lower one that was never used",
+                                 NODE_ID_MAX);
+    if (metadata_node_count(m) >= CLUSTER_NODES_MAX && metadata_node(m, replaces) == NULL)
+        return controller_reject(r, ERR_TOO_LARGE, "the cluster has %d nodes, which is the limit",
+                                 CLUSTER_NODES_MAX);
+    return 0;
+}
+
+/* ---- commands ---- */
+
+static bool respond(struct controller_request *r)
+{
+    controller_respond(r);
+    return false;
+}
+
+static bool add_node(struct controller_request *r, const struct matches *found)
+{
+    const Flotilla__JoinRequest *join = found->join;
+    Flotilla__NodeRecord node = FLOTILLA__NODE_RECORD__INIT;
+    Flotilla__AddNode body = FLOTILLA__ADD_NODE__INIT;
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    const struct metadata *m = r->cluster->metadata_log.metadata;
+    if (env_sabotaged(r->cluster->env, SABOTAGE_NODE_ID_REUSED) && join->node_id == 0 &&
+        metadata_node_is_retired(m, found->highest_id + 1)) {
+        r->reply.joined_node_id = found->highest_id + 1;
+        return respond(r);
+    }
+    node.id = join->node_id != 0 ? join->node_id : metadata_next_node_id(m);
+    if (check_new_id(r, node.id, join->replaces) != 0 || check_replaced(r, join->replaces) != 0 ||
+        check_address(r, found->same_address) != 0)
+        return respond(r);
+    node.directory_id = join->directory_id;
+    node.peer_address = join->peer_address;
+    node.address_version = 1;
+    node.replaces = join->replaces;
+    node.min_feature_level = join->min_feature_level;
+    node.max_feature_level = join->max_feature_level;
+    body.node = &node;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_ADD_NODE;
+    command.add_node = &body;
+    r->reply.joined_node_id = node.id;
+    r->reply.joined_address_version = node.address_version;
+    (void)snprintf(r->summary, sizeof r->summary,
+                   "change=join node_id=%" PRIu32 " replaces=%" PRIu32 " peer_address=%.260s", node.id,
+                   node.replaces, node.peer_address);
+    return controller_propose(r, &command);
+}
+
+/* The node keeps its state and its replicas, which it refills as wiped ones (docs/decisions/0015). */
+static bool readmit_node(struct controller_request *r, const struct matches *found,
+                         const struct node_meta *node)
+{
+    const Flotilla__JoinRequest *join = found->join;
+    Flotilla__ReadmitNode body = FLOTILLA__READMIT_NODE__INIT;
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    if (check_lost(r, node->id,
+                   "a second node with the same id cannot join; omit node-id or choose another") != 0 ||
+        check_address(r, found->same_address) != 0)
+        return respond(r);
+    body.node_id = node->id;
+    body.directory_id = join->directory_id;
+    body.peer_address = join->peer_address;
+    body.address_version = node->address_version + 1;
+    body.min_feature_level = join->min_feature_level;
+    body.max_feature_level = join->max_feature_level;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_READMIT_NODE;
+    command.readmit_node = &body;
+    r->reply.joined_node_id = node->id;
+    r->reply.joined_address_version = body.address_version;
+    (void)snprintf(r->summary, sizeof r->summary, "change=readmit node_id=%" PRIu32 " peer_address=%.260s",
+                   node->id, body.peer_address);
+    return controller_propose(r, &command);
+}
+
+/* Returns true if the request repeats the one that gave the node its record. */
+static bool is_retry(const struct cluster *c, const Flotilla__JoinRequest *join, const struct node_meta *node)
+{
+    return node->directory_id == join->directory_id && strcmp(node->peer_address, join->peer_address) == 0 &&
+           !cluster_node_alive(c, node->id);
+}
+
+static bool serve_known_node(struct controller_request *r, const struct matches *found,
+                             const struct node_meta *node)
+{
+    const Flotilla__JoinRequest *join = found->join;
+    if (join->node_id != 0 && join->node_id != node->id) {
+        (void)controller_reject(r, ERR_CONFLICT,
+                                "this data directory has begun to join as node %" PRIu32
+                                ": use that id, or an empty directory",
+                                node->id);
+    } else if (join->replaces != 0 && join->replaces != node->replaces) {
+        (void)controller_reject(r, ERR_CONFLICT,
+                                "node %" PRIu32
+                                " is a member already, and only a new node can replace another: "
+                                "omit replaces, or use a new id and an empty directory",
+                                node->id);
+    } else if (is_retry(r->cluster, join, node)) {
+        r->reply.joined_node_id = node->id;
+        r->reply.joined_address_version = node->address_version;
+    } else {
+        return readmit_node(r, found, node);
+    }
+    return respond(r);
+}
+
+bool admit_propose(struct controller_request *r)
+{
+    const struct metadata *m = r->cluster->metadata_log.metadata;
+    struct matches found = {.cluster = r->cluster, .join = r->request->join};
+    if (check_feature_level(r, found.join) != 0)
+        return respond(r);
+    metadata_each_node(m, match_node, &found);
+    const struct node_meta *node =
+        found.same_directory != NULL ? found.same_directory : metadata_node(m, found.join->node_id);
+    return node != NULL ? serve_known_node(r, &found, node) : add_node(r, &found);
+}
+
+/* ---- activation ---- */
+
+static void find_registered(void *data, const struct node_meta *node)
+{
+    if (node->state == NODE_JOINING && node->client_port != 0)
+        *(uint32_t *)data = node->id;
+}
+
+void admit_step(struct cluster *c)
+{
+    Flotilla__SetNodeState body = FLOTILLA__SET_NODE_STATE__INIT;
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    if (!c->controller.is_activating)
+        metadata_each_node(c->metadata_log.metadata, find_registered, &body.node_id);
+    if (body.node_id == 0)
+        return;
+    body.state = NODE_ACTIVE;
+    body.expected_state = NODE_JOINING;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_SET_NODE_STATE;
+    command.set_node_state = &body;
+    controller_propose_task(c, &command, &c->controller.is_activating);
+    if (c->controller.is_activating)
+        LOG(c->logger, LOG_INFO, "activating a node that has joined", "node_id=%" PRIu32, body.node_id);
+}

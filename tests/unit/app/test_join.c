@@ -1,0 +1,502 @@
+/* Nodes that join a cluster, on simulated hosts. Host i has the name "n<i>". */
+#include "node/app/join.h"
+#include "node/app/node_internal.h"
+#include "node/base/assert.h"
+#include "node/cluster/internal.h"
+#include "node/env/env_ops.h"
+#include "node/env/sabotage.h"
+#include "proto/error.h"
+#include "proto/util/units.h"
+#include "tests/sim/env/env_sim.h"
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+enum { HOSTS = 8, PEER_PORT = 9292, PENDING = 1, PATIENCE_S = 30 };
+
+struct host {
+    struct sim_host *host;
+    struct node_config config;
+    struct node_join *join;
+    struct node *node;
+    int status; /* The result of the join, or PENDING. */
+    char message[1024];
+};
+
+struct world {
+    struct sim *sim;
+    struct host hosts[HOSTS + 1]; /* Entry 0 is unused. */
+};
+
+#define RUN_UNTIL(w, condition)                                                                              \
+    for (unsigned ms_ = 0; !(condition); ms_++) {                                                            \
+        assert_true(ms_ < PATIENCE_S * 1000);                                                                \
+        run_for(w, NS_PER_MS);                                                                               \
+    }
+
+static void on_joined(void *data, int status, const char *message)
+{
+    struct host *h = data;
+    h->join = NULL;
+    h->status = status;
+    snprintf(h->message, sizeof h->message, "%s", message);
+}
+
+static struct env *env_of(struct host *h)
+{
+    return sim_host_env(h->host) != NULL ? sim_host_env(h->host) : sim_host_restart(h->host);
+}
+
+/* Does what flotillad does. Returns the error of a start that fails immediately. */
+static int start(struct host *h)
+{
+    struct env *env = env_of(h);
+    if (!node_must_join(env, &h->config))
+        return h->status = node_start(env, &h->config, &h->node, h->message, sizeof h->message);
+    h->status = PENDING;
+    return node_join_start(env, &h->config, &h->join, on_joined, h, h->message, sizeof h->message);
+}
+
+static void run_for(struct world *w, uint64_t ns)
+{
+    bool was_joining[HOSTS + 1];
+    for (unsigned i = 1; i <= HOSTS; i++)
+        was_joining[i] = w->hosts[i].join != NULL;
+    sim_run_for(w->sim, ns);
+    for (unsigned i = 1; i <= HOSTS; i++)
+        if (was_joining[i] && w->hosts[i].status == 0)
+            assert_int_equal(start(&w->hosts[i]), 0);
+}
+
+static void crash(struct host *h)
+{
+    sim_host_crash(h->host);
+    assert_unregister_logger(h->node != NULL ? node_logger(h->node) : NULL);
+    h->node = NULL;
+    h->join = NULL;
+}
+
+static void configure(struct host *h)
+{
+    struct node_config *c = &h->config;
+    config_defaults(c);
+    c->http_off = c->security.insecure = true;
+    c->log_level = getenv("LOCAL_NODES_LOG") != NULL ? LOG_DEBUG : LOG_ERROR;
+    c->memory_bytes = UINT64_C(1) << 30;
+    c->offsets_partitions = 1;
+    c->disk_reserve_bytes = 256 * 1024;
+    c->peer_port = PEER_PORT;
+    strcpy(c->data_dir, "/data");
+    strcpy(c->listen_host, sim_host_name(h->host));
+}
+
+/* Returns host `i`, configured to join through host `member`. */
+static struct host *joiner(struct world *w, unsigned i, unsigned member)
+{
+    struct host *h = &w->hosts[i];
+    configure(h);
+    h->config.join[h->config.join_count++] = (struct address){.port = PEER_PORT};
+    sprintf(h->config.join[0].host, "n%u", member);
+    return h;
+}
+
+static struct host *with_id(struct host *h, uint32_t id)
+{
+    h->config.node_id = id;
+    h->config.node_id_is_set = true;
+    return h;
+}
+
+static bool is_ready(struct host *h)
+{
+    char reason[400];
+    return h->node != NULL && cluster_ready(h->node->cluster, reason, sizeof reason);
+}
+
+static const struct metadata *metadata_of(struct world *w, unsigned i)
+{
+    return cluster_metadata(w->hosts[i].node->cluster);
+}
+
+static struct world *create_world(uint64_t seed)
+{
+    struct world *w = calloc(1, sizeof *w);
+    w->sim = sim_create(seed);
+    for (unsigned i = 1; i <= HOSTS; i++) {
+        char name[8];
+        sprintf(name, "n%u", i);
+        w->hosts[i].host = sim_host_create(w->sim, name);
+        configure(&w->hosts[i]);
+    }
+    return w;
+}
+
+static void found(struct world *w, unsigned count)
+{
+    for (unsigned i = 1; i <= count; i++) {
+        struct node_config *c = &w->hosts[i].config;
+        c->node_id = i;
+        for (c->peer_count = 0; c->peer_count < count; c->peer_count++) {
+            c->peers[c->peer_count] = (struct config_peer){.id = c->peer_count + 1, .port = PEER_PORT};
+            sprintf(c->peers[c->peer_count].host, "n%u", c->peer_count + 1);
+        }
+        assert_int_equal(start(&w->hosts[i]), 0);
+    }
+    for (unsigned i = 1; i <= count; i++)
+        RUN_UNTIL(w, is_ready(&w->hosts[i]));
+}
+
+static int set_up_empty(void **state)
+{
+    *state = create_world(1);
+    return 0;
+}
+
+static int set_up_three(void **state)
+{
+    found(*state = create_world(1), 3);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    struct world *w = *state;
+    for (unsigned i = 1; i <= HOSTS; i++)
+        if (w->hosts[i].node != NULL)
+            crash(&w->hosts[i]);
+    sim_destroy(w->sim);
+    free(w);
+    return 0;
+}
+
+/* Returns the node's id once it is active. */
+static uint32_t await_active(struct world *w, struct host *h)
+{
+    RUN_UNTIL(w, h->status < 0 || is_ready(h));
+    if (h->status < 0)
+        fail_msg("%s", h->message);
+    uint32_t id = cluster_self(h->node->cluster);
+    assert_int_equal(metadata_node(cluster_metadata(h->node->cluster), id)->state, NODE_ACTIVE);
+    return id;
+}
+
+static uint32_t join(struct world *w, struct host *h)
+{
+    assert_int_equal(start(h), 0);
+    return await_active(w, h);
+}
+
+static void assert_rejected(struct world *w, struct host *h, int status, const char *text)
+{
+    assert_int_equal(start(h), 0);
+    RUN_UNTIL(w, h->status != PENDING);
+    assert_int_equal(h->status, status);
+    if (strstr(h->message, text) == NULL)
+        fail_msg("%s", h->message);
+}
+
+/* ---- ids ---- */
+
+static void test_concurrent_joins_get_different_ids(void **state)
+{
+    struct world *w = *state;
+    unsigned ids = 0;
+    for (unsigned i = 4; i <= 8; i++)
+        assert_int_equal(start(joiner(w, i, i % 3 + 1)), 0);
+    for (unsigned i = 4; i <= 8; i++)
+        ids |= 1u << await_active(w, &w->hosts[i]);
+    assert_int_equal(ids, 0x1f0);
+    assert_string_equal(w->hosts[8].node->config.cluster_id, w->hosts[1].node->config.cluster_id);
+}
+
+static void test_unused_explicit_id_is_honoured(void **state)
+{
+    struct world *w = *state;
+    assert_int_equal(join(w, with_id(joiner(w, 4, 1), 40)), 40);
+    assert_int_equal(join(w, joiner(w, 5, 4)), 41);
+}
+
+/* The delays span the exchange, the first start and the activation. */
+static void test_crash_at_any_step_leaves_one_new_node(void **state)
+{
+    (void)state;
+    for (unsigned step = 0; step < 24; step++) {
+        struct world *w = create_world(step + 1);
+        found(w, 3);
+        struct host *h = joiner(w, 4, 2);
+        struct host *victim = step % 2 == 0 ? h : &w->hosts[cluster_controller(w->hosts[1].node->cluster)];
+        assert_int_equal(start(h), 0);
+        for (unsigned i = 0; i < 1 + step * step / 4; i++)
+            run_for(w, 250 * 1000);
+        crash(victim);
+        assert_int_equal(start(victim), 0);
+        assert_int_equal(await_active(w, h), 4);
+        assert_int_equal(metadata_node_count(metadata_of(w, 4)), 4);
+        tear_down((void **)&w);
+    }
+}
+
+static void test_lost_response_gives_the_same_id_at_another_address(void **state)
+{
+    struct world *w = *state;
+    struct host *h = joiner(w, 4, 2);
+    assert_int_equal(start(h), 0);
+    sim_run_for(w->sim, 100 * NS_PER_MS);
+    assert_int_equal(h->status, 0);
+    crash(h);
+    assert_int_equal(sim_disk_lose_file(h->host, "/data/identity"), 0);
+    crash(&w->hosts[5]);
+    sim_disk_copy(w->hosts[5].host, h->host);
+    assert_rejected(w, with_id(joiner(w, 5, 1), 9), ERR_CONFLICT, "has begun to join as node 4");
+    assert_int_equal(join(w, joiner(w, 5, 1)), 4);
+    assert_string_equal(metadata_node(metadata_of(w, 5), 4)->peer_address, "n5:9292");
+}
+
+static void test_node_stays_joining_until_it_has_copied_the_metadata(void **state)
+{
+    struct world *w = *state;
+    struct host *h = joiner(w, 4, 1);
+    char reason[400];
+    assert_int_equal(start(h), 0);
+    sim_run_for(w->sim, 100 * NS_PER_MS);
+    sim_disk_latency(h->host, NS_PER_S, NS_PER_S);
+    assert_int_equal(start(h), 0);
+    do {
+        const struct node_meta *record = metadata_node(metadata_of(w, 1), 4);
+        assert_int_equal(record->state, NODE_JOINING);
+        assert_int_equal(record->client_port, 0);
+        assert_false(cluster_ready(h->node->cluster, reason, sizeof reason));
+        run_for(w, 10 * NS_PER_MS);
+    } while (strstr(reason, "it copies the metadata") == NULL);
+    sim_disk_latency(h->host, NS_PER_MS, NS_PER_MS);
+    assert_int_equal(await_active(w, h), 4);
+}
+
+static void test_join_waits_for_a_controller_and_can_be_canceled(void **state)
+{
+    struct world *w = *state;
+    struct host *patient = joiner(w, 4, 1), *canceled = joiner(w, 5, 1);
+    crash(&w->hosts[2]);
+    crash(&w->hosts[3]);
+    run_for(w, 5 * NS_PER_S);
+    assert_int_equal(start(patient), 0);
+    assert_int_equal(start(canceled), 0);
+    run_for(w, 20 * NS_PER_S);
+    assert_int_equal(patient->status, PENDING);
+    node_join_cancel(canceled->join);
+    RUN_UNTIL(w, canceled->status == ERR_CANCELED);
+    run_for(w, 5 * NS_PER_S);
+    assert_int_equal(start(&w->hosts[2]), 0);
+    assert_int_equal(await_active(w, patient), 4);
+}
+
+/* ---- lost nodes ---- */
+
+static void test_node_with_lost_disk_is_readmitted_at_a_new_address(void **state)
+{
+    struct world *w = *state;
+    crash(&w->hosts[3]); /* The links to it stay up for some seconds. */
+    assert_int_equal(join(w, with_id(joiner(w, 4, 1), 3)), 3);
+    const struct node_meta *record = metadata_node(metadata_of(w, 4), 3);
+    assert_string_equal(record->peer_address, "n4:9292");
+    assert_int_equal(record->directory_id, data_dir_directory_id(w->hosts[4].node->data_dir));
+    assert_int_equal(metadata_node_count(metadata_of(w, 4)), 3);
+}
+
+static void test_replaces_retires_the_node_and_its_id(void **state)
+{
+    struct world *w = *state;
+    struct host *h = joiner(w, 4, 1);
+    h->config.replaces = 3;
+    assert_rejected(w, h, ERR_NODE_MISMATCH, "only a node that is down");
+    h->config.replaces = 9;
+    assert_rejected(w, h, ERR_NOT_FOUND, "never had");
+    crash(&w->hosts[3]);
+    h->config.replaces = 3;
+    assert_int_equal(join(w, h), 4);
+    assert_true(metadata_node_is_retired(metadata_of(w, 4), 3));
+    assert_int_equal(metadata_node(metadata_of(w, 4), 4)->replaces, 3);
+    assert_rejected(w, with_id(joiner(w, 5, 1), 3), ERR_NODE_RETIRED, "never used again");
+}
+
+/* Returns the id that a node gets after the node with the highest id has been retired. */
+static uint32_t id_after_retirement(struct world *w)
+{
+    struct host *h = with_id(joiner(w, 5, 1), 8);
+    assert_int_equal(join(w, with_id(joiner(w, 4, 1), 9)), 9);
+    crash(&w->hosts[4]);
+    h->config.replaces = 9;
+    assert_int_equal(join(w, h), 8);
+    assert_int_equal(start(h = joiner(w, 6, 1)), 0);
+    RUN_UNTIL(w, h->node != NULL);
+    return cluster_self(h->node->cluster);
+}
+
+static void test_retired_id_is_skipped(void **state)
+{
+    assert_int_equal(id_after_retirement(*state), 10);
+}
+
+static void test_retired_id_is_reused_with_sabotage(void **state)
+{
+    struct world *w = *state;
+    for (unsigned i = 1; i <= 3; i++)
+        env_of(&w->hosts[i])->sabotage = SABOTAGE_BIT(SABOTAGE_NODE_ID_REUSED);
+    assert_int_equal(id_after_retirement(w), 9);
+}
+
+/* ---- rejections ---- */
+
+static void test_conflicting_settings_are_rejected(void **state)
+{
+    struct world *w = *state;
+    struct host *h;
+    assert_rejected(w, with_id(joiner(w, 4, 1), 2), ERR_NODE_MISMATCH, "a second node with the same id");
+    strcpy((h = joiner(w, 4, 1))->config.advertise_host, "n2");
+    assert_rejected(w, h, ERR_ADDRESS_IN_USE, "node 2 has the peer address n2:9292");
+    strcpy((h = joiner(w, 4, 1))->config.advertise_host, "localhost");
+    assert_rejected(w, h, ERR_INVALID_CONFIG, "set its advertise-host");
+    strcpy((h = joiner(w, 4, 1))->config.cluster_id, "other");
+    assert_rejected(w, h, ERR_CLUSTER_MISMATCH, "does not belong to cluster \"other\"");
+    (h = joiner(w, 4, 1))->config.max_feature_level = FEATURE_MEMBERSHIP - 1;
+    assert_rejected(w, h, ERR_UNSUPPORTED_VERSION, "install the version");
+    assert_int_equal(metadata_node_count(metadata_of(w, 1)), 3);
+    assert_int_equal(join(w, joiner(w, 4, 1)), 4);
+}
+
+static void test_cluster_below_the_level_is_rejected(void **state)
+{
+    struct world *w = *state;
+    w->hosts[3].config.max_feature_level = FEATURE_MEMBERSHIP - 1;
+    found(w, 3);
+    assert_rejected(w, joiner(w, 4, 1), ERR_UNSUPPORTED, "flotilla cluster upgrade");
+}
+
+static void test_node_must_support_the_level_that_an_upgrade_prepares(void **state)
+{
+    struct world *w = *state;
+    struct cluster *controller = w->hosts[cluster_controller(w->hosts[1].node->cluster)].node->cluster;
+    controller->prepared.wanted = FEATURE_LEVEL_MAX + 1;
+    controller->prepared.is_backing_off = true; /* Keeps the level, which no binary has, off the disk. */
+    assert_rejected(w, joiner(w, 4, 1), ERR_UNSUPPORTED_VERSION, "install the version");
+}
+
+static void test_level_is_not_raised_above_a_node_that_has_joined(void **state)
+{
+    struct world *w = *state;
+    Flotilla__RaiseFeatureLevel raise = FLOTILLA__RAISE_FEATURE_LEVEL__INIT;
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    unsigned char packed[32];
+    raise.level = FEATURE_LEVEL_MAX + 1;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RAISE_FEATURE_LEVEL;
+    command.raise_feature_level = &raise;
+    join(w, joiner(w, 4, 1));
+    assert_int_equal(metadata_apply(w->hosts[1].node->cluster->metadata_log.metadata, packed,
+                                    flotilla__metadata_command__pack(&command, packed)),
+                     ERR_UPGRADE_BLOCKED);
+}
+
+static void test_full_cluster_rejects_a_node(void **state)
+{
+    struct world *w = *state;
+    found(w, 1);
+    struct host *h = joiner(w, 2, 1);
+    for (unsigned nodes = 1; nodes < CLUSTER_NODES_MAX; nodes++) {
+        assert_int_equal(start(h), 0);
+        while (h->status == PENDING)
+            sim_run_for(w->sim, NS_PER_MS);
+        assert_int_equal(h->status, 0);
+        crash(h);
+        sim_disk_wipe(h->host);
+    }
+    assert_rejected(w, h, ERR_TOO_LARGE, "which is the limit");
+}
+
+static void test_plain_text_join_cannot_bypass_access_control(void **state)
+{
+    struct world *w = *state;
+    w->hosts[1].node->cluster->options.accepts_plaintext_joins = false;
+    assert_rejected(w, joiner(w, 4, 1), ERR_PERMISSION, "peer-secret-file");
+}
+
+/* ---- the data directory decides ---- */
+
+static void test_restart_needs_no_member_and_no_settings(void **state)
+{
+    struct world *w = *state;
+    struct host *h = &w->hosts[4];
+    assert_int_equal(join(w, joiner(w, 4, 1)), 4);
+    crash(h);
+    assert_int_equal(join(w, joiner(w, 4, 8)), 4);
+    crash(h);
+    configure(h);
+    assert_int_equal(sim_disk_flip(h->host, "/data/identity", 20), 0);
+    assert_int_equal(join(w, h), 4);
+    assert_int_not_equal(data_dir_directory_id(h->node->data_dir), 0);
+    crash(h);
+    assert_int_equal(start(with_id(joiner(w, 4, 1), 5)), ERR_NODE_MISMATCH);
+    strcpy(joiner(w, 4, 1)->config.cluster_id, "other");
+    assert_int_equal(start(h), ERR_CLUSTER_MISMATCH);
+}
+
+static void test_founder_starts_with_other_addresses_or_with_join(void **state)
+{
+    struct world *w = *state;
+    crash(&w->hosts[2]);
+    w->hosts[2].config.peers[0].port++;
+    assert_int_equal(join(w, &w->hosts[2]), 2);
+    crash(&w->hosts[2]);
+    assert_int_equal(join(w, joiner(w, 2, 1)), 2);
+}
+
+static void test_single_nodes_get_different_cluster_ids_and_cannot_merge(void **state)
+{
+    struct world *w = *state;
+    struct host *first = &w->hosts[1], *second = &w->hosts[2];
+    char id[sizeof second->config.cluster_id];
+    join(w, first);
+    join(w, second);
+    strcpy(id, second->node->config.cluster_id);
+    assert_string_not_equal(first->node->config.cluster_id, id);
+    run_for(w, NS_PER_S);
+    crash(second);
+    assert_int_equal(start(joiner(w, 2, 1)), ERR_CLUSTER_MISMATCH);
+    assert_non_null(strstr(second->message, "holds a cluster of its own"));
+    configure(second);
+    assert_int_equal(sim_disk_flip(second->host, "/data/identity", 20), 0);
+    join(w, second);
+    assert_string_equal(second->node->config.cluster_id, id);
+}
+
+#define TEST(name)       cmocka_unit_test_setup_teardown(name, set_up_three, tear_down)
+#define TEST_EMPTY(name) cmocka_unit_test_setup_teardown(name, set_up_empty, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_concurrent_joins_get_different_ids),
+        TEST(test_unused_explicit_id_is_honoured),
+        cmocka_unit_test(test_crash_at_any_step_leaves_one_new_node),
+        TEST(test_lost_response_gives_the_same_id_at_another_address),
+        TEST(test_node_stays_joining_until_it_has_copied_the_metadata),
+        TEST(test_join_waits_for_a_controller_and_can_be_canceled),
+        TEST(test_node_with_lost_disk_is_readmitted_at_a_new_address),
+        TEST(test_replaces_retires_the_node_and_its_id),
+        TEST(test_retired_id_is_skipped),
+        TEST(test_retired_id_is_reused_with_sabotage),
+        TEST(test_conflicting_settings_are_rejected),
+        TEST_EMPTY(test_cluster_below_the_level_is_rejected),
+        TEST(test_node_must_support_the_level_that_an_upgrade_prepares),
+        TEST(test_level_is_not_raised_above_a_node_that_has_joined),
+        TEST_EMPTY(test_full_cluster_rejects_a_node),
+        TEST(test_plain_text_join_cannot_bypass_access_control),
+        TEST(test_restart_needs_no_member_and_no_settings),
+        TEST(test_founder_starts_with_other_addresses_or_with_join),
+        TEST_EMPTY(test_single_nodes_get_different_cluster_ids_and_cannot_merge),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
