@@ -83,7 +83,7 @@ unit_tests(rpc rpc sim_env test_certificates)
 unit_tests(consensus consensus sim_env)
 unit_tests(cluster cluster sim_env)
 # These programs replace the consensus layer with an in-memory fake.
-foreach(name leadership leave operations queue_changes queue_routing replicas)
+foreach(name leadership leave operations queue_changes queue_routing reassign replicas)
   target_sources(unit_cluster_${name} PRIVATE unit/cluster/fixture.c unit/cluster/fake_consensus.c)
 endforeach()
 unit_tests(partition partition sim_env)

@@ -1,6 +1,7 @@
-/* Implements the administration calls for topics: create, alter, delete, list and describe. It also has those
- * for the cluster-wide defaults of their settings. */
-#include "client/api/client.h"
+/* Implements the administration calls for topics: create, alter, delete, list, describe and reassign. It also
+ * has those for the cluster-wide defaults of their settings. */
+#include "client/api/queues/admin.h"
+#include "proto/schema/client_reassign.pb-c.h"
 
 /* If a leader does not respond within this time, flotilla_topic_describe reports its offsets as unknown. */
 enum { NODE_TIMEOUT_MS = 1000 };
@@ -36,9 +37,35 @@ static const struct flotilla_config_entry *const *config_unpack(void *result, Fl
     return pointers;
 }
 
+/* Converts `partitions` lists of `replicas` ids to messages. Returns one block that the caller frees. */
+static Flotilla__PartitionAssignment **assignment_pack(const uint32_t *ids, size_t partitions,
+                                                       size_t replicas)
+{
+    Flotilla__PartitionAssignment **pointers =
+        core_alloc((partitions + 1) * (sizeof(*pointers) + sizeof(**pointers)));
+    Flotilla__PartitionAssignment *lists =
+        (Flotilla__PartitionAssignment *)(void *)(pointers + partitions + 1);
+
+    for (size_t i = 0; i < partitions; i++) {
+        flotilla__partition_assignment__init(&lists[i]);
+        lists[i].replicas = (uint32_t *)(uintptr_t)(ids + i * replicas);
+        lists[i].n_replicas = replicas;
+        pointers[i] = &lists[i];
+    }
+    return pointers;
+}
+
 int flotilla_topic_create(struct flotilla_client *client, const char *topic, uint32_t partitions,
                           uint32_t replicas, const char *const *config, size_t config_count, int timeout_ms,
                           char *error, size_t error_size)
+{
+    return flotilla_topic_create_assigned(client, topic, partitions, replicas, NULL, config, config_count,
+                                          timeout_ms, error, error_size);
+}
+
+int flotilla_topic_create_assigned(struct flotilla_client *client, const char *topic, uint32_t partitions,
+                                   uint32_t replicas, const uint32_t *assignment, const char *const *config,
+                                   size_t config_count, int timeout_ms, char *error, size_t error_size)
 {
     Flotilla__CreateTopicRequest m = FLOTILLA__CREATE_TOPIC_REQUEST__INIT;
     struct client_request request = {
@@ -52,11 +79,15 @@ int flotilla_topic_create(struct flotilla_client *client, const char *topic, uin
         return rc;
     m.name = (char *)topic;
     m.partitions = partitions;
-    m.replicas = replicas;
+    /* A node that is too old to know assignments must not ignore one. It rejects this replica count. */
+    m.replicas = assignment != NULL ? UINT32_MAX : replicas;
+    m.n_assignment = assignment != NULL ? partitions : 0;
+    m.assignment = assignment_pack(assignment, m.n_assignment, replicas);
     m.timeout_ms = client_node_timeout_ms(timeout_ms);
     m.config = config_pack(config, config_count);
     m.n_config = config_count;
     rc = client_request_run(client, &request, NULL, NULL, NULL, &maybe_applied, error, error_size);
+    free(m.assignment);
     free(m.config);
     /* If the response to an earlier attempt was lost, that attempt may have created the topic. */
     return rc == ERR_TOPIC_EXISTS && maybe_applied ? client_error(error, error_size, 0, "%s", "") : rc;
@@ -114,6 +145,11 @@ static void copy_id(uint8_t id[16], const ProtobufCBinaryData *from)
         memcpy(id, from->data, 16);
 }
 
+static size_t wanted_count(size_t replica_count, uint32_t removing_count)
+{
+    return removing_count < replica_count ? replica_count - removing_count : replica_count;
+}
+
 static const struct flotilla_partition_info *partition_from_metadata(void *result,
                                                                      const Flotilla__PartitionInfo *m)
 {
@@ -124,6 +160,7 @@ static const struct flotilla_partition_info *partition_from_metadata(void *resul
     p->leader_epoch = m->leader_epoch;
     p->replicas = m->replicas;
     p->replica_count = m->n_replicas;
+    p->replication_factor = wanted_count(m->n_replicas, m->removing_count);
     p->log_start_offset = p->last_stable_offset = p->high_watermark = p->end_offset = p->size_bytes = -1;
     return p;
 }
@@ -233,6 +270,10 @@ static void partition_from_status(void *result, struct flotilla_partition_info *
     p->leader_epoch = m->leader_epoch;
     p->replicas = m->replicas;
     p->replica_count = m->n_replicas;
+    p->replication_factor = wanted_count(m->n_replicas, m->removing_count);
+    p->adding = m->adding;
+    p->adding_count = m->n_adding;
+    p->pinned = m->pinned;
     p->in_sync = m->in_sync;
     p->in_sync_count = m->n_in_sync;
     p->log_start_offset = m->log_start_offset;
@@ -244,16 +285,25 @@ static void partition_from_status(void *result, struct flotilla_partition_info *
     p->compaction = m->compaction != NULL ? compaction_from_status(result, m->compaction) : NULL;
 }
 
+static struct flotilla_partition_info **
+partitions_from_statuses(void *result, Flotilla__PartitionStatus **list, size_t count)
+{
+    struct flotilla_partition_info **partitions =
+        client_result_alloc(result, (count + 1) * sizeof(*partitions));
+
+    for (size_t i = 0; i < count; i++) {
+        partitions[i] = client_result_alloc(result, sizeof(**partitions));
+        partition_from_status(result, partitions[i], list[i]);
+    }
+    return partitions;
+}
+
 static struct flotilla_partition_info **describe_fill(struct flotilla_topic_info *topic,
                                                       const Flotilla__DescribeTopicResponse *m)
 {
     struct flotilla_partition_info **partitions =
-        client_result_alloc(topic, (m->n_partitions + 1) * sizeof(*partitions));
+        partitions_from_statuses(topic, m->partitions, m->n_partitions);
 
-    for (size_t i = 0; i < m->n_partitions; i++) {
-        partitions[i] = client_result_alloc(topic, sizeof(**partitions));
-        partition_from_status(topic, partitions[i], m->partitions[i]);
-    }
     topic->name = m->name;
     copy_id(topic->id, &m->id);
     topic->partitions = (const struct flotilla_partition_info *const *)partitions;
@@ -314,6 +364,76 @@ int flotilla_topic_describe(struct flotilla_client *client, const char *topic, i
     describe_query_leaders(client, info, partitions, deadline_ns);
     *out = info;
     return 0;
+}
+
+/* ---- placing replicas ---- */
+
+/* Completes and runs `m`, which names a topic or a queue. */
+static int reassign(struct flotilla_client *client, Flotilla__Reassign__Request m,
+                    const struct flotilla_reassignment *change, int timeout_ms,
+                    const struct flotilla_placement **out, char *error, size_t error_size)
+{
+    Flotilla__Reassign__Change move = FLOTILLA__REASSIGN__CHANGE__INIT;
+    Flotilla__Reassign__Response *response = NULL;
+    struct client_request request = {
+        .call = {.type = FRAME_REASSIGN, .timeout_ns = client_timeout_ns(timeout_ms)},
+        .message = &m.base,
+    };
+
+    m.timeout_ms = client_node_timeout_ms(timeout_ms);
+    if (change != NULL && change->action == FLOTILLA_REASSIGN_REPLICATION_FACTOR) {
+        if (change->replica_count == 0 || change->replica_count > UINT32_MAX)
+            return client_error(error, error_size, ERR_INVALID_REPLICATION, "%s",
+                                error_text(ERR_INVALID_REPLICATION));
+        m.replication_factor = (uint32_t)change->replica_count;
+    } else if (change != NULL) {
+        move.partition = change->partition;
+        move.action = (Flotilla__Reassign__Change__Action)change->action;
+        move.replicas = (uint32_t *)(uintptr_t)change->replicas;
+        move.n_replicas = change->replica_count;
+        m.change = &move;
+    }
+    struct flotilla_placement *placement = client_result_create(sizeof(*placement));
+    if (placement == NULL)
+        return client_error(error, error_size, ERR_OUT_OF_MEMORY, "out of memory");
+    int rc =
+        client_request_run(client, &request, client_result_arena(placement),
+                           &flotilla__reassign__response__descriptor, &response, NULL, error, error_size);
+    if (rc != 0) {
+        flotilla_result_free(placement);
+        return rc;
+    }
+    placement->metadata_version = response->version;
+    placement->partitions = (const struct flotilla_partition_info *const *)partitions_from_statuses(
+        placement, response->partitions, response->n_partitions);
+    placement->partition_count = response->n_partitions;
+    *out = placement;
+    return 0;
+}
+
+int flotilla_topic_reassign(struct flotilla_client *client, const char *topic,
+                            const struct flotilla_reassignment *change, int timeout_ms,
+                            const struct flotilla_placement **out, char *error, size_t error_size)
+{
+    Flotilla__Reassign__Request m = FLOTILLA__REASSIGN__REQUEST__INIT;
+    int rc = client_check_topic(topic, error, error_size);
+
+    *out = NULL;
+    m.topic = (char *)topic;
+    return rc != 0 ? rc : reassign(client, m, change, timeout_ms, out, error, error_size);
+}
+
+int flotilla_queue_reassign(struct flotilla_client *client, const char *queue,
+                            const struct flotilla_reassignment *change, int timeout_ms,
+                            const struct flotilla_placement **out, char *error, size_t error_size)
+{
+    Flotilla__Reassign__Request m = FLOTILLA__REASSIGN__REQUEST__INIT;
+    int rc = queue_admin_check_name("queue", queue, error, error_size);
+
+    *out = NULL;
+    m.vhost = client->settings.vhost;
+    m.queue = (char *)queue;
+    return rc != 0 ? rc : reassign(client, m, change, timeout_ms, out, error, error_size);
 }
 
 /* ---- cluster-wide defaults ---- */

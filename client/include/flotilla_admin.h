@@ -159,6 +159,12 @@ struct flotilla_offsets {
 int flotilla_topic_create(struct flotilla_client *client, const char *topic, uint32_t partitions,
                           uint32_t replicas, const char *const *config, size_t config_count, int timeout_ms,
                           char *error, size_t error_size);
+/* Works like flotilla_topic_create, but pins each partition to chosen nodes. `assignment` has `replicas` node
+ * ids for each of the partitions, with the preferred leader first; it needs feature level 7, and may be NULL.
+ */
+int flotilla_topic_create_assigned(struct flotilla_client *client, const char *topic, uint32_t partitions,
+                                   uint32_t replicas, const uint32_t *assignment, const char *const *config,
+                                   size_t config_count, int timeout_ms, char *error, size_t error_size);
 int flotilla_topic_list(struct flotilla_client *client, int timeout_ms, const struct flotilla_topics **list,
                         char *error, size_t error_size);
 int flotilla_topic_describe(struct flotilla_client *client, const char *topic, int timeout_ms,
@@ -170,6 +176,38 @@ int flotilla_topic_alter(struct flotilla_client *client, const char *topic, uint
                          size_t reset_count, int timeout_ms, char *error, size_t error_size);
 int flotilla_topic_delete(struct flotilla_client *client, const char *topic, int timeout_ms, char *error,
                           size_t error_size);
+
+enum flotilla_reassign_action {
+    FLOTILLA_REASSIGN_MOVE, /* Moves `partition` to `replicas`, and pins it so that the balancer leaves it. */
+    FLOTILLA_REASSIGN_MOVE_UNPINNED,
+    FLOTILLA_REASSIGN_CANCEL, /* Returns `partition` to the nodes and the pin from before its move. */
+    FLOTILLA_REASSIGN_UNPIN,
+    /* Gives every partition `replica_count` replicas, on nodes that the cluster chooses. */
+    FLOTILLA_REASSIGN_REPLICATION_FACTOR,
+};
+struct flotilla_reassignment {
+    enum flotilla_reassign_action action;
+    uint32_t partition;
+    const uint32_t *replicas; /* Node ids, with the preferred leader first. */
+    size_t replica_count;
+};
+struct flotilla_placement {
+    /* A node may be behind the others. Of two results, the one with the higher version is the newer. */
+    uint64_t metadata_version;
+    const struct flotilla_partition_info *const *partitions; /* Without offsets and sizes. */
+    size_t partition_count;
+};
+/* Changes where a topic's replicas are, and returns once the moves have started. With a NULL `change`, only
+ * returns the placement, which shows their progress. A change needs feature level 7. It fails with
+ * FLOTILLA_ERR_UNSAFE if a partition would have fewer replicas than min.insync.replicas or no majority that
+ * is up, and with FLOTILLA_ERR_NO_MOVE if there is nothing to cancel. */
+int flotilla_topic_reassign(struct flotilla_client *client, const char *topic,
+                            const struct flotilla_reassignment *change, int timeout_ms,
+                            const struct flotilla_placement **placement, char *error, size_t error_size);
+/* Works like flotilla_topic_reassign for a queue that has its own storage, in the client's virtual host. */
+int flotilla_queue_reassign(struct flotilla_client *client, const char *queue,
+                            const struct flotilla_reassignment *change, int timeout_ms,
+                            const struct flotilla_placement **placement, char *error, size_t error_size);
 
 int flotilla_cluster_status(struct flotilla_client *client, int timeout_ms,
                             const struct flotilla_cluster_info **info, char *error, size_t error_size);

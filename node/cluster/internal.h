@@ -367,6 +367,8 @@ void balancer_serve_report(struct controller_request *r);
 /* Checks a request against the size limits. Returns 0, or an error with a message in `reason`. The sender
  * calls this first, and the controller calls it again because the sender may run an older version. */
 int request_check_size(const Flotilla__ControllerRequest *request, char *reason, size_t reason_size);
+/* Returns how many ids of the list to send: of a list that is too long, just enough to have it rejected. */
+size_t replica_list_sent_count(const struct replica_list *list);
 
 /* ---- forward.c ---- */
 
@@ -395,6 +397,11 @@ void operation_raise_feature_level(struct cluster *c, struct cluster_op *op, uin
 void operation_change_membership(struct cluster *c, struct cluster_op *op,
                                  const Flotilla__ControllerRequest *request, uint64_t timeout_ms,
                                  void (*cb)(struct cluster_op *op));
+/* Makes an operation that has just started pass the controller's successful response to `read`. The operation
+ * takes ownership of `data`, which is NULL or heap memory. */
+void operation_read_response(struct cluster_op *op,
+                             void (*read)(void *data, const Flotilla__ControllerResponse *response),
+                             void *data);
 void operations_step(struct cluster *c);
 void operations_close(struct cluster *c);
 void membership_step(struct cluster *c);

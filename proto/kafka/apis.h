@@ -48,6 +48,7 @@ enum { KAFKA_NEVER = INT8_MAX }; /* A version number greater than every real ver
     X(DELETE_GROUPS, delete_groups, "DeleteGroups", 42, 0, 2, 2)                                             \
     X(ELECT_LEADERS, elect_leaders, "ElectLeaders", 43, 0, 2, 2)                                             \
     X(INCREMENTAL_ALTER_CONFIGS, incremental_alter_configs, "IncrementalAlterConfigs", 44, 0, 1, 1)          \
+    X(ALTER_REASSIGNMENTS, alter_reassignments, "AlterPartitionReassignments", 45, 0, 1, 0)                  \
     X(LIST_REASSIGNMENTS, list_reassignments, "ListPartitionReassignments", 46, 0, 0, 0)                     \
     X(OFFSET_DELETE, offset_delete, "OffsetDelete", 47, 0, 0, KAFKA_NEVER)                                   \
     X(DESCRIBE_CLIENT_QUOTAS, describe_client_quotas, "DescribeClientQuotas", 48, 0, 1, 1)                   \

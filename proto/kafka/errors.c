@@ -98,7 +98,11 @@
     X(INSTANCE_IN_USE, UNRELEASED_INSTANCE_ID)                                                               \
     X(UNSUPPORTED_ASSIGNOR, UNSUPPORTED_ASSIGNOR)                                                            \
     X(INVALID_PATTERN, INVALID_REGULAR_EXPRESSION)                                                           \
-    X(OFFSET_NOT_AVAILABLE, OFFSET_NOT_AVAILABLE)
+    X(OFFSET_NOT_AVAILABLE, OFFSET_NOT_AVAILABLE)                                                            \
+    X(CONFLICT, INVALID_REQUEST)                                                                             \
+    X(NODE_RETIRED, INVALID_REQUEST)                                                                         \
+    X(NO_MOVE, NO_REASSIGNMENT_IN_PROGRESS)                                                                  \
+    X(UNSAFE, INVALID_REPLICA_ASSIGNMENT)
 
 int16_t kafka_error_from(int error)
 {

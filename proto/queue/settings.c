@@ -40,7 +40,7 @@ static const struct key keys[] = {
      CHOICE, FIELD(start), .choices = {"latest", "earliest"}},
     {{"partitions", "1", "The number of partitions of the queue's own storage.", true},
      NUMBER, FIELD(partitions), RANGE(1, 256)},
-    {{"replicas", "0", "The number of replicas of the queue's own storage; 0 is the cluster's default.", true},
+    {{"replicas", "0", "The initial number of replicas of the queue's own storage; 0 is the cluster's default.", true},
      NUMBER, FIELD(replicas), RANGE(0, 7)},
     {{"priorities", "1", "The number of priority levels.", true},
      NUMBER, FIELD(priorities), RANGE(1, MESSAGE_PRIORITY_LEVELS)},

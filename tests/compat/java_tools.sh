@@ -101,6 +101,18 @@ group_tools() { # Inspects a group of the KIP-848 protocol.
         has 'uniform  *Stable  *1' "$("${command[@]}" --describe --group "$name" --state)" &&
         has "$name:0 .*$name:0" "$("${command[@]}" --describe --group "$name" --members --verbose)"
 }
+reassign() { # Moves a partition from node 1 to nodes 2 and 3. Flotilla rejects --throttle.
+    local name=$t-move command=(tool org.apache.kafka.tools.reassign.ReassignPartitionsCommand "${b[@]}")
+    local topics=(tool org.apache.kafka.tools.TopicCommand "${b[@]}" --topic "$name") plan=(--reassignment-json-file "$work/plan.json")
+    echo "{\"topics\":[{\"topic\":\"$name\"}],\"version\":1}" >"$work/topics.json"
+    has Created "$("${topics[@]}" --create --replica-assignment 1)" &&
+        has 'Proposed' "$("${command[@]}" --generate --topics-to-move-json-file "$work/topics.json" --broker-list 2,3)" || return
+    echo "{\"partitions\":[{\"topic\":\"$name\",\"partition\":0,\"replicas\":[2,3]}],\"version\":1}" >"$work/plan.json"
+    has 'omit --throttle' "$("${command[@]}" "${plan[@]}" --execute --additional --throttle 1000000)" &&
+        has 'Successfully started' "$("${command[@]}" "${plan[@]}" --execute --additional)" &&
+        eventually 'Clearing topic-level throttles' "${command[@]}" "${plan[@]}" --verify &&
+        has 'Replicas: 2,3.*Isr: 2,3' "$("${topics[@]}" --describe)"
+}
 kill_() {
     topic "$t-kill" 1
     tool org.apache.kafka.tools.ProducerPerformance --topic "$t-kill" --num-records 8000 --record-size 100 --throughput 1000 \
@@ -175,6 +187,7 @@ PART_OF=produce run configs configs
 PART_OF=produce run delete-records delete_records
 PART_OF=produce run log-dirs log_dirs
 PART_OF=produce run features features
+PART_OF=create run reassign reassign
 PART_OF=idempotence run transaction-tools transaction_tools
 PART_OF=group run group-tools group_tools
 run kill kill_

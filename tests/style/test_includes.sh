@@ -17,6 +17,7 @@ frontend_headers=(
     node/cluster/nodes/departure.h
     node/cluster/metadata/settings.h
     node/cluster/metadata/topic_config.h
+    node/cluster/moves/partition_change.h
     node/coordinator/classic/classic_messages.h
     node/coordinator/native/engine_poll.h
     node/coordinator/native/engine_push.h

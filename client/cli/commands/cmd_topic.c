@@ -1,6 +1,6 @@
 /* The `flotilla topic` commands: create, list, describe, alter and delete. */
 #include "client/cli/commands/commands.h"
-#include "client/cli/util/connect.h"
+#include "client/cli/util/placement.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -57,17 +57,47 @@ static void warn_about_two_replicas(const char *topic)
 
 static bool has_two_replicas(const struct flotilla_topic_info *topic)
 {
-    return topic->partition_count > 0 && topic->partitions[0]->replica_count == 2;
+    return topic->partition_count > 0 && topic->partitions[0]->replication_factor == 2;
+}
+
+/* Parses "1,2,3/2,3,4" into an array that the caller frees, and sets the two counts. Returns NULL after
+ * printing an error. */
+static uint32_t *parse_assignment(const struct cli_command *self, const char *text, int64_t *partitions,
+                                  int64_t *replicas)
+{
+    if (*partitions != 0 || *replicas != 0) {
+        cli_error(self, "--assignment determines --partitions and --replicas; leave those out");
+        return NULL;
+    }
+    uint32_t *ids = calloc(strlen(text) + CLI_REPLICAS_MAX, sizeof(*ids));
+    if (ids == NULL) {
+        abort();
+    }
+    size_t count;
+    while ((text = cli_parse_replicas(self, "assignment", text, ids + *partitions * *replicas, &count)) !=
+           NULL) {
+        if ((*partitions)++ > 0 && (int64_t)count != *replicas) {
+            cli_error(self, "--assignment needs the same number of nodes for every partition");
+            break;
+        }
+        *replicas = (int64_t)count;
+        if (*text++ == '\0') {
+            return ids;
+        }
+    }
+    free(ids);
+    return NULL;
 }
 
 /* Creates the topic and warns if it has two replicas. `replicas` 0 selects the cluster's default, which is
- * two on a two-node cluster. Returns 0 or a library error. */
-static int create_and_check(struct cli_session *s, uint32_t partitions, uint32_t replicas, char **pairs,
-                            size_t pair_count)
+ * two on a two-node cluster. `assignment` may be NULL. Returns 0 or a library error. */
+static int create_and_check(struct cli_session *s, uint32_t partitions, uint32_t replicas,
+                            const uint32_t *assignment, char **pairs, size_t pair_count)
 {
     const struct flotilla_topic_info *topic = NULL;
-    int rc = flotilla_topic_create(s->client, s->rest[0], partitions, replicas, (const char *const *)pairs,
-                                   pair_count, (int)s->target.timeout_ms, CLI_ERROR(*s));
+    int rc = flotilla_topic_create_assigned(s->client, s->rest[0], partitions, replicas, assignment,
+                                            (const char *const *)pairs, pair_count, (int)s->target.timeout_ms,
+                                            CLI_ERROR(*s));
     if (rc == 0 && replicas == 0) {
         flotilla_topic_describe(s->client, s->rest[0], CHECK_TIMEOUT_MS, &topic, NULL, 0);
     }
@@ -82,24 +112,32 @@ static int create(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     int64_t partitions = 0, replicas = 0;
+    const char *assignment = NULL;
     struct cli_list config = {NULL, 0};
     struct cli_option options[] = {
         {"partitions", 'p', CLI_NUMBER, &partitions, "N",
          "number of partitions (default: the cluster's setting)", 1, 10000},
         {"replicas", 'r', CLI_NUMBER, &replicas, "N",
          "replicas per partition (default: the cluster's setting)", 1, 7},
+        {"assignment", 0, CLI_TEXT, &assignment, "IDS/...",
+         "pin each partition to these nodes, such as 1,2,3/2,3,4", 0, 0},
         {"config", 'c', CLI_LIST, &config, "NAME=VALUE", "set a topic setting; repeatable", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
     char **pairs = status < 0 ? config_pairs(self, &config) : NULL;
-    if (status < 0 && pairs == NULL) {
+    uint32_t *ids = pairs != NULL && assignment != NULL
+                        ? parse_assignment(self, assignment, &partitions, &replicas)
+                        : NULL;
+    if (status < 0 && (pairs == NULL || (assignment != NULL && ids == NULL))) {
         cli_end(self, &s, 0);
         status = CLI_USAGE;
     } else if (status < 0) {
-        status = cli_end(self, &s,
-                         create_and_check(&s, (uint32_t)partitions, (uint32_t)replicas, pairs, config.count));
+        status =
+            cli_end(self, &s,
+                    create_and_check(&s, (uint32_t)partitions, (uint32_t)replicas, ids, pairs, config.count));
     }
+    free(ids);
     free_pairs(pairs, config.count);
     cli_list_free(&config);
     if (status >= 0) {
@@ -117,24 +155,15 @@ static void print_topic_row(struct cli_table *table, const struct flotilla_topic
     }
     cli_table_cell(table, "%s", topic->name);
     cli_table_cell(table, "%zu", topic->partition_count);
-    cli_table_cell(table, "%zu", topic->partition_count > 0 ? topic->partitions[0]->replica_count : 0);
+    cli_table_cell(table, "%zu", topic->partition_count > 0 ? topic->partitions[0]->replication_factor : 0);
     cli_table_cell(table, "%zu", leaderless);
-}
-
-static json_t *numbers_json(const uint32_t *numbers, size_t count)
-{
-    json_t *array = json_array();
-    for (size_t i = 0; i < count; i++) {
-        json_array_append_new(array, json_integer(numbers[i]));
-    }
-    return array;
 }
 
 static json_t *partition_json(const struct flotilla_partition_info *p)
 {
     return json_pack("{s:I, s:I, s:I, s:o}", "partition", (json_int_t)p->index, "leader",
                      (json_int_t)p->leader_id, "leader_epoch", (json_int_t)p->leader_epoch, "replicas",
-                     numbers_json(p->replicas, p->replica_count));
+                     cli_ids_json(p->replicas, p->replica_count));
 }
 
 /* Returns the JSON object that `topic list` prints for one topic. */
@@ -179,10 +208,11 @@ static json_t *description_json(const struct flotilla_topic_info *topic)
         const struct flotilla_partition_info *p = topic->partitions[i];
         json_object_update_new(
             json_array_get(json_object_get(root, "partitions"), i),
-            json_pack("{s:o, s:I, s:I, s:I, s:I, s:I}", "in_sync", numbers_json(p->in_sync, p->in_sync_count),
+            json_pack("{s:o, s:I, s:I, s:I, s:I, s:I}", "in_sync", cli_ids_json(p->in_sync, p->in_sync_count),
                       "log_start_offset", (json_int_t)p->log_start_offset, "high_watermark",
                       (json_int_t)p->high_watermark, "end_offset", (json_int_t)p->end_offset, "size_bytes",
                       (json_int_t)p->size_bytes, "last_stable_offset", (json_int_t)p->last_stable_offset));
+        json_object_update_new(json_array_get(json_object_get(root, "partitions"), i), cli_move_json(p));
         if (p->compaction != NULL) {
             json_object_set_new(json_array_get(json_object_get(root, "partitions"), i), "compaction",
                                 compaction_json(p->compaction));
@@ -240,15 +270,6 @@ static int list_topics(const struct cli_command *self, int argc, char **argv)
     s.target.json ? print_topics_json(list, all) : print_topics(list, all);
     flotilla_result_free(list);
     return CLI_OK;
-}
-
-static void ids_text(char *out, size_t size, const uint32_t *ids, size_t count)
-{
-    size_t used = 0;
-    out[0] = 0;
-    for (size_t i = 0; i < count && used < size; i++) {
-        used += (size_t)snprintf(out + used, size - used, "%s%" PRIu32, i > 0 ? "," : "", ids[i]);
-    }
 }
 
 static void offset_cell(struct cli_table *table, int64_t offset)
@@ -309,28 +330,31 @@ static bool has_open_transaction(const struct flotilla_topic_info *topic)
 
 static void print_partitions(const struct flotilla_topic_info *topic)
 {
-    static const char *const headings[] = {"PARTITION", "LEADER",         "EPOCH", "REPLICAS",   "IN SYNC",
-                                           "START",     "HIGH WATERMARK", "SIZE",  "LAST STABLE"};
-    static const bool right[] = {true, true, true, false, false, true, true, true, true};
+    static const char *const headings[] = {"PARTITION",   "LEADER",   "EPOCH",          "REPLICAS",
+                                           "IN SYNC",     "START",    "HIGH WATERMARK", "SIZE",
+                                           "LAST STABLE", "PLACEMENT"};
+    static const bool right[] = {true, true, true, false, false, true, true, true, true, false};
     bool shows_stable = has_open_transaction(topic);
-    struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings) - !shows_stable);
+    struct cli_table *table = cli_table_create(headings, right, CLI_COUNT(headings));
     for (size_t i = 0; i < topic->partition_count; i++) {
         const struct flotilla_partition_info *p = topic->partitions[i];
-        char replicas[64], in_sync[64], bytes[32];
-        ids_text(replicas, sizeof(replicas), p->replicas, p->replica_count);
-        ids_text(in_sync, sizeof(in_sync), p->in_sync, p->in_sync_count);
+        char text[CLI_IDS_TEXT_SIZE], bytes[32];
         cli_table_cell(table, "%" PRIu32, p->index);
         cli_table_cell(table, p->leader_id != 0 ? "%" PRIu32 : "none", p->leader_id);
         cli_table_cell(table, "%" PRId32, p->leader_epoch);
-        cli_table_cell(table, "%s", replicas);
-        cli_table_cell(table, "%s", in_sync[0] != 0 ? in_sync : "-");
+        cli_table_cell(table, "%s", cli_ids_text(text, p->replicas, p->replica_count));
+        cli_table_cell(table, "%s",
+                       p->in_sync_count > 0 ? cli_ids_text(text, p->in_sync, p->in_sync_count) : "-");
         offset_cell(table, p->log_start_offset);
         offset_cell(table, p->high_watermark);
         cli_table_cell(table, "%s",
                        p->size_bytes >= 0 ? cli_bytes(bytes, sizeof(bytes), (uint64_t)p->size_bytes) : "-");
         if (shows_stable) {
             offset_cell(table, p->last_stable_offset);
+        } else {
+            cli_table_cell(table, "%s", "");
         }
+        cli_table_cell(table, "%s", cli_move_text(text, p));
     }
     cli_table_print(table, stdout);
     cli_table_destroy(table);
@@ -386,43 +410,66 @@ static int describe(const struct cli_command *self, int argc, char **argv)
 
 struct alteration {
     int64_t partitions;
+    int64_t replicas;
     struct cli_list config;
     struct cli_list reset;
 };
 
-static int apply(const struct cli_command *self, struct cli_session *s, const struct alteration *a)
+/* Makes the changes other than that of the replication factor. Returns 0 or a library error. */
+static int apply(struct cli_session *s, const struct alteration *a, char **pairs)
+{
+    if (a->partitions == 0 && a->config.count == 0 && a->reset.count == 0) {
+        return 0;
+    }
+    return flotilla_topic_alter(s->client, s->rest[0], (uint32_t)a->partitions, (const char *const *)pairs,
+                                a->config.count, a->reset.items, a->reset.count, (int)s->target.timeout_ms,
+                                CLI_ERROR(*s));
+}
+
+/* Returns -1 if the caller should report success, or else an exit status. The settings change first, because
+ * a lower min.insync.replicas may allow the replication factor. */
+static int apply_all(const struct cli_command *self, struct cli_placed *placed, const struct alteration *a)
 {
     char **pairs = NULL;
-    int status = 0;
-    if (a->partitions == 0 && a->config.count == 0 && a->reset.count == 0) {
-        cli_error(self, "nothing to change: give --partitions, --config or --reset");
+    if (a->partitions == 0 && a->replicas == 0 && a->config.count == 0 && a->reset.count == 0) {
+        cli_error(self, "nothing to change: give --partitions, --replicas, --config or --reset");
     } else {
         pairs = config_pairs(self, &a->config);
     }
-    if (pairs != NULL) {
-        status = flotilla_topic_alter(s->client, s->rest[0], (uint32_t)a->partitions,
-                                      (const char *const *)pairs, a->config.count, a->reset.items,
-                                      a->reset.count, (int)s->target.timeout_ms, CLI_ERROR(*s));
+    if (pairs == NULL) {
+        cli_end(self, placed->session, 0);
+        return CLI_USAGE;
     }
+    int rc = apply(placed->session, a, pairs);
     free_pairs(pairs, a->config.count);
-    status = cli_end(self, s, status);
-    return pairs != NULL ? status : CLI_USAGE;
+    if (rc != 0 || a->replicas == 0) {
+        return cli_end(self, placed->session, rc);
+    }
+    rc = cli_placed_set_factor(placed, a->replicas);
+    if (rc == 0 && a->replicas == 2) {
+        warn_about_two_replicas(placed->session->rest[0]);
+    }
+    return cli_placed_end(self, placed, rc);
 }
 
 static int alter(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     struct alteration a = {0};
+    struct cli_placed placed = {.session = &s, .partition = CLI_ALL_PARTITIONS};
     struct cli_option options[] = {
         {"partitions", 'p', CLI_NUMBER, &a.partitions, "N",
          "increase the number of partitions to N; it cannot be reduced", 1, 10000},
+        {"replicas", 0, CLI_NUMBER, &a.replicas, "N", "change the number of replicas per partition", 1,
+         CLI_REPLICAS_MAX},
+        CLI_NO_WAIT_OPTION(placed),
         {"config", 'c', CLI_LIST, &a.config, "NAME=VALUE", "change a topic setting; repeatable", 0, 0},
         {"reset", 'r', CLI_LIST, &a.reset, "NAME", "reset a setting to its default; repeatable", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
     if (status < 0) {
-        status = apply(self, &s, &a);
+        status = apply_all(self, &placed, &a);
     }
     cli_list_free(&a.config);
     cli_list_free(&a.reset);
@@ -477,9 +524,10 @@ const struct cli_command cmd_topic_describe = {
 const struct cli_command cmd_topic_alter = {
     .name = "topic alter",
     .arguments = "TOPIC",
-    .summary = "Add partitions to a topic or change its settings",
+    .summary = "Add partitions to a topic, or change its settings or its number of replicas",
     .examples =
         "  flotilla topic alter order.created --partitions 12\n"
+        "  flotilla topic alter order.created --replicas 5\n"
         "  flotilla topic alter order.created --config retention.bytes=1073741824 --reset retention.ms",
     .run = alter,
 };

@@ -9,6 +9,8 @@ const struct cli_command *const cli_commands[] = {
     &cmd_topic_describe,
     &cmd_topic_alter,
     &cmd_topic_delete,
+    &cmd_partition_list,
+    &cmd_partition_move,
     &cmd_produce,
     &cmd_consume,
     &cmd_group_list,

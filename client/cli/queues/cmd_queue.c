@@ -1,11 +1,12 @@
 /* The commands that change a queue: create, alter, pause, resume, purge and delete. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/session.h"
+#include "client/cli/util/placement.h"
 
 #include "proto/queue/settings.h"
 #include <ctype.h>
 
-enum { HELP_SIZE = 256, DEFAULT_SIZE = 32, OTHER_OPTIONS_MAX = 16 };
+enum { HELP_SIZE = 256, DEFAULT_SIZE = 32, OTHER_OPTIONS_MAX = 20 };
 
 /* The options of a command that has one for each setting. */
 struct setting_options {
@@ -92,14 +93,15 @@ static int change(const struct cli_command *self, struct cli_session *s, const c
     return CLI_OK;
 }
 
-/* Returns true after printing an error if an argument is the option of a fixed setting. */
+/* Returns true after printing an error if an argument is the option of a fixed setting. --replicas moves
+ * replicas instead of changing the setting. */
 static bool has_fixed_option(const struct cli_command *self, int argc, char **argv)
 {
     for (int i = 1; i < argc && strcmp(argv[i], "--") != 0; i++) {
         char name[64];
         const struct queue_setting_key *key =
             sscanf(argv[i], "--%63[^=]", name) == 1 ? queue_setting_find(name) : NULL;
-        if (key != NULL && key->is_fixed) {
+        if (key != NULL && key->is_fixed && strcmp(name, "replicas") != 0) {
             cli_error(self, "--%s is fixed when a queue is created; create another queue to change it", name);
             return true;
         }
@@ -126,11 +128,28 @@ static int alter_settings(const struct cli_command *self, struct cli_session *s,
     return change(self, s, pairs, count, "altered");
 }
 
+static int alter_replicas(const struct cli_command *self, struct cli_placed *placed, int64_t replicas,
+                          const struct setting_options *o, const struct cli_list *reset)
+{
+    const char *pairs[2 * QUEUE_SETTINGS_MAX];
+    if (given_settings(o, pairs) + reset->count > 0) {
+        cli_error(self, "change --replicas and the settings with separate commands");
+        return CLI_USAGE;
+    }
+    int status = cli_open(self, placed->session);
+    return status >= 0 ? status : cli_placed_end(self, placed, cli_placed_set_factor(placed, replicas));
+}
+
 static int alter(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     struct cli_list reset = {NULL, 0};
+    struct cli_placed placed = {.session = &s, .is_queue = true, .partition = CLI_ALL_PARTITIONS};
+    int64_t replicas = 0;
     struct cli_option others[] = {
+        {"replicas", 0, CLI_NUMBER, &replicas, "N",
+         "change the number of replicas of the queue's own storage", 1, CLI_REPLICAS_MAX},
+        CLI_NO_WAIT_OPTION(placed),
         {"reset", 0, CLI_LIST, &reset, "NAME", "reset a setting to its default; repeatable", 0, 0},
         QUEUE_TARGET_OPTIONS(s.target),
     };
@@ -140,7 +159,8 @@ static int alter(const struct cli_command *self, int argc, char **argv)
         return CLI_USAGE;
     int status = cli_parse(self, o.options, o.count, argc, argv, &s.rest, 1, &s.rest_count, 1);
     if (status < 0)
-        status = alter_settings(self, &s, &o, &reset);
+        status = replicas != 0 ? alter_replicas(self, &placed, replicas, &o, &reset)
+                               : alter_settings(self, &s, &o, &reset);
     cli_list_free(&reset);
     return status;
 }

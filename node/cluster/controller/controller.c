@@ -26,6 +26,10 @@ static void finish(struct controller_request *r, int status)
     } else {
         r->cb(r->data, status, NULL);
     }
+    for (size_t i = 0; i < r->reply.n_rejected_changes; i++) {
+        free(r->reply.rejected_changes[i]);
+    }
+    free(r->reply.rejected_changes);
     flotilla__controller_request__free_unpacked(r->request, NULL);
     free(r);
 }
@@ -65,6 +69,8 @@ bool controller_needs_placement(const Flotilla__ControllerRequest *request)
            request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_DECOMMISSION ||
            request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_JOIN ||
            request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC ||
+           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_MOVE_PARTITIONS ||
+           request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_SET_REPLICATION_FACTOR ||
            request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_DEFAULTS;
 }
 
@@ -142,6 +148,12 @@ static bool propose_planned(struct controller_request *r)
     }
     if (r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_DECOMMISSION) {
         return leave_serve_decommission(r);
+    }
+    if (r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_MOVE_PARTITIONS) {
+        return reassign_propose_moves(r);
+    }
+    if (r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_SET_REPLICATION_FACTOR) {
+        return reassign_propose_factor(r);
     }
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     struct plan plan = {0};

@@ -65,6 +65,12 @@ int plan_internal_topic(struct cluster *c, const char *name, uint32_t partitions
                         Flotilla__MetadataCommand *command);
 void plan_free(struct plan *plan);
 
+/* ---- moves/reassign_plan.c ---- */
+
+/* These serve a request from the placement queue, and return true if they proposed a command. */
+bool reassign_propose_moves(struct controller_request *r);
+bool reassign_propose_factor(struct controller_request *r);
+
 /* ---- plan_defaults.c ---- */
 
 enum plan_result plan_defaults(struct controller_request *r, struct plan *plan,

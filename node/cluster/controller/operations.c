@@ -37,6 +37,8 @@ struct operation {
     uint32_t leaderless; /* Index of the partition that had no leader at the last check. */
     uint64_t deadline_ns;
     struct env_timer timer;
+    void (*read)(void *data, const Flotilla__ControllerResponse *response);
+    void *read_data;
     char name[TOPIC_NAME_MAX + 1];
 };
 
@@ -63,6 +65,7 @@ __attribute__((format(printf, 3, 4))) static void finish(struct operation *o, in
     }
     list_remove(&o->node);
     env_timer_stop(o->cluster->env, &o->timer);
+    free(o->read_data);
     free(o);
     op->cb(op);
 }
@@ -83,7 +86,7 @@ static void count_led(void *data, const struct topic_meta *topic)
         const struct partition_meta *partition = &topic->partitions[i];
         if (cluster_leader(count->cluster, partition->raft_group_id, NULL) == count->node_id) {
             count->led++;
-            count->immovable += partition->replica_count == 1 ? 1 : 0;
+            count->immovable += partition_voters(partition).count == 1 ? 1 : 0;
         }
     }
 }
@@ -234,6 +237,9 @@ static void on_response(void *data, int status, const Flotilla__ControllerRespon
     }
     o->op->partitions = response->partitions;
     o->op->replicas = response->replicas;
+    if (o->read != NULL) {
+        o->read(o->read_data, response);
+    }
     if (o->op->only_check) {
         finish(o, 0, "%s", "");
         return;
@@ -290,6 +296,9 @@ static int check_request(const struct operation *o, const Flotilla__ControllerRe
     }
     if (o->kind == OPERATION_MEMBERSHIP && cluster_awaits_upgrade(c, FEATURE_MEMBERSHIP)) {
         return reject_below_level(o, "changes of nodes and replicas", FEATURE_MEMBERSHIP);
+    }
+    if (o->op->assignment_count > 0 && cluster_awaits_upgrade(c, FEATURE_MEMBERSHIP)) {
+        return reject_below_level(o, "explicit replica assignments", FEATURE_MEMBERSHIP);
     }
     return request_check_size(request, o->op->message, sizeof o->op->message);
 }
@@ -356,6 +365,22 @@ static void changes_free(struct setting_changes *s)
     free(s->reset);
 }
 
+/* Returns the operation's assignment as protobuf structs that point to the caller's ids. The caller frees the
+ * result, which is one block. */
+static Flotilla__ReplicaList **encode_assignment(const struct cluster_op *op)
+{
+    size_t count = op->assignment_count;
+    Flotilla__ReplicaList **list = memory_zalloc((count + 1) * (sizeof *list + sizeof **list));
+    Flotilla__ReplicaList *records = (Flotilla__ReplicaList *)(void *)(list + count + 1);
+    for (size_t i = 0; i < count; i++) {
+        list[i] = &records[i];
+        flotilla__replica_list__init(list[i]);
+        list[i]->node_ids = (uint32_t *)op->assignment[i].ids;
+        list[i]->n_node_ids = replica_list_sent_count(&op->assignment[i]);
+    }
+    return list;
+}
+
 void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *name, uint32_t partitions,
                           uint32_t replicas, const struct topic_config_entry *config, size_t config_count,
                           uint64_t timeout_ms, void (*cb)(struct cluster_op *op))
@@ -369,6 +394,8 @@ void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *
     plan.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, op->topic_id};
     plan.partitions = partitions;
     plan.replicas = replicas;
+    plan.assignment = encode_assignment(op);
+    plan.n_assignment = op->assignment_count;
     plan.only_check = op->only_check;
     /* Resets are dropped, because a new topic starts with the defaults. */
     plan.n_config = settings.set_count;
@@ -376,6 +403,7 @@ void cluster_create_topic(struct cluster *c, struct cluster_op *op, const char *
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_CREATE_TOPIC;
     request.create_topic = &plan;
     begin(c, op, OPERATION_CREATE, name, &request, timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
+    free(plan.assignment);
     changes_free(&settings);
 }
 
@@ -417,6 +445,8 @@ void cluster_alter_topic(struct cluster *c, struct cluster_op *op, const char *n
     changes_fill(&settings, config, config_count);
     plan.name = (char *)name;
     plan.partitions = partitions;
+    plan.assignment = encode_assignment(op);
+    plan.n_assignment = op->assignment_count;
     plan.only_check = op->only_check;
     plan.n_set = settings.set_count;
     plan.set = settings.set;
@@ -425,6 +455,7 @@ void cluster_alter_topic(struct cluster *c, struct cluster_op *op, const char *n
     request.request_case = FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALTER_TOPIC;
     request.alter_topic = &plan;
     begin(c, op, OPERATION_ALTER, name, &request, timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
+    free(plan.assignment);
     changes_free(&settings);
 }
 
@@ -522,4 +553,13 @@ void operation_change_membership(struct cluster *c, struct cluster_op *op,
                                  void (*cb)(struct cluster_op *op))
 {
     begin(c, op, OPERATION_MEMBERSHIP, "", request, timeout_ms, cb, memory_zalloc(sizeof(struct operation)));
+}
+
+void operation_read_response(struct cluster_op *op,
+                             void (*read)(void *data, const Flotilla__ControllerResponse *response),
+                             void *data)
+{
+    struct operation *o = op->private_;
+    o->read = read;
+    o->read_data = data;
 }

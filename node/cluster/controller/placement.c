@@ -301,3 +301,32 @@ int placement_assign(struct placement_node *nodes, unsigned node_count, unsigned
     free(spread.successors);
     return 0;
 }
+
+bool placement_extend(const struct placement_node *nodes, unsigned node_count, struct node_set *target,
+                      unsigned replicas)
+{
+    const struct spread s = {.nodes = (struct placement_node *)nodes, .node_count = node_count};
+    struct partition_meta chosen = {0};
+    for (unsigned i = 0; i < node_count; i++) {
+        if (node_set_has(target, nodes[i].id)) {
+            chosen.replicas[chosen.replica_count++] = i;
+        }
+    }
+    while (target->count < replicas) {
+        unsigned best = node_count;
+        struct cost best_cost = {{UINT64_MAX}};
+        for (unsigned i = 0; i < node_count; i++) {
+            struct cost cost = {{nodes[i].reserve, has_rack(&s, &chosen, nodes[i].rack), nodes[i].replicas}};
+            if (!has_node(&chosen, i) && usable_capacity(&nodes[i], 1) == 1 && cheaper(&cost, &best_cost)) {
+                best = i;
+                best_cost = cost;
+            }
+        }
+        if (best == node_count) {
+            return false;
+        }
+        chosen.replicas[chosen.replica_count++] = best;
+        node_set_add(target, nodes[best].id);
+    }
+    return true;
+}

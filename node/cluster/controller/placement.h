@@ -24,6 +24,12 @@ struct placement_node {
 int placement_assign(struct placement_node *nodes, unsigned node_count, unsigned replicas,
                      struct partition_meta *partitions, uint32_t count);
 
+/* Appends nodes to the target of an existing partition until it has `replicas`, by the same preferences. The
+ * target may have nodes that are not in `nodes`, and the counts are not updated. Returns false if too few
+ * nodes have free capacity. */
+bool placement_extend(const struct placement_node *nodes, unsigned node_count, struct node_set *target,
+                      unsigned replicas);
+
 /* Returns how many of `count` partitions fit within the nodes' capacities. */
 uint32_t placement_count_fitting(const struct placement_node *nodes, unsigned node_count, unsigned replicas,
                                  uint32_t count);

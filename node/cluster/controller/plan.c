@@ -1,7 +1,6 @@
 /* Converts the requests that create or alter topics into metadata commands. It validates each request, with a
  * descriptive message for every rejection, and places the new partitions. */
-#include "node/cluster/controller/controller_request.h"
-#include "node/cluster/controller/placement.h"
+#include "node/cluster/controller/candidates.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
 #include "proto/error.h"
 #include <inttypes.h>
@@ -11,76 +10,11 @@
 
 /* ---- placement on the current nodes ---- */
 
-struct candidates {
-    const struct cluster *cluster;
-    struct placement_node *nodes;
-    unsigned count;
-    uint64_t next_group_id; /* The first id that neither the metadata nor an earlier placement uses. */
-};
-
-static void add_candidate(void *data, const struct node_meta *node)
+/* Fills in the plan's partition records from its partitions, with indexes starting at `first_index` and
+ * unused Raft group ids. */
+static void fill_records(struct candidates *candidates, struct plan *plan, uint32_t first_index,
+                         uint32_t count)
 {
-    struct candidates *candidates = data;
-    const struct cluster *c = candidates->cluster;
-    candidates->nodes[candidates->count] = (struct placement_node){
-        .id = node->id,
-        .rack = node->rack,
-        /* A node that has not reported its capacity is assumed to have the same capacity as this node. */
-        .capacity = node->replica_capacity != 0 ? node->replica_capacity : c->self.replica_capacity,
-        .reserve = node->draining || !cluster_node_alive(c, node->id),
-    };
-    candidates->count++;
-}
-
-static struct placement_node *find_candidate(struct candidates *candidates, uint32_t id)
-{
-    for (unsigned i = 0; i < candidates->count; i++) {
-        if (candidates->nodes[i].id == id) {
-            return &candidates->nodes[i];
-        }
-    }
-    return NULL;
-}
-
-static void count_topic(void *data, const struct topic_meta *topic)
-{
-    struct candidates *candidates = data;
-    for (uint32_t i = 0; i < topic->partition_count; i++) {
-        const struct partition_meta *partition = &topic->partitions[i];
-        for (unsigned k = 0; k < partition->replica_count; k++) {
-            struct placement_node *node = find_candidate(candidates, partition->replicas[k]);
-            if (node != NULL) {
-                node->replicas++;
-                node->leaders += k == 0 ? 1 : 0;
-            }
-        }
-    }
-}
-
-/* Returns all nodes with their current replica and leader counts. The caller frees `nodes`. */
-static struct candidates list_candidates(const struct cluster *c)
-{
-    const struct metadata *m = c->metadata_log.metadata;
-    struct candidates candidates = {
-        .cluster = c,
-        .next_group_id = metadata_next_group_id(m),
-        .nodes = memory_zalloc((metadata_node_count(m) + 1) * sizeof *candidates.nodes),
-    };
-    metadata_each_node(m, add_candidate, &candidates);
-    metadata_each_stored_topic(m, count_topic, &candidates);
-    return candidates;
-}
-
-/* Places `count` partitions and fills in the plan's partition records, with indexes starting at `first_index`
- * and unused Raft group ids. Returns 0 or an error from placement_assign. */
-static int place_partitions(struct candidates *candidates, struct plan *plan, uint32_t first_index,
-                            uint32_t count, uint32_t replicas)
-{
-    plan->partitions = memory_zalloc(count * sizeof *plan->partitions);
-    int rc = placement_assign(candidates->nodes, candidates->count, replicas, plan->partitions, count);
-    if (rc != 0) {
-        return rc;
-    }
     plan->records = memory_zalloc(count * sizeof *plan->records);
     plan->record_list = memory_zalloc(count * sizeof *plan->record_list);
     for (uint32_t i = 0; i < count; i++) {
@@ -90,9 +24,21 @@ static int place_partitions(struct candidates *candidates, struct plan *plan, ui
         record->raft_group_id = candidates->next_group_id++;
         record->replicas = plan->partitions[i].replicas;
         record->n_replicas = plan->partitions[i].replica_count;
+        record->pinned = plan->partitions[i].is_pinned;
         plan->record_list[i] = record;
     }
-    return 0;
+}
+
+/* Places `count` partitions and fills in their records. Returns 0 or an error from placement_assign. */
+static int place_partitions(struct candidates *candidates, struct plan *plan, uint32_t first_index,
+                            uint32_t count, uint32_t replicas)
+{
+    plan->partitions = memory_zalloc(count * sizeof *plan->partitions);
+    int rc = placement_assign(candidates->nodes, candidates->count, replicas, plan->partitions, count);
+    if (rc == 0) {
+        fill_records(candidates, plan, first_index, count);
+    }
+    return rc;
 }
 
 static int reject_over_capacity(struct controller_request *r, const struct candidates *candidates,
@@ -113,11 +59,11 @@ static int reject_over_capacity(struct controller_request *r, const struct candi
         fullest->id, fullest->replicas, fullest->capacity);
 }
 
-/* Works like list_candidates for a client's request. In a new cluster, that request may precede the creation
+/* Works like candidates_list for a client's request. In a new cluster, that request may precede the creation
  * of __consumer_offsets, so this reserves capacity for that topic. */
 static struct candidates list_candidates_for_client(const struct cluster *c)
 {
-    struct candidates candidates = list_candidates(c);
+    struct candidates candidates = candidates_list(c);
     if (metadata_topic(c->metadata_log.metadata, OFFSETS_TOPIC) == NULL) {
         for (unsigned i = 0; i < candidates.count; i++) {
             candidates.nodes[i].replicas += c->options.offsets_partitions;
@@ -126,23 +72,61 @@ static struct candidates list_candidates_for_client(const struct cluster *c)
     return candidates;
 }
 
-/* The next two functions return 0, or reject the request and return the error. */
-static int place_or_reject(struct controller_request *r, struct candidates *candidates, struct plan *plan,
-                           uint32_t first_index, uint32_t count, uint32_t replicas)
+/* The partitions that a request adds. */
+struct new_partitions {
+    uint32_t first_index;
+    uint32_t count;
+    uint32_t replicas;
+    Flotilla__ReplicaList *const *assignment; /* The nodes of each, or NULL if the controller chooses. */
+};
+
+/* The next three functions return 0, or reject the request and return the error. */
+static int place_assigned(struct controller_request *r, struct candidates *candidates, struct plan *plan,
+                          const struct new_partitions *added)
 {
-    int rc = place_partitions(candidates, plan, first_index, count, replicas);
-    if (rc == ERR_INVALID_PARTITIONS) {
-        return reject_over_capacity(r, candidates, count, replicas);
+    const struct node_set none = {0};
+    plan->partitions = memory_zalloc(added->count * sizeof *plan->partitions);
+    for (uint32_t i = 0; i < added->count; i++) {
+        const Flotilla__ReplicaList *list = added->assignment[i];
+        struct node_set target;
+        if (candidates_parse_target(r, candidates, list->node_ids, list->n_node_ids, &none, &target) != 0 ||
+            candidates_check_majority(r, &target) != 0) {
+            return r->reply.error;
+        }
+        if (target.count != added->replicas) {
+            return controller_reject(r, ERR_INVALID_ARGUMENT,
+                                     "partition %" PRIu32
+                                     " would have %u replicas, but partition 0 has %" PRIu32,
+                                     added->first_index + i, target.count, added->replicas);
+        }
+        candidates_note_target(candidates, &none, &target);
+        plan->partitions[i] = (struct partition_meta){.is_pinned = true, .replica_count = target.count};
+        memcpy(plan->partitions[i].replicas, target.ids, sizeof target.ids);
     }
-    return rc == 0 ? 0 : controller_reject(r, rc, "%s", error_text(rc));
+    fill_records(candidates, plan, added->first_index, added->count);
+    return 0;
 }
 
-static int place_requested(struct controller_request *r, struct plan *plan, uint32_t first_index,
-                           uint32_t count, uint32_t replicas)
+static int place_or_reject(struct controller_request *r, struct candidates *candidates, struct plan *plan,
+                           const struct new_partitions *added)
+{
+    if (added->assignment != NULL) {
+        return place_assigned(r, candidates, plan, added);
+    }
+    int rc = candidates_check_factor(r, candidates, added->replicas);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = place_partitions(candidates, plan, added->first_index, added->count, added->replicas);
+    return rc == 0 ? 0 : reject_over_capacity(r, candidates, added->count, added->replicas);
+}
+
+static int place_requested(struct controller_request *r, struct plan *plan,
+                           const struct new_partitions *added)
 {
     struct candidates candidates = list_candidates_for_client(r->cluster);
-    int rc = place_or_reject(r, &candidates, plan, first_index, count, replicas);
-    free(candidates.nodes);
+    int rc = place_or_reject(r, &candidates, plan, added);
+    candidates_free(&candidates);
     return rc;
 }
 
@@ -205,24 +189,34 @@ static int check_partition_count(struct controller_request *r, uint32_t partitio
     return 0;
 }
 
-static int check_replica_count(struct controller_request *r, uint32_t replicas)
-{
-    size_t nodes = metadata_node_count(r->cluster->metadata_log.metadata);
-    size_t most = nodes < PARTITION_REPLICAS_MAX ? nodes : PARTITION_REPLICAS_MAX;
-    if (replicas < 1 || replicas > most) {
-        return controller_reject(r, ERR_INVALID_REPLICATION,
-                                 "%" PRIu32 " replicas: with %zu nodes, 1 to %zu are possible", replicas,
-                                 nodes, most);
-    }
-    return 0;
-}
-
 /* ---- create ---- */
 
-static uint32_t default_replicas(const struct cluster *c, uint32_t wanted)
+static void count_active(void *data, const struct node_meta *node)
 {
-    size_t nodes = metadata_node_count(c->metadata_log.metadata);
-    return wanted > nodes ? (uint32_t)nodes : wanted;
+    *(uint32_t *)data += node->state == NODE_ACTIVE;
+}
+
+/* The replication factor of a new topic. */
+struct factor {
+    uint32_t replicas;
+    uint32_t wanted; /* See `wanted_replicas` in struct topic_meta. */
+};
+
+/* Limits a default replication factor to the number of nodes. */
+static struct factor default_factor(const struct cluster *c, uint32_t usual)
+{
+    const struct metadata *m = c->metadata_log.metadata;
+    uint32_t nodes = 0;
+    metadata_each_node(m, count_active, &nodes);
+    if (usual <= nodes) {
+        return (struct factor){usual, 0};
+    }
+    return (struct factor){nodes, metadata_feature_level(m) >= FEATURE_MEMBERSHIP ? usual : 0};
+}
+
+static uint32_t topic_factor(const struct topic_meta *topic)
+{
+    return partition_target(&topic->partitions[0]).count;
 }
 
 static uint32_t requested_partitions(const struct cluster *c, uint32_t requested)
@@ -233,11 +227,11 @@ static uint32_t requested_partitions(const struct cluster *c, uint32_t requested
                : defaults_for_creation(defaults, DEFAULT_PARTITIONS, c->options.default_partitions);
 }
 
-static uint32_t requested_replicas(const struct cluster *c, uint32_t requested)
+static struct factor requested_factor(const struct cluster *c, uint32_t requested)
 {
     const struct defaults *defaults = metadata_defaults(c->metadata_log.metadata);
     uint32_t usual = defaults_for_creation(defaults, DEFAULT_REPLICAS, c->options.default_replicas);
-    return requested != 0 ? requested : default_replicas(c, usual);
+    return requested != 0 ? (struct factor){requested, 0} : default_factor(c, usual);
 }
 
 /* Returns true if this request created the existing topic, and is being retried after a lost response. */
@@ -294,7 +288,7 @@ static void fill_reply(struct controller_request *r, const uint8_t id[TOPIC_ID_S
 static enum plan_result respond_to_existing(struct controller_request *r, const struct topic_meta *topic)
 {
     if (is_repeat(topic, r->request->create_topic)) {
-        fill_reply(r, topic->id, topic->partition_count, topic->partitions[0].replica_count);
+        fill_reply(r, topic->id, topic->partition_count, topic_factor(topic));
     } else {
         (void)controller_reject(r, ERR_TOPIC_EXISTS, "topic %s already exists", topic->name);
     }
@@ -308,7 +302,7 @@ static enum plan_result plan_create_internal(struct controller_request *r, struc
     const Flotilla__CreateTopicPlan *request = r->request->create_topic;
     const struct topic_meta *existing = metadata_topic(r->cluster->metadata_log.metadata, request->name);
     if (existing != NULL) {
-        fill_reply(r, existing->id, existing->partition_count, existing->partitions[0].replica_count);
+        fill_reply(r, existing->id, existing->partition_count, topic_factor(existing));
         return PLAN_RESPOND;
     }
     if (check_partition_count(r, request->partitions, 0) != 0) {
@@ -340,24 +334,27 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
     if (existing != NULL) {
         return respond_to_existing(r, existing);
     }
-    uint32_t partitions = requested_partitions(c, request->partitions);
-    uint32_t replicas = requested_replicas(c, request->replicas);
-    if (check_partition_count(r, partitions, partitions) != 0 || check_replica_count(r, replicas) != 0) {
+    struct factor factor = requested_factor(c, request->replicas);
+    struct new_partitions added = {0, requested_partitions(c, request->partitions), factor.replicas, NULL};
+    if (request->n_assignment > 0) {
+        factor = (struct factor){(uint32_t)request->assignment[0]->n_node_ids, 0};
+        added =
+            (struct new_partitions){0, (uint32_t)request->n_assignment, factor.replicas, request->assignment};
+    }
+    if (check_partition_count(r, added.count, added.count) != 0 || place_requested(r, plan, &added) != 0) {
         return PLAN_RESPOND;
     }
-    if (place_requested(r, plan, 0, partitions, replicas) != 0) {
-        return PLAN_RESPOND;
-    }
-    fill_reply(r, request->id.data, partitions, replicas);
+    fill_reply(r, request->id.data, added.count, added.replicas);
     if (request->only_check) {
         return PLAN_RESPOND;
     }
-    fill_create(plan, request->name, request->id.data, partitions, command);
+    fill_create(plan, request->name, request->id.data, added.count, command);
+    plan->topic.wanted_replicas = factor.wanted;
     plan->topic.n_config = request->n_config;
     plan->topic.config = request->config;
     (void)snprintf(r->summary, sizeof r->summary,
                    "change=create_topic topic=%s partitions=%" PRIu32 " replicas=%" PRIu32, request->name,
-                   partitions, replicas);
+                   added.count, added.replicas);
     return PLAN_PROPOSE;
 }
 
@@ -365,20 +362,22 @@ int plan_internal_topic(struct cluster *c, const char *name, uint32_t partitions
                         Flotilla__MetadataCommand *command)
 {
     uint8_t id[TOPIC_ID_SIZE];
-    struct candidates candidates = list_candidates(c);
+    struct candidates candidates = candidates_list(c);
     /* Ignore capacities, because the cluster cannot work without its internal topics. A node that lacks the
      * file descriptors reports that as a problem. */
     for (unsigned i = 0; i < candidates.count; i++) {
         candidates.nodes[i].capacity = 0;
     }
-    int rc = place_partitions(&candidates, plan, 0, partitions, default_replicas(c, INTERNAL_REPLICAS));
-    free(candidates.nodes);
+    struct factor factor = default_factor(c, INTERNAL_REPLICAS);
+    int rc = place_partitions(&candidates, plan, 0, partitions, factor.replicas);
+    candidates_free(&candidates);
     if (rc != 0) {
         return rc;
     }
     topic_id_generate(c->env, id);
     fill_create(plan, name, id, partitions, command);
     plan->topic.internal = true;
+    plan->topic.wanted_replicas = factor.wanted;
     return 0;
 }
 
@@ -388,19 +387,20 @@ static int place_private_topic(struct controller_request *r, struct candidates *
                                Flotilla__CreateQueue *create)
 {
     const struct cluster *c = r->cluster;
-    uint32_t replicas = requested_replicas(c, create->replicas);
+    struct factor factor = requested_factor(c, create->replicas);
+    const struct new_partitions added = {.count = create->partitions, .replicas = factor.replicas};
     struct plan plan = {0};
-    if (check_partition_count(r, create->partitions, create->partitions) != 0 ||
-        check_replica_count(r, replicas) != 0) {
+    if (check_partition_count(r, create->partitions, create->partitions) != 0) {
         return r->reply.error;
     }
-    int rc = place_or_reject(r, candidates, &plan, 0, create->partitions, replicas);
+    int rc = place_or_reject(r, candidates, &plan, &added);
     if (rc == 0) {
         Flotilla__TopicRecord topic = FLOTILLA__TOPIC_RECORD__INIT;
         topic_id_generate(c->env, plan.topic_id);
         topic.id = (ProtobufCBinaryData){TOPIC_ID_SIZE, plan.topic_id};
         topic.partitions = plan.record_list;
         topic.n_partitions = create->partitions;
+        topic.wanted_replicas = factor.wanted;
         create->topic = definition_copy(&topic.base); /* It is freed with the request. */
     }
     plan_free(&plan);
@@ -419,7 +419,7 @@ void plan_private_topics(struct controller_request *r)
         }
     }
     r->reply.error = 0; /* A failure affects only its own change. The response keeps the message. */
-    free(candidates.nodes);
+    candidates_free(&candidates);
 }
 
 /* ---- alter ---- */
@@ -489,8 +489,14 @@ static int check_alter(struct controller_request *r, const struct topic_meta *to
                                  "%s is internal: coordinators are assigned by the number of its partitions",
                                  topic->name);
     }
-    if (request->partitions > topic->partition_count) {
-        return check_partition_count(r, request->partitions, request->partitions - topic->partition_count);
+    uint32_t added = request->partitions > 0 ? request->partitions - topic->partition_count : 0;
+    if (request->n_assignment > 0 && request->n_assignment != added) {
+        return controller_reject(r, ERR_INVALID_ARGUMENT,
+                                 "the request adds %" PRIu32 " partitions, but assigns replicas to %zu",
+                                 added, request->n_assignment);
+    }
+    if (added > 0) {
+        return check_partition_count(r, request->partitions, added);
     }
     return 0;
 }
@@ -505,11 +511,12 @@ enum plan_result plan_alter(struct controller_request *r, struct plan *plan,
     }
     uint32_t before = topic->partition_count;
     uint32_t after = request->partitions != 0 ? request->partitions : before;
-    uint32_t replicas = topic->partitions[0].replica_count;
-    if (after > before && place_requested(r, plan, before, after - before, replicas) != 0) {
+    const struct new_partitions added = {before, after - before, topic_factor(topic),
+                                         request->n_assignment > 0 ? request->assignment : NULL};
+    if (added.count > 0 && place_requested(r, plan, &added) != 0) {
         return PLAN_RESPOND;
     }
-    fill_reply(r, topic->id, after, replicas);
+    fill_reply(r, topic->id, after, added.replicas);
     if (request->only_check || (after == before && request->n_set == 0 && request->n_reset == 0)) {
         return PLAN_RESPOND;
     }

@@ -2,6 +2,7 @@
  * log and in every snapshot. The limits do not apply to commands that are already committed. */
 #include "node/cluster/internal.h"
 #include "node/cluster/metadata/metadata_tables.h"
+#include "node/cluster/moves/partition_change.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
@@ -52,15 +53,34 @@ static int check_settings(Flotilla__TopicConfigRecord *const *set, size_t set_co
     return rc;
 }
 
+size_t replica_list_sent_count(const struct replica_list *list)
+{
+    return list->count <= PARTITION_REPLICAS_MAX ? list->count : PARTITION_REPLICAS_MAX + 1;
+}
+
+static int check_listed_partitions(size_t count, int error, char *reason, size_t reason_size)
+{
+    if (count <= PARTITION_CHANGES_MAX) {
+        return 0;
+    }
+    (void)snprintf(reason, reason_size, "%zu partitions in one request, allowed: at most %d", count,
+                   PARTITION_CHANGES_MAX);
+    return error;
+}
+
 static int check_create(const Flotilla__CreateTopicPlan *plan, char *reason, size_t reason_size)
 {
     int rc = check_topic_name(plan->name, ERR_INVALID_TOPIC, reason, reason_size);
+    rc = rc != 0 ? rc
+                 : check_listed_partitions(plan->n_assignment, ERR_INVALID_PARTITIONS, reason, reason_size);
     return rc != 0 ? rc : check_settings(plan->config, plan->n_config, NULL, 0, reason, reason_size);
 }
 
 static int check_alter(const Flotilla__AlterTopicPlan *plan, char *reason, size_t reason_size)
 {
     int rc = check_topic_name(plan->name, ERR_UNKNOWN_TOPIC, reason, reason_size);
+    rc = rc != 0 ? rc
+                 : check_listed_partitions(plan->n_assignment, ERR_INVALID_PARTITIONS, reason, reason_size);
     return rc != 0 ? rc
                    : check_settings(plan->set, plan->n_set, plan->reset, plan->n_reset, reason, reason_size);
 }
@@ -115,6 +135,9 @@ int request_check_size(const Flotilla__ControllerRequest *request, char *reason,
         return check_access(request->change_access, reason, reason_size);
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_CHANGE_QUEUES:
         return check_queues(request->change_queues, reason, reason_size);
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_MOVE_PARTITIONS:
+        return check_listed_partitions(request->move_partitions->n_changes, ERR_TOO_LARGE, reason,
+                                       reason_size);
     default:
         return 0;
     }

@@ -44,6 +44,7 @@ static handler *const handlers[KAFKA_KEYS] = {
     [KAFKA_API_ALTER_CONFIGS] = kafka_alter_configs,
     [KAFKA_API_DESCRIBE_LOG_DIRS] = kafka_describe_log_dirs,
     [KAFKA_API_CREATE_PARTITIONS] = kafka_create_partitions,
+    [KAFKA_API_ALTER_REASSIGNMENTS] = kafka_alter_reassignments,
     [KAFKA_API_LIST_REASSIGNMENTS] = kafka_list_reassignments,
     [KAFKA_API_ELECT_LEADERS] = kafka_elect_leaders,
     [KAFKA_API_UNREGISTER_BROKER] = kafka_unregister_broker,

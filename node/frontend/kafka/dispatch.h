@@ -64,6 +64,7 @@ void kafka_describe_topic_partitions(struct request *r);
 void kafka_describe_log_dirs(struct request *r);
 void kafka_elect_leaders(struct request *r);
 void kafka_unregister_broker(struct request *r);
+void kafka_alter_reassignments(struct request *r);
 void kafka_list_reassignments(struct request *r);
 void kafka_offset_for_leader_epoch(struct request *r);
 

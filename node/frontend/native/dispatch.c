@@ -4,6 +4,7 @@
 #include "proto/error.h"
 #include "proto/schema/client_nodes.pb-c.h"
 #include "proto/schema/client_queues.pb-c.h"
+#include "proto/schema/client_reassign.pb-c.h"
 #include "proto/schema/client_transactions.pb-c.h"
 #include <stdio.h>
 
@@ -26,6 +27,7 @@ static const struct handler handlers[NATIVE_REQUEST_TYPES] = {
     [FRAME_CREATE_TOPIC] = {&flotilla__create_topic_request__descriptor, native_create_topic},
     [FRAME_DELETE_TOPIC] = {&flotilla__delete_topic_request__descriptor, native_delete_topic},
     [FRAME_ALTER_TOPIC] = {&flotilla__alter_topic_request__descriptor, native_alter_topic},
+    [FRAME_REASSIGN] = {&flotilla__reassign__request__descriptor, native_reassign},
     [FRAME_DESCRIBE_TOPIC] = {&flotilla__describe_topic_request__descriptor, native_describe_topic},
     [FRAME_COMMIT_OFFSETS] = {&flotilla__commit_offsets_request__descriptor, native_commit_offsets},
     [FRAME_FETCH_OFFSETS] = {&flotilla__fetch_offsets_request__descriptor, native_fetch_offsets},

@@ -32,6 +32,7 @@ static Flotilla__PartitionInfo *partition_info(struct request *r, const struct p
     memcpy(replicas, p->replicas, p->replica_count * sizeof(*replicas));
     info->replicas = replicas;
     info->n_replicas = p->replica_count;
+    info->removing_count = partition_removing(p).count;
     return info;
 }
 

@@ -2,6 +2,8 @@
 #include "node/service/admin/admin.h"
 #include "node/base/memory.h"
 #include "node/cluster/cluster.h"
+#include "node/cluster/metadata/metadata_queues.h"
+#include "node/cluster/moves/reassign.h"
 #include "node/cluster/nodes/leave.h"
 #include "node/config/config.h"
 #include "node/partition/partition.h"
@@ -106,6 +108,9 @@ static void audit_spec(const struct session *session, struct admin_req *req, con
     if (spec->replicas > 0)
         used +=
             (size_t)snprintf(detail + used, sizeof(detail) - used, "replicas=%" PRIu32 " ", spec->replicas);
+    if (spec->assignment_count > 0)
+        used += (size_t)snprintf(detail + used, sizeof(detail) - used, "assigned_partitions=%zu ",
+                                 spec->assignment_count);
     for (size_t i = 0; i < spec->config_count && used < sizeof(detail); i++) {
         const struct topic_config_entry *e = &spec->config[i];
         used += (size_t)snprintf(detail + used, sizeof(detail) - used, "%s%s%s ", e->name,
@@ -133,6 +138,8 @@ void admin_create_topic(const struct session *session, struct admin_req *req, co
     if (!begin(session, req, ACL_CREATE, ACL_TOPIC, spec->name, cb))
         return;
     audit_spec(session, req, "create-topic", "topic", spec);
+    req->op.assignment = spec->assignment;
+    req->op.assignment_count = spec->assignment_count;
     cluster_create_topic(s->cluster, &req->op, spec->name, spec->partitions, spec->replicas, spec->config,
                          spec->config_count, admin_timeout_ms(req->timeout_ms), on_created);
 }
@@ -185,6 +192,8 @@ void admin_alter_topic(const struct session *session, struct admin_req *req, con
         add_resets(req, &change, topic);
     change.reset_other_settings = false; /* The change names each of them. */
     audit_spec(session, req, "alter-topic", "topic", &change);
+    req->op.assignment = spec->assignment;
+    req->op.assignment_count = spec->assignment_count;
     cluster_alter_topic(s->cluster, &req->op, change.name, change.partitions, change.config,
                         change.config_count, admin_timeout_ms(req->timeout_ms), on_done);
 }
@@ -271,6 +280,101 @@ void admin_delete_records(const struct session *session, struct admin_req *req, 
     audit_starts(session, req, name, starts, start_count);
     cluster_delete_records(s->cluster, &req->op, topic->id, starts, start_count,
                            admin_timeout_ms(req->timeout_ms), on_done);
+}
+
+/* ---- replicas ---- */
+
+static int find_queue_storage(const struct metadata *m, const char *vhost, const char *name,
+                              const struct topic_meta **topic, const char **reason)
+{
+    const struct queue_meta *queue = metadata_queue(m, vhost[0] != '\0' ? vhost : VHOST_DEFAULT, name);
+    if (queue == NULL)
+        return ERR_UNKNOWN_QUEUE;
+    if (queue->storage != QUEUE_OWN_TOPIC) {
+        *reason = queue->storage == QUEUE_TRANSIENT
+                      ? "the queue is transient and has no replicas"
+                      : "the queue is stored in the topic that it reads; name that topic instead";
+        return ERR_UNSUPPORTED;
+    }
+    *topic = metadata_topic_by_id(m, queue->topic_id);
+    return 0;
+}
+
+int admin_find_storage(const struct session *session, enum acl_operation operation, const char *name,
+                       const char *vhost, const char *queue, const struct topic_meta **topic,
+                       const char **reason)
+{
+    const struct metadata *m;
+    *topic = NULL;
+    *reason = NULL;
+    int status = view_whole_cluster(session, operation, &m);
+    if (status != 0 || !view_is_loaded(session->service))
+        return status != 0 ? status : ERR_LEADER_NOT_AVAILABLE;
+    if (queue[0] != '\0')
+        status = find_queue_storage(m, vhost, queue, topic, reason);
+    else if ((*topic = metadata_topic(m, name)) == NULL)
+        status = ERR_UNKNOWN_TOPIC;
+    return status == 0 || *reason != NULL ? status : view_missing_error(session->service, status);
+}
+
+/* Lists the changes as "orders/0=1,2,4 orders/1=cancel", as far as they fit. */
+static void audit_moves(const struct session *session, struct admin_req *req,
+                        const struct partition_changes *changes)
+{
+    char detail[AUDITED_DETAIL_SIZE], ids[NODE_SET_TEXT_SIZE];
+    size_t used = (size_t)snprintf(detail, sizeof(detail), "partitions=%zu", changes->count);
+    for (size_t i = 0; i < changes->count && used < sizeof(detail); i++) {
+        const struct partition_change *change = &changes->items[i];
+        const struct topic_meta *topic =
+            metadata_topic_by_id(view_metadata(session->service), change->topic_id);
+        struct node_set target;
+        const char *value = change->action == PARTITION_CANCEL  ? "cancel"
+                            : change->action == PARTITION_UNPIN ? "unpin"
+                            : node_set_parse(&target, change->target.ids, change->target.count)
+                                ? node_set_format(&target, ids)
+                                : "invalid";
+        if (topic != NULL)
+            used += (size_t)snprintf(detail + used, sizeof(detail) - used, " %s/%" PRIu32 "=%s", topic->name,
+                                     change->partition, value);
+    }
+    audit_change(session, req, "move-partitions", "cluster", "", detail);
+}
+
+/* The audit log shows a batch as failed, with its first error, if it had no valid change. */
+static void on_moved(struct cluster_op *op)
+{
+    struct admin_req *req = op->data;
+    const struct partition_changes *changes = req->scratch;
+    size_t rejected = 0;
+    while (rejected < changes->count && changes->items[rejected].status != 0)
+        rejected++;
+    if (op->status == 0 && rejected > 0 && rejected == changes->count) {
+        access_change_end(req->change, changes->items[0].status);
+        req->change = NULL;
+    }
+    on_done(op);
+}
+
+void admin_move_partitions(const struct session *session, struct admin_req *req,
+                           const struct partition_changes *changes, admin_cb cb)
+{
+    if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+        return;
+    audit_moves(session, req, changes);
+    req->scratch = memcpy(memory_alloc(sizeof(*changes)), changes, sizeof(*changes));
+    cluster_move_partitions(session->service->cluster, &req->op, changes, admin_timeout_ms(req->timeout_ms),
+                            on_moved);
+}
+
+void admin_set_replication_factor(const struct session *session, struct admin_req *req,
+                                  const struct topic_meta *topic, uint32_t replicas, admin_cb cb)
+{
+    if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+        return;
+    audit_spec(session, req, "set-replication-factor", "topic",
+               &(struct topic_spec){.name = topic->name, .replicas = replicas});
+    cluster_set_replication_factor(session->service->cluster, &req->op, topic->id, replicas,
+                                   admin_timeout_ms(req->timeout_ms), on_done);
 }
 
 /* ---- nodes ---- */

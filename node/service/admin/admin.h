@@ -12,8 +12,10 @@
 #define SERVICE_ADMIN_ADMIN_H
 
 #include "node/cluster/cluster_op.h"
+#include "node/cluster/moves/partition_change.h"
 #include "node/cluster/nodes/departure.h"
 #include "node/service/service.h"
+#include "proto/security/acl.h"
 
 struct admin_req;
 struct audited_change;
@@ -57,6 +59,10 @@ struct topic_spec {
     const char *name;
     uint32_t partitions; /* 0 selects the default when creating, and keeps the count when altering. */
     uint32_t replicas;   /* 0 selects the default. Ignored when altering. */
+    /* The nodes of each new partition, or none. When creating, it replaces the two numbers above. An invalid
+     * assignment fails with ERR_INVALID_ARGUMENT or ERR_UNSAFE. */
+    const struct replica_list *assignment;
+    size_t assignment_count;
     const struct topic_config_entry *config;
     size_t config_count;
     /* If true, altering resets the settings that `config` omits to their defaults. */
@@ -97,6 +103,19 @@ struct record_deletion {
  * to later leaders. */
 void admin_delete_records(const struct session *session, struct admin_req *req, const char *topic,
                           struct record_deletion *deletions, size_t count, admin_cb cb);
+
+/* ---- replicas ---- */
+
+/* Finds a topic, or if `queue` is not empty the topic that stores that queue, for a session that needs
+ * `operation` on the cluster. Returns 0, or an error and NULL in `topic`. `reason` is then NULL or static. */
+int admin_find_storage(const struct session *session, enum acl_operation operation, const char *name,
+                       const char *vhost, const char *queue, const struct topic_meta **topic,
+                       const char **reason);
+/* These complete when the moves have started: see cluster/moves/reassign.h. */
+void admin_move_partitions(const struct session *session, struct admin_req *req,
+                           const struct partition_changes *changes, admin_cb cb);
+void admin_set_replication_factor(const struct session *session, struct admin_req *req,
+                                  const struct topic_meta *topic, uint32_t replicas, admin_cb cb);
 
 /* ---- nodes ---- */
 

@@ -1,5 +1,5 @@
-"""Scenarios for ApiVersions, Metadata, DescribeCluster, DescribeTopicPartitions, DescribeLogDirs and
-ElectLeaders."""
+"""Scenarios for ApiVersions, Metadata, DescribeCluster, DescribeTopicPartitions, DescribeLogDirs,
+reassignments and ElectLeaders."""
 from scenarios.common import (INVALID_TOPIC_NAMES, UNKNOWN_TOPIC_ID, create_topic, describe_topics, produce_values,
                               scenario)
 from session import wait_until
@@ -125,6 +125,27 @@ def describe_log_dirs(s):
     check("unknown topic", s.name("unknown"), 0)
     s.check("empty topic list", {"topics": []})
     s.check("all topics", {"topics": None}, view=lambda r: own_topics(s)(r["results"][0]))
+
+
+@scenario("AlterPartitionReassignments")
+def alter_reassignments(s):
+    def check(label, name, partition, replicas, **fields):
+        partitions = [{"partition_index": partition, "replicas": replicas}]
+        s.check(label, {"topics": [{"name": name, "partitions": partitions}], **fields})
+
+    topic = create_topic(s).name
+    check("same replicas", topic, 0, [1])
+    check("cancel without a reassignment", topic, 0, None)
+    check("no replicas", topic, 0, [])
+    check("broker named twice", topic, 0, [1, 1])
+    check("unknown broker", topic, 0, [9])
+    check("negative broker", topic, 0, [-1])
+    check("unknown partition", topic, 7, [1])
+    check("negative partition", topic, -1, [1])
+    check("unknown topic", s.name("unknown"), 0, [1])
+    if s.version >= 1:
+        check("same replicas, fixed factor", topic, 0, [1], allow_replication_factor_change=False)
+    s.check("empty topic list", {"topics": []})
 
 
 @scenario("ListPartitionReassignments")

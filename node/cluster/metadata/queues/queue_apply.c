@@ -57,6 +57,7 @@ static int add_private_topic(struct metadata *m, const Flotilla__CreateQueue *ch
     topic.id = change->topic->id;
     topic.partitions = change->topic->partitions;
     topic.n_partitions = change->topic->n_partitions;
+    topic.wanted_replicas = change->topic->wanted_replicas;
     topic.queue_id = queue_id;
     return tables_create_topic(m, &topic);
 }

@@ -127,15 +127,33 @@ int16_t admin_error_from(int status)
     }
 }
 
-void admin_item_done(struct admin_req *req, int status)
+int16_t admin_assignment_error_from(int status)
 {
-    struct admin_item *item = req->data;
+    return status == ERR_INVALID_ARGUMENT ? KAFKA_ERR_INVALID_REPLICA_ASSIGNMENT : admin_error_from(status);
+}
+
+struct replica_list admin_replica_list(const int32_t *ids, int32_t count)
+{
+    return (struct replica_list){(const uint32_t *)ids, count > 0 ? (size_t)count : 0};
+}
+
+static void finish_item(struct admin_item *item, int status, int16_t error)
+{
     struct admin_call *call = item->call;
     if (status != 0)
-        admin_reject(item, admin_error_from(status),
-                     req->message[0] != '\0' ? req->message : error_text(status));
+        admin_reject(item, error, item->req.message[0] != '\0' ? item->req.message : error_text(status));
     call->pending--;
     start_items(call);
+}
+
+void admin_item_done(struct admin_req *req, int status)
+{
+    finish_item(req->data, status, admin_error_from(status));
+}
+
+void admin_item_assigned(struct admin_req *req, int status)
+{
+    finish_item(req->data, status, admin_assignment_error_from(status));
 }
 
 uint64_t admin_time_left_ms(const struct admin_call *call, int32_t timeout_ms)

@@ -58,6 +58,12 @@ void admin_call_run(struct admin_call *call, void (*begin)(struct admin_item *it
 void admin_item_done(struct admin_req *req, int status);
 /* Returns the Kafka error code with which an administrative response reports `status`. */
 int16_t admin_error_from(int status);
+/* Works like admin_error_from for a call that places replicas on given nodes. */
+int16_t admin_assignment_error_from(int status);
+/* Works like admin_item_done for a call that may have an assignment. */
+void admin_item_assigned(struct admin_req *req, int status);
+/* Returns a list that points to `ids`. A null list is empty, and a negative id becomes one of no node. */
+struct replica_list admin_replica_list(const int32_t *ids, int32_t count);
 
 /* Returns the time left of the request's `timeout_ms`, which all of its items share. The result is at least
  * 1. */

@@ -29,11 +29,16 @@ static struct admin_call *call_create(struct request *r, int32_t count)
     return NULL;
 }
 
+static void name_result(struct admin_call *call, size_t index, int8_t type, struct kafka_string name)
+{
+    results_of(call)[index].resource_type = type;
+    results_of(call)[index].resource_name = name;
+}
+
 static void set_resource(struct admin_call *call, size_t index, int8_t type, struct kafka_string name)
 {
     struct admin_item *item = &call->items[index];
-    results_of(call)[index].resource_type = type;
-    results_of(call)[index].resource_name = name;
+    name_result(call, index, type, name);
     if (type == CONFIG_RESOURCE_BROKER && kafka_string_is_empty(name)) {
         item->key = kafka_string_of("<defaults>"); /* No topic can have this name. */
         return;
@@ -162,10 +167,45 @@ static bool change(struct config_change *c,
     }
 }
 
+/* kafka-reassign-partitions sets these on each broker for --throttle, and deletes them for --verify and
+ * --cancel. Flotilla has no such settings, so it rejects setting them, and deleting them changes nothing. */
+static bool is_throttle(struct kafka_string name)
+{
+    return kafka_string_is(name, "leader.replication.throttled.rate") ||
+           kafka_string_is(name, "follower.replication.throttled.rate") ||
+           kafka_string_is(name, "replica.alter.log.dirs.io.max.bytes.per.second");
+}
+
+static bool has_only_throttles(const struct kafka_incremental_alter_configs_request_resource *requested)
+{
+    bool result = requested->resource_type == CONFIG_RESOURCE_BROKER && requested->configs.count > 0;
+    for (int32_t i = 0; i < requested->configs.count && result; i++)
+        result = is_throttle(requested->configs.items[i].name);
+    return result;
+}
+
+static void change_throttles(struct admin_item *item,
+                             const struct kafka_incremental_alter_configs_request_resource *requested)
+{
+    for (int32_t i = 0; i < requested->configs.count; i++)
+        if (requested->configs.items[i].config_operation != CONFIG_DELETE) {
+            admin_reject(
+                item, KAFKA_ERR_INVALID_CONFIG,
+                "each node limits the rate of moves by itself; omit --throttle, and set a maximum with "
+                "flotilla cluster throttle");
+            return;
+        }
+    alter(&(struct config_change){.item = item}, false, true); /* Only the client's rights are checked. */
+}
+
 static void begin_changing(struct admin_item *item, size_t index)
 {
     const struct kafka_incremental_alter_configs_request *m = item->call->request->message;
     const struct kafka_incremental_alter_configs_request_resource *requested = &m->resources.items[index];
+    if (has_only_throttles(requested)) {
+        change_throttles(item, requested);
+        return;
+    }
     struct config_change c;
     bool fits = config_change_init(&c, item, (size_t)requested->configs.count);
     for (int32_t i = 0; i < requested->configs.count && fits; i++)
@@ -190,8 +230,13 @@ void kafka_incremental_alter_configs(struct request *r)
     struct admin_call *call = call_create(r, m->resources.count);
     if (call == NULL)
         return;
-    for (size_t i = 0; i < call->count; i++)
-        set_resource(call, i, m->resources.items[i].resource_type, m->resources.items[i].resource_name);
+    for (size_t i = 0; i < call->count; i++) {
+        const struct kafka_incremental_alter_configs_request_resource *requested = &m->resources.items[i];
+        if (has_only_throttles(requested))
+            name_result(call, i, requested->resource_type, requested->resource_name);
+        else
+            set_resource(call, i, requested->resource_type, requested->resource_name);
+    }
     admin_reject_duplicates(call);
     admin_call_run(call, begin_changing, respond_changed);
 }

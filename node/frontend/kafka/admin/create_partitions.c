@@ -22,10 +22,7 @@ static void check(struct admin_item *item, const struct kafka_create_partitions_
     const struct topic_meta *topic = admin_item_find_topic(item, ACL_ALTER);
     if (topic == NULL)
         return;
-    if (requested->assignments.count > 0)
-        admin_reject(item, KAFKA_ERR_INVALID_REPLICA_ASSIGNMENT,
-                     "manual replica assignment is not supported; omit the assignment");
-    else if (requested->count <= 0 || (uint32_t)requested->count <= topic->partition_count)
+    if (requested->count <= 0 || (uint32_t)requested->count <= topic->partition_count)
         admin_reject(item, KAFKA_ERR_INVALID_PARTITIONS,
                      format_too_few_partitions(r, topic, requested->count));
 }
@@ -34,10 +31,24 @@ static void begin(struct admin_item *item, size_t index)
 {
     struct request *r = item->call->request;
     const struct kafka_create_partitions_request *m = r->message;
-    const struct topic_spec spec = {.name = item->name, .partitions = (uint32_t)m->topics.items[index].count};
+    const struct kafka_create_partitions_request_topic *requested = &m->topics.items[index];
+    size_t count = requested->assignments.count > 0 ? (size_t)requested->assignments.count : 0;
+    struct replica_list *lists = arena_alloc(&r->arena, count * sizeof(*lists));
+    if (lists == NULL) {
+        admin_reject(item, KAFKA_ERR_INVALID_REQUEST, "too many replica assignments in one request");
+        return;
+    }
+    for (size_t i = 0; i < count; i++) {
+        const struct kafka_create_partitions_request_assignment *a = &requested->assignments.items[i];
+        lists[i] = admin_replica_list(a->broker_ids.items, a->broker_ids.count);
+    }
+    const struct topic_spec spec = {.name = item->name,
+                                    .partitions = (uint32_t)requested->count,
+                                    .assignment = lists,
+                                    .assignment_count = count};
     item->req.validate_only = m->validate_only;
     item->req.timeout_ms = admin_time_left_ms(item->call, m->timeout_ms);
-    admin_alter_topic(&item->call->session, &item->req, &spec, admin_item_done);
+    admin_alter_topic(&item->call->session, &item->req, &spec, admin_item_assigned);
 }
 
 static void respond(struct admin_call *call)

@@ -1,5 +1,5 @@
-/* Handles CreateTopics. The controller validates each topic and places its replicas. The response is delayed
- * until the partitions have leaders. */
+/* Handles CreateTopics. The controller validates each topic and places its replicas unless the request does.
+ * The response is delayed until the partitions have leaders. */
 #include "node/frontend/kafka/admin/config_change.h"
 #include "node/frontend/kafka/admin/config_view.h"
 #include "node/frontend/kafka/dispatch.h"
@@ -18,14 +18,37 @@ static const struct kafka_create_topics_request *message_of(const struct admin_c
 
 static void check_numbers(struct admin_item *item, const struct kafka_create_topics_request_topic *requested)
 {
-    if (requested->assignments.count > 0)
-        admin_reject(
-            item, KAFKA_ERR_INVALID_REPLICA_ASSIGNMENT,
-            "manual replica assignment is not supported; set the partition count and replication factor");
+    if (requested->assignments.count > 0 &&
+        (requested->num_partitions != USE_DEFAULT || requested->replication_factor != USE_DEFAULT))
+        admin_reject(item, KAFKA_ERR_INVALID_REQUEST,
+                     "with a replica assignment, the partition count and the replication factor must be -1");
     else if (requested->num_partitions != USE_DEFAULT && requested->num_partitions < 1)
         admin_reject(item, KAFKA_ERR_INVALID_PARTITIONS, error_text(ERR_INVALID_PARTITIONS));
     else if (requested->replication_factor != USE_DEFAULT && requested->replication_factor < 1)
         admin_reject(item, KAFKA_ERR_INVALID_REPLICATION_FACTOR, error_text(ERR_INVALID_REPLICATION));
+}
+
+/* Returns the assignment in partition order, or NULL after rejecting the item. */
+static struct replica_list *decode_assignment(struct admin_item *item,
+                                              const struct kafka_create_topics_request_topic *requested)
+{
+    int32_t count = requested->assignments.count;
+    struct replica_list *lists = arena_alloc(&item->call->request->arena, (size_t)count * sizeof(*lists));
+    if (lists == NULL) {
+        admin_reject(item, KAFKA_ERR_INVALID_REQUEST, "too many replica assignments in one request");
+        return NULL;
+    }
+    memset(lists, 0, (size_t)count * sizeof(*lists));
+    for (int32_t i = 0; i < count; i++) {
+        const struct kafka_create_topics_request_assignment *a = &requested->assignments.items[i];
+        if (a->partition_index < 0 || a->partition_index >= count || lists[a->partition_index].count > 0) {
+            admin_reject(item, KAFKA_ERR_INVALID_REPLICA_ASSIGNMENT,
+                         "the assignment must name each partition once, from 0 on and without a gap");
+            return NULL;
+        }
+        lists[a->partition_index] = admin_replica_list(a->broker_ids.items, a->broker_ids.count);
+    }
+    return lists;
 }
 
 static void begin(struct admin_item *item, size_t index)
@@ -38,18 +61,21 @@ static void begin(struct admin_item *item, size_t index)
     for (int32_t i = 0; i < requested->configs.count && fits; i++)
         fits = config_change_add(&c, requested->configs.items[i].name, TOPIC_CONFIG_SET,
                                  requested->configs.items[i].value);
-    if (!fits)
+    const struct replica_list *assignment = fits ? decode_assignment(item, requested) : NULL;
+    if (assignment == NULL)
         return;
     const struct topic_spec spec = {
         .name = item->name,
         .partitions = requested->num_partitions == USE_DEFAULT ? 0 : (uint32_t)requested->num_partitions,
         .replicas =
             requested->replication_factor == USE_DEFAULT ? 0 : (uint32_t)requested->replication_factor,
+        .assignment = assignment,
+        .assignment_count = (size_t)requested->assignments.count,
         .config = c.entries,
         .config_count = c.count};
     item->req.validate_only = m->validate_only;
     item->req.timeout_ms = admin_time_left_ms(call, m->timeout_ms);
-    admin_create_topic(&call->session, &item->req, &spec, admin_item_done);
+    admin_create_topic(&call->session, &item->req, &spec, admin_item_assigned);
 }
 
 /* ---- the response ---- */

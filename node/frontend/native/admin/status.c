@@ -1,4 +1,5 @@
 /* Handles CLUSTER_STATUS and DESCRIBE_TOPIC. Both report the state as this node knows it. */
+#include "node/frontend/native/admin/partition_status.h"
 #include "node/frontend/native/dispatch.h"
 #include "node/frontend/native/node_info.h"
 #include "node/service/access/authorize.h"
@@ -174,68 +175,14 @@ void native_describe_defaults(struct request *r)
         request_fail(r, ERR_TOO_LARGE, NULL);
 }
 
-static bool fill_compaction(struct request *r, const struct cleaner_view *view,
-                            Flotilla__PartitionStatus *status)
-{
-    Flotilla__CompactionStatus *m = status->compaction = request_array(r, 1, sizeof(*m));
-    if (m == NULL)
-        return false;
-    flotilla__compaction_status__init(m);
-    m->target_offset = view->target_offset;
-    m->cleaned_offset = view->cleaned_offset;
-    m->horizon_offset = view->horizon_offset;
-    m->dirty_bytes = view->dirty_bytes;
-    m->cleaning = view->is_cleaning;
-    m->error = view->status;
-    m->held_by = view->held_by;
-    return true;
-}
-
-static Flotilla__PartitionStatus *partition_status(struct request *r, const struct partition_meta *meta,
-                                                   bool with_replica)
-{
-    Flotilla__PartitionStatus *status = request_array(r, 1, sizeof(*status));
-    uint32_t *ids = request_array(r, 2 * meta->replica_count, sizeof(*ids));
-    if (status == NULL || ids == NULL)
-        return NULL;
-    struct partition_view view;
-    struct replica_view replica;
-    view_partition(r->server->service, meta, &view);
-    if (!with_replica || !view_local_replica(r->server->service, meta, &replica))
-        replica = (struct replica_view){
-            .start_offset = -1, .last_stable_offset = -1, .high_watermark = -1, .end_offset = -1};
-
-    flotilla__partition_status__init(status);
-    status->index = meta->index;
-    status->leader_id = view.leader_id;
-    status->leader_epoch = view.leader_epoch;
-    status->replicas = memcpy(ids, meta->replicas, meta->replica_count * sizeof(*ids));
-    status->n_replicas = meta->replica_count;
-    status->in_sync = memcpy(ids + meta->replica_count, view.in_sync, view.in_sync_count * sizeof(*ids));
-    status->n_in_sync = view.in_sync_count;
-    status->log_start_offset = replica.start_offset;
-    status->high_watermark = replica.high_watermark;
-    status->unstable_offsets = replica.high_watermark - replica.last_stable_offset;
-    status->end_offset = replica.end_offset;
-    status->size_bytes = replica.size_bytes;
-    return !replica.is_compacted || fill_compaction(r, &replica.cleaner, status) ? status : NULL;
-}
-
 static bool fill_partitions(struct request *r, const struct topic_meta *topic,
                             Flotilla__DescribeTopicResponse *response)
 {
     /* Every client may see the leaders of an internal topic, but not its offsets and sizes. */
     bool with_replicas = authorize_permits(request_session(r), ACL_DESCRIBE, ACL_TOPIC, topic->name);
-    response->partitions = request_array(r, topic->partition_count, sizeof(response->partitions[0]));
-    if (response->partitions == NULL)
-        return false;
-    for (uint32_t i = 0; i < topic->partition_count; i++) {
-        response->partitions[i] = partition_status(r, &topic->partitions[i], with_replicas);
-        if (response->partitions[i] == NULL)
-            return false;
-    }
+    response->partitions = partition_statuses(r, topic, with_replicas);
     response->n_partitions = topic->partition_count;
-    return true;
+    return response->partitions != NULL;
 }
 
 void native_describe_topic(struct request *r, const ProtobufCMessage *message)

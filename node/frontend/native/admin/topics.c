@@ -26,6 +26,15 @@ static struct topic_config_entry *decode_config(struct request *r, Flotilla__Con
     return entries;
 }
 
+/* Returns NULL if the arena is full. */
+static struct replica_list *decode_assignment(struct request *r, const Flotilla__CreateTopicRequest *m)
+{
+    struct replica_list *lists = request_array(r, m->n_assignment, sizeof(*lists));
+    for (size_t i = 0; lists != NULL && i < m->n_assignment; i++)
+        lists[i] = (struct replica_list){m->assignment[i]->replicas, m->assignment[i]->n_replicas};
+    return lists;
+}
+
 static void on_created(struct admin_req *req, int error)
 {
     Flotilla__Status status = status_make(error, req->message);
@@ -43,10 +52,12 @@ void native_create_topic(struct request *r, const ProtobufCMessage *message)
     const Flotilla__CreateTopicRequest *m = (const Flotilla__CreateTopicRequest *)message;
     const struct topic_spec spec = {.name = m->name,
                                     .partitions = m->partitions,
-                                    .replicas = m->replicas,
+                                    .replicas = m->n_assignment == 0 ? m->replicas : 0,
+                                    .assignment = decode_assignment(r, m),
+                                    .assignment_count = m->n_assignment,
                                     .config = decode_config(r, m->config, m->n_config, NULL, 0),
                                     .config_count = m->n_config};
-    if (spec.config == NULL)
+    if (spec.config == NULL || spec.assignment == NULL)
         request_fail(r, ERR_TOO_LARGE, NULL);
     else
         admin_create_topic(request_session(r), create_call(r, m->timeout_ms), &spec, on_created);

@@ -1,0 +1,141 @@
+/* Lists and checks the nodes that may receive new replicas; see candidates.h. */
+#include "node/cluster/controller/candidates.h"
+#include "proto/error.h"
+#include <inttypes.h>
+#include <stdlib.h>
+
+static void add_candidate(void *data, const struct node_meta *node)
+{
+    struct candidates *candidates = data;
+    const struct cluster *c = candidates->cluster;
+    if (node->state != NODE_ACTIVE)
+        return;
+    candidates->nodes[candidates->count++] = (struct placement_node){
+        .id = node->id,
+        .rack = node->rack,
+        /* A node that has not reported its capacity is assumed to have the same capacity as this node. */
+        .capacity = node->replica_capacity != 0 ? node->replica_capacity : c->self.replica_capacity,
+        .reserve = node->draining || !cluster_node_alive(c, node->id),
+    };
+}
+
+static int compare_id(const void *key, const void *item)
+{
+    uint32_t a = *(const uint32_t *)key, b = ((const struct placement_node *)item)->id;
+    return (a > b) - (a < b);
+}
+
+struct placement_node *candidates_find(const struct candidates *candidates, uint32_t id)
+{
+    return bsearch(&id, candidates->nodes, candidates->count, sizeof *candidates->nodes, compare_id);
+}
+
+void candidates_note_target(struct candidates *candidates, const struct node_set *from,
+                            const struct node_set *to)
+{
+    for (unsigned i = 0; i < from->count; i++) {
+        struct placement_node *node = candidates_find(candidates, from->ids[i]);
+        if (node != NULL) {
+            node->replicas--;
+            node->leaders -= i == 0;
+        }
+    }
+    for (unsigned i = 0; i < to->count; i++) {
+        struct placement_node *node = candidates_find(candidates, to->ids[i]);
+        if (node != NULL) {
+            node->replicas++;
+            node->leaders += i == 0;
+        }
+    }
+}
+
+static void count_topic(void *data, const struct topic_meta *topic)
+{
+    for (uint32_t i = 0; i < topic->partition_count; i++) {
+        struct node_set target = partition_target(&topic->partitions[i]);
+        candidates_note_target(data, &(struct node_set){0}, &target);
+    }
+}
+
+struct candidates candidates_list(const struct cluster *c)
+{
+    const struct metadata *m = c->metadata_log.metadata;
+    struct candidates candidates = {
+        .cluster = c,
+        .next_group_id = metadata_next_group_id(m),
+        .nodes = memory_zalloc((metadata_node_count(m) + 1) * sizeof *candidates.nodes),
+    };
+    metadata_each_node(m, add_candidate, &candidates);
+    metadata_each_stored_topic(m, count_topic, &candidates);
+    return candidates;
+}
+
+void candidates_free(struct candidates *candidates)
+{
+    free(candidates->nodes);
+}
+
+/* ---- checks ---- */
+
+int candidates_check_factor(struct controller_request *r, const struct candidates *candidates,
+                            uint32_t replicas)
+{
+    unsigned nodes = candidates->count;
+    unsigned most = nodes < PARTITION_REPLICAS_MAX ? nodes : PARTITION_REPLICAS_MAX;
+    bool has_others = metadata_node_count(r->cluster->metadata_log.metadata) > nodes;
+    if (replicas >= 1 && replicas <= most)
+        return 0;
+    return controller_reject(r, ERR_INVALID_REPLICATION,
+                             "%" PRIu32 " replicas: with %u nodes, 1 to %u are possible%s", replicas, nodes,
+                             most, has_others ? "; joining and leaving nodes do not count" : "");
+}
+
+/* Returns the reason why the node cannot receive a replica, or NULL. */
+static const char *obstacle(const struct candidates *candidates, uint32_t id)
+{
+    const struct metadata *m = candidates->cluster->metadata_log.metadata;
+    const struct node_meta *node = metadata_node(m, id);
+    if (node == NULL)
+        return metadata_node_is_retired(m, id) ? "has been removed from the cluster"
+                                               : "is not in the cluster";
+    if (node->state == NODE_JOINING)
+        return "is still joining the cluster; try again when it has caught up";
+    if (node->state == NODE_LEAVING)
+        return "is being decommissioned";
+    const struct placement_node *candidate = candidates_find(candidates, id);
+    bool is_full = candidate->capacity != 0 && candidate->replicas >= candidate->capacity;
+    return is_full ? "has as many replicas as its max-replicas allows" : NULL;
+}
+
+int candidates_parse_target(struct controller_request *r, const struct candidates *candidates,
+                            const uint32_t *ids, size_t count, const struct node_set *current,
+                            struct node_set *target)
+{
+    *target = (struct node_set){0};
+    if (count == 0 || count > PARTITION_REPLICAS_MAX)
+        return controller_reject(r, ERR_INVALID_ARGUMENT, "a partition needs 1 to %d replicas",
+                                 PARTITION_REPLICAS_MAX);
+    for (size_t i = 0; i < count; i++) {
+        const char *reason = node_set_has(target, ids[i])    ? "is listed twice"
+                             : node_set_has(current, ids[i]) ? NULL
+                                                             : obstacle(candidates, ids[i]);
+        if (reason != NULL) /* Kafka's node ids are signed. */
+            return controller_reject(r, ERR_INVALID_ARGUMENT, "node %" PRId32 " %s", (int32_t)ids[i], reason);
+        node_set_add(target, ids[i]);
+    }
+    return 0;
+}
+
+int candidates_check_majority(struct controller_request *r, const struct node_set *target)
+{
+    struct node_set down = {0};
+    char down_text[NODE_SET_TEXT_SIZE], target_text[NODE_SET_TEXT_SIZE];
+    for (unsigned i = 0; i < target->count; i++)
+        if (!cluster_node_alive(r->cluster, target->ids[i]))
+            node_set_add(&down, target->ids[i]);
+    if (2 * down.count < target->count)
+        return 0;
+    return controller_reject(r, ERR_UNSAFE, "the replicas %s would have no majority, because %s %s %s down",
+                             node_set_format(target, target_text), down.count == 1 ? "node" : "nodes",
+                             node_set_format(&down, down_text), down.count == 1 ? "is" : "are");
+}

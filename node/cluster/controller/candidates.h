@@ -1,0 +1,36 @@
+/* The nodes that may receive new replicas, with their current load, and the checks of nodes that an operator
+ * has chosen. A function that takes a request returns 0, or rejects the request and returns the error. */
+#ifndef CLUSTER_CONTROLLER_CANDIDATES_H
+#define CLUSTER_CONTROLLER_CANDIDATES_H
+
+#include "node/cluster/controller/controller_request.h"
+#include "node/cluster/controller/placement.h"
+
+struct candidates {
+    const struct cluster *cluster;
+    struct placement_node *nodes; /* The active nodes, in id order. The counts are those of the targets. */
+    unsigned count;
+    uint64_t next_group_id; /* The first id that neither the metadata nor an earlier placement uses. */
+};
+
+/* Lists the candidates, which visits every partition. They are valid until the metadata changes. */
+struct candidates candidates_list(const struct cluster *c);
+void candidates_free(struct candidates *candidates);
+/* Returns NULL if the node is not a candidate. */
+struct placement_node *candidates_find(const struct candidates *candidates, uint32_t id);
+/* Updates the counts for a partition whose target changes. */
+void candidates_note_target(struct candidates *candidates, const struct node_set *from,
+                            const struct node_set *to);
+
+/* Fails with ERR_INVALID_REPLICATION unless there are enough candidates for the replication factor. */
+int candidates_check_factor(struct controller_request *r, const struct candidates *candidates,
+                            uint32_t replicas);
+/* Parses a target into `target`. Fails with ERR_INVALID_ARGUMENT if the list is malformed, or if a node that
+ * is not in `current` is no candidate or is full. */
+int candidates_parse_target(struct controller_request *r, const struct candidates *candidates,
+                            const uint32_t *ids, size_t count, const struct node_set *current,
+                            struct node_set *target);
+/* Fails with ERR_UNSAFE unless a majority of the target's nodes is up. */
+int candidates_check_majority(struct controller_request *r, const struct node_set *target);
+
+#endif
