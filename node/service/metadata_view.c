@@ -348,8 +348,10 @@ static void count_membership(const struct metadata *m, const struct partition_me
     for (unsigned i = 0; i < target.count; i++)
         names_retired |= metadata_node_is_retired(m, target.ids[i]);
     status->moving += partition->move != NULL;
-    status->on_retired_nodes += names_retired;
-    status->without_majority += partition_lost_majority(m, partition);
+    if (partition_lost_majority(m, partition))
+        status->without_majority++;
+    else
+        status->on_retired_nodes += names_retired;
 }
 
 /* Returns the number of replicas that should be in sync. Those that a move adds or removes do not count. */
