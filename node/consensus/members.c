@@ -5,14 +5,14 @@
 
 /* ---- building the list ---- */
 
-static unsigned assumed_servers(const struct members *m, struct server *servers)
+static unsigned assumed_servers(const struct members *m, struct member_entry *servers)
 {
     for (unsigned i = 0; i < m->assumed.count; i++)
-        servers[i] = (struct server){m->assumed.ids[i], SERVER_VOTER};
+        servers[i] = (struct member_entry){m->assumed.ids[i], SERVER_VOTER};
     return m->assumed.count;
 }
 
-static void list_members(struct members *m, const struct server *servers, unsigned count)
+static void list_members(struct members *m, const struct member_entry *servers, unsigned count)
 {
     m->ids = memory_realloc(m->ids, count * sizeof *m->ids);
     m->count = 0;
@@ -32,7 +32,7 @@ static void list_members(struct members *m, const struct server *servers, unsign
 static void rebuild(struct raft_group *g)
 {
     struct members *m = &g->members;
-    struct server servers[RAFT_GROUP_MEMBERS_MAX];
+    struct member_entry servers[RAFT_GROUP_MEMBERS_MAX];
     bool was_pair = members_is_pair(g);
     unsigned count = g->running ? libraft_servers(g->libraft, servers) : 0;
     m->index = count > 0 ? libraft_configuration_index(g->libraft) : 0;

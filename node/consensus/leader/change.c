@@ -44,7 +44,7 @@ static bool may_promote(const struct raft_group *g, uint32_t node_id)
 
 /* The new configuration takes effect as soon as it is appended. Without a majority of it, nothing commits,
  * and no further change can undo it. */
-static bool keeps_majority(const struct raft_group *g, struct server changed)
+static bool keeps_majority(const struct raft_group *g, struct member_entry changed)
 {
     unsigned voters = changed.role == SERVER_VOTER, ready = voters;
     for (unsigned i = 0; i < g->members.voter_count; i++) {
@@ -106,7 +106,7 @@ static void on_timer(struct env_timer *timer)
     raft_group_advance(g);
 }
 
-static void request(struct raft_group *g, struct server server)
+static void request(struct raft_group *g, struct member_entry server)
 {
     g->change.state = CHANGE_REQUESTED;
     g->change.server = server;
@@ -119,7 +119,7 @@ int raft_group_change_member(struct raft_group *g, enum member_change change, ui
     static const enum server_role roles[] = {[MEMBER_ADD_LEARNER] = SERVER_SPARE,
                                              [MEMBER_PROMOTE] = SERVER_VOTER,
                                              [MEMBER_REMOVE] = SERVER_ABSENT};
-    const struct server server = {node_id, roles[change]};
+    const struct member_entry server = {node_id, roles[change]};
     if (!may_lead_change(g))
         return ERR_NOT_LEADER;
     if (!is_settled(g))
@@ -153,7 +153,7 @@ static void append_change(struct raft_group *g)
                                         [SERVER_SPARE] = "spare",
                                         [SERVER_LEARNER] = "learner",
                                         [SERVER_VOTER] = "voter"};
-    const struct server server = g->change.server;
+    const struct member_entry server = g->change.server;
     LOG(g->consensus->options.logger, server.role == SERVER_SPARE ? LOG_DEBUG : LOG_INFO, "changing a member",
         "group=%s member=%u role=%s index=%llu", g->name, server.node_id, roles[server.role],
         (unsigned long long)libraft_last_index(g->libraft) + 1);
@@ -214,7 +214,7 @@ static bool activate_spare(struct raft_group *g)
     uint32_t spare = find_spare(g);
     if (spare == 0 || !may_lead_change(g) || libraft_is_changing(g->libraft))
         return false;
-    request(g, (struct server){spare, SERVER_LEARNER});
+    request(g, (struct member_entry){spare, SERVER_LEARNER});
     return true;
 }
 

@@ -22,11 +22,11 @@ enum change_state { CHANGE_NONE, CHANGE_REQUESTED, CHANGE_AWAITING_LEARNER, CHAN
 
 struct change {
     enum change_state state;
-    struct server server;   /* The node and its new role. */
-    bool is_overdue;        /* The learner has not caught up in time. */
-    unsigned failures;      /* The number of promotions in a row that were given up. */
-    uint64_t not_before_ms; /* Earliest time for the next promotion. */
-    struct env_timer timer; /* Starts a requested change, and limits the wait for the learner. */
+    struct member_entry server; /* The node and its new role. */
+    bool is_overdue;            /* The learner has not caught up in time. */
+    unsigned failures;          /* The number of promotions in a row that were given up. */
+    uint64_t not_before_ms;     /* Earliest time for the next promotion. */
+    struct env_timer timer;     /* Starts a requested change, and limits the wait for the learner. */
 };
 
 /* Runs libraft at most once, and returns true if it changed anything. */

@@ -53,20 +53,20 @@ uint32_t libraft_leader(const struct libraft *lr);
 
 /* libraft adds a node as a spare, which receives nothing. */
 enum server_role { SERVER_ABSENT, SERVER_SPARE, SERVER_LEARNER, SERVER_VOTER };
-struct server {
+struct member_entry {
     uint32_t node_id;
     enum server_role role;
 };
 
 /* Copies the newest configuration, and returns its size. That is 0 if the log has none. */
-unsigned libraft_servers(const struct libraft *lr, struct server servers[RAFT_GROUP_MEMBERS_MAX]);
+unsigned libraft_servers(const struct libraft *lr, struct member_entry servers[RAFT_GROUP_MEMBERS_MAX]);
 uint32_t libraft_first_spare(const struct libraft *lr); /* Returns 0 if there is none. */
 /* Returns the index of the newest configuration, or 0. */
 uint64_t libraft_configuration_index(const struct libraft *lr);
 /* Returns true while the newest configuration is not known to be committed. */
 bool libraft_is_changing(const struct libraft *lr);
 /* Appends a configuration in which the node has its new role. leader/change.h has the preconditions. */
-void libraft_change(struct libraft *lr, struct server server);
+void libraft_change(struct libraft *lr, struct member_entry server);
 
 /* ---- the log ----
  *

@@ -9,13 +9,13 @@ static enum server_role role_of(const struct raft_server *server)
                                           : SERVER_SPARE;
 }
 
-unsigned libraft_servers(const struct libraft *lr, struct server servers[RAFT_GROUP_MEMBERS_MAX])
+unsigned libraft_servers(const struct libraft *lr, struct member_entry servers[RAFT_GROUP_MEMBERS_MAX])
 {
     const struct raft_configuration *configuration = &lr->raft.configuration;
     ASSERT(configuration->n <= RAFT_GROUP_MEMBERS_MAX);
     for (unsigned i = 0; i < configuration->n; i++)
-        servers[i] =
-            (struct server){(uint32_t)configuration->servers[i].id, role_of(&configuration->servers[i])};
+        servers[i] = (struct member_entry){(uint32_t)configuration->servers[i].id,
+                                           role_of(&configuration->servers[i])};
     return configuration->n;
 }
 
@@ -48,7 +48,7 @@ static void on_changed(struct raft_change *req, int status)
     (void)status;
 }
 
-void libraft_change(struct libraft *lr, struct server server)
+void libraft_change(struct libraft *lr, struct member_entry server)
 {
     struct raft *r = &lr->raft;
     char address[16];
