@@ -19,6 +19,7 @@ void core_endpoint_init(struct core *core, struct core_endpoint *e, const char *
     snprintf(e->host, sizeof(e->host), "%s", host);
     e->port = port;
     e->node_id = node_id;
+    e->is_bootstrap = node_id == 0;
     e->listed = true;
     e->alive = true;
     e->timer.cb = endpoint_on_timer;
@@ -160,6 +161,8 @@ static void on_hello(struct core *core, struct core_request *request, int status
     }
     if (e->node_id != 0 && hello->node_id != e->node_id) {
         core_endpoint_fail(e, ERR_NODE_MISMATCH, "is node %u, not node %u", hello->node_id, e->node_id);
+        if (e->is_bootstrap) /* The node may have been replaced, and this may be the only address left. */
+            e->node_id = 0;
         return;
     }
     core_log(core, FLOTILLA_LOG_DEBUG, "msg=connected node=%u address=%s:%u", hello->node_id, e->host,

@@ -70,9 +70,10 @@ struct core_endpoint {
     uint32_t number;
     char host[256];
     uint16_t port;
-    uint32_t node_id; /* 0 for a bootstrap address whose node is not known. */
-    bool listed;      /* The address is in the bootstrap list or in the latest metadata. */
-    bool alive;       /* Liveness according to the metadata; always true for a bootstrap address. */
+    uint32_t node_id;  /* 0 for a bootstrap address whose node is not known. */
+    bool is_bootstrap; /* The endpoint keeps its address, also when the node that had it moves or leaves. */
+    bool listed;       /* The address is in the bootstrap list or in the latest metadata. */
+    bool alive;        /* Liveness according to the metadata; always true for a bootstrap address. */
     enum core_endpoint_state state;
     /* Serial number of the current or last connection. It starts at 1 and is unique across endpoints. */
     uint64_t connection;

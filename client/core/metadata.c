@@ -299,6 +299,33 @@ static struct core_endpoint *node_find(struct core *core, const Flotilla__NodeIn
     return e;
 }
 
+static void endpoint_set_address(struct core_endpoint *e, const Flotilla__NodeInfo *info)
+{
+    snprintf(e->host, sizeof(e->host), "%s", info->host);
+    e->port = (uint16_t)info->port;
+    e->node_id = info->id;
+    e->retry_ns = 0;
+    e->rejection = 0;
+}
+
+/* Returns an endpoint for a new node, or NULL. Once the table is full, it takes one whose node has left. */
+static struct core_endpoint *node_add(struct core *core, const Flotilla__NodeInfo *info)
+{
+    if (core->endpoint_count < CORE_MAX_CONNECTIONS) {
+        struct core_endpoint *e = core_alloc(sizeof(*e));
+        core_endpoint_init(core, e, info->host, (uint16_t)info->port, info->id);
+        return e;
+    }
+    for (uint32_t i = 0; i < core->endpoint_count; i++) {
+        struct core_endpoint *e = core->endpoints[i];
+        if (!e->listed && e->state == ENDPOINT_IDLE) {
+            endpoint_set_address(e, info);
+            return e;
+        }
+    }
+    return NULL;
+}
+
 static void node_apply(struct core *core, const Flotilla__NodeInfo *info)
 {
     struct core_endpoint *e = node_find(core, info);
@@ -306,26 +333,41 @@ static void node_apply(struct core *core, const Flotilla__NodeInfo *info)
     if (info->id == 0 || info->port == 0 || info->port > UINT16_MAX || info->host[0] == '\0' ||
         strlen(info->host) >= sizeof(e->host))
         return;
-    if (e == NULL) {
-        if (core->endpoint_count == CORE_MAX_CONNECTIONS)
-            return;
-        e = core_alloc(sizeof(*e));
-        core_endpoint_init(core, e, info->host, (uint16_t)info->port, info->id);
-    } else if (strcmp(e->host, info->host) != 0 || e->port != info->port) {
+    if (e != NULL && (strcmp(e->host, info->host) != 0 || e->port != info->port)) {
         core_endpoint_fail(e, ERR_CONNECTION_LOST, "node %u moved to %s:%u", info->id, info->host,
                            info->port);
-        snprintf(e->host, sizeof(e->host), "%s", info->host);
-        e->port = (uint16_t)info->port;
+        if (e->is_bootstrap) {
+            e->node_id = 0;
+            e = node_find(core, info);
+        } else {
+            endpoint_set_address(e, info);
+        }
     }
+    if (e == NULL && (e = node_add(core, info)) == NULL)
+        return;
     e->listed = true;
     e->alive = info->alive;
 }
 
+static bool lists_node(const Flotilla__MetadataResponse *m, uint32_t node_id)
+{
+    for (size_t i = 0; i < m->n_nodes; i++)
+        if (m->nodes[i]->id == node_id)
+            return m->nodes[i]->port != 0;
+    return false;
+}
+
 static void nodes_apply(struct core *core, const Flotilla__MetadataResponse *m)
 {
-    for (uint32_t i = 0; i < core->endpoint_count; i++)
-        if (core->endpoints[i]->node_id != 0)
-            core->endpoints[i]->listed = false;
+    for (uint32_t i = 0; i < core->endpoint_count; i++) {
+        struct core_endpoint *e = core->endpoints[i];
+        if (e->node_id == 0 || lists_node(m, e->node_id))
+            continue;
+        if (e->is_bootstrap)
+            e->node_id = 0;
+        else
+            e->listed = false;
+    }
     for (size_t i = 0; i < m->n_nodes; i++)
         node_apply(core, m->nodes[i]);
 }

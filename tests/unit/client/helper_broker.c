@@ -227,7 +227,7 @@ static void on_metadata(struct broker_session *s, const struct frame_head *head,
     offsets.leader_epoch = b->offsets.epoch;
     for (uint32_t i = 0; i < BROKER_NODES; i++) {
         flotilla__node_info__init(&nodes[i]);
-        nodes[i].id = i + 1;
+        nodes[i].id = b->id_offset + i + 1;
         nodes[i].host = "127.0.0.1";
         nodes[i].port = b->ports[i];
         nodes[i].alive = true;
@@ -536,7 +536,7 @@ static void on_frame(struct broker_session *s, const struct frame_head *head, co
     switch (head->type) {
     case FRAME_HELLO:
         hello.version = 1;
-        hello.node_id = s->node;
+        hello.node_id = s->broker->id_offset + s->node;
         hello.cluster_id = "model";
         broker_access_hello(s, &hello);
         send_response(s, head, &hello.base);

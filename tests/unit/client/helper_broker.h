@@ -105,6 +105,8 @@ struct broker {
     struct broker_partition partitions[BROKER_MAX_PARTITIONS];
     struct broker_partition offsets; /* The only partition of __consumer_offsets. */
     uint16_t ports[BROKER_NODES];
+    uint32_t
+        id_offset; /* Is added to the node ids in handshakes and node lists, but not to those of leaders. */
     int64_t next_producer_id;
     bool gives_hints;
     /* If true, the broker accepts any first sequence number, and starts subscriptions one offset too

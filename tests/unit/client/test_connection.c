@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <cmocka.h>
 // clang-format on
+#include "client/core/internal.h"
 #include "tests/unit/client/helper_network.h"
 #include <string.h>
 
@@ -222,6 +223,35 @@ static void test_reconnects_to_dead_nodes_are_rate_limited(void **state)
     teardown(f);
 }
 
+static bool reaches_all_nodes(struct network *n)
+{
+    core_metadata_need(n->core);
+    for (uint32_t node = 1; node <= BROKER_NODES; node++) {
+        const struct core_endpoint *e = core_node_endpoint(n->core, n->broker.id_offset + node);
+        if (e == NULL || e->state != ENDPOINT_READY)
+            return false;
+    }
+    return true;
+}
+
+/* Each round replaces every node by one with the same address, until more nodes have existed than the client
+ * has endpoints. */
+static void test_client_follows_cluster_whose_nodes_are_all_replaced(void **state)
+{
+    (void)state;
+    struct fixture *f = setup();
+
+    for (unsigned round = 0; round < CORE_MAX_CONNECTIONS; round++) {
+        for (unsigned i = 0; i < 300 && !reaches_all_nodes(&f->n); i++)
+            network_run(&f->n, 100 * MS);
+        assert_true(reaches_all_nodes(&f->n));
+        network_kill_all(&f->n);
+        f->n.broker.id_offset += BROKER_NODES;
+        network_revive_all(&f->n);
+    }
+    teardown(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -233,6 +263,7 @@ int main(void)
         cmocka_unit_test(test_connection_stays_open_after_keepalive),
         cmocka_unit_test(test_connection_stays_open_after_client_is_suspended),
         cmocka_unit_test(test_reconnects_to_dead_nodes_are_rate_limited),
+        cmocka_unit_test(test_client_follows_cluster_whose_nodes_are_all_replaced),
     };
     return cmocka_run_group_tests_name("client/connection", tests, NULL, NULL);
 }
