@@ -46,7 +46,8 @@ static const char help_tail[] =
     "immediately.\n"
     "Exit status: 0 stopped by a signal; 1 could not start (see the message);\n"
     "             2 bad configuration; 3 fatal error, such as a disk failure that\n"
-    "             prevents writing the journal or closing the files.\n";
+    "             prevents writing the journal or closing the files;\n"
+    "             4 the node was removed from the cluster, or runs elsewhere.\n";
 
 static const char table_head[] =
     "# Configuration of flotillad\n"

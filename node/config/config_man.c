@@ -46,6 +46,7 @@ static const char tail[] =
     ".TP\n2\nThe configuration is invalid.\n"
     ".TP\n3\nStopped after a fatal error, such as a disk failure that prevents writing the journal or "
     "closing the files.\n"
+    ".TP\n4\nThe node was removed from the cluster, or another process runs with its id.\n"
     ".SH ENVIRONMENT\n"
     ".TP\n\\fBFLOTILLA_CONFIG\\fR\nThe configuration file, as with \\fB\\-\\-config\\fR.\n"
     ".TP\n\\fBFLOTILLA_\\fISETTING\\fR\nA setting in capitals, with underscores.\n"

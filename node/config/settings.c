@@ -33,8 +33,9 @@ static const struct setting table[] = {
      "Directory for this node's data. The node creates it if necessary, records its node id and cluster id "
      "in it, and locks it."},
     {"peers", SETTING_PEERS, FIELD(peers), 0, CONFIG_PEERS_MAX, "", "a single-node cluster",
-     "All nodes of the cluster, including this one, as ID@HOST:PORT,... with their peer ports. The list must "
-     "be the same on every node."},
+     "The nodes that found the cluster, including this one, as ID@HOST:PORT,... with their peer ports. At "
+     "the first start, the list must be the same on all of them. Later the data directory knows the other "
+     "nodes, and the list gives this node's own address."},
     {"join", SETTING_JOIN, FIELD(join), 0, CONFIG_PEERS_MAX, "", "not set",
      "Peer ports of some nodes of a running cluster, as HOST:PORT,... A node with an empty data directory "
      "joins "
