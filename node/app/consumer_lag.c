@@ -231,8 +231,8 @@ static void on_refresh(struct env_timer *timer)
             coordinator_each_group(c, visit_group, &walk);
     }
     sweep(lag);
-    for (unsigned i = 0; i < s->config->peer_count; i++)
-        query(lag, &lag->queries[i], s->config->peers[i].id);
+    for (unsigned i = 0; i < cluster_peer_count(s->cluster); i++)
+        query(lag, &lag->queries[i], cluster_peer_at(s->cluster, i).id);
     env_timer_start(s->env, &lag->timer, CONSUMER_LAG_REFRESH_MS * NS_PER_MS, on_refresh);
 }
 

@@ -8,7 +8,7 @@
 #define APP_CONSUMER_LAG_H
 
 #include "node/base/metrics.h"
-#include "node/config/config.h"
+#include "node/cluster/metadata/metadata.h"
 #include "node/rpc/rpc.h"
 #include "node/service/service.h"
 
@@ -32,7 +32,7 @@ struct consumer_lag {
     struct lag_watermark *watermarks; /* Hash table, keyed by Raft group id. */
     uint64_t omitted_groups;
     struct metric omitted_metric;
-    struct lag_query queries[CONFIG_PEERS_MAX]; /* One entry per configured peer, in the same order. */
+    struct lag_query queries[CLUSTER_NODES_MAX]; /* In the order of cluster_peer_at. */
 };
 
 /* Starts the periodic refresh. `lag` must be zeroed, and must stay valid until `rpc` is closed, which

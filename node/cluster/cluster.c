@@ -325,11 +325,17 @@ bool cluster_node_alive(const struct cluster *c, uint32_t node_id)
     return node_id == c->self.id || (node_id != 0 && rpc_peer_is_up(c->options.rpc, node_id));
 }
 
+/* Returns true if the controller is known to reach the node. It publishes that for voters only. */
+static bool follows_controller(const struct cluster *c, uint32_t node_id)
+{
+    return consensus_in_sync(c->options.consensus, METADATA_GROUP_ID, node_id) ||
+           (c->metadata_log.is_ready && raft_group_replica_in_sync(c->metadata_log.group, node_id));
+}
+
 bool cluster_node_down_for(struct cluster *c, uint32_t node_id, uint64_t for_ns)
 {
     const struct peer_state *peer = cluster_peer_state(c, node_id);
-    if (cluster_node_alive(c, node_id) || !cluster_metadata_current(c) ||
-        consensus_in_sync(c->options.consensus, METADATA_GROUP_ID, node_id)) {
+    if (cluster_node_alive(c, node_id) || !cluster_metadata_current(c) || follows_controller(c, node_id)) {
         return false;
     }
     return peer == NULL || env_now_ns(c->env) - peer->lost_ns >= for_ns;

@@ -88,7 +88,7 @@ static void check_in_sync(const struct cluster *c, struct problem_list *list)
 {
     unsigned count = 0;
     for (const struct replica *r = c->reconciler.replicas; r != NULL; r = r->hh.next) {
-        count += r->state == REPLICA_RUNNING &&
+        count += r->state == REPLICA_RUNNING && !replica_is_learner(c, r) &&
                  cluster_node_alive(c, cluster_leader(c, r->raft_group_id, NULL)) &&
                  !consensus_in_sync(c->options.consensus, r->raft_group_id, c->self.id) &&
                  !is_in_transit(c, r->raft_group_id);

@@ -243,6 +243,9 @@ __attribute__((format(printf, 3, 4))) void problem_add(struct problem_list *list
                                                        const char *format, ...);
 /* Adds the problems that make this node not ready. */
 void readiness_check(struct cluster *c, struct problem_list *list);
+/* Returns true if the replica does not vote, because it is being added to its partition. Its progress affects
+ * neither readiness nor health. */
+bool replica_is_learner(const struct cluster *c, const struct replica *r);
 /* Records the time at which this node lost contact with the controller. */
 void readiness_step(struct cluster *c);
 /* Returns the number of local replicas that have failed or could not start. */

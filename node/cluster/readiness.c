@@ -158,9 +158,20 @@ static void check_failures(const struct cluster *c, struct problem_list *list)
     }
 }
 
+bool replica_is_learner(const struct cluster *c, const struct replica *r)
+{
+    const struct metadata *m = c->metadata_log.metadata;
+    const struct partition_meta *partition;
+    if (metadata_move_count(m) == 0 || metadata_topic_by_group(m, r->raft_group_id, &partition) == NULL) {
+        return false;
+    }
+    const struct node_set voters = partition_voters(partition);
+    return !node_set_has(&voters, c->self.id);
+}
+
 static void count(const struct cluster *c, struct replica *r, struct tally *tally)
 {
-    if (is_leaving(r)) {
+    if (is_leaving(r) || replica_is_learner(c, r)) {
         return;
     }
     tally->total++;
@@ -256,7 +267,8 @@ static void report_no_controller(const struct cluster *c, struct problem_list *l
         problem_add(list, PROBLEM_AWAITING_BOOTSTRAP, "this node is empty and waits for its peers: %s",
                     peers);
     } else if (2 * reached <= voters->count) {
-        problem_add(list, PROBLEM_NO_MAJORITY, "no controller: a majority of the nodes is unreachable");
+        problem_add(list, PROBLEM_NO_MAJORITY, "no controller: a majority of the %s is unreachable",
+                    voters->count < c->peer_count ? "voting nodes" : "nodes");
     } else if (!raft_group_joined(c->metadata_log.group) && raft_group_catching_up(c->metadata_log.group)) {
         problem_add(list, PROBLEM_NO_CONTROLLER,
                     "no controller: this node has lost its disk and waits for a majority of intact nodes");

@@ -142,6 +142,11 @@ static void on_peer_dead(void *data, uint32_t node_id)
     election_leader_died(data, node_id);
 }
 
+static void on_peer_removed(void *data, uint32_t node_id)
+{
+    presence_remove_peer(data, node_id);
+}
+
 static struct rpc_node_status node_status(void *data)
 {
     const struct consensus *c = data;
@@ -161,7 +166,8 @@ void dispatch_register(struct consensus *c)
     c->observer = (struct rpc_observer){.data = c,
                                         .peer_restarted = on_peer_restarted,
                                         .peer_changed = on_peer_changed,
-                                        .peer_dead = on_peer_dead};
+                                        .peer_dead = on_peer_dead,
+                                        .peer_removed = on_peer_removed};
     rpc_add_observer(c->rpc, &c->observer);
     rpc_set_status_source(c->rpc, node_status, c);
 }

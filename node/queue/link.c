@@ -286,6 +286,22 @@ static void on_peer_changed(void *data, uint32_t node_id, bool up)
         report_reset(link, node_id);
 }
 
+static void free_peer(struct link_peer *p)
+{
+    list_remove(&p->node);
+    env_timer_stop(p->link->env, &p->probe);
+    env_task_cancel(p->link->env, &p->overflow);
+    discard_all(&p->backlog);
+    free(p);
+}
+
+static void on_peer_removed(void *data, uint32_t node_id)
+{
+    struct link_peer *p = find_peer(data, node_id);
+    if (p != NULL)
+        free_peer(p);
+}
+
 /* ---- receiving from a peer ---- */
 
 /* Returns true if the frame continues the current epoch, which it may have started. */
@@ -349,7 +365,8 @@ struct queue_link *queue_link_create(struct env *env, struct metrics *metrics, s
     list_init(&link->peers);
     list_init(&link->local);
     arena_init(&link->arena, ARENA_LIMIT_BYTES);
-    link->observer = (struct rpc_observer){.data = link, .peer_changed = on_peer_changed};
+    link->observer =
+        (struct rpc_observer){.data = link, .peer_changed = on_peer_changed, .peer_removed = on_peer_removed};
     rpc_add_observer(rpc, &link->observer);
     rpc_set_message_handler(rpc, FRAME_PEER_QUEUE, on_frame, link);
     link->has_metric = metrics != NULL;
@@ -368,14 +385,8 @@ void queue_link_stop(struct queue_link *link)
     link->rpc = NULL;
     env_task_cancel(link->env, &link->deliver_local);
     discard_all(&link->local);
-    while (!list_empty(&link->peers)) {
-        struct link_peer *p = LIST_ITEM(list_first(&link->peers), struct link_peer, node);
-        list_remove(&p->node);
-        env_timer_stop(link->env, &p->probe);
-        env_task_cancel(link->env, &p->overflow);
-        discard_all(&p->backlog);
-        free(p);
-    }
+    while (!list_empty(&link->peers))
+        free_peer(LIST_ITEM(list_first(&link->peers), struct link_peer, node));
 }
 
 void queue_link_destroy(struct queue_link *link)

@@ -139,7 +139,8 @@ struct liveness {
     unsigned awaited_peers; /* Number of peers that have not responded yet. */
     struct env_task start;
     struct env_task finish;
-    struct env_timer timeout;
+    struct env_timer timeout; /* Ends the round, or the pause before it. */
+    uint64_t not_before_ns;   /* Earliest time for the next round. */
 };
 
 struct rpc {

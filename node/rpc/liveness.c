@@ -5,6 +5,8 @@
 
 /* A running peer responds within one loop iteration. A frozen one must not delay the callers for long. */
 enum { ROUND_TIMEOUT_MS = 50 };
+/* Clients cause probes, so a large cluster limits its rounds to 4,000 pings per second. */
+enum { UNLIMITED_PINGS_MAX = 6, PING_COST_NS = 250000 };
 
 static void schedule_round(struct rpc *rpc);
 
@@ -49,10 +51,17 @@ static void on_start(struct env_task *task)
         p->probe_round = is_sent ? l->round : 0;
         l->awaited_peers += is_sent;
     }
+    if (l->awaited_peers > UNLIMITED_PINGS_MAX)
+        l->not_before_ns = env_now_ns(rpc->options.env) + (uint64_t)l->awaited_peers * PING_COST_NS;
     if (l->awaited_peers == 0)
         finish_round(rpc);
     else
         env_timer_start(rpc->options.env, &l->timeout, ROUND_TIMEOUT_MS * NS_PER_MS, on_timeout);
+}
+
+static void on_pause_over(struct env_timer *timer)
+{
+    on_start(&container_of(timer, struct liveness, timeout)->start);
 }
 
 static void schedule_round(struct rpc *rpc)
@@ -61,7 +70,11 @@ static void schedule_round(struct rpc *rpc)
     if (l->is_running || list_empty(&l->next))
         return;
     l->is_running = true;
-    env_defer(rpc->options.env, &l->start, on_start);
+    uint64_t now_ns = env_now_ns(rpc->options.env);
+    if (now_ns < l->not_before_ns)
+        env_timer_start(rpc->options.env, &l->timeout, l->not_before_ns - now_ns, on_pause_over);
+    else
+        env_defer(rpc->options.env, &l->start, on_start);
 }
 
 void rpc_probe_start(struct rpc *rpc, struct rpc_probe *probe, void (*cb)(struct rpc_probe *probe))

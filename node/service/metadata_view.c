@@ -285,7 +285,7 @@ uint32_t view_max_feature_level(const struct service *s, uint32_t node_id)
 
 size_t view_max_nodes(const struct service *s)
 {
-    return metadata_node_count(view_metadata(s)) + s->config->peer_count;
+    return metadata_node_count(view_metadata(s)) + cluster_peer_count(s->cluster);
 }
 
 struct node_list {
@@ -309,11 +309,11 @@ size_t view_nodes(const struct service *s, struct node_view *nodes)
 {
     struct node_list list = {.items = nodes};
     metadata_each_node(view_metadata(s), add_registered_node, &list);
-    for (unsigned i = 0; i < s->config->peer_count; i++) {
-        const struct config_peer *peer = &s->config->peers[i];
-        if (metadata_node(view_metadata(s), peer->id) == NULL &&
-            !metadata_node_is_retired(view_metadata(s), peer->id))
-            nodes[list.count++] = (struct node_view){.id = peer->id, .peer_host = peer->host};
+    for (unsigned i = 0; i < cluster_peer_count(s->cluster); i++) {
+        const struct cluster_peer peer = cluster_peer_at(s->cluster, i);
+        if (metadata_node(view_metadata(s), peer.id) == NULL &&
+            !metadata_node_is_retired(view_metadata(s), peer.id))
+            nodes[list.count++] = (struct node_view){.id = peer.id, .peer_host = peer.host};
     }
     for (size_t i = 0; i < list.count; i++) {
         nodes[i].is_alive = view_node_is_alive(s, nodes[i].id);

@@ -1,6 +1,8 @@
 /* Checks that the node's ports are free, and that peers and clients can reach the configured addresses. */
 #include "client/cli/doctor/doctor.h"
 
+#include "node/env/env_uv.h"
+#include "node/storage/address_book.h"
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -246,6 +248,28 @@ static void check_other_peer(struct doctor_report *r, const struct config_peer *
     freeaddrinfo(list);
 }
 
+/* Checks the other nodes at the addresses that the node will use: those of its address book, if it has one.
+ */
+static void check_other_peers(struct doctor_report *r, const struct node_config *config)
+{
+    struct env *env = env_uv_create(0);
+    struct address_book book;
+    if (address_book_read(env, config->data_dir, &book) != 0) {
+        for (unsigned i = 0; i < config->peer_count; i++) {
+            address_book_add(&book, config->peers[i].id, config->peers[i].host, config->peers[i].port, 0);
+        }
+    }
+    for (size_t i = 0; i < book.node_count; i++) {
+        struct config_peer peer = {.id = book.nodes[i].id, .port = book.nodes[i].port};
+        snprintf(peer.host, sizeof(peer.host), "%s", book.nodes[i].host);
+        if (peer.id != config->node_id) {
+            check_other_peer(r, &peer);
+        }
+    }
+    address_book_close(&book);
+    env_destroy(env);
+}
+
 void doctor_addresses(struct doctor_report *r, const struct node_config *config)
 {
     if (config->listeners.count == 0) {
@@ -253,11 +277,8 @@ void doctor_addresses(struct doctor_report *r, const struct node_config *config)
     } else {
         check_listeners(r, config);
     }
-    for (unsigned i = 0; i < config->peer_count; i++) {
-        if (config->peers[i].id == config->node_id) {
-            check_own_peer(r, &config->peers[i], config->listen_host);
-        } else {
-            check_other_peer(r, &config->peers[i]);
-        }
+    if (config_own_peer(config) != NULL) {
+        check_own_peer(r, config_own_peer(config), config->listen_host);
     }
+    check_other_peers(r, config);
 }

@@ -209,7 +209,7 @@ static void enqueue_placement(struct controller_request *r)
     controller_place_next(c);
 }
 
-/* Placement waits until all static peers are in the metadata. The nodes of a new cluster are added one at a
+/* Placement waits until all founders are in the metadata. The nodes of a new cluster are added one at a
  * time, and a topic that was placed earlier would permanently have too few replicas. It also waits for the
  * automatic upgrade, which some settings need. */
 void controller_place_next(struct cluster *c)

@@ -97,7 +97,7 @@ static struct leadership_count leadership_of(const struct cluster *c, uint32_t n
     metadata_each_stored_topic(c->metadata_log.metadata, count_led, &count);
     if (cluster_controller(c) == node_id) {
         count.led++;
-        count.immovable += c->peer_count == 1 ? 1 : 0;
+        count.immovable += c->tracking.voters.count == 1 ? 1 : 0;
     }
     return count;
 }

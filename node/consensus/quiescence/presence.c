@@ -57,6 +57,16 @@ void presence_add_peer(struct consensus *c, uint32_t node_id)
     find_or_add(c, node_id);
 }
 
+void presence_remove_peer(struct consensus *c, uint32_t node_id)
+{
+    struct watched_peer *p = find(c, node_id);
+    if (p == NULL)
+        return;
+    list_remove(&p->node);
+    free(p);
+    quiescence_peer_changed(c, node_id);
+}
+
 bool presence_is_present(const struct consensus *c, uint32_t node_id)
 {
     const struct watched_peer *p = find(c, node_id);

@@ -29,6 +29,8 @@ void presence_init(struct presence *presence);
 void presence_close(struct presence *presence);
 /* Starts to send node heartbeats to the peer, unless it is known already. */
 void presence_add_peer(struct consensus *c, uint32_t node_id);
+/* Frees the state of a peer that the RPC layer has removed. */
+void presence_remove_peer(struct consensus *c, uint32_t node_id);
 /* Makes the peer absent immediately, because its process has exited. */
 void presence_peer_died(struct consensus *c, uint32_t node_id);
 /* Sends the node heartbeats that are due, and detects silent peers. Call it twice per heartbeat interval. */

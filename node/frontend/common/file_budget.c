@@ -13,6 +13,9 @@ enum {
     FOREGROUND_FLUSHES = 12,
     BACKGROUND_FLUSHES = 5,
     FILES_PER_PEER = 2,
+    /* Nodes can join at any time, so the budget includes one peer per this many files of the limit. */
+    LIMIT_PER_PEER = 128,
+    PEERS_MAX = 128,
     /* Besides its socket, an HTTP listener has an epoll descriptor and an eventfd. */
     HTTP_LISTENER_EXTRA_FILES = 2,
     HTTP_LISTENER_CONNECTIONS_MIN = 2,
@@ -63,10 +66,10 @@ struct file_budget file_budget_divide(const struct node_config *config)
         .overflow_connections = small_share(limit, 64),
         .admin_connections = small_share(limit, 16),
     };
+    uint64_t peers = max_u64(config->peer_count, min_u64(limit / LIMIT_PER_PEER, PEERS_MAX));
     uint64_t reserved = PROCESS_FILES + WAL_FILES + FOREGROUND_FLUSHES + BACKGROUND_FLUSHES +
-                        additional_files(config) + FILES_PER_PEER * (uint64_t)config->peer_count +
-                        limit / ENV_REMOVAL_FILES_PART + b.http_connections + b.peer_handshakes +
-                        b.overflow_connections + b.admin_connections;
+                        additional_files(config) + FILES_PER_PEER * peers + limit / ENV_REMOVAL_FILES_PART +
+                        b.http_connections + b.peer_handshakes + b.overflow_connections + b.admin_connections;
     ASSERT(reserved < limit);
     /* The segments get a large share, because a segment that cannot stay open costs a sync per write. */
     uint64_t shared = limit - reserved;

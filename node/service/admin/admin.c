@@ -18,7 +18,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { TIMEOUT_DEFAULT_MS = 30 * 1000, TIMEOUT_MAX_MS = 10 * 60 * 1000, BLOCKED_PEERS_MAX = 64 };
+enum {
+    TIMEOUT_DEFAULT_MS = 30 * 1000,
+    TIMEOUT_MAX_MS = 10 * 60 * 1000,
+    BLOCKED_PEERS_MAX = CLUSTER_NODES_MAX
+};
 
 uint64_t admin_timeout_ms(uint64_t requested_ms)
 {

@@ -138,6 +138,17 @@ static void test_descriptor_budget_never_exceeds_open_file_limit(void **state)
     }
 }
 
+static void test_descriptor_budget_leaves_files_for_nodes_that_join_later(void **state)
+{
+    (void)state;
+    struct node_config config;
+    config_defaults(&config);
+    config.file_limit = 16384;
+    struct file_budget b = file_budget_divide(&config);
+    assert_true(budget_total(&b) + config.file_limit / ENV_REMOVAL_FILES_PART + 2 * 127 + FIXED_FILES <=
+                config.file_limit);
+}
+
 static void test_descriptor_budget_accounts_for_every_listener(void **state)
 {
     (void)state;
@@ -360,6 +371,7 @@ static void test_connection_flood_leaves_slots_for_administration(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_descriptor_budget_leaves_files_for_nodes_that_join_later),
         cmocka_unit_test(test_descriptor_budget_accounts_for_every_listener),
         cmocka_unit_test(test_descriptor_budget_accounts_for_every_flush_thread),
         cmocka_unit_test(test_descriptor_budget_never_exceeds_open_file_limit),
