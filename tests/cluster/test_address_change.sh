@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Moves nodes to other peer ports as docs/how-to/change-an-address.md describes it, and starts processes that the
-# cluster must reject: a node of another cluster and a copy of a running node.
+# cluster must reject: a node of another cluster, a copy of a running node, and a retired node.
 set -euo pipefail
 export PATH=$1:$PATH
 directory=$(mktemp -d)
@@ -95,4 +95,14 @@ exits_with 4 4 "node 3 runs at 127.0.0.1:$((base + 43)) already"
 stop 5
 all_know 3 4 || fail "the copy has changed the address of node 3"
 works
+
+stop 3
+wait_for flotilla cluster remove 3 --dead
+wait_for grep -qx retired=3 1/addresses
+stop 1 && stop 2 && start 1 1 5 4 4 # Alone, node 1 has no current metadata.
+start 3 3 5 4 4
+exits_with 3 4 'node 3 has been removed from the cluster and cannot return (node 1 reports'
+stop 1
+start 3 3 5 4 4
+exits_with 3 4 'node 3 has been removed from the cluster and cannot return (its data directory'
 echo ok
