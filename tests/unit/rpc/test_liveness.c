@@ -72,6 +72,31 @@ static void test_rpc_can_close_after_running_probe_is_canceled(void **state)
     assert_int_equal(p.completions, 0);
 }
 
+static void probe_again(struct rpc_probe *probe)
+{
+    struct probe *p = container_of(probe, struct probe, probe);
+    p->completions++;
+    rpc_probe_start(p->rpc, probe, probe_again);
+}
+
+static void test_probes_are_rate_limited_in_a_large_cluster(void **state)
+{
+    enum { PEERS = 40, PINGS_PER_S = 4000 };
+    struct nodes *s = *state;
+    struct probe p = {.rpc = s->node[1].rpc};
+    for (uint32_t id = NODES + 1; id <= PEERS + 1; id++) {
+        struct rpc *rpc = rpc_create(&(struct rpc_options){
+            .env = sim_host_env(s->node[0].host), .logger = s->logger, .cluster_id = "test", .node_id = id});
+        assert_int_equal(rpc_listen(rpc, "spare", (uint16_t)(PORT + id)), 0);
+        rpc_set_peer(rpc, 1, "n1", PORT, 0);
+        rpc_set_peer(p.rpc, id, "spare", (uint16_t)(PORT + id), 0);
+    }
+    run_ms(s, 1000);
+    rpc_probe_start(p.rpc, &p.probe, probe_again);
+    run_ms(s, 1000);
+    assert_in_range(p.completions, PINGS_PER_S / PEERS * 9 / 10, PINGS_PER_S / PEERS + 1);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, nodes_set_up, nodes_tear_down)
@@ -80,6 +105,7 @@ int main(void)
         TEST(test_probe_finds_link_down_after_peer_is_killed),
         TEST(test_probe_waits_for_next_round_if_one_is_in_progress),
         TEST(test_rpc_can_close_after_running_probe_is_canceled),
+        TEST(test_probes_are_rate_limited_in_a_large_cluster),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
