@@ -1,5 +1,6 @@
 /* Configures, starts, stops and restarts the nodes of a simulated cluster. */
 #include "tests/sim/cluster.h"
+#include "node/app/join.h"
 #include "node/base/assert.h"
 #include "node/cluster/internal.h"
 #include "node/config/memory_budget.h"
@@ -77,6 +78,14 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     c->memory_bytes = UINT64_C(1) << 30;
     memory_budget_divide(c, 0); /* The checkers read the derived limits. */
     snprintf(c->data_dir, sizeof(c->data_dir), DATA_DIR);
+    if (options->replace_delay_ms != 0) {
+        c->replica_refill_delay_ms = c->voter_replace_delay_ms = options->replace_delay_ms;
+        snprintf(c->cluster_id, sizeof(c->cluster_id), "sim"); /* A derived id would depend on the ports. */
+    }
+    if (n->id > options->count) {
+        snprintf(c->advertise_host, sizeof(c->advertise_host), "n%u", n->id);
+        return;
+    }
     c->peer_count = options->count;
     for (unsigned i = 0; i < options->count; i++) {
         c->peers[i].id = i + 1;
@@ -91,6 +100,8 @@ static void on_fatal(void *data, int status, const char *message)
     struct sim_node *n = data;
     (void)message;
     n->failed = true;
+    if (status == ERR_NODE_RETIRED || status == ERR_NODE_MISMATCH)
+        n->expelled_status = status;
 }
 
 static uint64_t now_ns(const struct sim_node *n)
@@ -104,7 +115,7 @@ static void end_process(struct sim_node *n, uint64_t down_ns)
     sim_host_kill(n->host);
     assert_unregister_logger(n->logger);
     n->node = NULL;
-    n->failed = n->stopped = n->stopping = n->frozen = false;
+    n->failed = n->stopped = n->stopping = n->frozen = n->is_joining = false;
     n->restart_ns = cluster_node_is_member(n) ? now_ns(n) + down_ns : UINT64_MAX;
 }
 
@@ -138,21 +149,78 @@ static void interrupt_start(struct sim_node *n)
     end_process(n, sim_random(n->cluster->sim, 20) * MS);
 }
 
+static void fail_start(struct sim_node *n, int status, const char *message)
+{
+    fprintf(stderr, "node %u failed to start: %s\n", n->id, message);
+    counters_add(n->cluster->counters, "node_start_failures", 1);
+    if (status == ERR_NODE_RETIRED)
+        n->expelled_status = status;
+}
+
+/* The node starts, or tries again, at the next cluster_step. */
+static void on_joined(void *data, int status, const char *message)
+{
+    struct sim_node *n = data;
+    n->is_joining = false;
+    n->logger = NULL;
+    n->restart_ns = status == 0 ? 0 : cluster_node_is_member(n) ? now_ns(n) + 200 * MS : UINT64_MAX;
+    if (status != 0)
+        fail_start(n, status, message);
+}
+
+/* Gives a node that is no founder the current addresses of the others. */
+static void list_contacts(struct sim_node *n)
+{
+    struct node_config *c = &n->config;
+    c->join_count = 0;
+    for (const struct sim_node *other = n->cluster->nodes; other < n->cluster->nodes + n->cluster->count;
+         other++) {
+        if (other == n || !cluster_node_is_member(other) || c->join_count == CONFIG_PEERS_MAX)
+            continue;
+        struct address *a = &c->join[c->join_count++];
+        snprintf(a->host, sizeof(a->host), "n%u", other->id);
+        a->port = other->config.peer_port;
+    }
+}
+
+static void join(struct sim_node *n)
+{
+    char message[1024] = "";
+    struct node_join *j;
+    int rv = node_join_start(sim_host_env(n->host), &n->config, &j, on_joined, n, message, sizeof(message));
+    if (rv != 0) {
+        fail_start(n, rv, message);
+        end_process(n, 200 * MS);
+        return;
+    }
+    counters_add(n->cluster->counters, "nodes_readmitted", n->config.node_id_is_set);
+    n->is_joining = true;
+    n->logger = node_join_logger(j);
+    n->restart_ns = UINT64_MAX;
+}
+
 static bool start(struct sim_node *n)
 {
     char message[1024] = "";
     prepare_process(n);
+    if (n->id > n->cluster->founders)
+        list_contacts(n);
+    if (node_must_join(sim_host_env(n->host), &n->config)) {
+        join(n);
+        return false;
+    }
     int rv = node_start(sim_host_env(n->host), &n->config, &n->node, message, sizeof(message));
     if (rv == ERR_UNSUPPORTED_VERSION && n->config.max_feature_level < FEATURE_LEVEL_MAX) {
         counters_add(n->cluster->counters, "rollbacks_rejected", 1);
         n->config.max_feature_level = FEATURE_LEVEL_MAX; /* The operator reinstalls the new binary. */
     }
     if (rv != 0) {
-        fprintf(stderr, "node %u failed to start: %s\n", n->id, message);
-        counters_add(n->cluster->counters, "node_start_failures", 1);
+        fail_start(n, rv, message);
         end_process(n, 200 * MS);
         return false;
     }
+    /* With its id in its settings, a node that has joined keeps that id after the loss of its disk. */
+    n->config.node_id_is_set |= n->id > n->cluster->founders;
     n->logger = node_logger(n->node);
     node_on_fatal(n->node, on_fatal, n);
     if (n->cluster->open_segments != 0)
@@ -163,27 +231,49 @@ static bool start(struct sim_node *n)
     return true;
 }
 
+static struct sim_node *create_node(struct sim_cluster *c)
+{
+    ASSERT(c->count < CLUSTER_MAX_NODES);
+    struct sim_node *n = &c->nodes[c->count++];
+    char name[16];
+    snprintf(name, sizeof(name), "n%u", c->count);
+    n->cluster = c;
+    n->id = n->disk_of = c->count;
+    n->host = sim_host_create(c->sim, name);
+    configure(n, &c->options);
+    return n;
+}
+
 void cluster_init(struct sim_cluster *c, struct sim *sim, const struct sim_cluster_options *options,
                   struct counters *counters)
 {
     memset(c, 0, sizeof(*c));
     c->sim = sim;
-    c->founders = c->count = options->count;
+    c->options = *options;
+    c->founders = options->count;
     c->counters = counters;
     c->sabotage = options->sabotage;
     c->small_limits = options->small_limits;
     c->open_segments = options->storage.open_segments;
-    for (unsigned i = 0; i < c->count; i++) {
-        struct sim_node *n = &c->nodes[i];
-        char name[16];
-        snprintf(name, sizeof(name), "n%u", i + 1);
-        n->cluster = c;
-        n->id = n->disk_of = i + 1;
-        n->host = sim_host_create(sim, name);
-        configure(n, options);
-        bool ok = start(n);
+    while (c->count < c->founders) {
+        bool ok = start(create_node(c));
         ASSERT(ok);
     }
+}
+
+struct sim_node *cluster_add_node(struct sim_cluster *c, uint32_t replaces)
+{
+    struct sim_node *n = create_node(c);
+    n->config.replaces = replaces;
+    return n;
+}
+
+void cluster_change_peer_port(struct sim_node *n, uint16_t port)
+{
+    struct sim_cluster *c = n->cluster;
+    n->config.peer_port = port;
+    for (unsigned i = 0; i < c->founders && n->id <= c->founders; i++)
+        c->nodes[i].config.peers[n->id - 1].port = port;
 }
 
 /* ---- stopping ---- */
@@ -310,7 +400,11 @@ void cluster_step(struct sim_cluster *c)
             note_retirements(c, &c->nodes[i]);
     for (unsigned i = 0; i < c->count; i++) {
         struct sim_node *n = &c->nodes[i];
-        if (n->node == NULL) {
+        if (n->is_joining && n->join_crash_ns != 0 && now_ns(n) >= n->join_crash_ns) {
+            n->join_crash_ns = 0;
+            counters_add(c->counters, "joins_interrupted", 1);
+            cluster_crash(n, sim_random(c->sim, 100) * MS);
+        } else if (n->node == NULL) {
             if (now_ns(n) >= n->restart_ns && n->interrupted_starts > 0)
                 interrupt_start(n);
             else if (now_ns(n) >= n->restart_ns)
@@ -318,7 +412,7 @@ void cluster_step(struct sim_cluster *c)
         } else if (n->stopped) {
             end_process(n, sim_random(c->sim, 300) * MS);
         } else if (n->failed) {
-            counters_add(c->counters, "node_fatal_errors", 1);
+            counters_add(c->counters, n->is_retired ? "retired_nodes_exited" : "node_fatal_errors", 1);
             cluster_kill(n, 50 * MS + sim_random(c->sim, 500) * MS);
         }
         n->has_run = n->iterations != sim_host_iterations(n->host);

@@ -42,8 +42,11 @@ struct sim_node {
     /* The injected large jump of the wall clock. Small steps of a few minutes are not included. */
     int64_t clock_jump_ms;
     /* A node that is retired or lost is not restarted, unless the operator sets `restart_ns`. */
-    bool is_retired; /* True once any node has applied its retirement. */
-    bool is_lost;    /* True if its machine has failed for good. */
+    bool is_retired;        /* True once any node has applied its retirement. */
+    bool is_lost;           /* True if its machine has failed for good. */
+    int expelled_status;    /* Not 0 once the cluster has turned the node away. */
+    bool is_joining;        /* True while its process asks for a node id. `node` is NULL meanwhile. */
+    uint64_t join_crash_ns; /* If not 0, the node loses power at this time if it is still joining. */
     bool frozen;
     bool failed;  /* True if the node has reported a fatal error. */
     bool stopped; /* True once a graceful stop has completed. */
@@ -61,18 +64,6 @@ struct cluster_observer {
     void *data;
     void (*started)(void *data, struct sim_node *n);  /* The node's process has not run yet. */
     void (*stopping)(void *data, struct sim_node *n); /* A graceful stop is about to begin. */
-};
-
-struct sim_cluster {
-    struct sim *sim;
-    unsigned founders;
-    unsigned count;                           /* It includes the retired and lost nodes. */
-    struct sim_node nodes[CLUSTER_MAX_NODES]; /* Indexed by node id - 1. */
-    struct counters *counters;
-    sabotage_mask sabotage;
-    unsigned small_limits;
-    unsigned open_segments;
-    struct cluster_observer observer;
 };
 
 struct sim_storage_options {
@@ -99,11 +90,32 @@ struct sim_cluster_options {
     bool is_secure;     /* If true, access-control is enforced, with the users of security/accounts.h. */
     uint64_t session_lifetime_ms;
     unsigned old_binaries; /* Nodes that start limited to feature level 1, as a mask of 1 << (id - 1). */
+    /* If not 0, nodes may join and change their addresses, and a node that is down for this long loses its
+     * replicas and its vote. */
+    uint64_t replace_delay_ms;
+};
+
+struct sim_cluster {
+    struct sim *sim;
+    struct sim_cluster_options options;
+    unsigned founders;
+    unsigned count;                           /* It includes the retired and lost nodes. */
+    struct sim_node nodes[CLUSTER_MAX_NODES]; /* Indexed by node id - 1. */
+    struct counters *counters;
+    sabotage_mask sabotage;
+    unsigned small_limits;
+    unsigned open_segments;
+    struct cluster_observer observer;
 };
 
 /* Creates the hosts "n1", "n2", ... and starts a node on each. */
 void cluster_init(struct sim_cluster *c, struct sim *sim, const struct sim_cluster_options *options,
                   struct counters *counters);
+/* Creates the next host, whose node joins at the next cluster_step. It must receive the next id, so every
+ * earlier node must have started. `replaces` is the id of a lost node, or 0. */
+struct sim_node *cluster_add_node(struct sim_cluster *c, uint32_t replaces);
+/* Changes the settings of all nodes, which take effect at their next starts. */
+void cluster_change_peer_port(struct sim_node *n, uint16_t port);
 /* Ends the processes of stopped and failed nodes, and performs the restarts that are due. Call it regularly,
  * outside of callbacks. */
 void cluster_step(struct sim_cluster *c);

@@ -30,6 +30,8 @@ static const char help[] =
     "  --no-transactions  add a transaction workload to no run\n"
     "  --compaction       add a compacted topic to every run (default: a third of the seeds)\n"
     "  --no-compaction    add a compacted topic to no run\n"
+    "  --membership       move partitions and change nodes in every run (default: a third of the seeds)\n"
+    "  --no-membership    do that in no run\n"
     "  --secure           enforce access control in every run (default: about a third of the seeds)\n"
     "  --no-secure        enforce access control in no run\n"
     "  --faults LIST      allowed faults: all, none, or comma-separated names (see --faults help)\n"
@@ -44,6 +46,7 @@ static const char help[] =
     "\n"
     "Other modes:\n"
     "  --reduce           search for a smaller version of the failing run given by --seed\n"
+    "  --no-reduce        do not start that search after a failure\n"
     "  --ci               run the standard set of seeds and verify that it covers all required events\n"
     "\n"
     "Testing the checkers:\n"
@@ -142,19 +145,24 @@ static bool parse_switch(struct command *c, const char *name)
         o->run.compaction = strcmp(name, "--compaction") == 0 ? RUN_COMPACTION_ON : RUN_COMPACTION_OFF;
         return true;
     }
+    if (strcmp(name, "--membership") == 0 || strcmp(name, "--no-membership") == 0) {
+        o->run.membership = strcmp(name, "--membership") == 0 ? RUN_MEMBERSHIP_ON : RUN_MEMBERSHIP_OFF;
+        return true;
+    }
     if (strcmp(name, "--secure") == 0 || strcmp(name, "--no-secure") == 0) {
         o->run.security = strcmp(name, "--secure") == 0 ? RUN_SECURITY_ON : RUN_SECURITY_OFF;
         return true;
     }
-    bool *field = strcmp(name, "--verbose") == 0    ? &o->run.verbose
-                  : strcmp(name, "--twice") == 0    ? &o->twice
-                  : strcmp(name, "--counters") == 0 ? &o->counters
-                  : strcmp(name, "--list") == 0     ? &o->list
-                  : strcmp(name, "--ci") == 0       ? &c->ci
-                  : strcmp(name, "--sabotage") == 0 ? &c->sabotage
-                  : strcmp(name, "--reduce") == 0   ? &c->reduce
-                  : strcmp(name, "--rates") == 0    ? &o->rates
-                                                    : NULL;
+    bool *field = strcmp(name, "--verbose") == 0     ? &o->run.verbose
+                  : strcmp(name, "--twice") == 0     ? &o->twice
+                  : strcmp(name, "--counters") == 0  ? &o->counters
+                  : strcmp(name, "--list") == 0      ? &o->list
+                  : strcmp(name, "--ci") == 0        ? &c->ci
+                  : strcmp(name, "--sabotage") == 0  ? &c->sabotage
+                  : strcmp(name, "--reduce") == 0    ? &c->reduce
+                  : strcmp(name, "--no-reduce") == 0 ? &o->no_reduce
+                  : strcmp(name, "--rates") == 0     ? &o->rates
+                                                     : NULL;
     if (field != NULL)
         *field = true;
     return field != NULL;

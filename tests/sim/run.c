@@ -9,6 +9,7 @@
 #include "tests/sim/checkers/access_changes.h"
 #include "tests/sim/checkers/checks.h"
 #include "tests/sim/checkers/metadata_checks.h"
+#include "tests/sim/checkers/placement_checks.h"
 #include "tests/sim/checkers/quiescent_groups.h"
 #include "tests/sim/checkers/votes.h"
 #include "tests/sim/clients/members.h"
@@ -16,6 +17,7 @@
 #include "tests/sim/faults/lost_majority.h"
 #include "tests/sim/faults/nemesis.h"
 #include "tests/sim/faults/upgrader.h"
+#include "tests/sim/membership/cluster_operator.h"
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/security/access_workload.h"
 #include "tests/sim/transactions/transaction_workload.h"
@@ -39,6 +41,8 @@ static const sabotage_mask COMPACTION_SABOTAGES =
 static const sabotage_mask TRANSACTION_SABOTAGES = 2 * SABOTAGE_BIT(SABOTAGE_PENDING_OFFSET_VISIBLE) -
                                                    SABOTAGE_BIT(SABOTAGE_BATCH_UNVERIFIED) +
                                                    SABOTAGE_BIT(SABOTAGE_ABORTED_QUEUED);
+static const sabotage_mask MEMBERSHIP_SABOTAGES =
+    2 * SABOTAGE_BIT(SABOTAGE_RETIRED_ACCEPTED) - SABOTAGE_BIT(SABOTAGE_NEWCOMER_BOOTSTRAPS);
 static const sabotage_mask WAL_SABOTAGES =
     2 * SABOTAGE_BIT(SABOTAGE_WAL_LOSS_IGNORED) - SABOTAGE_BIT(SABOTAGE_WAL_NOT_SYNCED);
 
@@ -53,10 +57,14 @@ struct run {
     struct queue_workload *queues;          /* NULL if the run has no queues. */
     struct txn_workload *transactions;      /* NULL if the run has no transactions. */
     struct compaction_workload *compaction; /* NULL if the run has no compacted topic. */
+    struct operator_plan plan;              /* All zero if the run has no cluster operator. */
+    struct cluster_operator *cluster_operator;
     struct nemesis nemesis;
+    uint64_t faults; /* The faults that both the options and the plan allow. */
     enum scenario_kind scenario;
     struct checks checks;
     struct metadata_checks metadata_checks;
+    struct placement_checks placement_checks;
     struct access_changes access_changes;
     bool changes_access;
     struct access_workload security;
@@ -83,6 +91,7 @@ static bool step(struct run *r)
     compaction_workload_step(r->compaction);
     checks_step(&r->checks, r->nemesis.faulty_disk);
     metadata_checks_step(&r->metadata_checks);
+    placement_checks_step(&r->placement_checks);
     quiescent_groups_step(&r->quiescent_groups);
     votes_step(&r->votes, r->nemesis.faulty_disk);
     return r->history.violation[0] == '\0';
@@ -158,6 +167,17 @@ static bool has_compaction(const struct run_options *o)
     return o->seed % 3 != 0 && o->seed / 16 % 2 == 0;
 }
 
+/* Returns true if an operator changes the nodes and replicas. By default, it does in half of the runs that
+ * have neither a deliberate bug nor old binaries. */
+static bool has_membership(const struct run_options *o)
+{
+    if (o->membership != RUN_MEMBERSHIP_OF_SEED)
+        return o->membership == RUN_MEMBERSHIP_ON;
+    if (o->sabotage != 0 || o->guards_off != 0)
+        return (o->sabotage & MEMBERSHIP_SABOTAGES) != 0;
+    return o->seed % 3 != 0 && o->seed % 7 % 2 == o->seed / 32 % 2 && o->scenario != SCENARIO_LOST_MAJORITY;
+}
+
 /* Returns true if access control is enforced. By default, it is in every third run without a deliberate
  * bug, and in every seventh upgrade run. */
 static bool is_secure(const struct run_options *o)
@@ -192,13 +212,14 @@ static unsigned small_limits(const struct run_options *o)
 }
 
 /* Returns the mask of nodes that start with a binary of feature level 1. It is nonzero in every third run,
- * unless that run is made to have transactions or compaction. */
+ * unless that run is made to have transactions, compaction or changes of membership. */
 static unsigned old_binaries(struct run *r)
 {
     const struct run_options *o = r->options;
-    bool is_upgrade_run = o->sabotage != 0 || o->guards_off != 0
-                              ? (o->sabotage >> SABOTAGE_UPGRADE_UNPREPARED & 1) != 0
-                              : o->seed % 3 == 0 && !has_transactions(o) && !has_compaction(o);
+    bool is_upgrade_run =
+        o->sabotage != 0 || o->guards_off != 0
+            ? (o->sabotage >> SABOTAGE_UPGRADE_UNPREPARED & 1) != 0
+            : o->seed % 3 == 0 && !has_transactions(o) && !has_compaction(o) && !has_membership(o);
     return is_upgrade_run ? 1u << o->seed / 3 % 3 | (unsigned)sim_random(r->sim, 1u << CLUSTER_MAX_FOUNDERS)
                           : 0;
 }
@@ -242,17 +263,33 @@ static struct sim_storage_options draw_storage(struct run *r)
     return o;
 }
 
-static void set_up(struct run *r, struct run_result *result)
+/* Draws the scenario and the operator's plan, and returns the number of founders. */
+static unsigned draw_cluster(struct run *r)
 {
     static const unsigned counts[] = {3, 3, 3, 3, 3, 3, 5, 5, 5, 7};
+    const struct run_options *o = r->options;
+    unsigned count = counts[sim_random(r->sim, sizeof(counts) / sizeof(counts[0]))];
+    r->faults = o->faults;
+    r->scenario = scenario_choose(r->sim, o->faults, (enum scenario_kind)o->scenario);
+    if (!has_membership(o))
+        return o->nodes != 0 ? o->nodes : count;
+    r->plan = operator_plan_draw(r->sim, o->nodes, o->sabotage);
+    r->faults &= operator_plan_faults(&r->plan);
+    if (r->scenario == SCENARIO_LOST_MAJORITY) /* Its recovery assumes the founders. */
+        r->scenario = NO_SCENARIO;
+    return r->plan.founders;
+}
+
+static void set_up(struct run *r, struct run_result *result)
+{
     r->counters = &result->counters;
     r->sim = sim_create(r->options->seed);
-    unsigned count = counts[sim_random(r->sim, sizeof(counts) / sizeof(counts[0]))];
+    unsigned count = draw_cluster(r);
+    uint64_t replace_delay_ms = has_membership(r->options) ? 1000 + sim_random(r->sim, 2000) : 0;
     static const struct {
         uint64_t heartbeat_ms, election_timeout_ms;
     } timings[] = {{100, 500}, {30, 200}, {20, 100}};
     uint64_t timing = sim_random(r->sim, 3);
-    r->scenario = scenario_choose(r->sim, r->options->faults, (enum scenario_kind)r->options->scenario);
     unsigned memory = (unsigned)sim_random(r->sim, 8);
     if (has_transactions(r->options))
         memory /= 3; /* Transactions write little, but some snapshots must contain open ones. */
@@ -262,7 +299,7 @@ static void set_up(struct run *r, struct run_result *result)
     uint64_t lifetime_ms = session_lifetime_ms(r);
     const struct sim_storage_options storage = draw_storage(r);
     r->changes_access = changes_access(r->options, old_nodes);
-    const struct sim_cluster_options options = {.count = r->options->nodes != 0 ? r->options->nodes : count,
+    const struct sim_cluster_options options = {.count = count,
                                                 .heartbeat_ms = timings[timing].heartbeat_ms,
                                                 .election_timeout_ms = timings[timing].election_timeout_ms,
                                                 .entry_memory_bytes = (16 * 1024u) << memory,
@@ -277,17 +314,22 @@ static void set_up(struct run *r, struct run_result *result)
                                                 .stores_access = r->changes_access,
                                                 .is_secure = is_secure(r->options),
                                                 .session_lifetime_ms = lifetime_ms,
-                                                .old_binaries = old_nodes};
+                                                .old_binaries = old_nodes,
+                                                .replace_delay_ms = replace_delay_ms};
     result->nodes = options.count;
     history_init(&r->history, r->counters);
     cluster_init(&r->cluster, r->sim, &options, r->counters);
     checks_init(&r->checks, &r->cluster, &r->history);
     metadata_checks_init(&r->metadata_checks, &r->cluster, &r->history);
+    placement_checks_init(&r->placement_checks, &r->cluster, &r->history);
     access_changes_init(&r->access_changes, &r->cluster, &r->history);
     upgrader_init(&r->upgrader, &r->cluster, old_nodes != 0);
     quiescent_groups_init(&r->quiescent_groups, &r->cluster, &r->history);
     votes_init(&r->votes, &r->cluster, &r->history);
-    workload_init(&r->workload, r->sim, &r->history, options.count, options.is_secure);
+    workload_init(&r->workload, r->sim, &r->history, has_membership(r->options) ? r->plan.machines : count,
+                  options.is_secure);
+    if (r->workload.replicas > count)
+        r->workload.replicas = count;
     if (r->options->clients != 0)
         r->workload.machine_count = r->options->clients;
     r->workload.recompresses = true;
@@ -391,6 +433,15 @@ static void prepare_for_transactions(struct run *r)
     history_fail(&r->history, "no progress: after %d s, %s", START_MS / 1000, why);
 }
 
+static void prepare_for_membership(struct run *r)
+{
+    char why[256] = "";
+    for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);)
+        if (upgrader_finish(&r->upgrader, why, sizeof(why)))
+            return;
+    history_fail(&r->history, "no progress: after %d s, %s", START_MS / 1000, why);
+}
+
 static void await_compacted_topic(struct run *r)
 {
     for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);)
@@ -423,6 +474,8 @@ static void start(struct run *r)
         prepare_for_transactions(r);
     if (r->compaction != NULL)
         await_compacted_topic(r);
+    if (has_membership(r->options))
+        prepare_for_membership(r);
 }
 
 /* Crashes a voter whose vote has elected a leader but may not be durable yet. A correct node almost never
@@ -449,9 +502,10 @@ static void run_faults(struct run *r)
     queue_workload_start(r->queues);
     txn_workload_start(r->transactions);
     access_workload_start(&r->security);
-    nemesis_init(&r->nemesis, &r->cluster, &r->workload, r->options->faults, r->options->profile,
-                 r->scenario);
+    nemesis_init(&r->nemesis, &r->cluster, &r->workload, r->faults, r->options->profile, r->scenario);
     r->nemesis.verbose = r->options->verbose;
+    if (has_membership(r->options))
+        r->cluster_operator = cluster_operator_create(&r->nemesis, &r->plan);
     while (now_ms(r) < end_ms && step(r)) {
         if (r->changes_access)
             access_changes_step(&r->access_changes);
@@ -459,6 +513,7 @@ static void run_faults(struct run *r)
         compaction_workload_inject(r->compaction, &r->nemesis);
         txn_workload_interrupt_coordinator(r->transactions, &r->nemesis);
         nemesis_step(&r->nemesis);
+        cluster_operator_step(r->cluster_operator);
         upgrader_step(&r->upgrader, &r->nemesis);
     }
 }
@@ -487,6 +542,7 @@ static void restart_failed(struct run *r)
 
 static void heal(struct run *r)
 {
+    char why[256];
     note(r, "heal");
     nemesis_heal(&r->nemesis);
     access_workload_end(&r->security);
@@ -494,7 +550,7 @@ static void heal(struct run *r)
     restart_failed(r);
     uint64_t end_ms = now_ms(r) + HEAL_MS;
     while (now_ms(r) < end_ms && step(r))
-        ;
+        cluster_operator_finish(r->cluster_operator, why, sizeof(why));
     workload_end(&r->workload);
     members_end(&r->members);
     queue_workload_end(r->queues);
@@ -527,13 +583,15 @@ static void converge(struct run *r)
             lift_ms += CONVERGE_MS / 4; /* A node may have been starting with the low limit. */
         }
         restart_failed(r);
-        if (!upgrader_finish(&r->upgrader, why, sizeof(why)) ||
+        if (!cluster_operator_finish(r->cluster_operator, why, sizeof(why)) ||
+            !upgrader_finish(&r->upgrader, why, sizeof(why)) ||
             !access_workload_is_settled(&r->security, why, sizeof(why)))
             continue;
         if (!workload_is_idle(&r->workload))
             snprintf(why, sizeof(why), "clients are still waiting for responses");
         else if (queue_workload_is_drained(r->queues, why, sizeof(why)) &&
                  checks_converged(&r->checks, why, sizeof(why)) &&
+                 placement_checks_settled(&r->placement_checks, why, sizeof(why)) &&
                  metadata_checks_listeners_published(&r->metadata_checks, why, sizeof(why)) &&
                  workload_kafka_is_idle(&r->workload, why, sizeof(why)) &&
                  members_are_settled(&r->members, why, sizeof(why)) &&

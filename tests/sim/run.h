@@ -12,6 +12,7 @@ enum run_security { RUN_SECURITY_OF_SEED, RUN_SECURITY_ON, RUN_SECURITY_OFF };
 enum run_kafka { RUN_KAFKA_OF_SEED, RUN_KAFKA_ON, RUN_KAFKA_OFF };
 enum run_queues { RUN_QUEUES_OF_SEED, RUN_QUEUES_ON, RUN_QUEUES_OFF };
 enum run_transactions { RUN_TRANSACTIONS_OF_SEED, RUN_TRANSACTIONS_ON, RUN_TRANSACTIONS_OFF };
+enum run_membership { RUN_MEMBERSHIP_OF_SEED, RUN_MEMBERSHIP_ON, RUN_MEMBERSHIP_OFF };
 enum run_compaction { RUN_COMPACTION_OF_SEED, RUN_COMPACTION_ON, RUN_COMPACTION_OFF };
 
 struct run_options {
@@ -27,6 +28,7 @@ struct run_options {
     enum run_queues queues;             /* Selects whether the run has a queue workload. */
     enum run_transactions transactions; /* Selects whether the run has a transaction workload. */
     enum run_compaction compaction;     /* Selects whether the run has a compacted topic. */
+    enum run_membership membership;     /* Selects whether an operator changes the nodes and replicas. */
     enum run_security security;         /* Selects whether access control is enforced. */
     /* 0 derives the nemesis profile from the seed. N selects the profile with index N - 1. */
     unsigned profile;

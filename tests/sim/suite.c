@@ -196,6 +196,8 @@ void suite_print_replay(const struct run_options *o)
         printf(o->transactions == RUN_TRANSACTIONS_ON ? " --transactions" : " --no-transactions");
     if (o->compaction != RUN_COMPACTION_OF_SEED)
         printf(o->compaction == RUN_COMPACTION_ON ? " --compaction" : " --no-compaction");
+    if (o->membership != RUN_MEMBERSHIP_OF_SEED)
+        printf(o->membership == RUN_MEMBERSHIP_ON ? " --membership" : " --no-membership");
     if (o->security != RUN_SECURITY_OF_SEED)
         printf(o->security == RUN_SECURITY_ON ? " --secure" : " --no-secure");
     if (o->profile != 0)
@@ -394,7 +396,7 @@ int suite_sweep(const struct suite_options *o)
     struct run_options first = o->run;
     first.seed = r->first_failed;
     free(r);
-    if (failed && !o->run.verbose)
+    if (failed && !o->run.verbose && !o->no_reduce)
         suite_reduce(&first);
     return failed;
 }

@@ -21,6 +21,7 @@ struct suite_options {
     bool counters;      /* If true, the counters are printed at the end. */
     bool list;          /* If true, passing seeds are printed too. */
     bool quiet;         /* If true, nothing is printed. */
+    bool no_reduce;     /* If true, a failing run is only reported. */
     bool rates;         /* If true, all seeds run even after the deliberate bug has been detected. */
     bool stop_at_first; /* If true, no new run starts after a failure. */
 };

@@ -120,7 +120,10 @@ static void check_change(struct member_history *h, const struct sim_node *n, con
     if (before == NULL)
         return;
     check_successor(h, g, before, now);
-    if (p != NULL && before->index > 1 && p->members_index < before->index)
+    /* Adding a learner takes two entries, and the second one changes only its role in libraft. */
+    bool is_new_step = before->voters != now->voters || before->learners != now->learners;
+    if (p != NULL && is_new_step && before->index > 1 && p->members_index < before->index &&
+        probe_count_configurations(g, before->index, now->index) == 0)
         history_fail(h->history,
                      "%s: node %u changes the members of index %" PRIu64
                      ", but its metadata has those of index %" PRIu64,

@@ -27,17 +27,18 @@ struct workload_machine {
 struct workload {
     struct sim *sim;
     struct history *history;
-    unsigned nodes;
+    unsigned nodes; /* The number of bootstrap servers. It includes nodes that may join later. */
     unsigned replicas;
     /* If true, no topic is created with two replicas. If a disk is wiped before such a topic's first
      * election, the topic cannot recover (decision 15). */
     bool avoids_two_replicas;
-    bool delays_topics; /* While true, the initial topics are not created. */
-    bool recompresses;  /* If true, some topics get a compression.type. */
-    bool kafka;         /* If true, the machines also run Kafka clients. */
-    bool is_secure;     /* If true, every client logs in. */
-    bool verbose;       /* If true, the Kafka clients trace their actions. */
-    size_t value_bytes; /* Maximum padding of a value. A rare record is larger. */
+    bool avoids_small_topics; /* If true, every topic has `replicas` replicas. */
+    bool delays_topics;       /* While true, the initial topics are not created. */
+    bool recompresses;        /* If true, some topics get a compression.type. */
+    bool kafka;               /* If true, the machines also run Kafka clients. */
+    bool is_secure;           /* If true, every client logs in. */
+    bool verbose;             /* If true, the Kafka clients trace their actions. */
+    size_t value_bytes;       /* Maximum padding of a value. A rare record is larger. */
     unsigned machine_count;
     unsigned topics;
     unsigned partitions[HISTORY_TOPICS]; /* Number of partitions that are known to exist. */

@@ -1,0 +1,166 @@
+/* Compares the nodes and their replicas with the cluster metadata; see placement_checks.h. */
+#include "tests/sim/checkers/placement_checks.h"
+#include "node/cluster/cluster.h"
+#include "proto/util/units.h"
+#include "tests/sim/checkers/configuration_probe.h"
+#include <inttypes.h>
+#include <limits.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+enum { RETIRED_LINK_MAX_MS = 200, METADATA_VOTERS_MAX = 5 };
+
+void placement_checks_init(struct placement_checks *c, struct sim_cluster *cluster, struct history *history)
+{
+    *c = (struct placement_checks){.cluster = cluster, .history = history};
+}
+
+/* ---- at all times ---- */
+
+static uint32_t linked_retired_node(const struct sim_node *n)
+{
+    size_t count;
+    const uint32_t *ids = metadata_retired_nodes(cluster_metadata(n->node->cluster), &count);
+    for (size_t i = 0; i < count; i++)
+        if (ids[i] != n->id && rpc_peer_is_up(n->node->rpc, ids[i]))
+            return ids[i];
+    return 0;
+}
+
+static void check_links(struct placement_checks *c, const struct sim_node *n)
+{
+    uint64_t now_ns = sim_now_ns(c->cluster->sim), *since_ns = &c->retired_link_ns[n->id - 1];
+    uint32_t retired = cluster_node_is_up(n) && !n->is_retired ? linked_retired_node(n) : 0;
+    if (retired == 0 || *since_ns == 0)
+        *since_ns = retired != 0 ? now_ns : 0;
+    else if (now_ns - *since_ns > RETIRED_LINK_MAX_MS * NS_PER_MS)
+        history_fail(c->history, "node %u keeps a link to node %u, which it knows to be retired", n->id,
+                     retired);
+}
+
+void placement_checks_step(struct placement_checks *c)
+{
+    for (const struct sim_node *n = c->cluster->nodes; n < c->cluster->nodes + c->cluster->count; n++) {
+        check_links(c, n);
+        if (cluster_node_is_up(n) && n->node->config.node_id != n->id)
+            history_fail(c->history, "a new node has received the id %u instead of %u",
+                         n->node->config.node_id, n->id);
+        if (n->expelled_status != 0 && n->expelled_status != ERR_NODE_RETIRED)
+            history_fail(c->history, "node %u was turned away: %s", n->id, error_text(n->expelled_status));
+    }
+}
+
+/* ---- after the faults ---- */
+
+struct survey {
+    struct sim_cluster *cluster;
+    const struct metadata *metadata;
+    const struct sim_node *node; /* The node whose files are being listed. */
+    unsigned replicas[CLUSTER_MAX_NODES];
+    bool has_pins;
+    char *why;
+    size_t why_size;
+    bool is_settled;
+};
+
+__attribute__((format(printf, 2, 3))) static void object(struct survey *s, const char *format, ...)
+{
+    va_list arguments;
+    if (!s->is_settled)
+        return;
+    s->is_settled = false;
+    va_start(arguments, format);
+    vsnprintf(s->why, s->why_size, format, arguments);
+    va_end(arguments);
+}
+
+static struct probed_configuration configuration_on(const struct sim_node *n, uint64_t raft_group_id)
+{
+    struct probed_configuration c = {0};
+    const struct raft_group *g = cluster_replica_on(n, raft_group_id);
+    if (g != NULL)
+        probe_configuration(g, &c);
+    return c;
+}
+
+static void survey_topic(void *data, const struct topic_meta *topic)
+{
+    struct survey *s = data;
+    for (const struct partition_meta *p = topic->partitions; p < topic->partitions + topic->partition_count;
+         p++) {
+        struct node_set target = partition_target(p);
+        s->has_pins |= p->is_pinned;
+        if (p->move != NULL)
+            object(s, "%s/%u is still moving", topic->name, p->index);
+        for (unsigned i = 0; i < target.count; i++) {
+            struct probed_configuration c =
+                configuration_on(&s->cluster->nodes[target.ids[i] - 1], p->raft_group_id);
+            s->replicas[target.ids[i] - 1]++;
+            if (c.voters != cluster_mask_of(&target) || c.learners != 0)
+                object(s, "%s/%u has the target 0x%x, but node %u has the voters 0x%x and learners 0x%x",
+                       topic->name, p->index, cluster_mask_of(&target), target.ids[i], c.voters, c.learners);
+        }
+    }
+}
+
+static void survey_directory(void *data, uint64_t raft_group_id)
+{
+    struct survey *s = data;
+    const struct partition_meta *p;
+    if (raft_group_id != METADATA_GROUP_ID &&
+        (metadata_topic_by_group(s->metadata, raft_group_id, &p) == NULL ||
+         !partition_has_replica(p, s->node->id)))
+        object(s, "node %u still has the files of Raft group %" PRIu64, s->node->id, raft_group_id);
+}
+
+/* A cluster that is as it was founded keeps all its voters. */
+static bool has_enough_voters(const struct sim_cluster *c, uint32_t voters)
+{
+    int nodes = __builtin_popcount(cluster_members(c)), count = __builtin_popcount(voters);
+    return count == (nodes >= METADATA_VOTERS_MAX ? METADATA_VOTERS_MAX
+                     : nodes >= 3                 ? 3
+                                                  : 1) ||
+           (c->count == c->founders && count == nodes);
+}
+
+static void survey_node(struct survey *s, const struct sim_node *n)
+{
+    const struct node_meta *meta = metadata_node(s->metadata, n->id);
+    struct probed_configuration c = configuration_on(n, METADATA_GROUP_ID);
+    if (meta == NULL || meta->state != NODE_ACTIVE || n->expelled_status != 0)
+        object(s, "node %u is not active", n->id);
+    if ((c.voters | c.learners) != cluster_members(s->cluster) || !has_enough_voters(s->cluster, c.voters))
+        object(s, "the nodes are 0x%x, but the metadata log has the voters 0x%x and learners 0x%x on node %u",
+               cluster_members(s->cluster), c.voters, c.learners, n->id);
+    s->node = n;
+    data_dir_each_group(n->node->data_dir, survey_directory, s);
+}
+
+static void survey_balance(struct survey *s)
+{
+    unsigned min = UINT_MAX, max = 0;
+    for (unsigned i = 0; i < s->cluster->count; i++) {
+        const struct node_meta *node = metadata_node(s->metadata, i + 1);
+        if (node == NULL || node->draining) /* A delayed request can leave a node drained. */
+            continue;
+        min = s->replicas[i] < min ? s->replicas[i] : min;
+        max = s->replicas[i] > max ? s->replicas[i] : max;
+    }
+    if (!s->has_pins && max > min + 1)
+        object(s, "the nodes have between %u and %u replicas", min, max);
+}
+
+bool placement_checks_settled(struct placement_checks *c, char *why, size_t why_size)
+{
+    struct survey s = {.cluster = c->cluster,
+                       .metadata = cluster_metadata(cluster_controller_node(c->cluster)->node->cluster),
+                       .why = why,
+                       .why_size = why_size,
+                       .is_settled = true};
+    metadata_each_stored_topic(s.metadata, survey_topic, &s);
+    for (const struct sim_node *n = c->cluster->nodes; n < c->cluster->nodes + c->cluster->count; n++)
+        if (cluster_node_is_member(n))
+            survey_node(&s, n);
+    survey_balance(&s);
+    return s.is_settled;
+}
