@@ -3,6 +3,7 @@
 
 #include "node/base/memory.h"
 #include <stdlib.h>
+#include <string.h>
 
 struct erasure {
     struct env_work job;
@@ -13,10 +14,16 @@ struct erasure {
     char directory[4096];
 };
 
+/* The removal is durable before the journal forgets the replica. Otherwise a power loss could bring the old
+ * files back after the node has received the replica again. */
 static void remove_files(struct env_work *job)
 {
     struct erasure *e = container_of(job, struct erasure, job);
     e->status = env_dir_remove(e->broker->env, e->directory);
+    if (e->status != 0 && e->status != ERR_NOT_FOUND)
+        return;
+    *strrchr(e->directory, '/') = '\0';
+    e->status = env_dir_sync(e->broker->env, e->directory);
 }
 
 static void on_removed(struct env_work *job)
