@@ -33,6 +33,11 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "{{ $value }} partitions have replicas that are down or behind"}
+      - alert: FlotillaMoveStuck
+        expr: flotilla_moves_stuck > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $value }} partitions cannot finish their move to other nodes"}
       - alert: FlotillaReplicaFailed
         expr: flotilla_replicas_failed > 0
         labels: {severity: critical}

@@ -238,6 +238,73 @@ int flotilla_cluster_drain(struct flotilla_client *client, uint32_t node_id, int
  * FLOTILLA_ERR_TIMED_OUT, some nodes may already reject the old version: repeat the call. */
 int flotilla_cluster_upgrade(struct flotilla_client *client, int dry_run, int timeout_ms,
                              uint32_t *previous_level, uint32_t *level, char *error, size_t error_size);
+
+enum flotilla_balance_view {
+    FLOTILLA_BALANCE_MOVES, /* The state and the moves. This view is cheap enough to poll. */
+    FLOTILLA_BALANCE_NODES, /* Also the nodes. */
+    FLOTILLA_BALANCE_PLAN,  /* Also all moves that the balancer would make if it were not paused. */
+};
+struct flotilla_move {
+    const char *name;  /* The name of the topic or queue. */
+    const char *vhost; /* Empty for a topic. */
+    uint32_t partition;
+    const uint32_t *from; /* Node ids. */
+    size_t from_count;
+    const uint32_t *to;
+    size_t to_count;
+    const char *reason;   /* Such as "node-leaving". See docs/how-to/balance.md. */
+    uint64_t total_bytes; /* For all new replicas together. */
+    uint64_t copied_bytes;
+    uint64_t bytes_per_second;
+    int64_t left_ms;     /* -1 if unknown. */
+    const char *problem; /* The reason why the move cannot finish, or an empty string. */
+};
+struct flotilla_move_totals {
+    uint32_t count;
+    uint64_t bytes; /* Bytes that remain to be copied. */
+};
+struct flotilla_node_load {
+    uint32_t replicas;
+    uint32_t leaders; /* Partitions whose preferred leader is the node. */
+    uint64_t bytes;
+};
+struct flotilla_balance_node {
+    uint32_t id;
+    const char *rack;
+    const char *state;                 /* "up", "down", "joining", "leaving", "draining" or "retired". */
+    struct flotilla_node_load load;    /* Counts the moves in progress as finished. */
+    struct flotilla_node_load planned; /* The load after the plan. */
+    uint64_t disk_bytes;               /* 0 if unknown. */
+    uint64_t disk_used_bytes;
+};
+/* Each list of moves has at most 1,000 entries. The totals cover all moves. */
+struct flotilla_balance {
+    int idle; /* Nonzero if no partition is moving, and the balancer has nothing that it could start. */
+    int paused;
+    const char *waits_for; /* The reason why the balancer only repairs, apart from a pause; or empty. */
+    uint32_t unrepairable; /* Partitions that must keep a replica on a lost or leaving node for now. */
+    const struct flotilla_move *const *moves;
+    size_t move_count;
+    struct flotilla_move_totals moving;
+    uint32_t stuck; /* Moves that have a problem. They are listed first. */
+    struct flotilla_move_totals queued;
+    uint32_t queued_without_leader;
+    uint64_t bytes_per_second;
+    int64_t left_ms; /* For the moves in progress and the queued ones; -1 if unknown. */
+    const struct flotilla_balance_node *const *nodes; /* Sorted by id. */
+    size_t node_count;
+    const struct flotilla_move *const *plan;
+    size_t plan_count;
+    struct flotilla_move_totals planned;
+    uint32_t planned_leader_changes; /* Changes of the preferred leader alone, which `plan` omits. */
+};
+/* Describes the balancer and all moves, including requested ones. Both calls need feature level 7. */
+int flotilla_balance_describe(struct flotilla_client *client, enum flotilla_balance_view view, int timeout_ms,
+                              const struct flotilla_balance **balance, char *error, size_t error_size);
+/* Pauses the balancer if `paused` is nonzero, or resumes it. Repairs and the moves in progress continue. */
+int flotilla_balance_pause(struct flotilla_client *client, int paused, int timeout_ms, char *error,
+                           size_t error_size);
+
 /* The cluster-wide defaults apply to all topics without a value of their own. They have the names of Kafka's
  * broker settings, such as log.retention.ms. `is_default` marks those that have not been set. */
 struct flotilla_cluster_config {

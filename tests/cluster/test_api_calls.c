@@ -150,6 +150,10 @@ static void cluster_round(struct worker *w)
     flotilla_result_free(departure);
     uint64_t min = 0, max = 0;
     CALL(w, flotilla_node_throttle, w->client, node, &min, &max, NULL, TIMEOUT_MS, ERROR_OF(w));
+    const struct flotilla_balance *balance = NULL;
+    CALL(w, flotilla_balance_describe, w->client, FLOTILLA_BALANCE_PLAN, TIMEOUT_MS, &balance, ERROR_OF(w));
+    flotilla_result_free(balance);
+    CALL(w, flotilla_balance_pause, w->client, 0, TIMEOUT_MS, ERROR_OF(w));
     CALL(w, flotilla_node_control, w->client, node, "info", NULL, 0, TIMEOUT_MS, ERROR_OF(w));
     const char *const reset[] = {"log.roll.ms"};
     CALL(w, flotilla_cluster_config_alter, w->client, NULL, 0, reset, 1, TIMEOUT_MS, ERROR_OF(w));

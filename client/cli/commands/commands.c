@@ -66,6 +66,8 @@ const struct cli_command *const cli_commands[] = {
     &cmd_quota_list,
     &cmd_quota_delete,
     &cmd_cluster_status,
+    &cmd_cluster_balance,
+    &cmd_cluster_moves,
     &cmd_cluster_drain,
     &cmd_cluster_decommission,
     &cmd_cluster_remove,

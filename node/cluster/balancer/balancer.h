@@ -18,7 +18,7 @@ void cluster_pause_balancer(struct cluster *c, struct cluster_op *op, bool pause
                             void (*cb)(struct cluster_op *op));
 
 /* Requests the controller's report. `view` is a View of client_balance.proto. On success, appends a packed
- * DescribeResponse to `report`, which must stay in place until the callback. */
+ * Report to `report`, which must stay in place until the callback. */
 void cluster_describe_balance(struct cluster *c, struct cluster_op *op, uint32_t view, struct bytes *report,
                               uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
 

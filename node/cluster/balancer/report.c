@@ -41,7 +41,7 @@ struct report {
     struct balancer *balancer;
     const struct metadata *metadata;
     struct arena arena;
-    Flotilla__Balance__DescribeResponse message;
+    Flotilla__Balance__Report message;
     Flotilla__Balance__MoveTotals moving;
     Flotilla__Balance__MoveTotals queued;
     Flotilla__Balance__MoveTotals planned;
@@ -142,6 +142,9 @@ static void add_queue(struct report *r)
     for (size_t i = b->queue_head; i < b->plan.move_count; i++) {
         r->queued.count++;
         r->queued.bytes += bytes_to_copy(&b->plan.moves[i]);
+        if (!b->waits_for_slot &&
+            !cluster_node_alive(b->cluster, cluster_leader(b->cluster, b->plan.moves[i].raft_group_id, NULL)))
+            r->message.queued_without_leader++;
     }
 }
 
@@ -286,15 +289,15 @@ static void respond(struct controller_request *request, const struct planning *p
     }
     struct report r = {.balancer = b,
                        .metadata = b->cluster->metadata_log.metadata,
-                       .message = FLOTILLA__BALANCE__DESCRIBE_RESPONSE__INIT,
+                       .message = FLOTILLA__BALANCE__REPORT__INIT,
                        .moving = FLOTILLA__BALANCE__MOVE_TOTALS__INIT,
                        .queued = FLOTILLA__BALANCE__MOVE_TOTALS__INIT,
                        .planned = FLOTILLA__BALANCE__MOVE_TOTALS__INIT};
     arena_init(&r.arena, SIZE_MAX / 2);
     fill(&r, planning);
     ProtobufCBinaryData *packed = &request->reply.balance_report;
-    packed->data = allocate(&r, flotilla__balance__describe_response__get_packed_size(&r.message));
-    packed->len = flotilla__balance__describe_response__pack(&r.message, packed->data);
+    packed->data = allocate(&r, flotilla__balance__report__get_packed_size(&r.message));
+    packed->len = flotilla__balance__report__pack(&r.message, packed->data);
     controller_respond(request);
     arena_close(&r.arena);
 }

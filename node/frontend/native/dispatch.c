@@ -2,6 +2,7 @@
 #include "node/frontend/native/dispatch.h"
 #include "node/base/memory.h"
 #include "proto/error.h"
+#include "proto/schema/client_balance.pb-c.h"
 #include "proto/schema/client_nodes.pb-c.h"
 #include "proto/schema/client_queues.pb-c.h"
 #include "proto/schema/client_reassign.pb-c.h"
@@ -45,6 +46,8 @@ static const struct handler handlers[NATIVE_REQUEST_TYPES] = {
     [FRAME_DESCRIBE_GROUP] = {&flotilla__describe_group_request__descriptor, native_describe_group},
     [FRAME_DELETE_GROUP] = {&flotilla__delete_group_request__descriptor, native_delete_group},
     [FRAME_UPGRADE_CLUSTER] = {&flotilla__upgrade_cluster_request__descriptor, native_upgrade_cluster},
+    [FRAME_DESCRIBE_BALANCE] = {&flotilla__balance__describe_request__descriptor, native_describe_balance},
+    [FRAME_PAUSE_BALANCER] = {&flotilla__balance__pause_request__descriptor, native_pause_balancer},
     [FRAME_ALTER_USER] = {&flotilla__alter_user_request__descriptor, native_alter_user},
     [FRAME_DELETE_USER] = {&flotilla__delete_user_request__descriptor, native_delete_user},
     [FRAME_DESCRIBE_USERS] = {&flotilla__describe_users_request__descriptor, native_describe_users},

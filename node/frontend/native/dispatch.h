@@ -34,6 +34,8 @@ void native_commit_offsets(struct request *r, const ProtobufCMessage *message);
 void native_fetch_offsets(struct request *r, const ProtobufCMessage *message);
 void native_cluster_status(struct request *r, const ProtobufCMessage *message);
 void native_upgrade_cluster(struct request *r, const ProtobufCMessage *message);
+void native_describe_balance(struct request *r, const ProtobufCMessage *message);
+void native_pause_balancer(struct request *r, const ProtobufCMessage *message);
 void native_drain_node(struct request *r, const ProtobufCMessage *message);
 void native_remove_node(struct request *r, const ProtobufCMessage *message);
 void native_cluster_settings(struct request *r, const ProtobufCMessage *message);

@@ -1,6 +1,7 @@
 /* Validates administrative calls and submits them to the cluster module. */
 #include "node/service/admin/admin.h"
 #include "node/base/memory.h"
+#include "node/cluster/balancer/balancer.h"
 #include "node/cluster/cluster.h"
 #include "node/cluster/metadata/metadata_queues.h"
 #include "node/cluster/moves/reassign.h"
@@ -453,6 +454,23 @@ void admin_upgrade_cluster(const struct session *session, struct admin_req *req,
         cluster_upgrade(s->cluster, &req->op, admin_timeout_ms(req->timeout_ms), on_done);
     else
         finish_locally(s, req, ERR_LEADER_NOT_AVAILABLE, "this node has not loaded the cluster metadata yet");
+}
+
+void admin_describe_balance(const struct session *session, struct admin_req *req, uint32_t view,
+                            struct bytes *report, admin_cb cb)
+{
+    if (begin(session, req, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+        cluster_describe_balance(session->service->cluster, &req->op, view, report,
+                                 admin_timeout_ms(req->timeout_ms), on_done);
+}
+
+void admin_pause_balancer(const struct session *session, struct admin_req *req, bool paused, admin_cb cb)
+{
+    if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+        return;
+    audit_change(session, req, paused ? "pause-balancer" : "resume-balancer", "cluster", "", "");
+    cluster_pause_balancer(session->service->cluster, &req->op, paused, admin_timeout_ms(req->timeout_ms),
+                           on_done);
 }
 
 static int apply_control(const struct session *session, const struct node_control *control,

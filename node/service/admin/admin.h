@@ -138,6 +138,11 @@ struct node_removal {
 void admin_remove_node(const struct session *session, struct node_removal *removal, uint32_t node_id,
                        enum removal_action action, admin_cb cb);
 
+/* These two work like cluster_describe_balance and cluster_pause_balancer (cluster/balancer/balancer.h). */
+void admin_describe_balance(const struct session *session, struct admin_req *req, uint32_t view,
+                            struct bytes *report, admin_cb cb);
+void admin_pause_balancer(const struct session *session, struct admin_req *req, bool paused, admin_cb cb);
+
 /* Raises the cluster's feature level: see cluster_upgrade (cluster/cluster.h). */
 void admin_upgrade_cluster(const struct session *session, struct admin_req *req, admin_cb cb);
 

@@ -108,6 +108,8 @@ static const struct rule_row native_rows[] = {
     {FRAME_REASSIGN, "topic=$TOPIC", {CLUSTER(DESCRIBE)}},
     {FRAME_REASSIGN, "topic=$TOPIC replication_factor=1", {CLUSTER(ALTER)}},
     {FRAME_REASSIGN, "topic=$TOPIC change.replicas=1", {CLUSTER(ALTER)}},
+    {FRAME_DESCRIBE_BALANCE, "view=2", {CLUSTER(DESCRIBE)}},
+    {FRAME_PAUSE_BALANCER, "paused=0", {CLUSTER(ALTER)}},
     {FRAME_THROTTLE, "", {CLUSTER(DESCRIBE)}},
     {FRAME_THROTTLE, "max=1000000000", {CLUSTER(ALTER)}},
     {FRAME_DRAIN_NODE, "node_id=1 drain=0", {CLUSTER(ALTER)}},
