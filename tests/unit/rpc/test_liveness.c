@@ -84,6 +84,7 @@ static void test_probes_are_rate_limited_in_a_large_cluster(void **state)
     enum { PEERS = 40, PINGS_PER_S = 4000 };
     struct nodes *s = *state;
     struct probe p = {.rpc = s->node[1].rpc};
+    rpc_remove_observer(&s->node[1].observer); /* It counts the events of three nodes only. */
     for (uint32_t id = NODES + 1; id <= PEERS + 1; id++) {
         struct rpc *rpc = rpc_create(&(struct rpc_options){
             .env = sim_host_env(s->node[0].host), .logger = s->logger, .cluster_id = "test", .node_id = id});
