@@ -90,7 +90,7 @@ for frontend in common $frontends; do
 done
 
 only libuv '#include <uv\.h>' node/env/ node/app/main.c client/driver/
-only "libraft's types" "$(including '#include <raft(\.h|/)')" node/consensus/libraft/ tests/unit/consensus/ tests/sim/checkers/probe.c
+only "libraft's types" "$(including '#include <raft(\.h|/)')" node/consensus/libraft/ tests/unit/consensus/ tests/sim/checkers/probe.c tests/sim/checkers/configuration_probe.c
 only uthash '#include <uthash\.h>' node/base/hash.h tests/
 only "the node's headers" '#include "node/' node/ tests/ client/cli/commands/cmd_log.c client/cli/doctor/ client/cli/init/ \
     client/cli/local/retired.c
