@@ -305,6 +305,35 @@ int flotilla_balance_describe(struct flotilla_client *client, enum flotilla_bala
 int flotilla_balance_pause(struct flotilla_client *client, int paused, int timeout_ms, char *error,
                            size_t error_size);
 
+struct flotilla_surviving_replica {
+    uint32_t node_id;
+    int64_t end_offset; /* -1 if the node cannot open the replica before the metadata log is recovered. */
+    int intact;         /* Zero if the replica is corrupt, or was still being filled. */
+};
+/* A log that has lost its majority: a partition of a topic or of a queue or, if both names are empty, the
+ * metadata. */
+struct flotilla_recovered_log {
+    const char *topic;
+    const char *vhost;
+    const char *queue;
+    uint32_t partition;
+    const struct flotilla_surviving_replica *const *survivors; /* None if it restarts without records. */
+    size_t survivor_count;
+    uint32_t chosen; /* The node that continues the log; 0 if that is not known yet. */
+};
+struct flotilla_recovery {
+    const struct flotilla_recovered_log *const *logs;
+    size_t count;
+};
+/* Retires nodes that are lost for good, and continues each log that has lost its majority from its best
+ * surviving replica. Records that only those nodes had are lost, and their offsets are reused. If
+ * `accept_data_loss` is zero, the call changes nothing and reports what it would do. It needs no controller,
+ * and is safe to repeat.
+ *
+ * It returns FLOTILLA_ERR_UNSAFE if a node in `lost` is reachable, or if another node does not respond. */
+int flotilla_cluster_recover(struct flotilla_client *client, const uint32_t *lost, size_t lost_count,
+                             int accept_data_loss, int timeout_ms, const struct flotilla_recovery **out,
+                             char *error, size_t error_size);
 /* The cluster-wide defaults apply to all topics without a value of their own. They have the names of Kafka's
  * broker settings, such as log.retention.ms. `is_default` marks those that have not been set. */
 struct flotilla_cluster_config {

@@ -261,6 +261,7 @@ static int create_broker(struct start *s)
                                            .produce_bytes = n->config.produce_bytes,
                                            .producer_expiry_ms = n->config.producer_expiry_ms,
                                            .producer_state_bytes = n->config.producer_state_bytes,
+                                           .transaction_max_timeout_ms = n->config.transaction_max_timeout_ms,
                                            .retention_check_ms = n->config.retention_check_ms,
                                            .scrub_interval_ms = n->config.scrub_interval_ms,
                                            .scrub_bytes_per_s = n->config.scrub_bytes_per_s};

@@ -2,6 +2,7 @@
 #include "node/base/assert.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/nodes/join.h"
+#include "node/cluster/recovery/recovery.h"
 #include "proto/error.h"
 #include <inttypes.h>
 #include <stdio.h>
@@ -104,6 +105,7 @@ static struct cluster *create(const struct cluster_options *options,
     list_init(&c->requests);
     list_init(&c->operations);
     list_init(&c->upgrades);
+    list_init(&c->recoveries);
     list_init(&c->controller.placing);
     list_init(&c->leadership.transfers);
     reconciler_init(&c->reconciler);
@@ -185,6 +187,7 @@ static void register_with_rpc(struct cluster *c)
 {
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_CONTROLLER, controller_handle_request, c);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_PREPARE_LEVEL, upgrade_handle_prepare, c);
+    rpc_set_request_handler(c->options.rpc, RPC_REQUEST_RECOVERY, recovery_handle_request, c);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_AWAIT_VERSION, catch_up_handle_await, c);
     rpc_set_join_handler(c->options.rpc, join_handle_request, c);
 }
@@ -224,6 +227,7 @@ static void on_closed(struct env_task *task)
     void *data = c->closed_data;
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_CONTROLLER, NULL, NULL);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_PREPARE_LEVEL, NULL, NULL);
+    rpc_set_request_handler(c->options.rpc, RPC_REQUEST_RECOVERY, NULL, NULL);
     rpc_set_request_handler(c->options.rpc, RPC_REQUEST_AWAIT_VERSION, NULL, NULL);
     rpc_set_join_handler(c->options.rpc, NULL, NULL);
     destroy(c);
@@ -260,6 +264,7 @@ void cluster_close(struct cluster *c, bool clean, void (*closed)(void *data), vo
     prepared_level_stop(c);
     peers_stop(c);
     upgrades_close(c);
+    recoveries_close(c);
     controller_close(c);
     balancer_close(c);
     requests_close(c);

@@ -219,8 +219,9 @@ struct cluster {
     struct cluster_clock clock;
     struct id_range ids;
     struct prepared_level prepared;
-    struct list upgrades; /* Upgrades that this node coordinates (upgrade.c). */
-    struct list requests; /* Pending requests to the controller (forward.c). */
+    struct list recoveries; /* Recoveries from a lost majority that this node runs (recovery/). */
+    struct list upgrades;   /* Upgrades that this node coordinates (upgrade.c). */
+    struct list requests;   /* Pending requests to the controller (forward.c). */
     /* Number of placement requests sent to the controller that await a response. */
     unsigned placing_attempts;
     struct list operations; /* Pending administrative operations (operations.c). */

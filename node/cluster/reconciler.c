@@ -115,12 +115,13 @@ bool cluster_replica_has_wal_loss(const struct cluster *c, uint64_t raft_group_i
 }
 
 /* Returns true if the metadata records the replica's deletion, so its files may be erased. Files are kept if
- * the partition is merely unknown, or if this replica or the metadata replica has committed entries that
- * conflict with a leader's. The other nodes may have been rolled back, leaving these files as the last
- * copy. */
+ * the partition is merely unknown, if a recovery has lost its creation, or if this replica or the metadata
+ * replica has committed entries that conflict with a leader's. The other nodes may have been rolled back,
+ * leaving these files as the last copy. */
 static bool may_erase(const struct cluster *c, uint64_t raft_group_id)
 {
     return metadata_group_was_deleted(c->metadata_log.metadata, raft_group_id) &&
+           !metadata_group_was_skipped(c->metadata_log.metadata, raft_group_id) &&
            !cluster_replica_is_contradicted(c, raft_group_id) &&
            !cluster_replica_is_contradicted(c, METADATA_GROUP_ID);
 }

@@ -276,6 +276,39 @@ enum member_change { MEMBER_ADD_LEARNER, MEMBER_PROMOTE, MEMBER_REMOVE };
  *   ERR_UNSAFE             The ready voters would not be a majority afterwards. */
 int raft_group_change_member(struct raft_group *g, enum member_change change, uint32_t node_id);
 
+/* ---- continuing after a majority is lost for good (recovery/takeover.h) ---- */
+
+/* A takeover's term must exceed that of every surviving replica by this much, and so that of any lost one. */
+enum { RAFT_GROUP_TAKEOVER_TERM_GAP = 4096 };
+
+/* The end of a replica's log, without entries that an unfinished catch-up has fetched. */
+struct raft_group_position {
+    uint64_t last_term;
+    uint64_t last_index; /* 0 if the replica has no usable entry. */
+    int64_t end_offset;  /* -1 if it is unknown. */
+    bool is_intact;      /* The replica is neither corrupt nor wiped, nor is it being filled. */
+    bool is_frozen;      /* The log cannot change until raft_group_freeze expires. */
+};
+/* Returns false if the replica is not running. */
+bool raft_group_position(const struct raft_group *g, struct raft_group_position *position);
+/* Makes the replica drop its messages for `duration_ms`, or until it receives one from a takeover. It
+ * discards the entries of an unfinished catch-up. A leader is frozen only once it has stepped down. */
+void raft_group_freeze(struct raft_group *g, uint64_t duration_ms);
+
+struct raft_group_takeover {
+    uint64_t term;
+    const uint32_t *learners; /* Distinct nodes other than this one, fewer than RAFT_GROUP_MEMBERS_MAX. */
+    unsigned learner_count;
+    const struct slice *batch; /* If not NULL, a valid batch that is applied before this replica leads. */
+};
+/* Makes a frozen replica the only voter, which commits its entire log and abandons all other entries. The
+ * replica stops until the configuration is durable. Returns ERR_CONFLICT unless it is frozen, and
+ * ERR_INVALID_ARGUMENT if the term is not above its own. */
+int raft_group_take_over(struct raft_group *g, const struct raft_group_takeover *takeover);
+/* Calls `each` for the data batches that the log has after the applied index, committed or not. */
+void raft_group_each_unapplied(const struct raft_group *g,
+                               void (*each)(void *data, const struct slice *batch), void *data);
+
 /* Transfers leadership to the voter `node_id` or, if that is 0, to the most up-to-date live voter. Proposals
  * fail with ERR_NOT_LEADER until the transfer ends or times out. Returns an error, or 0 and later calls `cb`:
  * with 0 if another node leads, otherwise with an error. */

@@ -30,6 +30,7 @@
 #include "node/consensus/recovery/contradiction.h"
 #include "node/consensus/recovery/repair.h"
 #include "node/consensus/recovery/survey.h"
+#include "node/consensus/recovery/takeover.h"
 #include "node/consensus/recovery/uninitialized.h"
 #include "proto/schema/storage.pb-c.h"
 
@@ -73,6 +74,7 @@ struct raft_group {
     struct repair repair;
     struct uninitialized uninitialized;
     struct survey survey;
+    struct takeover takeover;
     struct contradiction contradiction;
     struct fetched_suffix fetched;
     struct catchup *catchup; /* NULL unless a catch-up is running. */

@@ -196,6 +196,11 @@ bool producers_admit_marker(const struct partition *p);
 /* On a leader, proposes the expiry of idle producers. Does nothing on other replicas. */
 void producers_expire_idle(struct partition *p);
 
+/* ---- transactions/orphans.c ---- */
+
+/* On a leader, aborts the transactions whose end was lost together with a majority. */
+void orphans_abort(struct partition *p);
+
 /* ---- retention.c ---- */
 
 /* Returns the offset below which the partition's queues need no record; at most the high watermark. */

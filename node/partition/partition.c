@@ -337,7 +337,7 @@ void partition_configure(struct partition *p, const struct topic_config *config)
 
 void partition_delete_below(struct partition *p, int64_t offset)
 {
-    if (offset <= p->deleted_below)
+    if (offset == p->deleted_below)
         return;
     p->deleted_below = offset;
     if (partition_is_running(p))

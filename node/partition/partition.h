@@ -48,10 +48,11 @@ struct broker_options {
     uint64_t cache_bytes;    /* Size of each partition's tail cache. */
     /* Node-wide limit on proposed but uncommitted bytes. Batches that exceed it fail with ERR_OVERLOADED. */
     uint64_t produce_bytes;
-    uint64_t producer_expiry_ms;   /* Idle time after which an idempotent producer expires. */
-    uint64_t producer_state_bytes; /* Node-wide memory limit for producer tables (producer_limits.c). */
-    uint64_t retention_check_ms;   /* Interval between retention checks; 0 disables them. */
-    uint64_t scrub_interval_ms;    /* Interval between scrub passes; 0 disables scrubbing. */
+    uint64_t producer_expiry_ms;         /* Idle time after which an idempotent producer expires. */
+    uint64_t producer_state_bytes;       /* Node-wide memory limit for producer tables (producer_limits.c). */
+    uint64_t transaction_max_timeout_ms; /* The longest timeout that a coordinator grants. */
+    uint64_t retention_check_ms;         /* Interval between retention checks; 0 disables them. */
+    uint64_t scrub_interval_ms;          /* Interval between scrub passes; 0 disables scrubbing. */
     uint64_t scrub_bytes_per_s;
 };
 

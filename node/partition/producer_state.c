@@ -406,6 +406,20 @@ uint64_t producer_table_oldest_open_ns(const struct producer_table *t, uint64_t 
     return t->open_count > 0 ? now_ns - first_of(&t->open)->applied_ns : 0;
 }
 
+size_t producer_table_list_open(const struct producer_table *t, uint64_t now_ns, uint64_t open_ns,
+                                int64_t below_id, const struct producer_record **records, size_t capacity)
+{
+    size_t count = 0;
+    LIST_FOR_EACH (node, &t->open) {
+        const struct producer *producer = LIST_ITEM(node, struct producer, order);
+        if (count == capacity || now_ns - producer->applied_ns < open_ns)
+            break;
+        if (producer->committed.id < below_id && list_empty(&producer->pending))
+            records[count++] = &producer->committed;
+    }
+    return count;
+}
+
 void producer_table_truncate(struct producer_table *t, int64_t end_offset)
 {
     LIST_FOR_EACH (node, &t->open) {

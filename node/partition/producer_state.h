@@ -147,6 +147,10 @@ int64_t producer_table_first_unstable(const struct producer_table *t);
 size_t producer_table_open_count(const struct producer_table *t);
 /* Returns the time since this table applied or loaded its oldest open transaction, or 0 if there is none. */
 uint64_t producer_table_oldest_open_ns(const struct producer_table *t, uint64_t now_ns);
+/* Stores in `records` the producers with an id below `below_id`, nothing pending, and a transaction that has
+ * been open for `open_ns` or longer. Returns their number. They are valid until the next entry is applied. */
+size_t producer_table_list_open(const struct producer_table *t, uint64_t now_ns, uint64_t open_ns,
+                                int64_t below_id, const struct producer_record **records, size_t capacity);
 /* Makes the open transactions that begin after `end_offset` begin there, because the log has lost its end. */
 void producer_table_truncate(struct producer_table *t, int64_t end_offset);
 

@@ -189,6 +189,7 @@ static void retain(void *is_critical, struct partition *p)
         *(bool *)is_critical = true;
     partition_retain(p);
     producers_expire_idle(p);
+    orphans_abort(p);
 }
 
 void broker_retain(struct broker *b)

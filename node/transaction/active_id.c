@@ -349,6 +349,7 @@ static struct transaction_context context_of(const struct active_id *a)
         .now_ms = now_ms,
         .clock_trusted = partition_clock_trusted(c->replica->partition),
         .unused_producer_id = a->unused_producer_id,
+        .recovered_producer_id = metadata_recovered_producer_id(cluster_metadata(c->host->cluster)),
         .partitions_max = o->partitions_max,
         .may_create = others.ids < o->ids_max && others.bytes < TABLE_BYTES_FOR_IDS,
         .may_begin = others.unfinished < o->open_max,

@@ -114,7 +114,8 @@ static bool check_producer(struct step *s)
 static bool advance_identity(struct step *s)
 {
     struct transaction *t = s->t;
-    if (transaction_exists(t) && t->producer.epoch < PRODUCER_EPOCH_LAST) {
+    if (transaction_exists(t) && t->producer.epoch < PRODUCER_EPOCH_LAST &&
+        t->producer.id >= s->context->recovered_producer_id) {
         t->producer.epoch++;
         return true;
     }
@@ -308,6 +309,11 @@ static void add(struct step *s)
     if (!check_producer(s) || awaits_markers(s) || has_partitions(t, s->event))
         return;
     bool begins = t->state != TRANSACTION_ONGOING;
+    if (begins && t->producer.id < s->context->recovered_producer_id) {
+        reject(s, ERR_FENCED_PRODUCER,
+               "the cluster has recovered from a lost majority; initialize the producer again");
+        return;
+    }
     if (!s->context->may_grow || (begins && !s->context->may_begin)) {
         reject(s, ERR_TOO_MANY_TRANSACTIONS, "too many transactions are open; see max-open-transactions");
         return;

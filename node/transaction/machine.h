@@ -90,6 +90,10 @@ struct transaction_context {
     int64_t now_ms;
     bool clock_trusted;
     int64_t unused_producer_id; /* -1 if there is none. A transition that takes it stores -1. */
+    /* Lower producer ids predate a recovery from a lost majority. Partitions may know later epochs and
+     * decisions of them than the coordinator, so they begin no transaction, and are replaced instead of
+     * getting a new epoch. */
+    int64_t recovered_producer_id;
     size_t partitions_max;
     /* Whether the coordinator has capacity for a new id, a new transaction, and more partitions. */
     bool may_create, may_begin, may_grow;

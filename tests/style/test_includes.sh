@@ -15,6 +15,7 @@ frontend_headers=(
     node/cluster/metadata/metadata_access.h
     node/cluster/metadata/metadata_queues.h
     node/cluster/nodes/departure.h
+    node/cluster/recovery/report.h
     node/cluster/metadata/settings.h
     node/cluster/metadata/topic_config.h
     node/cluster/moves/partition_change.h

@@ -72,6 +72,7 @@ const struct cli_command *const cli_commands[] = {
     &cmd_cluster_decommission,
     &cmd_cluster_remove,
     &cmd_cluster_upgrade,
+    &cmd_cluster_recover,
     &cmd_cluster_log_level,
     &cmd_cluster_throttle,
     &cmd_cluster_config_get,

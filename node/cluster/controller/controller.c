@@ -312,6 +312,16 @@ static void serve_report_members(struct controller_request *r)
     (void)controller_propose(r, &command);
 }
 
+/* Records a step of a recovery (recovery/recovery.h), whose node has checked that the nodes are lost. */
+static void serve_recover(struct controller_request *r)
+{
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RECOVER;
+    command.recover = r->request->recover;
+    (void)snprintf(r->summary, sizeof r->summary, "change=recover lost_nodes=%zu", command.recover->n_lost);
+    (void)controller_propose(r, &command);
+}
+
 static void serve_delete_records(struct controller_request *r)
 {
     Flotilla__DeleteRecords *body = r->request->delete_records;
@@ -432,6 +442,9 @@ static void serve(struct controller_request *r)
         break;
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_ALLOCATE_PRODUCER_IDS:
         serve_allocate(r);
+        break;
+    case FLOTILLA__CONTROLLER_REQUEST__REQUEST_RECOVER:
+        serve_recover(r);
         break;
     case FLOTILLA__CONTROLLER_REQUEST__REQUEST_DELETE_RECORDS:
         serve_delete_records(r);

@@ -67,6 +67,9 @@ static void request_block(struct cluster *c)
 void ids_step(struct cluster *c)
 {
     struct id_range *ids = &c->ids;
+    if (ids->next < metadata_recovered_producer_id(c->metadata_log.metadata)) {
+        ids->next = ids->end; /* Transactional producers with these ids are fenced. */
+    }
     while (!list_empty(&ids->waiters) && ids->next < ids->end) {
         int64_t id = ids->next;
         ids->next++;

@@ -25,7 +25,8 @@ uint32_t metadata_next_node_id(const struct metadata *m)
     uint32_t highest = m->node_count > 0 ? m->nodes[m->node_count - 1]->id : 0;
     for (size_t i = 0; i < m->retired_count; i++)
         highest = m->retired[i] > highest ? m->retired[i] : highest;
-    return highest + 1;
+    return highest != UINT32_MAX && highest < m->recovery.first_node_id ? m->recovery.first_node_id
+                                                                        : highest + 1;
 }
 
 void tables_retire_node(struct metadata *m, uint32_t id)

@@ -401,6 +401,7 @@ void metadata_destroy(struct metadata *m)
     free(m->topics);
     free(m->nodes);
     free(m->retired);
+    free(m->recovery.skipped_group_ids);
     defaults_close(&m->defaults);
     access_tables_close(&m->access);
     queue_tables_close(&m->queues);

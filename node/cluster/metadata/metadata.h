@@ -71,7 +71,8 @@ struct partition_meta {
      * are 0 before the first report. */
     uint64_t members_term;
     uint64_t members_index;
-    /* Records below this offset were deleted by DeleteRecords. It never decreases. */
+    /* Records below this offset were deleted by DeleteRecords. Only the recovery from a lost majority lowers
+     * it. */
     int64_t start_offset;
 };
 
@@ -186,6 +187,11 @@ const struct topic_meta *metadata_topic_by_group(const struct metadata *m, uint6
 /* Returns true if the Raft group existed and has been deleted. Ids are assigned in increasing order and never
  * reused, so an id that is below the next id and missing from the metadata is deleted permanently. */
 bool metadata_group_was_deleted(const struct metadata *m, uint64_t raft_group_id);
+/* Returns true if a recovery from a lost majority has skipped the id. It counts as deleted, but a directory
+ * with that id may be the last copy of a partition whose creation the metadata log has lost. */
+bool metadata_group_was_skipped(const struct metadata *m, uint64_t raft_group_id);
+/* Returns the first producer id that was assigned after the last such recovery, or 0 if there was none. */
+int64_t metadata_recovered_producer_id(const struct metadata *m);
 const struct node_meta *metadata_node(const struct metadata *m, uint32_t id);
 /* A retired node has left the cluster for good, and its id is never used again. */
 bool metadata_node_is_retired(const struct metadata *m, uint32_t id);

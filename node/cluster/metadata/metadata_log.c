@@ -414,6 +414,35 @@ static void on_timer(struct env_timer *timer)
     }
 }
 
+/* ---- previewing ---- */
+
+static void apply_to_preview(void *metadata, const struct slice *batch)
+{
+    struct batch_reader reader;
+    struct record record;
+    if (batch_reader_init(&reader, batch->data, batch->size, COMMAND_MAX_BYTES) != 0) {
+        return;
+    }
+    while (batch_reader_next(&reader, &record) == 1) {
+        (void)metadata_apply(metadata, record.value, record.value_size);
+    }
+    batch_reader_close(&reader);
+}
+
+struct metadata *metadata_log_preview(const struct metadata_log *g)
+{
+    struct metadata *m = metadata_create();
+    struct bytes packed;
+    bytes_init(&packed);
+    metadata_snapshot(apply_target(g), &packed);
+    int rc = metadata_restore(m, packed.data, packed.size);
+    bytes_close(&packed);
+    if (rc == 0 && g->group != NULL && raft_group_role(g->group) != RAFT_GROUP_FAILED) {
+        raft_group_each_unapplied(g->group, apply_to_preview, m);
+    }
+    return m;
+}
+
 /* ---- proposing ---- */
 
 static void on_proposal_done(struct proposal *proposal, int status)
@@ -424,7 +453,7 @@ static void on_proposal_done(struct proposal *proposal, int status)
     p->cb(p, status == 0 && !p->applied ? ERR_OUTCOME_UNKNOWN : status);
 }
 
-static struct slice command_batch(struct env *env, const Flotilla__MetadataCommand *command)
+struct slice metadata_log_command_batch(struct env *env, const Flotilla__MetadataCommand *command)
 {
     struct bytes packed;
     struct bytes batch;
@@ -463,7 +492,7 @@ int metadata_log_propose(struct metadata_log *g, struct metadata_log_proposal *p
     p->term = raft_group_term(g->group);
     p->proposal.data = p;
     p->proposal.stored = NULL;
-    struct slice batch = command_batch(g->options.env, command);
+    struct slice batch = metadata_log_command_batch(g->options.env, command);
     int rc = raft_group_propose(g->group, &p->proposal, &batch, on_proposal_done);
     slice_unref(&batch);
     if (rc == 0) {

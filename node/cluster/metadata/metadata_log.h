@@ -88,6 +88,12 @@ void metadata_log_close(struct metadata_log *g, bool clean, void (*closed)(void 
 /* Frees the metadata. Call it after the replica is closed. */
 void metadata_log_release(struct metadata_log *g);
 
+/* Returns the metadata as it would be if all entries of this replica's log were committed. The caller
+ * destroys it. */
+struct metadata *metadata_log_preview(const struct metadata_log *g);
+/* Returns the batch in which the log stores the command. The caller releases it. */
+struct slice metadata_log_command_batch(struct env *env, const Flotilla__MetadataCommand *command);
+
 /* A proposed metadata command. The caller must keep the struct in place until the callback. */
 struct metadata_log_proposal {
     void *data;

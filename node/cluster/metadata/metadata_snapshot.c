@@ -152,6 +152,8 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     snapshot.topics = topic_list;
     snapshot.n_defaults = m->defaults.settings.count;
     snapshot.defaults = settings_records(&m->defaults.settings);
+    Flotilla__RecoverySnapshot recovery;
+    snapshot.recovery = recovery_encode(&m->recovery, &recovery);
     struct deleted_pack deleted;
     fill_deleted(&snapshot, &deleted, &m->deleted_topics);
     struct access_pack access;
@@ -252,6 +254,9 @@ static int read_snapshot(struct metadata *m, const Flotilla__MetadataSnapshot *s
         if (read_topic(m, snapshot->topics[i]) != 0) {
             return ERR_CORRUPT;
         }
+    }
+    if (snapshot->recovery != NULL && recovery_decode(&m->recovery, snapshot->recovery) != 0) {
+        return ERR_CORRUPT;
     }
     if (snapshot->access != NULL && access_tables_restore(&m->access, snapshot->access) != 0) {
         return ERR_CORRUPT;

@@ -41,6 +41,14 @@ struct deleted_topics {
     int64_t inherited_producer_ids;
 };
 
+/* The results of all recoveries from a lost majority. */
+struct recovery_tables {
+    uint64_t *skipped_group_ids; /* The first id of each skipped range. */
+    size_t count;
+    uint32_t first_node_id;    /* Lower ids are not assigned any more. */
+    int64_t first_producer_id; /* See metadata_recovered_producer_id. */
+};
+
 struct metadata {
     uint64_t version;
     uint64_t version_without_queues;
@@ -55,6 +63,7 @@ struct metadata {
     uint32_t *retired; /* The ids of the retired nodes, oldest first. */
     size_t retired_count;
     size_t move_count;
+    struct recovery_tables recovery;
     bool is_balancer_paused;
     struct topic_entry **topics; /* Sorted by name, without the private topics. */
     size_t topic_count;
@@ -118,5 +127,14 @@ void tables_end_move(struct metadata *m, struct partition_meta *p);
 void membership_encode_partition(struct partition_meta *p, Flotilla__PartitionRecord *record);
 /* Restores the members of a partition that has just been added. Returns 0 or ERR_CORRUPT. */
 int membership_decode_partition(struct metadata *m, const Flotilla__PartitionRecord *record);
+
+/* ---- recovery/tables.c ---- */
+
+int recovery_apply(struct metadata *m, const Flotilla__MetadataCommand *message);
+/* Fills `record`, which then points into `r`. Returns it, or NULL if there is nothing to store. */
+Flotilla__RecoverySnapshot *recovery_encode(const struct recovery_tables *r,
+                                            Flotilla__RecoverySnapshot *record);
+int recovery_decode(struct recovery_tables *r,
+                    const Flotilla__RecoverySnapshot *record); /* 0 or ERR_CORRUPT */
 
 #endif

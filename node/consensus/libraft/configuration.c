@@ -87,15 +87,31 @@ struct slice configuration_encode(const struct raft_configuration *configuration
     return encoded;
 }
 
-void configuration_of_voters(struct raft_configuration *configuration, const uint32_t *node_ids, unsigned n)
+static void add_servers(struct raft_configuration *configuration, const uint32_t *node_ids, unsigned n,
+                        int role)
 {
-    raft_configuration_init(configuration);
     for (unsigned i = 0; i < n; i++) {
         char address[16];
         snprintf(address, sizeof address, "%u", node_ids[i]);
-        int rv = raft_configuration_add(configuration, node_ids[i], address, RAFT_VOTER);
+        int rv = raft_configuration_add(configuration, node_ids[i], address, role);
         ASSERT(rv == 0);
     }
+}
+
+void configuration_of_voters(struct raft_configuration *configuration, const uint32_t *node_ids, unsigned n)
+{
+    raft_configuration_init(configuration);
+    add_servers(configuration, node_ids, n, RAFT_VOTER);
+}
+
+struct slice configuration_encode_only_voter(uint32_t voter, const uint32_t *learners, unsigned count)
+{
+    struct raft_configuration configuration;
+    configuration_of_voters(&configuration, &voter, 1);
+    add_servers(&configuration, learners, count, RAFT_STANDBY);
+    struct slice encoded = configuration_encode(&configuration);
+    raft_configuration_close(&configuration);
+    return encoded;
 }
 
 struct slice configuration_encode_voters(const uint32_t *node_ids, unsigned count)

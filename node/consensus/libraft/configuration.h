@@ -15,6 +15,8 @@ enum { CONFIGURATION_MAX_BYTES = 8192 };
 /* Encodes a configuration in which all given nodes are voters. The same list gives the same bytes on every
  * node. The caller owns the result. */
 struct slice configuration_encode_voters(const uint32_t *node_ids, unsigned count);
+/* Encodes a configuration with one voter and these learners, which must be distinct. */
+struct slice configuration_encode_only_voter(uint32_t voter, const uint32_t *learners, unsigned count);
 /* Returns true if the configuration can be decoded, and has 1 to NODE_SET_MAX voters. */
 bool configuration_is_well_formed(struct slice encoded);
 

@@ -40,6 +40,20 @@ static void fit_to_log(struct raft_group *g, Flotilla__SnapshotRecord *record)
     }
 }
 
+void only_replica_fit_snapshot(struct raft_group *g)
+{
+    struct journal_group state;
+    journal_get(g->consensus->options.journal, g->id, &state);
+    if (state.snapshot.size == 0)
+        return;
+    Flotilla__SnapshotRecord *record =
+        flotilla__snapshot_record__unpack(NULL, state.snapshot.size, state.snapshot.data);
+    if (!record)
+        return; /* libraft's start reports the unreadable record. */
+    fit_to_log(g, record);
+    flotilla__snapshot_record__free_unpacked(record, NULL);
+}
+
 /* Decides, now that the log is recovered, whether a damaged WAL has cost the last copy of any entry. */
 static bool has_lost_last_copy(struct raft_group *g)
 {
@@ -57,21 +71,12 @@ static bool has_lost_last_copy(struct raft_group *g)
 
 bool only_replica_note_opened(struct raft_group *g)
 {
-    struct journal_group state;
     if (has_lost_last_copy(g))
         return false;
     if (!members_is_only_voter(g))
         return true;
     if (g->repair.is_corrupt)
         accept_corruption(g);
-    journal_get(g->consensus->options.journal, g->id, &state);
-    if (state.snapshot.size == 0)
-        return true;
-    Flotilla__SnapshotRecord *record =
-        flotilla__snapshot_record__unpack(NULL, state.snapshot.size, state.snapshot.data);
-    if (!record)
-        return true; /* libraft's start reports the unreadable record. */
-    fit_to_log(g, record);
-    flotilla__snapshot_record__free_unpacked(record, NULL);
+    only_replica_fit_snapshot(g);
     return true;
 }

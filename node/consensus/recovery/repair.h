@@ -35,5 +35,7 @@ void repair_advance(struct raft_group *g);
  * (only_replica.c). Call it after opening the log and before starting libraft. Returns false if the replica
  * must stay stopped instead, with JOURNAL_MARK_WAL_LOSS. */
 bool only_replica_note_opened(struct raft_group *g);
+/* Makes the snapshot and the log of such a replica fit together. libraft must not be running. */
+void only_replica_fit_snapshot(struct raft_group *g);
 
 #endif

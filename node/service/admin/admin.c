@@ -6,6 +6,7 @@
 #include "node/cluster/metadata/metadata_queues.h"
 #include "node/cluster/moves/reassign.h"
 #include "node/cluster/nodes/leave.h"
+#include "node/cluster/recovery/recovery.h"
 #include "node/config/config.h"
 #include "node/partition/partition.h"
 #include "node/rpc/rpc.h"
@@ -471,6 +472,20 @@ void admin_pause_balancer(const struct session *session, struct admin_req *req, 
     audit_change(session, req, paused ? "pause-balancer" : "resume-balancer", "cluster", "", "");
     cluster_pause_balancer(session->service->cluster, &req->op, paused, admin_timeout_ms(req->timeout_ms),
                            on_done);
+}
+
+void admin_recover_cluster(const struct session *session, struct admin_req *req, const uint32_t *lost,
+                           size_t lost_count, struct recovery_report *report, admin_cb cb)
+{
+    char detail[AUDITED_DETAIL_SIZE] = "lost=";
+    if (!begin(session, req, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME, cb))
+        return;
+    for (size_t i = 0, used = strlen(detail); i < lost_count && used < sizeof(detail); i++)
+        used +=
+            (size_t)snprintf(detail + used, sizeof(detail) - used, "%s%" PRIu32, i > 0 ? "," : "", lost[i]);
+    audit_change(session, req, "recover-cluster", "cluster", "", detail);
+    cluster_recover(session->service->cluster, &req->op, lost, lost_count, report,
+                    admin_timeout_ms(req->timeout_ms), on_done);
 }
 
 static int apply_control(const struct session *session, const struct node_control *control,

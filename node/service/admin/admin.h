@@ -14,6 +14,7 @@
 #include "node/cluster/cluster_op.h"
 #include "node/cluster/moves/partition_change.h"
 #include "node/cluster/nodes/departure.h"
+#include "node/cluster/recovery/report.h"
 #include "node/service/service.h"
 #include "proto/security/acl.h"
 
@@ -145,6 +146,11 @@ void admin_pause_balancer(const struct session *session, struct admin_req *req, 
 
 /* Raises the cluster's feature level: see cluster_upgrade (cluster/cluster.h). */
 void admin_upgrade_cluster(const struct session *session, struct admin_req *req, admin_cb cb);
+
+/* Continues without the nodes in `lost`: see cluster_recover (cluster/recovery/recovery.h). With
+ * `validate_only`, it changes nothing. The caller zeroes `report`, and clears it after the callback. */
+void admin_recover_cluster(const struct session *session, struct admin_req *req, const uint32_t *lost,
+                           size_t lost_count, struct recovery_report *report, admin_cb cb);
 
 /* Settings of the local node that can change at run time. */
 struct node_control {

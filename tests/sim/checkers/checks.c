@@ -384,9 +384,11 @@ struct group_visitor {
 
 static void visit(struct group_visitor *e, struct replicas *r, const uint32_t *nodes, unsigned count)
 {
+    /* A partition keeps naming retired nodes while the cluster is too small to replace them. */
+    bool lacks_nodes = count > (unsigned)__builtin_popcount(cluster_members(e->checks->cluster));
     for (unsigned i = 0; i < count; i++) {
         struct sim_node *n = &e->checks->cluster->nodes[nodes[i] - 1];
-        if (cluster_node_is_member(n) && add_replica(r, n))
+        if (cluster_node_is_member(n) ? add_replica(r, n) : n->is_retired && lacks_nodes)
             continue;
         if (e->why != NULL)
             snprintf(e->why, e->why_size, "node %u is not running %s/%u", nodes[i], r->name, r->index);

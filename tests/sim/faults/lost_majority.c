@@ -1,8 +1,9 @@
-/* Destroys a majority of the disks, performs the forced recovery, and checks the surviving logs. */
+/* Destroys a majority of the disks or machines, performs the recovery, and checks the surviving logs. */
 #include "tests/sim/faults/lost_majority.h"
 #include "node/app/repair_command.h"
 #include "node/base/memory.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/recovery/recovery.h"
 #include "proto/crc32c.h"
 #include "tests/sim/faults/nemesis.h"
 #include <inttypes.h>
@@ -36,6 +37,9 @@ struct disaster {
     struct checks *checks;
     bool is_lost[CLUSTER_MAX_NODES];
     bool is_rollback;
+    struct cluster_op op; /* The operator's `cluster recover`. */
+    struct recovery_report report;
+    bool has_result;
     struct kept_log *logs;
     size_t log_count;
     /* Separate from the history's violation, because the clients keep running and report the expected data
@@ -110,19 +114,36 @@ static int compare_entry(void *data, const struct log_entry *entry)
     return is_rewritten || crc == k->crcs[entry->index - k->first] ? 0 : ERR_CORRUPT;
 }
 
-/* Verifies that a replica still has its recorded entries, except those that retention has deleted since. */
+/* Returns true if the log has the recorded entries, except those that retention has deleted since. */
+static bool has_entries(struct log *log, struct kept_log *k)
+{
+    uint64_t first = log_first_index(log) > k->first ? log_first_index(log) : k->first;
+    return log_last_index(log) >= k->last &&
+           (first > k->last || log_load(log, first, k->last, compare_entry, k) == 0);
+}
+
+/* Verifies that a leader has the committed entries of all survivors. */
+static void verify_leader(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
+{
+    struct disaster *d = data;
+    (void)p;
+    for (struct kept_log *k = d->logs; k < d->logs + d->log_count; k++)
+        if (k->raft_group_id == raft_group_id(g) && raft_group_is_ready_leader(g) &&
+            !has_entries(raft_group_log(g), k))
+            report_violation(d,
+                             "the recovery has lost what a survivor held: leader %u of group %" PRIu64
+                             " lacks committed entries of node %u",
+                             node->id, k->raft_group_id, k->node->id);
+}
+
+/* Verifies that a replica still has its own recorded entries. */
 static void verify_log(void *data, struct sim_node *node, struct raft_group *g, struct partition *p)
 {
     struct disaster *d = data;
-    struct log *log = raft_group_log(g);
     (void)p;
-    for (struct kept_log *k = d->logs; k < d->logs + d->log_count; k++) {
-        if (k->node != node || k->raft_group_id != raft_group_id(g))
-            continue;
-        uint64_t first = log_first_index(log) > k->first ? log_first_index(log) : k->first;
-        k->is_verified = log_last_index(log) >= k->last &&
-                         (first > k->last || log_load(log, first, k->last, compare_entry, k) == 0);
-    }
+    for (struct kept_log *k = d->logs; k < d->logs + d->log_count; k++)
+        if (k->node == node && k->raft_group_id == raft_group_id(g))
+            k->is_verified = has_entries(raft_group_log(g), k);
 }
 
 static void for_survivors(struct disaster *d, void (*each)(void *data, struct sim_node *n,
@@ -253,16 +274,102 @@ static void recover(struct disaster *d)
         report_violation(d, "no progress: %d s after the forced recovery, %s", CONVERGE_MS / 1000, why);
 }
 
+static void lose_disks(struct disaster *d)
+{
+    d->is_rollback = d->nemesis->scenario.backups[0] != NULL && sim_random(d->cluster->sim, 3) != 0;
+    for_survivors(d, remember_log);
+    run_for(d, SAVED_MS);
+    lose_majority(d);
+    recover(d);
+    check_survivors(d);
+}
+
+/* ---- machines that are lost for good (decision 81) ---- */
+
+static uint32_t survivor_mask(const struct disaster *d)
+{
+    uint32_t mask = 0;
+    for (unsigned i = 0; i < d->cluster->count; i++)
+        mask |= d->is_lost[i] ? 0 : cluster_node_bit(&d->cluster->nodes[i]);
+    return mask;
+}
+
+static void on_recovered(struct cluster_op *op)
+{
+    container_of(op, struct disaster, op)->has_result = true;
+}
+
+/* Runs `cluster recover` on a survivor, and returns true if it succeeds. A `crash_ms` other than 0 cuts the
+ * power of a survivor after that time. */
+static bool attempt_recovery(struct disaster *d, uint64_t crash_ms)
+{
+    struct sim_node *n = cluster_draw_node(d->cluster, survivor_mask(d));
+    struct sim_node *victim = cluster_draw_node(d->cluster, survivor_mask(d));
+    unsigned incarnation = n->incarnation, count = 0;
+    uint32_t lost[CLUSTER_MAX_NODES];
+    if (!cluster_node_is_up(n))
+        return false;
+    for (unsigned i = 0; i < d->cluster->count; i++)
+        if (d->is_lost[i])
+            lost[count++] = i + 1;
+    d->has_result = false;
+    cluster_recover(n->node->cluster, &d->op, lost, count, &d->report, 0, on_recovered);
+    run_for(d, crash_ms);
+    if (crash_ms != 0 && cluster_node_is_up(victim))
+        cluster_crash(victim, sim_random(d->cluster->sim, 500) * MS);
+    while (!d->has_result && n->node != NULL && n->incarnation == incarnation)
+        run_for(d, STEP_MS);
+    return d->has_result && d->op.status == 0;
+}
+
+static void recover_from_survivors(struct disaster *d)
+{
+    enum { ATTEMPTS = 5, RECOVERY_MS = 600, PAUSE_MS = 1000 };
+    char why[256] = "";
+    bool is_recovered = false;
+    while (sim_random(d->cluster->sim, 2) == 0) {
+        note(d, "recoveries_interrupted");
+        (void)attempt_recovery(d, 1 + sim_random(d->cluster->sim, RECOVERY_MS));
+        run_for(d, PAUSE_MS);
+    }
+    for (unsigned i = 0; i < ATTEMPTS && !is_recovered; i++) {
+        is_recovered = attempt_recovery(d, 0);
+        run_for(d, PAUSE_MS);
+    }
+    for_survivors(d, verify_leader);
+    if (!is_recovered)
+        report_violation(d, "no progress: cluster recover fails: %s", d->op.message);
+    else if (d->violation[0] == '\0' && !converges(d, CONVERGE_MS, why, sizeof(why)))
+        report_violation(d, "no progress: %d s after cluster recover, %s", CONVERGE_MS / 1000, why);
+    for_survivors(d, verify_leader);
+    recovery_report_clear(&d->report);
+}
+
+/* One survivor is down before the loss, so it misses entries that the others have. */
+static void lose_machines(struct disaster *d)
+{
+    note(d, "majorities_lost_for_good");
+    kill_node(cluster_draw_node(d->cluster, survivor_mask(d)), DIVERGE_MS + sim_random(d->cluster->sim, 500));
+    run_for(d, DIVERGE_MS);
+    for (unsigned i = 0; i < d->cluster->count; i++) {
+        d->cluster->nodes[i].is_lost = d->is_lost[i];
+        if (d->is_lost[i])
+            kill_node(&d->cluster->nodes[i], 0);
+    }
+    for_survivors(d, remember_log);
+    run_for(d, DETECT_MS);
+    recover_from_survivors(d);
+}
+
 void lost_majority_run(struct nemesis *n, struct checks *checks)
 {
     struct disaster d = {.nemesis = n, .cluster = n->cluster, .checks = checks};
-    d.is_rollback = n->scenario.backups[0] != NULL && sim_random(n->sim, 3) != 0;
     choose_victims(&d);
-    for_survivors(&d, remember_log);
-    run_for(&d, SAVED_MS);
-    lose_majority(&d);
-    recover(&d);
-    check_survivors(&d);
+    if (survivor_mask(&d) != 0 && sim_random(n->sim, 2) == 0 &&
+        metadata_feature_level(cluster_newest_metadata(n->cluster)) >= FEATURE_MEMBERSHIP)
+        lose_machines(&d);
+    else
+        lose_disks(&d);
     memcpy(checks->history->violation, d.violation, sizeof(d.violation));
     if (d.violation[0] == '\0')
         checks_compare_replicas(checks, NULL);

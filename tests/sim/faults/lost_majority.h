@@ -3,7 +3,10 @@
  * checkers no longer apply. The scenario verifies the guarantees of decision 28:
  * - Wiped nodes do not bootstrap a new cluster.
  * - After the operator's forced recovery the cluster converges, and every surviving replica still has all its
- *   committed entries. */
+ *   committed entries.
+ *
+ * In half of the runs the machines are lost for good instead, and the operator runs `cluster recover` while
+ * survivors crash (decision 81). Each leader must then have every committed entry that any survivor held. */
 #ifndef SIM_FAULTS_LOST_MAJORITY_H
 #define SIM_FAULTS_LOST_MAJORITY_H
 

@@ -943,3 +943,28 @@ void raft_group_fail(struct raft_group *g, int status, const char *message)
     (void)g;
     fail_msg("%s: %s", error_name(status), message);
 }
+
+/* ---- recovery from a lost majority, which tests/unit/app/test_recover.c tests with real nodes ---- */
+
+bool raft_group_position(const struct raft_group *g, struct raft_group_position *position)
+{
+    (void)g, (void)position;
+    return false;
+}
+
+void raft_group_freeze(struct raft_group *g, uint64_t duration_ms)
+{
+    (void)g, (void)duration_ms;
+}
+
+int raft_group_take_over(struct raft_group *g, const struct raft_group_takeover *takeover)
+{
+    (void)g, (void)takeover;
+    return ERR_CONFLICT;
+}
+
+void raft_group_each_unapplied(const struct raft_group *g,
+                               void (*each)(void *data, const struct slice *batch), void *data)
+{
+    (void)g, (void)each, (void)data;
+}

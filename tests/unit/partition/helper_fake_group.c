@@ -376,6 +376,12 @@ const struct metadata *cluster_metadata(const struct cluster *c)
     return (const struct metadata *)c;
 }
 
+int64_t metadata_recovered_producer_id(const struct metadata *m)
+{
+    (void)m;
+    return 0;
+}
+
 uint32_t metadata_feature_level(const struct metadata *m)
 {
     uint32_t level = ((const struct fixture *)m)->cluster.feature_level;

@@ -25,7 +25,7 @@ enum { READY_MS = 20000 };
 static void find_free_ports(uint16_t *ports, unsigned count)
 {
     enum { FIRST = 12000, SPAN = 8000 };
-    int sockets[LOCAL_NODES_MAX];
+    int sockets[LOCAL_NODES_CAPACITY];
     unsigned next = (unsigned)getpid() * 37u % SPAN;
     for (unsigned i = 0; i < count; i++) {
         struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -181,7 +181,7 @@ static void start_all(struct local_nodes *cluster, const uint16_t *ports,
 static void open_real(struct local_nodes *cluster, unsigned count, const char *const *users,
                       void (*adjust)(struct node_config *config))
 {
-    uint16_t ports[LOCAL_NODES_MAX];
+    uint16_t ports[LOCAL_NODES_CAPACITY];
     *cluster = (struct local_nodes){.count = count, .env = env_uv_create(0), .users = users};
     snprintf(cluster->directory, sizeof(cluster->directory), "/tmp/flotilla-nodes-XXXXXX");
     assert_non_null(mkdtemp(cluster->directory));
@@ -193,8 +193,8 @@ static void open_real(struct local_nodes *cluster, unsigned count, const char *c
 static void start_simulated(struct local_nodes *cluster, uint64_t seed, unsigned count,
                             const char *const *users, void (*adjust)(struct node_config *config))
 {
-    static const uint16_t ports[LOCAL_NODES_MAX] = {9292, 9292, 9292};
-    static const char *const names[LOCAL_NODES_MAX] = {"n1", "n2", "n3"};
+    static const uint16_t ports[LOCAL_NODES_CAPACITY] = {9292, 9292, 9292, 9292, 9292};
+    static const char *const names[LOCAL_NODES_CAPACITY] = {"n1", "n2", "n3", "n4", "n5"};
     *cluster =
         (struct local_nodes){.sim = sim_create(seed), .count = count, .directory = "/nodes", .users = users};
     for (unsigned i = 0; i < count; i++) {

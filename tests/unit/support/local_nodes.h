@@ -12,16 +12,19 @@
 
 #define LOCAL_NODES_ADMIN "admin" /* The super user of a cluster with users. */
 
-enum { LOCAL_NODES_MAX = 3 };
+enum {
+    LOCAL_NODES_MAX = 3, /* The size of the usual test cluster. */
+    LOCAL_NODES_CAPACITY = 5,
+};
 
 struct local_nodes {
     /* The environment for clients. In a simulation, this is the environment of node 1. */
     struct env *env;
     struct sim *sim; /* NULL if the nodes run on the real event loop. */
-    struct sim_host *hosts[LOCAL_NODES_MAX];
+    struct sim_host *hosts[LOCAL_NODES_CAPACITY];
     unsigned count;
-    struct node *nodes[LOCAL_NODES_MAX]; /* Entry i is node i + 1, or NULL while that node is stopped. */
-    struct node_config configs[LOCAL_NODES_MAX];
+    struct node *nodes[LOCAL_NODES_CAPACITY]; /* Entry i is node i + 1, or NULL while that node is stopped. */
+    struct node_config configs[LOCAL_NODES_CAPACITY];
     unsigned stopped;
     char directory[64];
     const char *const *users; /* NULL unless the cluster was opened with users. */

@@ -1,0 +1,50 @@
+#!/usr/bin/env bash
+# Tests `flotilla cluster recover` with real processes: three nodes lose two, and grow back. Survivors that differ, and
+# crashes at every step, are in tests/unit/app/test_recover.c.
+set -euo pipefail
+PATH=$(realpath "$1"):$PATH
+fail() { echo "FAILED: $*" >&2; exit 1; }
+directory=$(mktemp -d)
+trap 'flotilla local destroy --dir "$directory/c" >/dev/null 2>&1; rm -rf "$directory"' EXIT
+cd "$directory"
+export FLOTILLA_MEMORY_BYTES=128MiB FLOTILLA_DISK_RESERVE=1MiB
+
+exits() { # STATUS PATTERN ARGUMENT...: runs flotilla, and matches its output as one line with single spaces.
+    local status=0
+    flotilla "${@:3}" >out 2>&1 || status=$?
+    [ $status = "$1" ] || fail "flotilla ${*:3} exited with $status: $(cat out)"
+    grep -qE -- "$2" <<<"$(tr -s ' \n' ' ' <out)" || fail "flotilla ${*:3} did not print \"$2\": $(cat out)"
+}
+prints() { exits 0 "$@"; }
+eventually() { # COMMAND...
+    local until=$((SECONDS + 60))
+    until ("$@") 2>last; do
+        [ $SECONDS -lt $until ] || fail "timed out: $* $(cat last)"
+        sleep 0.1
+    done
+}
+
+flotilla local start --dir c ${PORT_BASE:+--port-base "$PORT_BASE"} >/dev/null
+eval "$(flotilla local env --dir c)"
+flotilla topic create t --partitions 1 >/dev/null
+flotilla queue create jobs >/dev/null
+printf 'a\nb\n' | flotilla produce t --transactional-id writer
+prints '^a b $' consume t --group readers --from beginning --exit-at-end
+echo first | flotilla queue send jobs >/dev/null
+eventually prints '' cluster status
+
+exits 2 'needs the ids of the lost nodes' cluster recover
+exits 2 'needs the ids of the lost nodes' cluster recover --lost 2,x
+exits 1 'node [23] is not lost' cluster recover --lost 2,3 --accept-data-loss
+for node in 2 3; do flotilla local kill $node --dir c >/dev/null; done
+exits 1 'node 2 does not respond' cluster recover --lost 3 --accept-data-loss
+prints '\(metadata\) 1 .* t/0 1 3 1:3 queue jobs/0 .*__transaction_state/0 .*nothing was changed' cluster recover --lost 2,3
+prints '"dry_run":true.*"topic":"t".*"chosen":1,"end_offset":3' cluster recover --lost 2,3 --json
+prints ' t/0 1 3 1:3 .*the lost nodes are retired' cluster recover --lost 2,3 --accept-data-loss
+prints '^no log lacks a majority' cluster recover --lost 2,3 --accept-data-loss
+
+echo c | flotilla produce t --transactional-id writer
+prints '^c $' consume t --group readers --exit-at-end
+echo second | flotilla queue send jobs >/dev/null
+prints 'first second' queue receive jobs --count 2
+flotilla topic create later --replicas 1 >/dev/null
