@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Moves every kind of partition from nodes 1,2,3 to 4,5,6 and back while clients use it, and checks that no client fails
 # and that nothing is lost, duplicated or resurrected. Then tests the other commands that place replicas.
+# EXTRA_ROUNDS=N adds N moves to random nodes.
 set -euo pipefail
 PATH=$(realpath "$1"):$PATH
 fail() { echo "FAILED: $*" >&2; tail -n 5 ./*.log >&2; exit 1; }
@@ -59,13 +60,15 @@ else
     : >kafka.in
 fi
 
-# Two transactions stay open throughout. The first then commits, and the second is aborted.
-for id in kept dropped; do
+# One transaction is aborted before the moves. Two stay open throughout; the first then commits, and the second is aborted.
+for id in early kept dropped; do
     { echo "$id-1"; until_file "$id.end"; echo "$id-2"; } |
         flotilla produce ledger --transactional-id $id --transaction-timeout 10m 2>$id.log & pids[$id]=$!
 done
-are_open() { [ "$(flotilla consume ledger --exit-at-end --isolation read-uncommitted | wc -l)" = 3 ]; }
+are_open() { [ "$(flotilla consume ledger --exit-at-end --isolation read-uncommitted | wc -l)" = 4 ]; }
 await "the open transactions" are_open
+abort() { flotilla transaction abort "$1" >/dev/null; touch "$1.end"; ! wait "${pids[$1]}" || fail "$1 committed"; }
+abort early
 
 prices() { seq "$1" "$2" | sed "s/.*/k&=$3/" | flotilla produce prices -K = --null null 2>prices.log; }
 has_prices() { flotilla consume prices --exit-at-end --null null --format '%k=%s\n' | cmp -s - "$1"; }
@@ -101,14 +104,17 @@ prices 1001 2000 null
 prices 2001 3000 newer
 move_all 1,2,3
 progress "back on nodes 1,2,3"
+for ((round = 0; round < ${EXTRA_ROUNDS:-0}; round++)); do
+    move_all "$(shuf -i 1-6 -n 3 | paste -sd,)"
+    progress "in round $round"
+done
+move_all 1,2,3
 
 # ---- the results ----
 
 touch enough kept.end
 for name in producer kcat sender worker kept; do [ -z "${pids[$name]:-}" ] || wait "${pids[$name]}" || fail "$name failed"; done
-flotilla transaction abort dropped >/dev/null
-touch dropped.end
-! wait "${pids[dropped]}" || fail "an aborted transaction committed"
+abort dropped
 has_ledger() { [ "$(flotilla consume ledger --exit-at-end | xargs)" = "first kept-1 kept-2" ]; }
 await "the end of the transactions" has_ledger
 
@@ -136,8 +142,7 @@ prints '"ready": ?0.*"delayed": ?1' queue describe jobs --json
 
 # ---- the other commands ----
 
-prints '^PARTITION LEADER REPLICAS 0 [123] 1,2,3 $' partition move plain 0 --unpin
-prints ' 1,2,3,[456],[456] $' topic alter plain --replicas 5
+prints '^PARTITION LEADER REPLICAS PLACEMENT 0 [123] 1,2,3,[456],[456] pinned $' topic alter plain --replicas 5
 prints 'plain 1 5 0' topic list
 prints '"replicas": ?\[[1-6]\]' queue alter jobs --replicas 1 --json
 rejects 'with 6 nodes, 1 to 6 are possible' topic alter plain --replicas 7
@@ -148,8 +153,8 @@ rejects 'no such queue' partition move --queue plain 0 --to 1
 
 # A move to a node that is down cannot finish, so it can be inspected and cancelled.
 flotilla local kill 6 --dir c >/dev/null
-move ledger 0 --unpin
-prints '1,2,6,3 adding 6; removing 3; pinned' partition move ledger 0 --to 1,2,6 --no-wait
-prints 'adding 6; removing 3; pinned' topic describe ledger
+prints '1,2,6,3 adding 6; removing 3 $' partition move ledger 0 --to 1,2,6 --no-pin --no-wait
+prints 'adding 6; removing 3 SETTING' topic describe ledger
 prints 'ledger 1 3 0' topic list
-prints ' 1,2,3 $' partition move ledger 0 --cancel
+prints ' 1,2,3 pinned $' partition move ledger 0 --cancel
+prints '"pinned": ?false' partition move ledger 0 --unpin --json

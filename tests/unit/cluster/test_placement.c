@@ -16,7 +16,7 @@
 enum { NODES_MAX = 12, PARTITIONS_MAX = 300 };
 
 static struct prng prng;
-static struct placement_node nodes[NODES_MAX];
+static struct placement_node nodes[CLUSTER_NODES_MAX];
 static struct partition_meta partitions[PARTITIONS_MAX];
 
 static void make_nodes(unsigned count, unsigned racks)
@@ -223,6 +223,32 @@ static void test_placement_with_invalid_replication_factor_is_rejected(void **st
     assert_int_equal(placement_assign(nodes, 10, 8, partitions, 1), ERR_INVALID_REPLICATION);
 }
 
+/* Node 1 is not among the nodes, like a retired one. */
+static void test_extension_prefers_new_rack_then_low_load_within_capacity(void **state)
+{
+    (void)state;
+    make_nodes(5, 2); /* The racks are a, b, a, b, a. */
+    nodes[1].replicas = 9;
+    nodes[2].replicas = 5;
+    nodes[3].replicas = nodes[3].capacity = 1;
+    struct node_set target = {{1, nodes[0].id}, 2};
+    assert_true(placement_extend(nodes, 5, &target, 5));
+    const uint32_t expected[] = {1, nodes[0].id, nodes[1].id, nodes[4].id, nodes[2].id};
+    assert_memory_equal(target.ids, expected, sizeof expected);
+    assert_false(placement_extend(nodes, 5, &target, 6));
+}
+
+static void test_placement_on_largest_cluster_is_even(void **state)
+{
+    (void)state;
+    make_nodes(CLUSTER_NODES_MAX, 0);
+    assert_int_equal(placement_assign(nodes, CLUSTER_NODES_MAX, 3, partitions, 2 * CLUSTER_NODES_MAX), 0);
+    for (unsigned i = 0; i < CLUSTER_NODES_MAX; i++) {
+        assert_int_equal(nodes[i].replicas, 6);
+        assert_in_range(nodes[i].leaders, 1, 3);
+    }
+}
+
 int main(void)
 {
     prng_init(&prng, unit_seed());
@@ -234,6 +260,8 @@ int main(void)
         cmocka_unit_test(test_placement_spreads_failover_over_all_other_nodes),
         cmocka_unit_test(test_placement_uses_unavailable_nodes_last_and_not_as_leaders),
         cmocka_unit_test(test_placement_with_invalid_replication_factor_is_rejected),
+        cmocka_unit_test(test_extension_prefers_new_rack_then_low_load_within_capacity),
+        cmocka_unit_test(test_placement_on_largest_cluster_is_even),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

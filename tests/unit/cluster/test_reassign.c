@@ -223,6 +223,24 @@ static void test_lower_factor_drops_dead_node_and_keeps_leader(void **state)
     assert_nodes(partition_target(partition(f, 0)), "2");
 }
 
+static void test_retired_replica_may_stay_but_is_dropped_first(void **state)
+{
+    struct fixture *f = *state;
+    Flotilla__RetireNodes body = FLOTILLA__RETIRE_NODES__INIT;
+    Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
+    body.node_ids = (uint32_t[]){3};
+    body.n_node_ids = 1;
+    command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_RETIRE_NODES;
+    command.retire_nodes = &body;
+    assert_int_equal(create_assigned(f, &NODES_OF(3, 1, 2), 1), 0);
+    fake_world_set_up(&f->world, 3, false);
+    commit(f, &command);
+    assert_int_equal(change(f, PARTITION_MOVE, NODES_OF(1, 3, 2)), 0);
+    assert_int_equal(set_factor(f, 2), 0);
+    assert_nodes(partition_target(partition(f, 0)), "1,2");
+    assert_int_equal(change(f, PARTITION_MOVE, NODES_OF(1, 3, 2)), ERR_INVALID_ARGUMENT);
+}
+
 static void test_factor_below_min_insync_replicas_is_rejected(void **state)
 {
     struct fixture *f = *state;
@@ -283,6 +301,7 @@ int main(void)
         WITH_CLUSTER(test_operations_below_level_ask_for_upgrade),
         AT_LEVEL_7(test_higher_factor_keeps_replicas_and_evens_out_nodes),
         AT_LEVEL_7(test_lower_factor_drops_dead_node_and_keeps_leader),
+        AT_LEVEL_7(test_retired_replica_may_stay_but_is_dropped_first),
         AT_LEVEL_7(test_factor_below_min_insync_replicas_is_rejected),
         AT_LEVEL_7(test_new_topic_avoids_leaving_node_and_records_wanted_factor),
         AT_LEVEL_7(test_assignment_is_validated_and_pinned),
