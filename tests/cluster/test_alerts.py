@@ -320,6 +320,16 @@ def provoke_stuck_transaction(before, producer):
     flotilla("topic", "delete", "single", "--bootstrap", bootstrap)
 
 
+def provoke_stuck_move(before):
+    """Adds a replica on node 3, which is down."""
+    flotilla("topic", "create", "moving", "--partitions", "1", "--replicas", "2", "--bootstrap", bootstrap)
+    flotilla("partition", "move", "moving", "0", "--to", "1,2,3", "--no-wait", "--bootstrap", bootstrap)
+    expect(before, "FlotillaMoveStuck")
+    if "node 3 is down" not in flotilla("cluster", "moves", "--bootstrap", bootstrap):
+        fail("flotilla cluster moves does not explain the stuck move")
+    flotilla("topic", "delete", "moving", "--bootstrap", bootstrap)
+
+
 def check_certificates():
     """Checks the certificate alerts on a separate node with TLS. Returns that node's metrics."""
     alerts = ["FlotillaCertificateExpiring", "FlotillaCertificateExpiryImminent", "FlotillaCertificateReloadFailing",
@@ -508,6 +518,7 @@ try:
     local("kill", "3")
     expect(healthy, "FlotillaNodeDown", "FlotillaNodesMissing", "FlotillaUnderReplicated")
     provoke_stuck_transaction(healthy, transaction)
+    provoke_stuck_move(healthy)
     send_garbage_as_peer(1, layout["cluster_id"].encode(), peer=3)
     expect(healthy, "FlotillaCorruptMessages")
     local("kill", "2")

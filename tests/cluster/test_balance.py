@@ -120,13 +120,20 @@ def test_node_that_stays_down_is_refilled_despite_pause():
     check_even(report("balance")["nodes"])
 
 
+def test_lowered_factor_of_internal_topic_stays():
+    flotilla("topic alter __consumer_offsets --replicas 1")
+    flotilla("cluster moves --wait")
+    total = sum(column(report("balance")["nodes"], "replicas"))
+    check(total == 3 * (40 + 3) + 2, f"the cluster has {total} replicas")
+
+
 port_base = f"--port-base {os.environ['PORT_BASE']}" if "PORT_BASE" in os.environ else ""
 local(f"start --nodes 3 {port_base} --node-option --replica-refill-delay-ms=3s --node-option --offsets-partitions=2")
 load = None
 try:
     ports = column(json.load(open(f"{directory}/c/cluster.json"))["nodes"], "client_port")
     os.environ["FLOTILLA_BOOTSTRAP"] = ",".join(f"127.0.0.1:{port}" for port in ports)
-    flotilla("topic create orders --partitions 10")
+    flotilla("topic create orders --partitions 40")
     flotilla("queue create jobs --partitions 3")
     flotilla("cluster balance stop", status=2)
     check("would change nothing" in flotilla("cluster balance --dry-run"), "a new cluster is not balanced")
@@ -134,6 +141,7 @@ try:
     test_resumed_balancer_follows_preview_within_limit(test_paused_balancer_only_previews())
     test_node_that_stays_down_is_refilled_despite_pause()
     load.stop_and_verify()
+    test_lowered_factor_of_internal_topic_stays()
 finally:
     if load is not None:
         load.process.kill()

@@ -115,7 +115,8 @@ static void add_move(struct cli_table *t, const struct flotilla_move *m, bool ha
     add_ids(t, m->to, m->to_count);
     cli_table_cell(t, "%s", m->reason);
     cli_table_cell(t, "%s", has_started ? cli_bytes(text, sizeof(text), m->copied_bytes) : "");
-    cli_table_cell(t, "%s", cli_bytes(text, sizeof(text), m->total_bytes));
+    bool is_unmeasured = has_started && m->total_bytes == 0;
+    cli_table_cell(t, "%s", is_unmeasured ? "-" : cli_bytes(text, sizeof(text), m->total_bytes));
     cli_table_cell(t, "%s%s", has_started ? cli_bytes(text, sizeof(text), m->bytes_per_second) : "",
                    has_started ? "/s" : "");
     cli_table_cell(t, "%s", has_started ? cli_duration(text, sizeof(text), m->left_ms) : "");

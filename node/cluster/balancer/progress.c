@@ -6,6 +6,9 @@
 enum {
     SAMPLE_INTERVAL_MS = 1000,
     SAMPLE_TIMEOUT_MS = 2000,
+    /* A move has no problem while its last progress is this recent. Most moves transfer the leadership, and
+     * must not lose their slots during that moment without a leader. */
+    GRACE_MS = 5000,
     STALL_MS = 30000,            /* A move without progress for this long has a problem. */
     OUTRUN_MIN_BYTES = 16 << 20, /* A replica that lacks less has caught up, and waits for something else. */
 };
@@ -219,6 +222,9 @@ enum move_problem progress_problem(const struct cluster *c, const struct tracked
                                    const struct partition_meta *p, uint32_t *node_id)
 {
     struct node_set awaited = node_set_minus(&p->move->target, &p->move->voters);
+    uint64_t stalled_ms = (env_now_ns(c->env) - t->progress_ns) / NS_PER_MS;
+    if (stalled_ms < GRACE_MS)
+        return MOVE_PROBLEM_NONE;
     if (!cluster_node_alive(c, cluster_leader(c, t->raft_group_id, NULL)))
         return MOVE_PROBLEM_NO_LEADER;
     for (unsigned i = 0; i < awaited.count; i++) {
@@ -226,7 +232,7 @@ enum move_problem progress_problem(const struct cluster *c, const struct tracked
         if (!cluster_node_alive(c, *node_id))
             return MOVE_PROBLEM_DESTINATION_DOWN;
     }
-    if (env_now_ns(c->env) - t->progress_ns < STALL_MS * NS_PER_MS)
+    if (stalled_ms < STALL_MS)
         return MOVE_PROBLEM_NONE;
     if (t->is_oversized && awaited.count > 0)
         return MOVE_PROBLEM_STATE_TOO_LARGE;

@@ -304,7 +304,9 @@ bool reassign_propose_factor(struct controller_request *r)
     int rc = candidates_check_factor(r, &a.candidates, plan->replicas);
     for (uint32_t i = 0; i < topic->partition_count && rc == 0; i++)
         rc = plan_factor(&a, topic, &topic->partitions[i], plan->replicas);
-    if (topic->wanted_replicas != 0)
+    /* Without a wanted factor of its own, an internal topic would grow back to INTERNAL_REPLICAS. */
+    a.command.wanted_replicas = topic->internal ? plan->replicas : 0;
+    if (topic->wanted_replicas != a.command.wanted_replicas)
         a.command.topic_id = plan->topic_id;
     (void)snprintf(r->summary, sizeof r->summary, "change=set_replication_factor topic=%s replicas=%" PRIu32,
                    topic->name, plan->replicas);
