@@ -111,7 +111,7 @@ unit_tests(cli cli)
 
 # tests/cluster runs real processes. The test_*.c files are cmocka programs that use harness.c; the scripts use
 # the command-line tool.
-add_library(cluster_harness OBJECT cluster/support/harness.c cluster/support/raw.c cluster/support/corruption.c cluster/support/disk_faults.c cluster/support/scrape.c cluster/support/crowd.c cluster/support/users.c)
+add_library(cluster_harness OBJECT cluster/support/harness.c cluster/support/raw.c cluster/support/corruption.c cluster/support/disk_faults.c cluster/support/scrape.c cluster/support/crowd.c cluster/support/users.c cluster/support/membership.c)
 target_link_libraries(cluster_harness PUBLIC cli PkgConfig::CURL ${CMOCKA_LIBRARY})
 file(GLOB programs CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_*.c)
 foreach(program ${programs})
@@ -199,7 +199,7 @@ if(RDKAFKA_FOUND AND RABBITMQ_FOUND)
     target_include_directories(torture_${driver} PRIVATE ${PROJECT_SOURCE_DIR})
     target_link_libraries(torture_${driver} PRIVATE PkgConfig::RDKAFKA Threads::Threads)
   endforeach()
-  add_executable(torture torture/main.c torture/clients.c torture/disks.c torture/hosts.c torture/kafka_client.c
+  add_executable(torture torture/main.c torture/clients.c torture/disks.c torture/guests.c torture/hosts.c torture/kafka_client.c
                          torture/monitor.c torture/network.c torture/operator.c torture/amqp_client.c torture/queues.c
                          torture/driver.c torture/bank/bank.c torture/bank/bookkeeper.c torture/bank/teller.c)
   target_link_libraries(torture PRIVATE cluster_harness torture_checkers PkgConfig::RABBITMQ)
@@ -207,6 +207,13 @@ if(RDKAFKA_FOUND AND RABBITMQ_FOUND)
   set_target_properties(torture torture_librdkafka torture_bank PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
   add_test(NAME cluster/torture COMMAND torture --open 1)
   set_tests_properties(cluster/torture PROPERTIES TIMEOUT 300 RUN_SERIAL ON LABELS long)
+  add_executable(replace_nodes torture/replace_nodes.c torture/clients.c torture/kafka_client.c torture/monitor.c
+                               torture/driver.c torture/amqp_client.c torture/queues.c)
+  target_link_libraries(replace_nodes PRIVATE cluster_harness torture_checkers PkgConfig::RABBITMQ)
+  add_dependencies(replace_nodes flotillad flotilla torture_librdkafka)
+  set_target_properties(replace_nodes PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+  add_test(NAME cluster/replace_nodes COMMAND replace_nodes)
+  set_tests_properties(cluster/replace_nodes PROPERTIES TIMEOUT 600 RUN_SERIAL ON LABELS long)
   add_executable(rolling_upgrade torture/rolling_upgrade.c torture/clients.c torture/kafka_client.c torture/monitor.c
                                  torture/driver.c)
   target_link_libraries(rolling_upgrade PRIVATE cluster_harness torture_checkers)
@@ -275,7 +282,14 @@ set_target_properties(bench_cluster PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_
 add_dependencies(bench_cluster sync_meter)
 add_test(NAME bench/background COMMAND bench_cluster background --fill 16MiB)
 add_test(NAME bench/security COMMAND bench_cluster security --fill 8MiB --rounds 1 --kills 1 --clients 50)
-set_tests_properties(bench/background bench/security PROPERTIES TIMEOUT 300 RUN_SERIAL ON LABELS long)
+add_test(NAME bench/growth COMMAND bench_cluster growth --fill 16MiB)
+set_tests_properties(bench/background bench/security bench/growth PROPERTIES TIMEOUT 300 RUN_SERIAL ON LABELS long)
+
+add_executable(bench_large_cluster bench/bench_large_cluster.c)
+target_link_libraries(bench_large_cluster PRIVATE app sim_env)
+set_target_properties(bench_large_cluster PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+add_test(NAME bench/large_cluster COMMAND bench_large_cluster 20 300)
+set_tests_properties(bench/large_cluster PROPERTIES TIMEOUT 300 ENVIRONMENT "ASAN_OPTIONS=detect_leaks=0")
 
 # The queue benchmark (./run bench queues) is built only if rabbitmq-c is installed.
 if(RABBITMQ_FOUND)

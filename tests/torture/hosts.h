@@ -8,6 +8,7 @@
 
 /* Hosts 1 to 3 run the nodes. */
 enum { CLIENTS_HOST = 4, HOSTS = 4 };
+#define CLIENTS_ADDRESS "10.77.0.4"
 
 /* Creates the network. The process must have a private mount namespace and no other threads. Returns false if
  * this is not permitted; loopback then remains usable. */

@@ -1,7 +1,8 @@
 /* The torture test. It injects up to three concurrent random faults into three real nodes under load from
  * libflotilla and real Kafka clients. It then checks that every acknowledged record was consumed, that
  * committed offsets never decreased, that no client paused for too long, and that all files are intact.
- * An AMQP client uses queues meanwhile (queues.h), and transactional producers move money (bank/bank.h).
+ * An AMQP client uses queues meanwhile (queues.h), and transactional producers move money (bank/bank.h). A
+ * fourth node joins and leaves repeatedly (guests.c).
  *
  *     torture [--java CLASSPATH] [--open] MINUTES [SEED]
  *
@@ -32,6 +33,7 @@ static const struct fault *const faults[] = {&fault_rolling_restart,
                                              &fault_corrupt_log,
                                              &fault_corrupt_wal,
                                              &fault_corrupt_state,
+                                             &fault_membership,
                                              &fault_invalid_connections,
                                              &fault_cut,
                                              &fault_slow_links,
@@ -160,7 +162,10 @@ static void check_disks(struct torture *t)
 {
     struct scenario *s = t->scenario;
     local_stop(&s->cluster, false, 30000);
-    for (unsigned node = 1; node <= NODES; node++) {
+    for (unsigned node = 1; node <= s->cluster.count; node++) {
+        if (s->cluster.nodes[node - 1].is_retired) {
+            continue;
+        }
         scenario_verify_files(s, node);
         if (s->cluster.secure) {
             check_no_rejection(s, node);

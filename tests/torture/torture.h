@@ -42,6 +42,9 @@ struct torture {
     struct cut cut;
     int invalid_connections[INVALID_CONNECTIONS];
     unsigned fleeting_next, fleeting_oldest; /* Range of N in the temporary topics "fleeting-N". */
+    unsigned guest;                          /* The fourth node (guests.c), or 0. */
+    unsigned leaving_guest;                  /* A guest that is being decommissioned, or 0. */
+    unsigned departures;                     /* The number of guests that have left. */
     unsigned outages;                        /* Number of active faults that may prevent service. */
     uint64_t
         retransmitted_ns; /* Time by which TCP has resent the packets lost in the last network partition. */
@@ -91,6 +94,9 @@ void clients_verify(struct torture *t);
 /* ---- operator.c ---- */
 extern const struct fault fault_rolling_restart, fault_stop, fault_freeze, fault_kill, fault_kill_all,
     fault_topics, fault_renewal;
+
+/* ---- guests.c ---- */
+extern const struct fault fault_membership;
 
 /* ---- network.c ---- */
 extern const struct fault fault_cut, fault_slow_links, fault_invalid_connections;

@@ -239,7 +239,7 @@ static bool add_nodes(struct local_cluster *c, unsigned count, unsigned replaces
         return local_fail(c, "no node is running; run `flotilla local start --dir %s` first", c->directory);
     }
     for (unsigned i = 0; ok && i < count; i++) {
-        ok = local_add_node(c, replaces) && local_start_node(c, c->count) &&
+        ok = local_add_node(c, NULL, replaces) && local_start_node(c, c->count) &&
              local_wait_joined(c, c->count, timeout_ms);
     }
     return ok;

@@ -367,14 +367,20 @@ static bool secure_node(struct local_cluster *c, const struct local_node *n)
     return cluster_files_add_node(&plan, &error) || local_fail(c, "%s", error.text);
 }
 
-bool local_add_node(struct local_cluster *c, unsigned replaces)
+bool local_add_node(struct local_cluster *c, const char *host, unsigned replaces)
 {
     if (c->count == LOCAL_NODES_MAX) {
         return local_fail(c, "a local cluster can have %d nodes, including those that have left",
                           LOCAL_NODES_MAX);
     }
     struct local_node *n = &c->nodes[c->count];
-    if (!choose_next_ports(c, n) || (c->secure && !secure_node(c, n)) || !make_directory(c, n->id)) {
+    if (!choose_next_ports(c, n)) {
+        return false;
+    }
+    if (host != NULL) {
+        snprintf(n->host, sizeof(n->host), "%s", host);
+    }
+    if ((c->secure && !secure_node(c, n)) || !make_directory(c, n->id)) {
         return false;
     }
     n->replaces = replaces;

@@ -68,8 +68,8 @@ bool local_load(struct local_cluster *c, const char *directory);
 /* Marks the nodes that have been removed from the cluster. local_load calls this. */
 void local_find_retired(struct local_cluster *c);
 /* Creates the files of a further node, whose id is the new `count`. It joins the cluster when it is started.
- * If `replaces` is not 0, it replaces that node. */
-bool local_add_node(struct local_cluster *c, unsigned replaces);
+ * `host` is its address, or NULL for loopback. If `replaces` is not 0, it replaces that node. */
+bool local_add_node(struct local_cluster *c, const char *host, unsigned replaces);
 /* Waits until an added node is active. If the cluster rejects the newest node, its files are removed again.
  */
 bool local_wait_joined(struct local_cluster *c, unsigned id, int64_t timeout_ms);

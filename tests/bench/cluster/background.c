@@ -1,5 +1,6 @@
 /* Measures how much a light producer slows down background I/O, and how much background I/O raises that
- * producer's latency. Idle and busy runs alternate, and every run is reported. */
+ * producer's latency. Idle and busy runs alternate, and every run is reported. The growth of a cluster is
+ * measured in the same way. */
 #include "tests/bench/cluster/benchmarks.h"
 
 #include <ftw.h>
@@ -18,6 +19,7 @@ struct background {
     const struct bench_load *light; /* The light producer's load. */
     char live_topic[64];            /* The topic that the light producer writes. */
     char old_topic[64];             /* The topic that is filled once and used for replay and catch-up. */
+    double quantile;                /* The quantile of the producer's latency that is reported. */
 };
 
 /* Both functions return false after printing an error. */
@@ -93,13 +95,13 @@ struct producer {
     struct background *bg;
     struct bench_load load;
     bool ok;
-    double p99_ms;
+    double latency_ms;
 };
 
-/* Runs the load and sets `p99_ms` from the records after the first `skipped`. Returns false after printing an
- * error. */
+/* Runs the load and sets `latency_ms` from the records after the first `skipped`. Returns false after
+ * printing an error. */
 static bool produce(struct background *bg, const char *topic, const struct bench_load *load, size_t skipped,
-                    double *p99_ms)
+                    double *latency_ms)
 {
     struct bench_load_result result;
     struct samples counted = {0};
@@ -110,7 +112,7 @@ static bool produce(struct background *bg, const char *topic, const struct bench
     for (size_t i = skipped; i < result.acknowledged.count; i++) {
         samples_add(&counted, result.acknowledged.values[i]);
     }
-    *p99_ms = samples_ms(&counted, 0.99);
+    *latency_ms = samples_ms(&counted, bg->quantile);
     samples_close(&counted);
     bench_load_close(&result);
     return ok;
@@ -119,15 +121,15 @@ static bool produce(struct background *bg, const char *topic, const struct bench
 static void *producer_main(void *data)
 {
     struct producer *p = data;
-    p->ok = produce(p->bg, p->bg->live_topic, &p->load, p->load.rate * LEAD_IN_SECONDS, &p->p99_ms);
+    p->ok = produce(p->bg, p->bg->live_topic, &p->load, p->load.rate * LEAD_IN_SECONDS, &p->latency_ms);
     return NULL;
 }
 
-/* Times the operation, concurrently with the light producer if `p99_ms` is not NULL. The operation runs on
- * the calling thread, because the nodes of a scratch cluster are killed when the thread that started them
+/* Times the operation, concurrently with the light producer if `latency_ms` is not NULL. The operation runs
+ * on the calling thread, because the nodes of a scratch cluster are killed when the thread that started them
  * exits. Returns false on an error. */
 static bool time_operation(struct background *bg, const struct operation *operation, double *seconds,
-                           double *p99_ms)
+                           double *latency_ms)
 {
     _Atomic bool done = false;
     struct producer producer = {.bg = bg, .load = *bg->light};
@@ -137,7 +139,7 @@ static bool time_operation(struct background *bg, const struct operation *operat
     if (operation->prepare != NULL && !operation->prepare(bg)) {
         return false;
     }
-    if (p99_ms != NULL && pthread_create(&thread, NULL, producer_main, &producer) != 0) {
+    if (latency_ms != NULL && pthread_create(&thread, NULL, producer_main, &producer) != 0) {
         cli_error(bg->cluster->command, "cannot start a thread");
         return false;
     }
@@ -145,12 +147,12 @@ static bool time_operation(struct background *bg, const struct operation *operat
     uint64_t began = cli_now_ns();
     bool ok = operation->run(bg);
     *seconds = (double)(cli_now_ns() - began) / 1e9;
-    if (p99_ms == NULL) {
+    if (latency_ms == NULL) {
         return ok;
     }
     done = true;
     pthread_join(thread, NULL);
-    *p99_ms = producer.p99_ms;
+    *latency_ms = producer.latency_ms;
     return ok && producer.ok;
 }
 
@@ -174,6 +176,25 @@ static bool measure(struct background *bg, const struct operation *operation, do
     return true;
 }
 
+/* Creates both topics, and fills the old one with `bytes`. */
+static bool prepare_topics(struct background *bg, uint64_t bytes, double *alone_ms)
+{
+    const struct bench_load *load = bg->light;
+    struct bench_load alone = *load, fill = *load;
+    double unused;
+    alone.seconds = LEAD_IN_SECONDS + ALONE_SECONDS;
+    fill.rate = 0;
+    fill.bytes = bytes;
+    fill.seconds = TIMEOUT_SECONDS;
+    return bench_require_scratch(bg->cluster) &&
+           bench_create_unique_topic(bg->cluster, "live", load->partitions, bg->live_topic,
+                                     sizeof(bg->live_topic)) &&
+           bench_create_unique_topic(bg->cluster, "old", load->partitions, bg->old_topic,
+                                     sizeof(bg->old_topic)) &&
+           produce(bg, bg->live_topic, &alone, load->rate * LEAD_IN_SECONDS, alone_ms) &&
+           produce(bg, bg->old_topic, &fill, 0, &unused);
+}
+
 bool bench_background(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,
                       uint64_t bytes)
 {
@@ -183,18 +204,9 @@ bool bench_background(struct bench_cluster *b, struct bench_report *r, const str
         {"catch-up of a wiped node", wipe_node, catch_up},
         {"creation of 300 partitions", NULL, create_topic},
     };
-    struct background bg = {.cluster = b, .report = r, .light = load};
-    struct bench_load alone = *load, fill = *load;
-    double alone_p99_ms, unused;
-    alone.seconds = LEAD_IN_SECONDS + ALONE_SECONDS;
-    fill.rate = 0;
-    fill.bytes = bytes;
-    fill.seconds = TIMEOUT_SECONDS;
-    bool ok = bench_require_scratch(b) &&
-              bench_create_unique_topic(b, "live", load->partitions, bg.live_topic, sizeof(bg.live_topic)) &&
-              bench_create_unique_topic(b, "old", load->partitions, bg.old_topic, sizeof(bg.old_topic)) &&
-              produce(&bg, bg.live_topic, &alone, load->rate * LEAD_IN_SECONDS, &alone_p99_ms) &&
-              produce(&bg, bg.old_topic, &fill, 0, &unused);
+    struct background bg = {.cluster = b, .report = r, .light = load, .quantile = 0.99};
+    double alone_p99_ms;
+    bool ok = prepare_topics(&bg, bytes, &alone_p99_ms);
     if (ok) {
         bench_add(r, (double)bytes / 1e6, "MB", "data to replay and to catch up");
         bench_add(r, alone_p99_ms, "ms", "producer of %llu records/s alone, p99",
@@ -204,4 +216,91 @@ bool bench_background(struct bench_cluster *b, struct bench_report *r, const str
         ok = measure(&bg, &operations[i], alone_p99_ms);
     }
     return ok;
+}
+
+/* ---- growth from three nodes to five ---- */
+
+enum { REPLICAS = 3, GROWN_NODES = 5, PAUSE_MAX_MS = 200 };
+
+/* Returns the difference between the highest and the lowest number of replicas on a node, or UINT32_MAX while
+ * a partition has additional replicas because it moves. */
+static uint32_t replica_spread(struct bench_cluster *b)
+{
+    const struct flotilla_cluster_info *info = NULL;
+    uint32_t lowest = UINT32_MAX, highest = 0, total = 0;
+    if (flotilla_cluster_status(b->client, 2000, &info, NULL, 0) != 0) {
+        return UINT32_MAX;
+    }
+    for (size_t i = 0; i < info->node_count; i++) {
+        uint32_t replicas = info->nodes[i]->replicas;
+        lowest = replicas < lowest ? replicas : lowest;
+        highest = replicas > highest ? replicas : highest;
+        total += replicas;
+    }
+    bool is_moving = info->node_count != GROWN_NODES || total != REPLICAS * info->partitions;
+    flotilla_result_free(info);
+    return is_moving ? UINT32_MAX : highest - lowest;
+}
+
+static bool grow(struct background *bg)
+{
+    struct local_cluster *local = &bg->cluster->local;
+    bool ok = true;
+    while (ok && local->count < GROWN_NODES) {
+        ok = local_add_node(local, NULL, 0) && local_start_node(local, local->count);
+    }
+    if (!ok) {
+        cli_error(bg->cluster->command, "%s", local->error);
+        return false;
+    }
+    for (uint64_t end_ns = cli_now_ns() + TIMEOUT_SECONDS * UINT64_C(1000000000); cli_now_ns() < end_ns;
+         cli_sleep_ms(100)) {
+        if (replica_spread(bg->cluster) <= 1) {
+            return true;
+        }
+    }
+    cli_error(bg->cluster->command, "the replica counts did not end within one of each other");
+    return false;
+}
+
+/* Returns the size of the old topic's replicas that are on the added nodes. */
+static double moved_bytes(struct background *bg)
+{
+    const struct flotilla_topic_info *info = NULL;
+    double bytes = 0;
+    if (flotilla_topic_describe(bg->cluster->client, bg->old_topic, 10000, &info, NULL, 0) != 0) {
+        return 0;
+    }
+    for (size_t i = 0; i < info->partition_count; i++) {
+        for (size_t k = 0; k < info->partitions[i]->replica_count; k++) {
+            bytes +=
+                info->partitions[i]->replicas[k] > REPLICAS ? (double)info->partitions[i]->size_bytes : 0;
+        }
+    }
+    flotilla_result_free(info);
+    return bytes;
+}
+
+bool bench_growth(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,
+                  uint64_t bytes)
+{
+    struct background bg = {.cluster = b, .report = r, .light = load, .quantile = 1};
+    double alone_ms, catch_up_s, grow_s, pause_ms;
+    if (!prepare_topics(&bg, bytes, &alone_ms) ||
+        !time_operation(&bg, &(struct operation){"catch-up", wipe_node, catch_up}, &catch_up_s, NULL) ||
+        !time_operation(&bg, &(struct operation){"growth", NULL, grow}, &grow_s, &pause_ms)) {
+        return false;
+    }
+    double moved = moved_bytes(&bg), idle_rate = (double)bytes / catch_up_s;
+    bench_add(r, (double)bytes / 1e6, "MB", "data on each of the three nodes");
+    bench_add(r, idle_rate / 1e6, "MB/s", "catch-up of a wiped node, idle");
+    bench_add(r, grow_s, "s", "from starting two nodes until the replica counts are within one");
+    bench_add(r, moved / 1e6, "MB", "data moved");
+    struct bench_figure *f = bench_add(r, moved / grow_s / 1e6, "MB/s", "moves, with the producer");
+    bench_set_ratio(f, moved / grow_s / idle_rate, "the idle catch-up");
+    bench_target_at_least(f, 0.5);
+    bench_add(r, alone_ms, "ms", "the producer's longest pause, alone");
+    bench_target_at_most(bench_add(r, pause_ms, "ms", "the producer's longest pause, during the moves"),
+                         PAUSE_MAX_MS);
+    return true;
 }

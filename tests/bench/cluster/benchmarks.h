@@ -17,6 +17,9 @@ bool bench_keyed(struct bench_cluster *b, struct bench_report *r, const struct k
  * Each is timed on an idle cluster and again while an open-loop producer runs `load`. */
 bool bench_background(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,
                       uint64_t bytes);
+/* Grows a cluster that stores `bytes` from three nodes to five, while an open-loop producer runs `load`. */
+bool bench_growth(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,
+                  uint64_t bytes);
 /* Produces 100,000 records/s for `seconds`, while a consumer processes 10,000. */
 bool bench_flash_sale(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,
                       double seconds);

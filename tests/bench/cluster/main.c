@@ -20,6 +20,7 @@ enum {
     STORM_CLIENTS = 2000
 };
 #define BACKGROUND_BYTES ((int64_t)1 << 30)
+#define GROWTH_BYTES     ((int64_t)3 << 30)
 #define START_BYTES      ((int64_t)10 << 30)
 
 /* ---- steps ---- */
@@ -34,6 +35,12 @@ static bool step_background(struct bench_cluster *b, const struct bench_options 
 {
     struct bench_load load = bench_load_of(o);
     return bench_background(b, r, &load, (uint64_t)o->fill_bytes);
+}
+
+static bool step_growth(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
+{
+    struct bench_load load = bench_load_of(o);
+    return bench_growth(b, r, &load, (uint64_t)o->fill_bytes);
 }
 
 static bool step_sale(struct bench_cluster *b, const struct bench_options *o, struct bench_report *r)
@@ -187,6 +194,14 @@ static int run_background(const struct cli_command *self, int argc, char **argv)
     return bench_run(self, o, "psraF", step_background, argc, argv);
 }
 
+static int run_growth(const struct cli_command *self, int argc, char **argv)
+{
+    struct bench_options o = bench_default_options();
+    o.rate = LIGHT_RATE;
+    o.fill_bytes = GROWTH_BYTES;
+    return bench_run(self, o, "psraF", step_growth, argc, argv);
+}
+
 static int run_sale(const struct cli_command *self, int argc, char **argv)
 {
     return bench_run(self, bench_default_options(), "paK", step_sale, argc, argv);
@@ -264,6 +279,14 @@ static const struct cli_command cmd_background = {
     .run = run_background,
 };
 
+static const struct cli_command cmd_growth = {
+    .name = "bench growth",
+    .arguments = "",
+    .summary = "Grow a cluster from three nodes to five, beside a light producer",
+    .examples = "  ./run bench growth\n  ./run bench growth --fill 200MiB",
+    .run = run_growth,
+};
+
 static const struct cli_command cmd_sale = {
     .name = "bench sale",
     .arguments = "",
@@ -306,9 +329,9 @@ static const struct cli_command cmd_security = {
 
 static const struct cli_command *const commands[] = {&cmd_all,           &cmd_keyed,      &cmd_bench_produce,
                                                      &cmd_bench_consume, &cmd_bench_e2e,  &cmd_bench_failover,
-                                                     &cmd_bench_groups,  &cmd_background, &cmd_sale,
-                                                     &cmd_start,         &cmd_scale,      &cmd_instructions,
-                                                     &cmd_security};
+                                                     &cmd_bench_groups,  &cmd_background, &cmd_growth,
+                                                     &cmd_sale,          &cmd_start,      &cmd_scale,
+                                                     &cmd_instructions,  &cmd_security};
 
 static const char *short_name(const struct cli_command *command)
 {

@@ -272,7 +272,7 @@ static void check_logs(struct scenario *s)
     static const char *const fatal_messages[] = {"assertion failed",
                                                  "runtime error:", "ERROR: AddressSanitizer",
                                                  "ERROR: LeakSanitizer", "ERROR: ThreadSanitizer"};
-    for (unsigned node = 1; node <= NODES; node++) {
+    for (unsigned node = 1; node <= s->cluster.count; node++) {
         for (size_t i = 0; i < sizeof(fatal_messages) / sizeof(fatal_messages[0]); i++) {
             if (scenario_log_has(s, node, 0, fatal_messages[i])) {
                 fail_msg("node %u: \"%s\" in %s/node-%u/log", node, fatal_messages[i], s->cluster.directory,

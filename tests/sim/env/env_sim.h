@@ -15,7 +15,7 @@
 
 #include "node/env/env.h"
 
-enum { SIM_MAX_HOSTS = 32 };
+enum { SIM_MAX_HOSTS = 128 };
 
 struct sim;
 struct sim_host;

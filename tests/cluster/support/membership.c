@@ -1,0 +1,94 @@
+/* Changes a scenario's set of nodes. */
+#include "tests/cluster/support/membership.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+enum { TIMEOUT_MS = 180000 };
+
+static void append_login(const struct cli_profile *profile, FILE *command)
+{
+    for (size_t i = 0; i < CLI_PROFILE_FIELDS; i++) {
+        const char *value = cli_profile_get(profile, &cli_profile_fields[i]);
+        if (value[0] != '\0')
+            fprintf(command, "%s='%s' ", cli_profile_fields[i].variable, value);
+    }
+}
+
+void scenario_command(struct scenario *s, const char *format, ...)
+{
+    char program[4200], bootstrap[256], output[4096], *line = NULL;
+    size_t size;
+    va_list arguments;
+    local_program("flotilla", program, sizeof(program));
+    local_bootstrap(&s->cluster, bootstrap, sizeof(bootstrap));
+    FILE *command = open_memstream(&line, &size);
+    assert_non_null(command);
+    append_login(&s->admin, command);
+    fprintf(command, "timeout %d '%s' ", TIMEOUT_MS / 1000, program);
+    va_start(arguments, format);
+    vfprintf(command, format, arguments);
+    va_end(arguments);
+    fprintf(command, " --bootstrap %s 2>&1", bootstrap);
+    fclose(command);
+    FILE *pipe = popen(line, "r");
+    assert_non_null(pipe);
+    output[fread(output, 1, sizeof(output) - 1, pipe)] = '\0';
+    while (fgetc(pipe) != EOF)
+        ;
+    if (pclose(pipe) != 0)
+        fail_msg("%s failed; the nodes' logs are in %s:\n%s", line, s->cluster.directory, output);
+    free(line);
+}
+
+unsigned scenario_add_node(struct scenario *s, const char *host, unsigned replaces)
+{
+    if (!local_add_node(&s->cluster, host, replaces))
+        fail_msg("%s", s->cluster.error);
+    unsigned node = s->cluster.count;
+    scenario_start_node(s, node);
+    if (!local_wait_joined(&s->cluster, node, TIMEOUT_MS))
+        fail_msg("%s", s->cluster.error);
+    return node;
+}
+
+void scenario_wait_retired(struct scenario *s, unsigned node)
+{
+    if (!local_wait_down(&s->cluster, node, TIMEOUT_MS))
+        fail_msg("node %u was decommissioned, but still runs; its log is in %s", node, s->cluster.directory);
+    s->cluster.nodes[node - 1].is_retired = true;
+}
+
+struct lost_node {
+    struct scenario *scenario;
+    unsigned node;
+};
+
+static bool is_reported_down(void *data)
+{
+    const struct lost_node *lost = data;
+    const struct flotilla_cluster_info *info = NULL;
+    bool is_down = flotilla_cluster_status(lost->scenario->client, 2000, &info, NULL, 0) == 0 &&
+                   info->controller_id != 0;
+    for (size_t i = 0; is_down && i < info->node_count; i++)
+        is_down = info->nodes[i]->id != lost->node || !info->nodes[i]->alive;
+    flotilla_result_free(info);
+    return is_down;
+}
+
+void scenario_lose_node(struct scenario *s, unsigned node)
+{
+    scenario_kill(s, node);
+    s->cluster.nodes[node - 1].is_retired = true;
+    wait_until(is_reported_down, &(struct lost_node){s, node}, TIMEOUT_MS,
+               "the cluster reports the node as down");
+}
+
+void scenario_wait_balanced(struct scenario *s)
+{
+    scenario_command(s, "cluster moves --wait");
+    scenario_wait_settled(s);
+}
