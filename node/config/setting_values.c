@@ -170,7 +170,7 @@ static int set_peers(struct node_config *config, const char *text, char *message
     }
     memcpy(copy, text, strlen(text) + 1);
     config->peer_count = 0;
-    char *rest = copy, *item;
+    char *rest = text[0] != '\0' ? copy : NULL, *item; /* An empty value overrides the list in a file. */
     while ((item = strsep(&rest, ",")) != NULL) {
         item += strspn(item, " ");
         struct config_peer peer = {0};

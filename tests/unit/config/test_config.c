@@ -156,6 +156,8 @@ static void test_join_is_parsed_and_selects_the_hosts(void **state)
     assert_string_equal(config_peer_bind_host(&l.config), "0.0.0.0");
     load_ok(&l, "--peers|1@ten:9292", "FLOTILLA_INSECURE=true");
     assert_string_equal(config_peer_bind_host(&l.config), "0.0.0.0");
+    load_ok(&l, "--peers=|--join|localhost:9292", "FLOTILLA_PEERS=" PEERS);
+    assert_int_equal(l.config.peer_count, 0);
 }
 
 static const struct {
