@@ -18,6 +18,7 @@ struct matches {
     const Flotilla__JoinRequest *join;
     const struct node_meta *same_directory;
     const struct node_meta *same_address; /* Only a node that is up. */
+    const struct node_meta *down_at_address;
     uint32_t highest_id;
 };
 
@@ -27,9 +28,12 @@ static void match_node(void *data, const struct node_meta *node)
     m->highest_id = node->id;
     if (node->directory_id == m->join->directory_id)
         m->same_directory = node;
-    if (strcasecmp(node->peer_address, m->join->peer_address) == 0 &&
-        cluster_node_alive(m->cluster, node->id))
+    if (strcasecmp(node->peer_address, m->join->peer_address) != 0)
+        return;
+    if (cluster_node_alive(m->cluster, node->id))
         m->same_address = node;
+    else
+        m->down_at_address = node;
 }
 
 /* ---- checks, which return 0 or reject the request ---- */
@@ -201,6 +205,17 @@ static bool serve_known_node(struct controller_request *r, const struct matches 
     return respond(r);
 }
 
+/* Returns the member that sent the request, or NULL for a new node. A node that has lost its disk may not
+ * know its id, and is then recognized by its address. */
+static const struct node_meta *find_sender(const struct metadata *m, const struct matches *found)
+{
+    if (found->same_directory != NULL)
+        return found->same_directory;
+    if (found->join->node_id != 0)
+        return metadata_node(m, found->join->node_id);
+    return found->join->replaces == 0 ? found->down_at_address : NULL;
+}
+
 bool admit_propose(struct controller_request *r)
 {
     const struct metadata *m = r->cluster->metadata_log.metadata;
@@ -208,8 +223,7 @@ bool admit_propose(struct controller_request *r)
     if (check_feature_level(r, found.join) != 0)
         return respond(r);
     metadata_each_node(m, match_node, &found);
-    const struct node_meta *node =
-        found.same_directory != NULL ? found.same_directory : metadata_node(m, found.join->node_id);
+    const struct node_meta *node = find_sender(m, &found);
     return node != NULL ? serve_known_node(r, &found, node) : add_node(r, &found);
 }
 

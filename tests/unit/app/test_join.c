@@ -307,6 +307,21 @@ static void test_node_with_lost_disk_is_readmitted_at_a_new_address(void **state
     assert_int_equal(metadata_node_count(metadata_of(w, 4)), 3);
 }
 
+static void test_node_with_lost_disk_is_recognized_by_its_address(void **state)
+{
+    struct world *w = *state;
+    struct host *h = joiner(w, 4, 1);
+    assert_int_equal(join(w, h), 4);
+    crash(h);
+    sim_disk_wipe(h->host);
+    assert_int_equal(join(w, joiner(w, 4, 1)), 4);
+    assert_int_equal(metadata_node_count(metadata_of(w, 4)), 4);
+    crash(h);
+    sim_disk_wipe(h->host);
+    joiner(w, 4, 1)->config.replaces = 4;
+    assert_int_equal(join(w, h), 5);
+}
+
 static void test_replaces_retires_the_node_and_its_id(void **state)
 {
     struct world *w = *state;
@@ -406,14 +421,14 @@ static void test_full_cluster_rejects_a_node(void **state)
     found(w, 1);
     struct host *h = joiner(w, 2, 1);
     for (unsigned nodes = 1; nodes < CLUSTER_NODES_MAX; nodes++) {
-        assert_int_equal(start(h), 0);
+        assert_int_equal(start(with_id(h, nodes + 1)), 0);
         while (h->status == PENDING)
             sim_run_for(w->sim, NS_PER_MS);
         assert_int_equal(h->status, 0);
         crash(h);
         sim_disk_wipe(h->host);
     }
-    assert_rejected(w, h, ERR_TOO_LARGE, "which is the limit");
+    assert_rejected(w, with_id(h, CLUSTER_NODES_MAX + 1), ERR_TOO_LARGE, "which is the limit");
 }
 
 static void test_plain_text_join_cannot_bypass_access_control(void **state)
@@ -485,6 +500,7 @@ int main(void)
         TEST(test_node_stays_joining_until_it_has_copied_the_metadata),
         TEST(test_join_waits_for_a_controller_and_can_be_canceled),
         TEST(test_node_with_lost_disk_is_readmitted_at_a_new_address),
+        TEST(test_node_with_lost_disk_is_recognized_by_its_address),
         TEST(test_replaces_retires_the_node_and_its_id),
         TEST(test_retired_id_is_skipped),
         TEST(test_retired_id_is_reused_with_sabotage),
