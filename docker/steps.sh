@@ -2,7 +2,7 @@
 # The build steps of the image. The Dockerfile calls them, and tests/packaging/test_image.sh runs them without a container.
 #
 #   steps.sh run-packages            prints the Debian packages that the programs need at run time
-#   steps.sh install SOURCE ROOT     builds SOURCE and installs it, with the entrypoint and the health check, into ROOT
+#   steps.sh install SOURCE ROOT     builds SOURCE and installs it, with the scripts of the image, into ROOT
 set -euo pipefail
 
 run_packages="libuv1 libprotobuf-c1 libisal2 zlib1g liblz4-1 libzstd1 libsnappy1v5 libssl3 libmicrohttpd12 libjansson4
@@ -17,6 +17,7 @@ install_into() {
     DESTDIR=$(realpath -m "$root") cmake --install "$build" --prefix /usr/local >/dev/null
     install -D -m 755 "$source/docker/entrypoint.sh" "$root/usr/local/bin/flotilla-entrypoint"
     install -D -m 755 "$source/docker/healthcheck.sh" "$root/usr/local/bin/flotilla-healthcheck"
+    install -D -m 755 "$source/docker/pod.sh" "$root/usr/local/bin/flotilla-pod"
 }
 
 case "${1:-}" in

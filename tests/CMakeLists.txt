@@ -352,11 +352,12 @@ add_test(NAME style/log_lines COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_log
 add_test(NAME style/man COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_man.sh ${CMAKE_BINARY_DIR})
 
 # Each tests/packaging/test_NAME.sh receives the build directory.
-foreach(name container debian debian_13 dist image install libraft three_hosts)
+foreach(name chart container debian debian_13 dist image install libraft pods three_hosts)
   add_test(NAME packaging/${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/packaging/test_${name}.sh ${CMAKE_BINARY_DIR})
   set_tests_properties(packaging/${name} PROPERTIES RUN_SERIAL ON SKIP_RETURN_CODE 77)
 endforeach()
 set_tests_properties(packaging/three_hosts PROPERTIES LABELS long)
+set_tests_properties(packaging/pods PROPERTIES LABELS long TIMEOUT 900)
 # These two install a system and build Flotilla in it.
 set_tests_properties(packaging/container packaging/debian_13 PROPERTIES LABELS long TIMEOUT 1800)
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # test_image.sh BUILD_DIR: checks the parts of the image without a container: the install step, and the entrypoint and health check
-# as an unprivileged user. It also checks the files for Compose, Kubernetes and systemd. test_container.sh runs the real image.
+# as an unprivileged user. It also checks the files for Compose and systemd. test_container.sh runs the real image.
 set -euo pipefail
 . "$(dirname "$0")/common.sh"
 build=$(realpath "$1")

@@ -1,0 +1,29 @@
+{{/* The DNS name of the headless Service. The name of a pod is POD.DOMAIN. */}}
+{{- define "flotilla.domain" -}}
+{{ .Release.Name }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* The value of the setting `listeners`. AMQP gives clients no addresses, so it needs no listener for those outside. */}}
+{{- define "flotilla.listeners" -}}
+native://:9192 kafka://:9092 amqp://:5672 http://:9392
+{{- if eq .Values.outside.type "NodePort" }}
+{{- print " outside=native://:19192?advertise=$(HOST_IP):3019$(POD_INDEX)" }}
+{{- print " outside=kafka://:19092?advertise=$(HOST_IP):3009$(POD_INDEX)" }}
+{{- else if eq .Values.outside.type "LoadBalancer" }}
+{{- $domain := required "outside.type LoadBalancer needs outside.domain, in which each pod has a DNS name" .Values.outside.domain }}
+{{- printf " outside=native://:19192?advertise=%s-$(POD_INDEX).%s:19192" .Release.Name $domain }}
+{{- printf " outside=kafka://:19092?advertise=%s-$(POD_INDEX).%s:19092" .Release.Name $domain }}
+{{- end }}
+{{- end }}
+
+{{/* The variables for .Values.settings. toJson keeps large numbers out of the exponent notation. */}}
+{{- define "flotilla.settings" -}}
+{{- $reserved := list "node-id" "peers" "join" "replaces" "data-dir" "advertise-host" "listeners" "peer-port" "client-port" "kafka-port" "amqp-port" "http-port" }}
+{{- range $name, $value := .Values.settings }}
+{{- if has $name $reserved }}
+{{- fail (printf "settings.%s: the chart determines the ids, addresses and directory of each pod; remove this setting" $name) }}
+{{- end }}
+- name: FLOTILLA_{{ $name | upper | replace "-" "_" }}
+  value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
+{{- end }}
+{{- end }}

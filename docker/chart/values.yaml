@@ -1,0 +1,39 @@
+# See docs/how-to/kubernetes.md.
+
+# The number of nodes. Raise it to grow the cluster. Decommission the highest pods before you lower it.
+replicas: 3
+
+# The number of nodes with which the cluster starts: 1, 3 or 5. It equals `replicas` at the first install, and never changes.
+founders: 3
+
+# The image from docker/Dockerfile.
+image: flotilla
+imagePullSecrets: []
+
+# The Secret with the directory node/ of `flotilla init --peer-secret`. The default is RELEASE-node.
+secretName: ""
+
+# Settings of flotillad (docs/reference/configuration.md), such as `memory-bytes: 1GiB`. A change restarts the pods one at a time.
+settings: {}
+
+# Kubernetes does not allow changing these after the first install.
+storage:
+  size: 100Gi
+  className: "" # the default class
+
+resources:
+  requests: {cpu: "1", memory: 1Gi}
+  limits: {memory: 2Gi} # memory-bytes defaults to a quarter of this; the rest is page cache
+
+# "required" gives each pod its own host. "preferred" lets pods share a host, whose failure can then stop the cluster.
+antiAffinity: required
+nodeSelector: {}
+tolerations: []
+podAnnotations: {}
+
+clusterDomain: cluster.local
+
+# A Service for each pod, for clients outside Kubernetes.
+outside:
+  type: None # None, NodePort or LoadBalancer
+  domain: "" # with LoadBalancer, the pod RELEASE-0 advertises RELEASE-0.DOMAIN

@@ -1,0 +1,75 @@
+#!/usr/bin/env python3
+"""check_chart.py SOURCE HELM FLOTILLAD: checks that the rendered chart is consistent with the image, the program and itself."""
+import re
+import subprocess
+import sys
+
+import yaml
+
+source, helm, flotillad = sys.argv[1:4]
+
+
+def check(condition, message):
+    if not condition:
+        sys.exit("FAILED: " + message)
+
+
+def render(values):
+    text = subprocess.check_output([helm, "template", "flotilla", f"{source}/docker/chart", "--set", values])
+    return {d["kind"] + "/" + d["metadata"]["name"]: d.get("spec", {}) for d in yaml.safe_load_all(text) if d}
+
+
+def variables(specs):
+    node = specs["StatefulSet/flotilla"]["template"]["spec"]["containers"][0]
+    return {e["name"]: e.get("value") for e in node["env"]}
+
+
+def check_pod(specs):
+    stateful = specs["StatefulSet/flotilla"]
+    pod = stateful["template"]["spec"]
+    node = pod["containers"][0]
+    check(specs["Service/" + stateful["serviceName"]]["publishNotReadyAddresses"], "unready nodes must find each other")
+    check(specs["PodDisruptionBudget/flotilla"]["maxUnavailable"] == 1, "the budget allows a partition's majority to stop")
+    for name, spec in specs.items():
+        selector = spec.get("selector", {})
+        check(selector.get("matchLabels", selector).items() <= stateful["template"]["metadata"]["labels"].items(),
+              f"{name} selects other pods")
+    for probe, path in (("startup", "/livez"), ("liveness", "/livez"), ("readiness", "/readyz")):
+        check(node[probe + "Probe"]["httpGet"] == {"path": path, "port": "http", "scheme": "HTTPS"}, f"the {probe} probe")
+    restricted = {**pod["securityContext"], **node["securityContext"]}
+    check(restricted["runAsNonRoot"] and restricted["seccompProfile"]["type"] == "RuntimeDefault" and
+          not restricted["allowPrivilegeEscalation"] and restricted["capabilities"] == {"drop": ["ALL"]},
+          "the restricted Pod Security Standard would reject the pod")
+    dockerfile = open(f"{source}/docker/Dockerfile").read()
+    check(f'USER {restricted["runAsUser"]}:' in dockerfile, "the image's user is not the pod's")
+    check(f'\nVOLUME {node["volumeMounts"][0]["mountPath"]}\n' in dockerfile, "the image's volume is not the pod's")
+    guide = open(f"{source}/docs/how-to/kubernetes.md").read()
+    check(f'create secret generic {pod["volumes"][0]["secret"]["secretName"]} ' in guide, "the guide creates another Secret")
+
+
+def check_growth(outside):
+    small, large = (render(f"replicas={n},{outside}")["StatefulSet/flotilla"] for n in (1, 7))
+    check((small.pop("replicas"), large.pop("replicas")) == (1, 7), "replicas has no effect")
+    check(small == large, "a change of replicas restarts the pods")
+
+
+def check_outside(values, advertised):
+    specs = render("replicas=4," + values)
+    for index in range(4):
+        service = specs[f"Service/flotilla-{index}-outside"]
+        check(service["selector"]["statefulset.kubernetes.io/pod-name"] == f"flotilla-{index}", f"service {index} selects other pods")
+        listeners = variables(specs)["FLOTILLA_LISTENERS"].replace("$(POD_INDEX)", str(index))
+        expected = [(str(p["port"]), advertised.format(index=index, **p)) for p in service["ports"] if p["name"] != "amqp"]
+        check(re.findall(r"outside=\w+://:(\d+)\?advertise=(\S+)", listeners) == expected, f"pod {index} advertises {listeners}")
+
+
+for anti_affinity in ("required", "preferred"):
+    check_pod(render("antiAffinity=" + anti_affinity))
+check_growth("outside.type=None")
+check_growth("outside.type=NodePort")
+check_outside("outside.type=NodePort", "$(HOST_IP):{nodePort}")
+check_outside("outside.type=LoadBalancer,outside.domain=example.org", "flotilla-{index}.example.org:{port}")
+check(variables(render("settings.memory-bytes=1073741824"))["FLOTILLA_MEMORY_BYTES"] == "1073741824", "settings are not passed on")
+version = yaml.safe_load(open(f"{source}/docker/chart/Chart.yaml"))["appVersion"]
+check(version in subprocess.check_output([flotillad, "--version"], text=True).split(), "appVersion is not the program's version")
+print("the chart is consistent")

@@ -1,0 +1,245 @@
+#!/usr/bin/env python3
+"""pods.py SOURCE HELM: the scenarios of test_pods.sh, which prepares the namespaces and the working directory."""
+import itertools
+import json
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import yaml
+
+source, helm = sys.argv[1:3]
+work = Path.cwd()
+PODMAN = (f"podman --root {work}/storage --runroot {work}/run --tmpdir {work}/tmp --runtime runc --cgroup-manager cgroupfs "
+          "--events-backend none")
+DOMAIN = "flotilla-nodes.default.svc.cluster.local"
+serials = itertools.count(2)  # Every new pod gets another IP address.
+
+
+def run(command, **options):
+    return subprocess.run(shlex.split(command), stdout=subprocess.PIPE, text=True, check=True, timeout=120, **options).stdout
+
+
+def check(condition, message):
+    if not condition:
+        sys.exit("FAILED: " + message)
+
+
+class Pod:
+    def __init__(self, release, index):
+        self.release, self.index, self.name = release, index, f"flotilla-{index}"
+        serial = next(serials)
+        self.id, self.address = f"pod{serial}", f"10.78.0.{serial}"
+        self.log = work / f"{self.id}.log"
+        self.process, self.exits = None, []
+        run(f"ip netns add {self.id}")
+        run(f"ip link add {self.id} up master bridge type veth peer name eth0 netns {self.id}")
+        for command in ("link set lo up", "link set eth0 up", f"address add {self.address}/24 dev eth0"):
+            run(f"ip -netns {self.id} {command}")
+
+    def variables(self, container):
+        image = re.search(r"^ENV (.*)", Path(source, "docker/Dockerfile").read_text(), re.M)[1]
+        values = dict(pair.split("=") for pair in image.split())
+        fields = {"status.hostIP": "10.78.0.1", "metadata.labels['apps.kubernetes.io/pod-index']": str(self.index)}
+        for entry in container["env"]:
+            origin = entry.get("valueFrom", {})
+            if reference := origin.get("configMapKeyRef"):
+                value = self.release.objects["ConfigMap/" + reference["name"]]["data"][reference["key"]]
+            elif reference := origin.get("fieldRef"):
+                value = fields[reference["fieldPath"]]
+            else:
+                value = re.sub(r"\$\((\w+)\)", lambda match: values[match[1]], entry["value"])
+            values[entry["name"]] = value
+        return values
+
+    def keep_running(self):
+        if self.process is not None:
+            if self.process.poll() is None:
+                return
+            self.exits.append(self.process.returncode)
+        spec = self.release.stateful["template"]["spec"]
+        container = spec["containers"][0]
+        user, group = spec["securityContext"]["runAsUser"], spec["securityContext"]["runAsGroup"]
+        volumes = {"data": self.release.claim(self.index), "keys": self.release.secret}
+        volumes["data"].mkdir(exist_ok=True)
+        run(f"chown {user}:{group} {volumes['data']}")
+        command = shlex.split(
+            f"{PODMAN} run --rm --name {self.id} --hostname {self.name} --network ns:/run/netns/{self.id} --http-proxy=false "
+            f"--no-hosts --volume {work}/hosts:/etc/hosts:ro --user {user}:{group} --read-only --cap-drop ALL "
+            "--read-only-tmpfs=false --security-opt no-new-privileges --ulimit nproc=1024:1024 --ulimit nofile=1024:1024")
+        command += [f"--volume={volumes[m['name']]}:{m['mountPath']}:{'ro' if m.get('readOnly') else 'rw'}"
+                    for m in container["volumeMounts"]]
+        command += [f"--env={name}={value}" for name, value in self.variables(container).items()]
+        with open(self.log, "a") as log:
+            self.process = subprocess.Popen([*command, "--rootfs", work / "root", *container["command"]], stdout=log, stderr=log)
+
+    def is_ready(self):
+        probe = f"curl --silent --fail --insecure --noproxy * --max-time 2 https://{self.address}:9392/readyz"
+        return subprocess.run(probe.split(), stdout=subprocess.DEVNULL).returncode == 0
+
+    def delete(self):
+        while self.process is not None and self.process.poll() is None:
+            subprocess.run(f"{PODMAN} stop --time 60 {self.id}".split(), capture_output=True)
+        run(f"ip link delete {self.id}")
+        run(f"ip netns delete {self.id}")
+
+
+class Release:
+    """An installed chart, with its keys, volume claims and pods."""
+
+    def __init__(self, founders):
+        self.founders, self.pods, self.records = founders, {}, []
+        self.directory = work / f"release-{founders}"
+        self.directory.mkdir()
+        guide = Path(source, "docs/how-to/kubernetes.md").read_text().replace("\\\n", "")
+        run(re.search(r"^    (flotilla init .*)", guide, re.M)[1], cwd=self.directory)
+        # Kubernetes gives the files of a Secret to root and to the pod's fsGroup.
+        self.secret = self.directory / "flotilla-cluster/node"
+        run(f"chown -R 0:10001 {self.secret}")
+        run(f"chmod -R u=rX,g=rX,o= {self.secret}")
+        self.upgrade(founders)
+
+    def claim(self, index):
+        return self.directory / f"data-flotilla-{index}"
+
+    def upgrade(self, replicas):
+        text = run(f"{helm} template flotilla {source}/docker/chart --namespace default --set outside.type=NodePort "
+                   f"--set founders={self.founders},replicas={replicas},settings.memory-bytes=128MiB,settings.offsets-partitions=2")
+        self.objects = {d["kind"] + "/" + d["metadata"]["name"]: d for d in yaml.safe_load_all(text) if d}
+        self.stateful = self.objects["StatefulSet/flotilla"]["spec"]
+        self.delete_pods(*(i for i in self.pods if i >= replicas))
+
+    def delete_pods(self, *indexes):
+        for index in indexes:
+            self.pods.pop(index).delete()
+
+    def delete_claims(self, *indexes):
+        for index in indexes:
+            shutil.rmtree(self.claim(index))
+
+    def reconcile(self, pending):
+        """Runs all pods, except those in `pending`, which have no host and no DNS name."""
+        for index in range(self.stateful["replicas"]):
+            if index not in self.pods and index not in pending:
+                self.pods[index] = Pod(self, index)
+        names = "127.0.0.1 localhost\n" + "".join(f"{p.address} {p.name}.{DOMAIN}\n" for p in self.pods.values())
+        with open(work / "hosts", "r+") as hosts:  # Truncating would hide all names for a moment.
+            hosts.write(names.ljust(1000, "\n"))
+        for pod in self.pods.values():
+            pod.keep_running()
+
+    def wait_until(self, description, condition, pending=()):
+        deadline = time.monotonic() + 120
+        while True:
+            self.reconcile(pending)
+            if condition():
+                return
+            check(time.monotonic() < deadline, "timed out waiting until " + description)
+            time.sleep(0.3)
+
+    def tool(self, arguments, **options):
+        bootstrap = ",".join(f"{pod.name}.{DOMAIN}:9192" for pod in self.pods.values())
+        admin = self.directory / "flotilla-cluster/admin"
+        return run(f"env FLOTILLA_CA_FILE={admin}/ca.crt FLOTILLA_USER=admin FLOTILLA_PASSWORD_FILE={admin}/password "
+                   f"flotilla {arguments} --bootstrap {bootstrap}", **options)
+
+    def ids(self):
+        """Returns the node ids in the order of their pods, or None unless the cluster is settled with one node per pod."""
+        try:
+            status = json.loads(self.tool("cluster status --json", stderr=subprocess.DEVNULL))
+        except subprocess.CalledProcessError:
+            return None
+        nodes = sorted(status["nodes"], key=lambda node: node["host"])
+        is_settled = status["moving"] == status["under_replicated"] == 0 and all(node["alive"] for node in nodes)
+        has_all = [node["host"] for node in nodes] == [f"flotilla-{i}.{DOMAIN}" for i in sorted(self.pods)]
+        return [node["id"] for node in nodes] if is_settled and has_all else None
+
+    def settle(self, step, expected_ids):
+        """Waits for the expected nodes, adds records, and reads all records so far. Returns the ids in the order of their pods."""
+        ids = []
+
+        def is_settled():
+            ids[:] = all(pod.is_ready() for pod in self.pods.values()) and self.ids() or []
+            return sorted(ids) == sorted(expected_ids)
+
+        self.wait_until(f"the nodes are {expected_ids} after: {step}", is_settled)
+        if not self.records:
+            self.tool(f"topic create orders --partitions 6 --replicas {self.founders}")
+        added = [f"{step} {i}" for i in range(100)]
+        self.tool("produce orders", input="\n".join(added) + "\n")
+        self.records += added
+        read = self.tool(r"consume orders --from beginning --exit-at-end --format '%s\n'").splitlines()
+        check(sorted(read) == sorted(self.records), f"{step}: read {len(read)} of {len(self.records)} records")
+        print(f"{step}: nodes {ids}, {len(read)} records")
+        return ids
+
+    def grow(self, replicas, expected_ids):
+        before = [pod.process for pod in self.pods.values()]
+        self.upgrade(replicas)
+        ids = self.settle(f"grow to {replicas}", expected_ids)
+        check(all(process.poll() is None for process in before), "growing restarted a pod")
+        return ids
+
+
+def from_three(release):
+    release.settle("install three", [1, 2, 3])
+    ids = release.grow(5, [1, 2, 3, 4, 5])
+
+    for index in (0, 3):
+        release.delete_pods(index)
+        release.delete_claims(index)
+        check(release.settle(f"pod {index} loses its volume", ids) == ids, "a pod has changed its id")
+
+    release.upgrade(3)
+    release.upgrade(5)
+    release.settle("scale down by mistake and up again", ids)
+
+    for node in ids[3:]:
+        release.tool(f"cluster decommission {node} --no-wait")
+    for node in ids[3:]:
+        release.tool(f"cluster decommission {node}")
+    release.wait_until("the retired pods restart in vain", lambda: all(release.pods[i].exits[-2:] == [4, 4] for i in (3, 4)))
+    release.upgrade(3)
+    release.delete_claims(3, 4)
+    release.settle("shrink to 3", [1, 2, 3])
+    release.grow(4, [1, 2, 3, 6])
+
+    release.delete_pods(0, 1, 2, 3)
+    release.settle("all pods get new addresses", [1, 2, 3, 6])
+
+    release.tool("cluster decommission 6")
+    release.tool("cluster decommission 3 --shrink")
+    release.upgrade(2)
+    release.delete_claims(2, 3)
+    release.settle("shrink below the founders", [1, 2])
+    release.grow(3, [1, 2, 7])
+
+
+def from_one(release):
+    release.settle("install one", [1])
+    ids = release.grow(3, [1, 2, 3])
+    release.tool("topic alter orders --replicas 3")
+    release.settle("raise the replication factor", ids)
+
+    release.delete_pods(0, 1, 2)
+    release.delete_claims(0)
+    release.wait_until("the lone founder exits", lambda: release.pods[0].exits, pending=(1, 2))
+    check("does not found a cluster" in release.pods[0].log.read_text(), "the founder failed for another reason")
+    check(not any(release.claim(0).iterdir()), "the founder has written to its empty volume")
+    check(release.settle("the only founder loses its volume while the others are down", ids) == ids, "a pod has changed its id")
+
+
+for founders, scenario in ((3, from_three), (1, from_one)):
+    installed = Release(founders)
+    try:
+        scenario(installed)
+    except BaseException:
+        for failed in installed.pods.values():
+            print(f"== {failed.name}, exits {failed.exits}", *failed.log.read_text().splitlines()[-15:], sep="\n")
+        raise
+    finally:
+        installed.delete_pods(*installed.pods)

@@ -1,0 +1,17 @@
+#!/usr/bin/env bash
+# test_chart.sh BUILD_DIR: lints the Helm chart, and checks what it renders and rejects. test_pods.sh runs the rendered pods.
+set -euo pipefail
+. "$(dirname "$0")/common.sh"
+chart=$source/docker/chart
+python3 -c 'import yaml' 2>/dev/null || skip "python3-yaml is not installed"
+helm=$("$source/tests/packaging/helm.sh")
+
+quietly "$helm" lint --strict "$chart"
+rejects() { fails_with "$2" "$helm" template flotilla "$chart" --set "$1"; }
+rejects replicas=0 replicas
+rejects replica=5 replica
+rejects founders=2 founders
+rejects settings.node-id=7 'settings.node-id: the chart determines'
+rejects outside.type=LoadBalancer 'needs outside.domain'
+rejects outside.type=NodePort,replicas=11 'ports for 10 pods'
+python3 "$source/tests/packaging/check_chart.py" "$source" "$helm" "$1/flotillad"
