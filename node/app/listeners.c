@@ -164,7 +164,7 @@ static void warn_about_open_ports(const struct node *n)
                          is_exposed ? exposure : "no port needs the setting; remove it"));
     }
     if (s->access_control == ACCESS_ENFORCE && s->peer_security != PEER_SECURITY_REQUIRE &&
-        n->config.peer_count > 1)
+        (n->config.peer_count > 1 || n->config.join_count > 0))
         LOG(n->logger, LOG_WARN, "the peer port bypasses access control: set peer-security to require",
             "bind=%s", config_peer_bind_host(&n->config));
 }

@@ -290,6 +290,24 @@ static void test_assignment_is_validated_and_pinned(void **state)
 
 #define AT_LEVEL_7(test) cmocka_unit_test_setup_teardown(test, fixture_open_with_membership, fixture_close)
 
+/* All partition replicas of node 3 are behind, and the reason for its unreadiness counts them. */
+static void test_added_replica_affects_readiness_only_once_it_votes(void **state)
+{
+    struct fixture *f = *state;
+    char before[200], during[200], after[200];
+    assert_int_equal(create_assigned(f, &NODES_OF(1, 2), 1), 0);
+    f->world.catching_up_node = 3;
+    assert_false(cluster_ready(cluster_of(f, 3), before, sizeof before));
+    assert_int_equal(change(f, PARTITION_MOVE, NODES_OF(1, 2, 3)), 0);
+    RUN_UNTIL(f, find_running(&f->nodes[2], partition(f, 0)->raft_group_id) != NULL);
+    assert_false(cluster_ready(cluster_of(f, 3), during, sizeof during));
+    assert_string_equal(during, before);
+    report_voters(f, NODES_OF(1, 2, 3));
+    RUN_UNTIL(f, topic_on(f, 3, "t")->partitions[0].move == NULL);
+    assert_false(cluster_ready(cluster_of(f, 3), after, sizeof after));
+    assert_string_not_equal(after, before);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -305,6 +323,7 @@ int main(void)
         AT_LEVEL_7(test_factor_below_min_insync_replicas_is_rejected),
         AT_LEVEL_7(test_new_topic_avoids_leaving_node_and_records_wanted_factor),
         AT_LEVEL_7(test_assignment_is_validated_and_pinned),
+        AT_LEVEL_7(test_added_replica_affects_readiness_only_once_it_votes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
