@@ -108,6 +108,7 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(PEER_HEARTBEATS, 70)                                                                                   \
     X(PEER_QUEUE, 71)      /* level 4 */                                                                     \
     X(PEER_QUIESCENCE, 72) /* level 6 */                                                                     \
+    X(PEER_ADDRESSES, 73)  /* level 7 */                                                                     \
     X(PEER_JOIN, 74)       /* level 7 */
 
 enum frame_type {

@@ -151,6 +151,7 @@ struct rpc {
     struct env_listener *listener;
     struct peer_address address; /* This node's own. */
     uint64_t address_version;
+    struct env_timer gossip; /* Runs while a newly learned address waits to be passed on. */
     bool was_accepted;       /* A link of this process has come up. */
     struct list peers;       /* Queue of struct rpc_peer. */
     struct rpc_peer **index; /* The same peers, sorted by id. */
@@ -231,6 +232,11 @@ bool peer_may_be_guest(const struct rpc *rpc, const Flotilla__PeerHello *hello);
 struct rpc_peer *peer_accept_hello(struct rpc *rpc, const Flotilla__PeerHello *hello);
 /* Takes note of the address in the response with which the link has come up. */
 void peer_learn_address(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r);
+
+/* Sends the addresses of the nodes that have moved, if there are any. */
+void peer_send_addresses(struct rpc_peer *p);
+/* Handles FRAME_PEER_ADDRESSES. `data` is the struct rpc. */
+void peer_receive_addresses(void *data, uint32_t from, const struct frame *frame);
 
 /* ---- peer.c ---- */
 

@@ -331,6 +331,7 @@ static void on_hello_response(struct rpc_peer *p, const struct frame *frame)
         peer_target(p)->host, peer_target(p)->port, p->credentials != NULL ? "yes" : "no");
     report_clock(p, r->wall_ms);
     inbound_close_other_session(p);
+    peer_send_addresses(p);
     if (restarted)
         NOTIFY_OBSERVERS(rpc, peer_restarted, p->id);
     NOTIFY_OBSERVERS(rpc, peer_changed, p->id, true);

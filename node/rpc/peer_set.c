@@ -6,11 +6,14 @@
 #include "node/config/address.h"
 #include "node/env/sabotage.h"
 #include "node/rpc/internal.h"
+#include "proto/util/units.h"
 #include <stdlib.h>
 #include <string.h>
 
 /* A node with an empty disk knows only the founders, so every other node of a cluster can be its guest. */
 enum { GUESTS_MAX = 128 };
+/* Addresses that are learned within this time are passed on in one message. */
+enum { GOSSIP_DELAY_MS = 500 };
 
 /* ---- the set ---- */
 
@@ -186,6 +189,56 @@ void rpc_set_fallback_address(struct rpc *rpc, uint32_t node_id, const char *hos
         address_set(&p->fallback, host, port);
 }
 
+/* ---- gossip: two nodes that have both moved find each other through a third ---- */
+
+void peer_send_addresses(struct rpc_peer *p)
+{
+    const struct rpc *rpc = p->rpc;
+    Flotilla__PeerAddresses message = FLOTILLA__PEER_ADDRESSES__INIT;
+    if (rpc->feature_levels.min < FEATURE_MEMBERSHIP)
+        return;
+    Flotilla__PeerAddress *records = memory_alloc(rpc->peer_count * sizeof *records);
+    message.nodes = memory_alloc(rpc->peer_count * sizeof(Flotilla__PeerAddress *));
+    for (unsigned i = 0; i < rpc->peer_count; i++) {
+        const struct rpc_peer *moved = rpc->index[i];
+        if (moved == p || moved->address_version == 0)
+            continue;
+        flotilla__peer_address__init(&records[i]);
+        records[i].node_id = moved->id;
+        records[i].host = moved->address.host;
+        records[i].port = moved->address.port;
+        records[i].address_version = moved->address_version;
+        message.nodes[message.n_nodes++] = &records[i];
+    }
+    if (message.n_nodes > 0)
+        peer_send(p, &(struct rpc_message){.type = FRAME_PEER_ADDRESSES, .body.header = &message.base});
+    free(message.nodes);
+    free(records);
+}
+
+static void on_gossip_due(struct env_timer *timer)
+{
+    const struct rpc *rpc = container_of(timer, struct rpc, gossip);
+    for (unsigned i = 0; i < rpc->peer_count; i++)
+        peer_send_addresses(rpc->index[i]);
+}
+
+/* A peer that has connected to this node has reported its address itself, which is more recent. */
+void peer_receive_addresses(void *data, uint32_t from, const struct frame *frame)
+{
+    struct rpc *rpc = data;
+    const Flotilla__PeerAddresses *message = rpc_unpack(rpc, &flotilla__peer_addresses__descriptor, frame);
+    const struct tls_context *credentials;
+    (void)from;
+    for (size_t i = 0; message != NULL && i < message->n_nodes; i++) {
+        const Flotilla__PeerAddress *record = message->nodes[i];
+        const struct rpc_peer *p = peer_find(rpc, record->node_id);
+        if (p != NULL && record->address_version > p->address_version &&
+            address_is_valid(record->host, record->port) && inbound_stream(p, &credentials) == NULL)
+            rpc_set_fallback_address(rpc, p->id, record->host, (uint16_t)record->port);
+    }
+}
+
 /* ---- handshakes ---- */
 
 /* Returns true if either side has prepared for FEATURE_MEMBERSHIP. A node with an empty disk has not. */
@@ -253,4 +306,6 @@ void peer_learn_address(struct rpc_peer *p, const Flotilla__PeerHelloResponse *r
     address_set(&p->address, r->host, r->port);
     p->address_version = r->address_version;
     report_address(p);
+    if (!env_timer_running(&p->rpc->gossip))
+        env_timer_start(p->rpc->options.env, &p->rpc->gossip, GOSSIP_DELAY_MS * NS_PER_MS, on_gossip_due);
 }

@@ -56,6 +56,7 @@ struct rpc *rpc_create(const struct rpc_options *options)
     list_init(&rpc->observers);
     liveness_init(rpc);
     security_init(rpc);
+    rpc_set_message_handler(rpc, FRAME_PEER_ADDRESSES, peer_receive_addresses, rpc);
     arena_init(&rpc->arena, ARENA_LIMIT_BYTES);
     add_metrics(rpc);
     return rpc;
@@ -118,6 +119,7 @@ void rpc_close(struct rpc *rpc, void (*closed)(void *data), void *data)
         list_remove(list_first(&rpc->observers));
     liveness_close(rpc);
     security_close(rpc);
+    env_timer_stop(rpc->options.env, &rpc->gossip);
     if (rpc->listener != NULL)
         env_listener_close(rpc->listener);
     rpc->listener = NULL;

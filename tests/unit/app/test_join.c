@@ -490,6 +490,30 @@ static void test_single_nodes_get_different_cluster_ids_and_cannot_merge(void **
 #define TEST(name)       cmocka_unit_test_setup_teardown(name, set_up_three, tear_down)
 #define TEST_EMPTY(name) cmocka_unit_test_setup_teardown(name, set_up_empty, tear_down)
 
+/* Follows "Move all nodes at once" in docs/how-to/change-an-address.md. Node 4 lists only itself and node 1.
+ */
+static void test_joined_node_is_found_after_all_nodes_have_moved(void **state)
+{
+    struct world *w = *state;
+    assert_int_equal(join(w, joiner(w, 4, 1)), 4);
+    run_for(w, NS_PER_S);
+    struct node_config *joined = &with_id(&w->hosts[4], 4)->config;
+    joined->join_count = 0;
+    joined->peers[joined->peer_count++] = w->hosts[1].config.peers[0];
+    joined->peers[joined->peer_count++] = (struct config_peer){.id = 4, .host = "n4"};
+    for (unsigned i = 1; i <= 4; i++) {
+        struct node_config *c = &w->hosts[i].config;
+        crash(&w->hosts[i]);
+        c->peer_port = PEER_PORT + 1;
+        for (unsigned k = 0; k < c->peer_count; k++)
+            c->peers[k].port = c->peer_port;
+    }
+    for (unsigned i = 1; i <= 4; i++)
+        assert_int_equal(start(&w->hosts[i]), 0);
+    for (unsigned i = 1; i <= 4; i++)
+        RUN_UNTIL(w, is_ready(&w->hosts[i]) && cluster_node_alive(w->hosts[i].node->cluster, 4));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -511,6 +535,7 @@ int main(void)
         TEST_EMPTY(test_full_cluster_rejects_a_node),
         TEST(test_plain_text_join_cannot_bypass_access_control),
         TEST(test_restart_needs_no_member_and_no_settings),
+        TEST(test_joined_node_is_found_after_all_nodes_have_moved),
         TEST(test_founder_starts_with_other_addresses_or_with_join),
         TEST_EMPTY(test_single_nodes_get_different_cluster_ids_and_cannot_merge),
     };
