@@ -60,6 +60,8 @@ for delay in 0.01 0.02 0.03 0.05 0.08; do
 done
 start 2 "${secret[@]}" --join "$(peer 1)"
 wait_for "a node that was killed during its join gets one id" has_nodes 1 2 3
+report=$(flotilla doctor -- --data-dir data-2 "${secret[@]}" --join "$(peer 1)" 2>&1) || true
+[ "$(grep -o 'node . is reachable' <<<"$report" | cut -d' ' -f2 | xargs)" = "1 2" ] || fail "doctor on node 3: $report"
 
 checks=()
 check() { fails_with "$@" & checks+=($!); }

@@ -1,6 +1,7 @@
 /* Checks that the node's ports are free, and that peers and clients can reach the configured addresses. */
 #include "client/cli/doctor/doctor.h"
 
+#include "node/config/identify.h"
 #include "node/env/env_uv.h"
 #include "node/storage/address_book.h"
 #include <arpa/inet.h>
@@ -254,6 +255,9 @@ static void check_other_peers(struct doctor_report *r, const struct node_config 
 {
     struct env *env = env_uv_create(0);
     struct address_book book;
+    struct node_config self = *config;
+    char message[1024];
+    (void)config_identify(env, &self, message, sizeof(message)); /* doctor_disk reports its error. */
     if (address_book_read(env, config->data_dir, &book) != 0) {
         for (unsigned i = 0; i < config->peer_count; i++) {
             address_book_add(&book, config->peers[i].id, config->peers[i].host, config->peers[i].port, 0);
@@ -262,7 +266,7 @@ static void check_other_peers(struct doctor_report *r, const struct node_config 
     for (size_t i = 0; i < book.node_count; i++) {
         struct config_peer peer = {.id = book.nodes[i].id, .port = book.nodes[i].port};
         snprintf(peer.host, sizeof(peer.host), "%s", book.nodes[i].host);
-        if (peer.id != config->node_id) {
+        if (peer.id != self.node_id) {
             check_other_peer(r, &peer);
         }
     }
