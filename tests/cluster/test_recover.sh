@@ -48,3 +48,8 @@ prints '^c $' consume t --group readers --exit-at-end
 echo second | flotilla queue send jobs >/dev/null
 prints 'first second' queue receive jobs --count 2
 flotilla topic create later --replicas 1 >/dev/null
+
+flotilla local add --dir c --count 2 >/dev/null
+eventually prints '' cluster status
+eventually prints '"in_sync":\[[145],[145],[145]\]' topic describe t --json
+prints '^a b c $' consume t --from beginning --exit-at-end

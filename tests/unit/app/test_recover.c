@@ -1,6 +1,7 @@
 /* Tests the recovery from machines that are lost for good (decision 81). Nodes run on simulated hosts. */
 #include "node/app/node_internal.h"
 #include "node/cluster/internal.h"
+#include "node/cluster/nodes/leave.h"
 #include "node/cluster/recovery/recovery.h"
 #include "node/transaction/host.h"
 #include "tests/unit/support/transaction_producer.h"
@@ -399,6 +400,42 @@ static void test_partitions_recover_while_metadata_log_has_majority(void **state
     assert_int_equal(count_records(index, 0, "a"), RECORDS);
 }
 
+static void test_partitions_of_removed_node_recover(void **state)
+{
+    (void)state;
+    open_cluster(14, 3, 3, 2);
+    uint32_t index = find_partition(true, false);
+    write_records(index, "a");
+    kill_node(3);
+    run_for(15000);
+    is_done = false;
+    op = (struct cluster_op){0};
+    cluster_remove_dead_node(node(1), &op, 3, 0, on_done);
+    AWAIT(is_done);
+    assert_int_equal(op.status, 0);
+    run_for(3000);
+    recover(2, "3");
+    assert_int_equal(reported("t", index)->chosen, 1);
+    assert_int_equal(count_records(index, 0, "a"), RECORDS);
+    AWAIT(partition_on(1, index)->move == NULL && partition_has_replica(partition_on(1, index), 2));
+}
+
+static void test_corrupt_survivor_continues_with_its_remaining_records(void **state)
+{
+    (void)state;
+    open_cluster(15, 3, 1, 3);
+    write_records(0, "a");
+    lose_2_and_3();
+    journal_put_corrupt(node(1)->options.journal, METADATA_GROUP_ID, true);
+    journal_put_corrupt(node(1)->options.journal, partition_on(1, 0)->raft_group_id, true);
+    run_for(1000);
+    crash_and_restart(1);
+    recover(1, "23");
+    assert_false(reported("t", 0)->survivors[0].is_intact);
+    assert_int_equal(count_records(0, 0, "a"), RECORDS);
+    assert_int_equal(write_records(0, "b"), RECORDS);
+}
+
 static void test_wiped_survivor_is_refilled_by_intact_one(void **state)
 {
     (void)state;
@@ -509,6 +546,8 @@ int main(void)
         TEST(test_recovery_interrupted_by_crash_can_be_repeated),
         TEST(test_partition_without_survivor_restarts_empty_despite_deleted_records),
         TEST(test_partitions_recover_while_metadata_log_has_majority),
+        TEST(test_partitions_of_removed_node_recover),
+        TEST(test_corrupt_survivor_continues_with_its_remaining_records),
         TEST(test_wiped_survivor_is_refilled_by_intact_one),
         TEST(test_queue_keeps_its_messages),
         TEST(test_transaction_without_coordinator_is_aborted_and_producer_gets_new_id),
