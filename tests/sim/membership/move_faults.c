@@ -1,5 +1,6 @@
 /* Targeted faults for changes of members: a power loss at a chosen step, and a node with stale metadata. */
 #include "node/cluster/internal.h"
+#include "node/storage/log/log_internal.h"
 #include "tests/sim/checkers/configuration_probe.h"
 #include "tests/sim/membership/operator_internal.h"
 
@@ -56,8 +57,30 @@ static void crash(struct cluster_operator *o, struct sim_node *n, const char *co
     cluster_crash(n, operator_draw(o, DOWN_MAX_MS) * NS_PER_MS);
 }
 
+/* Stalls the sync with which a removed replica's node would learn of the removal, and adds the replica again
+ * meanwhile. The node then applies the outdated removal while it is a voter. */
+static void delay_removal(struct cluster_operator *o, const struct change_search *s)
+{
+    char path[FORMAT_PATH_MAX];
+    struct sim_node *n = cluster_draw_node(o->cluster, removed_replicas(o, s) & cluster_members(o->cluster));
+    const struct raft_group *g = n != NULL ? cluster_replica_on(n, METADATA_GROUP_ID) : NULL;
+    const struct log *log = g != NULL ? raft_group_log(g) : NULL;
+    if (log == NULL || log_active(log) == NULL)
+        return;
+    format_segment_path(path, log->directory, log_active(log)->header.base_index, ".log");
+    sim_disk_stall_next_sync(n->host, path, (STALL_MIN_MS + operator_draw(o, STALL_SPREAD_MS)) * NS_PER_MS);
+    o->awaited = MOMENT_NONE;
+    o->returning = n;
+    o->returning_group_id = s->raft_group_id;
+    operator_note(o, "removals_delayed", n->id);
+}
+
 static void interrupt_change(struct cluster_operator *o, const struct change_search *s)
 {
+    if (o->awaited == MOMENT_REMOVED) {
+        delay_removal(o, s);
+        return;
+    }
     switch (operator_draw(o, 5)) {
     case 0:
         crash(o, s->leader, "move_leaders_crashed");
@@ -89,6 +112,8 @@ void move_faults_arm(struct cluster_operator *o)
 {
     if ((o->nemesis->faults >> FAULT_CRASH & 1) != 0)
         o->awaited = (enum move_moment)(1 + operator_draw(o, MOVE_MOMENTS - 1));
+    else
+        o->awaited = MOMENT_REMOVED; /* Only this fault needs no power loss. */
 }
 
 /* The node still reaches the replicas on all other nodes. After a restart, its metadata is even older than
@@ -124,13 +149,15 @@ void move_faults_step(struct cluster_operator *o)
 {
     if (o->stalled != NULL)
         continue_stall(o);
+    if (o->returning != NULL && operator_return_replica(o, o->returning_group_id, o->returning->id))
+        o->returning = NULL;
     if (o->awaited == MOMENT_NONE || !operator_may_inject(o))
         return;
     if (o->awaited == MOMENT_ERASING) {
         interrupt_erasure(o);
         return;
     }
-    struct change_search s = search_change(o, o->awaited);
+    struct change_search s = search_change(o, o->awaited == MOMENT_REMOVED ? MOMENT_UNCOMMITTED : o->awaited);
     if (s.leader != NULL)
         interrupt_change(o, &s);
 }

@@ -33,7 +33,14 @@ enum operator_action {
 enum { OPERATOR_TIMEOUT_MS = 1000 };
 
 /* The moments of a change of members at which a targeted fault can hit. */
-enum move_moment { MOMENT_NONE, MOMENT_UNCOMMITTED, MOMENT_UNREPORTED, MOMENT_ERASING, MOVE_MOMENTS };
+enum move_moment {
+    MOMENT_NONE,
+    MOMENT_UNCOMMITTED,
+    MOMENT_UNREPORTED,
+    MOMENT_REMOVED,
+    MOMENT_ERASING,
+    MOVE_MOMENTS
+};
 
 struct cluster_operator {
     struct operator_plan plan;
@@ -48,6 +55,8 @@ struct cluster_operator {
     enum move_moment awaited;
     struct sim_node *stalled; /* The node that receives no metadata until `stall_end_ns`, or NULL. */
     uint64_t stall_end_ns;
+    struct sim_node *returning; /* The node that gets its replica of `returning_group_id` back, or NULL. */
+    uint64_t returning_group_id;
 };
 
 #define X(name, function, weight) void function(struct cluster_operator *o);
@@ -74,6 +83,8 @@ uint32_t operator_nodes_in_state(const struct cluster_operator *o, const struct 
 
 /* Returns false if no partition is pinned. */
 bool operator_unpin_partitions(struct cluster_operator *o, const struct metadata *m);
+/* Moves a replica of the partition to the node. Returns false, and does nothing, while it still has one. */
+bool operator_return_replica(struct cluster_operator *o, uint64_t raft_group_id, uint32_t node_id);
 unsigned operator_largest_factor(const struct metadata *m);
 void operator_pause_balancer(struct cluster_operator *o, bool paused);
 

@@ -134,6 +134,22 @@ void operator_cancel_move(struct cluster_operator *o)
                PARTITION_CANCEL, "moves_canceled");
 }
 
+bool operator_return_replica(struct cluster_operator *o, uint64_t raft_group_id, uint32_t node_id)
+{
+    const struct metadata *m = cluster_newest_metadata(o->cluster);
+    const struct partition_meta *p;
+    const struct topic_meta *topic = m != NULL ? metadata_topic_by_group(m, raft_group_id, &p) : NULL;
+    if (topic == NULL || partition_has_replica(p, node_id))
+        return topic == NULL;
+    struct batch *b = memory_alloc(sizeof(*b));
+    *b = (struct batch){
+        .owner = o, .count = 1, .changes[0].partition = p->index, .targets[0] = partition_target(p)};
+    memcpy(b->changes[0].topic_id, topic->id, TOPIC_ID_SIZE);
+    b->targets[0].ids[b->targets[0].count - 1] = node_id;
+    send_batch(b, PARTITION_MOVE_UNPINNED, "moves_reversed");
+    return true;
+}
+
 bool operator_unpin_partitions(struct cluster_operator *o, const struct metadata *m)
 {
     struct batch *b = choose_partitions(o, m, BATCH_MAX, is_pinned);
