@@ -157,6 +157,7 @@ static void note_replica(struct member_history *h, const struct sim_node *n, con
     counters_add(h->history->counters, "replicas_added_again", r->was_erased);
     r->was_erased = false;
     r->incarnation = n->incarnation;
+    r->stop_count = n->stop_count;
     r->has_files |= log_durable_index(raft_group_log(g)) > 1;
     if (probe_vote(g, &now) && !now.pending) {
         r->term = now.term;
@@ -208,11 +209,13 @@ static void check_tombstone(struct member_history *h, const struct sim_node *n)
                      h->name, n->id, r->vote, r->term);
 }
 
-/* The checker misses a configuration if all replicas that have it are stopping. */
+/* The checker misses a configuration if all replicas that have it are stopping. If this node has stopped
+ * too, its metadata may be older than the one for which it erased the replica. */
 static bool has_missed_removal(const struct member_history *h, const struct sim_node *n)
 {
     const struct partition_meta *p = partition_on(h, n);
-    return p != NULL && p->members_index > h->committed[h->count - 1].index;
+    return h->replicas[n->id - 1].stop_count != n->stop_count ||
+           (p != NULL && p->members_index > h->committed[h->count - 1].index);
 }
 
 void member_history_check_absent(struct member_history *h, const struct sim_node *n, bool disk_is_faulty)

@@ -28,8 +28,8 @@ struct member_history {
     struct replica_history {
         bool has_files; /* The replica has had durable entries, and has not been seen erased since. */
         bool was_erased;
-        unsigned incarnation, wipe_count; /* Of its node at the last check. */
-        uint64_t term;                    /* The newest term and vote that were seen to be durable. */
+        unsigned incarnation, wipe_count, stop_count; /* Of its node at the last check. */
+        uint64_t term; /* The newest term and vote that were seen to be durable. */
         uint32_t vote;
     } replicas[CLUSTER_MAX_NODES];
 };
