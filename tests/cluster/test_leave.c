@@ -84,7 +84,7 @@ static struct scenario *start_nodes(const char *topic, unsigned count, size_t vo
                                                                         .node_options = options,
                                                                         .node_option_count = 2});
     for (unsigned id = 4; id <= count; id++) {
-        assert_true(local_add_node(&s->cluster, 0) && local_start_node(&s->cluster, id) &&
+        assert_true(local_add_node(&s->cluster, NULL, 0) && local_start_node(&s->cluster, id) &&
                     local_wait_joined(&s->cluster, id, WAIT_MS));
     }
     wait_shape(s, count, voters);

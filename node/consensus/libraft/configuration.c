@@ -72,16 +72,21 @@ int configuration_decode(const void *data, size_t size, struct raft_configuratio
     return ERR_CORRUPT;
 }
 
-struct slice configuration_encode(const struct raft_configuration *configuration)
+void configuration_clear_padding(const struct raft_configuration *configuration, struct raft_buffer buffer)
 {
-    struct raft_buffer buffer;
-    int rv = raft_configuration_encode(configuration, &buffer);
-    ASSERT(rv == 0);
     size_t used = 1 + ID_SIZE;
     for (unsigned i = 0; i < configuration->n; i++)
         used += ID_SIZE + strlen(configuration->servers[i].address) + 1 + 1;
     ASSERT(used <= buffer.len);
     memset((unsigned char *)buffer.base + used, 0, buffer.len - used);
+}
+
+struct slice configuration_encode(const struct raft_configuration *configuration)
+{
+    struct raft_buffer buffer;
+    int rv = raft_configuration_encode(configuration, &buffer);
+    ASSERT(rv == 0);
+    configuration_clear_padding(configuration, buffer);
     struct slice encoded = slice_copy(buffer.base, buffer.len);
     raft_free(buffer.base);
     return encoded;

@@ -148,7 +148,9 @@ static inline struct log_entry entry_view(const struct raft_entry *entry, uint64
 
 /* Initializes `configuration`. Returns 0, or ERR_CORRUPT, after which it needs no closing. */
 int configuration_decode(const void *data, size_t size, struct raft_configuration *configuration);
-/* Returns the encoding with zeroed padding; libraft leaves that uninitialized. The caller owns the result. */
+/* Zeroes the padding of the configuration's encoding, which libraft leaves uninitialized. */
+void configuration_clear_padding(const struct raft_configuration *configuration, struct raft_buffer buffer);
+/* Returns the encoding with zeroed padding. The caller owns the result. */
 struct slice configuration_encode(const struct raft_configuration *configuration);
 /* Initializes `configuration` with the given nodes as voters, in this order. */
 void configuration_of_voters(struct raft_configuration *configuration, const uint32_t *node_ids, unsigned n);
@@ -157,6 +159,8 @@ uint64_t configuration_only_voter(const struct raft_configuration *configuration
 
 /* ---- membership.c ---- */
 
+/* Keeps the uninitialized padding of a leader's new configuration entry off the disk and the network. */
+void membership_clean_entry(const struct raft_entry *entry);
 /* Passes an entry that is about to be appended to members_record, if it is a configuration. */
 void membership_record_entry(struct libraft *lr, const struct log_entry *entry);
 

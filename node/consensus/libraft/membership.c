@@ -64,6 +64,15 @@ void libraft_change(struct libraft *lr, struct member_entry server)
     ASSERT(rv == 0);
 }
 
+void membership_clean_entry(const struct raft_entry *entry)
+{
+    struct raft_configuration configuration;
+    if (configuration_decode(entry->buf.base, entry->buf.len, &configuration) != 0)
+        return;
+    configuration_clear_padding(&configuration, entry->buf);
+    raft_configuration_close(&configuration);
+}
+
 void membership_record_entry(struct libraft *lr, const struct log_entry *entry)
 {
     struct raft_configuration configuration;

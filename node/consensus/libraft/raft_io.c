@@ -206,6 +206,8 @@ static int io_append(struct raft_io *io, struct raft_io_append *req, const struc
 {
     struct libraft *lr = io->impl;
     adopt_entries(entries, n);
+    if (lr->raft.state == RAFT_LEADER && entries[0].type == RAFT_CHANGE)
+        membership_clean_entry(&entries[0]);
     struct append_op *op = memory_zalloc(sizeof *op);
     catchup_adopt_suffix(lr->group);
     op->libraft = lr;
