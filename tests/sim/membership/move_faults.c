@@ -54,6 +54,7 @@ static void crash(struct cluster_operator *o, struct sim_node *n, const char *co
         return;
     o->awaited = MOMENT_NONE;
     operator_note(o, counter, n->id);
+    counters_add(o->cluster->counters, "changes_interrupted", 1);
     cluster_crash(n, operator_draw(o, DOWN_MAX_MS) * NS_PER_MS);
 }
 

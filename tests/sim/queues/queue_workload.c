@@ -185,7 +185,8 @@ static bool is_publishing(const struct queue_workload *q)
         if (q->machines[i].publisher != NULL && publishers_pending(q->machines[i].publisher) > 0)
             return true;
     for (unsigned i = 0; i < LOCAL_PUBLISHERS; i++)
-        if (q->local[i] != NULL && publishers_pending(q->local[i]) > 0)
+        if (q->local[i] != NULL && cluster_node_is_member(&q->verifier.cluster->nodes[i]) &&
+            publishers_pending(q->local[i]) > 0)
             return true;
     return false;
 }
