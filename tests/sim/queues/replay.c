@@ -101,7 +101,8 @@ void replay_check_start(struct log_model *log, int64_t offset)
     verifier_count(log->verifier, "queue_logs_trimmed", log->is_private);
     for (size_t i = 0; i < log->queues.count && !log->has_size_limit; i++) {
         struct queue_model *q = log->queues.items[i];
-        if (q->unsettled_from < offset)
+        /* A node that restarts with older metadata reopens a deleted log, whose files may be partly gone. */
+        if (q->unsettled_from < offset && !q->definition->is_deleted)
             replay_fail(q, q->unsettled_from, "is not settled, but a replica starts at %" PRId64, offset);
     }
 }
