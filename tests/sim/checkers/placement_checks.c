@@ -1,6 +1,6 @@
 /* Compares the nodes and their replicas with the cluster metadata; see placement_checks.h. */
 #include "tests/sim/checkers/placement_checks.h"
-#include "node/cluster/cluster.h"
+#include "node/cluster/internal.h"
 #include "proto/util/units.h"
 #include "tests/sim/checkers/configuration_probe.h"
 #include <inttypes.h>
@@ -8,7 +8,12 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-enum { RETIRED_LINK_MAX_MS = 200, METADATA_VOTERS_MAX = 5 };
+enum {
+    RETIRED_LINK_MAX_MS = 200,
+    PARTING_LINK_MAX_MS =
+        6000, /* A decommissioned node may serve its clients for 5 s more, and clocks drift. */
+    METADATA_VOTERS_MAX = 5,
+};
 
 void placement_checks_init(struct placement_checks *c, struct sim_cluster *cluster, struct history *history)
 {
@@ -27,13 +32,19 @@ static uint32_t linked_retired_node(const struct sim_node *n)
     return 0;
 }
 
+static uint64_t link_limit_ms(const struct sim_node *n, uint32_t retired)
+{
+    const struct peer_state *peer = cluster_peer_state(n->node->cluster, retired);
+    return peer != NULL && peer->is_leaving ? PARTING_LINK_MAX_MS : RETIRED_LINK_MAX_MS;
+}
+
 static void check_links(struct placement_checks *c, const struct sim_node *n)
 {
     uint64_t now_ns = sim_now_ns(c->cluster->sim), *since_ns = &c->retired_link_ns[n->id - 1];
     uint32_t retired = cluster_node_is_up(n) && !n->is_retired ? linked_retired_node(n) : 0;
     if (retired == 0 || *since_ns == 0)
         *since_ns = retired != 0 ? now_ns : 0;
-    else if (now_ns - *since_ns > RETIRED_LINK_MAX_MS * NS_PER_MS)
+    else if (now_ns - *since_ns > link_limit_ms(n, retired) * NS_PER_MS)
         history_fail(c->history, "node %u keeps a link to node %u, which it knows to be retired", n->id,
                      retired);
 }
