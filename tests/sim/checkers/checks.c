@@ -298,6 +298,8 @@ static void check_group(void *data, struct sim_node *n, struct raft_group *g, st
     k->logs[n->id - 1].visit = c->visits;
     if (raft_group_log(g) == NULL)
         return;
+    if (k->is_deleted && member_history_voters(&k->members) == cluster_node_bit(n))
+        return; /* An only replica continues with whatever its interrupted erasure has left. */
     reset_if_wiped(k, n, g);
     count_truncation(c, k, n, g);
     check_applied(c, k, n, g);
