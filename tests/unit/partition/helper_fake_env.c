@@ -33,12 +33,19 @@ static int dir_remove(struct env *env, const char *path)
     return of(env)->remove_status;
 }
 
+static int dir_sync(struct env *env, const char *path)
+{
+    snprintf(of(env)->synced, sizeof of(env)->synced, "%s", path);
+    return 0;
+}
+
 static const struct env_ops ops = {
     .now_ns = now_ns,
     .clock_ns = now_ns,
     .wall_ms = wall_ms,
     .work = work,
     .dir_remove = dir_remove,
+    .dir_sync = dir_sync,
 };
 
 void fake_env_init(struct fake_env *e)

@@ -12,6 +12,7 @@ struct fake_env {
     struct env_work *jobs[64];
     unsigned job_count;
     char removed[256]; /* Path of the last directory that was removed. */
+    char synced[256];  /* The directory that was synced last. */
     int remove_status;
 };
 

@@ -85,6 +85,7 @@ static void test_erase_removes_files_and_journal_record(void **state)
     stop(f, true);
     fixture_run(f);
     assert_string_equal(f->env.removed, "data/groups/42");
+    assert_string_equal(f->env.synced, "data/groups");
     assert_int_equal(f->cluster.erased_group_id, 42);
     assert_int_equal(f->cluster.stopped, 1);
 }
