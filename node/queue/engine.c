@@ -289,7 +289,7 @@ static void start_leader(struct queue_engine *e)
     struct queue_replica *r = &e->replica;
     e->leader = leader_create(r, e->term, e->kept_plan.queues.count > 0 ? &e->kept_plan : &r->committed);
     queue_table_clear(&e->kept_plan);
-    mover_start(mover_of(e), e->leader->records);
+    mover_start(mover_of(e), e->term, e->leader->records);
 }
 
 static void stop_leader(struct queue_engine *e)

@@ -171,8 +171,10 @@ static void assign(struct mover *m, const struct routed *r, struct move_key key)
         const struct move_target *target = move_table_target(&m->ahead, legs[i].log_id);
         if (i > 0 && legs[i].log_id == legs[i - 1].log_id)
             legs[i].sequence = legs[i - 1].sequence + 1;
+        else if (target != NULL && target->last_sequence > m->sequence_base)
+            legs[i].sequence = target->last_sequence + 1;
         else
-            legs[i].sequence = target != NULL ? target->last_sequence + 1 : 1;
+            legs[i].sequence = m->sequence_base + 1;
     }
     move_put_assign(&m->operations, key, &r->envelope, legs, count);
     mover_apply_ahead(m);

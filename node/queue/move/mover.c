@@ -84,8 +84,9 @@ static void clear_operations(struct mover *m)
     m->operations_applied = 0;
 }
 
-void mover_start(struct mover *m, struct record_cache *records)
+void mover_start(struct mover *m, uint64_t term, struct record_cache *records)
 {
+    m->sequence_base = ((term < BASE_TERM_MAX ? term : BASE_TERM_MAX) - 1) << SEQUENCE_BITS_PER_TERM;
     m->records = records;
     move_table_snapshot(&m->committed, &m->operations);
     mover_apply_ahead(m);

@@ -72,9 +72,9 @@ int mover_restore(struct mover *m, const void *state, size_t size);
 
 /* ---- on the leader ---- */
 
-/* `records` must stay valid until mover_stop. The engine calls mover_plan after the cache has loaded records.
- */
-void mover_start(struct mover *m, struct record_cache *records);
+/* `term` is the leader's Raft term. `records` must stay valid until mover_stop. The engine calls mover_plan
+ * after the cache has loaded records. */
+void mover_start(struct mover *m, uint64_t term, struct record_cache *records);
 void mover_stop(struct mover *m);
 /* Routes new departures, sends committed ones and finishes acknowledged ones. It records at most 256 KiB. The
  * engine calls it while it builds each state entry. */

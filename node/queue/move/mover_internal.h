@@ -19,6 +19,10 @@ enum {
     TARGET_LEGS_MAX = 2048,
 };
 
+/* Each term begins a new range of sequence numbers. A log that has lost its end in a recovery therefore
+ * reuses none that a target has stored. The limit keeps the numbers below INT64_MAX. */
+enum { SEQUENCE_BITS_PER_TERM = 32, BASE_TERM_MAX = 1 << 30 };
+
 struct mover {
     struct queue_log *log;
     const struct queue_engine_host *host;
@@ -32,6 +36,7 @@ struct mover {
     size_t operations_applied;    /* The size of the prefix that `ahead` includes. */
     struct env_timer timer;       /* Runs while a message is moving. */
     uint64_t cleanup_ms;          /* When to check again for deleted logs. */
+    uint64_t sequence_base;       /* The sequence numbers of this term's legs are above it. */
     struct letter letter;
 
     struct sweep *sweeps;   /* See move_route.c. */

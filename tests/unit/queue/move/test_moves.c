@@ -309,6 +309,30 @@ static void test_repeated_batch_with_other_boundaries_is_stored_once(void **stat
     assert_string_equal(world_ids(*state, "q.dead"), "0-4");
 }
 
+/* After a recovery from a lost majority, a target may have stored letters that their source has no record of.
+ */
+static void test_source_that_lost_its_end_reuses_no_sequence_number(void **state)
+{
+    struct world *w = *state;
+    create_pair(w, "max-length=0");
+    struct rig *r = world_rig(w, "q.dead");
+    rig_stage(r, MESSAGE(.id = "0"));
+    struct slice batch = rig_take_staged(r);
+    Flotilla__QueueMove move = PROTOBUF(Flotilla__QueueMove, flotilla__queue_move__descriptor,
+                                        .source_log_id = world_rig(w, "q")->leader->log.id,
+                                        .first_sequence = ((world_rig(w, "q")->term - 1) << 32) + 1);
+    rig_send(r, 0,
+             &PROTOBUF(Flotilla__QueueFrame, flotilla__queue_frame__descriptor,
+                       .body_case = FLOTILLA__QUEUE_FRAME__BODY_MOVE, .move = &move),
+             &batch);
+    slice_unref(&batch);
+    world_run(w, 5);
+    fail_over(w, "q");
+    world_publish(w, "q", 1, 2, false);
+    world_settle(w);
+    assert_string_equal(world_ids(w, "q.dead"), "0-2");
+}
+
 static void test_sabotage_move_repeated_stores_twice(void **state)
 {
     lose_responses_and_fail_over(*state);
@@ -589,6 +613,7 @@ int main(void)
         TEST(test_redrive_target_deleted_keeps_order_by_key),
         TEST(test_returned_messages_at_the_open_limit_do_not_stop_the_cursor),
         TEST(test_repeated_batch_with_other_boundaries_is_stored_once),
+        TEST(test_source_that_lost_its_end_reuses_no_sequence_number),
         TEST(test_sabotage_move_repeated_stores_twice),
         TEST(test_assignment_uncommitted_is_not_sent),
         TEST(test_target_loses_batch_after_tied_entry_gets_it_again),
