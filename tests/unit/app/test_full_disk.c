@@ -96,9 +96,10 @@ static void little_memory(struct node_config *config)
 
 /* Starts a cluster with a topic of one partition. Connects `c` to the leader and selects a follower as the
  * victim. */
-static void begin_with_follower(struct client *c, uint8_t id[16], void (*adjust)(struct node_config *config))
+static void begin_with_follower(uint64_t seed, struct client *c, uint8_t id[16],
+                                void (*adjust)(struct node_config *config))
 {
-    local_nodes_open_simulated(&cluster, 1, NODES, adjust);
+    local_nodes_open_simulated(&cluster, seed, NODES, adjust);
     local_nodes_connect(&cluster, 0, c);
     create_topic(c, "t", 1, NODES, id);
     sim_run_for(cluster.sim, 5000 * MS); /* Wait until leadership has moved to the preferred replica. */
@@ -116,7 +117,7 @@ static void test_catch_up_resumes_when_full_disk_has_space_again(void **state)
     struct client c;
     uint8_t id[16];
     (void)state;
-    begin_with_follower(&c, id, little_memory);
+    begin_with_follower(1, &c, id, little_memory);
     local_nodes_stop_node(&cluster, victim, false); /* It leaves no WAL files that would free space later. */
     for (unsigned i = 0; i < BATCHES; i++)
         assert_int_equal(produce(&c, id, 0, "x", RECORDS, -1, NULL), 0);
@@ -137,14 +138,15 @@ static bool has_metadata(void *data)
     return cluster_metadata_current(cluster.nodes[victim]->cluster);
 }
 
-/* The WAL has more records than the reserve file has space for. They must survive a second crash too. */
-static void test_replica_whose_replay_lacks_space_waits_while_node_runs(void **state)
+/* Returns true if the replica had to wait for space after both crashes. A crash may keep the segment's
+ * unsynced writes, and the replay then needs no space. */
+static bool replay_on_full_disk(uint64_t seed)
 {
     enum { BATCHES = 12, RECORDS = 1000 };
     struct client c;
     uint8_t id[16];
-    (void)state;
-    begin_with_follower(&c, id, NULL);
+    bool has_waited = true;
+    begin_with_follower(seed, &c, id, NULL);
     for (unsigned i = 0; i < BATCHES; i++)
         assert_int_equal(produce(&c, id, 0, "x", RECORDS, -1, NULL), 0);
     sim_run_for(cluster.sim, 2000 * MS);
@@ -154,7 +156,7 @@ static void test_replica_whose_replay_lacks_space_waits_while_node_runs(void **s
         local_nodes_start_node(&cluster, victim);
         assert_true(sim_run_until(cluster.sim, 5000 * MS, has_metadata, NULL));
         sim_run_for(cluster.sim, 12000 * MS);
-        assert_false(is_ready(NULL));
+        has_waited = has_waited && !is_ready(NULL);
     }
     sim_disk_capacity(cluster.hosts[victim], UINT64_C(1) << 40);
     assert_true(sim_run_until(cluster.sim, 60000 * MS, is_ready, NULL));
@@ -162,9 +164,22 @@ static void test_replica_whose_replay_lacks_space_waits_while_node_runs(void **s
         assert_int_equal(produce(&c, id, 0, "x", 1, -1, NULL), 0);
         sim_run_for(cluster.sim, 1000 * MS);
     }
-    assert_true(local_nodes_metric(&cluster, victim, "flotilla_wal_records_total") > 0);
+    /* An early replay deletes the WAL's files, and the disk is then shrunk below the minimum for a WAL. */
+    if (has_waited)
+        assert_true(local_nodes_metric(&cluster, victim, "flotilla_wal_records_total") > 0);
     client_close(&c);
     local_nodes_close(&cluster);
+    return has_waited;
+}
+
+/* The WAL has more records than the reserve file has space for. They must survive a second crash too. */
+static void test_replica_whose_replay_lacks_space_waits_while_node_runs(void **state)
+{
+    unsigned waits = 0;
+    (void)state;
+    for (uint64_t seed = 1; seed <= SEEDS; seed++)
+        waits += replay_on_full_disk(seed);
+    assert_true(waits > 0);
 }
 
 static bool is_not_ready(void *data)
@@ -180,7 +195,7 @@ static void test_node_is_not_ready_while_it_lags_because_of_full_disk(void **sta
     struct client c;
     uint8_t id[16];
     (void)state;
-    begin_with_follower(&c, id, NULL);
+    begin_with_follower(1, &c, id, NULL);
     assert_true(is_ready(NULL));
     fill_disk();
     for (unsigned i = 0; i < BATCHES; i++)
@@ -213,7 +228,7 @@ static void test_records_stop_when_a_majority_needs_its_reserve_and_other_writes
     struct client c;
     uint8_t id[16], other_id[16];
     (void)state;
-    begin_with_follower(&c, id, NULL);
+    begin_with_follower(1, &c, id, NULL);
     const uint32_t first = victim;
     fill_disk_of(first);
     assert_true(local_nodes_metric(&cluster, first, "flotilla_disk_reserve_in_use") == 1);
