@@ -367,7 +367,8 @@ def check_errors(client):
     missing = client.fetch_metadata("no.such.topic")[0]
     assert missing["status"]["error"] == UNKNOWN_TOPIC and missing["status"]["message"]
     client.first.call(PING, "Ping", {})
-    correlation = client.first.send(60, "PingRequest", {})
+    unassigned_type = 0xFFF0
+    correlation = client.first.send(unassigned_type, "PingRequest", {})
     header, _ = client.first.receive(correlation, ERROR)
     status = decode(client.schema, "PingResponse", header)["status"]
     assert status["error"] != 0 and status["message"]
