@@ -3,6 +3,7 @@
 # cluster must reject: a node of another cluster, a copy of a running node, and a retired node.
 set -euo pipefail
 export PATH=$1:$PATH
+base=$("$(dirname "$0")/support/free_ports")
 directory=$(mktemp -d)
 cd "$directory"
 export XDG_CONFIG_HOME=$directory/config
@@ -17,7 +18,6 @@ wait_for() { # COMMAND...
         sleep 0.05
     done
 }
-base=${BASE_PORT:-$((12000 + RANDOM % 7000))} # below the range of ephemeral ports
 export FLOTILLA_BOOTSTRAP=127.0.0.1:$((base + 1)),127.0.0.1:$((base + 2)),127.0.0.1:$((base + 3))
 # Node N's peer port is base + 10 * G + N in its generation G. Only its own entry in `peers` is kept up to date.
 start() { # NAME NODE GENERATION_1 GENERATION_2 GENERATION_3

@@ -4,6 +4,7 @@
 set -euo pipefail
 export PATH=$1:$PATH
 grep -qs '^0*1 ' /proc/net/if_inet6 || { echo "no IPv6 here"; exit 77; }
+base=$("$(dirname "$0")/support/free_ports")
 directory=$(mktemp -d)
 declare -A pids
 trap 'kill -9 "${pids[@]}" 2>/dev/null || true; wait; rm -rf "$directory"' EXIT
@@ -17,7 +18,6 @@ wait_for() { # DESCRIPTION COMMAND...
     done
 }
 
-base=$((12000 + RANDOM % 7000)) # below the range of ephemeral ports
 peers="1@[::1]:$((base + 1)),2@[::1]:$((base + 2)),3@[::1]:$((base + 3))"
 export FLOTILLA_BOOTSTRAP="[::1]:$((base + 11))"
 start() { # NODE OPTION...

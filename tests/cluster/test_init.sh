@@ -3,6 +3,7 @@
 # commands which `init` prints start a cluster that admits only its administrator.
 set -euo pipefail
 export PATH=$1:$PATH
+base=$("$(dirname "$0")/support/free_ports")
 directory=$(mktemp -d)
 cd "$directory"
 export HOME=$directory XDG_CONFIG_HOME=$directory
@@ -29,7 +30,6 @@ wait_for() { # DESCRIPTION COMMAND...
 }
 verify() { openssl verify -x509_strict -CAfile "$@" >out 2>&1; } # CA OPTION... CERTIFICATE
 
-base=$((12000 + RANDOM % 7000)) # below the range of ephemeral ports
 cluster=(--peers "1@127.0.0.1:$base,2@127.0.0.1:$((base + 1)),3@127.0.0.2:$((base + 2))"
     --client-port $((base + 2)) --kafka-port $((base + 10)) --http-port $((base + 20)) --amqp-port $((base + 30)))
 

@@ -3,6 +3,7 @@
 # controller, and crashes at every step, are in tests/unit/app/test_join.c.
 set -euo pipefail
 export PATH=$1:$PATH
+base=$("$(dirname "$0")/support/free_ports")
 directory=$(mktemp -d)
 cd "$directory"
 export HOME=$directory XDG_CONFIG_HOME=$directory FLOTILLA_MEMORY_BYTES=128MiB FLOTILLA_DISK_RESERVE=1MiB
@@ -30,7 +31,6 @@ has_nodes() {
     [ "$(python3 -c 'import json, sys; print(*(n["id"] for n in json.load(sys.stdin)["nodes"]))' <<<"$status")" = "$*" ]
 }
 
-base=${PORT_BASE:-$((12000 + RANDOM % 7000))} # below the range of ephemeral ports
 peer() { echo "127.0.0.1:$((base + 10 * $1 + 1))"; }
 ports() {
     local first=$((base + 10 * $1))
