@@ -132,4 +132,12 @@ fails_with 'has been removed' flotilla local restart 7 --dir open
 flotilla local stop --dir open --now
 flotilla local start --dir open >/dev/null
 wait_for "the grown cluster restarts without the retired node" has_nodes 1 2 3 4 5 6 8
+
+# An empty node with the id of one that has joined by hand would be admitted as that node with a new disk.
+flotilla local destroy --dir open
+flotilla local start --dir open --nodes 1 --port-base $((base + 100)) >/dev/null
+start 8 --join "127.0.0.1:$((base + 101))"
+wait_for "a node joins a local cluster by hand" has_nodes 1 2
+stop_nodes
+fails_with 'id 2 belongs to a node' flotilla local add --dir open
 echo "nodes join"

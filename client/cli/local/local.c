@@ -373,6 +373,12 @@ bool local_add_node(struct local_cluster *c, const char *host, unsigned replaces
         return local_fail(c, "a local cluster can have %d nodes, including those that have left",
                           LOCAL_NODES_MAX);
     }
+    if (c->next_id_is_taken) {
+        return local_fail(c,
+                          "id %u belongs to a node that `flotilla local` did not start; add further nodes "
+                          "with `flotillad --join`",
+                          c->count + 1);
+    }
     struct local_node *n = &c->nodes[c->count];
     if (!choose_next_ports(c, n)) {
         return false;

@@ -39,6 +39,7 @@ struct local_node {
 };
 
 struct local_cluster {
+    bool next_id_is_taken; /* A node that has joined by other means has the id count + 1. */
     char directory[4096];
     char cluster_id[64];
     unsigned count;
@@ -65,7 +66,8 @@ void local_security_path(const struct local_cluster *c, const char *file, char *
 /* Fills the profile with which a client logs in as the administrator. It is empty if the cluster is open. */
 bool local_admin_profile(struct local_cluster *c, struct cli_profile *profile);
 bool local_load(struct local_cluster *c, const char *directory);
-/* Marks the nodes that have been removed from the cluster. local_load calls this. */
+/* Marks the nodes that have been removed from the cluster, and sets next_id_is_taken. local_load calls this.
+ */
 void local_find_retired(struct local_cluster *c);
 /* Creates the files of a further node, whose id is the new `count`. It joins the cluster when it is started.
  * `host` is its address, or NULL for loopback. If `replaces` is not 0, it replaces that node. */

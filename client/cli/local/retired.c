@@ -15,6 +15,8 @@ void local_find_retired(struct local_cluster *c)
         for (unsigned k = 0; k < c->count; k++) {
             c->nodes[k].is_retired |= address_book_is_retired(&book, c->nodes[k].id);
         }
+        c->next_id_is_taken |=
+            address_book_find(&book, c->count + 1) != NULL || address_book_is_retired(&book, c->count + 1);
         address_book_close(&book);
     }
     env_destroy(env);
