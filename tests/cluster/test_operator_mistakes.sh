@@ -3,6 +3,7 @@
 # It ends with the recovery from a lost password, as docs/how-to/initial-users.md describes it.
 set -euo pipefail
 export PATH=$1:$PATH
+base=$("$(dirname "$0")/support/free_ports")
 directory=$(realpath "$(mktemp -d)")
 cd "$directory"
 export XDG_CONFIG_HOME=$directory/config
@@ -32,7 +33,6 @@ start() { # NODE OPTION...
 }
 restart() { kill "${pids[$1]}" && wait "${pids[$1]}" && start "$@"; }
 
-base=$((12000 + RANDOM % 7000)) # below the range of ephemeral ports
 flotilla init --peers "1@127.0.0.1:$base,2@127.0.0.1:$((base + 1)),3@127.0.0.1:$((base + 2))" \
     --client-port $((base + 11)) --kafka-port $((base + 21)) --http-port $((base + 31)) --amqp-port $((base + 41)) >/dev/null
 files=flotilla-cluster/node-1
