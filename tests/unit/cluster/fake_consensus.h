@@ -142,4 +142,13 @@ struct raft_group *fake_group_create(struct fake_world *w, uint32_t node_id,
                                      const struct partition_meta *partition);
 void fake_group_destroy(struct raft_group *g);
 
+/* ---- private: fake_rpc.c provides these to fake_consensus.c ---- */
+
+/* Completes every request in flight with ERR_CANCELED. */
+void fake_rpc_cancel_all(struct fake_world *w);
+/* Completes the requests from and to the node with ERR_CONNECTION_LOST. */
+void fake_rpc_disconnect(struct fake_world *w, uint32_t node_id);
+/* Reports the state of the node's connections to the observers at both ends. */
+void fake_rpc_notify_observers(struct fake_world *w, uint32_t node_id);
+
 #endif
