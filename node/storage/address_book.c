@@ -1,8 +1,9 @@
 /* Reads and writes the address book. */
 #include "node/storage/address_book.h"
 #include "node/base/memory.h"
-#include "node/storage/segment/segment.h"
-#include "proto/crc32c.h"
+#include "node/storage/format.h"
+#include "node/storage/text_file.h"
+#include "proto/error.h"
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -74,14 +75,9 @@ static bool decode_line(const char *line, struct address_book *book)
 /* Overwrites the line ends in `text`. */
 static int decode(char *text, struct address_book *book)
 {
-    char *end = strstr(text, "\ncrc=");
     char *position;
-    uint32_t crc;
-    if (end == NULL || sscanf(end, "\ncrc=%8" SCNx32, &crc) != 1 ||
-        crc != crc32c(0, text, (size_t)(end + 1 - text)) ||
-        strncmp(text, FIRST_LINE, strlen(FIRST_LINE)) != 0)
+    if (strncmp(text, FIRST_LINE, strlen(FIRST_LINE)) != 0)
         return ERR_CORRUPT;
-    end[1] = '\0';
     for (char *line = strtok_r(text + strlen(FIRST_LINE), "\n", &position); line != NULL;
          line = strtok_r(NULL, "\n", &position)) {
         if (!decode_line(line, book)) {
@@ -92,35 +88,17 @@ static int decode(char *text, struct address_book *book)
     return 0;
 }
 
-static int read_file(struct env_file *file, struct address_book *book)
-{
-    uint64_t size;
-    int status = env_file_size(file, &size);
-    if (status != 0 || size > FILE_BYTES_MAX)
-        return status != 0 ? status : ERR_CORRUPT;
-    char *text = memory_zalloc(size + 1);
-    ssize_t n = env_file_read(file, text, size, 0);
-    status = n < 0 ? (int)n : decode(text, book);
-    free(text);
-    return status;
-}
-
 int address_book_read(struct env *env, const char *directory, struct address_book *book)
 {
     char path[FORMAT_PATH_MAX];
-    struct env_file *file;
+    char *text;
     *book = (struct address_book){0};
     format_path(path, directory, "addresses");
-    int status = env_file_open(env, path, ENV_READ, &file);
+    int status = text_file_read(env, path, FILE_BYTES_MAX, &text);
     if (status != 0)
         return status;
-    status = read_file(file, book);
-    /* The corruption may exist only in the page cache, so read again from the disk. */
-    if (status == ERR_CORRUPT) {
-        env_file_drop_cache(file, 0, ENV_TO_THE_END);
-        status = read_file(file, book);
-    }
-    env_file_close(env, file);
+    status = decode(text, book);
+    free(text);
     return status;
 }
 
@@ -146,21 +124,14 @@ static void encode(const struct address_book *book, struct bytes *out)
     }
     for (size_t i = 0; i < book->retired_count; i++)
         append_line(out, "retired=%" PRIu32 "\n", book->retired[i]);
-    append_line(out, "crc=%08" PRIx32 "\n", crc32c(0, out->data, out->size));
 }
 
 int address_book_write(struct env *env, const char *directory, const struct address_book *book)
 {
-    char path[FORMAT_PATH_MAX];
-    char new_path[FORMAT_PATH_MAX];
-    struct bytes content;
-    bytes_init(&content);
-    encode(book, &content);
-    format_path(path, directory, "addresses");
-    format_path(new_path, directory, "addresses.new");
-    int status = segment_write_file(env, new_path, &content);
-    bytes_close(&content);
-    if (status == 0)
-        status = env_rename(env, new_path, path);
-    return status != 0 ? status : env_dir_sync(env, directory);
+    struct bytes lines;
+    bytes_init(&lines);
+    encode(book, &lines);
+    int status = text_file_write(env, directory, "addresses", "addresses.new", &lines);
+    bytes_close(&lines);
+    return status;
 }

@@ -1,0 +1,72 @@
+/* Reads and writes text files with a checksum. */
+#include "node/storage/text_file.h"
+#include "node/base/memory.h"
+#include "node/storage/segment/segment.h"
+#include "proto/crc32c.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Fills `text`, which has space for `size` bytes and a terminator, and cuts off the checksum line. */
+static int read_checked(struct env_file *file, char *text, size_t size)
+{
+    uint32_t crc;
+    ssize_t n = env_file_read(file, text, size, 0);
+    if (n < 0)
+        return (int)n;
+    text[n] = '\0';
+    char *end = strstr(text, "\ncrc=");
+    if (end == NULL || sscanf(end, "\ncrc=%8" SCNx32, &crc) != 1 ||
+        crc != crc32c(0, text, (size_t)(end + 1 - text)))
+        return ERR_CORRUPT;
+    end[1] = '\0';
+    return 0;
+}
+
+static int read_file(struct env_file *file, size_t max_bytes, char **text)
+{
+    uint64_t size;
+    int status = env_file_size(file, &size);
+    if (status != 0 || size > max_bytes)
+        return status != 0 ? status : ERR_CORRUPT;
+    char *content = memory_alloc(size + 1);
+    status = read_checked(file, content, size);
+    /* The corruption may exist only in the page cache, so read again from the disk. */
+    if (status == ERR_CORRUPT) {
+        env_file_drop_cache(file, 0, ENV_TO_THE_END);
+        status = read_checked(file, content, size);
+    }
+    if (status == 0)
+        *text = content;
+    else
+        free(content);
+    return status;
+}
+
+int text_file_read(struct env *env, const char *path, size_t max_bytes, char **text)
+{
+    struct env_file *file;
+    int status = env_file_open(env, path, ENV_READ, &file);
+    if (status != 0)
+        return status;
+    status = read_file(file, max_bytes, text);
+    env_file_close(env, file);
+    return status;
+}
+
+int text_file_write(struct env *env, const char *directory, const char *name, const char *temporary_name,
+                    struct bytes *lines)
+{
+    char path[FORMAT_PATH_MAX];
+    char temporary_path[FORMAT_PATH_MAX];
+    char crc_line[sizeof "crc=12345678\n"];
+    (void)snprintf(crc_line, sizeof crc_line, "crc=%08" PRIx32 "\n", crc32c(0, lines->data, lines->size));
+    bytes_append(lines, crc_line, strlen(crc_line));
+    format_path(path, directory, name);
+    format_path(temporary_path, directory, temporary_name);
+    int status = segment_write_file(env, temporary_path, lines);
+    if (status == 0)
+        status = env_rename(env, temporary_path, path);
+    return status != 0 ? status : env_dir_sync(env, directory);
+}
