@@ -14,10 +14,24 @@
 #define DEFAULT_DIRECTORY ".flotilla"
 enum { NODES_DEFAULT = 3, READY_TIMEOUT_MS = 30000 };
 
-static const char DIRECTORY_HELP[] = "the cluster's directory";
+static struct cli_option directory_option(const char **directory)
+{
+    return (struct cli_option){"dir", 'd', CLI_TEXT, directory, "DIR", "the cluster's directory", 0, 0};
+}
 
-/* Flags for the arguments that a `local` command accepts in addition to --dir. `local start` has its own
- * parser. */
+static struct cli_option json_option(bool *json)
+{
+    return (struct cli_option){"json", 0, CLI_FLAG, json, NULL, "print one line of JSON instead of a table",
+                               0,      0};
+}
+
+static struct cli_option timeout_option(int64_t *timeout_ms, const char *help)
+{
+    return (struct cli_option){"timeout", 't', CLI_DURATION, timeout_ms, "TIME", help, 1, 3600000};
+}
+
+/* Flags for the arguments that a `local` command accepts in addition to --dir. `local start` and `local add`
+ * have their own parsers. */
 enum { TAKES_NODE = 1, TAKES_JSON = 2, TAKES_NOW = 4, TAKES_LINES = 8 };
 
 struct local_target {
@@ -35,10 +49,9 @@ static int parse_options(const struct cli_command *self, int argc, char **argv, 
     struct cli_option options[5];
     size_t n = 0;
     int count = 0, positional = takes & TAKES_NODE ? 1 : 0;
-    options[n++] = (struct cli_option){"dir", 'd', CLI_TEXT, directory, "DIR", DIRECTORY_HELP, 0, 0};
+    options[n++] = directory_option(directory);
     if (takes & TAKES_JSON) {
-        options[n++] = (struct cli_option){
-            "json", 0, CLI_FLAG, &t->json, NULL, "print one line of JSON instead of a table", 0, 0};
+        options[n++] = json_option(&t->json);
     }
     if (takes & TAKES_NOW) {
         options[n++] = (struct cli_option){
@@ -176,16 +189,15 @@ static int start(const struct cli_command *self, int argc, char **argv)
     struct cli_list node_options = {NULL, 0};
     struct cli_option options[] = {
         {"nodes", 'n', CLI_NUMBER, &nodes, "N", "number of nodes (default: 3)", 1, LOCAL_FOUNDERS_MAX},
-        {"dir", 'd', CLI_TEXT, &directory, "DIR", DIRECTORY_HELP, 0, 0},
+        directory_option(&directory),
         {"port-base", 'p', CLI_NUMBER, &port_base, "PORT",
          "first port; each node reserves ten (default: a free range)", 1024, 65000},
         {"secure", 0, CLI_FLAG, &secure, NULL, "use TLS and access control, with a new CA and administrator",
          0, 0},
         {"node-option", 'o', CLI_LIST, &node_options, "--X=Y",
          "pass this option to every flotillad; repeatable", 0, 0},
-        {"timeout", 't', CLI_DURATION, &timeout_ms, "TIME", "how long to wait until the cluster is ready", 1,
-         3600000},
-        {"json", 0, CLI_FLAG, &json, NULL, "print one line of JSON instead of a table", 0, 0},
+        timeout_option(&timeout_ms, "how long to wait until the cluster is ready"),
+        json_option(&json),
     };
     char **rest = NULL;
     int count = 0;
@@ -251,13 +263,12 @@ static int add(const struct cli_command *self, int argc, char **argv)
     int64_t nodes = 1, replaces = 0, timeout_ms = READY_TIMEOUT_MS;
     bool json = false;
     const struct cli_option options[] = {
-        {"dir", 'd', CLI_TEXT, &directory, "DIR", DIRECTORY_HELP, 0, 0},
+        directory_option(&directory),
         {"count", 'n', CLI_NUMBER, &nodes, "N", "number of nodes to add", 1, LOCAL_NODES_MAX - 1},
         {"replaces", 0, CLI_NUMBER, &replaces, "ID",
          "remove this node, which is down, and take over its replicas", 1, LOCAL_NODES_MAX},
-        {"timeout", 't', CLI_DURATION, &timeout_ms, "TIME", "how long to wait until each node is active", 1,
-         3600000},
-        {"json", 0, CLI_FLAG, &json, NULL, "print one line of JSON instead of a table", 0, 0},
+        timeout_option(&timeout_ms, "how long to wait until each node is active"),
+        json_option(&json),
     };
     char **rest = NULL;
     int count = 0;
