@@ -242,6 +242,16 @@ static bool is_newer(const Flotilla__MembersRecord *record, const struct partiti
            (record->term == p->members_term && record->index > p->members_index);
 }
 
+/* A member has no record only if a recovery has lost the command that added its node. Retiring that node
+ * keeps the invariant that a partition names only current and retired nodes, and lets the balancer replace
+ * it. */
+static void retire_unknown(struct metadata *m, const struct node_set *members)
+{
+    for (unsigned i = 0; i < members->count; i++)
+        if (tables_node(m, members->ids[i]) == NULL)
+            tables_retire_node(m, members->ids[i]);
+}
+
 /* Skips a report that is outdated, invalid or about a deleted partition, because reports of unrelated
  * partitions share a command. */
 static void put_members(struct metadata *m, const Flotilla__MembersRecord *record)
@@ -253,6 +263,8 @@ static void put_members(struct metadata *m, const Flotilla__MembersRecord *recor
     struct partition_move move = current_move(p);
     if (!parse_members(&move, record->voters, record->n_voters, record->learners, record->n_learners))
         return;
+    retire_unknown(m, &move.voters);
+    retire_unknown(m, &move.learners);
     p->members_term = record->term;
     p->members_index = record->index;
     put_move(m, p, &move);

@@ -185,6 +185,17 @@ static void test_retired_id_stays_named_and_is_never_reused(void **state)
     assert_int_equal(add_node(*state, 3), ERR_INVALID_ARGUMENT);
 }
 
+/* A recovery can lose the record of a node that a partition's log has as a member. */
+static void test_reported_member_without_record_is_retired(void **state)
+{
+    report(*state, 2, 11, SET(1, 2, 3, 8), SET(9));
+    expect(*state, SET(1, 2, 3, 8, 9), true);
+    assert_true(metadata_node_is_retired(*state, 8) && metadata_node_is_retired(*state, 9));
+    assert_false(metadata_node_is_retired(*state, 3));
+    assert_int_equal(set_target(*state, SET(1, 2, 8)), 0);
+    expect(*state, SET(1, 2, 8, 3, 9), true);
+}
+
 /* ---- the steps ---- */
 
 /* Takes steps until the move waits, and compares them with a text such as "+4 ^4 -3". A transfer is ">4". */
@@ -262,6 +273,7 @@ int main(void)
         WITH_METADATA(test_older_or_invalid_report_is_ignored),
         WITH_METADATA(test_invalid_target_is_rejected),
         WITH_METADATA(test_retired_id_stays_named_and_is_never_reused),
+        WITH_METADATA(test_reported_member_without_record_is_retired),
         cmocka_unit_test(test_steps_add_before_they_remove),
         cmocka_unit_test(test_dead_voter_is_removed_only_after_its_replacement),
         cmocka_unit_test(test_single_voter_waits_for_both_learners),
