@@ -190,10 +190,24 @@ static int open_wal(struct start *s)
     return wal_open(&options, &n->wal, s->message, s->message_size);
 }
 
+static bool has_joined(const struct node *n)
+{
+    return n->config.join_count > 0 || data_dir_directory_id(n->data_dir) != 0;
+}
+
+/* A peer's requests are not authorized, so any local user could otherwise control a single node through its
+ * loopback port. */
+static bool accepts_plaintext_nodes(const struct node_config *c)
+{
+    return c->security.access_control != ACCESS_ENFORCE || c->security.insecure;
+}
+
 static int start_rpc(struct start *s)
 {
     struct node *n = s->node;
     const struct node_config *c = &n->config;
+    /* A cluster that has plain-text peers is open to anyone who uses their ids, and needs its guests. */
+    bool is_alone = c->peer_count <= 1 && !has_joined(n);
     const struct rpc_options options = {.env = n->env,
                                         .logger = n->logger,
                                         .metrics = &n->metrics,
@@ -201,6 +215,7 @@ static int start_rpc(struct start *s)
                                         .node_id = c->node_id,
                                         .security = c->security.peer_security,
                                         .keyring = n->keyring,
+                                        .guests_need_tls = is_alone && !accepts_plaintext_nodes(c),
                                         .queue_bytes_max = c->peer_queue_bytes,
                                         .handshakes_max = n->files.peer_handshakes};
     n->rpc = rpc_create(&options);
@@ -340,38 +355,36 @@ static int start_cluster(struct start *s)
     struct node *n = s->node;
     struct cluster_peer peers[CONFIG_PEERS_MAX];
     describe_self(n);
-    const struct cluster_options options = {
-        .env = n->env,
-        .logger = n->logger,
-        .metrics = &n->metrics,
-        .rpc = n->rpc,
-        .consensus = n->consensus,
-        .data_dir = n->data_dir,
-        .journal = n->journal,
-        .reserve = n->reserve,
-        .cluster_id = n->config.cluster_id,
-        .self = &n->self,
-        .peers = peers,
-        .peer_count = list_peers(n, peers),
-        .joins = n->config.join_count > 0 || data_dir_directory_id(n->data_dir) != 0,
-        .addresses = n->has_addresses ? &n->addresses : NULL,
-        .default_partitions = n->config.default_partitions,
-        .default_replicas = n->config.default_replicas,
-        .offsets_partitions = n->config.offsets_partitions,
-        .balancer_moves_per_node = n->config.balancer_moves_per_node,
-        .replica_refill_delay_ms = n->config.replica_refill_delay_ms,
-        .voter_replace_delay_ms = n->config.voter_replace_delay_ms,
-        .replicas = &broker_replica_callbacks,
-        .replicas_data = n->broker,
-        .access_control = n->config.security.access_control,
-        .initial_users = n->initial_users.items,
-        .initial_user_count = n->initial_users.count,
-        .accepts_plaintext_joins =
-            n->config.security.access_control != ACCESS_ENFORCE || n->config.security.insecure,
-        .access_changed = node_on_access_changed,
-        .queues_changed = node_on_queues_changed,
-        .expelled = node_on_expelled,
-        .data = n};
+    const struct cluster_options options = {.env = n->env,
+                                            .logger = n->logger,
+                                            .metrics = &n->metrics,
+                                            .rpc = n->rpc,
+                                            .consensus = n->consensus,
+                                            .data_dir = n->data_dir,
+                                            .journal = n->journal,
+                                            .reserve = n->reserve,
+                                            .cluster_id = n->config.cluster_id,
+                                            .self = &n->self,
+                                            .peers = peers,
+                                            .peer_count = list_peers(n, peers),
+                                            .joins = has_joined(n),
+                                            .addresses = n->has_addresses ? &n->addresses : NULL,
+                                            .default_partitions = n->config.default_partitions,
+                                            .default_replicas = n->config.default_replicas,
+                                            .offsets_partitions = n->config.offsets_partitions,
+                                            .balancer_moves_per_node = n->config.balancer_moves_per_node,
+                                            .replica_refill_delay_ms = n->config.replica_refill_delay_ms,
+                                            .voter_replace_delay_ms = n->config.voter_replace_delay_ms,
+                                            .replicas = &broker_replica_callbacks,
+                                            .replicas_data = n->broker,
+                                            .access_control = n->config.security.access_control,
+                                            .initial_users = n->initial_users.items,
+                                            .initial_user_count = n->initial_users.count,
+                                            .accepts_plaintext_joins = accepts_plaintext_nodes(&n->config),
+                                            .access_changed = node_on_access_changed,
+                                            .queues_changed = node_on_queues_changed,
+                                            .expelled = node_on_expelled,
+                                            .data = n};
     int rv = cluster_start(&options, &n->cluster, node_on_cluster_started);
     if (rv != 0) {
         snprintf(s->message, s->message_size, "can't open the cluster's metadata: %s", error_text(rv));

@@ -242,6 +242,11 @@ static bool authenticate_hello(struct inbound *in, const Flotilla__PeerHello *he
     if (in->credentials == NULL) {
         const struct rpc_peer *p = peer_find(rpc, hello->node_id);
         const struct inbound *previous = p != NULL ? inbound_find(p) : NULL;
+        if (p == NULL && rpc->options.guests_need_tls) {
+            reject(in, REJECTION_PLAINTEXT,
+                   "it is an unknown node without credentials, which would bypass access control");
+            return false;
+        }
         /* If the peer has really restarted without TLS, inbound_close_other_session clears the way. */
         if (previous == NULL || previous->credentials == NULL)
             return true;

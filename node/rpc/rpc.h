@@ -48,6 +48,8 @@ struct rpc_options {
     enum peer_security security;
     /* Must have a peer context unless `security` is off, and must stay open until rpc_close has finished. */
     const struct keyring *keyring;
+    /* If true, a node that is not a peer yet is accepted only with TLS. */
+    bool guests_need_tls;
     /* Maximum number of inbound connections that await their handshake. Beyond it, one of them is closed.
      * Default: 64. */
     unsigned handshakes_max;

@@ -438,6 +438,34 @@ static void test_plain_text_join_cannot_bypass_access_control(void **state)
     assert_rejected(w, joiner(w, 4, 1), ERR_PERMISSION, "peer-secret-file");
 }
 
+/* Returns true if a local process without credentials can link to a single node as an unknown peer. */
+static bool single_node_accepts_local_guest(struct world *w, unsigned i, enum access_control access_control)
+{
+    struct host *h = &w->hosts[i];
+    h->config.security.insecure = false;
+    h->config.security.access_control = access_control;
+    h->config.security.access_control_is_set = true;
+    strcpy(h->config.security.super_users, "admin");
+    strcpy(h->config.listen_host, "127.0.0.1");
+    assert_int_equal(start(h), 0);
+    struct rpc *guest = rpc_create(&(struct rpc_options){.env = env_of(h),
+                                                         .logger = node_logger(h->node),
+                                                         .cluster_id = h->node->config.cluster_id,
+                                                         .node_id = 9});
+    rpc_set_feature_levels(guest, (struct feature_range){FEATURE_MEMBERSHIP, FEATURE_LEVEL_MAX});
+    rpc_set_peer(guest, 9, "127.0.0.1", PEER_PORT + 1, 0);
+    rpc_set_peer(guest, 1, sim_host_name(h->host), PEER_PORT, 0);
+    run_for(w, 2 * NS_PER_S);
+    return rpc_peer_is_up(guest, 1);
+}
+
+static void test_plain_text_guest_cannot_bypass_access_control(void **state)
+{
+    struct world *w = *state;
+    assert_true(single_node_accepts_local_guest(w, 1, ACCESS_PERMISSIVE));
+    assert_false(single_node_accepts_local_guest(w, 2, ACCESS_ENFORCE));
+}
+
 /* ---- the data directory decides ---- */
 
 static void test_restart_needs_no_member_and_no_settings(void **state)
@@ -534,6 +562,7 @@ int main(void)
         TEST(test_level_is_not_raised_above_a_node_that_has_joined),
         TEST_EMPTY(test_full_cluster_rejects_a_node),
         TEST(test_plain_text_join_cannot_bypass_access_control),
+        TEST_EMPTY(test_plain_text_guest_cannot_bypass_access_control),
         TEST(test_restart_needs_no_member_and_no_settings),
         TEST(test_joined_node_is_found_after_all_nodes_have_moved),
         TEST(test_founder_starts_with_other_addresses_or_with_join),
