@@ -43,9 +43,10 @@ enum consensus_guard {
     GUARD_SINGLE_VOTER = 1 << 10,    /* G11: makes a single voter start a new term. */
     GUARD_IMMEDIATE_RETRY = 1 << 11, /* G12: resends immediately after a rejection. */
     GUARD_HOLD_UNTIL_DURABLE = 1 << 12,
-    GUARD_LOG_START = 1 << 13,    /* G13: skips entries that the snapshot covers. */
-    GUARD_LEARNER_VOTE = 1 << 14, /* G14: lets a replica vote before it knows of its promotion. */
-    GUARD_ALL = (1 << 15) - 1
+    GUARD_LOG_START = 1 << 13,     /* G13: skips entries that the snapshot covers. */
+    GUARD_LEARNER_VOTE = 1 << 14,  /* G14: lets a replica vote before it knows of its promotion. */
+    GUARD_PREVOTE_RETRY = 1 << 15, /* G15: repeats the pre-vote after a failed election. */
+    GUARD_ALL = (1 << 16) - 1
 };
 
 struct consensus_options {
@@ -106,7 +107,7 @@ void consensus_evict_deleted_groups(struct consensus *c,
 
 /* consensus_guard_counts returns how often each guard has intervened, indexed by its bit number in enum
  * consensus_guard. */
-enum { CONSENSUS_GUARDS = 15 };
+enum { CONSENSUS_GUARDS = 16 };
 const uint64_t *consensus_guard_counts(const struct consensus *c);
 
 #endif

@@ -51,6 +51,14 @@ static unsigned rank(const struct raft_group *g, uint32_t dead)
     return n;
 }
 
+static bool reaches_majority(const struct raft_group *g)
+{
+    unsigned n = 1; /* this node */
+    FOLLOWERS_FOREACH (f, &g->followers)
+        n += f->is_voter && rpc_peer_is_up(g->consensus->rpc, f->node_id);
+    return members_is_majority(&g->members, n);
+}
+
 static void inject_timeout_now(struct raft_group *g, uint32_t leader)
 {
     uint64_t last = libraft_last_index(g->libraft);
@@ -73,6 +81,7 @@ static bool has_voted_for_live_candidate(const struct raft_group *g)
            rpc_peer_is_up(g->consensus->rpc, candidate);
 }
 
+/* An early election skips the pre-vote, so without a majority it would only raise the term. */
 static void start_early_election(struct raft_group *g)
 {
     if (!g->running || g->repair.is_corrupt || libraft_state(g->libraft) != LIBRAFT_FOLLOWER ||
@@ -80,7 +89,7 @@ static void start_early_election(struct raft_group *g)
         return;
     uint32_t leader = libraft_leader(g->libraft);
     g->election.not_before_ms = 0;
-    if (leader == g->election.dead_leader) {
+    if (leader == g->election.dead_leader && reaches_majority(g)) {
         g->election.retries = 0;
         g->election.retry_term = libraft_term(g->libraft) + 1;
         inject_timeout_now(g, g->election.dead_leader);
@@ -92,7 +101,7 @@ static void start_early_election(struct raft_group *g)
 }
 
 /* Shortens a candidate's election timeout while an early election is unresolved. This also applies in terms
- * that another node started. */
+ * that another node started. The retry begins with a pre-vote (guard G15), which has the normal timeout. */
 static void retry_soon(struct raft_group *g)
 {
     if (rpc_peer_is_up(g->consensus->rpc, g->election.dead_leader)) {
@@ -204,7 +213,8 @@ void election_stop(struct consensus *c)
  * the term. */
 void election_tick(struct raft_group *g)
 {
-    if (g->election.retry_term != 0 && libraft_state(g->libraft) == LIBRAFT_CANDIDATE)
+    if (g->election.retry_term != 0 && libraft_state(g->libraft) == LIBRAFT_CANDIDATE &&
+        !libraft_is_pre_voting(g->libraft))
         retry_soon(g);
     if (g->election.campaign_until_ms == 0 || g->repair.is_corrupt)
         return;

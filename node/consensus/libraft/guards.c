@@ -389,6 +389,20 @@ bool guard_learner_vote(struct libraft *lr, const struct message *message)
     return true;
 }
 
+/* ---- G15: pre-vote retry ----
+ *
+ * Defect: only a candidate's first election has a pre-vote. If that election fails, every further timeout
+ * starts a new term, even without a reachable majority. The guard runs before a tick, and makes the next
+ * attempt begin with a pre-vote too (thesis 9.6). */
+void guard_prevote_retry(struct libraft *lr)
+{
+    if (!guard_on(lr, GUARD_PREVOTE_RETRY) || lr->raft.state != RAFT_CANDIDATE || libraft_is_pre_voting(lr) ||
+        env_now_ms(lr->env) < libraft_election_deadline_ms(lr))
+        return;
+    count(lr, GUARD_PREVOTE_RETRY);
+    lr->raft.candidate_state.in_pre_vote = true;
+}
+
 /* ---- receive window ----
  *
  * Defect: libraft has no flow control. A leader sends without waiting for responses and a follower accepts

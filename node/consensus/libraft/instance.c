@@ -202,8 +202,10 @@ bool libraft_entry_at(const struct libraft *lr, uint64_t index, struct log_entry
 
 void libraft_tick(struct libraft *lr)
 {
-    if (!guard_tick_gate(lr))
-        lr->tick(&lr->io);
+    if (guard_tick_gate(lr))
+        return;
+    guard_prevote_retry(lr);
+    lr->tick(&lr->io);
 }
 
 unsigned libraft_election_timeout_ms(const struct libraft *lr)

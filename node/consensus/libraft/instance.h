@@ -206,5 +206,6 @@ void guard_prevote_term(struct libraft *lr, struct raft_request_vote_result *res
 bool guard_single_voter(struct libraft *lr, const struct raft_configuration *configuration);
 void guard_immediate_retry(struct libraft *lr, const struct message *message);
 bool guard_learner_vote(struct libraft *lr, const struct message *message);
+void guard_prevote_retry(struct libraft *lr);
 
 #endif

@@ -107,7 +107,7 @@ static bool is_caught(uint64_t seed, unsigned kind, struct broken broken)
 #define SCENARIO(name) (FAULT_PROFILES + RAFT_SCENARIO_##name)
 
 /* The defects that sabotage runs introduce, each with the kind of run that detects it. A defect either
- * disables a workaround for libraft (a "guard"; libraft/guards.c describes G1 to G14) or violates a rule of
+ * disables a workaround for libraft (a "guard"; libraft/guards.c describes G1 to G15) or violates a rule of
  * the raft_io contract or of changing members. */
 static const struct omission {
     struct broken broken;
@@ -129,6 +129,7 @@ static const struct omission {
     {{GUARD_HOLD_UNTIL_DURABLE, 0}, "hold_until_durable", 1},
     {{GUARD_LOG_START, 0}, "log_start (G13)", SCENARIO(LOST_RESPONSE)},
     {{GUARD_LEARNER_VOTE, 0}, "learner_vote (G14)", SCENARIO(MISSED_PROMOTION)},
+    {{GUARD_PREVOTE_RETRY, 0}, "prevote_retry (G15)", SCENARIO(LONE_CANDIDATE)},
     {{0, SABOTAGE_BIT(SABOTAGE_START_COMMITS_MEMBERS)}, "configuration at start (G9)", 7},
     {{0, SABOTAGE_BIT(SABOTAGE_DEPOSED_ROLLS_BACK)}, "deposed leaders (G9)", SCENARIO(DEPOSED)},
     {{0, SABOTAGE_BIT(SABOTAGE_CHANGE_BEFORE_READY)}, "changes by ready leaders", 8},

@@ -210,6 +210,20 @@ static const char *old_term(struct one_group *r)
                : "two of three replicas did not elect the one with the longest log";
 }
 
+static const char *lone_candidate(struct one_group *r)
+{
+    struct roles roles;
+    if (!assign_roles(r, &roles) || !transfer(r, roles.leader, roles.second) ||
+        !await(r, 1000, is_candidate, roles.second, roles.term))
+        return NULL;
+    sim_host_isolate(r->hosts[roles.second]);
+    wait_ms(r, 2000);
+    bool has_risen = group_on(r, roles.second)->term > roles.term + 1;
+    sim_heal_all(r->sim);
+    wait_ms(r, 1000); /* The candidate's delayed requests depose the leader. */
+    return has_risen ? "a candidate started a new term without a majority" : NULL;
+}
+
 static const char *one_replica(struct one_group *r)
 {
     slow_disk(r, 0, 30);
@@ -341,6 +355,7 @@ static const struct {
                                         .rounds = 1,
                                         .run = scenario_missed_promotion,
                                         .founders = 1},
+    [RAFT_SCENARIO_LONE_CANDIDATE] = {.nodes = 3, .rounds = 4, .run = lone_candidate},
 };
 
 unsigned raft_scenario_nodes(enum raft_scenario scenario)

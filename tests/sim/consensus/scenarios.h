@@ -26,6 +26,7 @@ enum raft_scenario {
     RAFT_SCENARIO_LEARNER_READ,  /* A deposed leader can reach only a learner, and must not confirm a read. */
     RAFT_SCENARIO_REMOVED_VOTER, /* A removed voter starts an early election, and must depose nobody. */
     RAFT_SCENARIO_MISSED_PROMOTION, /* A learner must vote although it has not received its promotion. */
+    RAFT_SCENARIO_LONE_CANDIDATE,   /* A candidate is cut off, and must not start further terms. */
     RAFT_SCENARIOS
 };
 

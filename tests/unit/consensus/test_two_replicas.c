@@ -140,6 +140,19 @@ static void test_corrupt_replica_discards_entries_that_candidate_lacks(void **st
     simulated_await_repair(&simulated, ahead);
 }
 
+static void test_survivor_without_majority_keeps_its_term(void **state)
+{
+    (void)state;
+    unsigned leader = simulated_leader(&simulated);
+    const struct raft_group *survivor = cluster->nodes[1 - leader].groups[0].group;
+    uint64_t term = raft_group_term(survivor);
+    simulated_kill(&simulated, leader);
+    assert_no_leader();
+    assert_int_equal(raft_group_term(survivor), term);
+    simulated_start(&simulated, leader);
+    simulated_settle(&simulated);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, simulated_tear_down)
@@ -152,6 +165,7 @@ int main(void)
         TEST(test_replica_without_any_entry_does_not_elect_wiped_replica),
         TEST(test_wiped_replica_elects_intact_replica_and_joins),
         TEST(test_corrupt_replica_discards_entries_that_candidate_lacks),
+        TEST(test_survivor_without_majority_keeps_its_term),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
