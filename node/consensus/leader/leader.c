@@ -89,20 +89,29 @@ static bool wants_commits(const struct raft_group *g, const struct follower *f)
            (f->subscribed_until_ms != 0 && env_now_ms(raft_group_env(g)) < f->subscribed_until_ms);
 }
 
+/* Returns the commit index that the follower waits for, or 0. A wiped follower is repaired only after it has
+ * learned that its proof entry is committed (recovery/uninitialized.c). */
+static uint64_t awaited_commit(const struct raft_group *g, const struct follower *f)
+{
+    uint64_t commit = libraft_commit_index(g->libraft);
+    uint64_t proof = f->proof_index <= commit ? f->proof_index : 0;
+    if (!wants_commits(g, f))
+        return proof;
+    uint64_t match = libraft_match_index(g->libraft, f->node_id);
+    uint64_t committable = match < commit ? match : commit;
+    return committable > proof ? committable : proof;
+}
+
 void leader_push_commit(struct raft_group *g)
 {
     if (!g->leader.is_ready || !raft_group_leads(g))
         return;
-    uint64_t commit = libraft_commit_index(g->libraft);
     bool is_due = false;
     FOLLOWERS_FOREACH (f, &g->followers) {
-        if (!wants_commits(g, f))
+        uint64_t commit = awaited_commit(g, f);
+        if (commit == 0 || commit == f->pushed_commit)
             continue;
-        uint64_t match = libraft_match_index(g->libraft, f->node_id);
-        uint64_t committable = match < commit ? match : commit;
-        if (committable == f->pushed_commit)
-            continue;
-        f->pushed_commit = committable;
+        f->pushed_commit = commit;
         libraft_expedite_heartbeat(g->libraft, f->node_id);
         is_due = true;
     }

@@ -28,7 +28,7 @@ bool leader_advance(struct raft_group *g);
 /* Ends the term, if there is one, and notifies the other nodes. Pending requests must have been failed. */
 void leader_resign(struct raft_group *g);
 /* Sends a heartbeat to each follower that could commit more entries. Without `pushes_commits`, it
- * does so only for the followers that have subscribed (follower_reads.h). */
+ * does so only for the followers that have subscribed (follower_reads.h), or that wait for a proof entry. */
 void leader_push_commit(struct raft_group *g);
 /* Resets the follower's replication progress, because it may have lost acknowledged entries. Has no effect
  * unless this node leads. */

@@ -99,6 +99,8 @@ bool libraft_entry_at(const struct libraft *lr, uint64_t index, struct log_entry
 void libraft_tick(struct libraft *lr);
 /* Processes one of the six Raft messages, which must have passed guards.h, and clears it. */
 void libraft_receive(struct libraft *lr, struct message *message);
+/* Sends a follower's leader the response that its next heartbeat would get. */
+void libraft_acknowledge(struct libraft *lr);
 
 /* ---- I/O completion ---- */
 

@@ -120,6 +120,14 @@ static int send_append_result(struct libraft *lr, uint32_t to, struct raft_appen
     return 0;
 }
 
+void libraft_acknowledge(struct libraft *lr)
+{
+    const struct raft_append_entries_result result = {.term = lr->raft.current_term,
+                                                      .last_log_index = lr->raft.last_stored};
+    if (libraft_leader(lr) != 0)
+        send_append_result(lr, libraft_leader(lr), result);
+}
+
 static int send_vote(struct libraft *lr, uint32_t to, const struct raft_request_vote *vote)
 {
     struct message message = {.type = MESSAGE_REQUEST_VOTE,

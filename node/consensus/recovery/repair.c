@@ -165,8 +165,11 @@ void repair_advance(struct raft_group *g)
     g->repair.is_corrupt = false;
     g->repair.known_end_term = g->repair.known_end_index = 0;
     g->repair.sequence = journal_put_corrupt(g->consensus->options.journal, g->id, false);
-    if (!is_voter)
-        raft_group_await_record(g, g->repair.sequence); /* The leader promotes it upon its next response. */
+    if (!is_voter) {
+        /* The leader promotes it upon this response, which therefore waits for the record. */
+        raft_group_await_record(g, g->repair.sequence);
+        libraft_acknowledge(g->libraft);
+    }
     LOG(g->consensus->options.logger, is_voter ? LOG_WARN : LOG_INFO,
         is_voter ? "replica is repaired" : "learner has caught up", "group=%s term=%llu commit=%llu", g->name,
         (unsigned long long)libraft_term(g->libraft), (unsigned long long)libraft_commit_index(g->libraft));
