@@ -192,20 +192,25 @@ void compaction_workload_end(struct compaction_workload *w)
         key_writer_stop(w->writers[i]);
 }
 
-static void read_all_replicas(struct compaction_workload *w, bool is_final)
+static unsigned nodes_with_replica(struct compaction_workload *w)
 {
     unsigned nodes = 0;
+    for (unsigned i = 0; i < w->cluster->count; i++)
+        if (compacted_replica_of(&w->replicas, &w->cluster->nodes[i]) != NULL)
+            nodes |= 1u << i;
+    return nodes;
+}
+
+static void read_all_replicas(struct compaction_workload *w, bool is_final)
+{
     int64_t end_offset = w->history.end_offset;
     for (unsigned i = 0; i < w->cluster->count; i++) {
         const struct partition *p = compacted_replica_of(&w->replicas, &w->cluster->nodes[i]);
-        if (p == NULL)
-            continue;
-        nodes |= 1u << i;
-        if (partition_end_offset(p) > end_offset) /* The log can end with markers. */
+        if (p != NULL && partition_end_offset(p) > end_offset) /* The log can end with markers. */
             end_offset = partition_end_offset(p);
     }
     counters_add(w->cluster->counters, "compaction_logs_completed", is_final);
-    key_scanner_finish(w->scanner, nodes, end_offset, is_final);
+    key_scanner_finish(w->scanner, nodes_with_replica(w), end_offset, is_final);
     w->is_finishing = true;
 }
 
@@ -225,6 +230,7 @@ bool compaction_workload_is_settled(struct compaction_workload *w, char *why, si
         return false;
     if (!w->is_finishing)
         read_all_replicas(w, must_complete);
+    key_scanner_keep_nodes(w->scanner, nodes_with_replica(w));
     int32_t node = key_scanner_unfinished_node(w->scanner);
     if (node != 0)
         snprintf(why, why_size, "a reader has not reached the end of %s on node %d", COMPACTED_TOPIC, node);

@@ -267,7 +267,8 @@ static void on_poll(void *data)
         model_client_close(&s->client);
         return;
     }
-    if (s->response.scan == NULL || s->is_pinned != s->is_finishing)
+    if (s->response.scan == NULL || s->is_pinned != s->is_finishing ||
+        (s->is_pinned && s->node != key_scanner_unfinished_node(s)))
         begin_scan(s);
     int32_t node = s->node != 0 ? s->node : s->client.topics[0].leaders[0].id;
     struct model_connection *connection = model_client_broker(&s->client, node);
@@ -286,6 +287,11 @@ struct key_scanner *key_scanner_create(const struct model_options *client_option
                       model_profile_at((unsigned)sim_random(client_options->sim, MODEL_PROFILES)), on_poll,
                       s);
     return s;
+}
+
+void key_scanner_keep_nodes(struct key_scanner *s, unsigned nodes)
+{
+    s->unfinished_nodes &= nodes;
 }
 
 void key_scanner_finish(struct key_scanner *s, unsigned nodes, int64_t end_offset, bool is_final)

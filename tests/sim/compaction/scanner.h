@@ -18,6 +18,8 @@ struct key_scanner *key_scanner_create(const struct model_options *client_option
 /* Makes the scanner read each of `nodes`, a mask of 1 << (id - 1), up to `end_offset` and then stop.
  * `is_final` is as in struct key_scan. */
 void key_scanner_finish(struct key_scanner *s, unsigned nodes, int64_t end_offset, bool is_final);
+/* Excuses the scanner from reading any node outside of the mask, whose replica has moved away. */
+void key_scanner_keep_nodes(struct key_scanner *s, unsigned nodes);
 /* Returns the id of a node that key_scanner_finish still has to read, or 0. */
 int32_t key_scanner_unfinished_node(const struct key_scanner *s);
 
