@@ -401,9 +401,6 @@ static const char *join_problem(const struct node_config *config)
         return "join and peers exclude each other: peers lists the nodes that found a cluster, and join adds "
                "a "
                "node to a running one";
-    if (config->node_id_is_set && config->replaces == config->node_id)
-        return "replaces names this node's own id: to keep the id of a node that has lost its disk, omit "
-               "replaces; otherwise omit node-id";
     if (config->peer_port == 0)
         return "join needs a fixed peer-port, which the node reports before it listens";
     if (config->advertise_host_is_derived && host_is_wildcard(config->listen_host))

@@ -42,8 +42,8 @@ static const struct setting table[] = {
      "that cluster; at later starts it does not contact these addresses. Use it instead of peers."},
     {"replaces", SETTING_NUMBER, FIELD(replaces), 1, 65535, "", "not set",
      "Id of a node that is gone for good. When this node joins, the cluster removes that node and rebuilds "
-     "its "
-     "replicas here."},
+     "its replicas here. With this node's own id, it lets an empty data directory keep that id at a new "
+     "address."},
     {"cluster-id", SETTING_TEXT, FIELD(cluster_id), 0, 0, "",
      "the id in the data directory; for a new one a UUID derived from peers, the id of the cluster that the "
      "node "

@@ -187,6 +187,8 @@ static void join(struct sim_node *n)
 {
     char message[1024] = "";
     struct node_join *j;
+    if (n->config.node_id_is_set && n->config.peer_port != CLUSTER_PEER_PORT)
+        n->config.replaces = n->id; /* The cluster may not know the new address yet. */
     int rv = node_join_start(sim_host_env(n->host), &n->config, &j, on_joined, n, message, sizeof(message));
     if (rv != 0) {
         fail_start(n, rv, message);

@@ -107,6 +107,20 @@ static int check_new_id(struct controller_request *r, uint32_t id, uint32_t repl
     return 0;
 }
 
+/* An empty directory at another address is more often a new machine with a mistaken id than a replaced one.
+ * Readmitting it would empty the partitions whose only replica is on the absent node. */
+static int check_readmission(struct controller_request *r, const Flotilla__JoinRequest *join,
+                             const struct node_meta *node)
+{
+    if (join->replaces == node->id || join->directory_id == node->directory_id ||
+        strcasecmp(join->peer_address, node->peer_address) == 0)
+        return 0;
+    return controller_reject(r, ERR_CONFLICT,
+                             "node %" PRIu32 " exists at %.100s and is down: choose an unused id, or add "
+                             "--replaces %" PRIu32 " if its data directory is lost for good",
+                             node->id, node->peer_address, node->id);
+}
+
 /* ---- commands ---- */
 
 static bool respond(struct controller_request *r)
@@ -157,7 +171,7 @@ static bool readmit_node(struct controller_request *r, const struct matches *fou
     Flotilla__MetadataCommand command = FLOTILLA__METADATA_COMMAND__INIT;
     if (check_lost(r, node->id,
                    "a second node with the same id cannot join; omit node-id or choose another") != 0 ||
-        check_address(r, found->same_address) != 0)
+        check_readmission(r, join, node) != 0 || check_address(r, found->same_address) != 0)
         return respond(r);
     body.node_id = node->id;
     body.directory_id = join->directory_id;
@@ -190,7 +204,7 @@ static bool serve_known_node(struct controller_request *r, const struct matches 
                                 "this data directory has begun to join as node %" PRIu32
                                 ": use that id, or an empty directory",
                                 node->id);
-    } else if (join->replaces != 0 && join->replaces != node->replaces) {
+    } else if (join->replaces != 0 && join->replaces != node->replaces && join->replaces != node->id) {
         (void)controller_reject(r, ERR_CONFLICT,
                                 "node %" PRIu32
                                 " is a member already, and only a new node can replace another: "

@@ -91,7 +91,7 @@ void operator_lose_node(struct cluster_operator *o)
 static bool has_replacement(const struct cluster_operator *o)
 {
     for (unsigned i = o->cluster->founders; i < o->cluster->count; i++)
-        if (o->cluster->nodes[i].config.replaces == o->lost->id)
+        if (&o->cluster->nodes[i] != o->lost && o->cluster->nodes[i].config.replaces == o->lost->id)
             return true;
     return false;
 }

@@ -296,11 +296,15 @@ static void test_join_waits_for_a_controller_and_can_be_canceled(void **state)
 
 /* ---- lost nodes ---- */
 
-static void test_node_with_lost_disk_is_readmitted_at_a_new_address(void **state)
+static void test_node_with_lost_disk_at_a_new_address_needs_replaces(void **state)
 {
     struct world *w = *state;
     crash(&w->hosts[3]); /* The links to it stay up for some seconds. */
-    assert_int_equal(join(w, with_id(joiner(w, 4, 1), 3)), 3);
+    struct host *h = with_id(joiner(w, 4, 1), 3);
+    assert_rejected(w, h, ERR_CONFLICT, "add --replaces 3");
+    assert_string_equal(metadata_node(metadata_of(w, 1), 3)->peer_address, "n3:9292");
+    h->config.replaces = 3;
+    assert_int_equal(join(w, h), 3);
     const struct node_meta *record = metadata_node(metadata_of(w, 4), 3);
     assert_string_equal(record->peer_address, "n4:9292");
     assert_int_equal(record->directory_id, data_dir_directory_id(w->hosts[4].node->data_dir));
@@ -551,7 +555,7 @@ int main(void)
         TEST(test_lost_response_gives_the_same_id_at_another_address),
         TEST(test_node_stays_joining_until_it_has_copied_the_metadata),
         TEST(test_join_waits_for_a_controller_and_can_be_canceled),
-        TEST(test_node_with_lost_disk_is_readmitted_at_a_new_address),
+        TEST(test_node_with_lost_disk_at_a_new_address_needs_replaces),
         TEST(test_node_with_lost_disk_is_recognized_by_its_address),
         TEST(test_replaces_retires_the_node_and_its_id),
         TEST(test_retired_id_is_skipped),

@@ -169,7 +169,6 @@ static const struct {
     {"--join|localhost:1|--peers|" PEERS, "", "join and peers exclude each other"},
     {"--join|ten:9292", "", "join needs advertise-host"},
     {"--join|localhost:1|--peer-port|0", "", "join needs a fixed peer-port"},
-    {"--join|localhost:1|--node-id|2|--replaces|2", "", "replaces names this node's own id"},
     {"--replaces|2", "", "replaces has no effect without join"},
     {"--nod-id|1", "", "unknown setting \"nod-id\"; did you mean \"node-id\"?"},
     {"--node_id|1", "", "did you mean \"node-id\"?"},
