@@ -96,6 +96,7 @@
     X(NODE_ID_REUSED, "a joining node receives the id of a retired one")                                     \
     X(RETIRED_ACCEPTED, "a retired node is accepted as a peer")                                              \
     X(SHORTEST_RECOVERED, "the recovery from a lost majority continues with the shortest log")               \
+    X(OUTDATED_ACCEPTED, "a node that runs on an old copy of its data directory is accepted as a peer")      \
     X(COMPLETED_SYNCHRONOUSLY, "an append completes inside the submitting call")                             \
     X(COMPLETED_OUT_OF_ORDER, "appends are reported to libraft out of order")                                \
     X(APPEND_FAILS, "an append is reported to libraft as failed")                                            \

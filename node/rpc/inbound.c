@@ -217,6 +217,13 @@ static int check_hello(const struct rpc *rpc, const Flotilla__PeerHello *hello, 
                  hello->node_id, peer_target(p)->host, peer_target(p)->port);
         return ERR_NODE_MISMATCH;
     }
+    if (peer_is_outdated(rpc, hello)) {
+        snprintf(message, size,
+                 "node %u has run on newer data than this copy of its data directory: start it on the "
+                 "original, or on an empty directory if the original is lost",
+                 hello->node_id);
+        return ERR_NODE_MISMATCH;
+    }
     return rpc_check_feature_levels(rpc, hello->node_id, hello->min_feature_level, hello->max_feature_level,
                                     message, size);
 }
@@ -279,6 +286,7 @@ static void respond_to_hello(struct inbound *in, const struct frame *frame, cons
         response.max_feature_level = rpc->feature_levels.max;
     }
     response.is_duplicate = status == ERR_NODE_MISMATCH && is_duplicate(rpc, hello);
+    response.is_outdated = status == ERR_NODE_MISMATCH && peer_is_outdated(rpc, hello);
     if (status == 0 && rpc->address.host != NULL) {
         response.host = rpc->address.host;
         response.port = rpc->address.port;
@@ -371,6 +379,8 @@ static void on_ping(struct inbound *in, const struct frame *frame)
         response.disk_bytes = status.disk_bytes;
         response.disk_used_bytes = status.disk_used_bytes;
     }
+    response.lineage = rpc->generation.lineage;
+    response.generation = rpc->generation.count;
     response.wall_ms = env_wall_ms(rpc->options.env);
     respond(in, frame, &response.base);
 }

@@ -98,7 +98,9 @@ struct rpc_peer {
      * mismatch. */
     uint32_t max_feature_level;
     struct rpc_node_status status;
-    bool blocked; /* Set by rpc_block_peers. */
+    struct generation generation; /* The newest that the peer has reported in a ping response. */
+    uint64_t generation_session;  /* The process that reported it. */
+    bool blocked;                 /* Set by rpc_block_peers. */
     /* True after a connection broke. A refused reconnect then means that the process has exited. */
     bool suspect;
     struct env_stream *stream;
@@ -151,6 +153,7 @@ struct rpc {
     struct env_listener *listener;
     struct peer_address address; /* This node's own. */
     uint64_t address_version;
+    struct generation generation;
     struct env_timer gossip; /* Runs while a newly learned address waits to be passed on. */
     bool was_accepted;       /* A link of this process has come up. */
     struct list peers;       /* Queue of struct rpc_peer. */
@@ -221,6 +224,9 @@ void rpc_stream_closed(struct rpc *rpc);
 /* Returns NULL for an unknown node. */
 struct rpc_peer *peer_find(const struct rpc *rpc, uint32_t id);
 bool peer_is_retired(const struct rpc *rpc, uint32_t id);
+void peer_learn_generation(struct rpc_peer *p, struct generation reported);
+/* Returns true if the sender runs on an older copy of a data directory than an earlier process did. */
+bool peer_is_outdated(const struct rpc *rpc, const Flotilla__PeerHello *hello);
 void peer_remove(struct rpc_peer *p);
 void peer_free_if_unused(struct rpc_peer *p);
 /* Frees all peers. Their streams must have closed. */

@@ -204,6 +204,8 @@ static void send_hello(struct rpc_peer *p)
         hello.port = rpc->address.port;
         hello.address_version = rpc->address_version;
     }
+    hello.lineage = rpc->generation.lineage;
+    hello.generation = rpc->generation.count;
     hello.to_address_version = p->address_version;
     hello.to_address_has_failed = p->uses_fallback;
     p->state = PEER_HANDSHAKING;
@@ -287,7 +289,7 @@ static void report_expulsion(struct rpc_peer *p, const Flotilla__PeerHelloRespon
     p->duplicate_rejections = r->is_duplicate ? p->duplicate_rejections + 1 : 0;
     if (r->error == ERR_NODE_RETIRED)
         NOTIFY_OBSERVERS(p->rpc, expelled, ERR_NODE_RETIRED, r->message);
-    else if (p->duplicate_rejections >= DUPLICATE_REJECTIONS_MAX && !p->rpc->was_accepted)
+    else if (r->is_outdated || (p->duplicate_rejections >= DUPLICATE_REJECTIONS_MAX && !p->rpc->was_accepted))
         NOTIFY_OBSERVERS(p->rpc, expelled, ERR_NODE_MISMATCH, r->message);
 }
 
@@ -368,8 +370,10 @@ static void on_ping_response(struct rpc_peer *p, const struct frame *frame)
     p->status.disk_space = r != NULL ? r->disk_space : 0;
     p->status.disk_bytes = r != NULL ? r->disk_bytes : 0;
     p->status.disk_used_bytes = r != NULL ? r->disk_used_bytes : 0;
-    if (r != NULL)
-        report_clock(p, r->wall_ms);
+    if (r == NULL)
+        return;
+    peer_learn_generation(p, (struct generation){r->lineage, r->generation});
+    report_clock(p, r->wall_ms);
 }
 
 /* ---- the stream ---- */

@@ -123,6 +123,30 @@ void rpc_retire_peer(struct rpc *rpc, uint32_t node_id)
     rpc_remove_peer(rpc, node_id);
 }
 
+/* ---- generations ---- */
+
+void rpc_set_generation(struct rpc *rpc, struct generation generation)
+{
+    rpc->generation = generation;
+}
+
+void peer_learn_generation(struct rpc_peer *p, struct generation reported)
+{
+    if (reported.lineage == 0 || generation_precedes(reported, p->generation))
+        return;
+    p->generation = reported;
+    p->generation_session = p->session;
+}
+
+/* A process's HELLO may arrive after one of its later ping responses, which use the other connection. */
+bool peer_is_outdated(const struct rpc *rpc, const Flotilla__PeerHello *hello)
+{
+    const struct rpc_peer *p = peer_find(rpc, hello->node_id);
+    return p != NULL && hello->session != p->generation_session &&
+           generation_precedes((struct generation){hello->lineage, hello->generation}, p->generation) &&
+           !env_sabotaged(rpc->options.env, SABOTAGE_OUTDATED_ACCEPTED);
+}
+
 /* ---- addresses ---- */
 
 static bool address_equals(const struct peer_address *a, const char *host, uint32_t port)

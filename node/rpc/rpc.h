@@ -28,6 +28,7 @@
 #define RPC_RPC_H
 
 #include "node/base/feature_level.h"
+#include "node/base/generation.h"
 #include "node/base/logger.h"
 #include "node/base/metrics.h"
 #include "node/env/env.h"
@@ -78,6 +79,9 @@ void rpc_close(struct rpc *rpc, void (*closed)(void *data), void *data);
 /* Adds a peer or changes its address, unless an address with a higher version is known or the node is
  * retired. For this node's id, sets the address that its handshakes announce. `node_id` must not be 0. */
 void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port, uint64_t version);
+/* Announces the generation of this node's data directory, which must be durable. Until they exit, peers
+ * reject every later process of this node that has an earlier one. */
+void rpc_set_generation(struct rpc *rpc, struct generation generation);
 /* Gives a peer a second address, which is tried in turn with the first until a link comes up. */
 void rpc_set_fallback_address(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port);
 /* Closes the peer's connections, fails the requests to it, and frees it. An unknown node is ignored. Must not
@@ -121,7 +125,7 @@ struct rpc_observer {
      * node's own address. */
     void (*address_changed)(void *data, uint32_t node_id, const char *host, uint16_t port, uint64_t version);
     /* Called, possibly repeatedly, when a peer reports that this node is retired (ERR_NODE_RETIRED), or that
-     * another process runs as this node (ERR_NODE_MISMATCH). */
+     * another process runs, or has run on newer data, as this node (ERR_NODE_MISMATCH). */
     void (*expelled)(void *data, int status, const char *reason);
     struct list node; /* private */
 };

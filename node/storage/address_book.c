@@ -60,6 +60,9 @@ void address_book_close(struct address_book *book)
 static bool decode_line(const char *line, struct address_book *book)
 {
     struct address_entry e;
+    struct generation *g = &book->generation;
+    if (sscanf(line, "lineage=%" SCNx64 " generation=%" SCNu64, &g->lineage, &g->count) == 2)
+        return g->lineage != 0;
     if (sscanf(line, "retired=%" SCNu32, &e.id) == 1) {
         address_book_add_retired(book, e.id);
         return e.id != 0;
@@ -117,6 +120,9 @@ __attribute__((format(printf, 2, 3))) static void append_line(struct bytes *out,
 static void encode(const struct address_book *book, struct bytes *out)
 {
     append_line(out, FIRST_LINE);
+    if (book->generation.lineage != 0)
+        append_line(out, "lineage=%016" PRIx64 " generation=%" PRIu64 "\n", book->generation.lineage,
+                    book->generation.count);
     for (size_t i = 0; i < book->node_count; i++) {
         const struct address_entry *e = &book->nodes[i];
         append_line(out, "node=%" PRIu32 " version=%" PRIu64 " port=%u host=%s\n", e->id, e->version, e->port,

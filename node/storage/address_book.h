@@ -4,6 +4,7 @@
 #ifndef STORAGE_ADDRESS_BOOK_H
 #define STORAGE_ADDRESS_BOOK_H
 
+#include "node/base/generation.h"
 #include "node/env/env.h"
 
 enum { ADDRESS_BOOK_HOST_SIZE = 256 };
@@ -21,6 +22,7 @@ struct address_book {
     size_t node_count;
     uint32_t *retired; /* Includes the directory's own node once that is retired. */
     size_t retired_count;
+    struct generation generation; /* That of the directory which contains the book. */
 };
 
 /* The book must not list the node yet. `host` is copied. */

@@ -96,6 +96,17 @@ stop 5
 all_know 3 4 || fail "the copy has changed the address of node 3"
 works
 
+# The copy cannot take over after the original has stopped either.
+generation() { sed -n 's/^lineage=.* generation=//p' "$1/addresses"; }
+has_advanced() { echo record | flotilla produce filler && [ "$(generation 3)" -gt $(($(generation 4) + 1)) ]; }
+flotilla topic create filler >out
+wait_for has_advanced
+stop 3
+start 4 3 5 4 6
+exits_with 4 4 "node 3 has run on newer data than this copy"
+start 3 3 5 4 4
+works
+
 stop 3
 wait_for flotilla cluster remove 3 --dead
 wait_for grep -qx retired=3 1/addresses

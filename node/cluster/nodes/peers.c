@@ -8,6 +8,7 @@
 #include <string.h>
 
 static const uint64_t save_backoff_ns = 1000 * NS_PER_MS;
+static const uint64_t generation_interval_ns = 10 * NS_PER_S;
 
 /* ---- the table ---- */
 
@@ -214,6 +215,8 @@ static void load_book(struct cluster *c, const struct address_book *book)
             (void)add_peer(c, e->id, e->host, e->port, e->version);
     }
     c->tracking.is_dirty = was_dirty;
+    c->tracking.generation = book->generation;
+    rpc_set_generation(c->options.rpc, book->generation);
 }
 
 /* The address book overrides the list. A listed address is still tried if the stored one fails, because nodes
@@ -407,6 +410,8 @@ static void on_saved(struct data_dir_addresses_req *req, int status)
 {
     struct cluster *c = container_of(req, struct cluster, tracking.save);
     struct peer_tracking *t = &c->tracking;
+    if (status == 0)
+        rpc_set_generation(c->options.rpc, req->book.generation);
     address_book_close(&req->book);
     t->is_saving = false;
     if (status != 0 && c->phase == CLUSTER_RUNNING) {
@@ -417,6 +422,24 @@ static void on_saved(struct data_dir_addresses_req *req, int status)
         env_timer_start(c->env, &t->backoff, save_backoff_ns, on_backoff_over);
     }
     cluster_wake(c);
+}
+
+/* The generation advances once after each start, and then only while the node stores something, so an idle
+ * disk stays idle. A copy that the peers reject never gets current metadata, and so never catches up. */
+static void advance_generation(struct cluster *c)
+{
+    struct peer_tracking *t = &c->tracking;
+    uint64_t now_ns = env_now_ns(c->env), sequence = journal_durable(c->options.journal);
+    bool is_due =
+        t->next_generation_ns == 0 || (now_ns >= t->next_generation_ns && sequence != t->generation_sequence);
+    if (!is_due || !t->is_ready || c->peer_count == 1)
+        return;
+    while (t->generation.lineage == 0)
+        env_random_bytes(c->env, &t->generation.lineage, sizeof t->generation.lineage);
+    t->generation.count++;
+    t->generation_sequence = sequence;
+    t->next_generation_ns = now_ns + generation_interval_ns;
+    t->is_dirty = true;
 }
 
 static void save(struct cluster *c)
@@ -432,6 +455,7 @@ static void save(struct cluster *c)
     }
     for (size_t i = 0; i < t->retired_count; i++)
         address_book_add_retired(&t->save.book, t->retired[i]);
+    t->save.book.generation = t->generation;
     t->is_dirty = false;
     t->is_saving = true;
     data_dir_save_addresses(c->options.data_dir, &t->save, on_saved);
@@ -443,6 +467,7 @@ void peers_step(struct cluster *c)
     t->voters = read_voters(c);
     follow_metadata(c);
     expect_replicas(c);
+    advance_generation(c);
     save(c);
     /* If the save has failed, the node is rejected again after its next start. */
     if (t->expulsion != 0 && !t->is_saving && !t->has_reported_expulsion && c->options.expelled != NULL) {

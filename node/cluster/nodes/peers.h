@@ -43,8 +43,11 @@ struct peer_tracking {
     bool has_parting_peer;
     /* The voters of the metadata log. They stay as last seen while this node's replica is closed. */
     struct node_set voters;
-    bool is_expected; /* The metadata log's Raft group has the current list of nodes. */
-    bool is_dirty;    /* The address book differs from the table. */
+    bool is_expected;             /* The metadata log's Raft group has the current list of nodes. */
+    struct generation generation; /* The newest, which may not be durable yet. */
+    uint64_t generation_sequence; /* The journal's durable sequence number when `generation` advanced. */
+    uint64_t next_generation_ns;  /* The earliest time of the next advance; 0 before this process's first. */
+    bool is_dirty;                /* The address book differs from the table. */
     bool is_saving;
     struct data_dir_addresses_req save;
     struct env_timer backoff; /* Delays the next save after a failed one. */

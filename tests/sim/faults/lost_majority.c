@@ -37,7 +37,9 @@ struct disaster {
     struct checks *checks;
     bool is_lost[CLUSTER_MAX_NODES];
     bool is_rollback;
-    struct cluster_op op; /* The operator's `cluster recover`. */
+    bool is_outdated[CLUSTER_MAX_NODES]; /* The node has announced a later generation than its backup has. */
+    bool has_witness;                    /* A survivor has kept running, and so remembers the generations. */
+    struct cluster_op op;                /* The operator's `cluster recover`. */
     struct recovery_report report;
     bool has_result;
     struct kept_log *logs;
@@ -169,6 +171,9 @@ static void check_nodes(struct disaster *d)
 {
     for (unsigned i = 0; i < d->cluster->count; i++) {
         const struct sim_node *n = &d->cluster->nodes[i];
+        if (d->has_witness && d->is_outdated[i] && n->expelled_status == 0)
+            report_violation(d, "node %u runs on an outdated copy of its data directory", n->id);
+        counters_add(d->cluster->counters, "outdated_copies_rejected", n->expelled_status != 0);
         if (!cluster_node_is_up(n))
             continue;
         counters_add(d->cluster->counters, "replicas_contradicted", readiness_contradicted(n->node->cluster));
@@ -201,6 +206,26 @@ static void choose_victims(struct disaster *d)
         d->is_lost[(first + i) % count] = true;
 }
 
+static struct generation stored_generation(struct sim_host *disk)
+{
+    struct address_book book;
+    (void)address_book_read(sim_host_restart(disk), "/data", &book);
+    struct generation generation = book.generation;
+    address_book_close(&book);
+    sim_host_kill(disk);
+    return generation;
+}
+
+static void find_outdated_backups(struct disaster *d)
+{
+    for (unsigned i = 0; i < d->cluster->count; i++) {
+        const struct sim_node *n = &d->cluster->nodes[i];
+        d->is_outdated[i] = d->is_lost[i] && cluster_node_is_up(n) &&
+                            generation_precedes(stored_generation(d->nemesis->scenario.backups[i]),
+                                                n->node->cluster->tracking.generation);
+    }
+}
+
 static void kill_node(struct sim_node *n, uint64_t down_ms)
 {
     if (n->node != NULL)
@@ -217,6 +242,8 @@ static void lose_majority(struct disaster *d)
         if (!d->is_lost[i]) {
             if (sim_random(d->cluster->sim, 3) != 0)
                 kill_node(n, sim_random(d->cluster->sim, DIVERGE_MS));
+            else
+                d->has_witness |= cluster_node_is_up(n);
             continue;
         }
         kill_node(n, sim_random(d->cluster->sim, 500));
@@ -255,8 +282,10 @@ static void recover(struct disaster *d)
 {
     char why[256] = "";
     note(d, "forced_recoveries");
-    for (unsigned i = 0; i < d->cluster->count; i++)
+    for (unsigned i = 0; i < d->cluster->count; i++) {
         kill_node(&d->cluster->nodes[i], 0);
+        d->cluster->nodes[i].expelled_status = 0;
+    }
     for (unsigned i = 0; i < d->cluster->count; i++) {
         if (d->is_lost[i])
             sim_disk_wipe(d->cluster->nodes[i].host);
@@ -278,6 +307,8 @@ static void lose_disks(struct disaster *d)
 {
     d->is_rollback = d->nemesis->scenario.backups[0] != NULL && sim_random(d->cluster->sim, 3) != 0;
     for_survivors(d, remember_log);
+    if (d->is_rollback)
+        find_outdated_backups(d);
     run_for(d, SAVED_MS);
     lose_majority(d);
     recover(d);

@@ -35,6 +35,12 @@ void rpc_set_peer(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t 
     (void)rpc, (void)node_id, (void)host, (void)port, (void)version;
 }
 
+void rpc_set_generation(struct rpc *rpc, struct generation generation)
+{
+    (void)rpc;
+    (void)generation;
+}
+
 void rpc_set_fallback_address(struct rpc *rpc, uint32_t node_id, const char *host, uint16_t port)
 {
     (void)rpc, (void)node_id, (void)host, (void)port;

@@ -49,6 +49,12 @@ void journal_wait(struct journal *j, struct journal_wait *wait, uint64_t sequenc
     cb(wait, 0);
 }
 
+uint64_t journal_durable(const struct journal *j)
+{
+    (void)j;
+    return 0;
+}
+
 void journal_wait_cancel(struct journal_wait *wait)
 {
     (void)wait;

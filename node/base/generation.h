@@ -1,0 +1,21 @@
+/* The generation of a data directory, with which peers recognize an outdated copy of it
+ * (docs/decisions/0080-generations.md). */
+#ifndef BASE_GENERATION_H
+#define BASE_GENERATION_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* A zeroed struct means that the directory has no generation yet. */
+struct generation {
+    uint64_t lineage; /* A random number other than 0, which a directory shares only with its copies. */
+    uint64_t count;   /* Increases while the node runs. */
+};
+
+/* Returns true if `a` is an earlier state of the directory that has reached `b`. */
+static inline bool generation_precedes(struct generation a, struct generation b)
+{
+    return a.lineage == b.lineage && a.count < b.count;
+}
+
+#endif
