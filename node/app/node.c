@@ -95,7 +95,7 @@ static int read_address_book(struct start *s)
     struct node *n = s->node;
     int rv = address_book_read(n->env, n->config.data_dir, &n->addresses);
     n->has_addresses = rv != ERR_NOT_FOUND;
-    if (address_book_is_retired(&n->addresses, n->config.node_id)) {
+    if (id_set_has(&n->addresses.retired, n->config.node_id)) {
         node_explain_retirement(n, "its data directory records this", s->message, s->message_size);
         return ERR_NODE_RETIRED;
     }

@@ -13,6 +13,7 @@
 #define RPC_INTERNAL_H
 
 #include "node/base/assert.h"
+#include "node/base/id_set.h"
 #include "node/base/log_limit.h"
 #include "node/base/memory.h"
 #include "node/rpc/join.h"
@@ -159,8 +160,7 @@ struct rpc {
     struct list peers;       /* Queue of struct rpc_peer. */
     struct rpc_peer **index; /* The same peers, sorted by id. */
     unsigned peer_count;
-    uint32_t *retired;
-    size_t retired_count;
+    struct id_set retired;
     struct list inbounds; /* Accepted connections, oldest first. */
     unsigned handshakes;  /* Number of accepted connections that have not passed the handshake. */
     unsigned open_streams;

@@ -95,7 +95,7 @@ void peer_set_close(struct rpc *rpc)
         peer_free_if_unused(p);
     }
     free(rpc->index);
-    free(rpc->retired);
+    id_set_close(&rpc->retired);
     free(rpc->address.host);
 }
 
@@ -108,18 +108,13 @@ void rpc_remove_peer(struct rpc *rpc, uint32_t node_id)
 
 bool peer_is_retired(const struct rpc *rpc, uint32_t id)
 {
-    for (size_t i = 0; i < rpc->retired_count; i++)
-        if (rpc->retired[i] == id)
-            return true;
-    return false;
+    return id_set_has(&rpc->retired, id);
 }
 
 void rpc_retire_peer(struct rpc *rpc, uint32_t node_id)
 {
-    if (!peer_is_retired(rpc, node_id) && !env_sabotaged(rpc->options.env, SABOTAGE_RETIRED_ACCEPTED)) {
-        rpc->retired = memory_realloc(rpc->retired, (rpc->retired_count + 1) * sizeof *rpc->retired);
-        rpc->retired[rpc->retired_count++] = node_id;
-    }
+    if (!env_sabotaged(rpc->options.env, SABOTAGE_RETIRED_ACCEPTED))
+        id_set_add(&rpc->retired, node_id);
     rpc_remove_peer(rpc, node_id);
 }
 

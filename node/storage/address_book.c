@@ -26,12 +26,6 @@ void address_book_add(struct address_book *book, uint32_t id, const char *host, 
     snprintf(entry->host, sizeof entry->host, "%s", host);
 }
 
-void address_book_add_retired(struct address_book *book, uint32_t id)
-{
-    book->retired = memory_realloc(book->retired, (book->retired_count + 1) * sizeof *book->retired);
-    book->retired[book->retired_count++] = id;
-}
-
 const struct address_entry *address_book_find(const struct address_book *book, uint32_t id)
 {
     for (size_t i = 0; i < book->node_count; i++)
@@ -40,18 +34,10 @@ const struct address_entry *address_book_find(const struct address_book *book, u
     return NULL;
 }
 
-bool address_book_is_retired(const struct address_book *book, uint32_t id)
-{
-    for (size_t i = 0; i < book->retired_count; i++)
-        if (book->retired[i] == id)
-            return true;
-    return false;
-}
-
 void address_book_close(struct address_book *book)
 {
     free(book->nodes);
-    free(book->retired);
+    id_set_close(&book->retired);
     *book = (struct address_book){0};
 }
 
@@ -64,7 +50,7 @@ static bool decode_line(const char *line, struct address_book *book)
     if (sscanf(line, "lineage=%" SCNx64 " generation=%" SCNu64, &g->lineage, &g->count) == 2)
         return g->lineage != 0;
     if (sscanf(line, "retired=%" SCNu32, &e.id) == 1) {
-        address_book_add_retired(book, e.id);
+        id_set_add(&book->retired, e.id);
         return e.id != 0;
     }
     if (sscanf(line, "node=%" SCNu32 " version=%" SCNu64 " port=%" SCNu16 " host=%255s", &e.id, &e.version,
@@ -128,8 +114,8 @@ static void encode(const struct address_book *book, struct bytes *out)
         append_line(out, "node=%" PRIu32 " version=%" PRIu64 " port=%u host=%s\n", e->id, e->version, e->port,
                     e->host);
     }
-    for (size_t i = 0; i < book->retired_count; i++)
-        append_line(out, "retired=%" PRIu32 "\n", book->retired[i]);
+    for (size_t i = 0; i < book->retired.count; i++)
+        append_line(out, "retired=%" PRIu32 "\n", book->retired.ids[i]);
 }
 
 int address_book_write(struct env *env, const char *directory, const struct address_book *book)

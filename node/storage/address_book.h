@@ -5,6 +5,7 @@
 #define STORAGE_ADDRESS_BOOK_H
 
 #include "node/base/generation.h"
+#include "node/base/id_set.h"
 #include "node/env/env.h"
 
 enum { ADDRESS_BOOK_HOST_SIZE = 256 };
@@ -20,18 +21,15 @@ struct address_entry {
 struct address_book {
     struct address_entry *nodes; /* Includes the directory's own node. */
     size_t node_count;
-    uint32_t *retired; /* Includes the directory's own node once that is retired. */
-    size_t retired_count;
+    struct id_set retired;        /* Includes the directory's own node once that is retired. */
     struct generation generation; /* That of the directory which contains the book. */
 };
 
 /* The book must not list the node yet. `host` is copied. */
 void address_book_add(struct address_book *book, uint32_t id, const char *host, uint16_t port,
                       uint64_t version);
-void address_book_add_retired(struct address_book *book, uint32_t id);
 /* Returns the node's entry, or NULL. */
 const struct address_entry *address_book_find(const struct address_book *book, uint32_t id);
-bool address_book_is_retired(const struct address_book *book, uint32_t id);
 /* Frees the contents, and leaves the book empty. */
 void address_book_close(struct address_book *book);
 

@@ -13,10 +13,10 @@ void local_find_retired(struct local_cluster *c)
         local_node_path(c, c->nodes[i].id, "data", directory, sizeof(directory));
         (void)address_book_read(env, directory, &book); /* After an error, the book is empty. */
         for (unsigned k = 0; k < c->count; k++) {
-            c->nodes[k].is_retired |= address_book_is_retired(&book, c->nodes[k].id);
+            c->nodes[k].is_retired |= id_set_has(&book.retired, c->nodes[k].id);
         }
         c->next_id_is_taken |=
-            address_book_find(&book, c->count + 1) != NULL || address_book_is_retired(&book, c->count + 1);
+            address_book_find(&book, c->count + 1) != NULL || id_set_has(&book.retired, c->count + 1);
         address_book_close(&book);
     }
     env_destroy(env);

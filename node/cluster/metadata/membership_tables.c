@@ -8,34 +8,28 @@
 
 bool metadata_node_is_retired(const struct metadata *m, uint32_t id)
 {
-    for (size_t i = 0; i < m->retired_count; i++)
-        if (m->retired[i] == id)
-            return true;
-    return false;
+    return id_set_has(&m->retired, id);
 }
 
 const uint32_t *metadata_retired_nodes(const struct metadata *m, size_t *count)
 {
-    *count = m->retired_count;
-    return m->retired;
+    *count = m->retired.count;
+    return m->retired.ids;
 }
 
 uint32_t metadata_next_node_id(const struct metadata *m)
 {
     uint32_t highest = m->node_count > 0 ? m->nodes[m->node_count - 1]->id : 0;
-    for (size_t i = 0; i < m->retired_count; i++)
-        highest = m->retired[i] > highest ? m->retired[i] : highest;
+    if (m->retired.count > 0 && m->retired.ids[m->retired.count - 1] > highest)
+        highest = m->retired.ids[m->retired.count - 1];
     return highest != UINT32_MAX && highest < m->recovery.first_node_id ? m->recovery.first_node_id
                                                                         : highest + 1;
 }
 
 void tables_retire_node(struct metadata *m, uint32_t id)
 {
-    if (metadata_node_is_retired(m, id))
-        return;
     tables_remove_node(m, id);
-    m->retired = memory_realloc(m->retired, (m->retired_count + 1) * sizeof *m->retired);
-    m->retired[m->retired_count++] = id;
+    id_set_add(&m->retired, id);
 }
 
 int membership_apply_add_node(struct metadata *m, const Flotilla__MetadataCommand *message)

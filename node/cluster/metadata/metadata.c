@@ -400,7 +400,7 @@ void metadata_destroy(struct metadata *m)
     }
     free(m->topics);
     free(m->nodes);
-    free(m->retired);
+    id_set_close(&m->retired);
     free(m->recovery.skipped_group_ids);
     defaults_close(&m->defaults);
     access_tables_close(&m->access);

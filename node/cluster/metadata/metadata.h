@@ -195,7 +195,7 @@ int64_t metadata_recovered_producer_id(const struct metadata *m);
 const struct node_meta *metadata_node(const struct metadata *m, uint32_t id);
 /* A retired node has left the cluster for good, and its id is never used again. */
 bool metadata_node_is_retired(const struct metadata *m, uint32_t id);
-const uint32_t *metadata_retired_nodes(const struct metadata *m, size_t *count); /* Oldest first. */
+const uint32_t *metadata_retired_nodes(const struct metadata *m, size_t *count); /* In id order. */
 /* Returns true if the node is leaving and no partition names it. This visits every partition. */
 bool metadata_node_is_vacated(const struct metadata *m, uint32_t id);
 /* Returns an id above that of every current and retired node, or 0 if there is none. */

@@ -145,8 +145,8 @@ void metadata_snapshot(const struct metadata *m, struct bytes *out)
     snapshot.next_producer_id = m->next_producer_id;
     snapshot.n_nodes = m->node_count;
     snapshot.nodes = node_list;
-    snapshot.n_retired_nodes = m->retired_count;
-    snapshot.retired_nodes = m->retired;
+    snapshot.n_retired_nodes = m->retired.count;
+    snapshot.retired_nodes = m->retired.ids;
     snapshot.balancer_paused = m->is_balancer_paused;
     snapshot.n_topics = topic_count;
     snapshot.topics = topic_list;

@@ -4,6 +4,7 @@
 #define CLUSTER_METADATA_METADATA_TABLES_H
 
 #include "node/base/hash.h"
+#include "node/base/id_set.h"
 #include "node/cluster/metadata/access_tables.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/cluster/metadata/queues/queue_tables.h"
@@ -60,8 +61,7 @@ struct metadata {
     struct deleted_topics deleted_topics;
     struct node_meta **nodes; /* Sorted by id. */
     size_t node_count;
-    uint32_t *retired; /* The ids of the retired nodes, oldest first. */
-    size_t retired_count;
+    struct id_set retired; /* The ids of the retired nodes. */
     size_t move_count;
     struct recovery_tables recovery;
     bool is_balancer_paused;

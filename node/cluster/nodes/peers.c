@@ -34,10 +34,7 @@ struct peer_state *cluster_peer_state(struct cluster *c, uint32_t node_id)
 
 static bool is_retired(const struct cluster *c, uint32_t node_id)
 {
-    for (size_t i = 0; i < c->tracking.retired_count; i++)
-        if (c->tracking.retired[i] == node_id)
-            return true;
-    return false;
+    return id_set_has(&c->tracking.retired, node_id);
 }
 
 static void store_address(struct cluster *c, struct peer_state *peer, const char *host, uint16_t port,
@@ -89,10 +86,8 @@ static void remove_peer(struct cluster *c, struct peer_state *peer)
 
 static void note_retired(struct cluster *c, uint32_t node_id)
 {
-    struct peer_tracking *t = &c->tracking;
-    t->retired = memory_realloc(t->retired, (t->retired_count + 1) * sizeof *t->retired);
-    t->retired[t->retired_count++] = node_id;
-    t->is_dirty = true;
+    id_set_add(&c->tracking.retired, node_id);
+    c->tracking.is_dirty = true;
 }
 
 static void expel(struct cluster *c, int status, const char *reason)
@@ -207,8 +202,8 @@ static void add_self(struct cluster *c, const struct cluster_peer *own, const st
 static void load_book(struct cluster *c, const struct address_book *book)
 {
     bool was_dirty = c->tracking.is_dirty;
-    for (size_t i = 0; i < book->retired_count; i++)
-        retire(c, book->retired[i]);
+    for (size_t i = 0; i < book->retired.count; i++)
+        retire(c, book->retired.ids[i]);
     for (size_t i = 0; i < book->node_count; i++) {
         const struct address_entry *e = &book->nodes[i];
         if (e->id != c->self.id && !is_retired(c, e->id))
@@ -453,8 +448,8 @@ static void save(struct cluster *c)
         const struct peer_state *peer = &c->peers[i];
         address_book_add(&t->save.book, peer->id, peer->host, peer->port, peer->address_version);
     }
-    for (size_t i = 0; i < t->retired_count; i++)
-        address_book_add_retired(&t->save.book, t->retired[i]);
+    for (size_t i = 0; i < t->retired.count; i++)
+        id_set_add(&t->save.book.retired, t->retired.ids[i]);
     t->save.book.generation = t->generation;
     t->is_dirty = false;
     t->is_saving = true;
@@ -487,7 +482,7 @@ void peers_close(struct cluster *c)
         rpc_remove_observer(&c->tracking.observer);
     for (unsigned i = 0; i < c->peer_count; i++)
         free(c->peers[i].host);
-    free(c->tracking.retired);
+    id_set_close(&c->tracking.retired);
 }
 
 /* ---- queries ---- */

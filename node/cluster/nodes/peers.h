@@ -38,8 +38,7 @@ struct peer_tracking {
     bool lists_unknown_node; /* The list of founders names a node that the address book has never known. */
     bool is_ready;           /* The entries have been compared with metadata that was current. */
     uint64_t version;        /* The metadata version that the table follows. */
-    uint32_t *retired;       /* The retired ids from the address book and the metadata. */
-    size_t retired_count;
+    struct id_set retired;   /* The retired ids from the address book and the metadata. */
     bool has_parting_peer;
     /* The voters of the metadata log. They stay as last seen while this node's replica is closed. */
     struct node_set voters;

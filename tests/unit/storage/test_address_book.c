@@ -20,7 +20,7 @@ static int set_up(void **state)
     f.env = sim_host_env(sim_host_create(f.sim, "n1"));
     address_book_add(&book, 1, "one.example", 9292, 0);
     address_book_add(&book, 70000, "fe80::1%eth0", 65535, UINT64_MAX);
-    address_book_add_retired(&book, 2);
+    id_set_add(&book.retired, 2);
     assert_int_equal(env_dir_create(f.env, "/data"), 0);
     assert_int_equal(address_book_write(f.env, "/data", &book), 0);
     address_book_close(&book);
@@ -44,7 +44,7 @@ static void test_book_reads_back_as_written(void **state)
     assert_string_equal(entry->host, "fe80::1%eth0");
     assert_int_equal(entry->port, 65535);
     assert_int_equal(entry->version, UINT64_MAX);
-    assert_true(address_book_is_retired(&book, 2) && !address_book_is_retired(&book, 1));
+    assert_true(id_set_has(&book.retired, 2) && !id_set_has(&book.retired, 1));
     address_book_close(&book);
     assert_int_equal(address_book_read(f->env, "/other", &book), ERR_NOT_FOUND);
 }
@@ -53,7 +53,7 @@ static void assert_corrupt(struct env *env)
 {
     struct address_book book;
     assert_int_equal(address_book_read(env, "/data", &book), ERR_CORRUPT);
-    assert_int_equal(book.node_count + book.retired_count, 0);
+    assert_int_equal(book.node_count + book.retired.count, 0);
 }
 
 static void test_book_is_corrupt_after_any_flipped_bit_or_truncation(void **state)
