@@ -71,7 +71,7 @@ struct node {
     void *stopped_data;
 };
 
-/* Writes the exit message of a retired node. `evidence` tells how it knows (node_events.c). */
+/* Writes the exit message of a retired node. `evidence` is the source of that fact (node_events.c). */
 void node_explain_retirement(const struct node *n, const char *evidence, char *message, size_t message_size);
 
 /* These functions register and remove the node-level metrics (node_metrics.c). */

@@ -226,7 +226,7 @@ void cluster_replica_members_changed(struct cluster *c, uint64_t raft_group_id)
 /* ---- starting ---- */
 
 /* Returns false for an initial voter of a partition that has never changed, and for an only replica, which
- * has nobody to be filled by. */
+ * has no other replica to copy from. */
 static bool joins(const struct cluster *c, const struct partition_meta *partition)
 {
     struct node_set voters = partition_voters(partition);

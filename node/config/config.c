@@ -399,8 +399,7 @@ static const char *join_problem(const struct node_config *config)
         return config->replaces != 0 ? "replaces has no effect without join" : NULL;
     if (config->peer_count > 0)
         return "join and peers exclude each other: peers lists the nodes that found a cluster, and join adds "
-               "a "
-               "node to a running one";
+               "a node to a running one";
     if (config->peer_port == 0)
         return "join needs a fixed peer-port, which the node reports before it listens";
     if (config->advertise_host_is_derived && host_is_wildcard(config->listen_host))

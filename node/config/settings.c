@@ -38,21 +38,18 @@ static const struct setting table[] = {
      "nodes, and the list gives this node's own address."},
     {"join", SETTING_JOIN, FIELD(join), 0, CONFIG_PEERS_MAX, "", "not set",
      "Peer ports of some nodes of a running cluster, as HOST:PORT,... A node with an empty data directory "
-     "joins "
-     "that cluster; at later starts it does not contact these addresses. Use it instead of peers."},
+     "joins that cluster; at later starts it does not contact these addresses. Use it instead of peers."},
     {"replaces", SETTING_NUMBER, FIELD(replaces), 1, 65535, "", "not set",
      "Id of a node that is gone for good. When this node joins, the cluster removes that node and rebuilds "
      "its replicas here. With this node's own id, it lets an empty data directory keep that id at a new "
      "address."},
     {"cluster-id", SETTING_TEXT, FIELD(cluster_id), 0, 0, "",
      "the id in the data directory; for a new one a UUID derived from peers, the id of the cluster that the "
-     "node "
-     "joins, or a random UUID",
+     "node joins, or a random UUID",
      "Name of the cluster. Nodes, clients and data directories of another cluster are rejected."},
     {"listen-host", SETTING_HOST, FIELD(listen_host), 0, 0, "",
      "127.0.0.1 when all nodes in peers or join are on this machine, otherwise 0.0.0.0; ::1 and :: when "
-     "peers has an IPv6 "
-     "address for this node",
+     "peers has an IPv6 address for this node",
      "Address to bind for the peer port and for every listener without a host of its own; :: accepts IPv6 "
      "and IPv4."},
     {"listeners", SETTING_LISTENERS, FIELD(listeners), 0, LISTENERS_MAX, "",
@@ -165,8 +162,7 @@ static const struct setting table[] = {
      "time."},
     {"voter-replace-delay-ms", SETTING_DURATION, FIELD(voter_replace_delay_ms), 100, DAY, "5min", NULL,
      "Time after which a node that is down loses its vote on the metadata to another node, if one is "
-     "available. "
-     "The controller's value applies."},
+     "available. The controller's value applies."},
     {"balancer-moves-per-node", SETTING_NUMBER, FIELD(balancer_moves_per_node), 1, 1000, "2", NULL,
      "Number of partitions that the balancer lets a node receive at a time, and also the number that it lets "
      "a node send. The controller's value applies."},

@@ -3,7 +3,7 @@
  *
  * Invariants:
  * - The list changes only in raft_group_advance and when libraft starts, so it may lag inside a libraft
- * callback.
+ *   callback.
  * - The followers (leader/followers.h) match the list.
  * - A configuration entry is recorded in the journal before it is written to the log.
  * - A replica that is being filled passes through the configurations of the past, and must not act on them.

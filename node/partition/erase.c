@@ -14,7 +14,7 @@ struct erasure {
     char directory[4096];
 };
 
-/* The removal is durable before the journal forgets the replica. Otherwise a power loss could bring the old
+/* The removal is durable before the journal's record is deleted. Otherwise a power loss could bring the old
  * files back after the node has received the replica again. */
 static void remove_files(struct env_work *job)
 {

@@ -90,8 +90,8 @@ struct rpc_peer {
     bool is_guest;
     bool is_removed; /* The struct is freed when its last stream has closed. */
     unsigned open_streams;
-    unsigned
-        duplicate_rejections; /* Consecutive responses that report another process with this node's id. */
+    /* Consecutive responses that report another process with this node's id. */
+    unsigned duplicate_rejections;
     enum peer_state state;
     uint64_t session;       /* Identifies the process that completed the last handshake. */
     uint64_t ended_session; /* The last process that was reported as dead or was replaced, or 0. */

@@ -15,8 +15,8 @@ struct identity {
     uint32_t feature_level;
     uint32_t node_id;
     char cluster_id[IDENTITY_CLUSTER_MAX + 1];
-    uint64_t
-        directory_id; /* The random id with which the node joined its cluster; 0 for a bootstrap member. */
+    /* The random id with which the node joined its cluster; 0 for a bootstrap member. */
+    uint64_t directory_id;
 };
 
 /* Reads the file. Returns 0, ERR_NOT_FOUND, ERR_CORRUPT, ERR_UNSUPPORTED_VERSION (with `id` filled in) or an

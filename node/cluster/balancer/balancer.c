@@ -26,8 +26,8 @@ enum {
     INTERVAL_AFTER_CREATION_MS = 5000,
     INTERVAL_FOR_DISKS_MS = 60000,
     INTERVAL_WHILE_BUSY_MS = 300000,
-    DISK_CHANGE_PART =
-        200, /* A disk's usage has changed by much if it differs by its size divided by this. */
+    /* A disk's usage has changed by much if it differs by its size divided by this. */
+    DISK_CHANGE_PART = 200,
 };
 
 static bool has_queue(const struct balancer *b)

@@ -38,7 +38,7 @@ void planning_cancel(struct planning *p);
 /* Returns the current and the retired nodes, sorted by id. The caller frees the array. */
 struct balance_node *planning_describe_nodes(struct cluster *c, unsigned *count);
 
-/* ---- progress.c: the moves in progress, whoever started them ---- */
+/* ---- progress.c: the moves in progress, including the operator's ---- */
 
 enum move_problem {
     MOVE_PROBLEM_NONE,
@@ -89,9 +89,9 @@ enum move_problem progress_problem(const struct cluster *c, const struct tracked
 
 struct balancer {
     struct cluster *cluster;
-    uint64_t
-        controller_since_ns; /* Identifies the term as controller that the state belongs to; 0 if none. */
-    uint64_t version;        /* The metadata version that was last examined. */
+    /* Identifies the term as controller that the state belongs to; 0 if none. */
+    uint64_t controller_since_ns;
+    uint64_t version; /* The metadata version that was last examined. */
     uint64_t next_check_ns;
 
     /* The conditions that a plan depends on. A change discards the plan. */

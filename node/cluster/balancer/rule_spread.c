@@ -123,8 +123,8 @@ void rule_relieve_disks(struct layout *l)
  * the rule ends. The first sweeps over the partitions accept only the best of such moves. */
 
 struct sweep {
-    int64_t
-        topic_gain_min;  /* The source must have this many more replicas of the topic than the destination. */
+    /* The source must have this many more replicas of the topic than the destination. */
+    int64_t topic_gain_min;
     uint32_t source_min; /* Limits on the nodes' numbers of replicas. */
     uint32_t destination_max;
 };

@@ -282,9 +282,8 @@ int peers_check_founders(struct cluster *c)
                     (metadata_topic(m, TRANSACTIONS_TOPIC) != NULL);
     return fail_start(
         c, ERR_CLUSTER_MISMATCH,
-        "metadata/0 belongs to node%s %s, but the peers setting lists different nodes: nodes are added "
-        "with --join. To keep its topics (known: %zu), restore the previous peers setting, or remove it if "
-        "this "
+        "metadata/0 belongs to node%s %s, but the peers setting lists different nodes: nodes are added with "
+        "--join. To keep its topics (known: %zu), restore the previous peers setting, or remove it if this "
         "node ran alone; to join another cluster without them, give this node an empty data directory",
         voters.count > 1 ? "s" : "", node_set_format(&voters, ids), topics);
 }

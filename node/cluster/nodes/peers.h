@@ -9,7 +9,7 @@
  * - The table is sorted by id, contains this node, and contains no other node that is retired.
  * - The RPC layer has a link to each other node in the table, and rejects each retired node.
  * - As an exception to both, a decommissioned node keeps its entry and its link for the few seconds in which
- * it stops, so that it can complete the requests that it has forwarded for its clients.
+ *   it stops, so that it can complete the requests that it has forwarded for its clients.
  * - Only peers_step adds and removes entries, so a pointer to an entry is valid until the next step. */
 #ifndef CLUSTER_NODES_PEERS_H
 #define CLUSTER_NODES_PEERS_H

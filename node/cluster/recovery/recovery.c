@@ -179,8 +179,8 @@ static void begin(struct env_timer *timer)
     const struct raft_group *group = r->cluster->metadata_log.group;
     if ((group == NULL || raft_group_role(group) == RAFT_GROUP_FAILED) &&
         env_now_ns(r->cluster->env) - r->responded_ns < silence_max_ns) {
-        env_timer_start(r->cluster->env, timer, round_pause_ns,
-                        begin); /* The replica may still be opening. */
+        /* The replica may still be opening. */
+        env_timer_start(r->cluster->env, timer, round_pause_ns, begin);
         return;
     }
     int rc = check_request(r);

@@ -5,8 +5,8 @@
  * nothing, so an interrupted recovery is simply run again. The steps are:
  *
  *   1. If the metadata log lacks a majority, freeze its replicas and let the one with the highest log take
- * over (choice.h). Its first command retires the lost nodes and skips ids. Otherwise the controller retires
- * them.
+ *      over (choice.h). Its first command retires the lost nodes and skips ids. Otherwise the controller
+ *      retires them.
  *   2. Give each partition without a survivor a replica on a live node.
  *   3. Freeze the replicas of each partition that lacks a majority, and let the highest log take over.
  *
@@ -20,10 +20,13 @@
 
 /* Recovers from the loss of the nodes in `lost`, which is copied. Retired nodes count as lost too. With
  * `op->only_check`, it changes nothing. Before `cb`, `report` receives the logs that were or would be
- * recovered, also after an error; the caller clears it. The errors are: ERR_UNSAFE        A lost node is
- * reachable, another node does not respond, or no survivor has the metadata. ERR_NOT_FOUND     A lost node is
- * unknown. ERR_UNSUPPORTED   The cluster is below FEATURE_MEMBERSHIP. ERR_CONFLICT      This node runs
- * another recovery. ERR_TIMED_OUT     The recovery is incomplete. */
+ * recovered, also after an error; the caller clears it. The errors are:
+ *
+ *   ERR_UNSAFE        A lost node is reachable, another node does not respond, or no survivor has metadata.
+ *   ERR_NOT_FOUND     A lost node is unknown.
+ *   ERR_UNSUPPORTED   The cluster is below FEATURE_MEMBERSHIP.
+ *   ERR_CONFLICT      This node runs another recovery.
+ *   ERR_TIMED_OUT     The recovery is incomplete. */
 void cluster_recover(struct cluster *c, struct cluster_op *op, const uint32_t *lost, size_t lost_count,
                      struct recovery_report *report, uint64_t timeout_ms, void (*cb)(struct cluster_op *op));
 

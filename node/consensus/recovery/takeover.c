@@ -98,7 +98,7 @@ static void on_appended(struct log_append_req *req, int status)
     raft_group_advance(g);
 }
 
-/* Declares the remaining entries to be the whole log. */
+/* Declares the remaining entries to be the complete log. */
 static void accept_log(struct raft_group *g, bool is_empty)
 {
     g->repair = (struct repair){.sequence = journal_put_corrupt(g->consensus->options.journal, g->id, false)};
