@@ -420,14 +420,25 @@ static void reconcile_unnamed(struct cluster *c, const struct partition_meta *pa
     }
 }
 
+struct comparison {
+    struct cluster *cluster;
+    uint64_t since; /* The metadata version that the replicas already match. */
+};
+
+/* Skips the unchanged partitions, because each step of each move changes the topic. */
 static void reconcile_topic(void *data, const struct topic_meta *topic)
 {
-    struct cluster *c = data;
+    const struct comparison *comparison = data;
+    struct cluster *c = comparison->cluster;
     for (uint32_t i = 0; i < topic->partition_count; i++) {
-        if (partition_has_replica(&topic->partitions[i], c->self.id)) {
-            reconcile_partition(c, topic, &topic->partitions[i]);
+        const struct partition_meta *partition = &topic->partitions[i];
+        if (topic->changed_entirely <= comparison->since && partition->changed <= comparison->since) {
+            continue;
+        }
+        if (partition_has_replica(partition, c->self.id)) {
+            reconcile_partition(c, topic, partition);
         } else {
-            reconcile_unnamed(c, &topic->partitions[i]);
+            reconcile_unnamed(c, partition);
         }
     }
 }
@@ -456,7 +467,7 @@ static void compare(struct cluster *c)
     struct reconciler *r = &c->reconciler;
     const struct metadata *m = c->metadata_log.metadata;
     uint64_t since = r->has_run ? r->version : 0;
-    metadata_each_changed_topic(m, since, reconcile_topic, c);
+    metadata_each_changed_topic(m, since, reconcile_topic, &(struct comparison){c, since});
     if (metadata_has_deleted_topics(m, since)) {
         stop_deleted(c);
     }

@@ -83,14 +83,14 @@ int membership_apply_set_node_state(struct metadata *m, const Flotilla__Metadata
 
 struct node_search {
     uint32_t id;
-    size_t partitions;
+    bool is_named;
 };
 
-static void count_replicas(void *data, const struct topic_meta *topic)
+static void find_replica(void *data, const struct topic_meta *topic)
 {
     struct node_search *search = data;
-    for (uint32_t i = 0; i < topic->partition_count; i++)
-        search->partitions += partition_has_replica(&topic->partitions[i], search->id);
+    for (uint32_t i = 0; i < topic->partition_count && !search->is_named; i++)
+        search->is_named = partition_has_replica(&topic->partitions[i], search->id);
 }
 
 bool metadata_node_is_vacated(const struct metadata *m, uint32_t id)
@@ -99,8 +99,8 @@ bool metadata_node_is_vacated(const struct metadata *m, uint32_t id)
     struct node_search search = {.id = id};
     if (node == NULL || node->state != NODE_LEAVING)
         return false;
-    metadata_each_stored_topic(m, count_replicas, &search);
-    return search.partitions == 0;
+    metadata_each_stored_topic(m, find_replica, &search);
+    return !search.is_named;
 }
 
 int membership_apply_retire_nodes(struct metadata *m, const Flotilla__MetadataCommand *message)
@@ -196,7 +196,7 @@ static void set_target(struct metadata *m, const Flotilla__PartitionTarget *reco
     move.started_ms = time_ms;
     p->is_pinned = record->pinned;
     put_move(m, p, &move);
-    tables_note_change(m, topic);
+    tables_note_partition_change(m, topic, p);
 }
 
 int membership_apply_set_targets(struct metadata *m, const Flotilla__MetadataCommand *message)
@@ -262,7 +262,7 @@ static void put_members(struct metadata *m, const Flotilla__MembersRecord *recor
     p->members_term = record->term;
     p->members_index = record->index;
     put_move(m, p, &move);
-    tables_note_change(m, topic);
+    tables_note_partition_change(m, topic, p);
 }
 
 int membership_apply_report_members(struct metadata *m, const Flotilla__MetadataCommand *message)

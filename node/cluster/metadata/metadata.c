@@ -290,12 +290,24 @@ static int compare_change_number(const void *key, const void *item)
 }
 
 /* Marks the topic as changed by the command or snapshot that is currently being applied. */
-void tables_note_change(struct metadata *m, struct topic_entry *topic)
+static void list_as_changed(struct metadata *m, struct topic_entry *topic)
 {
     (void)sorted_set_remove(&m->stored_topics, &topic->change_number, compare_change_number);
     topic->change_number = ++m->last_change_number;
     sorted_set_insert(&m->stored_topics, &topic->change_number, compare_change_number, topic);
     topic->meta.changed = m->version + 1;
+}
+
+void tables_note_change(struct metadata *m, struct topic_entry *topic)
+{
+    list_as_changed(m, topic);
+    topic->meta.changed_entirely = topic->meta.changed;
+}
+
+void tables_note_partition_change(struct metadata *m, struct topic_entry *topic, struct partition_meta *p)
+{
+    list_as_changed(m, topic);
+    p->changed = topic->meta.changed;
 }
 
 static int check_topic(const struct metadata *m, const Flotilla__TopicRecord *record)

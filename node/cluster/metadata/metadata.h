@@ -74,6 +74,7 @@ struct partition_meta {
     /* Records below this offset were deleted by DeleteRecords. Only the recovery from a lost majority lowers
      * it. */
     int64_t start_offset;
+    uint64_t changed; /* The metadata version of the last change that concerned only this partition, or 0. */
 };
 
 /* Returns true if `replicas` lists the node. */
@@ -104,6 +105,7 @@ struct topic_meta {
     int64_t inherited_producer_ids;
     /* The metadata version in which the topic last changed. Restoring a snapshot counts as a change. */
     uint64_t changed;
+    uint64_t changed_entirely; /* The same, without the changes that concern only single partitions. */
 };
 
 /* The values are stored in the metadata log. A retired node has no record; see metadata_node_is_retired. */
@@ -196,7 +198,7 @@ const struct node_meta *metadata_node(const struct metadata *m, uint32_t id);
 /* A retired node has left the cluster for good, and its id is never used again. */
 bool metadata_node_is_retired(const struct metadata *m, uint32_t id);
 const uint32_t *metadata_retired_nodes(const struct metadata *m, size_t *count); /* In id order. */
-/* Returns true if the node is leaving and no partition names it. This visits every partition. */
+/* Returns true if the node is leaving and no partition names it. This may visit every partition. */
 bool metadata_node_is_vacated(const struct metadata *m, uint32_t id);
 /* Returns an id above that of every current and retired node, or 0 if there is none. */
 uint32_t metadata_next_node_id(const struct metadata *m);

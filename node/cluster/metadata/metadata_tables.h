@@ -97,6 +97,7 @@ void tables_remove_topic(struct metadata *m, struct topic_entry *topic);
 int tables_check_partitions(const struct metadata *m, Flotilla__PartitionRecord *const *records, size_t count,
                             size_t first_index);
 void tables_note_change(struct metadata *m, struct topic_entry *topic);
+void tables_note_partition_change(struct metadata *m, struct topic_entry *topic, struct partition_meta *p);
 void tables_add_partitions(struct metadata *m, struct topic_entry *topic,
                            Flotilla__PartitionRecord *const *records, size_t count);
 bool tables_has_group(const struct metadata *m, uint64_t raft_group_id);

@@ -92,7 +92,7 @@ int tables_set_defaults(struct metadata *m, Flotilla__TopicConfigRecord *const *
     for (size_t i = 0; i < m->stored_topics.count; i++) {
         struct topic_meta *topic = &((struct topic_entry *)m->stored_topics.items[i])->meta;
         topic->config = topic_effective_config(topic, &topic->settings, &m->defaults);
-        topic->changed = m->version + 1;
+        topic->changed = topic->changed_entirely = m->version + 1;
     }
     return 0;
 }

@@ -76,7 +76,7 @@ static void shorten(struct metadata *m, const Flotilla__ShortenedPartition *reco
         p->start_offset = record->end_offset;
     if (record->restarts_on != 0 && !has_surviving_replica(m, p))
         restart_on(m, p, record->restarts_on);
-    tables_note_change(m, topic);
+    tables_note_partition_change(m, topic, p);
 }
 
 int recovery_apply(struct metadata *m, const Flotilla__MetadataCommand *message)

@@ -427,7 +427,8 @@ bool raft_group_replica_in_sync(const struct raft_group *g, uint32_t node_id)
 
 void raft_group_expect_replicas(struct raft_group *g, const uint32_t *node_ids, unsigned count)
 {
-    (void)g, (void)node_ids, (void)count;
+    (void)node_ids, (void)count;
+    g->world->placements += g->id != METADATA_GROUP_ID;
 }
 
 bool raft_group_replica_can_take_over(const struct raft_group *g, uint32_t node_id)

@@ -103,6 +103,7 @@ struct fake_world {
     unsigned transfers_in_flight; /* Number of leadership transfers currently in flight. */
     unsigned transfers_peak;
     unsigned transfers;
+    unsigned placements;       /* Number of calls of raft_group_expect_replicas for partitions. */
     uint32_t lagging_node;     /* Id of a node whose replicas are all out of sync. */
     uint32_t full_node;        /* Id of a node whose disk is full. */
     uint32_t electing_node;    /* Id of a node whose replicas do not know their leaders. */

@@ -120,6 +120,17 @@ static void test_move_with_lost_response_sets_target_and_pin_once(void **state)
     assert_int_equal(partition(f, 0)->move->started_ms, started_ms);
 }
 
+static void test_change_of_one_partition_does_not_revisit_the_others(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(create_on(f, 1, "t", 20, NODES), 0);
+    fake_world_run(&f->world, 1000);
+    f->world.placements = 0;
+    assert_int_equal(change(f, PARTITION_MOVE, NODES_OF(3, 2, 1)), 0);
+    fake_world_run(&f->world, 1000);
+    assert_int_equal(f->world.placements, NODES);
+}
+
 static void test_cancel_after_two_moves_restores_first_target_and_pin(void **state)
 {
     struct fixture *f = *state;
@@ -312,6 +323,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         AT_LEVEL_7(test_move_with_lost_response_sets_target_and_pin_once),
+        AT_LEVEL_7(test_change_of_one_partition_does_not_revisit_the_others),
         AT_LEVEL_7(test_cancel_after_two_moves_restores_first_target_and_pin),
         AT_LEVEL_7(test_cancel_with_leaving_origin_keeps_added_replica),
         AT_LEVEL_7(test_batch_with_invalid_changes_applies_valid_ones),
