@@ -1,5 +1,6 @@
 /* The entry point of flotillad. It parses the command line, handles signals, and runs one node on the libuv
  * environment. */
+#include "node/app/crash_report.h"
 #include "node/app/join.h"
 #include "node/app/node.h"
 #include "node/app/repair_command.h"
@@ -205,6 +206,7 @@ static int run(struct node_config *config)
 {
     config->file_limit = raise_file_limit();
     struct daemon d = {.env = env_uv_create(0), .config = config, .status = EXIT_STOPPED};
+    crash_report_install();
     signal(SIGPIPE, SIG_IGN);
     signal(SIGHUP, SIG_IGN); /* Until on_hangup is registered. */
     keep_freed_memory();

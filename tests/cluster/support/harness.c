@@ -269,8 +269,8 @@ void scenario_audit(struct scenario *s)
 /* Fails the test if a node has logged a failed assertion or a sanitizer report. */
 static void check_logs(struct scenario *s)
 {
-    static const char *const fatal_messages[] = {"assertion failed",
-                                                 "runtime error:", "ERROR: AddressSanitizer",
+    static const char *const fatal_messages[] = {"assertion failed",     "has crashed with",
+                                                 "runtime error:",       "ERROR: AddressSanitizer",
                                                  "ERROR: LeakSanitizer", "ERROR: ThreadSanitizer"};
     for (unsigned node = 1; node <= s->cluster.count; node++) {
         for (size_t i = 0; i < sizeof(fatal_messages) / sizeof(fatal_messages[0]); i++) {
