@@ -127,6 +127,20 @@ def test_lowered_factor_of_internal_topic_stays():
     check(total == 3 * (40 + 3) + 2, f"the cluster has {total} replicas")
 
 
+def test_pinned_partitions_regain_their_sizes_after_shrink():
+    flotilla("topic create pinned --assignment 5,4,3,2,1/1,2,3,4,5")
+    flotilla("partition move pinned 1 --to 1,2")
+    flotilla("cluster decommission 5 --shrink")
+    local("add")
+
+    def replicas():
+        return column(json.loads(flotilla("partition list pinned --json"))["partitions"], "replicas")
+
+    wait_until(lambda: replicas()[0] == [4, 3, 2, 1, 6], "the growth of the pinned partition")
+    flotilla("cluster moves --wait")
+    check(replicas()[1] == [1, 2], f"the partition that was reduced by hand has changed: {replicas()}")
+
+
 port_base = f"--port-base {os.environ['PORT_BASE']}" if "PORT_BASE" in os.environ else ""
 local(f"start --nodes 3 {port_base} --node-option --replica-refill-delay-ms=3s --node-option --offsets-partitions=2")
 load = None
@@ -142,6 +156,7 @@ try:
     test_node_that_stays_down_is_refilled_despite_pause()
     load.stop_and_verify()
     test_lowered_factor_of_internal_topic_stays()
+    test_pinned_partitions_regain_their_sizes_after_shrink()
 finally:
     if load is not None:
         load.process.kill()

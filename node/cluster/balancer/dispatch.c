@@ -105,9 +105,12 @@ static enum verdict judge(struct dispatch *d, const struct balance_move *move)
     return VERDICT_START;
 }
 
+/* The move must be current. */
 static void add_record(struct dispatch *d, const struct balance_move *move)
 {
     Flotilla__PartitionTarget *record = &d->records[d->count];
+    const struct partition_meta *p;
+    (void)metadata_topic_by_group(cluster_metadata(d->balancer->cluster), move->raft_group_id, &p);
     d->targets[d->count] = move->to;
     flotilla__partition_target__init(record);
     record->raft_group_id = move->raft_group_id;
@@ -115,6 +118,7 @@ static void add_record(struct dispatch *d, const struct balance_move *move)
     record->n_replicas = move->to.count;
     record->reason = move->reason;
     record->pinned = move->is_pinned;
+    record->own_factor = p->own_factor;
     d->record_list[d->count++] = record;
     d->balancer->started_total[move->reason] += !node_set_equal(&move->from, &move->to);
 }

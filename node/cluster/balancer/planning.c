@@ -93,7 +93,7 @@ static void add_topic(void *data, const struct topic_meta *topic)
         input->partitions[input->partition_count++] = (struct balance_partition){
             .raft_group_id = p->raft_group_id,
             .topic = number,
-            .wanted_replicas = wanted,
+            .wanted_replicas = p->own_factor != 0 ? p->own_factor : wanted,
             .is_pinned = p->is_pinned,
             .target = partition_target(p),
             .move = p->move != NULL ? memory_dup(p->move, sizeof *p->move) : NULL,

@@ -124,11 +124,12 @@ size_t rule_replace_replicas(struct layout *l)
 
 /* ---- growing ---- */
 
+/* A pinned partition grows too, because it keeps the nodes that the operator chose. */
 static bool grow(struct layout *l, struct layout_partition *p, const void *data)
 {
     (void)data;
     unsigned wanted = p->input->wanted_replicas;
-    if (p->count >= wanted || !layout_is_movable(p) || !has_live_majority(l, p))
+    if (p->count >= wanted || p->input->move != NULL || needs_replacement(p) || !has_live_majority(l, p))
         return false;
     unsigned reachable = p->count;
     for (unsigned i = 0; i < l->node_count && reachable < wanted; i++)

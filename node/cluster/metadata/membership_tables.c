@@ -124,10 +124,12 @@ int membership_apply_retire_nodes(struct metadata *m, const Flotilla__MetadataCo
 static struct partition_move current_move(const struct partition_meta *p)
 {
     struct node_set target = partition_target(p);
-    return p->move != NULL
-               ? *p->move
-               : (struct partition_move){
-                     .target = target, .origin = target, .origin_is_pinned = p->is_pinned, .voters = target};
+    return p->move != NULL ? *p->move
+                           : (struct partition_move){.target = target,
+                                                     .origin = target,
+                                                     .origin_is_pinned = p->is_pinned,
+                                                     .origin_own_factor = p->own_factor,
+                                                     .voters = target};
 }
 
 static void add_replicas(struct partition_meta *p, const struct node_set *nodes)
@@ -170,7 +172,7 @@ size_t metadata_move_count(const struct metadata *m)
 static int parse_target(const struct metadata *m, const struct partition_meta *p,
                         const Flotilla__PartitionTarget *record, struct node_set *target)
 {
-    if (record->reason >= MOVE_REASONS)
+    if (record->reason >= MOVE_REASONS || record->own_factor > PARTITION_REPLICAS_MAX)
         return ERR_INVALID_ARGUMENT;
     if (record->n_replicas == 0)
         *target = current_move(p).origin;
@@ -195,6 +197,7 @@ static void set_target(struct metadata *m, const Flotilla__PartitionTarget *reco
     move.reason = (enum move_reason)record->reason;
     move.started_ms = time_ms;
     p->is_pinned = record->pinned;
+    p->own_factor = (uint8_t)record->own_factor;
     put_move(m, p, &move);
     tables_note_partition_change(m, topic, p);
 }
@@ -292,6 +295,7 @@ void membership_encode_partition(struct partition_meta *p, Flotilla__PartitionRe
     record->members_term = p->members_term;
     record->members_index = p->members_index;
     record->pinned = p->is_pinned;
+    record->own_factor = p->own_factor;
     if (p->move == NULL)
         return;
     record->n_replicas = p->move->target.count;
@@ -300,6 +304,7 @@ void membership_encode_partition(struct partition_meta *p, Flotilla__PartitionRe
     record->move->n_origin = p->move->origin.count;
     record->move->origin = p->move->origin.ids;
     record->move->origin_pinned = p->move->origin_is_pinned;
+    record->move->origin_own_factor = p->move->origin_own_factor;
     record->move->n_voters = p->move->voters.count;
     record->move->voters = p->move->voters.ids;
     record->move->n_learners = p->move->learners.count;
@@ -312,16 +317,20 @@ int membership_decode_partition(struct metadata *m, const Flotilla__PartitionRec
 {
     const Flotilla__MoveRecord *stored = record->move;
     struct partition_meta *p = tables_partition(m, record->raft_group_id, NULL);
+    if (record->own_factor > PARTITION_REPLICAS_MAX)
+        return ERR_CORRUPT;
+    p->own_factor = (uint8_t)record->own_factor;
     p->members_term = record->members_term;
     p->members_index = record->members_index;
     if (stored == NULL)
         return 0;
     struct partition_move move = {.target = partition_target(p),
                                   .origin_is_pinned = stored->origin_pinned,
+                                  .origin_own_factor = (uint8_t)stored->origin_own_factor,
                                   .reason = (enum move_reason)stored->reason,
                                   .started_ms = stored->started_ms};
     if (stored->reason >= MOVE_REASONS || stored->n_origin == 0 ||
-        stored->n_origin > PARTITION_REPLICAS_MAX ||
+        stored->n_origin > PARTITION_REPLICAS_MAX || stored->origin_own_factor > PARTITION_REPLICAS_MAX ||
         !node_set_parse(&move.origin, stored->origin, stored->n_origin) ||
         !parse_members(&move, stored->voters, stored->n_voters, stored->learners, stored->n_learners))
         return ERR_CORRUPT;

@@ -52,6 +52,7 @@ struct partition_move {
     struct node_set target; /* The wanted voters, with the preferred leader first. */
     struct node_set origin; /* The target before the move. Cancelling returns to it. */
     bool origin_is_pinned;
+    uint8_t origin_own_factor;
     struct node_set voters;
     struct node_set learners;
     enum move_reason reason;
@@ -61,6 +62,9 @@ struct partition_move {
 struct partition_meta {
     uint32_t index;
     bool is_pinned; /* The operator chose the nodes, so the balancer only replaces leaving and lost ones. */
+    /* If not 0, the operator gave this partition alone that many replicas. It then grows back to this number
+     * instead of the topic's `wanted_replicas`. */
+    uint8_t own_factor;
     uint64_t raft_group_id;
     /* The ids of all nodes that run a replica: the target, followed during a move by the other members. The
      * first is the preferred leader. A retired node stays listed until it is replaced. */
@@ -95,8 +99,8 @@ struct topic_meta {
     uint64_t queue_id; /* If not 0, this is the private topic of that queue, and clients cannot see it. */
     struct partition_meta *partitions;
     uint32_t partition_count;
-    /* If not 0, the topic was created with a default replication factor that the cluster was too small for,
-     * and grows to this one as nodes join. */
+    /* If not 0, the cluster was too small for this replication factor, at the topic's creation or after a
+     * decommission. The topic grows to it as nodes join. */
     uint32_t wanted_replicas;
     struct topic_config config;
     struct settings settings; /* The settings that were set for this topic. */

@@ -18,9 +18,9 @@ void cluster_move_partitions(struct cluster *c, struct cluster_op *op,
                              void (*cb)(struct cluster_op *op));
 
 /* Gives every partition of the topic a target of `replicas` nodes, which the controller chooses, and stops
- * the topic's automatic growth (`wanted_replicas`). Pins stay. Changes nothing if it fails: with
- * ERR_UNKNOWN_TOPIC, ERR_INVALID_REPLICATION if there are too few active nodes with free capacity, or
- * ERR_UNSAFE as above. */
+ * the topic's automatic growth (`wanted_replicas`) and the partitions' own factors. Pins stay. Changes
+ * nothing if it fails: with ERR_UNKNOWN_TOPIC, ERR_INVALID_REPLICATION if there are too few active nodes with
+ * free capacity, or ERR_UNSAFE as above. */
 void cluster_set_replication_factor(struct cluster *c, struct cluster_op *op,
                                     const uint8_t topic_id[TOPIC_ID_SIZE], uint32_t replicas,
                                     uint64_t timeout_ms, void (*cb)(struct cluster_op *op));

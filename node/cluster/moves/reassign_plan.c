@@ -14,6 +14,7 @@ struct new_target {
     struct node_set nodes;
     enum move_reason reason;
     bool is_pinned;
+    uint8_t own_factor;
     Flotilla__PartitionTarget record;
 };
 
@@ -59,7 +60,8 @@ static void add_target(struct reassignment *a, const struct partition_meta *p,
                        const struct new_target *target)
 {
     struct node_set current = partition_target(p);
-    if (target->is_pinned == p->is_pinned && target->nodes.count == current.count &&
+    if (target->is_pinned == p->is_pinned && target->own_factor == p->own_factor &&
+        target->nodes.count == current.count &&
         memcmp(target->nodes.ids, current.ids, current.count * sizeof *current.ids) == 0)
         return;
     struct new_target *stored = &a->targets[a->command.n_targets];
@@ -70,6 +72,7 @@ static void add_target(struct reassignment *a, const struct partition_meta *p,
     stored->record.n_replicas = stored->nodes.count;
     stored->record.reason = stored->reason;
     stored->record.pinned = stored->is_pinned;
+    stored->record.own_factor = stored->own_factor;
     a->command.targets[a->command.n_targets++] = &stored->record;
     candidates_note_target(&a->candidates, &current, &stored->nodes);
 }
@@ -123,6 +126,8 @@ static int plan_move(struct reassignment *a, const struct topic_meta *topic, con
             target->nodes.count);
     target->reason = MOVE_REQUESTED;
     target->is_pinned = change->action == PARTITION_MOVE;
+    if (target->nodes.count != current.count)
+        target->own_factor = (uint8_t)target->nodes.count;
     return check_safety(a, topic, p, &target->nodes);
 }
 
@@ -148,6 +153,7 @@ static int plan_cancel(struct reassignment *a, const struct partition_meta *p, s
     target->nodes = restorable_origin(a, p);
     target->reason = MOVE_CLEANUP;
     target->is_pinned = p->move->origin_is_pinned;
+    target->own_factor = p->move->origin_own_factor;
     return check_majority(a, p, &target->nodes);
 }
 
@@ -184,7 +190,7 @@ static int plan_change(struct reassignment *a, const Flotilla__PartitionChangePl
     if (id_map_find(seen, p->raft_group_id) != NULL)
         return controller_reject(a->request, ERR_INVALID_ARGUMENT, "the request names the partition twice");
     id_map_add(seen, p->raft_group_id, a);
-    struct new_target target = {0};
+    struct new_target target = {.own_factor = p->own_factor};
     int rc = plan_action(a, topic, p, change, &target);
     if (rc == 0)
         add_target(a, p, &target);

@@ -79,8 +79,10 @@ static void shrink_topic(struct cluster *c, const struct topic_meta *topic, unsi
         item->record.replicas = item->nodes.ids;
         item->record.reason = MOVE_NODE_LEAVING;
         item->record.pinned = p->is_pinned;
+        item->record.own_factor = p->own_factor;
         body.targets[body.n_targets++] = &item->record;
-        body.wanted_replicas = target.count > body.wanted_replicas ? target.count : body.wanted_replicas;
+        if (p->own_factor == 0 && target.count > body.wanted_replicas)
+            body.wanted_replicas = target.count;
     }
     command.command_case = FLOTILLA__METADATA_COMMAND__COMMAND_SET_TARGETS;
     command.set_targets = &body;

@@ -51,6 +51,7 @@ static void restart_on(struct metadata *m, const struct partition_meta *p, uint3
     record.n_replicas = target.count;
     record.reason = MOVE_NODE_LOST;
     record.pinned = p->is_pinned;
+    record.own_factor = p->own_factor;
     body.targets = &records;
     body.n_targets = 1;
     command.set_targets = &body;

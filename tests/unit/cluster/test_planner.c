@@ -371,6 +371,7 @@ static void test_plan_for_a_capped_topic_grows_from_one_to_three(void **state)
     struct balance_partition *p = add_topic(&m, 6, 1, MIB);
     for (size_t i = 0; i < 6; i++)
         p[i].wanted_replicas = 3;
+    p[0].is_pinned = true;
     add_nodes(&m, 1, 0);
     converge(&m);
     assert_int_equal(load(&m, 1).replicas + load(&m, 2).replicas, 6);

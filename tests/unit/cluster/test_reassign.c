@@ -4,6 +4,7 @@
 
 #include "node/cluster/internal.h"
 #include "node/cluster/moves/reassign.h"
+#include "node/cluster/nodes/leave.h"
 #include "proto/error.h"
 #include <string.h>
 
@@ -264,6 +265,37 @@ static void test_factor_below_min_insync_replicas_is_rejected(void **state)
     assert_int_equal(set_factor(f, 2), 0);
 }
 
+static void test_own_factor_follows_moves_that_change_the_size(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(create_assigned(f, &NODES_OF(1, 2, 3), 1), 0);
+    assert_int_equal(change(f, PARTITION_MOVE, NODES_OF(3, 2, 1)), 0);
+    assert_int_equal(partition(f, 0)->own_factor, 0);
+    assert_int_equal(change(f, PARTITION_MOVE, NODES_OF(1, 2)), 0);
+    report_voters(f, NODES_OF(1, 2));
+    assert_int_equal(change(f, PARTITION_UNPIN, no_nodes), 0);
+    assert_int_equal(partition(f, 0)->own_factor, 2);
+    assert_int_equal(change(f, PARTITION_MOVE, NODES_OF(1)), 0);
+    assert_int_equal(partition(f, 0)->own_factor, 1);
+    assert_int_equal(change(f, PARTITION_CANCEL, no_nodes), 0);
+    assert_int_equal(partition(f, 0)->own_factor, 2);
+    assert_int_equal(set_factor(f, 2), 0);
+    assert_int_equal(partition(f, 0)->own_factor, 0);
+}
+
+static void test_shrink_keeps_own_factor_apart_from_that_of_topic(void **state)
+{
+    struct fixture *f = *state;
+    struct operation o = {0};
+    assert_int_equal(create_assigned(f, (struct replica_list[]){NODES_OF(1), NODES_OF(1)}, 2), 0);
+    assert_int_equal(change(f, PARTITION_MOVE, NODES_OF(1, 2, 3)), 0);
+    cluster_decommission_node(cluster_of(f, 1), &o.op, 3, DECOMMISSION_SHRINK, 0, on_done);
+    assert_int_equal(await_operation(f, &o), 0);
+    RUN_UNTIL(f, partition_target(partition(f, 0)).count == 2);
+    assert_int_equal(partition(f, 0)->own_factor, 3);
+    assert_int_equal(topic_on(f, 1, "t")->wanted_replicas, 0);
+}
+
 /* ---- new partitions ---- */
 
 static void test_new_topic_avoids_leaving_node_and_records_wanted_factor(void **state)
@@ -333,6 +365,8 @@ int main(void)
         AT_LEVEL_7(test_lower_factor_drops_dead_node_and_keeps_leader),
         AT_LEVEL_7(test_retired_replica_may_stay_but_is_dropped_first),
         AT_LEVEL_7(test_factor_below_min_insync_replicas_is_rejected),
+        AT_LEVEL_7(test_own_factor_follows_moves_that_change_the_size),
+        AT_LEVEL_7(test_shrink_keeps_own_factor_apart_from_that_of_topic),
         AT_LEVEL_7(test_new_topic_avoids_leaving_node_and_records_wanted_factor),
         AT_LEVEL_7(test_assignment_is_validated_and_pinned),
         AT_LEVEL_7(test_added_replica_affects_readiness_only_once_it_votes),
