@@ -248,14 +248,12 @@ static uint64_t dispensability(const struct reassignment *a, const struct partit
     if (node == NULL)
         return UINT64_MAX;
     const struct placement_node *candidate = candidates_find(&a->candidates, id);
-    struct node_set voters = partition_voters(p);
+    struct node_set voters = partition_voters(p), current = partition_target(p);
     const bool reasons[] = {
         /* In descending order of weight. */
-        !cluster_node_alive(c, id),
-        node->state == NODE_LEAVING,
-        !node_set_has(&voters, id),
-        id != cluster_leader(c, p->raft_group_id, NULL),
-        shares_rack(a->metadata, target, node),
+        !cluster_node_alive(c, id),  node->state == NODE_LEAVING,
+        !node_set_has(&voters, id),  id != cluster_leader(c, p->raft_group_id, NULL),
+        !node_set_has(&current, id), shares_rack(a->metadata, target, node),
     };
     uint64_t weight = 0;
     for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++)
@@ -278,13 +276,28 @@ static void drop_replica(const struct reassignment *a, const struct partition_me
     node_set_remove(target, worst);
 }
 
+/* The voters that a move is about to remove compete with the target's nodes, which may have no records yet.
+ * They enter one at a time, because a set cannot hold them all. */
+static void reduce_target(const struct reassignment *a, const struct partition_meta *p,
+                          struct node_set *target, uint32_t replicas)
+{
+    struct node_set voters = partition_voters(p);
+    struct node_set outgoing = node_set_minus(&voters, target);
+    while (target->count > replicas)
+        drop_replica(a, p, target);
+    for (unsigned i = 0; i < outgoing.count; i++) {
+        node_set_add(target, outgoing.ids[i]);
+        drop_replica(a, p, target);
+    }
+}
+
 static int plan_factor(struct reassignment *a, const struct topic_meta *topic, const struct partition_meta *p,
                        uint32_t replicas)
 {
     struct new_target target = {
         .nodes = partition_target(p), .reason = MOVE_REPLICATION_FACTOR, .is_pinned = p->is_pinned};
-    while (target.nodes.count > replicas)
-        drop_replica(a, p, &target.nodes);
+    if (target.nodes.count > replicas)
+        reduce_target(a, p, &target.nodes, replicas);
     if (!placement_extend(a->candidates.nodes, a->candidates.count, &target.nodes, replicas))
         return controller_reject(a->request, ERR_INVALID_REPLICATION,
                                  "%" PRIu32

@@ -235,6 +235,29 @@ static void test_lower_factor_drops_dead_node_and_keeps_leader(void **state)
     assert_nodes(partition_target(partition(f, 0)), "2");
 }
 
+static void test_lower_factor_during_move_keeps_leader_instead_of_new_node(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(create_assigned(f, &NODES_OF(1), 1), 0);
+    assert_int_equal(change(f, PARTITION_MOVE, NODES_OF(2, 3)), 0);
+    assert_int_equal(set_factor(f, 2), 0);
+    assert_nodes(partition_target(partition(f, 0)), "2,3");
+    assert_int_equal(set_factor(f, 1), 0);
+    assert_nodes(partition_target(partition(f, 0)), "1");
+    assert_null(partition(f, 0)->move);
+}
+
+static void test_lower_factor_during_move_does_not_return_to_leaving_node(void **state)
+{
+    struct fixture *f = *state;
+    assert_int_equal(create_assigned(f, &NODES_OF(3, 1), 1), 0);
+    assert_int_equal(change(f, PARTITION_MOVE, NODES_OF(2, 1)), 0);
+    start_leaving(f, 3);
+    fake_world_elect(&f->world, partition(f, 0)->raft_group_id, 3);
+    assert_int_equal(set_factor(f, 1), 0);
+    assert_nodes(partition_target(partition(f, 0)), "1");
+}
+
 static void test_retired_replica_may_stay_but_is_dropped_first(void **state)
 {
     struct fixture *f = *state;
@@ -363,6 +386,8 @@ int main(void)
         WITH_CLUSTER(test_operations_below_level_ask_for_upgrade),
         AT_LEVEL_7(test_higher_factor_keeps_replicas_and_evens_out_nodes),
         AT_LEVEL_7(test_lower_factor_drops_dead_node_and_keeps_leader),
+        AT_LEVEL_7(test_lower_factor_during_move_keeps_leader_instead_of_new_node),
+        AT_LEVEL_7(test_lower_factor_during_move_does_not_return_to_leaving_node),
         AT_LEVEL_7(test_retired_replica_may_stay_but_is_dropped_first),
         AT_LEVEL_7(test_factor_below_min_insync_replicas_is_rejected),
         AT_LEVEL_7(test_own_factor_follows_moves_that_change_the_size),
