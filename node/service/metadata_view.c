@@ -202,6 +202,11 @@ void view_partition(const struct service *s, const struct partition_meta *partit
             view->offline[view->offline_count++] = partition->replicas[i];
 }
 
+struct node_set view_adding(const struct service *s, const struct partition_meta *partition)
+{
+    return partition_adding(view_metadata(s), partition);
+}
+
 bool view_local_replica(const struct service *s, const struct partition_meta *partition,
                         struct replica_view *view)
 {
@@ -347,7 +352,7 @@ static void count_membership(const struct metadata *m, const struct partition_me
     bool names_retired = false;
     for (unsigned i = 0; i < target.count; i++)
         names_retired |= metadata_node_is_retired(m, target.ids[i]);
-    status->moving += partition->move != NULL;
+    status->moving += partition_is_moving(m, partition);
     if (partition_lost_majority(m, partition))
         status->without_majority++;
     else

@@ -101,6 +101,8 @@ struct partition_view {
 };
 void view_partition(const struct service *s, const struct partition_meta *partition,
                     struct partition_view *view);
+/* Returns the nodes that a move is adding; see partition_adding. */
+struct node_set view_adding(const struct service *s, const struct partition_meta *partition);
 
 struct replica_view {
     int64_t start_offset;

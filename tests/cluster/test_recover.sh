@@ -43,6 +43,12 @@ prints '"dry_run":true.*"topic":"t".*"chosen":1,"end_offset":3' cluster recover 
 prints ' t/0 1 3 1:3 .*the lost nodes are retired' cluster recover --lost 2,3 --accept-data-loss
 prints '^no log lacks a majority' cluster recover --lost 2,3 --accept-data-loss
 
+# The places of the lost nodes stay in the targets, but no replica is on its way there.
+eventually exits 5 'lack the replica of a removed node' cluster status
+eventually prints '^no partition is moving' cluster moves
+exits 5 '"moving":0' cluster status --json
+prints '"adding":\[\]' partition list t --json
+
 echo c | flotilla produce t --transactional-id writer
 prints '^c $' consume t --group readers --exit-at-end
 echo second | flotilla queue send jobs >/dev/null

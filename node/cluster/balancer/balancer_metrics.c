@@ -11,10 +11,25 @@ struct balancer_metrics {
     struct metric started[MOVE_REASONS];
 };
 
+struct move_counter {
+    const struct metadata *metadata;
+    unsigned count;
+};
+
+static void count_moving(void *data, const struct topic_meta *topic)
+{
+    struct move_counter *counter = data;
+    for (uint32_t i = 0; i < topic->partition_count; i++)
+        counter->count += partition_is_moving(counter->metadata, &topic->partitions[i]);
+}
+
 static double read_moving(void *data)
 {
     const struct balancer *b = data;
-    return (double)metadata_move_count(b->cluster->metadata_log.metadata);
+    struct move_counter counter = {.metadata = b->cluster->metadata_log.metadata};
+    if (metadata_move_count(counter.metadata) > 0)
+        metadata_each_stored_topic(counter.metadata, count_moving, &counter);
+    return counter.count;
 }
 
 static double read_stuck(void *data)
@@ -49,7 +64,7 @@ void balancer_metrics_add(struct balancer *b)
     struct balancer_metrics *m = memory_zalloc(sizeof *m);
     b->metrics = m;
     metrics_add_gauge(registry, &m->moving, "flotilla_moves_in_progress",
-                      "Partitions whose members differ from their target", "", read_moving, b);
+                      "Partitions that are gaining or losing a replica", "", read_moving, b);
     metrics_add_gauge(registry, &m->stuck, "flotilla_moves_stuck",
                       "Moves that cannot finish; 0 on nodes other than the controller", "", read_stuck, b);
     metrics_add_gauge(registry, &m->queued, "flotilla_balancer_moves_queued",

@@ -19,12 +19,14 @@ static const double smoothing = 0.3; /* The weight of the newest sample in a rat
 const struct partition_meta *progress_partition(const struct cluster *c, const struct tracked_move *t)
 {
     const struct partition_meta *p;
-    if (metadata_topic_by_group(c->metadata_log.metadata, t->raft_group_id, &p) == NULL || p->move == NULL)
+    const struct metadata *m = c->metadata_log.metadata;
+    if (metadata_topic_by_group(m, t->raft_group_id, &p) == NULL || !partition_is_moving(m, p))
         return NULL;
     return p;
 }
 
 struct update {
+    const struct metadata *metadata;
     struct progress *progress;
     uint64_t now_ns;
 };
@@ -48,9 +50,10 @@ static void track(const struct update *u, const struct partition_meta *p)
 
 static void track_topic(void *data, const struct topic_meta *topic)
 {
+    const struct update *u = data;
     for (uint32_t i = 0; i < topic->partition_count; i++)
-        if (topic->partitions[i].move != NULL)
-            track(data, &topic->partitions[i]);
+        if (partition_is_moving(u->metadata, &topic->partitions[i]))
+            track(u, &topic->partitions[i]);
 }
 
 static void untrack(struct progress *g, struct tracked_move *t)
@@ -72,7 +75,7 @@ void progress_update(struct cluster *c, struct progress *g, uint64_t since)
         untrack(g, t);
     }
     if (metadata_move_count(m) > 0)
-        metadata_each_changed_topic(m, since, track_topic, &(struct update){g, env_now_ns(c->env)});
+        metadata_each_changed_topic(m, since, track_topic, &(struct update){m, g, env_now_ns(c->env)});
 }
 
 void progress_clear(struct progress *g)
@@ -221,7 +224,7 @@ void progress_step(struct cluster *c, struct progress *g, bool has_queue)
 enum move_problem progress_problem(const struct cluster *c, const struct tracked_move *t,
                                    const struct partition_meta *p, uint32_t *node_id)
 {
-    struct node_set awaited = node_set_minus(&p->move->target, &p->move->voters);
+    struct node_set awaited = partition_awaited(c->metadata_log.metadata, p);
     uint64_t stalled_ms = (env_now_ns(c->env) - t->progress_ns) / NS_PER_MS;
     if (stalled_ms < GRACE_MS)
         return MOVE_PROBLEM_NONE;

@@ -87,10 +87,17 @@ bool partition_has_replica(const struct partition_meta *p, uint32_t node_id);
 struct node_set partition_target(const struct partition_meta *p);
 struct node_set partition_voters(const struct partition_meta *p);
 struct node_set partition_learners(const struct partition_meta *p);
-/* Return the nodes of the target that have not been voters throughout the move, and the replicas outside the
- * target. Both sets are empty without a move. */
-struct node_set partition_adding(const struct partition_meta *p);
-struct node_set partition_removing(const struct partition_meta *p);
+struct node_set partition_removing(const struct partition_meta *p); /* The replicas outside the target. */
+
+/* A target may name retired nodes that are not members, as after a recovery. They only reserve places for the
+ * balancer to fill, so these three functions ignore them. */
+struct metadata;
+/* Returns true if a move has steps left. */
+bool partition_is_moving(const struct metadata *m, const struct partition_meta *p);
+/* Returns the nodes of the target that are not voters yet. */
+struct node_set partition_awaited(const struct metadata *m, const struct partition_meta *p);
+/* Returns those nodes and the voters that the move has added, or no nodes unless the partition is moving. */
+struct node_set partition_adding(const struct metadata *m, const struct partition_meta *p);
 
 struct topic_meta {
     char name[TOPIC_NAME_MAX + 1];

@@ -148,7 +148,7 @@ static struct node_set restorable_origin(const struct reassignment *a, const str
 
 static int plan_cancel(struct reassignment *a, const struct partition_meta *p, struct new_target *target)
 {
-    if (p->move == NULL)
+    if (!partition_is_moving(a->metadata, p))
         return controller_reject(a->request, ERR_NO_MOVE, "%s", error_text(ERR_NO_MOVE));
     target->nodes = restorable_origin(a, p);
     target->reason = MOVE_CLEANUP;

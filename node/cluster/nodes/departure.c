@@ -61,8 +61,7 @@ static bool has_successor(const struct inspection *in, const struct node_set *ta
 /* Returns a node that the partition is moving to and that is down, or 0. */
 static uint32_t down_destination(const struct cluster *c, const struct partition_meta *p)
 {
-    struct node_set target = partition_target(p), voters = partition_voters(p);
-    struct node_set added = node_set_minus(&target, &voters);
+    struct node_set added = partition_awaited(cluster_metadata(c), p);
     for (unsigned i = 0; i < added.count; i++)
         if (!cluster_node_alive(c, added.ids[i]))
             return added.ids[i];

@@ -131,6 +131,22 @@ static void test_move_ends_when_members_equal_target(void **state)
     expect(*state, SET(4, 1, 2), false);
 }
 
+static void test_target_that_only_lacks_retired_nodes_is_not_moving(void **state)
+{
+    struct metadata *m = *state;
+    const struct partition_meta *p = &metadata_topic(m, "orders")->partitions[0];
+    report(m, 2, 12, SET(1), NONE);
+    assert_int_equal(retire(m, 2), 0);
+    assert_true(partition_is_moving(m, p));
+    assert_int_equal(retire(m, 3), 0);
+    assert_false(partition_is_moving(m, p));
+    assert_int_equal(set_target(m, SET(1, 4, 3)), 0);
+    assert_int_equal(partition_adding(m, p).count, 1);
+    report(m, 2, 14, SET(1, 4), NONE);
+    assert_false(partition_is_moving(m, p));
+    assert_int_equal(partition_adding(m, p).count, 0);
+}
+
 static void test_target_that_only_reorders_needs_no_move(void **state)
 {
     assert_int_equal(set_target(*state, SET(3, 2, 1)), 0);
@@ -268,6 +284,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         WITH_METADATA(test_move_ends_when_members_equal_target),
         WITH_METADATA(test_target_that_only_reorders_needs_no_move),
+        WITH_METADATA(test_target_that_only_lacks_retired_nodes_is_not_moving),
         WITH_METADATA(test_cancel_after_redirect_returns_to_origin),
         WITH_METADATA(test_report_after_cancel_starts_cleanup),
         WITH_METADATA(test_older_or_invalid_report_is_ignored),

@@ -113,7 +113,7 @@ static void test_move_with_lost_response_sets_target_and_pin_once(void **state)
     assert_int_equal(change(f, PARTITION_MOVE, NODES_OF(3, 1)), 0);
     assert_true(partition(f, 0)->is_pinned);
     assert_nodes(partition_target(partition(f, 0)), "3,1");
-    assert_nodes(partition_adding(partition(f, 0)), "3");
+    assert_nodes(partition_adding(cluster_metadata(cluster_of(f, 1)), partition(f, 0)), "3");
     assert_nodes(partition_removing(partition(f, 0)), "2");
     int64_t started_ms = partition(f, 0)->move->started_ms;
     fake_world_run(&f->world, 100);

@@ -133,6 +133,7 @@ void kafka_alter_reassignments(struct request *r)
 
 struct listing {
     struct request *request;
+    const struct metadata *metadata;
     struct kafka_list_reassignments_response response;
     bool full; /* True once the arena's limit is reached. */
 };
@@ -148,7 +149,7 @@ static int32_t *copy_ids(struct listing *l, const uint32_t *ids, unsigned count,
 static void describe_move(struct listing *l, const struct partition_meta *p,
                           struct kafka_list_reassignments_response_partition *out)
 {
-    struct node_set adding = partition_adding(p), removing = partition_removing(p);
+    struct node_set adding = partition_adding(l->metadata, p), removing = partition_removing(p);
     out->partition_index = (int32_t)p->index;
     out->replicas.items = copy_ids(l, p->replicas, p->replica_count, &out->replicas.count);
     out->adding_replicas.items = copy_ids(l, adding.ids, adding.count, &out->adding_replicas.count);
@@ -156,12 +157,13 @@ static void describe_move(struct listing *l, const struct partition_meta *p,
 }
 
 /* Returns the partition at a position of `indexes`, or of all partitions if that is NULL, if it is moving. */
-static const struct partition_meta *moving_at(const struct topic_meta *topic, const int32_t *indexes,
-                                              uint32_t at)
+static const struct partition_meta *moving_at(const struct listing *l, const struct topic_meta *topic,
+                                              const int32_t *indexes, uint32_t at)
 {
     uint32_t index = indexes != NULL ? (uint32_t)indexes[at] : at;
-    return index < topic->partition_count && topic->partitions[index].move != NULL ? &topic->partitions[index]
-                                                                                   : NULL;
+    return index < topic->partition_count && partition_is_moving(l->metadata, &topic->partitions[index])
+               ? &topic->partitions[index]
+               : NULL;
 }
 
 static void add_moves(struct listing *l, const struct topic_meta *topic, const int32_t *indexes,
@@ -169,7 +171,7 @@ static void add_moves(struct listing *l, const struct topic_meta *topic, const i
 {
     size_t moving = 0;
     for (uint32_t i = 0; i < count; i++)
-        moving += moving_at(topic, indexes, i) != NULL;
+        moving += moving_at(l, topic, indexes, i) != NULL;
     if (moving == 0 || l->full)
         return;
     struct kafka_list_reassignments_response_topic *t = &l->response.topics.items[l->response.topics.count++];
@@ -177,7 +179,7 @@ static void add_moves(struct listing *l, const struct topic_meta *topic, const i
     t->partitions.items = KAFKA_NEW(&l->request->arena, list_reassignments_response_partition, moving);
     l->full = t->partitions.items == NULL;
     for (uint32_t i = 0; i < count && !l->full; i++) {
-        const struct partition_meta *p = moving_at(topic, indexes, i);
+        const struct partition_meta *p = moving_at(l, topic, indexes, i);
         if (p != NULL)
             describe_move(l, p, &t->partitions.items[t->partitions.count++]);
     }
@@ -188,8 +190,9 @@ static void add_all_moves(void *data, const struct topic_meta *topic)
     add_moves(data, topic, NULL, topic->partition_count);
 }
 
-static void list_moves(struct listing *l, const struct metadata *metadata)
+static void list_moves(struct listing *l)
 {
+    const struct metadata *metadata = l->metadata;
     const struct kafka_list_reassignments_request *m = l->request->message;
     size_t topics = m->topics.count < 0 ? metadata_move_count(metadata) : (size_t)m->topics.count;
     l->response.topics.items = KAFKA_NEW(&l->request->arena, list_reassignments_response_topic, topics);
@@ -207,13 +210,12 @@ static void list_moves(struct listing *l, const struct metadata *metadata)
 void kafka_list_reassignments(struct request *r)
 {
     struct listing l = {.request = r, .response = kafka_list_reassignments_response_default};
-    const struct metadata *metadata;
-    int status = view_whole_cluster(request_session(r), ACL_DESCRIBE, &metadata);
+    int status = view_whole_cluster(request_session(r), ACL_DESCRIBE, &l.metadata);
     /* Tools take a partition that is missing from the list as done, so outdated metadata must not be used. */
     if (status == 0)
         status = view_missing_error(r->server->service, 0);
     if (status == 0)
-        list_moves(&l, metadata);
+        list_moves(&l);
     l.response.error_code = admin_error_from(status);
     l.response.error_message = kafka_string_of(status != 0 ? error_text(status) : NULL);
     if (l.full || r->arena.ran_out)

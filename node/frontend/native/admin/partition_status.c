@@ -41,7 +41,7 @@ static Flotilla__PartitionStatus *partition_status(struct request *r, const stru
     status->n_replicas = meta->replica_count;
     status->in_sync = memcpy(ids + meta->replica_count, view.in_sync, view.in_sync_count * sizeof(*ids));
     status->n_in_sync = view.in_sync_count;
-    struct node_set adding = partition_adding(meta);
+    struct node_set adding = view_adding(r->server->service, meta);
     status->adding = memcpy(ids + 2 * (size_t)meta->replica_count, adding.ids, adding.count * sizeof(*ids));
     status->n_adding = adding.count;
     status->removing_count = partition_removing(meta).count;
