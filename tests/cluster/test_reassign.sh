@@ -152,9 +152,20 @@ rejects 'not being moved' partition move plain 0 --cancel
 rejects 'no such queue' partition move --queue plain 0 --to 1
 
 # A move to a node that is down cannot finish, so it can be inspected and cancelled.
+flotilla topic create orphan --assignment 6 >/dev/null
 flotilla local kill 6 --dir c >/dev/null
 prints '1,2,6,3 adding 6; removing 3 $' partition move ledger 0 --to 1,2,6 --no-pin --no-wait
 prints 'adding 6; removing 3 SETTING' topic describe ledger
 prints 'ledger 1 3 0' topic list
+explains() { # PATTERN ARGUMENT...: the command prints the pattern while it waits.
+    flotilla "${@:2}" >/dev/null 2>waiting.log & local waiting=$!
+    await "the explanation of flotilla ${*:2}" grep -qE -- "$1" waiting.log
+    kill $waiting
+}
+explains 'ledger/0 cannot finish: node 6 is down; start it' partition move ledger 0 --to 1,2,6 --no-pin
 prints ' 1,2,3 pinned $' partition move ledger 0 --cancel
 prints '"pinned": ?false' partition move ledger 0 --unpin --json
+
+# A partition whose only replica is down has no leader.
+move orphan 0 --to 1 --no-wait
+explains 'orphan/0 cannot finish: the partition has no leader; start' cluster moves --wait

@@ -1,6 +1,7 @@
 /* Formats the balancer's report as tables and as JSON. */
 #include "client/cli/cluster/balance_report.h"
 
+#include "client/cli/util/placement.h"
 #include <inttypes.h>
 #include <jansson.h>
 
@@ -107,10 +108,8 @@ static void add_ids(struct cli_table *t, const uint32_t *ids, size_t count)
 
 static void add_move(struct cli_table *t, const struct flotilla_move *m, bool has_started)
 {
-    char text[TEXT_SIZE];
-    bool names_vhost = m->vhost[0] != '\0' && (m->vhost[0] != '/' || m->vhost[1] != '\0');
-    cli_table_cell(t, "%s%s/%" PRIu32 "%s%s", m->vhost[0] != '\0' ? "queue " : "", m->name, m->partition,
-                   names_vhost ? " in " : "", names_vhost ? m->vhost : "");
+    char text[TEXT_SIZE], name[CLI_MOVE_NAME_SIZE];
+    cli_table_cell(t, "%s", cli_move_name(name, m));
     add_ids(t, m->from, m->from_count);
     add_ids(t, m->to, m->to_count);
     cli_table_cell(t, "%s", m->reason);

@@ -1,7 +1,7 @@
 /* The commands `flotilla cluster balance` and `flotilla cluster moves`. */
 #include "client/cli/cluster/balance_report.h"
 #include "client/cli/commands/commands.h"
-#include "client/cli/util/progress.h"
+#include "client/cli/util/placement.h"
 
 #include <string.h>
 
@@ -49,15 +49,27 @@ static int watch(struct cli_session *s)
     }
 }
 
+/* Returns one reason why the moves do not end, or an empty string. */
+static const char *find_obstacle(char out[CLI_OBSTACLE_SIZE], const struct flotilla_balance *b)
+{
+    if (b->stuck > 0 && b->move_count > 0)
+        return cli_stuck_text(out, b->moves[0]);
+    return b->queued_without_leader > 0 ? "a queued move cannot start, because its partition has no leader; "
+                                          "see flotilla cluster status"
+                                        : "";
+}
+
 static int wait_until_idle(struct cli_session *s)
 {
     struct cli_progress progress = {0};
+    struct cli_obstacle obstacle = {0};
     const struct flotilla_balance *b;
-    char summary[BALANCE_SUMMARY_SIZE];
+    char summary[BALANCE_SUMMARY_SIZE], stuck[CLI_OBSTACLE_SIZE];
     int rc;
     while ((rc = flotilla_balance_describe(s->client, FLOTILLA_BALANCE_MOVES, (int)s->target.timeout_ms, &b,
                                            CLI_ERROR(*s))) == 0 &&
            !b->idle) {
+        cli_obstacle_note(&obstacle, &progress, find_obstacle(stuck, b));
         if (cli_progress_is_due(&progress))
             cli_progress_print(&progress, "%s", balance_summary(b, summary));
         flotilla_result_free(b);

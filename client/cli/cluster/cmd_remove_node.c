@@ -2,16 +2,13 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/connect.h"
 #include "client/cli/util/interrupt.h"
-#include "client/cli/util/progress.h"
+#include "client/cli/util/placement.h"
 
 #include <inttypes.h>
-#include <string.h>
 
 enum {
     POLL_MS = 200,
     POLL_TIMEOUT_MS = 3000,
-    /* An obstacle is shown once it has lasted this long, because elections cause short ones. */
-    OBSTACLE_MS = 3000,
     /* The wait ends if the cluster has not responded for this long, or for --timeout if that is longer. */
     OUTAGE_MS = 60000,
     NS_PER_MILLISECOND = 1000000,
@@ -23,8 +20,7 @@ struct removal {
     uint32_t node_id;
     const struct flotilla_departure *state; /* The last response, or NULL. */
     struct cli_progress progress;
-    uint64_t blocked_since_ns; /* 0 while there is no obstacle. */
-    char shown_obstacle[512];
+    struct cli_obstacle obstacle;
 };
 
 static int call(struct removal *r, enum flotilla_removal action, int64_t timeout_ms)
@@ -101,20 +97,32 @@ static int begin(struct removal *r, const struct cli_option *options, size_t cou
 
 /* ---- waiting ---- */
 
+static bool involves_node(const void *data, const struct flotilla_move *m)
+{
+    const struct removal *r = data;
+    for (size_t i = 0; i < m->from_count; i++) {
+        if (m->from[i] == r->node_id) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Any node can name most obstacles, but only the controller measures the progress of moves. */
+static const char *find_obstacle(char out[CLI_OBSTACLE_SIZE], const struct removal *r)
+{
+    if (r->state->obstacle[0] == '\0') {
+        return cli_find_stuck(out, r->session.client, involves_node, r);
+    }
+    snprintf(out, CLI_OBSTACLE_SIZE, "node %" PRIu32 " cannot leave yet: %s", r->node_id, r->state->obstacle);
+    return out;
+}
+
 static void show_progress(struct removal *r)
 {
     const struct flotilla_departure *d = r->state;
-    uint64_t now = cli_now_ns();
-    if (d->obstacle[0] == '\0') {
-        r->blocked_since_ns = 0;
-    } else if (r->blocked_since_ns == 0) {
-        r->blocked_since_ns = now;
-    } else if ((now - r->blocked_since_ns) / NS_PER_MILLISECOND >= OBSTACLE_MS &&
-               strcmp(d->obstacle, r->shown_obstacle) != 0) {
-        snprintf(r->shown_obstacle, sizeof r->shown_obstacle, "%s", d->obstacle);
-        cli_progress_end(&r->progress);
-        cli_line(stderr, "node %" PRIu32 " cannot leave yet: %s", r->node_id, d->obstacle);
-    }
+    char reason[CLI_OBSTACLE_SIZE];
+    cli_obstacle_note(&r->obstacle, &r->progress, find_obstacle(reason, r));
     if (cli_progress_is_due(&r->progress)) {
         cli_progress_print(&r->progress,
                            "node %" PRIu32 " is leaving: holds %" PRIu32 " replica%s, leads %" PRIu32 "%s",

@@ -1,12 +1,11 @@
 #include "client/cli/util/placement.h"
 
-#include "client/cli/util/progress.h"
 #include <ctype.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
-enum { POLL_INTERVAL_MS = 200 };
+enum { POLL_INTERVAL_MS = 200, STUCK_TIMEOUT_MS = 1000 };
 
 const char *cli_parse_replicas(const struct cli_command *command, const char *option, const char *text,
                                uint32_t ids[CLI_REPLICAS_MAX], size_t *count)
@@ -78,11 +77,49 @@ json_t *cli_move_json(const struct flotilla_partition_info *p)
                      p->pinned);
 }
 
+/* ---- stuck moves ---- */
+
+const char *cli_move_name(char out[CLI_MOVE_NAME_SIZE], const struct flotilla_move *m)
+{
+    bool is_queue = m->vhost[0] != '\0', names_vhost = is_queue && strcmp(m->vhost, "/") != 0;
+    snprintf(out, CLI_MOVE_NAME_SIZE, "%s%s/%" PRIu32 "%s%s", is_queue ? "queue " : "", m->name, m->partition,
+             names_vhost ? " in " : "", names_vhost ? m->vhost : "");
+    return out;
+}
+
+const char *cli_stuck_text(char out[CLI_OBSTACLE_SIZE], const struct flotilla_move *m)
+{
+    char name[CLI_MOVE_NAME_SIZE];
+    snprintf(out, CLI_OBSTACLE_SIZE, "the move of %s cannot finish: %s", cli_move_name(name, m), m->problem);
+    return out;
+}
+
+const char *cli_find_stuck(char out[CLI_OBSTACLE_SIZE], struct flotilla_client *client,
+                           bool (*matches)(const void *data, const struct flotilla_move *m), const void *data)
+{
+    const struct flotilla_balance *b;
+    out[0] = '\0';
+    if (flotilla_balance_describe(client, FLOTILLA_BALANCE_MOVES, STUCK_TIMEOUT_MS, &b, NULL, 0) != 0)
+        return out;
+    for (size_t i = 0; i < b->move_count && i < b->stuck && out[0] == '\0'; i++)
+        if (matches(data, b->moves[i]))
+            cli_stuck_text(out, b->moves[i]);
+    flotilla_result_free(b);
+    return out;
+}
+
 /* ---- waiting ---- */
 
 static bool is_of_interest(const struct cli_placed *placed, const struct flotilla_partition_info *p)
 {
     return placed->partition == CLI_ALL_PARTITIONS || placed->partition == p->index;
+}
+
+static bool is_awaited(const void *data, const struct flotilla_move *m)
+{
+    const struct cli_placed *placed = data;
+    return strcmp(m->name, placed->session->rest[0]) == 0 && (m->vhost[0] != '\0') == placed->is_queue &&
+           (placed->partition == CLI_ALL_PARTITIONS || placed->partition == m->partition);
 }
 
 /* Returns the number of partitions of interest that are moving, and stores the first in `first`. */
@@ -117,11 +154,14 @@ static int request(struct cli_placed *placed, const struct flotilla_reassignment
 int cli_placed_change(struct cli_placed *placed, const struct flotilla_reassignment *change)
 {
     struct cli_progress progress = {0};
+    struct cli_obstacle obstacle = {0};
     const struct flotilla_partition_info *first = NULL;
     size_t moving;
     int rc = request(placed, change);
     while (rc == 0 && !placed->no_wait && (moving = count_moving(placed, &first)) > 0) {
-        char text[CLI_IDS_TEXT_SIZE];
+        char text[CLI_IDS_TEXT_SIZE], stuck[CLI_OBSTACLE_SIZE];
+        cli_obstacle_note(&obstacle, &progress,
+                          cli_find_stuck(stuck, placed->session->client, is_awaited, placed));
         if (cli_progress_is_due(&progress))
             cli_progress_print(&progress, "%zu moving; partition %" PRIu32 ": %s", moving, first->index,
                                cli_move_text(text, first));

@@ -3,8 +3,9 @@
 #define CLI_UTIL_PLACEMENT_H
 
 #include "client/cli/util/connect.h"
+#include "client/cli/util/progress.h"
 
-enum { CLI_REPLICAS_MAX = 7, CLI_IDS_TEXT_SIZE = 192, CLI_ALL_PARTITIONS = -1 };
+enum { CLI_REPLICAS_MAX = 7, CLI_IDS_TEXT_SIZE = 192, CLI_MOVE_NAME_SIZE = 560, CLI_ALL_PARTITIONS = -1 };
 
 /* Parses "1,2,4" from the value of `option`, up to its end or a '/'. Returns the rest of the text, or NULL
  * after printing an error. */
@@ -18,6 +19,16 @@ json_t *cli_ids_json(const uint32_t *ids, size_t count);
 const char *cli_move_text(char out[CLI_IDS_TEXT_SIZE], const struct flotilla_partition_info *p);
 /* Returns a JSON object with the fields "adding", "removing" and "pinned". */
 json_t *cli_move_json(const struct flotilla_partition_info *p);
+
+/* Writes "orders/0" or "queue jobs/0 in shop" to `out`, and returns that. */
+const char *cli_move_name(char out[CLI_MOVE_NAME_SIZE], const struct flotilla_move *m);
+/* Writes which partition cannot move and why to `out`, and returns that. The move must have a problem. */
+const char *cli_stuck_text(char out[CLI_OBSTACLE_SIZE], const struct flotilla_move *m);
+/* Asks the controller for a stuck move that `matches` accepts, and works like cli_stuck_text. The text is
+ * empty if there is none, or if the request fails. */
+const char *cli_find_stuck(char out[CLI_OBSTACLE_SIZE], struct flotilla_client *client,
+                           bool (*matches)(const void *data, const struct flotilla_move *m),
+                           const void *data);
 
 /* The topic or queue s->rest[0], whose replicas a command shows or changes. */
 struct cli_placed {

@@ -18,4 +18,15 @@ void cli_progress_print(struct cli_progress *p, const char *format, ...)
 /* Erases the line. */
 void cli_progress_end(struct cli_progress *p);
 
+/* The reason why awaited work does not advance. Start with a zeroed struct. The fields are private. */
+enum { CLI_OBSTACLE_SIZE = 768 };
+struct cli_obstacle {
+    uint64_t since_ns; /* 0 while there is none. */
+    char shown[CLI_OBSTACLE_SIZE];
+};
+
+/* Takes the current reason, or an empty string. Prints each reason once on stderr, even if that is no
+ * terminal, and erases the progress line for it. */
+void cli_obstacle_note(struct cli_obstacle *o, struct cli_progress *p, const char *reason);
+
 #endif

@@ -90,15 +90,17 @@ static char *explain(struct report *r, enum move_problem problem, uint32_t down)
 {
     static const char *const texts[] = {
         [MOVE_PROBLEM_NONE] = "",
-        [MOVE_PROBLEM_NO_LEADER] = "the partition has no leader",
-        [MOVE_PROBLEM_STATE_TOO_LARGE] = "the partition's state is too large to be sent",
-        [MOVE_PROBLEM_OUTRUN] = "writes outrun the copy",
+        [MOVE_PROBLEM_NO_LEADER] = "the partition has no leader; start a majority of its nodes, or see "
+                                   "flotilla cluster recover --help",
+        [MOVE_PROBLEM_STATE_TOO_LARGE] =
+            "the partition's state is too large to be sent; wait until it shrinks, or cancel the move",
+        [MOVE_PROBLEM_OUTRUN] = "writes outrun the copy; raise the rate with flotilla cluster throttle --min",
         [MOVE_PROBLEM_STALLED] = "no progress; check the logs of the leader and of the new nodes",
     };
     if (problem != MOVE_PROBLEM_DESTINATION_DOWN)
         return (char *)texts[problem];
     char *text = allocate(r, TEXT_SIZE);
-    (void)snprintf(text, TEXT_SIZE, "node %" PRIu32 " is down", down);
+    (void)snprintf(text, TEXT_SIZE, "node %" PRIu32 " is down; start it, or cancel the move", down);
     return text;
 }
 

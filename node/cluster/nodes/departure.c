@@ -80,7 +80,7 @@ static void find_obstacle(struct inspection *in, const struct topic_meta *topic,
         (void)snprintf(reason, sizeof reason,
                        "has lost its majority for good: see flotilla cluster recover --help");
     else if (!cluster_node_alive(c, cluster_leader(c, p->raft_group_id, NULL)))
-        (void)snprintf(reason, sizeof reason, "has no leader: a majority of its replicas must be up");
+        (void)snprintf(reason, sizeof reason, "has no leader: start a majority of its nodes");
     else if (down != 0)
         (void)snprintf(reason, sizeof reason,
                        "is moving to node %" PRIu32 ", which is down: start it, or remove it with --dead",

@@ -2,6 +2,7 @@
  * so a move stays pending until a test reports them. */
 #include "tests/unit/cluster/fixture.h"
 
+#include "node/cluster/balancer/driver.h"
 #include "node/cluster/internal.h"
 #include "node/cluster/moves/reassign.h"
 #include "node/cluster/nodes/leave.h"
@@ -204,6 +205,37 @@ static void test_operations_below_level_ask_for_upgrade(void **state)
         ERR_UNSUPPORTED);
 }
 
+static enum move_problem problem_after(struct fixture *f, struct tracked_move move, uint64_t stalled_ms)
+{
+    const struct cluster *c = cluster_of(f, 1);
+    uint32_t down = 0;
+    move.raft_group_id = partition(f, 0)->raft_group_id;
+    move.progress_ns = env_now_ns(c->env) - stalled_ms * NS_PER_MS;
+    enum move_problem problem = progress_problem(c, &move, partition(f, 0), &down);
+    assert_true(problem != MOVE_PROBLEM_DESTINATION_DOWN || down == 3);
+    return problem;
+}
+
+static void test_move_without_progress_reports_its_cause(void **state)
+{
+    struct fixture *f = *state;
+    const struct tracked_move idle = {.total_bytes = 1 << 30}, oversized = {.is_oversized = true};
+    const struct tracked_move copying = {.total_bytes = 1 << 30, .bytes_per_second = 1e6};
+    const struct tracked_move caught_up = {.total_bytes = 1 << 20, .bytes_per_second = 1e6};
+    assert_int_equal(create_assigned(f, &NODES_OF(1), 1), 0);
+    assert_int_equal(change(f, PARTITION_MOVE, NODES_OF(1, 2, 3)), 0);
+    assert_int_equal(problem_after(f, idle, 29000), MOVE_PROBLEM_NONE);
+    assert_int_equal(problem_after(f, idle, 30000), MOVE_PROBLEM_STALLED);
+    assert_int_equal(problem_after(f, caught_up, 30000), MOVE_PROBLEM_STALLED);
+    assert_int_equal(problem_after(f, copying, 30000), MOVE_PROBLEM_OUTRUN);
+    assert_int_equal(problem_after(f, oversized, 30000), MOVE_PROBLEM_STATE_TOO_LARGE);
+    fake_world_set_up(&f->world, 3, false);
+    assert_int_equal(problem_after(f, idle, 4000), MOVE_PROBLEM_NONE);
+    assert_int_equal(problem_after(f, idle, 5000), MOVE_PROBLEM_DESTINATION_DOWN);
+    fake_world_elect(&f->world, partition(f, 0)->raft_group_id, 0);
+    assert_int_equal(problem_after(f, idle, 5000), MOVE_PROBLEM_NO_LEADER);
+}
+
 /* ---- the replication factor ---- */
 
 static void test_higher_factor_keeps_replicas_and_evens_out_nodes(void **state)
@@ -384,6 +416,7 @@ int main(void)
         AT_LEVEL_7(test_batch_with_invalid_changes_applies_valid_ones),
         AT_LEVEL_7(test_move_to_unusable_nodes_is_rejected),
         WITH_CLUSTER(test_operations_below_level_ask_for_upgrade),
+        AT_LEVEL_7(test_move_without_progress_reports_its_cause),
         AT_LEVEL_7(test_higher_factor_keeps_replicas_and_evens_out_nodes),
         AT_LEVEL_7(test_lower_factor_drops_dead_node_and_keeps_leader),
         AT_LEVEL_7(test_lower_factor_during_move_keeps_leader_instead_of_new_node),
