@@ -133,7 +133,8 @@ static void add_resources(struct node *n, struct node_metrics *m)
         double (*read)(void *data);
     } gauges[RESOURCE_GAUGES] = {
         {"flotilla_disk_free_bytes", "Free space on the file system of the data directory.", read_disk_free},
-        {"flotilla_disk_size_bytes", "Size of the file system of the data directory.", read_disk_size},
+        {"flotilla_disk_size_bytes", "Used plus free space on the file system of the data directory.",
+         read_disk_size},
         {"flotilla_disk_reserve_bytes", "Free disk space that is reserved for writes other than records.",
          read_disk_reserve},
         {"flotilla_disk_reserve_in_use", "1 if the disk is full except for the reserve.",

@@ -155,7 +155,7 @@ int env_dir_remove(struct env *env, const char *path); /* Removes a directory re
 int env_free_space(struct env *env, const char *path, uint64_t *bytes);
 struct env_disk_usage {
     uint64_t free_bytes; /* Bytes available to this process. */
-    uint64_t size_bytes;
+    uint64_t size_bytes; /* The used bytes plus `free_bytes`. */
 };
 /* Gets the free and total bytes of the file system that contains `path`. */
 int env_disk_usage(struct env *env, const char *path, struct env_disk_usage *usage);

@@ -72,6 +72,8 @@ int posix_disk_usage(struct env *env, const char *path, struct env_disk_usage *u
     if (statvfs(path, &status) != 0)
         return error_from_errno(errno);
     usage->free_bytes = (uint64_t)status.f_bavail * status.f_frsize;
-    usage->size_bytes = (uint64_t)status.f_blocks * status.f_frsize;
+    /* Like df's percentage, this omits the blocks that are reserved for root: they are neither used nor free.
+     */
+    usage->size_bytes = (uint64_t)(status.f_blocks - status.f_bfree) * status.f_frsize + usage->free_bytes;
     return 0;
 }

@@ -257,7 +257,8 @@ def check_resources():
     pid = int(open(f"{directory}/c/node-1/pid").read().split()[0])
     now = Samples()
     size, resident = now.value(1, "flotilla_disk_size_bytes"), now.value(1, "flotilla_memory_resident_bytes")
-    if size != shutil.disk_usage(directory).total or not 0 < now.value(1, "flotilla_disk_free_bytes") <= size:
+    disk = shutil.disk_usage(directory)
+    if abs(size - disk.used - disk.free) > size / 100 or not 0 < now.value(1, "flotilla_disk_free_bytes") <= size:
         fail("the disk metrics do not describe the data directory's file system")
     if not 2**20 < resident < now.value(1, "flotilla_memory_limit_bytes"):
         fail(f"{resident} bytes of resident memory")

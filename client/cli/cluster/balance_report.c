@@ -163,8 +163,9 @@ static void add_node(struct cli_table *t, const struct flotilla_balance_node *n,
                now->bytes != then->bytes);
     if (n->disk_bytes == 0)
         cli_table_cell(t, "-");
-    else
-        cli_table_cell(t, "%.0f %% of %s", 100.0 * (double)n->disk_used_bytes / (double)n->disk_bytes,
+    else /* Rounds up, as df does. */
+        cli_table_cell(t, "%" PRIu64 " %% of %s",
+                       (100 * n->disk_used_bytes + n->disk_bytes - 1) / n->disk_bytes,
                        cli_bytes(a, sizeof(a), n->disk_bytes));
 }
 

@@ -64,7 +64,9 @@ static void check_free_space(struct doctor_report *r, const char *directory)
     if (statvfs(directory, &fs) != 0) {
         return;
     }
-    uint64_t available = (uint64_t)fs.f_bavail * fs.f_frsize, total = (uint64_t)fs.f_blocks * fs.f_frsize;
+    uint64_t available = (uint64_t)fs.f_bavail * fs.f_frsize;
+    uint64_t total =
+        (uint64_t)(fs.f_blocks - fs.f_bfree) * fs.f_frsize + available; /* As in df's percentage. */
     cli_bytes(free_space, sizeof(free_space), available);
     cli_bytes(size, sizeof(size), total);
     bool out_of_inodes = fs.f_files != 0 && fs.f_favail == 0; /* btrfs reports zero inodes. */

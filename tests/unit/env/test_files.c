@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 struct fixture {
@@ -215,6 +216,18 @@ static void test_rename_and_remove_of_missing_file_return_not_found(void **state
     assert_int_equal(env_free_space(f->env, other, &bytes), ERR_NOT_FOUND);
 }
 
+/* The tolerance is for other processes that write meanwhile. */
+static void test_disk_usage_does_not_count_reserved_blocks_as_used(void **state)
+{
+    struct fixture *f = *state;
+    struct env_disk_usage usage;
+    struct statvfs fs;
+    assert_int_equal(env_disk_usage(f->env, f->directory, &usage), 0);
+    assert_int_equal(statvfs(f->directory, &fs), 0);
+    uint64_t used = (uint64_t)(fs.f_blocks - fs.f_bfree) * fs.f_frsize;
+    assert_in_range(usage.size_bytes - usage.free_bytes, 0, used + usage.size_bytes / 100);
+}
+
 /* ---- large files ---- */
 
 enum { LARGE_BYTES = 16 * 1024 * 1024, CHUNK_BYTES = 1024 * 1024 };
@@ -296,6 +309,7 @@ int main(void)
         WITH_FILES(test_file_lock_is_exclusive_until_close),
         WITH_FILES(test_dir_list_returns_entries_in_name_order),
         WITH_FILES(test_rename_and_remove_of_missing_file_return_not_found),
+        WITH_FILES(test_disk_usage_does_not_count_reserved_blocks_as_used),
         WITH_FILES(test_removed_large_file_is_truncated_after_last_reader_closes),
         WITH_FILES(test_removing_hard_linked_file_keeps_its_data),
     };
