@@ -414,10 +414,10 @@ static int throttle(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     int64_t min = 0, max = 0;
     struct cli_option options[] = {
-        {"min", 0, CLI_SIZE, &min, "SIZE", "bytes per second that background I/O always gets", 1 << 20,
-         INT64_MAX},
-        {"max", 0, CLI_SIZE, &max, "SIZE", "highest rate, in bytes per second; urgent repairs run at it",
+        {"min", 0, CLI_SIZE, &min, "SIZE", "bytes per second that background I/O always gets (at least 1MiB)",
          1 << 20, INT64_MAX},
+        {"max", 0, CLI_SIZE, &max, "SIZE",
+         "highest rate, in bytes per second (at least 1MiB); urgent repairs run at it", 1 << 20, INT64_MAX},
         CLI_TARGET_OPTIONS(s.target),
     };
     int rc = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 1);
