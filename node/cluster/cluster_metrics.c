@@ -309,6 +309,8 @@ struct cluster_metrics {
     struct metric gauges[GAUGES];
     struct metric transfers;
     struct metric transfers_failed;
+    struct metric joins;
+    struct metric recoveries;
 };
 
 void cluster_metrics_add(struct cluster *c)
@@ -326,6 +328,11 @@ void cluster_metrics_add(struct cluster *c)
                         "Leadership transfers that this node started", "", &c->leadership.transfers_total);
     metrics_add_counter(registry, &c->metrics->transfers_failed, "flotilla_leadership_transfers_failed_total",
                         "Leadership transfers that failed", "", &c->leadership.transfers_failed_total);
+    metrics_add_counter(registry, &c->metrics->joins, "flotilla_joins_total",
+                        "Nodes that this node admitted as the controller, new or with an empty disk", "",
+                        &c->controller.joins_total);
+    metrics_add_counter(registry, &c->metrics->recoveries, "flotilla_recoveries_total",
+                        "Recoveries from a lost majority that this node completed", "", &c->recoveries_total);
 }
 
 void cluster_metrics_remove(struct cluster *c)
@@ -338,6 +345,8 @@ void cluster_metrics_remove(struct cluster *c)
     }
     metrics_remove(&c->metrics->transfers);
     metrics_remove(&c->metrics->transfers_failed);
+    metrics_remove(&c->metrics->joins);
+    metrics_remove(&c->metrics->recoveries);
     free(c->metrics);
     c->metrics = NULL;
 }

@@ -120,6 +120,7 @@ struct controller {
     bool is_activating;              /* A command that makes a joining node active is in flight. */
     struct cluster_op first_upgrade; /* The automatic upgrade of a new cluster. */
     bool is_upgrading;
+    uint64_t joins_total;
 };
 
 struct membership {
@@ -220,8 +221,9 @@ struct cluster {
     struct id_range ids;
     struct prepared_level prepared;
     struct list recoveries; /* Recoveries from a lost majority that this node runs (recovery/). */
-    struct list upgrades;   /* Upgrades that this node coordinates (upgrade.c). */
-    struct list requests;   /* Pending requests to the controller (forward.c). */
+    uint64_t recoveries_total;
+    struct list upgrades; /* Upgrades that this node coordinates (upgrade.c). */
+    struct list requests; /* Pending requests to the controller (forward.c). */
     /* Number of placement requests sent to the controller that await a response. */
     unsigned placing_attempts;
     struct list operations; /* Pending administrative operations (operations.c). */

@@ -23,6 +23,12 @@ eventually() { # COMMAND...
         sleep 0.1
     done
 }
+has_metric() { # LINE: node 1 exports it.
+    python3 -c 'import json, urllib.request
+port = json.load(open("c/cluster.json"))["nodes"][0]["http_port"]
+print(urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics").read().decode())' >metrics
+    grep -qx "$1" metrics || fail "node 1 does not export $1"
+}
 
 flotilla local start --dir c ${PORT_BASE:+--port-base "$PORT_BASE"} >/dev/null
 eval "$(flotilla local env --dir c)"
@@ -47,6 +53,8 @@ prints '^no log lacks a majority' cluster recover --lost 2,3 --accept-data-loss
 eventually exits 5 'lack the replica of a removed node' cluster status
 eventually prints '^no partition is moving' cluster moves
 exits 5 '"moving":0' cluster status --json
+has_metric 'flotilla_moves_in_progress 0'
+has_metric 'flotilla_recoveries_total 1'
 prints '"adding":\[\]' partition list t --json
 
 echo c | flotilla produce t --transactional-id writer
@@ -56,6 +64,7 @@ prints 'first second' queue receive jobs --count 2
 flotilla topic create later --replicas 1 >/dev/null
 
 flotilla local add --dir c --count 2 >/dev/null
+has_metric 'flotilla_joins_total 2'
 eventually prints '' cluster status
 eventually prints '"in_sync":\[[145],[145],[145]\]' topic describe t --json
 prints '^a b c $' consume t --from beginning --exit-at-end

@@ -86,6 +86,10 @@ static void on_applied(struct metadata_log_proposal *p, int status)
     } else if (status == 0 && r->summary[0] != '\0') {
         LOG(c->logger, LOG_INFO, "metadata changed", "%s", r->summary);
     }
+    if (status == 0 && p->result == 0 &&
+        r->request->request_case == FLOTILLA__CONTROLLER_REQUEST__REQUEST_JOIN) {
+        c->controller.joins_total++;
+    }
     finish(r, status);
     if (placed) {
         c->controller.is_placing = false;

@@ -42,6 +42,8 @@ static void finish(struct recovery *r, int status)
     op->status = status;
     if (status == 0)
         op->message[0] = '\0';
+    if (status == 0 && !op->only_check && r->report->count > 0)
+        r->cluster->recoveries_total++;
     list_remove(&r->node);
     env_timer_stop(r->cluster->env, &r->timer);
     r->op = NULL;
