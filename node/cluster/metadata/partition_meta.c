@@ -36,34 +36,3 @@ struct node_set partition_removing(const struct partition_meta *p)
         node_set_add(&removing, p->replicas[i]);
     return removing;
 }
-
-struct node_set partition_awaited(const struct metadata *m, const struct partition_meta *p)
-{
-    struct node_set awaited = {0};
-    for (unsigned i = 0; p->move != NULL && i < p->move->target.count; i++) {
-        uint32_t id = p->move->target.ids[i];
-        if (node_set_has(&p->move->learners, id) ||
-            (!node_set_has(&p->move->voters, id) && !metadata_node_is_retired(m, id)))
-            node_set_add(&awaited, id);
-    }
-    return awaited;
-}
-
-bool partition_is_moving(const struct metadata *m, const struct partition_meta *p)
-{
-    return p->move != NULL && partition_awaited(m, p).count + partition_removing(p).count > 0;
-}
-
-struct node_set partition_adding(const struct metadata *m, const struct partition_meta *p)
-{
-    struct node_set adding = {0}, awaited = partition_awaited(m, p);
-    if (!partition_is_moving(m, p))
-        return adding;
-    for (unsigned i = 0; i < p->move->target.count; i++) {
-        uint32_t id = p->move->target.ids[i];
-        if (node_set_has(&awaited, id) ||
-            (node_set_has(&p->move->voters, id) && !node_set_has(&p->move->origin, id)))
-            node_set_add(&adding, id);
-    }
-    return adding;
-}
