@@ -7,6 +7,7 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
+#include <unistd.h>
 
 enum { RUNS = 3, CREATED_PARTITIONS = 300, SLOWDOWN_MAX = 2 };
 /* The producer runs for this long before the operation starts. Its latency until then is not counted. */
@@ -220,7 +221,7 @@ bool bench_background(struct bench_cluster *b, struct bench_report *r, const str
 
 /* ---- growth from three nodes to five ---- */
 
-enum { REPLICAS = 3, GROWN_NODES = 5, PAUSE_MAX_MS = 200 };
+enum { REPLICAS = 3, GROWN_NODES = 5, PAUSE_MAX_MS = 200, PROBE_INTERVAL_MS = 20 };
 
 /* Returns the difference between the highest and the lowest number of replicas on a node, or UINT32_MAX while
  * a partition has additional replicas because it moves. */
@@ -281,14 +282,55 @@ static double moved_bytes(struct background *bg)
     return bytes;
 }
 
+/* Syncs a file that belongs to no node. All nodes share the disk, so its stalls pause the producer too. */
+struct disk_probe {
+    int fd;
+    _Atomic bool done;
+    bool ok;
+    struct samples syncs;
+};
+
+static void *disk_probe_main(void *data)
+{
+    struct disk_probe *p = data;
+    for (p->ok = true; p->ok && !p->done; cli_sleep_ms(PROBE_INTERVAL_MS)) {
+        uint64_t began = cli_now_ns();
+        p->ok = pwrite(p->fd, &began, sizeof(began), 0) == sizeof(began) && fdatasync(p->fd) == 0;
+        samples_add(&p->syncs, cli_now_ns() - began);
+    }
+    return NULL;
+}
+
+/* Times the growth, and sets `stall_ms` to the longest sync of the probe. Returns false on an error. */
+static bool time_growth(struct background *bg, double *seconds, double *pause_ms, double *stall_ms)
+{
+    struct disk_probe probe = {.fd = bench_scratch_file(bench_disk_directory(bg->cluster), sizeof(uint64_t))};
+    pthread_t thread;
+    bool ok = false;
+    if (probe.fd >= 0 && pthread_create(&thread, NULL, disk_probe_main, &probe) == 0) {
+        ok = time_operation(bg, &(struct operation){"growth", NULL, grow}, seconds, pause_ms);
+        probe.done = true;
+        pthread_join(thread, NULL);
+    }
+    if (!probe.ok) {
+        cli_error(bg->cluster->command, "cannot sync a file in %s", bench_disk_directory(bg->cluster));
+    }
+    if (probe.fd >= 0) {
+        close(probe.fd);
+    }
+    *stall_ms = samples_ms(&probe.syncs, 1);
+    samples_close(&probe.syncs);
+    return ok && probe.ok;
+}
+
 bool bench_growth(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load,
                   uint64_t bytes)
 {
     struct background bg = {.cluster = b, .report = r, .light = load, .quantile = 1};
-    double alone_ms, catch_up_s, grow_s, pause_ms;
+    double alone_ms, catch_up_s, grow_s, pause_ms, stall_ms;
     if (!prepare_topics(&bg, bytes, &alone_ms) ||
         !time_operation(&bg, &(struct operation){"catch-up", wipe_node, catch_up}, &catch_up_s, NULL) ||
-        !time_operation(&bg, &(struct operation){"growth", NULL, grow}, &grow_s, &pause_ms)) {
+        !time_growth(&bg, &grow_s, &pause_ms, &stall_ms)) {
         return false;
     }
     double moved = moved_bytes(&bg), idle_rate = (double)bytes / catch_up_s;
@@ -302,5 +344,6 @@ bool bench_growth(struct bench_cluster *b, struct bench_report *r, const struct 
     bench_add(r, alone_ms, "ms", "the producer's longest pause, alone");
     bench_target_at_most(bench_add(r, pause_ms, "ms", "the producer's longest pause, during the moves"),
                          PAUSE_MAX_MS);
+    bench_add(r, stall_ms, "ms", "the longest sync of an unrelated file, during the moves");
     return true;
 }
