@@ -202,14 +202,6 @@ uint64_t log_bytes_below(const struct log *log, int64_t offset, bool with_active
     return bytes;
 }
 
-static bool retention_expired(const struct segment *s, uint64_t size_from_here, int64_t retention_bytes,
-                              int64_t oldest_timestamp_ms)
-{
-    if (retention_bytes >= 0 && size_from_here - s->end.position >= (uint64_t)retention_bytes)
-        return true;
-    return oldest_timestamp_ms >= 0 && s->end.max_timestamp_ms < oldest_timestamp_ms;
-}
-
 int64_t log_retention_offset(const struct log *log, int64_t retention_bytes, int64_t oldest_timestamp_ms,
                              int64_t limit_offset)
 {
@@ -220,10 +212,14 @@ int64_t log_retention_offset(const struct log *log, int64_t retention_bytes, int
         return offset;
     LIST_FOR_EACH (node, &log->segments) {
         const struct segment *s = LIST_ITEM(node, struct segment, node);
-        if (s->end.offset > limit_offset || !retention_expired(s, size, retention_bytes, oldest_timestamp_ms))
-            break;
         size -= s->end.position;
-        if (s->end.offset > offset)
+        bool is_excess = retention_bytes >= 0 && size >= (uint64_t)retention_bytes;
+        bool is_old = oldest_timestamp_ms >= 0 && s->end.max_timestamp_ms < oldest_timestamp_ms;
+        if (s->end.offset > limit_offset || (!is_excess && !is_old))
+            break;
+        /* A segment that compaction has emptied has no age, and expires with its successor. Deleting it
+         * earlier would reset the consumers whose position is in it. */
+        if (s->end.offset > offset && (is_excess || s->end.max_timestamp_ms >= 0))
             offset = s->end.offset;
     }
     return offset;

@@ -334,6 +334,22 @@ static void test_log_prefix_truncation_deletes_only_entire_segments(void **state
     fixture_check_state(f);
 }
 
+/* Compaction leaves segments that span offsets but have no timestamp. */
+static void test_log_retention_keeps_segment_without_age_until_its_successor_expires(void **state)
+{
+    struct fixture *f = *state;
+
+    f->options.segment_bytes = 10000;
+    fixture_open(f);
+    fixture_barrier(f, 1);
+    for (int i = 0; i < 60; i++)
+        fixture_data_at(f, 1, 950, i < 30 ? BATCH_NO_TIMESTAMP : 1000);
+    fixture_sync(f);
+    assert_int_equal(log_retention_offset(f->log, -1, 1000, 60), 0);
+    assert_int_equal(log_retention_offset(f->log, -1, 1001, 60), 60);
+    assert_in_range(log_retention_offset(f->log, 40000, 1000, 60), 10, 20);
+}
+
 static void test_log_retention_applies_size_and_time_limits(void **state)
 {
     struct fixture *f = *state;
@@ -565,6 +581,7 @@ int main(void)
         TEST(test_log_segment_rolls_at_age_limit),
         TEST(test_log_with_one_entry_uses_little_disk_space),
         TEST(test_log_prefix_truncation_deletes_only_entire_segments),
+        TEST(test_log_retention_keeps_segment_without_age_until_its_successor_expires),
         TEST(test_log_retention_applies_size_and_time_limits),
         TEST(test_log_read_respects_offset_limits),
         TEST(test_log_read_of_recent_entries_uses_tail_cache),
