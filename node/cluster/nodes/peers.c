@@ -267,15 +267,17 @@ static struct node_set read_voters(const struct cluster *c)
 
 /* A list that does not fit the data directory means that the operator expects another cluster. If both have
  * the same id, their Raft logs would meet. The voters cannot have changed before the node has prepared for
- * FEATURE_MEMBERSHIP. In a single-node cluster the reported topic count is exact, because all metadata is
- * loaded by now. */
+ * FEATURE_MEMBERSHIP, except on a replaced disk, which receives the log first. In a single-node cluster the
+ * reported topic count is exact, because all metadata is loaded by now. */
 int peers_check_founders(struct cluster *c)
 {
     const struct metadata *m = c->metadata_log.metadata;
     const struct node_set voters = read_voters(c);
     char ids[NODE_SET_TEXT_SIZE];
-    bool may_have_changed =
-        c->tracking.has_book || data_dir_feature_level(c->options.data_dir) >= FEATURE_MEMBERSHIP;
+    struct journal_group state;
+    journal_get(c->options.journal, METADATA_GROUP_ID, &state);
+    bool may_have_changed = c->tracking.has_book || state.members.index != 0 || state.wiped ||
+                            data_dir_feature_level(c->options.data_dir) >= FEATURE_MEMBERSHIP;
     if (!c->tracking.lists_unknown_node && (may_have_changed || node_set_equal(&voters, &c->tracking.voters)))
         return 0;
     size_t topics = metadata_topic_count(m) - (metadata_topic(m, OFFSETS_TOPIC) != NULL) -

@@ -311,6 +311,31 @@ static void test_node_with_lost_disk_at_a_new_address_needs_replaces(void **stat
     assert_int_equal(metadata_node_count(metadata_of(w, 4)), 3);
 }
 
+static bool has_metadata_entries(const struct host *h)
+{
+    const struct raft_group *g = h->node->cluster->metadata_log.group;
+    return g != NULL && raft_group_log(g) != NULL && log_durable_index(raft_group_log(g)) > 1;
+}
+
+/* The new disk receives the metadata log's members before it has stored the feature level. */
+static void test_founder_with_lost_disk_survives_a_crash_in_a_grown_cluster(void **state)
+{
+    struct world *w = *state;
+    struct host *h = &w->hosts[3];
+    assert_int_equal(join(w, joiner(w, 4, 1)), 4);
+    assert_int_equal(join(w, joiner(w, 5, 1)), 5);
+    RUN_UNTIL(w, cluster_node_votes(h->node->cluster, 4) && cluster_node_votes(h->node->cluster, 5));
+    crash(h);
+    sim_disk_wipe(h->host);
+    sim_disk_latency(h->host, 20 * NS_PER_MS, 20 * NS_PER_MS);
+    assert_int_equal(start(h), 0);
+    RUN_UNTIL(w, has_metadata_entries(h));
+    assert_true(data_dir_feature_level(h->node->data_dir) < FEATURE_MEMBERSHIP);
+    crash(h);
+    assert_int_equal(start(h), 0);
+    RUN_UNTIL(w, is_ready(h));
+}
+
 static void test_node_with_lost_disk_is_recognized_by_its_address(void **state)
 {
     struct world *w = *state;
@@ -556,6 +581,7 @@ int main(void)
         TEST(test_node_stays_joining_until_it_has_copied_the_metadata),
         TEST(test_join_waits_for_a_controller_and_can_be_canceled),
         TEST(test_node_with_lost_disk_at_a_new_address_needs_replaces),
+        TEST(test_founder_with_lost_disk_survives_a_crash_in_a_grown_cluster),
         TEST(test_node_with_lost_disk_is_recognized_by_its_address),
         TEST(test_replaces_retires_the_node_and_its_id),
         TEST(test_retired_id_is_skipped),
