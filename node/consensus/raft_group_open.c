@@ -187,14 +187,13 @@ static void on_log_open(struct log_open_req *req, int status, struct log *log,
     g->fetched.prev_term = state.fetched_after_term;
     note_recovery(g, recovery, &state);
     check_journal(g, &state);
-    if (is_blank(g, &state))
-        uninitialized_note_blank(g, &state);
+    bool may_bootstrap = !is_blank(g, &state) || uninitialized_note_blank(g, &state);
     if (!only_replica_note_opened(g)) {
         finish_open(g, ERR_CORRUPT, "the only replica has lost records in the WAL");
         return;
     }
     uninitialized_note_opened(g, state.snapshot.size > 0);
-    if (!g->life.closing && is_blank(g, &state))
+    if (!g->life.closing && may_bootstrap && is_blank(g, &state))
         bootstrap(g, state.term);
     else
         start_replica(g);

@@ -180,7 +180,9 @@ static void plan_load(struct libraft *lr, struct load_plan *plan)
     lr->restored_index = 0;
     if (nothing || (!plan->snapshot && (empty || first != 1)) ||
         (plan->snapshot && ((empty && last < plan->snapshot->index) || first > plan->snapshot->index + 1))) {
-        if (!lr->group->repair.is_corrupt)
+        bool is_new =
+            lr->group->uninitialized.is_late_voter && !nothing && log_last_index(lr->group->log) == 0;
+        if (!lr->group->repair.is_corrupt && !is_new)
             mark_corrupt(lr, "entries between the snapshot and the log are missing");
         plan_empty(lr, plan);
         return;

@@ -55,14 +55,20 @@ static void mark_wiped(struct raft_group *g)
 }
 
 /* An added replica is treated as wiped, because this node may have held a replica of the Raft group before.
- * It must not write a first entry either: one with today's voters would found a second Raft group. */
-void uninitialized_note_blank(struct raft_group *g, const struct journal_group *state)
+ * A partition's initial voter that opens its replica only now has lost nothing, because erasing and wiping
+ * leave marks. Neither may write a first entry: one with today's voters would found a second Raft group. */
+bool uninitialized_note_blank(struct raft_group *g, const struct journal_group *state)
 {
     if (!g->members.joins || state->mark == JOURNAL_MARK_RECOVER || state->members.is_only_voter ||
         env_sabotaged(raft_group_env(g), SABOTAGE_NEWCOMER_BOOTSTRAPS))
-        return;
-    g->repair.is_corrupt = g->uninitialized.is_wiped = true;
-    g->repair.sequence = journal_put_wiped(g->consensus->options.journal, g->id);
+        return true;
+    g->uninitialized.is_late_voter = !g->detects_wiped_disk && state->term == 0 &&
+                                     node_set_has(&g->members.assumed, g->consensus->options.node_id);
+    if (!g->uninitialized.is_late_voter) {
+        g->repair.is_corrupt = g->uninitialized.is_wiped = true;
+        g->repair.sequence = journal_put_wiped(g->consensus->options.journal, g->id);
+    }
+    return false;
 }
 
 void uninitialized_note_opened(struct raft_group *g, bool has_snapshot)

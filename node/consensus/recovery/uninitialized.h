@@ -17,13 +17,15 @@ struct uninitialized {
     /* True if the replica was empty or wiped when it was opened. Cleared once it has joined a new cluster or
      * has been repaired. */
     bool is_joining;
-    bool is_wiped; /* Mirrors a flag in the journal. */
+    bool is_wiped;      /* Mirrors a flag in the journal. */
+    bool is_late_voter; /* The log began empty, without the first entry, although nothing was lost. */
 };
 
 /* Returns true if the node's journal knows another Raft group than this one. */
 bool uninitialized_node_has_other_groups(const struct raft_group *g);
-/* Marks a replica without entries as wiped if it joins an existing Raft group (raft_group_options.joins). */
-void uninitialized_note_blank(struct raft_group *g, const struct journal_group *state);
+/* Marks a replica without entries as wiped if it joins an existing Raft group (raft_group_options.joins).
+ * Returns true if it may write a first entry instead. */
+bool uninitialized_note_blank(struct raft_group *g, const struct journal_group *state);
 /* Classifies the replica. Call it when its log is open. */
 void uninitialized_note_opened(struct raft_group *g, bool has_snapshot);
 /* Returns true if the message must be dropped. An uninitialized replica does not vote for a candidate with a

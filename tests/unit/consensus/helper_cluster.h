@@ -69,6 +69,7 @@ struct test_cluster {
     /* Id of a node whose replicas are marked as corrupt before they start, as after a disk replacement; or
      * 0. */
     uint32_t corrupt_node_id;
+    uint32_t late_node_id; /* Id of a founder that opens its replicas with `joins`, or 0. */
     /* Id of a node that keeps very few entries in memory, or 0. */
     uint32_t low_memory_node_id;
     void (*before_append)(struct test_group *leader);    /* See raft_group_callbacks. May be NULL. */

@@ -56,10 +56,24 @@ static void test_new_replica_survives_power_loss_before_journal_sync(void **stat
     assert_false(simulated_is_corrupt(&simulated, 0));
 }
 
+/* The third voter opens its replica only after the members have changed. It has lost nothing, so it may vote.
+ */
+static void test_late_initial_voter_helps_to_elect_a_leader(void **state)
+{
+    (void)state;
+    simulated.cluster.late_node_id = 3;
+    simulated_start(&simulated, 2);
+    simulated_settle(&simulated);
+    simulated_propose(&simulated, 10, 100);
+    assert_false(simulated_is_corrupt(&simulated, 2));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_new_replica_opens_without_journal_sync, set_up,
+                                        simulated_tear_down),
+        cmocka_unit_test_setup_teardown(test_late_initial_voter_helps_to_elect_a_leader, set_up,
                                         simulated_tear_down),
         cmocka_unit_test_setup_teardown(test_new_replica_survives_power_loss_before_journal_sync, set_up,
                                         simulated_tear_down)};
