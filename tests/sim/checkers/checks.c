@@ -263,7 +263,7 @@ static void reset_if_wiped(struct checked_group *k, const struct sim_node *n, co
     member_history_reset(&k->members);
     if (k->applied_size > 0)
         memset(k->applied, 0, k->applied_size * sizeof(*k->applied));
-    k->ready_term = 0;
+    k->terms = k->ready_term = 0;
     k->high_watermark = k->start_offset = 0;
 }
 
@@ -326,6 +326,12 @@ static void check_group(void *data, struct sim_node *n, struct raft_group *g, st
                          p != NULL ? partition_high_watermark(p) : (int64_t)raft_group_commit_index(g));
 }
 
+static void check_absent(struct checks *c, struct checked_group *k, const struct sim_node *n)
+{
+    member_history_check_absent(&k->members, n, n == c->faulty || n->was_corrupted);
+    k->logs[n->id - 1].durability.was_intact &= !k->members.replicas[n->id - 1].was_erased;
+}
+
 void checks_step(struct checks *c, const struct sim_node *faulty)
 {
     c->faulty = faulty;
@@ -341,7 +347,7 @@ void checks_step(struct checks *c, const struct sim_node *faulty)
         cluster_each_group(n, check_group, c);
         for (struct checked_group *k = c->groups; k != NULL; k = k->hh.next)
             if (!k->is_deleted && k->logs[i].visit != 0 && k->logs[i].visit != c->visits)
-                member_history_check_absent(&k->members, n, n == faulty);
+                check_absent(c, k, n);
     }
 }
 

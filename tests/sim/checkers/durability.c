@@ -41,7 +41,8 @@ void durability_check(struct durability *d, struct history *history, const char 
     if (d->was_intact && d->incarnation != n->incarnation && d->wipe_count == n->wipe_count)
         check_restart(d, history, name, n, g, disk_is_faulty);
     uint64_t durable = log_durable_index(raft_group_log(g)), committed = raft_group_commit_index(g);
-    *d = (struct durability){.was_intact = !probe_needs_repair(g),
+    bool is_repair_durable = journal_durable(n->node->journal) >= probe_repair_sequence(g);
+    *d = (struct durability){.was_intact = !probe_needs_repair(g) && is_repair_durable,
                              .index = durable < committed ? durable : committed,
                              .incarnation = n->incarnation,
                              .wipe_count = n->wipe_count,

@@ -224,11 +224,18 @@ void member_history_check_absent(struct member_history *h, const struct sim_node
     if (r->wipe_count != n->wipe_count ||
         metadata_group_was_deleted(cluster_metadata(n->node->cluster), h->raft_group_id))
         return;
+    /* A node that has restarted may have erased a deleted partition that its metadata still lists. On a
+     * faulty disk, the only trace of a new replica may have been in the WAL. */
+    bool has_restarted = r->incarnation != n->incarnation;
+    bool may_be_lost = has_restarted && disk_is_faulty;
+    if (has_restarted && !cluster_metadata_current(n->node->cluster))
+        return;
     if (r->has_files && is_erased(h, n)) {
         r->has_files = false;
         r->was_erased = true;
         counters_add(h->history->counters, "replicas_erased", 1);
-        if ((member_history_voters(h) & cluster_node_bit(n)) != 0 && !has_missed_removal(h, n))
+        if ((member_history_voters(h) & cluster_node_bit(n)) != 0 && !has_missed_removal(h, n) &&
+            !may_be_lost)
             history_fail(h->history,
                          "%s: node %u has erased its replica, but is a voter since index %" PRIu64, h->name,
                          n->id, h->committed[h->count - 1].index);

@@ -124,14 +124,14 @@ static void survey_directory(void *data, uint64_t raft_group_id)
         object(s, "node %u still has the files of Raft group %" PRIu64, s->node->id, raft_group_id);
 }
 
-/* A cluster that is as it was founded keeps all its voters. */
+/* A cluster that is as it was founded, or has shrunk to two nodes, keeps all its voters. */
 static bool has_enough_voters(const struct sim_cluster *c, uint32_t voters)
 {
     int nodes = __builtin_popcount(cluster_members(c)), count = __builtin_popcount(voters);
     return count == (nodes >= METADATA_VOTERS_MAX ? METADATA_VOTERS_MAX
                      : nodes >= 3                 ? 3
                                                   : 1) ||
-           (c->count == c->founders && count == nodes);
+           ((c->count == c->founders || nodes == 2) && count == nodes);
 }
 
 static void survey_node(struct survey *s, const struct sim_node *n)

@@ -27,7 +27,7 @@ struct kept_log {
     struct sim_node *node;
     uint64_t raft_group_id;
     uint64_t first, last;
-    uint32_t *crcs; /* Indexed by log index minus `first`. */
+    uint32_t *crcs; /* Indexed by log index minus `first`; 0 for an entry that compaction has rewritten. */
     bool is_verified;
 };
 
@@ -88,7 +88,9 @@ static uint32_t crc_and_release(const struct log_entry *entry)
 static int remember_entry(void *data, const struct log_entry *entry)
 {
     struct kept_log *k = data;
-    k->crcs[entry->index - k->first] = crc_and_release(entry);
+    bool is_rewritten = log_entry_is_rewritten(entry);
+    uint32_t crc = crc_and_release(entry);
+    k->crcs[entry->index - k->first] = is_rewritten ? 0 : crc;
     return 0;
 }
 
@@ -113,7 +115,8 @@ static int compare_entry(void *data, const struct log_entry *entry)
     const struct kept_log *k = data;
     bool is_rewritten = log_entry_is_rewritten(entry);
     uint32_t crc = crc_and_release(entry);
-    return is_rewritten || crc == k->crcs[entry->index - k->first] ? 0 : ERR_CORRUPT;
+    uint32_t kept = is_rewritten ? 0 : k->crcs[entry->index - k->first];
+    return kept == 0 || kept == crc ? 0 : ERR_CORRUPT;
 }
 
 /* Returns true if the log has the recorded entries, except those that retention has deleted since. */

@@ -5,9 +5,9 @@
 #include <inttypes.h>
 #include <string.h>
 
-/* An engine's bucket holds one token and those of 50 ms. An entry that the log rejects is proposed later, so
- * the model allows twice that. */
-enum { BURST_MESSAGES = 2, BURST_MS = 100 };
+/* An engine's bucket holds one token and those of 50 ms. An entry that the log rejects is proposed later,
+ * which can take some 100 ms during a change of the members, so the model allows more. */
+enum { BURST_MESSAGES = 2, BURST_MS = 300 };
 
 /* ---- the rate ---- */
 

@@ -95,5 +95,6 @@ bool holders_model_may_revoke(struct holder_models *hs, struct queue_verifier *v
     const struct sim_node *n = &v->cluster->nodes[id->node_id - 1];
     struct holder_model *h = find_or_add(hs, id);
     check_grace(h, v);
-    return h->may_lose_leases || n->node == NULL || n->stopping || rpc_session(n->node->rpc) != id->boot;
+    return h->may_lose_leases || n->node == NULL || n->stopping || !cluster_node_is_member(n) ||
+           rpc_session(n->node->rpc) != id->boot;
 }
