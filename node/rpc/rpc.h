@@ -28,12 +28,12 @@
 #define RPC_RPC_H
 
 #include "node/base/feature_level.h"
-#include "node/base/generation.h"
 #include "node/base/logger.h"
 #include "node/base/metrics.h"
 #include "node/env/env.h"
 #include "node/net/native_frame.h"
 #include "node/security/keyring.h"
+#include "proto/generation.h"
 #include <protobuf-c/protobuf-c.h>
 
 struct rpc;

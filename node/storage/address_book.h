@@ -4,9 +4,9 @@
 #ifndef STORAGE_ADDRESS_BOOK_H
 #define STORAGE_ADDRESS_BOOK_H
 
-#include "node/base/generation.h"
 #include "node/base/id_set.h"
 #include "node/env/env.h"
+#include "proto/generation.h"
 
 enum { ADDRESS_BOOK_HOST_SIZE = 256 };
 

@@ -1,7 +1,7 @@
 /* The generation of a data directory, with which peers recognize an outdated copy of it
  * (docs/decisions/0080-generations.md). */
-#ifndef BASE_GENERATION_H
-#define BASE_GENERATION_H
+#ifndef PROTO_GENERATION_H
+#define PROTO_GENERATION_H
 
 #include <stdbool.h>
 #include <stdint.h>
