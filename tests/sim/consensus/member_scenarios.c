@@ -1,4 +1,5 @@
 /* The fault scenarios in which the members change. */
+#include "node/consensus/consensus_internal.h"
 #include "tests/sim/consensus/changes.h"
 #include "tests/sim/consensus/scenario_steps.h"
 
@@ -166,13 +167,10 @@ const char *scenario_removed_voter(struct one_group *r)
     struct roles roles;
     if (!assign_roles(r, &roles) || !change(r, roles.leader, MEMBER_REMOVE, roles.second))
         return NULL;
-    one_group_bring_down(r, roles.leader, false, UINT64_MAX);
-    if (!await(r, 2000, other_is_ready, roles.leader, 0))
-        return "the remaining voters have elected no leader";
-    const struct test_group *successor = &cluster_leader(&r->cluster, 0)->groups[0];
-    uint64_t term = successor->term;
+    /* A firewall that refuses the removed replica's connection makes the leader look dead to it. */
+    election_leader_died(r->cluster.nodes[roles.second].consensus, roles.leader + 1);
     wait_ms(r, 1500);
-    return successor->term != term ? "a removed replica has deposed the leader" : NULL;
+    return group_on(r, roles.leader)->term != roles.term ? "a removed replica has deposed the leader" : NULL;
 }
 
 const char *scenario_missed_promotion(struct one_group *r)
