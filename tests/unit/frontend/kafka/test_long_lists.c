@@ -19,11 +19,12 @@ static double cpu_time_ms(void)
     return (double)now.tv_sec * 1e3 + (double)now.tv_nsec / 1e6;
 }
 
-/* Returns the CPU time of a request, including the client's share, as the minimum of three runs. */
+/* Returns the CPU time of a request, including the client's share, as the minimum of ten runs. The
+ * process also pays for the background work on new partitions, which can span several runs. */
 static double cost_ms(struct kafka_node *n, int16_t key, const void *request)
 {
     double least = 0;
-    for (int i = 0; i < 3; i++) {
+    for (int i = 0; i < 10; i++) {
         _Alignas(max_align_t) unsigned char response[512];
         double from_ms = cpu_time_ms();
         kafka_client_call(&n->client, key, newest_version(key), request, response);
