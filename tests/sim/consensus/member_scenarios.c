@@ -168,9 +168,14 @@ const char *scenario_removed_voter(struct one_group *r)
     if (!assign_roles(r, &roles) || !change(r, roles.leader, MEMBER_REMOVE, roles.second))
         return NULL;
     /* A firewall that refuses the removed replica's connection makes the leader look dead to it. */
+    sim_link_cut(r->hosts[roles.second], r->hosts[roles.leader]);
+    sim_link_reset(r->hosts[roles.second], r->hosts[roles.leader]);
+    wait_ms(r, 20);
     election_leader_died(r->cluster.nodes[roles.second].consensus, roles.leader + 1);
     wait_ms(r, 1500);
-    return group_on(r, roles.leader)->term != roles.term ? "a removed replica has deposed the leader" : NULL;
+    bool is_deposed = group_on(r, roles.leader)->term != roles.term;
+    one_group_heal(r);
+    return is_deposed ? "a removed replica has deposed the leader" : NULL;
 }
 
 const char *scenario_missed_promotion(struct one_group *r)
