@@ -587,11 +587,16 @@ bool workload_audit_is_complete(const struct workload *w)
     return true;
 }
 
+/* A batch without acknowledgement can arrive after the end offset was queried, so the auditor may be beyond
+ * it. */
 void workload_check_complete(struct workload *w)
 {
-    for (unsigned t = 0; t < w->topics; t++)
-        for (unsigned p = 0; p < w->partitions[t]; p++)
-            history_check_complete(w->history, t, p, w->ends[t][p]);
+    for (unsigned t = 0; t < w->topics; t++) {
+        for (unsigned p = 0; p < w->partitions[t]; p++) {
+            int64_t at = consumer_position(w->auditors[t], p);
+            history_check_complete(w->history, t, p, at > w->ends[t][p] ? at : w->ends[t][p]);
+        }
+    }
 }
 
 /* ---- initialization ---- */
