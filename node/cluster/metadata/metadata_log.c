@@ -31,12 +31,12 @@ static const uint64_t reopen_pause_ns = UINT64_C(500) * 1000 * 1000;
 
 /* Switches to the rebuilt metadata once it has caught up. A reopened replica restarts from its last snapshot
  * while the node keeps serving. Exposing that older state would hide existing topics and bring back deleted
- * ones, so the node keeps its previous metadata until then. A controller switches immediately, because it
- * must decide based on its own log. */
-static void switch_to_reloaded_if_ready(struct metadata_log *g)
+ * ones, so the node keeps its previous metadata until then. A node that becomes controller switches
+ * immediately, because it must decide based on its own log. */
+static void switch_to_reloaded_if_ready(struct metadata_log *g, bool becomes_controller)
 {
     if (g->reloaded == NULL ||
-        (metadata_version(g->reloaded) < metadata_version(g->metadata) && !g->is_ready)) {
+        (metadata_version(g->reloaded) < metadata_version(g->metadata) && !becomes_controller)) {
         return;
     }
     metadata_swap(g->metadata, g->reloaded);
@@ -134,7 +134,7 @@ static void on_apply(void *data, uint64_t index, const struct batch_header *head
         stop_at_unknown_entry(g, index, rc);
     }
     batch_reader_close(&reader);
-    switch_to_reloaded_if_ready(g);
+    switch_to_reloaded_if_ready(g, false);
     g->options.changed(g->options.data);
 }
 
@@ -143,7 +143,7 @@ static void on_role_changed(void *data, enum raft_group_role role, uint64_t term
     struct metadata_log *g = data;
     bool was_ready = g->is_ready;
     g->is_ready = role == RAFT_GROUP_LEADER && ready;
-    switch_to_reloaded_if_ready(g);
+    switch_to_reloaded_if_ready(g, g->is_ready);
     if (g->is_ready != was_ready) {
         LOG(g->options.logger, LOG_INFO, g->is_ready ? "became controller" : "no longer controller",
             "term=%" PRIu64, term);
@@ -175,7 +175,7 @@ static int on_restore(void *data, const void *state, size_t size, int64_t next_o
         acl_table_destroy(g->reloaded->access.acls);
         g->reloaded->access.acls = acl_table_create();
     }
-    switch_to_reloaded_if_ready(g);
+    switch_to_reloaded_if_ready(g, false);
     g->options.changed(g->options.data);
     return rc;
 }

@@ -240,6 +240,20 @@ static void test_existing_topics_stay_visible_while_metadata_reloads(void **stat
                      metadata_version(cluster_metadata(cluster_of(f, 1))));
 }
 
+/* A deposed controller that rolls back a change of the members is reloaded before it learns of its new role.
+ */
+static void test_metadata_of_deposed_controller_stays_current_while_it_reloads(void **state)
+{
+    struct fixture *f = *state;
+    uint32_t controller = cluster_controller(cluster_of(f, 1));
+    assert_int_equal(create_on(f, controller, "before", 1, 3), 0);
+    f->world.held_node = controller;
+    fake_world_reload(&f->world, controller);
+    assert_non_null(topic_on(f, controller, "before"));
+    f->world.held_node = 0;
+    fake_world_commit(&f->world);
+}
+
 static void test_node_is_not_ready_while_failed_replica_closes(void **state)
 {
     struct fixture *f = *state;
@@ -377,6 +391,7 @@ int main(void)
         WITH_CLUSTER(test_replicas_on_replaced_disk_are_marked_wiped_before_start),
         WITH_CLUSTER(test_repeatedly_failing_replica_is_reopened_with_backoff),
         WITH_CLUSTER(test_corrupt_metadata_replica_is_reopened),
+        WITH_CLUSTER(test_metadata_of_deposed_controller_stays_current_while_it_reloads),
         WITH_CLUSTER(test_existing_topics_stay_visible_while_metadata_reloads),
         WITH_CLUSTER(test_node_is_not_ready_while_failed_replica_closes),
         WITH_CLUSTER(test_metadata_replica_stays_closed_after_disk_error),
