@@ -80,7 +80,8 @@ struct raft_group_options {
     unsigned replica_count;
     /* True if the Raft group may have been founded without this node, or may have changed since. A replica
      * without any state then writes no first entry, and starts as wiped: it votes once a leader has filled
-     * it. Without detects_wiped_disk, one of `replicas` that has never had a term is not wiped. */
+     * it. Without detects_wiped_disk, one of `replicas` that has never stored a change of the members is not
+     * wiped. */
     bool joins;
     /* A new log's elections begin above this term. It is 0 unless the Raft group restarts empty. */
     uint64_t first_term;

@@ -62,7 +62,7 @@ bool uninitialized_note_blank(struct raft_group *g, const struct journal_group *
     if (!g->members.joins || state->mark == JOURNAL_MARK_RECOVER || state->members.is_only_voter ||
         env_sabotaged(raft_group_env(g), SABOTAGE_NEWCOMER_BOOTSTRAPS))
         return true;
-    g->uninitialized.is_late_voter = !g->detects_wiped_disk && state->term == 0 &&
+    g->uninitialized.is_late_voter = !g->detects_wiped_disk && state->members.index == 0 &&
                                      node_set_has(&g->members.assumed, g->consensus->options.node_id);
     if (!g->uninitialized.is_late_voter) {
         g->repair.is_corrupt = g->uninitialized.is_wiped = true;

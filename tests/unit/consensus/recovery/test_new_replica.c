@@ -1,5 +1,6 @@
 /* A node may create a thousand replicas concurrently, so a new one must not sync the journal before its first
  * vote. These tests use simulated disks. */
+#include "node/consensus/raft_group_internal.h"
 #include "tests/unit/consensus/helper_simulated.h"
 #include <setjmp.h>
 #include <stdarg.h>
@@ -21,25 +22,24 @@ static int set_up(void **state)
     return 0;
 }
 
-static bool first_is_open(void *data)
+static bool is_open(void *node)
 {
-    (void)data;
-    return node_is_open(first);
+    return node_is_open(node);
 }
 
-static bool first_journal_is_durable(void *data)
+static bool journal_is_durable(void *data)
 {
-    (void)data;
-    return journal_durable(first->journal) > 0;
+    const struct test_node *node = data;
+    return journal_durable(node->journal) > 0;
 }
 
 /* No vote is cast in the bootstrap term, so the journal stores that term lazily. */
 static void test_new_replica_opens_without_journal_sync(void **state)
 {
     (void)state;
-    assert_true(simulated_run_until(&simulated, 500, first_is_open, NULL));
-    assert_false(first_journal_is_durable(NULL));
-    assert_true(simulated_run_until(&simulated, 2000, first_journal_is_durable, NULL));
+    assert_true(simulated_run_until(&simulated, 500, is_open, first));
+    assert_false(journal_is_durable(first));
+    assert_true(simulated_run_until(&simulated, 2000, journal_is_durable, first));
 }
 
 /* If the power fails before the journal has stored the bootstrap term, the replica restarts without a term
@@ -47,8 +47,8 @@ static void test_new_replica_opens_without_journal_sync(void **state)
 static void test_new_replica_survives_power_loss_before_journal_sync(void **state)
 {
     (void)state;
-    assert_true(simulated_run_until(&simulated, 500, first_is_open, NULL));
-    assert_false(first_journal_is_durable(NULL));
+    assert_true(simulated_run_until(&simulated, 500, is_open, first));
+    assert_false(journal_is_durable(first));
     simulated_crash(&simulated, 0);
     simulated_start_all(&simulated);
     simulated_settle(&simulated);
@@ -68,6 +68,23 @@ static void test_late_initial_voter_helps_to_elect_a_leader(void **state)
     assert_false(simulated_is_corrupt(&simulated, 2));
 }
 
+static void test_late_initial_voter_stays_intact_if_it_restarts_after_a_term_change(void **state)
+{
+    struct test_node *late = &simulated.cluster.nodes[2];
+    (void)state;
+    simulated.cluster.late_node_id = 3;
+    simulated_crash(&simulated, 0);
+    simulated_start(&simulated, 2);
+    assert_true(simulated_run_until(&simulated, 500, is_open, late));
+    uint64_t sequence = journal_put_hard_state(late->journal, 1, 2, 1);
+    while (journal_durable(late->journal) < sequence)
+        sim_run_for(simulated.sim, 1000000);
+    simulated_crash(&simulated, 2);
+    simulated_start(&simulated, 2);
+    assert_true(simulated_run_until(&simulated, 500, is_open, late));
+    assert_false(late->groups[0].group->repair.is_corrupt);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -75,6 +92,9 @@ int main(void)
                                         simulated_tear_down),
         cmocka_unit_test_setup_teardown(test_late_initial_voter_helps_to_elect_a_leader, set_up,
                                         simulated_tear_down),
+        cmocka_unit_test_setup_teardown(
+            test_late_initial_voter_stays_intact_if_it_restarts_after_a_term_change, set_up,
+            simulated_tear_down),
         cmocka_unit_test_setup_teardown(test_new_replica_survives_power_loss_before_journal_sync, set_up,
                                         simulated_tear_down)};
     return cmocka_run_group_tests(tests, NULL, NULL);
