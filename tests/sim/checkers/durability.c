@@ -4,11 +4,12 @@
 #include <inttypes.h>
 
 /* A leader can make a replica rebuild its log, which also marks it as corrupt. That may have begun since the
- * restart, or during a graceful stop, when no checks run. */
+ * restart, or during a graceful stop, when no checks run. An empty replica counts as wiped if it crashes
+ * while it stores its first entries. */
 static bool may_be_rebuilding(const struct durability *d, const struct sim_node *n,
                               const struct raft_group *g)
 {
-    return raft_group_leader(g) != 0 || d->stop_count != n->stop_count;
+    return raft_group_leader(g) != 0 || d->stop_count != n->stop_count || d->index == 0;
 }
 
 static void check_restart(const struct durability *d, struct history *history, const char *name,
