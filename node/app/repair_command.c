@@ -3,6 +3,7 @@
 #include "node/app/join.h"
 #include "node/cluster/metadata/metadata.h"
 #include "node/config/identify.h"
+#include "node/storage/address_book.h"
 #include "node/storage/data_dir.h"
 #include "node/storage/format.h"
 #include "node/storage/journal/journal.h"
@@ -143,6 +144,29 @@ static int discard_stopped_replicas(struct repair *r)
     return r->status;
 }
 
+/* Peers compare generations only within a lineage, and the node chooses a new one if it has none. */
+static int accept_restored_copy(struct repair *r)
+{
+    const char *directory = r->config->data_dir;
+    struct address_book book;
+    int rv = address_book_read(r->env, directory, &book);
+    book.generation = (struct generation){0};
+    if (rv == 0)
+        rv = address_book_write(r->env, directory, &book);
+    address_book_close(&book);
+    if (rv != 0 && rv != ERR_NOT_FOUND) {
+        snprintf(r->message, r->message_size,
+                 "cannot rewrite %s/addresses: %s; fix that and repeat the command", directory,
+                 error_text(rv));
+        return rv;
+    }
+    snprintf(r->message, r->message_size,
+             "the peers will accept this copy, although node %" PRIu32 " has forgotten what it acknowledged "
+             "since the copy was made. Start all nodes, this one without --accept-restored-copy",
+             r->config->node_id);
+    return 0;
+}
+
 /* ---- the journal ---- */
 
 static void on_journal_durable(void *data, uint64_t sequence)
@@ -221,7 +245,7 @@ int repair_command_run(struct env *env, const struct node_config *config, enum r
     if (rv != 0)
         return rv;
     struct logger *logger = logger_create(STDERR_FILENO, complete.node_id, complete.log_level, wall_ms, env);
-    rv = run_on_journal(&r, command, logger);
+    rv = command == REPAIR_ACCEPT_COPY ? accept_restored_copy(&r) : run_on_journal(&r, command, logger);
     logger_destroy(logger);
     data_dir_close(r.data_dir);
     return rv;

@@ -1,9 +1,9 @@
 /* The operator's commands on the data directory of a stopped node: flotillad --force-bootstrap,
- * --force-recover and --discard-stopped-replicas (docs/decisions/0028).
+ * --force-recover, --discard-stopped-replicas (docs/decisions/0028) and --accept-restored-copy (0080).
  *
- * Each command records the operator's decision in the journal and exits; the node acts on it at its next
- * start. The commands do not start the node, so a flag that is left in a service's command line cannot go
- * unnoticed. */
+ * Each command records the operator's decision in the data directory and exits; the node acts on it at its
+ * next start. The commands do not start the node, so a flag that is left in a service's command line cannot
+ * go unnoticed. */
 #ifndef APP_REPAIR_COMMAND_H
 #define APP_REPAIR_COMMAND_H
 

@@ -62,6 +62,7 @@ static enum repair_command repair_command_named(const char *name)
     return strcmp(name, "force-bootstrap") == 0            ? REPAIR_FORCE_BOOTSTRAP
            : strcmp(name, "force-recover") == 0            ? REPAIR_FORCE_RECOVER
            : strcmp(name, "discard-stopped-replicas") == 0 ? REPAIR_DISCARD_STOPPED
+           : strcmp(name, "accept-restored-copy") == 0     ? REPAIR_ACCEPT_COPY
                                                            : REPAIR_NONE;
 }
 

@@ -26,7 +26,13 @@ struct config_peer {
 };
 
 /* An offline repair that flotillad performs instead of running the node; see app/repair_command.h. */
-enum repair_command { REPAIR_NONE, REPAIR_FORCE_BOOTSTRAP, REPAIR_FORCE_RECOVER, REPAIR_DISCARD_STOPPED };
+enum repair_command {
+    REPAIR_NONE,
+    REPAIR_FORCE_BOOTSTRAP,
+    REPAIR_FORCE_RECOVER,
+    REPAIR_DISCARD_STOPPED,
+    REPAIR_ACCEPT_COPY
+};
 
 enum { CONFIG_PATH_SIZE = 1024 };
 

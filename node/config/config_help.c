@@ -37,6 +37,7 @@ static const char help_head[] =
     "  --force-bootstrap           start a new cluster although some peers are down\n"
     "  --force-recover             recover from this node after most disks were lost\n"
     "  --discard-stopped-replicas  set aside replicas that conflict with a leader\n"
+    "  --accept-restored-copy      start on a copy that the peers reject as outdated\n"
     "\n"
     "Settings:\n";
 

@@ -34,6 +34,8 @@ static const char head[] =
     "Records that only the lost disks had will be lost.\n"
     ".TP\n\\fB\\-\\-discard\\-stopped\\-replicas\\fR\nSet aside the replicas that stopped because their "
     "committed records conflict with the leader's. They are then copied again from their leaders.\n"
+    ".TP\n\\fB\\-\\-accept\\-restored\\-copy\\fR\nLet the peers accept this data directory although the node "
+    "has run on a newer one. The node forgets what it acknowledged in between.\n"
     ".SH SETTINGS\n";
 
 static const char tail[] =

@@ -96,6 +96,7 @@ static void test_partition_stays_offline_and_keeps_data_if_majority_is_corrupt(v
     /* Allow for trailing zeros in the file's last batch, which are not counted. */
     assert_true(replica_files_used_bytes(&files) + 8 >= left);
     run("rm -rf %s && mv %s.saved %s", data, data, data);
+    scenario_repair(s, 1, "--accept-restored-copy", "the peers will accept this copy");
     scenario_restart_node(s, 1);
     scenario_audit(s);
     scenario_end(s);

@@ -74,11 +74,7 @@ static void corrupt_wal(struct scenario *s, unsigned node, bool (*fault)(const c
 
 static void force_recover(struct scenario *s, unsigned node)
 {
-    static const char *const with_option[] = {"sh", "-c", "exec \"$@\" --force-recover", "sh", NULL};
-    long from = scenario_log_size(s, node);
-    assert_true(local_start_node_under(&s->cluster, node, with_option));
-    scenario_wait_log(s, node, from, "may now lead without an intact majority");
-    assert_true(local_wait_down(&s->cluster, node, TIMEOUT_MS));
+    scenario_repair(s, node, "--force-recover", "may now lead without an intact majority");
 }
 
 /* ---- one node ---- */

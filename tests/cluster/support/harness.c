@@ -400,6 +400,15 @@ static bool node_is_ready(void *data)
     return status == 200;
 }
 
+void scenario_repair(struct scenario *s, unsigned node, const char *option, const char *message)
+{
+    const char *const with_option[] = {"sh", "-c", "exec \"$@\" \"$0\"", option, NULL};
+    long from = scenario_log_size(s, node);
+    assert_true(local_start_node_under(&s->cluster, node, with_option));
+    scenario_wait_log(s, node, from, message);
+    assert_true(local_wait_down(&s->cluster, node, TIMEOUT_MS));
+}
+
 void scenario_restart_node(struct scenario *s, unsigned node)
 {
     scenario_start_node(s, node);

@@ -76,6 +76,9 @@ unsigned scenario_leader(struct scenario *s, uint32_t partition);
 unsigned scenario_random(struct scenario *s, unsigned below);
 void scenario_kill(struct scenario *s, unsigned node);
 void scenario_start_node(struct scenario *s, unsigned node);
+/* Runs flotillad with a repair option, such as "--force-recover", on a stopped node. Waits until it has
+ * logged `message` and exited. */
+void scenario_repair(struct scenario *s, unsigned node, const char *option, const char *message);
 /* Starts the node and waits until it is ready and all replicas are in sync. */
 void scenario_restart_node(struct scenario *s, unsigned node);
 /* Sends SIGTERM and waits until the node has exited. */
