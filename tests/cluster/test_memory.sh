@@ -53,6 +53,8 @@ load() {
     for i in 1 2; do [ "$(sort -u "keys.$i" | wc -l)" = "$total" ] || fail "a consumer missed records"; done
     assert_peak_memory
     assert_no_rejections
+    # Preallocation may double a partition's size. The WAL and the disk reserve take up to 1 GiB.
+    (($(du -sb c/node-1 | cut -f1) <= 3 * total * $3 + (1 << 30))) || fail "a node uses $(du -sh c/node-1)"
 }
 
 steady() { start 256; load 1 400000 1024 --rate 10000; }

@@ -296,7 +296,7 @@ static void segment_adapt_step(struct segment_writer *w, uint64_t now_ns)
 {
     uint64_t lasted_ns = now_ns - w->last_step_ns;
 
-    if (w->last_step_ns != 0 && lasted_ns < allocate_fast_ns && w->step < ALLOCATE_MAX)
+    if (w->has_full_step && lasted_ns < allocate_fast_ns && w->step < ALLOCATE_MAX)
         w->step *= 2;
     else if (lasted_ns > allocate_slow_ns && w->step > ALLOCATE_FIRST)
         w->step /= 2;
@@ -311,7 +311,7 @@ int segment_file_reserve(struct segment *s, uint64_t end, uint64_t limit)
         return 0;
     segment_adapt_step(w, env_clock_ns(s->env));
     uint64_t least = round_up_to_page(end);
-    uint64_t wanted = round_up_to_page(end) + w->step;
+    uint64_t wanted = least + w->step;
     if (wanted > limit)
         wanted = least > limit ? least : round_up_to_page(limit);
     int status = env_file_allocate(w->file, w->allocated, wanted - w->allocated);
@@ -321,6 +321,8 @@ int segment_file_reserve(struct segment *s, uint64_t end, uint64_t limit)
     }
     if (status == 0)
         w->allocated = wanted;
+    /* A step that was cut short is used up quickly at any write rate, so it must not double the next one. */
+    w->has_full_step = status == 0 && wanted == least + w->step;
     return status;
 }
 

@@ -17,7 +17,8 @@ struct segment_writer {
     uint64_t zeroed_end;   /* End of the zeros that were written after the records. */
     uint64_t step;         /* Size of the next preallocation. */
     uint64_t last_step_ns;
-    bool sync_failed; /* True if the last error came from a sync. */
+    bool has_full_step; /* True if no limit has reduced the last preallocation. */
+    bool sync_failed;   /* True if the last error came from a sync. */
     /* True if the directory must be synced before the segment's data counts as durable. */
     bool directory_unsynced;
     bool parent_unsynced; /* The same for the directory's parent. */

@@ -127,6 +127,22 @@ static void test_checkpoint_preallocates_no_disk_space(void **state)
     assert_true(before - after <= WAL_TEST_LOGS * 2 * 4096);
 }
 
+static void test_direct_append_after_a_checkpoint_preallocates_only_the_first_step(void **state)
+{
+    struct wal_test *t = *state;
+    uint64_t before, after;
+
+    t->checkpoint_ms = 5000;
+    wal_test_start(t);
+    wal_test_fill(t, 1, 40);
+    sim_run_for(t->sim, 10 * NS_PER_S);
+    assert_int_equal(env_free_space(t->env, "/data", &before), 0);
+    wal_test_append(t, 0, 1, wal_record_max(t->wal));
+    wal_test_settle(t);
+    assert_int_equal(env_free_space(t->env, "/data", &after), 0);
+    assert_in_range(before - after, 1, wal_record_max(t->wal) + (64 + 8) * 1024);
+}
+
 static void test_clean_stop_leaves_no_wal(void **state)
 {
     struct wal_test *t = *state;
@@ -261,6 +277,7 @@ int main(void)
         WAL_TEST(test_idle_wal_is_checkpointed_by_age_and_gives_up_its_spare_files),
         WAL_TEST(test_memory_and_open_files_stay_within_their_limits),
         WAL_TEST(test_checkpoint_preallocates_no_disk_space),
+        WAL_TEST(test_direct_append_after_a_checkpoint_preallocates_only_the_first_step),
         WAL_TEST(test_clean_stop_leaves_no_wal),
         WAL_TEST(test_failed_checkpoint_keeps_the_records_and_a_full_wal_is_bypassed),
         WAL_TEST(test_failed_log_is_restored_from_the_wal_when_it_opens_again),
