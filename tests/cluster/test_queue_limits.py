@@ -198,7 +198,9 @@ def check_full_disk(fill_after):
             assert int(delivery.body[:8]) == number
             consumer.ack(delivery)
         publisher.expect(UNBLOCKED)
-        assert publish_next()
+        # A node estimates its free space between measurements, so the first block may have ended before any trimming.
+        if not publish_next():
+            publisher.expect(UNBLOCKED)
         assert int(consumer.receive().body[:8]) == publisher.published - 1
         wait_until(lambda: c.largest_log_bytes() < 64 * MIB, "the log is trimmed")
 
