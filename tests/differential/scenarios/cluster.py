@@ -174,3 +174,10 @@ def elect_leaders(s):
     s.check("empty topic list", {"topic_partitions": []})
     s.check("all topics", {"topic_partitions": None},
             view=lambda r: [result for result in r["replica_election_results"] if result["topic"] == topic])
+
+
+@scenario("UnregisterBroker")
+def unregister_broker(s):
+    """Kafka also unregisters a live broker, which would end the test, so only unknown ids are compared."""
+    s.check("unknown broker", {"broker_id": 9})
+    s.check("negative broker", {"broker_id": -1})
