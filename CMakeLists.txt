@@ -181,6 +181,7 @@ install(FILES ${CMAKE_BINARY_DIR}/completion/fish RENAME flotilla.fish
   DESTINATION ${CMAKE_INSTALL_DATADIR}/fish/vendor_completions.d COMPONENT tool OPTIONAL)
 install(FILES docs/man/libflotilla.3 DESTINATION ${CMAKE_INSTALL_MANDIR}/man3 COMPONENT development)
 install(FILES docs/man/flotillad.8 DESTINATION ${CMAKE_INSTALL_MANDIR}/man8 COMPONENT node)
+install(FILES docs/alerts.yml docs/dashboard.json DESTINATION ${CMAKE_INSTALL_DATADIR}/flotilla COMPONENT node)
 foreach(component node tool)
   install(FILES LICENSE NOTICE DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/flotilla-${component} COMPONENT ${component})
 endforeach()

@@ -4,6 +4,7 @@
 #
 #   bin/        launchers (launcher.c)        lib/        the loader and all shared libraries
 #   libexec/    flotilla and flotillad        licenses/   the license and source package of each library
+#   share/      man pages, alert rules and the Grafana dashboard
 set -euo pipefail
 build=$(realpath "$1") output=$(realpath -m "$2") source=$(realpath "$(dirname "$0")/..")
 programs=(flotilla flotillad)
@@ -70,5 +71,6 @@ cp -RL /usr/share/common-licenses "$tree/licenses/" # the libraries' license fil
 cp "$source"/{LICENSE,NOTICE} "$tree"
 install -D -m 644 -t "$tree/share/man/man1" "$source/docs/man/flotilla.1"
 install -D -m 644 -t "$tree/share/man/man8" "$source/docs/man/flotillad.8"
+install -D -m 644 -t "$tree/share/flotilla" "$source"/docs/{alerts.yml,dashboard.json}
 tar -C "$work" --owner=0 --group=0 --sort=name -czf "$output/$name.tar.gz" "$name"
 echo "$output/$name.tar.gz"

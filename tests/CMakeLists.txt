@@ -157,7 +157,7 @@ set_tests_properties(cluster/many_partitions PROPERTIES TIMEOUT 900 LABELS long)
 add_test(NAME cluster/many_partitions_sample COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_many_partitions.py
                                                      ${CMAKE_BINARY_DIR} --partitions 600 --file-limit 256)
 set_tests_properties(cluster/many_partitions_sample PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
-set_tests_properties(cluster/operator_mistakes cluster/revocation PROPERTIES LABELS long)
+set_tests_properties(cluster/dashboard cluster/operator_mistakes cluster/revocation PROPERTIES LABELS long)
 set_tests_properties(cluster/cli cluster/disk_snapshot cluster/instructions cluster/keyed_bench cluster/namespaces cluster/overload
                      cluster/init cluster/secure_running cluster/users_and_acls PROPERTIES LABELS long)
 

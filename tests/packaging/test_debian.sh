@@ -12,6 +12,8 @@ packages_are_complete() {
     has flotilla-node usr/sbin/flotillad
     has flotilla-node usr/lib/systemd/system/flotilla.service
     has flotilla-node usr/share/man/man8/flotillad.8
+    has flotilla-node usr/share/flotilla/alerts.yml
+    has flotilla-node usr/share/flotilla/dashboard.json
     has flotilla-tool usr/bin/flotilla
     has flotilla-tool usr/share/bash-completion/completions/flotilla
     has flotilla-tool usr/share/zsh/vendor-completions/_flotilla
