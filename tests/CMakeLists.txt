@@ -364,5 +364,5 @@ set_tests_properties(packaging/container packaging/debian_13 PROPERTIES LABELS l
 
 # No test uses the developer's own context or credentials. The tool ignores a variable that is empty.
 get_directory_property(all_tests TESTS)
-set_property(TEST ${all_tests} APPEND PROPERTY ENVIRONMENT FLOTILLA_CONTEXT=none FLOTILLA_CA_FILE= FLOTILLA_SERVER_NAME=
+set_property(TEST ${all_tests} APPEND PROPERTY ENVIRONMENT FLOTILLA_CONTEXT=none FLOTILLA_LOCAL_DIR= FLOTILLA_CA_FILE= FLOTILLA_SERVER_NAME=
              FLOTILLA_CERT_FILE= FLOTILLA_KEY_FILE= FLOTILLA_USER= FLOTILLA_PASSWORD_FILE= FLOTILLA_TOKEN_FILE= FLOTILLA_MECHANISM=)

@@ -1,5 +1,6 @@
 /* Entry point of the flotilla program: finds the sub-command and runs it. */
 #include "client/cli/commands/commands.h"
+#include "client/cli/usage/spellings.h"
 #include "client/cli/util/connect.h"
 #include "client/cli/util/interrupt.h"
 #include "client/cli/util/man.h"
@@ -25,20 +26,6 @@ static void print_overview(FILE *out)
         "duplicated, reordered or corrupt data found; 5 cluster unhealthy; 130 interrupted.\n");
 }
 
-/* Returns the number of words in `name` if argv starts with all of them, and 0 otherwise. */
-static int words_matched(const char *name, int argc, char **argv)
-{
-    int words = 0;
-    for (const char *at = name; *at != 0; words++) {
-        size_t length = strcspn(at, " ");
-        if (words >= argc || strlen(argv[words]) != length || strncmp(argv[words], at, length) != 0) {
-            return 0;
-        }
-        at += length + (at[length] == ' ' ? 1 : 0);
-    }
-    return words;
-}
-
 /* Lists the sub-commands that start with `prefix`, such as "topic". Returns false if there are none. */
 static bool print_group(const char *prefix)
 {
@@ -60,7 +47,8 @@ static bool print_group(const char *prefix)
 static bool print_group_of(int argc, char **argv)
 {
     char prefix[64];
-    snprintf(prefix, sizeof(prefix), "%s%s%s", argv[0], argc > 1 ? " " : "", argc > 1 ? argv[1] : "");
+    snprintf(prefix, sizeof(prefix), "%s%s%s", spelling_canonical_word(argv[0]), argc > 1 ? " " : "",
+             argc > 1 ? argv[1] : "");
     return argc <= 2 && print_group(prefix);
 }
 
@@ -73,11 +61,12 @@ static bool is_help(const char *word)
  * none. */
 static bool suggest_by_last_word(const char *word)
 {
-    char found[256] = "";
+    char found[400] = "";
     size_t used = 0;
     for (size_t i = 0; cli_commands[i] != NULL && used < sizeof(found); i++) {
         const char *last = strrchr(cli_commands[i]->name, ' ');
-        if (last != NULL && strcmp(last + 1, word) == 0) {
+        if (last != NULL &&
+            (strcmp(last + 1, word) == 0 || strcmp(last + 1, spelling_canonical_word(word)) == 0)) {
             used += (size_t)snprintf(found + used, sizeof(found) - used, "%s\"%s\"", used > 0 ? " or " : "",
                                      cli_commands[i]->name);
         }
@@ -104,7 +93,7 @@ static void join_command_words(char *given, size_t size, int argc, char **argv)
 
 static int unknown_command(int argc, char **argv)
 {
-    const char *names[128];
+    const char *names[192];
     char given[128];
     size_t count = 0;
     if (argv[0][0] == '-') {
@@ -131,23 +120,12 @@ static int unknown_command(int argc, char **argv)
     return CLI_USAGE;
 }
 
-static const struct cli_command *find_command(int argc, char **argv, int *words)
-{
-    for (size_t i = 0; cli_commands[i] != NULL; i++) {
-        *words = words_matched(cli_commands[i]->name, argc, argv);
-        if (*words > 0) {
-            return cli_commands[i];
-        }
-    }
-    return NULL;
-}
-
 /* Runs `flotilla help COMMAND` as `flotilla COMMAND --help`. Returns the exit status. */
 static int run_help(int argc, char **argv)
 {
     char *arguments[] = {argv[0], (char[]){"--help"}, NULL};
     int words = 0;
-    const struct cli_command *command = find_command(argc, argv, &words);
+    const struct cli_command *command = spelling_find_command(argc, argv, &words);
     if (command != NULL) {
         return command->run(command, 2, arguments);
     }
@@ -176,7 +154,7 @@ static int run(int argc, char **argv)
         return CLI_OK;
     }
     int words = 0;
-    const struct cli_command *command = find_command(argc - 1, argv + 1, &words);
+    const struct cli_command *command = spelling_find_command(argc - 1, argv + 1, &words);
     if (command != NULL) {
         return command->run(command, argc - words, argv + words);
     }

@@ -249,7 +249,7 @@ expect 3 'cannot reach any node of 127.0.0.1:1' flotilla cluster status --bootst
 expect 3 'cannot reach any node of 127.0.0.1:1' flotilla produce x --bootstrap 127.0.0.1:1 --timeout 1s <<<x
 expect 1 "binary has no partition 99" flotilla produce binary --partition 99 <<<x
 expect 3 'a node.s client port is 9192' flotilla topic list --bootstrap "${KAFKA_BOOTSTRAP%%,*}" --timeout 1s
-expect 3 'no response from 127.0.0.1:1 yet' script -qec 'flotilla topic list --bootstrap 127.0.0.1:1 --timeout 1500ms' /dev/null
+expect 3 'no response from 127.0.0.1:[0-9]+ yet' script -qec "flotilla topic list --bootstrap ${FLOTILLA_HTTP#*//} --timeout 1500ms" /dev/null
 expect 2 'out of range: 1 ms to 1 d' flotilla topic list --timeout 0
 expect 2 'unknown option' flotilla bench produce --kills 3
 expect 2 'is not one of: all 1 0' flotilla bench produce --acks 3

@@ -80,6 +80,9 @@ done
 expect 0 '^alice' as alice user whoami --mechanism SCRAM-SHA-512
 expect 1 'never overwrites' flotilla user create other --generate --new-password-file alice.password
 expect 1 'already exists' flotilla user create alice --generate
+expect 0 '^user alice already exists$' flotilla user create alice --generate --new-password-file unused.password --if-not-exists
+[ ! -e unused.password ] || fail "a password that was not stored remains in its file"
+expect 0 '^nobody does not exist$' flotilla user delete nobody --if-exists
 expect 2 'no terminal' flotilla user create bob </dev/null
 expect 2 'iterations' flotilla user create bob --generate --iterations 100
 printf 'two\nlines\n' >bob.password

@@ -2,6 +2,7 @@
 #include "client/cli/access/acl_options.h"
 #include "client/cli/access/report.h"
 #include "client/cli/commands/commands.h"
+#include "client/cli/usage/deletion.h"
 
 #include <inttypes.h>
 #include <string.h>
@@ -229,19 +230,22 @@ static void print_deletion(const struct cli_session *s, size_t rule_count, bool 
 static int delete_user(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
+    struct deletion d = {.kind = "user", .missing = FLOTILLA_ERR_NOT_FOUND};
     bool with_acls = false;
     struct cli_option options[] = {
         {"with-acls", 0, CLI_FLAG, &with_acls, NULL, "also remove the user's allow and deny rules", 0, 0},
+        DELETION_OPTIONS(d),
         CLI_TARGET_OPTIONS(s.target),
     };
     struct rule_set rules = {0};
     char principal[ACL_PRINCIPAL_SIZE];
     int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
     if (status < 0) {
-        status = acl_principal(self, s.rest[0], principal) ? cli_open(self, &s) : CLI_USAGE;
+        status = acl_principal(self, s.rest[0], principal) ? deletion_open(self, &s, &d) : CLI_USAGE;
     }
     if (status < 0) {
-        status = cli_end(self, &s, delete_with_rules(&s, principal, with_acls, &rules));
+        int rc = delete_with_rules(&s, principal, with_acls, &rules);
+        status = rc != 0 ? deletion_end(self, &s, &d, rc) : cli_end(self, &s, 0);
     }
     if (status < 0) {
         print_deletion(&s, rules.count, with_acls);

@@ -10,9 +10,18 @@
 
 /* ---- create and password ---- */
 
-/* Sends the password to the cluster. Returns -1 on success, or an exit status. */
+static void print_existing(const struct cli_session *s)
+{
+    if (s->target.json) {
+        cli_print_json(json_pack("{s:o, s:b}", "user", cli_json_text(s->rest[0]), "created", false));
+    } else {
+        cli_line(stdout, "user %s already exists", s->rest[0]);
+    }
+}
+
+/* Sends the password to the cluster. Returns -1 if it was stored, or an exit status. */
 static int store_password(const struct cli_command *self, struct cli_session *s, const struct new_password *p,
-                          bool is_new)
+                          bool is_new, bool if_not_exists)
 {
     int status = cli_open(self, s);
     if (status >= 0) {
@@ -22,6 +31,12 @@ static int store_password(const struct cli_command *self, struct cli_session *s,
     int rc = (is_new ? flotilla_user_create : flotilla_user_set_password)(
         s->client, s->rest[0], p->text, p->mechanisms, (uint32_t)p->iterations, (int)s->target.timeout_ms,
         CLI_ERROR(*s));
+    if (rc == FLOTILLA_ERR_EXISTS && if_not_exists) {
+        new_password_discard_file(p);
+        cli_end(self, s, 0);
+        print_existing(s);
+        return CLI_OK;
+    }
     if (rc == FLOTILLA_ERR_NOT_FOUND) {
         snprintf(CLI_ERROR(*s), "there is no user \"%s\"; create it with `flotilla user create`", s->rest[0]);
     }
@@ -63,14 +78,17 @@ static int set_password(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     struct new_password p = NEW_PASSWORD;
-    struct cli_option options[] = {NEW_PASSWORD_OPTIONS(p), CLI_TARGET_OPTIONS(s.target)};
-    bool is_new = self == &cmd_user_create;
-    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
+    bool is_new = self == &cmd_user_create, if_not_exists = false;
+    struct cli_option options[] = {IF_NOT_EXISTS_OPTION(if_not_exists), NEW_PASSWORD_OPTIONS(p),
+                                   CLI_TARGET_OPTIONS(s.target)};
+    size_t skipped = is_new ? 0 : 1; /* Only `user create` has the first option. */
+    int status = cli_parse(self, options + skipped, CLI_COUNT(options) - skipped, argc, argv, &s.rest, 1,
+                           &s.rest_count, 1);
     if (status < 0) {
         status = new_password_obtain(self, &p);
     }
     if (status < 0) {
-        status = store_password(self, &s, &p, is_new);
+        status = store_password(self, &s, &p, is_new, if_not_exists);
     }
     if (status < 0) {
         print_stored(&s, &p, is_new);

@@ -51,7 +51,7 @@ int bench_parse(const struct cli_command *self, struct bench_options *o, const c
         {"partitions", 'p', CLI_NUMBER, &o->partitions, "N", "number of partitions", 1, 10000},
         {"record-size", 's', CLI_SIZE, &o->record_size, "SIZE", "size of each record's value", 8, 1 << 20},
         {"duration", 'd', CLI_DURATION, &o->duration_ms, "TIME", "duration of the load", 100, 3600000},
-        {"rate", 'r', CLI_NUMBER, &o->rate, "N", "records per second, regardless of response times", 1,
+        {"rate", 0, CLI_NUMBER, &o->rate, "N", "records per second, regardless of response times", 1,
          10000000},
         {"acks", 'a', CLI_TEXT, &o->acks, "all|1|0",
          "wait for a majority of replicas, only the leader, or no acknowledgement", 0, 0},

@@ -1,5 +1,6 @@
 /* The `flotilla cluster config` commands: get, set and unset. */
 #include "client/cli/commands/commands.h"
+#include "client/cli/usage/setting_units.h"
 #include "client/cli/util/connect.h"
 
 #include <jansson.h>
@@ -98,6 +99,7 @@ static int set(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
     const char *pairs[2 * NAMES_MAX];
+    char numbers[NAMES_MAX][SETTING_NUMBER_SIZE];
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, NAMES_MAX);
     if (status >= 0) {
         return status;
@@ -105,13 +107,17 @@ static int set(const struct cli_command *self, int argc, char **argv)
     for (int i = 0; i < s.rest_count; i++) {
         char *equals = strchr(s.rest[i], '=');
         if (equals == NULL) {
-            cli_error(self, "%s: expected NAME=VALUE, such as log.retention.ms=86400000", s.rest[i]);
+            cli_error(self, "%s: expected NAME=VALUE, such as log.retention.ms=1d", s.rest[i]);
             cli_end(self, &s, 0);
             return CLI_USAGE;
         }
         *equals = '\0';
         pairs[2 * i] = s.rest[i];
-        pairs[2 * i + 1] = equals + 1;
+        pairs[2 * i + 1] = setting_plain_value(self, s.rest[i], equals + 1, numbers[i]);
+        if (pairs[2 * i + 1] == NULL) {
+            cli_end(self, &s, 0);
+            return CLI_USAGE;
+        }
     }
     return finish_change(self, &s,
                          flotilla_cluster_config_alter(s.client, pairs, (size_t)s.rest_count, NULL, 0,
@@ -144,7 +150,7 @@ const struct cli_command cmd_cluster_config_set = {
     .name = "cluster config set",
     .arguments = "NAME=VALUE...",
     .summary = "Change defaults, for all existing and future topics without a value of their own",
-    .examples = "  flotilla cluster config set log.retention.ms=86400000 num.partitions=12",
+    .examples = "  flotilla cluster config set log.retention.ms=1d num.partitions=12",
     .run = set,
 };
 

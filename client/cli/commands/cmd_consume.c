@@ -8,6 +8,7 @@
 #include "client/cli/util/record_json.h"
 
 #include <errno.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <stdlib.h>
@@ -36,6 +37,7 @@ struct consume {
     int64_t partition;
     int64_t count; /* Number of records to print, or 0 for no limit. */
     bool exit_at_end;
+    const char *group_from;   /* The value of --from if the consumer joins a group, or NULL. */
     bool group_begins_at_end; /* Whether a partition without a committed offset starts at the end. */
     enum flotilla_start start;
     int64_t start_value;
@@ -70,6 +72,7 @@ static bool parse_from(struct consume *c, const char *from)
                   c->group);
         return false;
     }
+    c->group_from = from;
     c->group_begins_at_end = c->start == FLOTILLA_START_END;
     c->start = FLOTILLA_START_COMMITTED;
     return true;
@@ -347,6 +350,38 @@ static int subscribe(struct consume *c, struct flotilla_consumer *consumer, char
     return rc;
 }
 
+/* Returns true if the offset is for one of the topics that the command reads. */
+static bool applies(const struct consume *c, const struct flotilla_group_offset *offset)
+{
+    bool is_read = c->pattern != NULL && fnmatch(c->pattern, offset->topic, 0) == 0;
+    for (size_t i = 0; i < c->topic_count; i++) {
+        is_read |= strcmp(c->topics[i], offset->topic) == 0;
+    }
+    return is_read && offset->offset >= 0;
+}
+
+/* Mentions that committed offsets take precedence over --from. The consumer reports any failure itself. */
+static void mention_ignored_from(const struct consume *c)
+{
+    const struct flotilla_offsets *committed = NULL;
+    size_t count = 0;
+    if (c->group_from == NULL ||
+        flotilla_group_offsets(c->client, c->group, NULL, COMMIT_TIMEOUT_MS, &committed, NULL, 0) != 0) {
+        return;
+    }
+    for (size_t i = 0; i < committed->count; i++) {
+        count += applies(c, committed->offsets[i]);
+    }
+    flotilla_result_free(committed);
+    if (count > 0) {
+        cli_error(
+            c->command,
+            "--from %s is ignored for %zu partition%s, where group %s resumes from its committed offsets; "
+            "`flotilla group reset %s --to %s` moves them",
+            c->group_from, count, count == 1 ? "" : "s", c->group, c->group, c->group_from);
+    }
+}
+
 static int consume(struct consume *c, struct flotilla_options *options)
 {
     char error[ERROR_SIZE] = "";
@@ -360,6 +395,7 @@ static int consume(struct consume *c, struct flotilla_options *options)
         status = find_partitions(c, c->topics[i]);
     }
     if (status == CLI_OK) {
+        mention_ignored_from(c);
         interrupt_catch(c->group != NULL
                             ? "the output to be read, and for the coordinator to commit the offsets"
                             : "the output to be read",

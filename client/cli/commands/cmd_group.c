@@ -1,5 +1,6 @@
 /* The commands `flotilla group list`, `describe`, `members`, `remove` and `delete`. */
 #include "client/cli/commands/commands.h"
+#include "client/cli/usage/deletion.h"
 #include "client/cli/util/connect.h"
 #include "client/cli/util/group_lag.h"
 
@@ -313,26 +314,21 @@ static int remove_member(const struct cli_command *self, int argc, char **argv)
 static int delete_group(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
+    struct deletion d = {.kind = "group", .missing = FLOTILLA_ERR_UNKNOWN_GROUP};
     const char *topic = NULL;
     struct cli_option options[] = {
         {"topic", 't', CLI_TEXT, &topic, "NAME", "delete only the offsets for this topic", 0, 0},
+        DELETION_OPTIONS(d),
         CLI_TARGET_OPTIONS(s.target),
     };
-    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status < 0) {
-        status = cli_end(
-            self, &s,
-            flotilla_group_delete(s.client, s.rest[0], topic, (int)s.target.timeout_ms, CLI_ERROR(s)));
-    }
-    if (status >= 0) {
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
+    d.effect = topic != NULL ? "'s offsets for one topic" : " and its offsets";
+    if (status >= 0 || (status = deletion_open(self, &s, &d)) >= 0) {
         return status;
     }
-    if (s.target.json) {
-        cli_print_json(json_pack("{s:s, s:b}", "group", s.rest[0], "deleted", true));
-    } else {
-        printf("deleted %s\n", s.rest[0]);
-    }
-    return CLI_OK;
+    return deletion_end(
+        self, &s, &d,
+        flotilla_group_delete(s.client, s.rest[0], topic, (int)s.target.timeout_ms, CLI_ERROR(s)));
 }
 
 const struct cli_command cmd_group_list = {

@@ -431,7 +431,7 @@ static int dump(const struct cli_command *self, int argc, char **argv)
 {
     struct printer printer = {false, false, false};
     struct cli_option options[] = {
-        {"records", 'r', CLI_FLAG, &printer.records, NULL, "also print each record's key and value", 0, 0},
+        {"records", 0, CLI_FLAG, &printer.records, NULL, "also print each record's key and value", 0, 0},
         {"json", 0, CLI_FLAG, &printer.json, NULL, "print one line of JSON per item", 0, 0},
     };
     char **rest = NULL;

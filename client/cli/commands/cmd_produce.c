@@ -353,7 +353,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
          "send to this partition (default: by key; records without a key are spread)", 0, INT32_MAX},
         {"acks", 'a', CLI_TEXT, &acks, "all|1|0",
          "wait for a majority of replicas, only the leader, or no acknowledgement", 0, 0},
-        {"rate", 'r', CLI_NUMBER, &p.rate, "N", "maximum records per second", 1, 100000000},
+        {"rate", 0, CLI_NUMBER, &p.rate, "N", "maximum records per second", 1, 100000000},
         {"compression", 'z', CLI_TEXT, &compression, "CODEC", "none, gzip, snappy, lz4 or zstd", 0, 0},
         {"delivery-timeout", 0, CLI_DURATION, &delivery_timeout_ms, "TIME",
          "fail a record that is not acknowledged within this time", 100, 3600000},

@@ -1,35 +1,13 @@
 /* The `flotilla topic` commands: create, list, describe, alter and delete. */
 #include "client/cli/commands/commands.h"
+#include "client/cli/usage/deletion.h"
+#include "client/cli/usage/setting_units.h"
 #include "client/cli/util/placement.h"
 
 #include <inttypes.h>
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
-
-/* Splits NAME=VALUE items into the array of names and values that the library expects. The caller frees it
- * with free_pairs. Returns NULL after printing an error. */
-static char **config_pairs(const struct cli_command *self, const struct cli_list *list)
-{
-    char **pairs = calloc(2 * list->count + 1, sizeof(*pairs));
-    if (pairs == NULL) {
-        abort();
-    }
-    for (size_t i = 0; i < list->count; i++) {
-        const char *equals = strchr(list->items[i], '=');
-        if (equals == NULL) {
-            cli_error(self, "--config takes NAME=VALUE, not \"%s\"", list->items[i]);
-            for (size_t k = 0; k < 2 * i; k++) {
-                free(pairs[k]);
-            }
-            free(pairs);
-            return NULL;
-        }
-        pairs[2 * i] = strndup(list->items[i], (size_t)(equals - list->items[i]));
-        pairs[2 * i + 1] = strdup(equals + 1);
-    }
-    return pairs;
-}
 
 static void free_pairs(char **pairs, size_t count)
 {
@@ -40,6 +18,32 @@ static void free_pairs(char **pairs, size_t count)
         free(pairs[i]);
     }
     free(pairs);
+}
+
+/* Splits NAME=VALUE items into the array of names and plain values that the library expects. The caller frees
+ * it with free_pairs. Returns NULL after printing an error. */
+static char **config_pairs(const struct cli_command *self, const struct cli_list *list)
+{
+    char **pairs = calloc(2 * list->count + 1, sizeof(*pairs));
+    if (pairs == NULL) {
+        abort();
+    }
+    for (size_t i = 0; i < list->count; i++) {
+        char number[SETTING_NUMBER_SIZE];
+        const char *equals = strchr(list->items[i], '='), *value = NULL;
+        if (equals == NULL) {
+            cli_error(self, "--config takes NAME=VALUE, not \"%s\"", list->items[i]);
+        } else {
+            pairs[2 * i] = strndup(list->items[i], (size_t)(equals - list->items[i]));
+            value = setting_plain_value(self, pairs[2 * i], equals + 1, number);
+        }
+        if (value == NULL) {
+            free_pairs(pairs, list->count);
+            return NULL;
+        }
+        pairs[2 * i + 1] = strdup(value);
+    }
+    return pairs;
 }
 
 enum { CHECK_TIMEOUT_MS = 1000 };
@@ -113,6 +117,7 @@ static int create(const struct cli_command *self, int argc, char **argv)
     struct cli_session s = CLI_SESSION;
     int64_t partitions = 0, replicas = 0;
     const char *assignment = NULL;
+    bool if_not_exists = false, exists = false;
     struct cli_list config = {NULL, 0};
     struct cli_option options[] = {
         {"partitions", 'p', CLI_NUMBER, &partitions, "N",
@@ -121,7 +126,9 @@ static int create(const struct cli_command *self, int argc, char **argv)
          "replicas per partition (default: the cluster's setting)", 1, 7},
         {"assignment", 0, CLI_TEXT, &assignment, "IDS/...",
          "pin each partition to these nodes, such as 1,2,3/2,3,4", 0, 0},
-        {"config", 'c', CLI_LIST, &config, "NAME=VALUE", "set a topic setting; repeatable", 0, 0},
+        {"config", 'c', CLI_LIST, &config, "NAME=VALUE",
+         "set a topic setting, such as retention.ms=7d; repeatable", 0, 0},
+        IF_NOT_EXISTS_OPTION(if_not_exists),
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
@@ -133,9 +140,9 @@ static int create(const struct cli_command *self, int argc, char **argv)
         cli_end(self, &s, 0);
         status = CLI_USAGE;
     } else if (status < 0) {
-        status =
-            cli_end(self, &s,
-                    create_and_check(&s, (uint32_t)partitions, (uint32_t)replicas, ids, pairs, config.count));
+        int rc = create_and_check(&s, (uint32_t)partitions, (uint32_t)replicas, ids, pairs, config.count);
+        exists = if_not_exists && rc == FLOTILLA_ERR_TOPIC_EXISTS;
+        status = cli_end(self, &s, exists ? 0 : rc);
     }
     free(ids);
     free_pairs(pairs, config.count);
@@ -143,7 +150,11 @@ static int create(const struct cli_command *self, int argc, char **argv)
     if (status >= 0) {
         return status;
     }
-    printf(s.target.json ? "{\"topic\":\"%s\",\"created\":true}\n" : "created %s\n", s.rest[0]);
+    if (s.target.json) {
+        cli_print_json(json_pack("{s:s, s:b}", "topic", s.rest[0], "created", !exists));
+    } else {
+        printf(exists ? "%s already exists\n" : "created %s\n", s.rest[0]);
+    }
     return CLI_OK;
 }
 
@@ -460,11 +471,11 @@ static int alter(const struct cli_command *self, int argc, char **argv)
     struct cli_option options[] = {
         {"partitions", 'p', CLI_NUMBER, &a.partitions, "N",
          "increase the number of partitions to N; it cannot be reduced", 1, 10000},
-        {"replicas", 0, CLI_NUMBER, &a.replicas, "N", "change the number of replicas per partition", 1,
+        {"replicas", 'r', CLI_NUMBER, &a.replicas, "N", "change the number of replicas per partition", 1,
          CLI_REPLICAS_MAX},
         CLI_NO_WAIT_OPTION(placed),
         {"config", 'c', CLI_LIST, &a.config, "NAME=VALUE", "change a topic setting; repeatable", 0, 0},
-        {"reset", 'r', CLI_LIST, &a.reset, "NAME", "reset a setting to its default; repeatable", 0, 0},
+        {"reset", 0, CLI_LIST, &a.reset, "NAME", "reset a setting to its default; repeatable", 0, 0},
         CLI_TARGET_OPTIONS(s.target),
     };
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
@@ -483,17 +494,15 @@ static int alter(const struct cli_command *self, int argc, char **argv)
 static int delete_topic(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
-    struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
-    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status < 0) {
-        status = cli_end(self, &s,
-                         flotilla_topic_delete(s.client, s.rest[0], (int)s.target.timeout_ms, CLI_ERROR(s)));
-    }
-    if (status >= 0) {
+    struct deletion d = {
+        .kind = "topic", .effect = " and all its records", .missing = FLOTILLA_ERR_UNKNOWN_TOPIC};
+    struct cli_option options[] = {DELETION_OPTIONS(d), CLI_TARGET_OPTIONS(s.target)};
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
+    if (status >= 0 || (status = deletion_open(self, &s, &d)) >= 0) {
         return status;
     }
-    printf(s.target.json ? "{\"topic\":\"%s\",\"deleted\":true}\n" : "deleted %s\n", s.rest[0]);
-    return CLI_OK;
+    return deletion_end(self, &s, &d,
+                        flotilla_topic_delete(s.client, s.rest[0], (int)s.target.timeout_ms, CLI_ERROR(s)));
 }
 
 const struct cli_command cmd_topic_create = {
@@ -501,7 +510,7 @@ const struct cli_command cmd_topic_create = {
     .arguments = "NAME",
     .summary = "Create a topic and wait until every partition accepts records",
     .examples = "  flotilla topic create order.created --partitions 6 --replicas 3\n"
-                "  flotilla topic create clicks --config retention.ms=3600000",
+                "  flotilla topic create clicks --config retention.ms=1h",
     .run = create,
 };
 
@@ -525,10 +534,9 @@ const struct cli_command cmd_topic_alter = {
     .name = "topic alter",
     .arguments = "TOPIC",
     .summary = "Add partitions to a topic, or change its settings or its number of replicas",
-    .examples =
-        "  flotilla topic alter order.created --partitions 12\n"
-        "  flotilla topic alter order.created --replicas 5\n"
-        "  flotilla topic alter order.created --config retention.bytes=1073741824 --reset retention.ms",
+    .examples = "  flotilla topic alter order.created --partitions 12\n"
+                "  flotilla topic alter order.created --replicas 5\n"
+                "  flotilla topic alter order.created --config retention.bytes=10GiB --reset retention.ms",
     .run = alter,
 };
 

@@ -2,6 +2,7 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/init/cluster_files.h"
 #include "client/cli/local/local_internal.h"
+#include "client/cli/usage/deletion.h"
 #include "client/cli/util/profile.h"
 
 #include <inttypes.h>
@@ -11,12 +12,27 @@
 #include <string.h>
 #include <unistd.h>
 
-#define DEFAULT_DIRECTORY ".flotilla"
+#define DIRECTORY_VARIABLE "FLOTILLA_LOCAL_DIR"
 enum { NODES_DEFAULT = 3, READY_TIMEOUT_MS = 30000 };
+
+/* Returns the value of --dir, or its default if `given` is NULL. */
+static const char *directory_or_default(const char *given)
+{
+    const char *variable = getenv(DIRECTORY_VARIABLE);
+    return given != NULL ? given : variable != NULL && variable[0] != 0 ? variable : ".flotilla";
+}
 
 static struct cli_option directory_option(const char **directory)
 {
-    return (struct cli_option){"dir", 'd', CLI_TEXT, directory, "DIR", "the cluster's directory", 0, 0};
+    return (struct cli_option){
+        "dir",
+        'd',
+        CLI_TEXT,
+        directory,
+        "DIR",
+        "the cluster's directory; default: " DIRECTORY_VARIABLE ", which `local env` sets, or .flotilla",
+        0,
+        0};
 }
 
 static struct cli_option json_option(bool *json)
@@ -32,7 +48,7 @@ static struct cli_option timeout_option(int64_t *timeout_ms, const char *help)
 
 /* Flags for the arguments that a `local` command accepts in addition to --dir. `local start` and `local add`
  * have their own parsers. */
-enum { TAKES_NODE = 1, TAKES_JSON = 2, TAKES_NOW = 4, TAKES_LINES = 8 };
+enum { TAKES_NODE = 1, TAKES_JSON = 2, TAKES_NOW = 4, TAKES_LINES = 8, TAKES_YES = 16 };
 
 struct local_target {
     struct local_cluster cluster;
@@ -40,13 +56,14 @@ struct local_target {
     bool json;
     bool now;
     bool follow;
+    bool yes;
     int64_t lines;
 };
 
 static int parse_options(const struct cli_command *self, int argc, char **argv, unsigned takes,
                          struct local_target *t, const char **directory, char ***rest)
 {
-    struct cli_option options[5];
+    struct cli_option options[6];
     size_t n = 0;
     int count = 0, positional = takes & TAKES_NODE ? 1 : 0;
     options[n++] = directory_option(directory);
@@ -56,6 +73,9 @@ static int parse_options(const struct cli_command *self, int argc, char **argv, 
     if (takes & TAKES_NOW) {
         options[n++] = (struct cli_option){
             "now", 0, CLI_FLAG, &t->now, NULL, "use kill -9 instead of a graceful stop", 0, 0};
+    }
+    if (takes & TAKES_YES) {
+        options[n++] = (struct cli_option)YES_OPTION(t->yes);
     }
     if (takes & TAKES_LINES) {
         options[n++] = (struct cli_option){
@@ -69,7 +89,7 @@ static int parse_options(const struct cli_command *self, int argc, char **argv, 
 static int parse_target(const struct cli_command *self, int argc, char **argv, unsigned takes,
                         struct local_target *t)
 {
-    const char *directory = DEFAULT_DIRECTORY;
+    const char *directory = NULL;
     char **rest = NULL;
     memset(t, 0, sizeof(*t));
     t->lines = 20;
@@ -77,7 +97,7 @@ static int parse_target(const struct cli_command *self, int argc, char **argv, u
     if (status >= 0) {
         return status;
     }
-    if (!local_load(&t->cluster, directory)) {
+    if (!local_load(&t->cluster, directory_or_default(directory))) {
         cli_error(self, "%s", t->cluster.error);
         return CLI_FAILED;
     }
@@ -183,7 +203,7 @@ static void warn_about_ignored(const struct cli_command *self, const struct loca
 
 static int start(const struct cli_command *self, int argc, char **argv)
 {
-    const char *directory = DEFAULT_DIRECTORY;
+    const char *directory = NULL;
     int64_t nodes = 0, port_base = 0, timeout_ms = READY_TIMEOUT_MS;
     bool json = false, secure = false;
     struct cli_list node_options = {NULL, 0};
@@ -206,6 +226,8 @@ static int start(const struct cli_command *self, int argc, char **argv)
     if (status >= 0) {
         return status;
     }
+    bool is_default = directory == NULL;
+    directory = directory_or_default(directory);
     bool exists = local_load(&c, directory);
     bool ok = true;
     if (!exists) {
@@ -234,7 +256,6 @@ static int start(const struct cli_command *self, int argc, char **argv)
     }
     json ? print_status_json(&c) : print_status(&c);
     if (!json && cli_is_terminal(stdout)) {
-        bool is_default = strcmp(directory, DEFAULT_DIRECTORY) == 0;
         printf("\nTo point other commands at it:  eval \"$(flotilla local env%s%s)\"\n",
                is_default ? "" : " --dir ", is_default ? "" : directory);
     }
@@ -259,7 +280,7 @@ static bool add_nodes(struct local_cluster *c, unsigned count, unsigned replaces
 
 static int add(const struct cli_command *self, int argc, char **argv)
 {
-    const char *directory = DEFAULT_DIRECTORY;
+    const char *directory = NULL;
     int64_t nodes = 1, replaces = 0, timeout_ms = READY_TIMEOUT_MS;
     bool json = false;
     const struct cli_option options[] = {
@@ -281,7 +302,8 @@ static int add(const struct cli_command *self, int argc, char **argv)
         cli_error(self, "--replaces adds one node; omit --count");
         return CLI_USAGE;
     }
-    if (!local_load(&c, directory) || !add_nodes(&c, (unsigned)nodes, (unsigned)replaces, timeout_ms)) {
+    if (!local_load(&c, directory_or_default(directory)) ||
+        !add_nodes(&c, (unsigned)nodes, (unsigned)replaces, timeout_ms)) {
         cli_error(self, "%s", c.error);
         return CLI_FAILED;
     }
@@ -367,6 +389,9 @@ static int environment(const struct cli_command *self, int argc, char **argv)
     }
     printf("\nexport FLOTILLA_HTTP=%s://%s:%u\n", t.cluster.secure ? "https" : "http",
            t.cluster.nodes[0].host, t.cluster.nodes[0].http_port);
+    printf("export " DIRECTORY_VARIABLE "=");
+    cli_print_shell_word(t.cluster.directory);
+    putchar('\n');
     print_unset_commands();
     if (t.cluster.secure) {
         print_credentials(&t.cluster);
@@ -375,33 +400,35 @@ static int environment(const struct cli_command *self, int argc, char **argv)
     return CLI_OK;
 }
 
-static int signal_node(const struct cli_command *self, int argc, char **argv, int signal, bool wait)
+static int signal_node(const struct cli_command *self, int argc, char **argv, int signal, const char *verb)
 {
     struct local_target t;
     int parsed = parse_target(self, argc, argv, TAKES_NODE, &t);
     if (parsed >= 0) {
         return parsed;
     }
-    if (!local_signal(&t.cluster, t.node, signal) || (wait && !local_wait_down(&t.cluster, t.node, 10000))) {
+    if (!local_signal(&t.cluster, t.node, signal) ||
+        (signal == SIGKILL && !local_wait_down(&t.cluster, t.node, 10000))) {
         cli_error(self, "%s", t.cluster.error);
         return CLI_FAILED;
     }
+    printf("%s node %u\n", verb, t.node);
     return CLI_OK;
 }
 
 static int kill_node(const struct cli_command *self, int argc, char **argv)
 {
-    return signal_node(self, argc, argv, SIGKILL, true);
+    return signal_node(self, argc, argv, SIGKILL, "killed");
 }
 
 static int pause_node(const struct cli_command *self, int argc, char **argv)
 {
-    return signal_node(self, argc, argv, SIGSTOP, false);
+    return signal_node(self, argc, argv, SIGSTOP, "paused");
 }
 
 static int resume_node(const struct cli_command *self, int argc, char **argv)
 {
-    return signal_node(self, argc, argv, SIGCONT, false);
+    return signal_node(self, argc, argv, SIGCONT, "resumed");
 }
 
 /* Returns true if all nodes are running. Otherwise the cluster cannot become ready, and waiting is
@@ -440,6 +467,7 @@ static int restart_node(const struct cli_command *self, int argc, char **argv)
         cli_error(self, "%s", t.cluster.error);
         return CLI_FAILED;
     }
+    printf("restarted node %u\n", t.node);
     return CLI_OK;
 }
 
@@ -454,13 +482,18 @@ static int stop(const struct cli_command *self, int argc, char **argv)
         cli_error(self, "%s", t.cluster.error);
         return CLI_FAILED;
     }
+    cli_line(stdout, "stopped the cluster in %s", t.cluster.directory);
     return CLI_OK;
 }
 
 static int destroy(const struct cli_command *self, int argc, char **argv)
 {
     struct local_target t;
-    int parsed = parse_target(self, argc, argv, 0, &t);
+    int parsed = parse_target(self, argc, argv, TAKES_YES, &t);
+    if (parsed < 0) {
+        parsed =
+            deletion_confirm(self, NULL, t.yes, "the cluster in %s and all its data", t.cluster.directory);
+    }
     if (parsed >= 0) {
         return parsed;
     }
@@ -468,6 +501,7 @@ static int destroy(const struct cli_command *self, int argc, char **argv)
         cli_error(self, "%s", t.cluster.error);
         return CLI_FAILED;
     }
+    cli_line(stdout, "destroyed the cluster in %s", t.cluster.directory);
     if (access(t.cluster.directory, F_OK) == 0) {
         cli_error(self, "%s was not removed, because it contains other files", t.cluster.directory);
     }

@@ -3,6 +3,7 @@
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/display.h"
 #include "client/cli/queues/scan.h"
+#include "client/cli/usage/deletion.h"
 #include "client/cli/util/interrupt.h"
 #include "client/cli/util/progress.h"
 
@@ -337,8 +338,12 @@ static int redrive(const struct cli_command *self, int argc, char **argv)
 static int purge(const struct cli_command *self, int argc, char **argv)
 {
     struct change c = {.d.session = CLI_SESSION, .run.action = FLOTILLA_SCAN_DISCARD};
-    struct cli_option options[] = {CHANGE_OPTIONS(c)};
+    bool yes = false;
+    struct cli_option options[] = {YES_OPTION(yes), CHANGE_OPTIONS(c)};
     int status = parse(self, &c.d, options, CLI_COUNT(options), argc, argv, 1);
+    if (status < 0 && !c.is_dry_run)
+        status = deletion_confirm(self, &c.d.session.target, yes, "%s dead letters of queue %s",
+                                  c.selects_all ? "all" : "the selected", c.d.session.rest[0]);
     return status >= 0 ? status : run_change(self, &c);
 }
 

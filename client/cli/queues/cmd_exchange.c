@@ -1,6 +1,7 @@
 /* The `flotilla exchange` commands: create, list, describe, delete, bind and unbind. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/display.h"
+#include "client/cli/usage/deletion.h"
 
 #include <stdlib.h>
 
@@ -8,13 +9,14 @@ static int create(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
     struct flotilla_exchange exchange = {.type = "direct"};
-    bool is_internal = false, auto_delete = false;
+    bool is_internal = false, auto_delete = false, if_not_exists = false;
     struct cli_option options[] = {
         {"type", 't', CLI_TEXT, &exchange.type, "TYPE", "direct, topic, fanout or headers", 0, 0},
         {"alternate", 0, CLI_TEXT, &exchange.alternate, "EXCHANGE",
          "the exchange for messages that match no binding", 0, 0},
         {"internal", 0, CLI_FLAG, &is_internal, NULL, "accept messages only from other exchanges", 0, 0},
         {"auto-delete", 0, CLI_FLAG, &auto_delete, NULL, "delete the exchange with its last binding", 0, 0},
+        IF_NOT_EXISTS_OPTION(if_not_exists),
         QUEUE_TARGET_OPTIONS(s.target),
     };
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
@@ -24,8 +26,8 @@ static int create(const struct cli_command *self, int argc, char **argv)
     exchange.internal = is_internal;
     exchange.auto_delete = auto_delete;
     int created = 0;
-    status = cli_end(
-        self, &s, flotilla_exchange_create(s.client, &exchange, session_timeout(&s), &created, CLI_ERROR(s)));
+    int rc = flotilla_exchange_create(s.client, &exchange, session_timeout(&s), &created, CLI_ERROR(s));
+    status = cli_end(self, &s, if_not_exists && rc == FLOTILLA_ERR_DEFINITION_DIFFERS ? 0 : rc);
     if (status >= 0)
         return status;
     session_report(&s, "exchange", "created", created);
@@ -133,20 +135,20 @@ static int describe(const struct cli_command *self, int argc, char **argv)
 static int delete_exchange(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
+    struct deletion d = {
+        .kind = "exchange", .effect = " and its bindings", .missing = FLOTILLA_ERR_UNKNOWN_EXCHANGE};
     bool if_unused = false;
     struct cli_option options[] = {
         {"if-unused", 0, CLI_FLAG, &if_unused, NULL, "fail if the exchange has bindings", 0, 0},
+        DELETION_OPTIONS(d),
         QUEUE_TARGET_OPTIONS(s.target),
     };
-    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status < 0)
-        status = cli_end(self, &s,
-                         flotilla_exchange_delete(s.client, s.rest[0], if_unused ? FLOTILLA_IF_UNUSED : 0,
-                                                  session_timeout(&s), CLI_ERROR(s)));
-    if (status >= 0)
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
+    if (status >= 0 || (status = deletion_open(self, &s, &d)) >= 0)
         return status;
-    session_report(&s, "exchange", "deleted", true);
-    return CLI_OK;
+    return deletion_end(self, &s, &d,
+                        flotilla_exchange_delete(s.client, s.rest[0], if_unused ? FLOTILLA_IF_UNUSED : 0,
+                                                 session_timeout(&s), CLI_ERROR(s)));
 }
 
 static int change_binding(const struct cli_command *self, struct cli_session *s,
@@ -178,7 +180,7 @@ static int bind_or_unbind(const struct cli_command *self, int argc, char **argv)
     struct cli_list matches = {NULL, 0};
     bool to_exchange = false;
     struct cli_option options[] = {
-        {"routing-key", 'r', CLI_TEXT, &binding.routing_key, "KEY",
+        {"routing-key", 0, CLI_TEXT, &binding.routing_key, "KEY",
          "the key to match; in a topic exchange, * matches one word and # any number", 0, 0},
         {"match", 'm', CLI_LIST, &matches, "NAME[=VALUE]",
          "a condition of a headers exchange; all must hold unless one is x-match=any; repeatable", 0, 0},

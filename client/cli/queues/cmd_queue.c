@@ -1,6 +1,7 @@
 /* The commands that change a queue: create, alter, pause, resume, purge and delete. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/session.h"
+#include "client/cli/usage/deletion.h"
 #include "client/cli/util/placement.h"
 
 #include "proto/queue/settings.h"
@@ -32,7 +33,7 @@ static void add_options(struct setting_options *o, bool includes_fixed, const st
                  key->help + 1, allowed);
         bool is_boolean = strcmp(allowed, "false, true") == 0;
         o->options[o->count++] = (struct cli_option){key->name,
-                                                     0,
+                                                     strcmp(key->name, "replicas") == 0 ? 'r' : 0,
                                                      is_boolean ? CLI_BOOLEAN : CLI_TEXT,
                                                      &o->values[i],
                                                      is_boolean ? "[VALUE]" : "VALUE",
@@ -61,7 +62,8 @@ static size_t given_settings(const struct setting_options *o, const char **pairs
 static int create(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
-    struct cli_option others[] = {QUEUE_TARGET_OPTIONS(s.target)};
+    bool if_not_exists = false;
+    struct cli_option others[] = {IF_NOT_EXISTS_OPTION(if_not_exists), QUEUE_TARGET_OPTIONS(s.target)};
     struct setting_options o = {0};
     add_options(&o, true, others, CLI_COUNT(others));
     int status = cli_begin(self, &s, o.options, o.count, argc, argv, 1, 1);
@@ -70,9 +72,9 @@ static int create(const struct cli_command *self, int argc, char **argv)
     const char *pairs[2 * QUEUE_SETTINGS_MAX];
     size_t count = given_settings(&o, pairs);
     int created = 0;
-    status = cli_end(self, &s,
-                     flotilla_queue_create(s.client, s.rest[0], pairs, count, session_timeout(&s), &created,
-                                           CLI_ERROR(s)));
+    int rc =
+        flotilla_queue_create(s.client, s.rest[0], pairs, count, session_timeout(&s), &created, CLI_ERROR(s));
+    status = cli_end(self, &s, if_not_exists && rc == FLOTILLA_ERR_DEFINITION_DIFFERS ? 0 : rc);
     if (status >= 0)
         return status;
     session_report(&s, "queue", "created", created);
@@ -147,7 +149,7 @@ static int alter(const struct cli_command *self, int argc, char **argv)
     struct cli_placed placed = {.session = &s, .is_queue = true, .partition = CLI_ALL_PARTITIONS};
     int64_t replicas = 0;
     struct cli_option others[] = {
-        {"replicas", 0, CLI_NUMBER, &replicas, "N",
+        {"replicas", 'r', CLI_NUMBER, &replicas, "N",
          "change the number of replicas of the queue's own storage", 1, CLI_REPLICAS_MAX},
         CLI_NO_WAIT_OPTION(placed),
         {"reset", 0, CLI_LIST, &reset, "NAME", "reset a setting to its default; repeatable", 0, 0},
@@ -178,9 +180,14 @@ static int pause_or_resume(const struct cli_command *self, int argc, char **argv
 static int purge(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
-    struct cli_option options[] = {QUEUE_TARGET_OPTIONS(s.target)};
+    bool yes = false;
+    struct cli_option options[] = {YES_OPTION(yes), QUEUE_TARGET_OPTIONS(s.target)};
     uint64_t count = 0;
-    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
+    if (status < 0)
+        status = deletion_confirm(self, &s.target, yes, "the messages of queue %s", s.rest[0]);
+    if (status < 0)
+        status = cli_open(self, &s);
     if (status < 0)
         status = cli_end(
             self, &s, flotilla_queue_purge(s.client, s.rest[0], session_timeout(&s), &count, CLI_ERROR(s)));
@@ -199,22 +206,22 @@ static int purge(const struct cli_command *self, int argc, char **argv)
 static int delete_queue(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
+    struct deletion d = {
+        .kind = "queue", .effect = " and all its messages", .missing = FLOTILLA_ERR_UNKNOWN_QUEUE};
     bool if_unused = false, if_empty = false;
     struct cli_option options[] = {
         {"if-unused", 0, CLI_FLAG, &if_unused, NULL, "fail if the queue has consumers", 0, 0},
         {"if-empty", 0, CLI_FLAG, &if_empty, NULL, "fail if the queue has messages", 0, 0},
+        DELETION_OPTIONS(d),
         QUEUE_TARGET_OPTIONS(s.target),
     };
-    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
     unsigned conditions = (if_unused ? FLOTILLA_IF_UNUSED : 0u) | (if_empty ? FLOTILLA_IF_EMPTY : 0u);
-    if (status < 0)
-        status = cli_end(
-            self, &s,
-            flotilla_queue_delete(s.client, s.rest[0], conditions, session_timeout(&s), CLI_ERROR(s)));
-    if (status >= 0)
+    if (status >= 0 || (status = deletion_open(self, &s, &d)) >= 0)
         return status;
-    session_report(&s, "queue", "deleted", true);
-    return CLI_OK;
+    return deletion_end(
+        self, &s, &d,
+        flotilla_queue_delete(s.client, s.rest[0], conditions, session_timeout(&s), CLI_ERROR(s)));
 }
 
 const struct cli_command cmd_queue_create = {

@@ -266,7 +266,7 @@ static int publish(const struct cli_command *self, int argc, char **argv)
 {
     struct sending c = {.session = CLI_SESSION, .options = MESSAGE_OPTIONS_DEFAULT, .to_exchange = true};
     struct cli_option options[] = {
-        {"routing-key", 'r', CLI_TEXT, &c.routing_key, "KEY", "the key that the bindings match", 0, 0},
+        {"routing-key", 0, CLI_TEXT, &c.routing_key, "KEY", "the key that the bindings match", 0, 0},
         {"allow-unroutable", 0, CLI_FLAG, &c.allows_unroutable, NULL,
          "discard a message that reaches no queue, instead of failing", 0, 0},
         MESSAGE_OPTIONS(c.options),

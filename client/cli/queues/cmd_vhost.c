@@ -1,11 +1,13 @@
 /* The `flotilla vhost` commands: create, list and delete. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/queues/session.h"
+#include "client/cli/usage/deletion.h"
 
 static int create(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
-    struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
+    bool if_not_exists = false; /* A virtual host has no settings, so an existing one is never an error. */
+    struct cli_option options[] = {IF_NOT_EXISTS_OPTION(if_not_exists), CLI_TARGET_OPTIONS(s.target)};
     int created = 0;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
     if (status < 0)
@@ -51,15 +53,13 @@ static int list_vhosts(const struct cli_command *self, int argc, char **argv)
 static int delete_vhost(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
-    struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
-    int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 1, 1);
-    if (status < 0)
-        status =
-            cli_end(self, &s, flotilla_vhost_delete(s.client, s.rest[0], session_timeout(&s), CLI_ERROR(s)));
-    if (status >= 0)
+    struct deletion d = {.kind = "vhost", .missing = FLOTILLA_ERR_UNKNOWN_VHOST};
+    struct cli_option options[] = {DELETION_OPTIONS(d), CLI_TARGET_OPTIONS(s.target)};
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &s.rest, 1, &s.rest_count, 1);
+    if (status >= 0 || (status = deletion_open(self, &s, &d)) >= 0)
         return status;
-    session_report(&s, "vhost", "deleted", true);
-    return CLI_OK;
+    return deletion_end(self, &s, &d,
+                        flotilla_vhost_delete(s.client, s.rest[0], session_timeout(&s), CLI_ERROR(s)));
 }
 
 const struct cli_command cmd_vhost_create = {

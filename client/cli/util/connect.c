@@ -166,6 +166,11 @@ struct flotilla_client *cli_connect(const struct cli_command *command, struct cl
                      ? flotilla_options_set(options, "vhost", target->vhost, error, sizeof(error))
                      : 0;
     if (status == 0) {
+        const struct cli_profile *p = &target->profile;
+        bool uses_tls = p->tls || p->ca_file[0] != 0 || p->cert_file[0] != 0 || p->server_name[0] != 0;
+        target->watch =
+            (struct wrong_address_watch){.command = command, .bootstrap = p->bootstrap, .uses_tls = uses_tls};
+        wrong_address_watch(&target->watch, options);
         status = cli_client_create(&client, cli_bootstrap(target), &target->profile, options, error,
                                    sizeof(error));
     }

@@ -4,6 +4,7 @@
 #define CLI_UTIL_CONNECT_H
 
 #include "client/cli/cli.h"
+#include "client/cli/usage/wrong_address.h"
 #include "client/cli/util/context.h"
 #include "flotilla.h"
 #include <jansson.h>
@@ -21,6 +22,7 @@ struct cli_target {
     /* The result of cli_resolve. If `profile.bootstrap` is already set, cli_resolve changes nothing. */
     struct cli_profile profile;
     bool skipped_context; /* The current context was not used, because it is for other addresses. */
+    struct wrong_address_watch watch;
 };
 
 #define CLI_TARGET_DEFAULT                                                                                   \
@@ -49,6 +51,9 @@ struct cli_target {
     {"json", 0, CLI_FLAG, &(target).json, NULL, "print JSON instead of text", 0, 0},                         \
     {"context", 0, CLI_TEXT, &(target).context, NULL, NULL, 0, 0},                                           \
     CLI_SECURITY_OPTIONS(target)
+/* Expands to the entry of a command that creates something. */
+#define IF_NOT_EXISTS_OPTION(flag)                                                                           \
+    {"if-not-exists", 0, CLI_FLAG, &(flag), NULL, "succeed if the name exists, and change nothing", 0, 0}
 /* clang-format on */
 
 /* Copies the command line's options into `profile`. Returns false after printing an error. */
@@ -107,7 +112,7 @@ json_t *cli_json_number(int64_t number);
 /* Prints `root` to stdout as one line and frees it. */
 void cli_print_json(json_t *root);
 /* Resolves the target and creates a client. The TLS and login options are added to `options`, which may be
- * NULL. Returns NULL after printing an error. */
+ * NULL. `target` must outlive the client. Returns NULL after printing an error. */
 struct flotilla_client *cli_connect(const struct cli_command *command, struct cli_target *target,
                                     struct flotilla_options *options);
 /* Prints `text`, followed by advice if `status` is a rejected connection or a denial. */

@@ -1,5 +1,6 @@
 /* Parses command-line options with getopt_long, and prints the help and usage errors. */
 #include "client/cli/cli.h"
+#include "client/cli/usage/spellings.h"
 #include "client/cli/util/man.h"
 
 #include "proto/util/nearest.h"
@@ -10,6 +11,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 static bool parse_number(const char *text, int64_t *value)
 {
@@ -206,6 +208,16 @@ static void print_help(const struct cli_command *command, const struct cli_optio
     }
 }
 
+/* Returns true if an unknown option, such as --topic, names the command's first argument. */
+static bool names_the_argument(const struct cli_command *command, const char *option)
+{
+    size_t size = strcspn(command->arguments, ". ");
+    size_t noun_size = strcspn(command->name, " ");
+    bool is_noun = strlen(option) == noun_size && strncmp(command->name, option, noun_size) == 0;
+    return size > 0 && ((strlen(option) == size && strncasecmp(command->arguments, option, size) == 0) ||
+                        (is_noun && strcmp(command->arguments, "NAME") == 0));
+}
+
 static void report_unknown(const struct cli_command *command, const struct cli_option *options, size_t count,
                            const char *given)
 {
@@ -219,7 +231,10 @@ static void report_unknown(const struct cli_command *command, const struct cli_o
     snprintf(name, sizeof(name), "%.*s", (int)strcspn(given, "="), given);
     const char *bare = name + strspn(name, "-");
     const char *nearest = nearest_name(bare, names, n);
-    if (nearest != NULL) {
+    if (names_the_argument(command, bare)) {
+        cli_error(command, "unknown option %s; give the %s as an argument: %s %s %s", name, bare,
+                  cli_program(command), command->name, command->arguments);
+    } else if (nearest != NULL) {
         cli_error(command, "unknown option %s; did you mean --%s?", name, nearest);
     } else {
         cli_error(command, "unknown option %s; `%s %s --help` lists the options", name, cli_program(command),
@@ -227,7 +242,35 @@ static void report_unknown(const struct cli_command *command, const struct cli_o
     }
 }
 
-enum { LONG_BASE = 1000, OPTIONS_MAX = 62 };
+/* getopt returns LONG_BASE plus the index of an option, or FIXED_BASE plus that of a spelling with a value.
+ */
+enum { LONG_BASE = 1000, FIXED_BASE = 2000, OPTIONS_MAX = 62 };
+
+static const struct cli_option *option_named(const struct cli_option *options, size_t count, const char *name)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (strcmp(options[i].name, name) == 0) {
+            return &options[i];
+        }
+    }
+    return NULL;
+}
+
+/* Adds the other spellings of the options to `table`, which has `used` entries, and terminates it. */
+static void add_spellings(const struct cli_option *options, size_t count, struct option *table, size_t used)
+{
+    for (int i = 0; i < OPTION_SPELLINGS; i++) {
+        const struct option_spelling *s = &option_spellings[i];
+        const struct cli_option *option = option_named(options, count, s->name);
+        if (option == NULL || option_named(options, count, s->spelling) != NULL) {
+            continue;
+        }
+        table[used] = s->value != NULL ? (struct option){NULL, no_argument, NULL, FIXED_BASE + i}
+                                       : table[option - options];
+        table[used++].name = s->spelling;
+    }
+    table[used] = (struct option){NULL, 0, NULL, 0};
+}
 
 static size_t fill_getopt(const struct cli_option *options, size_t count, struct option *table, char *letters)
 {
@@ -247,13 +290,16 @@ static size_t fill_getopt(const struct cli_option *options, size_t count, struct
         }
     }
     table[count] = (struct option){"help", no_argument, NULL, 'h'};
-    table[count + 1] = (struct option){NULL, 0, NULL, 0};
+    add_spellings(options, count, table, count + 1);
     letters[used] = 0;
     return used;
 }
 
 static const struct cli_option *find_option(const struct cli_option *options, size_t count, int code)
 {
+    if (code >= FIXED_BASE) {
+        return option_named(options, count, option_spellings[code - FIXED_BASE].name);
+    }
     if (code >= LONG_BASE) {
         return &options[code - LONG_BASE];
     }
@@ -271,7 +317,7 @@ static bool check_spelled_out(const struct cli_command *command, const struct cl
 {
     const char *typed = argv[optind - (optarg == argv[optind - 1] ? 2 : 1)];
     size_t size = strcspn(typed, "=");
-    if (option->help != NULL || size == strlen(option->name) + 2) {
+    if (option->help != NULL || size >= strlen(option->name) + 2) {
         return true;
     }
     cli_error(command, "unknown option %.*s; did you mean --%s?", (int)size, typed, option->name);
@@ -308,7 +354,7 @@ static int check_rest(const struct cli_command *command, int given, int min_rest
 int cli_parse(const struct cli_command *command, const struct cli_option *options, size_t count, int argc,
               char **argv, char ***rest, int min_rest, int *rest_count, int max_rest)
 {
-    struct option table[OPTIONS_MAX + 2];
+    struct option table[OPTIONS_MAX + OPTION_SPELLINGS + 2];
     char letters[2 * OPTIONS_MAX + 4];
     if (count > OPTIONS_MAX) {
         abort();
@@ -331,7 +377,9 @@ int cli_parse(const struct cli_command *command, const struct cli_option *option
             return CLI_USAGE;
         }
         if (code == '?' && optopt >= LONG_BASE) {
-            cli_error(command, "--%s takes no value", options[optopt - LONG_BASE].name);
+            cli_error(command, "--%s takes no value",
+                      optopt >= FIXED_BASE ? option_spellings[optopt - FIXED_BASE].spelling
+                                           : options[optopt - LONG_BASE].name);
             return CLI_USAGE;
         }
         if (code == '?') {
@@ -340,7 +388,9 @@ int cli_parse(const struct cli_command *command, const struct cli_option *option
         }
         const struct cli_option *option = find_option(options, count, code);
         if (option == NULL || !check_spelled_out(command, option, argv) ||
-            !store_value(command, option, take_value(option, argc, argv))) {
+            !store_value(command, option,
+                         code >= FIXED_BASE ? option_spellings[code - FIXED_BASE].value
+                                            : take_value(option, argc, argv))) {
             return CLI_USAGE;
         }
     }

@@ -1,0 +1,120 @@
+#include "client/cli/usage/spellings.h"
+
+#include <string.h>
+
+const struct option_spelling option_spellings[] = {
+    {"bootstrap-server", "bootstrap", NULL},
+    {"bootstrap-servers", "bootstrap", NULL},
+    {"broker-list", "bootstrap", NULL},
+    {"brokers", "bootstrap", NULL},
+    {"force", "yes", NULL},
+    {"from-beginning", "from", "beginning"},
+    {"group-id", "group", NULL},
+    {"max-messages", "count", NULL},
+    {"num-partitions", "partitions", NULL},
+    {"replication-factor", "replicas", NULL},
+
+    {"username", "user", NULL},
+};
+
+struct synonym {
+    const char *spelling, *name;
+};
+
+static const struct synonym word_synonyms[] = {
+    {"add", "create"},
+    {"new", "create"},
+    {"ls", "list"},
+    {"rm", "delete"},
+    {"del", "delete"},
+    {"remove", "delete"},
+    {"info", "describe"},
+    {"show", "describe"},
+    {"get", "describe"},
+    {"update", "alter"},
+    {"acls", "acl"},
+    {"contexts", "context"},
+    {"groups", "group"},
+    {"queues", "queue"},
+    {"quotas", "quota"},
+    {"exchanges", "exchange"},
+    {"topics", "topic"},
+    {"users", "user"},
+    {"vhosts", "vhost"},
+    {"partitions", "partition"},
+    {"transactions", "transaction"},
+};
+
+/* The spellings consist of canonical words, so "cluster describe" also covers "cluster info". */
+static const struct synonym command_synonyms[] = {
+    {"topic consume", "consume"},           {"topic produce", "produce"},
+    {"cluster describe", "cluster status"}, {"cluster health", "cluster status"},
+    {"queue publish", "queue send"},        {"queue consume", "queue receive"},
+    {"context describe", "context show"},   {"cluster config list", "cluster config get"},
+    {"local list", "local status"},         {"local up", "local start"},
+};
+
+const char *spelling_canonical_word(const char *word)
+{
+    for (size_t i = 0; i < CLI_COUNT(word_synonyms); i++) {
+        if (strcmp(word, word_synonyms[i].spelling) == 0) {
+            return word_synonyms[i].name;
+        }
+    }
+    return word;
+}
+
+static bool is_word(const char *word, const char *at, size_t length)
+{
+    return strlen(word) == length && strncmp(word, at, length) == 0;
+}
+
+/* Returns the number of words in `name` if argv starts with all of them, and 0 otherwise. */
+static int words_matched(const char *name, int argc, char **argv)
+{
+    int words = 0;
+    for (const char *at = name; *at != 0; words++) {
+        size_t length = strcspn(at, " ");
+        if (words >= argc || !(is_word(argv[words], at, length) ||
+                               is_word(spelling_canonical_word(argv[words]), at, length))) {
+            return 0;
+        }
+        at += length + (at[length] == ' ' ? 1 : 0);
+    }
+    return words;
+}
+
+static const struct cli_command *command_named(const char *name)
+{
+    size_t i = 0;
+    while (cli_commands[i] != NULL && strcmp(cli_commands[i]->name, name) != 0) {
+        i++;
+    }
+    return cli_commands[i];
+}
+
+/* Returns the command that needs the fewest replaced words: "groups remove" is "group remove", and not "group
+ * delete". */
+static const struct cli_command *closest_command(int argc, char **argv, int *words)
+{
+    const struct cli_command *found = NULL;
+    for (size_t i = 0; cli_commands[i] != NULL; i++) {
+        const char *name = cli_commands[i]->name, *last = strrchr(name, ' ');
+        int count = words_matched(name, argc, argv);
+        if (count > 0 && (found == NULL || (last != NULL && strcmp(last + 1, argv[count - 1]) == 0))) {
+            found = cli_commands[i];
+            *words = count;
+        }
+    }
+    return found;
+}
+
+const struct cli_command *spelling_find_command(int argc, char **argv, int *words)
+{
+    const struct cli_command *found = closest_command(argc, argv, words);
+    for (size_t i = 0; found == NULL && i < CLI_COUNT(command_synonyms); i++) {
+        *words = words_matched(command_synonyms[i].spelling, argc, argv);
+        found = *words > 0 ? command_named(command_synonyms[i].name) : NULL;
+    }
+    return found;
+}
