@@ -150,8 +150,8 @@ file(GLOB_RECURSE CLI_SOURCES CONFIGURE_DEPENDS client/cli/*.c)
 list(FILTER CLI_SOURCES EXCLUDE REGEX "/main\\.c$")
 # The command-line tool without main(). Cluster tests use the same code to start and verify clusters.
 add_library(cli STATIC ${CLI_SOURCES})
-# The tool links the node's code: `flotilla log` reads its files, and `doctor` and `init` parse its settings.
-target_link_libraries(cli PUBLIC flotilla_client app PkgConfig::JANSSON)
+# The tool links the node's code: `flotilla log` reads its files, and `doctor`, `init` and `apply` parse its settings.
+target_link_libraries(cli PUBLIC flotilla_client app PkgConfig::JANSSON PkgConfig::YAML)
 add_executable(flotilla client/cli/main.c)
 target_link_libraries(flotilla PRIVATE cli)
 target_link_options(flotilla PRIVATE -Wl,--as-needed)

@@ -3,7 +3,7 @@
  *
  * Each sub-command is a struct cli_command, defined in a cmd_*.c file and listed in cli_commands.
  * Sub-commands access a cluster only through the public API in flotilla.h. The `log` commands read a node's
- * files offline, through node/storage/inspect/inspect.h. */
+ * files offline, through node/storage/inspect/inspect.h, and `apply` checks a file with the node's rules. */
 #ifndef CLI_CLI_H
 #define CLI_CLI_H
 

@@ -65,6 +65,8 @@ const struct cli_command *const cli_commands[] = {
     &cmd_quota_set,
     &cmd_quota_list,
     &cmd_quota_delete,
+    &cmd_export,
+    &cmd_apply,
     &cmd_cluster_status,
     &cmd_cluster_balance,
     &cmd_cluster_moves,

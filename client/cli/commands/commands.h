@@ -24,6 +24,7 @@ extern const struct cli_command cmd_user_create, cmd_user_list, cmd_user_describ
     cmd_user_delete, cmd_user_whoami, cmd_user_verifier;
 extern const struct cli_command cmd_acl_grant, cmd_acl_deny, cmd_acl_revoke, cmd_acl_list, cmd_acl_explain;
 extern const struct cli_command cmd_quota_set, cmd_quota_list, cmd_quota_delete;
+extern const struct cli_command cmd_export, cmd_apply;
 /* Parses a node id. Returns 0 after printing an error. */
 uint32_t cli_parse_node(const struct cli_command *self, const char *text);
 extern const struct cli_command cmd_cluster_decommission, cmd_cluster_remove;

@@ -11,8 +11,8 @@ static bool has_suffix(const char *name, const char *suffix)
     return last != NULL && strcmp(last, suffix) == 0;
 }
 
-const char *setting_plain_value(const struct cli_command *command, const char *name, const char *value,
-                                char number[SETTING_NUMBER_SIZE])
+const char *setting_convert(const char *name, const char *value, char number[SETTING_NUMBER_SIZE],
+                            char *reason, size_t reason_size)
 {
     bool is_duration = has_suffix(name, ".ms");
     size_t size = strlen(value);
@@ -22,12 +22,23 @@ const char *setting_plain_value(const struct cli_command *command, const char *n
         return value;
     }
     if (!(is_duration ? units_parse_duration : units_parse_size)(value, &plain)) {
-        cli_error(command, "%s takes %s, not \"%s\"", name,
-                  is_duration ? "milliseconds or a duration such as 30s, 5min, 1h or 7d"
-                              : "bytes or a size such as 64KiB, 500MB or 10GiB",
-                  value);
+        snprintf(reason, reason_size, "%s takes %s, not \"%s\"", name,
+                 is_duration ? "milliseconds or a duration such as 30s, 5min, 1h or 7d"
+                             : "bytes or a size such as 64KiB, 500MB or 10GiB",
+                 value);
         return NULL;
     }
     snprintf(number, SETTING_NUMBER_SIZE, "%" PRId64, plain);
     return number;
+}
+
+const char *setting_plain_value(const struct cli_command *command, const char *name, const char *value,
+                                char number[SETTING_NUMBER_SIZE])
+{
+    char reason[512];
+    const char *plain = setting_convert(name, value, number, reason, sizeof(reason));
+    if (plain == NULL) {
+        cli_error(command, "%s", reason);
+    }
+    return plain;
 }

@@ -12,5 +12,8 @@ enum { SETTING_NUMBER_SIZE = 24 };
  * returned as it is, for the node to check. Returns NULL after printing an error if the unit is wrong. */
 const char *setting_plain_value(const struct cli_command *command, const char *name, const char *value,
                                 char number[SETTING_NUMBER_SIZE]);
+/* Works likewise, but writes the error to `reason`. */
+const char *setting_convert(const char *name, const char *value, char number[SETTING_NUMBER_SIZE],
+                            char *reason, size_t reason_size);
 
 #endif

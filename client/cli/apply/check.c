@@ -1,0 +1,235 @@
+#include "client/cli/apply/check.h"
+
+#include "client/cli/usage/setting_units.h"
+#include "client/cli/util/placement.h"
+#include "node/cluster/metadata/metadata_queues.h"
+#include "node/queue/records/selector.h"
+#include "node/security/acl_table.h"
+#include "node/security/names.h"
+#include "proto/util/nearest.h"
+#include <stdlib.h>
+#include <string.h>
+
+enum { REASON_SIZE = 512, PARTITIONS_LIMIT = 10000 };
+
+/* ---- topics ---- */
+
+bool check_topic_values_agree(const char *name, const char *a, const char *b)
+{
+    const struct topic_config_key *key = topic_config_key(name);
+    char reason[REASON_SIZE];
+    int64_t left, right;
+    if (strcmp(a, b) == 0)
+        return true;
+    return key != NULL && key->support == TOPIC_CONFIG_SUPPORTED &&
+           topic_config_parse(key, a, &left, reason, sizeof(reason)) == 0 &&
+           topic_config_parse(key, b, &right, reason, sizeof(reason)) == 0 && left == right;
+}
+
+static void check_count(struct mistakes *m, const struct property *p, long max)
+{
+    long value = strtol(p->value, NULL, 10);
+    if (p->value[strspn(p->value, "0123456789")] != 0 || value < 1 || value > max)
+        mistake(m, p->line, "%s=%s is invalid; allowed: 1 to %ld", p->name, p->value, max);
+}
+
+/* Replaces a value with a unit by the plain number that a cluster stores. */
+static void check_topic_setting(struct mistakes *m, struct definitions *set, struct property *p,
+                                struct topic_config *config)
+{
+    char number[SETTING_NUMBER_SIZE], reason[REASON_SIZE];
+    const char *value = setting_convert(p->name, p->value, number, reason, sizeof(reason));
+    if (value == NULL || topic_config_set(config, p->name, value, reason, sizeof(reason)) != 0)
+        mistake(m, p->line, "%s", reason);
+    else
+        p->value = definitions_copy(set, value, strlen(value));
+}
+
+static void check_topic_property(struct mistakes *m, struct definitions *set, struct property *p,
+                                 struct topic_config *config)
+{
+    static const char *const counts[] = {"partitions", "replicas"};
+    const char *nearest = nearest_name(p->name, counts, CLI_COUNT(counts));
+    if (nearest != NULL && strcmp(nearest, p->name) == 0)
+        check_count(m, p, nearest == counts[0] ? PARTITIONS_LIMIT : CLI_REPLICAS_MAX);
+    else if (nearest != NULL)
+        mistake(m, p->line, "unknown setting %s, did you mean %s?", p->name, nearest);
+    else if (strlen(p->value) > TOPIC_CONFIG_VALUE_MAX)
+        mistake(m, p->line, "%s is too long; allowed: %d bytes", p->name, TOPIC_CONFIG_VALUE_MAX);
+    else
+        check_topic_setting(m, set, p, config);
+}
+
+static void check_topic(struct mistakes *m, struct definitions *set, struct definition *d)
+{
+    if (topic_name_check(d->name) != 0)
+        mistake(m, d->line, "\"%s\" is not a topic name; use 1 to %d letters, digits, '.', '_' and '-'",
+                d->name, TOPIC_NAME_MAX);
+    else if (topic_name_is_internal(d->name) ||
+             strncmp(d->name, PRIVATE_TOPIC_PREFIX, strlen(PRIVATE_TOPIC_PREFIX)) == 0)
+        mistake(m, d->line, "the name %s is reserved for the cluster; remove or rename the topic", d->name);
+    struct topic_config config;
+    char reason[REASON_SIZE];
+    topic_config_defaults(&config);
+    for (size_t i = 0; i < d->property_count; i++)
+        check_topic_property(m, set, &d->properties[i], &config);
+    if (topic_config_check(&config, reason, sizeof(reason)) != 0)
+        mistake(m, definition_line(d, "min.compaction.lag.ms"), "%s", reason);
+}
+
+/* ---- queues, exchanges and bindings ---- */
+
+static void check_name(struct mistakes *m, const struct definition *d)
+{
+    if (d->name[0] == 0 || strlen(d->name) > QUEUE_NAME_MAX)
+        mistake(m, d->line, "a name has 1 to %d bytes; rename the %s", QUEUE_NAME_MAX,
+                definition_kind_name(d->kind));
+    else if (definition_name_is_reserved(d->name) && !definition_is_predefined(d))
+        mistake(m, d->line, "names that begin with amq. are reserved; rename %s", d->name);
+}
+
+bool check_queue_settings(const struct definition *queue, struct queue_settings *settings, char *reason,
+                          size_t reason_size)
+{
+    struct queue_setting *set = calloc(queue->property_count + 1, sizeof(*set));
+    if (set == NULL)
+        abort();
+    for (size_t i = 0; i < queue->property_count; i++)
+        set[i] = (struct queue_setting){queue->properties[i].name, queue->properties[i].value};
+    int rc = queue_settings_parse(settings, set, queue->property_count, reason, reason_size);
+    free(set);
+    return rc == 0;
+}
+
+/* Returns the line of the setting that a reason of queue_settings_parse is about: the first unknown one, or
+ * else the one whose name begins the reason. */
+static size_t line_of_reason(const struct definition *d, const char *reason)
+{
+    for (size_t i = 0; i < d->property_count; i++)
+        if (queue_setting_find(d->properties[i].name) == NULL)
+            return d->properties[i].line;
+    char name[64] = "";
+    sscanf(reason, "%63[a-z-]", name);
+    return definition_line(d, name);
+}
+
+static void check_queue(struct mistakes *m, const struct definition *d)
+{
+    struct queue_settings settings;
+    struct selector *selector = NULL;
+    char reason[REASON_SIZE];
+    check_name(m, d);
+    if (definition_get(d, "paused") != NULL)
+        mistake(m, definition_line(d, "paused"),
+                "paused is a state and not part of the file; remove it, and use `flotilla queue pause`");
+    else if (!check_queue_settings(d, &settings, reason, sizeof(reason)))
+        mistake(m, line_of_reason(d, reason), "%s", reason);
+    else if (settings.filter != NULL &&
+             selector_compile(settings.filter, &selector, reason, sizeof(reason)) != 0)
+        mistake(m, definition_line(d, "filter"), "invalid filter: %s; see docs/reference/filters.md", reason);
+    else if (settings.dead_letter_queue != NULL && strcmp(settings.dead_letter_queue, d->name) == 0)
+        mistake(m, definition_line(d, "dead-letter-queue"), "dead-letter-queue must be another queue");
+    selector_destroy(selector);
+}
+
+static void check_exchange_property(struct mistakes *m, const struct property *p)
+{
+    if (strcmp(p->name, "type") == 0) {
+        if (exchange_type_parse(p->value) == 0)
+            mistake(m, p->line, "type=%s is invalid; allowed: direct, fanout, topic, headers", p->value);
+    } else if (strcmp(p->name, "alternate") == 0) {
+        if (strlen(p->value) > QUEUE_NAME_MAX)
+            mistake(m, p->line, "alternate is too long; allowed: %d bytes", QUEUE_NAME_MAX);
+    } else if (strcmp(p->name, "internal") == 0 || strcmp(p->name, "auto-delete") == 0) {
+        if (strcmp(p->value, "true") != 0 && strcmp(p->value, "false") != 0)
+            mistake(m, p->line, "%s=%s is invalid; allowed: false, true", p->name, p->value);
+    } else {
+        mistake(m, p->line, "unknown key \"%s\"; allowed: type, alternate, internal, auto-delete, bindings",
+                p->name);
+    }
+}
+
+static void check_exchange(struct mistakes *m, const struct definition *d)
+{
+    check_name(m, d);
+    for (size_t i = 0; i < d->property_count; i++) {
+        if (definition_is_predefined(d))
+            mistake(m, d->properties[i].line, "%s is predefined and takes only bindings; remove %s", d->name,
+                    d->properties[i].name);
+        else
+            check_exchange_property(m, &d->properties[i]);
+    }
+}
+
+static bool is_headers_exchange(const struct definition *d)
+{
+    const char *type = definition_get(d, "type");
+    return (type != NULL && exchange_type_parse(type) == EXCHANGE_HEADERS) ||
+           strcmp(d->name, "amq.headers") == 0 || strcmp(d->name, "amq.match") == 0;
+}
+
+static void check_binding(struct mistakes *m, const struct definitions *set, const struct definition *d)
+{
+    if (strlen(d->destination.routing_key) > QUEUE_NAME_MAX)
+        mistake(m, d->line, "routing-key is too long; allowed: %d bytes", QUEUE_NAME_MAX);
+    if (!is_headers_exchange(definitions_find_name(set, KIND_EXCHANGE, d->vhost, d->name)))
+        return;
+    for (size_t i = 0; i < d->property_count; i++) {
+        const struct property *p = &d->properties[i];
+        const struct record_header argument = {p->name, strlen(p->name), (const unsigned char *)p->value,
+                                               p->value != NULL ? strlen(p->value) : 0};
+        if (!binding_has_valid_match(&(struct binding_meta){.arguments = &argument, .argument_count = 1}))
+            mistake(m, p->line, "x-match is invalid; allowed: all, any, all-with-x, any-with-x");
+    }
+}
+
+/* ---- all definitions ---- */
+
+static void check_rule(struct mistakes *m, struct definitions *set, struct definition *d)
+{
+    const char *fault = acl_check(&d->rule);
+    char address[ACL_ADDRESS_SIZE];
+    if (fault != NULL)
+        mistake(m, d->line, "%s", fault);
+    else if (acl_normalize_address(d->rule.host, address) != NULL)
+        d->rule.host = definitions_copy(set, address, strlen(address));
+}
+
+static void check_one(struct mistakes *m, struct definitions *set, struct definition *d)
+{
+    switch (d->kind) {
+    case KIND_TOPIC:
+        check_topic(m, set, d);
+        break;
+    case KIND_VHOST:
+        if (!access_name_is_valid(d->name))
+            mistake(m, d->line, "the name of a virtual host must be " NAME_RULE);
+        break;
+    case KIND_EXCHANGE:
+        check_exchange(m, d);
+        break;
+    case KIND_QUEUE:
+        check_queue(m, d);
+        break;
+    case KIND_BINDING:
+        check_binding(m, set, d);
+        break;
+    case KIND_ACL:
+        check_rule(m, set, d);
+        break;
+    }
+}
+
+void check_definitions(struct definitions *set, struct mistakes *m)
+{
+    for (size_t i = 0; i < set->count; i++)
+        check_one(m, set, set->items[i]);
+    definitions_sort(set);
+    for (size_t i = 1; i < set->count; i++) {
+        const struct definition *a = set->items[i - 1], *b = set->items[i];
+        char title[DEFINITION_TEXT_SIZE];
+        if (definition_compare(a, b) == 0)
+            mistake(m, a->line > b->line ? a->line : b->line, "%s is already on line %zu; remove one of them",
+                    definition_title(a, title), a->line > b->line ? b->line : a->line);
+    }
+}

@@ -1,0 +1,269 @@
+#include "client/cli/apply/definitions.h"
+
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* ---- building a set ---- */
+
+static void *allocated(void *memory)
+{
+    if (memory == NULL)
+        abort();
+    return memory;
+}
+
+void definitions_init(struct definitions *set)
+{
+    *set = (struct definitions){0};
+    arena_init(&set->arena, SIZE_MAX / 2);
+}
+
+void definitions_close(struct definitions *set)
+{
+    for (size_t i = 0; i < set->count; i++)
+        free(set->items[i]->properties);
+    free(set->items);
+    arena_close(&set->arena);
+}
+
+const char *definitions_copy(struct definitions *set, const char *text, size_t size)
+{
+    return allocated(arena_strndup(&set->arena, text, size));
+}
+
+static const char *copy(struct definitions *set, const char *text)
+{
+    return text != NULL ? definitions_copy(set, text, strlen(text)) : NULL;
+}
+
+struct definition *definitions_add(struct definitions *set, enum definition_kind kind, const char *vhost,
+                                   const char *name, size_t line)
+{
+    if (set->count == set->capacity) {
+        set->capacity = 2 * set->capacity + 16;
+        set->items = allocated(reallocarray(set->items, set->capacity, sizeof(*set->items)));
+    }
+    struct definition *d = allocated(arena_alloc(&set->arena, sizeof(*d)));
+    *d = (struct definition){.kind = kind, .vhost = copy(set, vhost), .name = copy(set, name), .line = line};
+    return set->items[set->count++] = d;
+}
+
+void definitions_add_property(struct definitions *set, struct definition *d, struct property property)
+{
+    d->properties = allocated(reallocarray(d->properties, d->property_count + 1, sizeof(*d->properties)));
+    d->properties[d->property_count++] =
+        (struct property){copy(set, property.name), copy(set, property.value), property.line};
+}
+
+void definitions_add_rule(struct definitions *set, const struct acl *rule, size_t line)
+{
+    struct definition *d = definitions_add(set, KIND_ACL, DEFAULT_VHOST, rule->name, line);
+    d->rule = *rule;
+    d->rule.name = d->name;
+    d->rule.principal = copy(set, rule->principal);
+    d->rule.host = copy(set, rule->host);
+}
+
+/* ---- order ---- */
+
+static int compare_text(const char *a, const char *b)
+{
+    return a == NULL || b == NULL ? (a != NULL) - (b != NULL) : strcmp(a, b);
+}
+
+static int compare_properties(const void *left, const void *right)
+{
+    const struct property *a = left, *b = right;
+    return strcmp(a->name, b->name);
+}
+
+static int compare_bindings(const struct definition *a, const struct definition *b)
+{
+    int order = (int)a->destination.kind - (int)b->destination.kind;
+    order = order != 0 ? order : strcmp(a->destination.name, b->destination.name);
+    order = order != 0 ? order : strcmp(a->destination.routing_key, b->destination.routing_key);
+    order = order != 0 ? order : (int)a->property_count - (int)b->property_count;
+    for (size_t i = 0; order == 0 && i < a->property_count; i++) {
+        order = strcmp(a->properties[i].name, b->properties[i].name);
+        order = order != 0 ? order : compare_text(a->properties[i].value, b->properties[i].value);
+    }
+    return order;
+}
+
+/* The operation comes last, so that the rules of one entry of the file are adjacent. */
+static int compare_rules(const struct acl *a, const struct acl *b)
+{
+    int order = strcmp(a->principal, b->principal);
+    order = order != 0 ? order : (int)a->resource - (int)b->resource;
+    order = order != 0 ? order : strcmp(a->name, b->name);
+    order = order != 0 ? order : (int)a->pattern - (int)b->pattern;
+    order = order != 0 ? order : strcmp(a->host, b->host);
+    order = order != 0 ? order : (int)b->permission - (int)a->permission;
+    return order != 0 ? order : (int)a->operation - (int)b->operation;
+}
+
+/* ACLs come last, because a new rule may take away the rights that the other definitions need. */
+static int phase_of(const struct definition *d)
+{
+    if (d->kind == KIND_TOPIC || d->kind == KIND_ACL)
+        return d->kind == KIND_TOPIC ? 0 : 3;
+    return strcmp(d->vhost, DEFAULT_VHOST) == 0 ? 1 : 2;
+}
+
+int definition_compare(const struct definition *a, const struct definition *b)
+{
+    int order = phase_of(a) - phase_of(b);
+    order = order != 0 ? order : strcmp(a->vhost, b->vhost);
+    order = order != 0 ? order : (int)a->kind - (int)b->kind;
+    if (order == 0 && a->kind == KIND_ACL)
+        return compare_rules(&a->rule, &b->rule);
+    order = order != 0 ? order : strcmp(a->name, b->name);
+    return order == 0 && a->kind == KIND_BINDING ? compare_bindings(a, b) : order;
+}
+
+static int compare_items(const void *a, const void *b)
+{
+    return definition_compare(*(const struct definition *const *)a, *(const struct definition *const *)b);
+}
+
+void definitions_sort(struct definitions *set)
+{
+    for (size_t i = 0; i < set->count; i++) {
+        struct definition *d = set->items[i];
+        if (d->property_count > 0)
+            qsort(d->properties, d->property_count, sizeof(*d->properties), compare_properties);
+    }
+    if (set->count > 0)
+        qsort(set->items, set->count, sizeof(*set->items), compare_items);
+}
+
+const struct definition *definitions_find(const struct definitions *set, const struct definition *key)
+{
+    struct definition **found =
+        set->count > 0 ? bsearch(&key, set->items, set->count, sizeof(*set->items), compare_items) : NULL;
+    return found != NULL ? *found : NULL;
+}
+
+const struct definition *definitions_find_name(const struct definitions *set, enum definition_kind kind,
+                                               const char *vhost, const char *name)
+{
+    return definitions_find(set, &(struct definition){.kind = kind, .vhost = vhost, .name = name});
+}
+
+/* ---- one definition ---- */
+
+static const struct property *find_property(const struct definition *d, const char *name)
+{
+    for (size_t i = 0; i < d->property_count; i++)
+        if (strcmp(d->properties[i].name, name) == 0)
+            return &d->properties[i];
+    return NULL;
+}
+
+const char *definition_get(const struct definition *d, const char *name)
+{
+    const struct property *p = find_property(d, name);
+    return p != NULL ? p->value : NULL;
+}
+
+uint32_t definition_number(const struct definition *d, const char *name)
+{
+    const char *value = definition_get(d, name);
+    return value != NULL ? (uint32_t)strtoul(value, NULL, 10) : 0;
+}
+
+size_t definition_line(const struct definition *d, const char *name)
+{
+    const struct property *p = find_property(d, name);
+    return p != NULL ? p->line : d->line;
+}
+
+const char *definition_kind_name(enum definition_kind kind)
+{
+    static const char *const names[] = {"topic", "vhost", "exchange", "queue", "binding", "acl"};
+    return names[kind];
+}
+
+bool definition_is_predefined(const struct definition *d)
+{
+    static const char *const names[] = {"amq.direct", "amq.fanout", "amq.headers", "amq.match", "amq.topic"};
+    for (size_t i = 0; d->kind == KIND_EXCHANGE && i < CLI_COUNT(names); i++)
+        if (strcmp(d->name, names[i]) == 0)
+            return true;
+    return false;
+}
+
+bool definition_name_is_reserved(const char *name)
+{
+    return strncmp(name, "amq.", strlen("amq.")) == 0;
+}
+
+/* ---- text ---- */
+
+/* Appends as much of the text as fits. */
+__attribute__((format(printf, 2, 3))) static void append(char out[DEFINITION_TEXT_SIZE], const char *format,
+                                                         ...)
+{
+    size_t used = strlen(out);
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(out + used, DEFINITION_TEXT_SIZE - used, format, arguments);
+    va_end(arguments);
+}
+
+static void append_binding(char out[DEFINITION_TEXT_SIZE], const struct definition *d)
+{
+    append(out, "%s -> %s %s", d->name, definition_kind_name(d->destination.kind), d->destination.name);
+    if (d->destination.routing_key[0] != 0)
+        append(out, ", key %s", d->destination.routing_key);
+    for (size_t i = 0; i < d->property_count; i++) {
+        const struct property *p = &d->properties[i];
+        append(out, ", %s%s%s", p->name, p->value != NULL ? "=" : "", p->value != NULL ? p->value : "");
+    }
+}
+
+static void append_rule(char out[DEFINITION_TEXT_SIZE], const struct acl *rule)
+{
+    append(out, "%s %s to %s %s", acl_permission_name(rule->permission),
+           rule->principal + strlen(ACL_USER_PREFIX), acl_operation_name(rule->operation),
+           acl_resource_name(rule->resource));
+    if (rule->resource != ACL_CLUSTER)
+        append(out, " %s%s", rule->pattern == ACL_PREFIXED ? "prefix " : "", rule->name);
+    if (strcmp(rule->host, ACL_WILDCARD) != 0)
+        append(out, " from %s", rule->host);
+}
+
+const char *definition_label(const struct definition *d, char out[DEFINITION_TEXT_SIZE])
+{
+    out[0] = 0;
+    if (d->kind == KIND_BINDING)
+        append_binding(out, d);
+    else if (d->kind == KIND_ACL)
+        append_rule(out, &d->rule);
+    else
+        append(out, "%s", d->name);
+    return out;
+}
+
+const char *definition_title(const struct definition *d, char out[DEFINITION_TEXT_SIZE])
+{
+    char label[DEFINITION_TEXT_SIZE];
+    out[0] = 0;
+    append(out, "%s \"%s\"", definition_kind_name(d->kind), definition_label(d, label));
+    if (d->kind != KIND_VHOST && strcmp(d->vhost, DEFAULT_VHOST) != 0)
+        append(out, " in vhost \"%s\"", d->vhost);
+    return out;
+}
+
+void mistake(struct mistakes *m, size_t line, const char *format, ...)
+{
+    if (m->count++ >= MISTAKES_PRINTED_MAX)
+        return;
+    char text[2 * DEFINITION_TEXT_SIZE];
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(text, sizeof(text), format, arguments);
+    va_end(arguments);
+    cli_error(m->command, "%s:%zu: %s", m->path, line, text);
+}

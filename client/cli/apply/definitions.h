@@ -1,0 +1,104 @@
+/* The model of `flotilla export` and `flotilla apply`: a sorted set of definitions. A file and a cluster are
+ * both read into such a set, so that they can be compared.
+ *
+ *     file --file_read--> wanted --+
+ *                                  +--plan_make--> plan --plan_execute--> cluster
+ *     cluster --cluster_read--> current --file_content, file_write--> file */
+#ifndef CLI_APPLY_DEFINITIONS_H
+#define CLI_APPLY_DEFINITIONS_H
+
+#include "client/cli/cli.h"
+#include "proto/arena.h"
+#include "proto/security/acl.h"
+
+#define DEFAULT_VHOST "/"
+
+enum { PROPERTIES_MAX = 256 }; /* Limit on the properties of one definition in a file. */
+
+/* A definition depends only on those of earlier kinds. */
+enum definition_kind { KIND_TOPIC, KIND_VHOST, KIND_EXCHANGE, KIND_QUEUE, KIND_BINDING, KIND_ACL };
+
+struct property {
+    const char *name;
+    const char *value; /* NULL only in a binding's condition that requires a header to exist. */
+    size_t line;
+};
+
+struct definition {
+    enum definition_kind kind;
+    const char *vhost; /* For a virtual host, its own name. DEFAULT_VHOST for topics and ACLs. */
+    const char *name;  /* For a binding, its source. For an ACL, the name of the resource. */
+    size_t line;       /* The line in the file, from 1; 0 if the definition comes from a cluster. */
+    /* The settings that are not left to their defaults, or the conditions of a binding. */
+    struct property *properties;
+    size_t property_count;
+    bool is_temporary; /* True for a queue that ends with a connection or a node, and for its bindings. */
+    bool has_default_replicas; /* True if a cluster's queue has "replicas" without having chosen it. */
+    struct {
+        enum definition_kind kind; /* KIND_QUEUE or KIND_EXCHANGE. */
+        const char *name;
+        const char *routing_key;
+    } destination;   /* Only for a binding. */
+    struct acl rule; /* Only for an ACL. */
+};
+
+/* The set owns its definitions and their strings. */
+struct definitions {
+    struct definition **items;
+    size_t count;
+    size_t capacity;
+    struct arena arena;
+};
+
+void definitions_init(struct definitions *set);
+void definitions_close(struct definitions *set);
+/* Returns a copy of the first `size` bytes of `text`, which lives as long as the set. */
+const char *definitions_copy(struct definitions *set, const char *text, size_t size);
+/* Adds a definition without properties, and returns it. Both strings are copied. */
+struct definition *definitions_add(struct definitions *set, enum definition_kind kind, const char *vhost,
+                                   const char *name, size_t line);
+/* Adds a copy of a property to a definition of the set. */
+void definitions_add_property(struct definitions *set, struct definition *d, struct property property);
+/* Adds a copy of an ACL. */
+void definitions_add_rule(struct definitions *set, const struct acl *rule, size_t line);
+/* Sorts the definitions into an order in which they can be created, and their properties by name. Those of
+ * one virtual host become adjacent, and those of the default one come first. */
+void definitions_sort(struct definitions *set);
+/* Returns the definition of a sorted set that has the identity of `key`, or NULL. */
+const struct definition *definitions_find(const struct definitions *set, const struct definition *key);
+/* Works like definitions_find for the kinds that a name identifies. */
+const struct definition *definitions_find_name(const struct definitions *set, enum definition_kind kind,
+                                               const char *vhost, const char *name);
+
+/* Compares identities like strcmp. Only those of bindings include the properties. */
+int definition_compare(const struct definition *a, const struct definition *b);
+/* Returns the value of a property, or NULL. */
+const char *definition_get(const struct definition *d, const char *name);
+/* Returns the value of a numeric property, or 0 if it is absent. */
+uint32_t definition_number(const struct definition *d, const char *name);
+/* Returns the line of a property, or that of the definition if it is absent. */
+size_t definition_line(const struct definition *d, const char *name);
+const char *definition_kind_name(enum definition_kind kind);
+/* Returns true for an exchange that every virtual host has. */
+bool definition_is_predefined(const struct definition *d);
+/* Returns true if only the broker may give a queue or an exchange this name. */
+bool definition_name_is_reserved(const char *name);
+
+enum { DEFINITION_TEXT_SIZE = 1024 };
+/* Writes the identity without the kind and the virtual host, such as "events -> queue emails", and returns
+ * `out`. */
+const char *definition_label(const struct definition *d, char out[DEFINITION_TEXT_SIZE]);
+/* Writes the identity for a message, with the kind and the virtual host, and returns `out`. */
+const char *definition_title(const struct definition *d, char out[DEFINITION_TEXT_SIZE]);
+
+/* Counts and prints the mistakes in a file. */
+struct mistakes {
+    const struct cli_command *command;
+    const char *path;
+    size_t count;
+};
+enum { MISTAKES_PRINTED_MAX = 20 };
+/* Prints "PATH:LINE: TEXT" as an error, unless MISTAKES_PRINTED_MAX have been printed. */
+void mistake(struct mistakes *m, size_t line, const char *format, ...) __attribute__((format(printf, 3, 4)));
+
+#endif

@@ -1,0 +1,220 @@
+/* Turns definitions into the content of a file. The content is a JSON tree, which keeps the order of its keys
+ * and can be printed as YAML or JSON. */
+#include "client/cli/apply/file.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <yaml.h>
+
+/* ---- the content ---- */
+
+static bool is_utf8(const char *text)
+{
+    json_t *string = json_string(text != NULL ? text : "");
+    bool is_valid = string != NULL;
+    json_decref(string);
+    return is_valid;
+}
+
+static bool is_text(const struct definition *d)
+{
+    bool is_valid = is_utf8(d->name) && is_utf8(d->destination.name) && is_utf8(d->destination.routing_key);
+    for (size_t i = 0; is_valid && i < d->property_count; i++)
+        is_valid = is_utf8(d->properties[i].name) && is_utf8(d->properties[i].value);
+    return is_valid;
+}
+
+/* Returns a member of an object. If it is absent, `create` makes it first. */
+static json_t *member(json_t *object, const char *key, json_t *(*create)(void))
+{
+    if (json_object_get(object, key) == NULL)
+        json_object_set_new(object, key, create());
+    return json_object_get(object, key);
+}
+
+/* Returns the object that holds the exchanges and queues of a virtual host. */
+static json_t *vhost_object(json_t *root, const char *vhost)
+{
+    if (strcmp(vhost, DEFAULT_VHOST) == 0)
+        return root;
+    return member(member(root, "vhosts", json_object), vhost, json_object);
+}
+
+static json_t *named_object(json_t *root, const char *section, const struct definition *d)
+{
+    return member(member(vhost_object(root, d->vhost), section, json_object), d->name, json_object);
+}
+
+static void put_properties(json_t *object, const struct definition *d)
+{
+    /* These keys tell the most about a definition, so they come first. */
+    static const char *const leading[] = {"type", "topic", "partitions", "replicas"};
+    for (size_t i = 0; d->kind != KIND_BINDING && i < CLI_COUNT(leading); i++)
+        if (definition_get(d, leading[i]) != NULL)
+            json_object_set_new(object, leading[i], json_null());
+    for (size_t i = 0; i < d->property_count; i++) {
+        const struct property *p = &d->properties[i];
+        json_object_set_new(object, p->name, p->value != NULL ? json_string(p->value) : json_null());
+    }
+    if (d->has_default_replicas)
+        json_object_del(object, "replicas");
+}
+
+static void put_binding(json_t *root, const struct definition *d)
+{
+    json_t *binding = json_pack("{s:s}", definition_kind_name(d->destination.kind), d->destination.name);
+    if (d->destination.routing_key[0] != 0)
+        json_object_set_new(binding, "routing-key", json_string(d->destination.routing_key));
+    if (d->property_count > 0)
+        put_properties(member(binding, "match", json_object), d);
+    json_array_append_new(member(named_object(root, "exchanges", d), "bindings", json_array), binding);
+}
+
+/* Returns the entry for a rule, without its operation. */
+static json_t *rule_entry(const struct acl *rule)
+{
+    json_t *entry = json_pack("{s:s, s:o}", "user", rule->principal + strlen(ACL_USER_PREFIX),
+                              acl_resource_name(rule->resource),
+                              rule->resource == ACL_CLUSTER ? json_true() : json_string(rule->name));
+    if (rule->pattern == ACL_PREFIXED)
+        json_object_set_new(entry, "prefix", json_true());
+    if (strcmp(rule->host, ACL_WILDCARD) != 0)
+        json_object_set_new(entry, "host", json_string(rule->host));
+    return entry;
+}
+
+static bool shares_entry(const struct definition *d, const struct definition *previous)
+{
+    if (previous == NULL || previous->kind != KIND_ACL)
+        return false;
+    struct definition alike = *d;
+    alike.rule.permission = previous->rule.permission;
+    alike.rule.operation = previous->rule.operation;
+    return definition_compare(&alike, previous) == 0;
+}
+
+static void put_rule(json_t *root, const struct definition *d, const struct definition *previous)
+{
+    json_t *entries = member(root, "acls", json_array);
+    if (!shares_entry(d, previous))
+        json_array_append_new(entries, rule_entry(&d->rule));
+    json_t *entry = json_array_get(entries, json_array_size(entries) - 1);
+    json_array_append_new(member(entry, acl_permission_name(d->rule.permission), json_array),
+                          json_string(acl_operation_name(d->rule.operation)));
+}
+
+static void put(json_t *root, const struct definition *d, const struct definition *previous)
+{
+    switch (d->kind) {
+    case KIND_TOPIC:
+        put_properties(named_object(root, "topics", d), d);
+        break;
+    case KIND_VHOST:
+        vhost_object(root, d->name);
+        break;
+    case KIND_EXCHANGE:
+        put_properties(named_object(root, "exchanges", d), d);
+        break;
+    case KIND_QUEUE:
+        put_properties(named_object(root, "queues", d), d);
+        break;
+    case KIND_BINDING:
+        put_binding(root, d);
+        break;
+    case KIND_ACL:
+        put_rule(root, d, previous);
+        break;
+    }
+}
+
+/* Returns true for a predefined exchange that has no binding to export. */
+static bool is_untouched(const struct definitions *set, size_t index)
+{
+    const struct definition *exchange = set->items[index];
+    if (!definition_is_predefined(exchange))
+        return false;
+    for (size_t i = index; i < set->count && strcmp(set->items[i]->vhost, exchange->vhost) == 0; i++) {
+        const struct definition *d = set->items[i];
+        if (d->kind == KIND_BINDING && !d->is_temporary && strcmp(d->name, exchange->name) == 0)
+            return false;
+    }
+    return true;
+}
+
+json_t *file_content(const struct definitions *set)
+{
+    json_t *root = json_object();
+    for (size_t i = 0; i < set->count; i++) {
+        const struct definition *d = set->items[i];
+        char title[DEFINITION_TEXT_SIZE];
+        if (d->is_temporary || is_untouched(set, i))
+            continue;
+        if (is_text(d))
+            put(root, d, i > 0 ? set->items[i - 1] : NULL);
+        else
+            cli_line(stderr, "warning: %s is omitted, because YAML holds only UTF-8 text",
+                     definition_title(d, title));
+    }
+    return root;
+}
+
+/* ---- YAML ---- */
+
+static int add_scalar(yaml_document_t *document, const char *text, bool is_string)
+{
+    bool needs_quotes = is_string && file_spells_null(text);
+    return yaml_document_add_scalar(document, NULL, (yaml_char_t *)text, -1,
+                                    needs_quotes ? YAML_DOUBLE_QUOTED_SCALAR_STYLE : YAML_ANY_SCALAR_STYLE);
+}
+
+static int add_node(yaml_document_t *document, json_t *value);
+
+static int add_mapping(yaml_document_t *document, json_t *object)
+{
+    int node = yaml_document_add_mapping(document, NULL, YAML_BLOCK_MAPPING_STYLE);
+    for (void *at = json_object_iter(object); at != NULL; at = json_object_iter_next(object, at)) {
+        int key = add_scalar(document, json_object_iter_key(at), true);
+        int value = add_node(document, json_object_iter_value(at));
+        if (!yaml_document_append_mapping_pair(document, node, key, value))
+            abort();
+    }
+    return node;
+}
+
+static int add_sequence(yaml_document_t *document, json_t *array)
+{
+    bool is_short = json_is_string(json_array_get(array, 0));
+    int node = yaml_document_add_sequence(document, NULL,
+                                          is_short ? YAML_FLOW_SEQUENCE_STYLE : YAML_BLOCK_SEQUENCE_STYLE);
+    for (size_t i = 0; i < json_array_size(array); i++)
+        if (!yaml_document_append_sequence_item(document, node, add_node(document, json_array_get(array, i))))
+            abort();
+    return node;
+}
+
+/* Returns the id of the new node. The first node is the document's root. */
+static int add_node(yaml_document_t *document, json_t *value)
+{
+    if (json_is_object(value))
+        return add_mapping(document, value);
+    if (json_is_array(value))
+        return add_sequence(document, value);
+    if (json_is_string(value))
+        return add_scalar(document, json_string_value(value), true);
+    return add_scalar(document, json_is_true(value) ? "true" : "null", false);
+}
+
+bool file_write(FILE *out, json_t *content)
+{
+    yaml_document_t document;
+    yaml_emitter_t emitter;
+    if (!yaml_document_initialize(&document, NULL, NULL, NULL, 1, 1) || !yaml_emitter_initialize(&emitter))
+        abort();
+    add_node(&document, content);
+    yaml_emitter_set_output_file(&emitter, out);
+    yaml_emitter_set_unicode(&emitter, 1);
+    yaml_emitter_set_width(&emitter, -1);
+    bool is_written = yaml_emitter_dump(&emitter, &document); /* This also deletes the document. */
+    yaml_emitter_delete(&emitter);
+    return is_written;
+}

@@ -1,0 +1,220 @@
+/* Compares the definitions of a file with those of a cluster. */
+#include "client/cli/apply/plan.h"
+
+#include "client/cli/apply/check.h"
+#include <stdlib.h>
+#include <string.h>
+
+struct planner {
+    const struct definitions *wanted;
+    const struct definitions *current;
+    struct mistakes *mistakes;
+    struct step *step;            /* The step that is being made. */
+    const struct definition *old; /* The cluster's counterpart of its definition, or NULL. */
+    char title[DEFINITION_TEXT_SIZE];
+};
+
+static void add_change(struct planner *p, const char *name)
+{
+    struct step *step = p->step;
+    step->changes = reallocarray(step->changes, step->change_count + 1, sizeof(*step->changes));
+    if (step->changes == NULL)
+        abort();
+    step->changes[step->change_count++] = (struct change){
+        name, p->old != NULL ? definition_get(p->old, name) : NULL, definition_get(step->definition, name)};
+}
+
+static const char *value_or(const struct definition *d, const char *name, const char *fallback)
+{
+    const char *value = definition_get(d, name);
+    return value != NULL ? value : fallback;
+}
+
+static void reject_fixed(struct planner *p, const char *name, const char *default_value)
+{
+    const struct definition *d = p->step->definition;
+    const char *kind = definition_kind_name(d->kind);
+    mistake(p->mistakes, definition_line(d, name),
+            "%s: %s cannot change from \"%s\" to \"%s\"; keep the present value, use a new name, or run "
+            "`flotilla %s delete` first",
+            p->title, name, value_or(p->old, name, default_value), value_or(d, name, default_value), kind);
+}
+
+/* ---- existing definitions ---- */
+
+/* An absent count leaves the present one, because the cluster's default applies only at creation. */
+static bool count_differs(const struct planner *p, const char *name)
+{
+    uint32_t count = definition_number(p->step->definition, name);
+    return count != 0 && count != definition_number(p->old, name);
+}
+
+static bool is_count(const char *name)
+{
+    return strcmp(name, "partitions") == 0 || strcmp(name, "replicas") == 0;
+}
+
+static void compare_topic_counts(struct planner *p)
+{
+    const struct definition *d = p->step->definition;
+    uint32_t partitions = definition_number(d, "partitions"),
+             present = definition_number(p->old, "partitions");
+    if (count_differs(p, "partitions") && partitions < present)
+        mistake(p->mistakes, definition_line(d, "partitions"),
+                "%s: partitions cannot shrink from %u to %u; write %u or more, or use a new name", p->title,
+                present, partitions, present);
+    else if (count_differs(p, "partitions"))
+        add_change(p, "partitions");
+    if (!count_differs(p, "replicas"))
+        return;
+    add_change(p, "replicas");
+    if (definition_number(d, "replicas") < definition_number(d, "min.insync.replicas"))
+        mistake(p->mistakes, definition_line(d, "replicas"),
+                "%s: replicas cannot be below min.insync.replicas; change one of them", p->title);
+}
+
+static void compare_topic(struct planner *p)
+{
+    const struct definition *d = p->step->definition;
+    compare_topic_counts(p);
+    for (size_t i = 0; i < d->property_count; i++) {
+        const struct property *setting = &d->properties[i];
+        const char *old = definition_get(p->old, setting->name);
+        if (!is_count(setting->name) &&
+            (old == NULL || !check_topic_values_agree(setting->name, old, setting->value)))
+            add_change(p, setting->name);
+    }
+    for (size_t i = 0; i < p->old->property_count; i++) {
+        const char *name = p->old->properties[i].name;
+        if (!is_count(name) && definition_get(d, name) == NULL)
+            add_change(p, name);
+    }
+}
+
+static void compare_queue(struct planner *p)
+{
+    const struct definition *d = p->step->definition;
+    struct queue_settings wanted, present;
+    char reason[512];
+    if (p->old->is_temporary) {
+        mistake(p->mistakes, d->line, "%s exists as a transient queue; use a new name, or delete it first",
+                p->title);
+        return;
+    }
+    if (!check_queue_settings(d, &wanted, reason, sizeof(reason)) ||
+        !check_queue_settings(p->old, &present, reason, sizeof(reason))) {
+        mistake(p->mistakes, d->line, "%s: %s; use the tool of the cluster's version", p->title, reason);
+        return;
+    }
+    const struct queue_setting_key *key;
+    for (size_t i = 0; (key = queue_setting_key(i)) != NULL; i++) {
+        bool is_replicas = strcmp(key->name, "replicas") == 0;
+        if (is_replicas ? !count_differs(p, key->name) : queue_settings_agree(&wanted, &present, key->name))
+            continue;
+        if (key->is_fixed && !is_replicas)
+            reject_fixed(p, key->name, key->default_value);
+        else
+            add_change(p, key->name);
+    }
+}
+
+static void compare_exchange(struct planner *p)
+{
+    static const struct {
+        const char *name, *default_value;
+    } keys[] = {{"type", "direct"}, {"alternate", ""}, {"internal", "false"}, {"auto-delete", "false"}};
+    for (size_t i = 0; i < CLI_COUNT(keys); i++)
+        if (strcmp(value_or(p->step->definition, keys[i].name, keys[i].default_value),
+                   value_or(p->old, keys[i].name, keys[i].default_value)) != 0)
+            reject_fixed(p, keys[i].name, keys[i].default_value);
+}
+
+/* ---- dependencies ---- */
+
+static void require(struct planner *p, size_t line, struct definition key)
+{
+    char title[DEFINITION_TEXT_SIZE];
+    if (!definition_is_predefined(&key) && definitions_find(p->wanted, &key) == NULL &&
+        definitions_find(p->current, &key) == NULL)
+        mistake(p->mistakes, line,
+                "%s is neither in the file nor in the cluster; add it, or correct the name",
+                definition_title(&key, title));
+}
+
+static void check_dependencies(struct planner *p)
+{
+    const struct definition *d = p->step->definition;
+    if (d->kind == KIND_BINDING) {
+        require(
+            p, d->line,
+            (struct definition){.kind = d->destination.kind, .vhost = d->vhost, .name = d->destination.name});
+        return;
+    }
+    const char *topic = definition_get(d, "topic");
+    if (topic != NULL)
+        require(p, definition_line(d, "topic"),
+                (struct definition){.kind = KIND_TOPIC, .vhost = DEFAULT_VHOST, .name = topic});
+}
+
+/* ---- the plan ---- */
+
+static void make_step(struct planner *p, struct step *step, const struct definition *d)
+{
+    *step = (struct step){.action = STEP_CREATE, .definition = d};
+    p->step = step;
+    p->old = definitions_find(p->current, d);
+    definition_title(d, p->title);
+    check_dependencies(p);
+    if (p->old == NULL) {
+        for (size_t i = 0; d->kind != KIND_BINDING && i < d->property_count; i++)
+            add_change(p, d->properties[i].name);
+        return;
+    }
+    if (d->kind == KIND_TOPIC)
+        compare_topic(p);
+    else if (d->kind == KIND_QUEUE)
+        compare_queue(p);
+    else if (d->kind == KIND_EXCHANGE)
+        compare_exchange(p);
+    step->action = step->change_count > 0 ? STEP_CHANGE : STEP_UNCHANGED;
+}
+
+void plan_make(struct plan *plan, const struct definitions *wanted, const struct definitions *current,
+               struct mistakes *mistakes)
+{
+    struct planner p = {.wanted = wanted, .current = current, .mistakes = mistakes};
+    *plan = (struct plan){.steps = calloc(wanted->count + 1, sizeof(*plan->steps))};
+    if (plan->steps == NULL)
+        abort();
+    for (size_t i = 0; i < wanted->count; i++) {
+        if (definition_is_predefined(wanted->items[i]))
+            continue;
+        struct step *step = &plan->steps[plan->count++];
+        make_step(&p, step, wanted->items[i]);
+        plan->totals[step->action]++;
+    }
+}
+
+void plan_check_replicas(const struct plan *plan, size_t node_count, struct mistakes *mistakes)
+{
+    for (size_t i = 0; node_count > 0 && i < plan->count; i++) {
+        const struct step *step = &plan->steps[i];
+        const struct definition *d = step->definition;
+        char title[DEFINITION_TEXT_SIZE];
+        for (size_t k = 0; k < step->change_count; k++)
+            if (strcmp(step->changes[k].name, "replicas") == 0 &&
+                definition_number(d, "replicas") > node_count)
+                mistake(
+                    mistakes, definition_line(d, "replicas"),
+                    "%s: %s replicas need as many nodes, but the cluster has %zu; lower replicas, or remove "
+                    "the line for the cluster's default",
+                    definition_title(d, title), step->changes[k].new_value, node_count);
+    }
+}
+
+void plan_close(struct plan *plan)
+{
+    for (size_t i = 0; i < plan->count; i++)
+        free(plan->steps[i].changes);
+    free(plan->steps);
+}

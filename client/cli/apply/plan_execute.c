@@ -1,0 +1,175 @@
+/* Turns the steps of a plan into calls of the library. */
+#include "client/cli/access/report.h"
+#include "client/cli/apply/cluster.h"
+#include "client/cli/apply/plan.h"
+
+#include <string.h>
+
+enum { RULES_PER_CALL = 1000 };
+
+/* The changes of a step in the library's forms. A checked definition and its counterpart fit, because neither
+ * repeats a setting. */
+struct arguments {
+    const char *pairs[2 * PROPERTIES_MAX];
+    size_t pair_count;
+    const char *reset[PROPERTIES_MAX]; /* Only for a topic. A queue has pairs with a NULL value. */
+    size_t reset_count;
+    uint32_t partitions; /* Only for a topic; 0 without a change. */
+    uint32_t replicas;   /* 0 without a change. */
+};
+
+static void split_changes(const struct step *step, struct arguments *a)
+{
+    bool is_topic = step->definition->kind == KIND_TOPIC;
+    *a = (struct arguments){0};
+    for (size_t i = 0; i < step->change_count && i < PROPERTIES_MAX; i++) {
+        const struct change *c = &step->changes[i];
+        if (is_topic && strcmp(c->name, "partitions") == 0) {
+            a->partitions = definition_number(step->definition, c->name);
+        } else if ((is_topic || step->action == STEP_CHANGE) && strcmp(c->name, "replicas") == 0) {
+            a->replicas = definition_number(step->definition, c->name);
+        } else if (is_topic && c->new_value == NULL) {
+            a->reset[a->reset_count++] = c->name;
+        } else {
+            a->pairs[2 * a->pair_count] = c->name;
+            a->pairs[2 * a->pair_count++ + 1] = c->new_value;
+        }
+    }
+}
+
+/* Starts the moves, which the cluster completes in the background. */
+static int set_replicas(struct cli_session *s, const struct definition *d, uint32_t replicas)
+{
+    const struct flotilla_reassignment change = {.action = FLOTILLA_REASSIGN_REPLICATION_FACTOR,
+                                                 .replica_count = replicas};
+    const struct flotilla_placement *placement = NULL;
+    int rc = (d->kind == KIND_QUEUE ? flotilla_queue_reassign : flotilla_topic_reassign)(
+        s->client, d->name, &change, session_timeout(s), &placement, CLI_ERROR(*s));
+    flotilla_result_free(placement);
+    return rc;
+}
+
+static int create_topic_or_queue(struct cli_session *s, const struct step *step)
+{
+    const struct definition *d = step->definition;
+    struct arguments a;
+    split_changes(step, &a);
+    if (d->kind == KIND_QUEUE)
+        return flotilla_queue_create(s->client, d->name, a.pairs, a.pair_count, session_timeout(s), NULL,
+                                     CLI_ERROR(*s));
+    return flotilla_topic_create(s->client, d->name, a.partitions, a.replicas, a.pairs, a.pair_count,
+                                 session_timeout(s), CLI_ERROR(*s));
+}
+
+/* The settings change first, because a lower min.insync.replicas may allow the number of replicas. */
+static int change_topic_or_queue(struct cli_session *s, const struct step *step)
+{
+    const struct definition *d = step->definition;
+    struct arguments a;
+    split_changes(step, &a);
+    int rc = 0;
+    if (d->kind == KIND_QUEUE && a.pair_count > 0)
+        rc = flotilla_queue_alter(s->client, d->name, a.pairs, a.pair_count, session_timeout(s),
+                                  CLI_ERROR(*s));
+    else if (a.partitions + a.pair_count + a.reset_count > 0)
+        rc = flotilla_topic_alter(s->client, d->name, a.partitions, a.pairs, a.pair_count, a.reset,
+                                  a.reset_count, session_timeout(s), CLI_ERROR(*s));
+    return rc == 0 && a.replicas != 0 ? set_replicas(s, d, a.replicas) : rc;
+}
+
+static bool is_true(const struct definition *d, const char *name)
+{
+    const char *value = definition_get(d, name);
+    return value != NULL && strcmp(value, "true") == 0;
+}
+
+static int create_exchange(struct cli_session *s, const struct definition *d)
+{
+    const char *type = definition_get(d, "type");
+    const struct flotilla_exchange exchange = {.name = d->name,
+                                               .type = type != NULL ? type : "direct",
+                                               .alternate = definition_get(d, "alternate"),
+                                               .internal = is_true(d, "internal"),
+                                               .auto_delete = is_true(d, "auto-delete")};
+    return flotilla_exchange_create(s->client, &exchange, session_timeout(s), NULL, CLI_ERROR(*s));
+}
+
+static int create_binding(struct cli_session *s, const struct definition *d)
+{
+    struct flotilla_header conditions[PROPERTIES_MAX];
+    for (size_t i = 0; i < d->property_count; i++) {
+        const struct property *p = &d->properties[i];
+        conditions[i] = (struct flotilla_header){p->name, strlen(p->name), p->value,
+                                                 p->value != NULL ? strlen(p->value) : 0};
+    }
+    const struct flotilla_binding binding = {.exchange = d->name,
+                                             .destination = d->destination.name,
+                                             .to_exchange = d->destination.kind == KIND_EXCHANGE,
+                                             .routing_key = d->destination.routing_key,
+                                             .arguments = conditions,
+                                             .argument_count = d->property_count};
+    return flotilla_bind(s->client, &binding, session_timeout(s), CLI_ERROR(*s));
+}
+
+static int execute_step(const struct cli_command *command, struct cli_session *s, const struct step *step)
+{
+    const struct definition *d = step->definition;
+    if (d->kind == KIND_VHOST)
+        return flotilla_vhost_create(s->client, d->name, session_timeout(s), NULL, CLI_ERROR(*s));
+    int rc = cluster_select_vhost(command, s, d->vhost);
+    if (rc != 0)
+        return rc;
+    if (d->kind == KIND_EXCHANGE)
+        return create_exchange(s, d);
+    if (d->kind == KIND_BINDING)
+        return create_binding(s, d);
+    return step->action == STEP_CREATE ? create_topic_or_queue(s, step) : change_topic_or_queue(s, step);
+}
+
+/* Creates as many of the new ACLs from step `*next` on as one call takes, and advances `*next`. A call is
+ * atomic, so with up to RULES_PER_CALL new rules, none takes effect without the others. */
+static int create_rules(struct plan *plan, struct cli_session *s, size_t *next)
+{
+    struct flotilla_acl rules[RULES_PER_CALL];
+    const struct flotilla_acl *pointers[RULES_PER_CALL];
+    size_t count = 0;
+    for (; *next < plan->count && count < RULES_PER_CALL; ++*next) {
+        const struct acl *r = &plan->steps[*next].definition->rule;
+        if (plan->steps[*next].action != STEP_CREATE)
+            continue;
+        rules[count] = (struct flotilla_acl){.resource = (enum flotilla_acl_resource)r->resource,
+                                             .pattern = (enum flotilla_acl_pattern)r->pattern,
+                                             .name = r->name,
+                                             .principal = r->principal,
+                                             .host = r->host,
+                                             .operation = (enum flotilla_acl_operation)r->operation,
+                                             .permission = (enum flotilla_acl_permission)r->permission};
+        pointers[count] = &rules[count];
+        count++;
+    }
+    s->error[0] = 0;
+    int rc =
+        report_change(s, flotilla_acl_create(s->client, pointers, count, session_timeout(s), CLI_ERROR(*s)));
+    plan->done += rc == 0 ? count : 0;
+    return rc;
+}
+
+int plan_execute(struct plan *plan, const struct cli_command *command, struct cli_session *s,
+                 const struct definition **failed)
+{
+    int rc = 0;
+    for (size_t next = 0; rc == 0 && next < plan->count;) {
+        const struct step *step = &plan->steps[next];
+        *failed = step->definition;
+        if (step->action == STEP_UNCHANGED) {
+            next++;
+        } else if (step->definition->kind == KIND_ACL) {
+            rc = create_rules(plan, s, &next);
+        } else {
+            rc = execute_step(command, s, step);
+            plan->done += rc == 0;
+            next++;
+        }
+    }
+    return rc;
+}

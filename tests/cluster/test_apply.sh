@@ -1,0 +1,222 @@
+#!/usr/bin/env bash
+# test_apply.sh BUILD_DIR: tests `flotilla export` and `flotilla apply`, and runs docs/how-to/export-and-apply.md.
+set -euo pipefail
+PATH=$(realpath "$1"):$PATH
+root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+fail() { echo "FAILED: $*" >&2; exit 1; }
+directory=$(mktemp -d)
+clean_up() {
+    for cluster in shop secure open; do flotilla local destroy --dir "$directory/$cluster" >/dev/null 2>&1 || true; done
+    rm -rf "$directory"
+}
+trap clean_up EXIT
+cd "$directory"
+
+exits() { # STATUS PATTERN ARGUMENT...: runs flotilla, and matches its output as one line with single spaces.
+    local status=0
+    flotilla "${@:3}" >out 2>&1 || status=$?
+    [ $status = "$1" ] || fail "flotilla ${*:3} exited with $status: $(cat out)"
+    tr -s ' \n' ' ' <out | grep -qE -- "$2" || fail "flotilla ${*:3} did not print \"$2\": $(cat out)"
+}
+prints() { exits 0 "$@"; }
+applies() { printf '%b\n' "$2" >f.yaml; prints "$1" apply -f f.yaml "${@:3}"; } # PATTERN YAML OPTION...
+rejects() { printf '%b\n' "$2" >f.yaml; exits 1 "f.yaml:$1.*nothing was changed" apply -f f.yaml; } # PATTERN YAML
+exports() { flotilla export >exported.yaml; diff -u "$1" exported.yaml || fail "the export differs from $1"; }
+start() { # DIRECTORY OPTION...
+    flotilla local start --dir "$@" ${PORT_BASE:+--port-base "$PORT_BASE"} >/dev/null
+    eval "$(flotilla local env --dir "$1")"
+}
+
+# ---- mistakes that need no cluster ----
+
+exits 2 'name one file' apply
+exits 2 'name one file' apply -f a -f b
+exits 1 'cannot open absent.yaml' apply -f absent.yaml
+exits 1 'cannot read the file' apply -f .
+rejects '1: the file is empty' ''
+rejects '2: invalid YAML' 'topics:\n\tt:'
+rejects '1: .*UTF-8' 'topics: \xff'
+rejects '3: a second YAML document' 'topics:\n---\nqueues:'
+rejects '1: unknown key "topic"; did you mean topics' 'topic:'
+rejects '2: topics is already on line 1' 'topics:\ntopics:'
+rejects '2: topics must be a mapping' 'topics:\n- t'
+rejects '3: topic "t" is already on line 2' 'topics:\n  t:\n  t:'
+rejects '2: "a b" is not a topic name' 'topics:\n  a b:'
+rejects '2: .*reserved' 'topics:\n  __queue.1:'
+rejects '3: partitions=0 is invalid.*f.yaml:4: .*did you mean retention.ms.* 2 mistakes' 'topics:\n  t:\n    partitions: 0\n    retension.ms: 1'
+rejects '3: segment.bytes=1: out of range' 'topics:\n  t:\n    segment.bytes: 1'
+rejects '3: replicas has no value' 'topics:\n  t:\n    replicas:'
+rejects '3: retention.ms takes milliseconds or' 'topics:\n  t:\n    retention.ms: 1GiB'
+rejects '4: rate is already on line 3' 'queues:\n  q:\n    rate: 1\n    rate: 2'
+rejects '4: rate=fast is invalid' 'queues:\n  q:\n    ttl: 1s\n    rate: fast'
+rejects '4: .*did you mean max-attempts' 'queues:\n  q:\n    ttl: 1s\n    max-atempts: 1'
+rejects '4: invalid filter' 'queues:\n  q:\n    topic: t\n    filter: a = = 1'
+rejects '3: paused is a state' 'queues:\n  q:\n    paused: true'
+rejects '2: .*zero byte' 'queues:\n  "a\\0b":'
+rejects '2: names that begin with amq. are reserved' 'queues:\n  amq.q:'
+rejects '3: type=fan is invalid' 'exchanges:\n  e:\n    type: fan'
+rejects '3: amq.topic is predefined' 'exchanges:\n  amq.topic:\n    type: topic'
+rejects '4: a binding needs one destination' 'exchanges:\n  e:\n    bindings:\n    - routing-key: k'
+rejects '4: x-match is invalid' 'exchanges:\n  amq.match:\n    bindings:\n    - {queue: q, match: {x-match: some}}'
+rejects '2: move the queues' 'vhosts:\n  /:'
+rejects '2: an ACL needs user' 'acls:\n- {user: u, topic: t, group: g, allow: [read]}'
+rejects '2: an ACL needs operations' 'acls:\n- {user: u, topic: t}'
+rejects '2: allow must be a list' 'acls:\n- {user: u, topic: t, allow: read}'
+rejects '2: unknown operation "reed"; did you mean read' 'acls:\n- {user: u, topic: t, allow: [reed]}'
+rejects '2: the host must be' 'acls:\n- {user: u, topic: t, host: example.com, allow: [read]}'
+rejects '1: .*more than 20 mistakes' "{$(printf 'key%d: 1, ' {1..30})}"
+rejects '1: the definitions need more than' \
+    "vhosts: {v: &v {exchanges: {e: &e {bindings: [&b {queue: q}$(printf ', *b%.0s' {1..999})]}$(printf ', e%d: *e' {1..999})}}$(printf ', v%d: *v' {1..999})}"
+
+# ---- the guide ----
+
+sed "s/flotilla local start/& ${PORT_BASE:+--port-base $PORT_BASE}/" "$root/docs/how-to/export-and-apply.md" |
+    "$root/tests/cluster/support/run_markdown.sh" >guide.out 2>&1 || fail "the guide: $(cat guide.out)"
+
+# ---- an empty cluster reproduces an export ----
+
+cat >all.yaml <<'EOF'
+topics:
+  "null":
+    partitions: 1
+    replicas: 1
+  orders:
+    partitions: 2
+    replicas: 1
+    cleanup.policy: compact,delete
+    retention.ms: 3600000
+exchanges:
+  amq.headers:
+    bindings:
+    - queue: jobs
+      match:
+        empty: ""
+        format: pdf
+        present: null
+        text: "null"
+        x-match: any
+  events:
+    type: topic
+    alternate: rest
+    bindings:
+    - exchange: rest
+      routing-key: '#'
+    - queue: jobs
+      routing-key: '*.created'
+  rest:
+    auto-delete: true
+    internal: true
+queues:
+  jobs:
+    partitions: 2
+    replicas: 1
+    dead-letter-exchange: ""
+    lease: 1m
+  large:
+    topic: orders
+    filter: body.total > 100
+  'é: #1': {}
+vhosts:
+  empty: {}
+  shop:
+    exchanges:
+      events:
+        type: fanout
+        bindings:
+        - queue: jobs
+    queues:
+      jobs: {}
+acls:
+- user: '*'
+  cluster: true
+  host: ::1
+  allow: [describe]
+- user: ann
+  topic: ord
+  prefix: true
+  allow: [read, write]
+  deny: [delete]
+- user: ann
+  queue: '@shop/jobs'
+  allow: [read]
+EOF
+echo '{}' >none.yaml
+start secure --secure --nodes 1
+exports none.yaml
+prints '20 to create' apply -f all.yaml --dry-run
+exports none.yaml
+prints '20 created' apply -f all.yaml
+exports all.yaml
+prints '0 created, 0 changed, 20 unchanged' apply -f - <exported.yaml
+flotilla export --json | prints '0 created, 0 changed, 20 unchanged' apply -f -
+! flotilla export >/dev/full 2>out || fail "the export to a full disk succeeded"
+
+# Other spellings of the same values, defaults, state and internal topics are no difference.
+applies '0 created, 0 changed, 3 unchanged' 'topics: {orders: {cleanup.policy: "delete, compact", retention.ms: 1h}}
+queues: {jobs: {partitions: 2, lease: 60s, jitter: 20, dead-letter-exchange: ""}}
+acls: [{user: "User:*", cluster: true, host: "0:0::1", allow: [describe]}]'
+flotilla queue alter jobs --jitter 20 --paused true >/dev/null
+echo record | flotilla produce null >/dev/null
+flotilla consume null --group g --from beginning --count 1 >/dev/null
+prints '__' topic list --all
+prints '0 changed' apply -f all.yaml
+exports all.yaml
+
+# ---- impossible changes reject the entire file ----
+
+rejects '4: topic "orders": partitions cannot shrink from 2 to 1' 'topics:\n  new:\n  orders:\n    partitions: 1'
+rejects '3: exchange "rest": type cannot change from "direct" to "topic"' 'exchanges:\n  rest:\n    type: topic'
+rejects '4: exchange "events" in vhost "shop": type cannot' 'vhosts:\n  shop:\n    exchanges:\n      events:'
+rejects '2: queue "jobs": partitions cannot change from "2" to "1"' 'queues:\n  jobs:'
+rejects '3: topic "absent" is neither in the file nor' 'queues:\n  new:\n    topic: absent'
+rejects '4: queue "absent" is neither' 'exchanges:\n  new:\n    bindings:\n    - queue: absent'
+rejects '3: topic "new": 3 replicas need as many nodes' 'topics:\n  new:\n    replicas: 3'
+exports all.yaml
+
+# ---- changes; whatever the file omits stays ----
+
+changes='topics: {orders: {partitions: 3, retention.ms: 60000}}\nqueues: {jobs: {partitions: 2, lease: 1m, rate: 5}}'
+applies 'partitions: 2 -> 3 retention.ms: 3600000 -> 60000 cleanup.policy: compact,delete -> \(default\)' "$changes" --dry-run
+applies '"done":2,"create":0,"change":2.*"name":"jobs".*\{"setting":"rate","old":null,"new":"5"\}' "$changes" --json
+sed -e '/^  orders:/,/retention/{s/partitions: 2/partitions: 3/; /cleanup/d; s/3600000/60000/}' \
+    -e '/dead-letter-exchange/d; s/^    lease: 1m/&\n    rate: 5/' all.yaml >changed.yaml
+exports changed.yaml
+prints '"paused":"true"' queue describe jobs --json
+
+# ---- a run that fails halfway can be repeated ----
+
+echo 'a long password' >password
+flotilla user create bob --new-password-file password >/dev/null
+flotilla acl grant bob --topic 'bob.' --prefix --operation all >/dev/null
+echo 'topics: {bob.a: , carl.a: }' >f.yaml
+as_bob=(--user bob --password-file password)
+exits 1 'stopped at topic "carl.a" \(line 1\) after 1 of 2 changes' apply -f f.yaml "${as_bob[@]}"
+flotilla acl grant bob --topic 'carl.' --prefix --operation all >/dev/null
+prints '1 created, 0 changed, 1 unchanged' apply -f f.yaml "${as_bob[@]}"
+flotilla local destroy --dir secure >/dev/null
+unset "${!FLOTILLA_@}"
+
+# ---- replicas, and a cluster without access control ----
+
+start open
+applies '2 created' 'topics: {t: {partitions: 1, replicas: 1}}\nqueues: {q: {replicas: 1}}'
+applies 'topic t replicas: 1 -> 3 change queue q replicas: 1 -> 3' 'topics: {t: {replicas: 3}}\nqueues: {q: {replicas: 3}}'
+printf 'topics:\n  t:\n    partitions: 1\n    replicas: 3\nqueues:\n  q:\n    replicas: 3\n' >moved.yaml
+# The export may come from a node that has not applied the last change yet.
+for _ in $(seq 100); do flotilla export | cmp -s - moved.yaml && break; sleep 0.1; done
+exports moved.yaml
+
+# Debian installs pika for its own Python.
+if /usr/bin/python3 -c 'import pika' 2>/dev/null; then
+    /usr/bin/python3 - <<'EOF' >exported.yaml
+import os, pika, subprocess
+channel = pika.BlockingConnection(pika.URLParameters(os.environ["AMQP_URL"].split(",")[0])).channel()
+for queue in channel.queue_declare("mine", exclusive=True), channel.queue_declare("", durable=True):
+    channel.queue_bind(queue.method.queue, "amq.fanout")
+subprocess.run(["flotilla", "export"], check=True)
+EOF
+    diff -u moved.yaml exported.yaml || fail "the export has an exclusive or generated queue"
+else
+    echo "skipped without pika: exclusive queues"
+fi
+echo "export and apply work"
