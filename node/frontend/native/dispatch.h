@@ -27,6 +27,7 @@ void native_unsubscribe(struct request *r, const ProtobufCMessage *message);
 void native_init_producer(struct request *r, const ProtobufCMessage *message);
 void native_create_topic(struct request *r, const ProtobufCMessage *message);
 void native_delete_topic(struct request *r, const ProtobufCMessage *message);
+void native_delete_records(struct request *r, const ProtobufCMessage *message);
 void native_alter_topic(struct request *r, const ProtobufCMessage *message);
 void native_reassign(struct request *r, const ProtobufCMessage *message);
 void native_describe_topic(struct request *r, const ProtobufCMessage *message);

@@ -1,8 +1,9 @@
-/* Handles CREATE_TOPIC, DELETE_TOPIC, ALTER_TOPIC, and CLUSTER_SETTINGS, which changes the defaults of
- * topics. */
+/* Handles CREATE_TOPIC, DELETE_TOPIC, DELETE_RECORDS, ALTER_TOPIC, and CLUSTER_SETTINGS, which changes the
+ * defaults of topics. */
 #include "node/frontend/native/dispatch.h"
 #include "node/service/admin/admin.h"
 #include "proto/error.h"
+#include "proto/schema/client_records.pb-c.h"
 
 static struct admin_req *create_call(struct request *r, uint32_t timeout_ms)
 {
@@ -72,6 +73,49 @@ void native_delete_topic(struct request *r, const ProtobufCMessage *message)
 {
     const Flotilla__DeleteTopicRequest *m = (const Flotilla__DeleteTopicRequest *)message;
     admin_delete_topic(request_session(r), create_call(r, m->timeout_ms), m->name, on_done);
+}
+
+struct deletion_call {
+    struct admin_req req;
+    struct record_deletion deletion;
+};
+
+static const char *explain_deletion(int error)
+{
+    switch (error) {
+    case ERR_UNSUPPORTED:
+        return "the topic's cleanup.policy is compact; set it to compact,delete first";
+    case ERR_INVALID_TOPIC:
+        return "the records of an internal topic cannot be deleted";
+    case ERR_OFFSET_OUT_OF_RANGE:
+        return "the offset is negative or beyond the end of the partition";
+    default:
+        return NULL;
+    }
+}
+
+static void on_records_deleted(struct admin_req *req, int error)
+{
+    const struct record_deletion *deletion = &((struct deletion_call *)req)->deletion;
+    if (deletion->status != 0) {
+        request_fail(req->data, deletion->status, explain_deletion(deletion->status));
+        return;
+    }
+    Flotilla__Status status = status_make(error, req->message);
+    Flotilla__Records__DeleteResponse response = FLOTILLA__RECORDS__DELETE_RESPONSE__INIT;
+    response.status = &status;
+    response.log_start_offset = error == 0 ? deletion->start_offset : -1;
+    request_respond(req->data, &response.base);
+}
+
+void native_delete_records(struct request *r, const ProtobufCMessage *message)
+{
+    const Flotilla__Records__DeleteRequest *m = (const Flotilla__Records__DeleteRequest *)message;
+    struct deletion_call *call = request_state(r, sizeof(*call));
+    call->req.data = r;
+    call->req.timeout_ms = m->timeout_ms;
+    call->deletion = (struct record_deletion){.partition = (int32_t)m->partition, .offset = m->offset};
+    admin_delete_records(request_session(r), &call->req, m->topic, &call->deletion, 1, on_records_deleted);
 }
 
 void native_alter_topic(struct request *r, const ProtobufCMessage *message)

@@ -86,6 +86,7 @@ static const struct rule_row native_rows[] = {
     {FRAME_LIST_OFFSET, "topic_id=$ID timestamp_ms=-1", {TOPIC(DESCRIBE)}},
     {FRAME_CREATE_TOPIC, "name=$TOPIC", {TOPIC(CREATE)}, CLUSTER(CREATE), .topic_is_new = true},
     {FRAME_DELETE_TOPIC, "name=$TOPIC", {TOPIC(DELETE)}},
+    {FRAME_DELETE_RECORDS, "topic=$TOPIC offset=-1", {TOPIC(DELETE)}},
     {FRAME_ALTER_TOPIC, "name=$TOPIC partitions=2", {TOPIC(ALTER)}},
     {FRAME_ALTER_TOPIC, "name=$TOPIC reset=$SETTING", {TOPIC(ALTER_CONFIGS)}},
     {FRAME_ALTER_TOPIC, "name=$TOPIC partitions=2 config.name=$SETTING config.value=60000",
