@@ -262,6 +262,16 @@ static const struct flotilla_compaction_info *compaction_from_status(void *resul
     return info;
 }
 
+void client_partition_set_offsets(struct flotilla_partition_info *p, const Flotilla__PartitionStatus *m)
+{
+    p->log_start_offset = m->log_start_offset;
+    p->high_watermark = m->high_watermark;
+    bool is_unstable = m->unstable_offsets > 0 && m->unstable_offsets <= m->high_watermark;
+    p->last_stable_offset = m->high_watermark - (is_unstable ? m->unstable_offsets : 0);
+    p->end_offset = m->end_offset;
+    p->size_bytes = m->log_start_offset >= 0 ? (int64_t)m->size_bytes : -1;
+}
+
 static void partition_from_status(void *result, struct flotilla_partition_info *p,
                                   const Flotilla__PartitionStatus *m)
 {
@@ -276,12 +286,7 @@ static void partition_from_status(void *result, struct flotilla_partition_info *
     p->pinned = m->pinned;
     p->in_sync = m->in_sync;
     p->in_sync_count = m->n_in_sync;
-    p->log_start_offset = m->log_start_offset;
-    p->high_watermark = m->high_watermark;
-    bool is_unstable = m->unstable_offsets > 0 && m->unstable_offsets <= m->high_watermark;
-    p->last_stable_offset = m->high_watermark - (is_unstable ? m->unstable_offsets : 0);
-    p->end_offset = m->end_offset;
-    p->size_bytes = m->log_start_offset >= 0 ? (int64_t)m->size_bytes : -1;
+    client_partition_set_offsets(p, m);
     p->compaction = m->compaction != NULL ? compaction_from_status(result, m->compaction) : NULL;
 }
 

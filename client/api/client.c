@@ -360,32 +360,72 @@ static void start_request(struct core *core, void *data)
     core_call(core, &((struct request_run *)data)->call);
 }
 
+static void request_run_init(struct request_run *run, const struct client_request *request,
+                             struct arena *arena)
+{
+    *run = (struct request_run){.request = request, .call = request->call, .arena = arena};
+    client_waiter_init(&run->waiter);
+    run->call.pack = pack_request;
+    run->call.cb = on_request_end;
+    run->call.payload = request->payload != NULL ? keep_payload : NULL;
+    run->call.data = run;
+}
+
+/* Waits for the response and unpacks it, as client_request_run describes. */
+static int request_run_wait(struct request_run *run, const ProtobufCMessageDescriptor *type, void *response,
+                            char *error, size_t error_size)
+{
+    int rc = client_waiter_wait(&run->waiter, error, error_size);
+
+    if (rc != 0 || type == NULL)
+        return rc;
+    ProtobufCMessage *message = protobuf_c_message_unpack(type, arena_allocator(run->arena),
+                                                          run->waiter.header_size, run->waiter.header);
+    *(ProtobufCMessage **)response = message;
+    if (message == NULL)
+        return client_error(error, error_size, ERR_PROTOCOL, "malformed %s response",
+                            frame_type_name(run->call.type));
+    return 0;
+}
+
+/* `data` is an array that ends with an entry without a request. */
+static void start_requests(struct core *core, void *data)
+{
+    for (struct request_run *run = data; run->request != NULL; run++)
+        core_call(core, &run->call);
+}
+
+void client_requests_run(struct flotilla_client *client, const struct client_request *requests, size_t count,
+                         struct arena *arena, const ProtobufCMessageDescriptor *type,
+                         ProtobufCMessage **responses, int *statuses)
+{
+    struct request_run *runs = core_alloc((count + 1) * sizeof(*runs));
+
+    for (size_t i = 0; i < count; i++)
+        request_run_init(&runs[i], &requests[i], arena);
+    driver_call(client->driver, start_requests, runs);
+    for (size_t i = 0; i < count; i++) {
+        responses[i] = NULL;
+        statuses[i] = request_run_wait(&runs[i], type, &responses[i], NULL, 0);
+        client_waiter_close(&runs[i].waiter);
+    }
+    free(runs);
+}
+
 int client_request_run(struct flotilla_client *client, const struct client_request *request,
                        struct arena *arena, const ProtobufCMessageDescriptor *type, void *response,
                        bool *maybe_applied, char *error, size_t error_size)
 {
-    struct request_run run = {.request = request, .call = request->call, .arena = arena};
+    struct request_run run;
     int rc = client_check_may_block(client, error, error_size);
 
     if (rc != 0)
         return rc;
-    client_waiter_init(&run.waiter);
-    run.call.pack = pack_request;
-    run.call.cb = on_request_end;
-    run.call.payload = request->payload != NULL ? keep_payload : NULL;
-    run.call.data = &run;
+    request_run_init(&run, request, arena);
     driver_call(client->driver, start_request, &run);
-    rc = client_waiter_wait(&run.waiter, error, error_size);
+    rc = request_run_wait(&run, type, response, error, error_size);
     if (maybe_applied != NULL)
         *maybe_applied = run.waiter.maybe_applied;
-    if (rc == 0 && type != NULL) {
-        ProtobufCMessage *message = protobuf_c_message_unpack(type, arena_allocator(arena),
-                                                              run.waiter.header_size, run.waiter.header);
-        if (message == NULL)
-            rc = client_error(error, error_size, ERR_PROTOCOL, "malformed %s response",
-                              frame_type_name(request->call.type));
-        *(ProtobufCMessage **)response = message;
-    }
     client_waiter_close(&run.waiter);
     return rc;
 }

@@ -41,7 +41,8 @@ struct flotilla_partition_info {
     size_t replica_count;
     const uint32_t *in_sync;
     size_t in_sync_count;
-    /* Only flotilla_topic_describe fills these four fields, from the leader. They are -1 if unknown. */
+    /* flotilla_topic_describe and flotilla_topic_measure fill these four fields, from the leader. They are -1
+     * if unknown. */
     int64_t log_start_offset;
     int64_t high_watermark;
     int64_t end_offset;
@@ -69,6 +70,7 @@ struct flotilla_topic_info {
 struct flotilla_topics {
     const struct flotilla_topic_info *const *topics; /* Sorted by name. */
     size_t count;
+    uint64_t measured_ns; /* When flotilla_topic_measure queried the leaders, on CLOCK_MONOTONIC; else 0. */
 };
 /* A port on which a node accepts clients, with the address that the node advertises for it. */
 struct flotilla_listener_info {
@@ -167,6 +169,10 @@ int flotilla_topic_create_assigned(struct flotilla_client *client, const char *t
                                    size_t config_count, int timeout_ms, char *error, size_t error_size);
 int flotilla_topic_list(struct flotilla_client *client, int timeout_ms, const struct flotilla_topics **list,
                         char *error, size_t error_size);
+/* Works like flotilla_topic_list, and also queries the leaders for the offsets and the size of each
+ * partition. A leader that does not respond delays the call by a second, and its values remain -1. */
+int flotilla_topic_measure(struct flotilla_client *client, int timeout_ms,
+                           const struct flotilla_topics **list, char *error, size_t error_size);
 int flotilla_topic_describe(struct flotilla_client *client, const char *topic, int timeout_ms,
                             const struct flotilla_topic_info **info, char *error, size_t error_size);
 /* Changes a topic. The partition count can only grow; 0 leaves it unchanged. `config` holds name and value
@@ -176,6 +182,11 @@ int flotilla_topic_alter(struct flotilla_client *client, const char *topic, uint
                          size_t reset_count, int timeout_ms, char *error, size_t error_size);
 int flotilla_topic_delete(struct flotilla_client *client, const char *topic, int timeout_ms, char *error,
                           size_t error_size);
+/* Deletes a partition's records below `offset`, which may be FLOTILLA_OFFSET_END. `log_start_offset`
+ * (may be NULL) receives the first offset that remains. Fails with FLOTILLA_ERR_OFFSET_OUT_OF_RANGE beyond
+ * the high watermark, and with FLOTILLA_ERR_UNSUPPORTED if cleanup.policy is compact alone. */
+int flotilla_topic_trim(struct flotilla_client *client, const char *topic, int32_t partition, int64_t offset,
+                        int timeout_ms, int64_t *log_start_offset, char *error, size_t error_size);
 
 enum flotilla_reassign_action {
     FLOTILLA_REASSIGN_MOVE, /* Moves `partition` to `replicas`, and pins it so that the balancer leaves it. */
@@ -424,6 +435,13 @@ int32_t flotilla_group_partition(const char *group, int32_t partition_count);
  * instead of returning an incomplete list. */
 int flotilla_group_list(struct flotilla_client *client, int timeout_ms, const struct flotilla_groups **groups,
                         char *error, size_t error_size);
+/* Stores the lag of each of `groups` in `lags`, which has groups->count entries. The lag is the number of
+ * offsets after the committed ones, in all partitions that the group has committed or owns. `topics` is a
+ * result of flotilla_topic_measure. A lag is -1 if the coordinator did not respond, or if a partition's end
+ * is unknown. */
+int flotilla_group_lags(struct flotilla_client *client, const struct flotilla_groups *groups,
+                        const struct flotilla_topics *topics, int timeout_ms, int64_t *lags, char *error,
+                        size_t error_size);
 int flotilla_group_describe(struct flotilla_client *client, const char *group, int timeout_ms,
                             const struct flotilla_group_description **description, char *error,
                             size_t error_size);

@@ -111,8 +111,19 @@ static void topics_round(struct worker *w)
         return;
     CALL(w, flotilla_topic_describe, w->client, name, TIMEOUT_MS, &info, ERROR_OF(w));
     flotilla_result_free(info);
+    CALL(w, flotilla_topic_trim, w->client, name, 0, FLOTILLA_OFFSET_END, TIMEOUT_MS, NULL, ERROR_OF(w));
     CALL(w, flotilla_topic_alter, w->client, name, 2, config, 1, NULL, 0, TIMEOUT_MS, ERROR_OF(w));
     CALL(w, flotilla_topic_delete, w->client, name, TIMEOUT_MS, ERROR_OF(w));
+}
+
+static void measure_lags(struct worker *w, const struct flotilla_groups *groups)
+{
+    const struct flotilla_topics *topics = NULL;
+    int64_t *lags = calloc(groups->count + 1, sizeof(*lags));
+    if (CALL(w, flotilla_topic_measure, w->client, TIMEOUT_MS, &topics, ERROR_OF(w)))
+        CALL(w, flotilla_group_lags, w->client, groups, topics, TIMEOUT_MS, lags, ERROR_OF(w));
+    flotilla_result_free(topics);
+    free(lags);
 }
 
 static void groups_round(struct worker *w)
@@ -128,7 +139,8 @@ static void groups_round(struct worker *w)
     committed &= CALL(w, flotilla_group_commit_all, w->client, "admin", all, 1, TIMEOUT_MS, ERROR_OF(w));
     CALL(w, flotilla_group_offsets, w->client, "admin", NULL, TIMEOUT_MS, &offsets, ERROR_OF(w));
     flotilla_result_free(offsets);
-    CALL(w, flotilla_group_list, w->client, TIMEOUT_MS, &groups, ERROR_OF(w));
+    if (CALL(w, flotilla_group_list, w->client, TIMEOUT_MS, &groups, ERROR_OF(w)))
+        measure_lags(w, groups);
     flotilla_result_free(groups);
     CALL(w, flotilla_group_describe, w->client, "admin", TIMEOUT_MS, &description, ERROR_OF(w));
     flotilla_result_free(description);
