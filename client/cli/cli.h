@@ -108,6 +108,8 @@ const char *cli_colour(FILE *out, enum cli_colour colour);
 struct cli_table;
 struct cli_table *cli_table_create(const char *const *headings, const bool *right, size_t columns);
 void cli_table_cell(struct cli_table *t, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Adds a cell with a count such as "12,345", or with "-" if `count` is negative. */
+void cli_table_count(struct cli_table *t, int64_t count);
 void cli_table_print(const struct cli_table *t, FILE *out);
 void cli_table_destroy(struct cli_table *t);
 

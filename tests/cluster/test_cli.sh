@@ -260,12 +260,12 @@ expect '[01]' 'loopback.*"ratio":null,"against":null,"target":null,"met":null' f
 # Waits until no benchmark topic is listed. Another node may list a deleted topic for a moment.
 no_benchmark_topic() {
     local i
-    for ((i = 0; i < 100; i++)); do flotilla topic list | grep bench >/dev/null || return 0; done
+    for ((i = 0; i < 100; i++)); do flotilla topic list --no-counts | grep bench >/dev/null || return 0; done
     return 1
 }
 no_benchmark_topic || fail "a benchmark leaves its topic behind"
 flotilla bench produce --duration 5m 2>"$directory/interrupted" &
-until flotilla topic list | grep -q bench-produce; do kill -0 $! || fail "the benchmark exited early: $(cat "$directory/interrupted")"; done
+until flotilla topic list --no-counts | grep -q bench-produce; do kill -0 $! || fail "the benchmark exited early: $(cat "$directory/interrupted")"; done
 kill -TERM $!
 rc=0
 wait $! || rc=$?

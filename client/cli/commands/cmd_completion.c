@@ -17,8 +17,8 @@
  * special characters are therefore offered. */
 static void print_lists(const char *open, const char *between, const char *call, const char *end)
 {
-    static const char *const kinds[][2] = {{"TOPIC", "topic list --timeout 500ms"},
-                                           {"GROUP", "group list --timeout 500ms"},
+    static const char *const kinds[][2] = {{"TOPIC", "topic list --no-counts --timeout 500ms"},
+                                           {"GROUP", "group list --no-counts --timeout 500ms"},
                                            {"TRANSACTIONAL_ID", "transaction list --timeout 500ms"},
                                            {"QUEUE", "queue list --no-counts --timeout 500ms"},
                                            {"EXCHANGE", "exchange list --timeout 500ms"},

@@ -1,5 +1,6 @@
 /* The command `flotilla consume`, which prints records as lines of text or JSON. */
 #include "client/cli/commands/commands.h"
+#include "client/cli/commands/last_records.h"
 #include "client/cli/util/assignment.h"
 #include "client/cli/util/connect.h"
 #include "client/cli/util/format.h"
@@ -17,6 +18,7 @@
 
 enum {
     ERROR_SIZE = 512,
+    LAST_MAX = 1000000,
     POLL_MS = 100,
     COMMIT_EVERY_NS = 1000000000,
     COMMIT_TIMEOUT_MS = 5000,
@@ -36,6 +38,7 @@ struct consume {
     const char *group;     /* Consumer group, or NULL. */
     int64_t partition;
     int64_t count; /* Number of records to print, or 0 for no limit. */
+    int64_t last;  /* The value of --last, or 0. */
     bool exit_at_end;
     const char *group_from;   /* The value of --from if the consumer joins a group, or NULL. */
     bool group_begins_at_end; /* Whether a partition without a committed offset starts at the end. */
@@ -95,13 +98,19 @@ static bool reached_count(const struct consume *c)
     return c->count > 0 && c->printed >= c->count;
 }
 
-static void print_text(const struct consume *c, struct flotilla_record record)
+static void print_record(void *data, FILE *out, const struct flotilla_record *record)
 {
-    if (record.value == NULL && c->null_text != NULL) {
-        record.value = c->null_text;
-        record.value_size = strlen(c->null_text);
+    const struct consume *c = data;
+    if (c->target->json) {
+        record_json_write(out, record);
+        return;
     }
-    format_record(stdout, c->format, &record);
+    struct flotilla_record shown = *record;
+    if (shown.value == NULL && c->null_text != NULL) {
+        shown.value = c->null_text;
+        shown.value_size = strlen(c->null_text);
+    }
+    format_record(out, c->format, &shown);
 }
 
 static void print_batch(struct consume *c, struct flotilla_batch *batch)
@@ -109,11 +118,7 @@ static void print_batch(struct consume *c, struct flotilla_batch *batch)
     const struct flotilla_record *record;
     errno = 0;
     while (!reached_count(c) && (record = flotilla_batch_next(batch)) != NULL) {
-        if (c->target->json) {
-            record_json_write(stdout, record);
-        } else {
-            print_text(c, *record);
-        }
+        print_record(c, stdout, record);
         c->printed++;
     }
     if (fflush(stdout) != 0 || ferror(stdout)) {
@@ -382,6 +387,22 @@ static void mention_ignored_from(const struct consume *c)
     }
 }
 
+static int print_last(struct consume *c, const struct flotilla_options *options)
+{
+    char error[ERROR_SIZE] = "";
+    const struct last_records_query query = {.client = c->client,
+                                             .options = options,
+                                             .topics = c->topics,
+                                             .topic_count = c->topic_count,
+                                             .partition = c->partition,
+                                             .count = (size_t)c->last,
+                                             .timeout_ms = (int)c->target->timeout_ms,
+                                             .print = print_record,
+                                             .data = c};
+    int rc = last_records_print(&query, error, sizeof(error));
+    return rc == 0 ? CLI_OK : cli_failed(c->command, c->target, rc, error);
+}
+
 static int consume(struct consume *c, struct flotilla_options *options)
 {
     char error[ERROR_SIZE] = "";
@@ -394,7 +415,9 @@ static int consume(struct consume *c, struct flotilla_options *options)
     for (size_t i = 0; status == CLI_OK && i < c->topic_count; i++) {
         status = find_partitions(c, c->topics[i]);
     }
-    if (status == CLI_OK) {
+    if (status == CLI_OK && c->last > 0) {
+        status = print_last(c, options);
+    } else if (status == CLI_OK) {
         mention_ignored_from(c);
         interrupt_catch(c->group != NULL
                             ? "the output to be read, and for the coordinator to commit the offsets"
@@ -467,7 +490,7 @@ static bool set_options(const struct consume *c, struct flotilla_options *librar
                         : c->group_begins_at_end          ? "latest"
                                                           : "earliest";
     return cli_set(c->command, library, "isolation", c->isolation) &&
-           cli_set(c->command, library, "report.end", c->exit_at_end ? "true" : "false") &&
+           cli_set(c->command, library, "report.end", c->exit_at_end || c->last > 0 ? "true" : "false") &&
            cli_set(c->command, library, "offset.reset", reset) &&
            cli_set(c->command, library, "commit.interval.ms", "0") &&
            (c->group == NULL || cli_set(c->command, library, "group", c->group));
@@ -491,6 +514,8 @@ static int run(const struct cli_command *self, int argc, char **argv)
         {"group", 'G', CLI_TEXT, &c.group, "NAME", "join this consumer group and commit offsets", 0, 0},
         {"partition", 'p', CLI_NUMBER, &c.partition, "N", "read only this partition", 0, INT32_MAX},
         {"count", 'c', CLI_NUMBER, &c.count, "N", "exit after N records", 1, INT64_MAX},
+        {"last", 'n', CLI_NUMBER, &c.last, "N",
+         "print the newest N records of all partitions together, and exit", 1, LAST_MAX},
         {"exit-at-end", 'e', CLI_FLAG, &c.exit_at_end, NULL,
          "exit at the end of all partitions; fail if a leader is unreachable after --timeout without records",
          0, 0},
@@ -515,6 +540,11 @@ static int run(const struct cli_command *self, int argc, char **argv)
         cli_list_free(&settings);
         return CLI_USAGE;
     }
+    if (c.last > 0 && (from != NULL || c.group != NULL || c.count > 0)) {
+        cli_error(self, "--last selects the records itself: omit --from, --group and --count");
+        cli_list_free(&settings);
+        return CLI_USAGE;
+    }
     c.topics = rest;
     c.topic_count = (size_t)count;
     c.joins = c.group != NULL && c.partition < 0;
@@ -536,6 +566,7 @@ const struct cli_command cmd_consume = {
     .summary = "Read records from topics and print them",
     .examples =
         "  flotilla consume order.created --from beginning --exit-at-end\n"
+        "  flotilla consume order.created --last 10\n"
         "  flotilla consume order.created --group email      # run it in several terminals to share the "
         "partitions\n"
         "  flotilla consume 'order.*' --group audit\n"

@@ -19,11 +19,15 @@ static json_t *info_json(const struct flotilla_group_info *g)
                      (json_int_t)g->epoch, "members", (json_int_t)g->members);
 }
 
-static void print_groups_json(const struct flotilla_groups *list)
+static void print_groups_json(const struct flotilla_groups *list, const int64_t *lags)
 {
     json_t *root = json_array();
     for (size_t i = 0; i < list->count; i++) {
-        json_array_append_new(root, info_json(list->groups[i]));
+        json_t *group = info_json(list->groups[i]);
+        if (lags != NULL) {
+            json_object_set_new(group, "lag", cli_json_number(lags[i]));
+        }
+        json_array_append_new(root, group);
     }
     cli_print_json(root);
 }
@@ -33,11 +37,12 @@ static const char *or_dash(const char *text)
     return text[0] != 0 ? text : "-";
 }
 
-static void print_groups(const struct flotilla_groups *list)
+static void print_groups(const struct flotilla_groups *list, const int64_t *lags)
 {
-    static const char *const headings[] = {"GROUP", "STATE", "MEMBERS", "PROTOCOL", "ASSIGNOR", "EPOCH"};
-    static const bool right[] = {false, false, true, false, false, true};
-    struct cli_table *table = cli_table_create(headings, right, 6);
+    static const char *const headings[] = {"GROUP",    "STATE", "MEMBERS", "PROTOCOL",
+                                           "ASSIGNOR", "EPOCH", "LAG"};
+    static const bool right[] = {false, false, true, false, false, true, true};
+    struct cli_table *table = cli_table_create(headings, right, lags != NULL ? 7 : 6);
     for (size_t i = 0; i < list->count; i++) {
         const struct flotilla_group_info *g = list->groups[i];
         cli_table_cell(table, "%s", g->group);
@@ -46,27 +51,53 @@ static void print_groups(const struct flotilla_groups *list)
         cli_table_cell(table, "%s", or_dash(g->protocol));
         cli_table_cell(table, "%s", or_dash(g->assignor));
         cli_table_cell(table, "%" PRId64, g->epoch);
+        if (lags != NULL) {
+            cli_table_count(table, lags[i]);
+        }
     }
     cli_table_print(table, stdout);
     cli_table_destroy(table);
 }
 
+/* Stores an array in `lags` that the caller frees. Returns 0 or a library error. */
+static int fetch_lags(struct cli_session *s, const struct flotilla_groups *list, int64_t **lags)
+{
+    const struct flotilla_topics *topics = NULL;
+    *lags = calloc(list->count + 1, sizeof(**lags));
+    if (*lags == NULL) {
+        abort();
+    }
+    int rc = flotilla_topic_measure(s->client, (int)s->target.timeout_ms, &topics, CLI_ERROR(*s));
+    if (rc == 0) {
+        rc = flotilla_group_lags(s->client, list, topics, (int)s->target.timeout_ms, *lags, CLI_ERROR(*s));
+    }
+    flotilla_result_free(topics);
+    return rc;
+}
+
 static int list_groups(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
-    struct cli_option options[] = {CLI_TARGET_OPTIONS(s.target)};
+    bool no_counts = false;
+    struct cli_option options[] = {
+        {"no-counts", 0, CLI_FLAG, &no_counts, NULL, "omit the lag, which is faster", 0, 0},
+        CLI_TARGET_OPTIONS(s.target),
+    };
     const struct flotilla_groups *list = NULL;
+    int64_t *lags = NULL;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
-    if (status < 0) {
-        status =
-            cli_end(self, &s, flotilla_group_list(s.client, (int)s.target.timeout_ms, &list, CLI_ERROR(s)));
-    }
     if (status >= 0) {
         return status;
     }
-    s.target.json ? print_groups_json(list) : print_groups(list);
+    int rc = flotilla_group_list(s.client, (int)s.target.timeout_ms, &list, CLI_ERROR(s));
+    status = cli_end(self, &s, rc == 0 && !no_counts ? fetch_lags(&s, list, &lags) : rc);
+    if (status < 0) {
+        s.target.json ? print_groups_json(list, lags) : print_groups(list, lags);
+        status = CLI_OK;
+    }
+    free(lags);
     flotilla_result_free(list);
-    return CLI_OK;
+    return status;
 }
 
 /* ---- describe ---- */
@@ -334,7 +365,7 @@ static int delete_group(const struct cli_command *self, int argc, char **argv)
 const struct cli_command cmd_group_list = {
     .name = "group list",
     .arguments = "",
-    .summary = "List the consumer groups",
+    .summary = "List the consumer groups with their lag",
     .examples = "  flotilla group list\n  flotilla group list --json",
     .run = list_groups,
 };

@@ -1,4 +1,4 @@
-/* The command `flotilla produce`, which sends each input line as a record. */
+/* The command `flotilla produce`, which sends each argument or input line as a record. */
 #include "client/cli/commands/commands.h"
 #include "client/cli/util/connect.h"
 #include "client/cli/util/interrupt.h"
@@ -16,6 +16,7 @@ enum {
     HEADERS_MAX = 32,
     PROGRESS_EVERY_NS = 1000000000,
     FLUSH_STEP_MS = 50,
+    TYPED_LINE_WAIT_MS = 1000,
     /* The first signal ends the input, and the second ends the wait for acknowledgements. */
     INTERRUPTS_MAX = 2
 };
@@ -23,6 +24,9 @@ enum {
 struct produce {
     const struct cli_command *command;
     const char *topic;
+    char **values; /* The records from the command line. Without any, the input is read. */
+    size_t value_count;
+    const char *key; /* The key of every record, or NULL. */
     const char *separator;
     const char *null_text;        /* The value that stands for null, or NULL. */
     const char *transactional_id; /* NULL unless the input is one transaction. */
@@ -32,6 +36,8 @@ struct produce {
     size_t header_count;
     bool from_json;
     bool create;
+    bool print_offsets;
+    bool json;
     uint64_t lines;
     char bad_input[128];
     uint64_t sent;
@@ -43,11 +49,24 @@ struct produce {
     char first_error[ERROR_SIZE];
 };
 
+static void print_offset(const struct produce *p, const struct flotilla_delivery *d)
+{
+    if (p->json) {
+        cli_print_json(json_pack("{s:s, s:i, s:I}", "topic", d->topic, "partition", d->partition, "offset",
+                                 (json_int_t)d->offset));
+    } else {
+        printf("partition %" PRId32 " offset %" PRId64 "\n", d->partition, d->offset);
+    }
+}
+
 static void on_delivery(void *data, const struct flotilla_delivery *d)
 {
     struct produce *p = data;
     if (d->status == 0) {
         p->delivered++;
+        if (p->print_offsets) {
+            print_offset(p, d);
+        }
     } else if (p->failed++ == 0) {
         p->first_status = d->status;
         snprintf(p->first_error, sizeof(p->first_error), "%s",
@@ -76,7 +95,7 @@ static bool parse_headers(struct produce *p, const struct cli_list *list)
 static void show_progress(struct produce *p, bool last)
 {
     uint64_t now = cli_now_ns();
-    if (!cli_is_terminal(stderr) || (!last && now - p->progress_ns < PROGRESS_EVERY_NS)) {
+    if (p->print_offsets || !cli_is_terminal(stderr) || (!last && now - p->progress_ns < PROGRESS_EVERY_NS)) {
         return;
     }
     char sent[32], delivered[32], rate[32];
@@ -119,6 +138,8 @@ static int send_text(struct produce *p, struct flotilla_producer *producer, cons
 {
     struct flotilla_record r = {.partition = (int32_t)p->partition,
                                 .timestamp_ms = FLOTILLA_TIMESTAMP_NOW,
+                                .key = p->key,
+                                .key_size = p->key != NULL ? strlen(p->key) : 0,
                                 .value = line,
                                 .value_size = size,
                                 .headers = p->headers,
@@ -160,12 +181,23 @@ static int send_json(struct produce *p, struct flotilla_producer *producer, cons
     return status;
 }
 
+static int send_values(struct produce *p, struct flotilla_producer *producer)
+{
+    int status = 0;
+    while (status == 0 && interrupt_count() == 0 && p->lines < p->value_count) {
+        const char *value = p->values[p->lines++];
+        status = (p->from_json ? send_json : send_text)(p, producer, value, strlen(value));
+    }
+    return status;
+}
+
 static int send_all(struct produce *p, struct flotilla_producer *producer, FILE *in)
 {
     char *line = NULL;
     size_t capacity = 0;
     ssize_t size;
     int status = 0;
+    bool prints_each_offset = p->print_offsets && cli_is_terminal(in);
     /* After a signal or a read error, getline returns the part of the line that it has. */
     while (status == 0 && interrupt_count() == 0 && (size = getline(&line, &capacity, in)) >= 0 &&
            !ferror(in)) {
@@ -174,6 +206,9 @@ static int send_all(struct produce *p, struct flotilla_producer *producer, FILE 
         }
         p->lines++;
         status = (p->from_json ? send_json : send_text)(p, producer, line, (size_t)size);
+        if (prints_each_offset) {
+            flotilla_producer_flush(producer, TYPED_LINE_WAIT_MS);
+        }
         if (p->sent % 256 == 0 || p->rate != 0) {
             flotilla_producer_poll(producer, 0);
             show_progress(p, false);
@@ -285,13 +320,14 @@ static int produce_from(struct produce *p, const struct cli_target *target, stru
         flotilla_producer_destroy(producer);
         return cli_failed(p->command, target, status, error);
     }
-    if (cli_is_terminal(in)) {
+    if (p->value_count == 0 && cli_is_terminal(in)) {
         cli_hint("enter one record per line; press Ctrl-D to finish");
     }
     interrupt_catch("acknowledgements of the records already sent, at most until --delivery-timeout",
                     INTERRUPT_BREAKS_IO);
     p->started_ns = p->progress_ns = cli_now_ns();
-    status = report(p, target, producer, send_all(p, producer, in));
+    status = report(p, target, producer,
+                    p->value_count > 0 ? send_values(p, producer) : send_all(p, producer, in));
     if (p->transactional_id != NULL) {
         status = commit(p, target, producer, status);
     }
@@ -329,6 +365,27 @@ static bool set_transaction(const struct produce *p, struct flotilla_options *li
             (timeout_ms == 0 || cli_set(p->command, library, "transaction.timeout.ms", timeout)));
 }
 
+/* Returns the error message for options that contradict each other, or NULL. */
+static const char *find_conflict(const struct produce *p, const char *file, const char *acks,
+                                 size_t header_count)
+{
+    if (p->from_json &&
+        (p->key != NULL || p->separator != NULL || p->null_text != NULL || header_count > 0)) {
+        return "--from-json takes keys and headers from the records: omit --key, --key-separator, --null and "
+               "--header";
+    }
+    if (p->key != NULL && p->separator != NULL) {
+        return "give --key or --key-separator, not both";
+    }
+    if (p->value_count > 0 && file != NULL) {
+        return "give values or --file, not both";
+    }
+    if (p->print_offsets && strcmp(acks, "0") == 0) {
+        return "--print-offsets needs acknowledgements: omit --acks 0";
+    }
+    return NULL;
+}
+
 static int run(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_target target = CLI_TARGET_DEFAULT;
@@ -339,6 +396,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
     struct cli_list headers = {NULL, 0};
     struct cli_option options[] = {
         {"file", 'f', CLI_TEXT, &file, "PATH", "read lines from this file instead of standard input", 0, 0},
+        {"key", 'k', CLI_TEXT, &p.key, "TEXT", "give every record this key", 0, 0},
         {"key-separator", 'K', CLI_TEXT, &p.separator, "TEXT",
          "split each line into key and value at this text", 0, 0},
         {"null", 0, CLI_TEXT, &p.null_text, "TEXT",
@@ -361,20 +419,24 @@ static int run(const struct cli_command *self, int argc, char **argv)
          "send all input in one transaction, which commits at its end", 0, 0},
         {"transaction-timeout", 0, CLI_DURATION, &transaction_timeout_ms, "TIME",
          "abort the transaction if it takes longer than this (default: 1m)", 100, 3600000},
+        {"print-offsets", 0, CLI_FLAG, &p.print_offsets, NULL,
+         "print the partition and offset of each record when it is acknowledged", 0, 0},
         {"create", 0, CLI_FLAG, &p.create, NULL,
          "create the topic with the default settings if it is missing", 0, 0},
         CLI_TARGET_OPTIONS(target),
     };
     char **rest = NULL;
     int count = 0;
-    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 1, &count, 1);
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 1, &count, INT32_MAX);
     if (status >= 0) {
         return status;
     }
-    if (p.from_json && (p.separator != NULL || p.null_text != NULL || headers.count > 0)) {
-        cli_error(self,
-                  "--from-json takes keys and headers from the records: omit --key-separator, --null and "
-                  "--header");
+    p.values = rest + 1;
+    p.value_count = (size_t)count - 1;
+    p.json = target.json;
+    const char *conflict = find_conflict(&p, file, acks, headers.count);
+    if (conflict != NULL) {
+        cli_error(self, "%s", conflict);
         cli_list_free(&headers);
         return CLI_USAGE;
     }
@@ -403,9 +465,10 @@ static int run(const struct cli_command *self, int argc, char **argv)
 
 const struct cli_command cmd_produce = {
     .name = "produce",
-    .arguments = "TOPIC",
-    .summary = "Send lines as records and wait until all are acknowledged",
+    .arguments = "TOPIC [VALUE...]",
+    .summary = "Send values or input lines as records, and wait until all are acknowledged",
     .examples =
+        "  flotilla produce order.created hello --key customer-7 --print-offsets\n"
         "  seq 1000 | flotilla produce order.created\n"
         "  echo 'customer-7:hello' | flotilla produce order.created --key-separator :\n"
         "  echo 'customer-7:' | flotilla produce customers --key-separator : --null ''      # deletes the "

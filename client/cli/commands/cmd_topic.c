@@ -3,6 +3,7 @@
 #include "client/cli/usage/deletion.h"
 #include "client/cli/usage/setting_units.h"
 #include "client/cli/util/placement.h"
+#include "client/cli/util/topic_usage.h"
 
 #include <inttypes.h>
 #include <jansson.h>
@@ -158,18 +159,6 @@ static int create(const struct cli_command *self, int argc, char **argv)
     return CLI_OK;
 }
 
-static void print_topic_row(struct cli_table *table, const struct flotilla_topic_info *topic)
-{
-    size_t leaderless = 0;
-    for (size_t i = 0; i < topic->partition_count; i++) {
-        leaderless += topic->partitions[i]->leader_id == 0;
-    }
-    cli_table_cell(table, "%s", topic->name);
-    cli_table_cell(table, "%zu", topic->partition_count);
-    cli_table_cell(table, "%zu", topic->partition_count > 0 ? topic->partitions[0]->replication_factor : 0);
-    cli_table_cell(table, "%zu", leaderless);
-}
-
 static json_t *partition_json(const struct flotilla_partition_info *p)
 {
     return json_pack("{s:I, s:I, s:I, s:o}", "partition", (json_int_t)p->index, "leader",
@@ -236,51 +225,96 @@ static json_t *description_json(const struct flotilla_topic_info *topic)
     return root;
 }
 
-static void print_topics(const struct flotilla_topics *list, bool all)
+struct listing {
+    bool all;
+    bool no_counts;
+    const struct flotilla_topics *before; /* The first measurement, or NULL with `no_counts`. */
+    const struct flotilla_topics *now;
+};
+
+static void print_topics(const struct listing *l)
 {
-    static const char *const headings[] = {"TOPIC", "PARTITIONS", "REPLICAS", "LEADERLESS"};
-    static const bool right[] = {false, true, true, true};
-    struct cli_table *table = cli_table_create(headings, right, 4);
-    for (size_t i = 0; i < list->count; i++) {
-        if (all || !list->topics[i]->internal) {
-            print_topic_row(table, list->topics[i]);
+    static const char *const headings[] = {"TOPIC",   "PARTITIONS", "REPLICAS", "LEADERLESS",
+                                           "RECORDS", "SIZE",       "RECORDS/S"};
+    static const bool right[] = {false, true, true, true, true, true, true};
+    struct cli_table *table = cli_table_create(headings, right, l->no_counts ? 4 : 7);
+    for (size_t i = 0; i < l->now->count; i++) {
+        const struct flotilla_topic_info *topic = l->now->topics[i];
+        if (!l->all && topic->internal) {
+            continue;
+        }
+        struct topic_usage usage = topic_usage_of(l->before, l->now, i);
+        cli_table_cell(table, "%s", topic->name);
+        cli_table_cell(table, "%zu", topic->partition_count);
+        cli_table_cell(table, "%zu",
+                       topic->partition_count > 0 ? topic->partitions[0]->replication_factor : 0);
+        cli_table_cell(table, "%zu", usage.leaderless);
+        if (!l->no_counts) {
+            topic_usage_cells(table, &usage);
         }
     }
     cli_table_print(table, stdout);
     cli_table_destroy(table);
 }
 
-static void print_topics_json(const struct flotilla_topics *list, bool all)
+static void print_topics_json(const struct listing *l)
 {
     json_t *root = json_array();
-    for (size_t i = 0; i < list->count; i++) {
-        if (all || !list->topics[i]->internal) {
-            json_array_append_new(root, topic_json(list->topics[i]));
+    for (size_t i = 0; i < l->now->count; i++) {
+        if (!l->all && l->now->topics[i]->internal) {
+            continue;
         }
+        json_t *topic = topic_json(l->now->topics[i]);
+        if (!l->no_counts) {
+            struct topic_usage usage = topic_usage_of(l->before, l->now, i);
+            json_object_update_new(topic, topic_usage_json(&usage));
+        }
+        json_array_append_new(root, topic);
     }
     cli_print_json(root);
+}
+
+/* Returns 0 or a library error. */
+static int fetch_listing(struct cli_session *s, struct listing *l, int64_t sample_ms)
+{
+    int timeout_ms = (int)s->target.timeout_ms;
+    if (l->no_counts) {
+        return flotilla_topic_list(s->client, timeout_ms, &l->now, CLI_ERROR(*s));
+    }
+    int rc = flotilla_topic_measure(s->client, timeout_ms, &l->before, CLI_ERROR(*s));
+    if (rc != 0) {
+        return rc;
+    }
+    int64_t elapsed_ms = (int64_t)((cli_now_ns() - l->before->measured_ns) / 1000000);
+    if (elapsed_ms < sample_ms) {
+        cli_sleep_ms(sample_ms - elapsed_ms);
+    }
+    return flotilla_topic_measure(s->client, timeout_ms, &l->now, CLI_ERROR(*s));
 }
 
 static int list_topics(const struct cli_command *self, int argc, char **argv)
 {
     struct cli_session s = CLI_SESSION;
-    bool all = false;
+    struct listing l = {0};
+    int64_t sample_ms = TOPIC_USAGE_SAMPLE_MS;
     struct cli_option options[] = {
-        {"all", 'a', CLI_FLAG, &all, NULL, "include internal topics", 0, 0},
+        {"all", 'a', CLI_FLAG, &l.all, NULL, "include internal topics", 0, 0},
+        {"sample", 0, CLI_DURATION, &sample_ms, "TIME", "measure the rates over this time", 100, 3600000},
+        {"no-counts", 0, CLI_FLAG, &l.no_counts, NULL, "omit records, sizes and rates, which is faster", 0,
+         0},
         CLI_TARGET_OPTIONS(s.target),
     };
-    const struct flotilla_topics *list = NULL;
     int status = cli_begin(self, &s, options, CLI_COUNT(options), argc, argv, 0, 0);
     if (status < 0) {
-        status =
-            cli_end(self, &s, flotilla_topic_list(s.client, (int)s.target.timeout_ms, &list, CLI_ERROR(s)));
+        status = cli_end(self, &s, fetch_listing(&s, &l, sample_ms));
     }
-    if (status >= 0) {
-        return status;
+    if (status < 0) {
+        s.target.json ? print_topics_json(&l) : print_topics(&l);
+        status = CLI_OK;
     }
-    s.target.json ? print_topics_json(list, all) : print_topics(list, all);
-    flotilla_result_free(list);
-    return CLI_OK;
+    flotilla_result_free(l.before);
+    flotilla_result_free(l.now);
+    return status;
 }
 
 static void offset_cell(struct cli_table *table, int64_t offset)
@@ -517,7 +551,7 @@ const struct cli_command cmd_topic_create = {
 const struct cli_command cmd_topic_list = {
     .name = "topic list",
     .arguments = "",
-    .summary = "List the topics",
+    .summary = "List the topics with their sizes and rates",
     .examples = "  flotilla topic list\n  flotilla topic list --json",
     .run = list_topics,
 };

@@ -4,10 +4,12 @@
 /* clang-format off */
 const struct cli_command *const cli_commands[] = {
     &cmd_demo,
+    &cmd_top,
     &cmd_topic_create,
     &cmd_topic_list,
     &cmd_topic_describe,
     &cmd_topic_alter,
+    &cmd_topic_trim,
     &cmd_topic_delete,
     &cmd_partition_list,
     &cmd_partition_move,

@@ -6,6 +6,7 @@
 
 extern const struct cli_command cmd_topic_create, cmd_topic_list, cmd_topic_describe, cmd_topic_alter,
     cmd_topic_delete;
+extern const struct cli_command cmd_topic_trim;
 extern const struct cli_command cmd_partition_list, cmd_partition_move;
 extern const struct cli_command cmd_produce, cmd_consume;
 extern const struct cli_command cmd_group_list, cmd_group_describe, cmd_group_members, cmd_group_reset,
@@ -44,6 +45,7 @@ extern const struct cli_command cmd_log_dump, cmd_log_verify;
 extern const struct cli_command cmd_init, cmd_cert_node, cmd_cert_issue, cmd_cert_renew, cmd_cert_revoke,
     cmd_cert_ca, cmd_cert_show;
 extern const struct cli_command cmd_demo;
+extern const struct cli_command cmd_top;
 extern const struct cli_command cmd_doctor;
 extern const struct cli_command cmd_completion;
 

@@ -166,6 +166,12 @@ void cli_table_cell(struct cli_table *t, const char *format, ...)
     va_end(arguments);
 }
 
+void cli_table_count(struct cli_table *t, int64_t count)
+{
+    char text[32];
+    cli_table_cell(t, "%s", count >= 0 ? cli_count(text, sizeof(text), (uint64_t)count) : "-");
+}
+
 /* Returns the number of characters in a UTF-8 text. */
 static int text_width(const char *text)
 {

@@ -1,0 +1,227 @@
+/* Prints a snapshot of `flotilla top` as tables or as JSON. */
+#include "client/cli/top/snapshot.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <time.h>
+
+enum { PROBLEMS_SHOWN_MAX = 3, COLUMNS_MAX = 7, SECTION_OVERHEAD_LINES = 2 };
+
+static const char *node_state(const struct flotilla_node_info *n)
+{
+    if (!n->answered) {
+        return n->alive ? "no response" : "down";
+    }
+    return n->leaving ? "leaving" : n->joining ? "joining" : n->draining ? "draining" : "up";
+}
+
+static void node_row(struct cli_table *table, const struct top_snapshot *s, size_t index)
+{
+    const struct flotilla_node_info *n = s->cluster->nodes[index];
+    char text[32];
+    cli_table_cell(table, "%" PRIu32, n->id);
+    cli_table_cell(table, strchr(n->host, ':') != NULL ? "[%s]:%u" : "%s:%u", n->host, n->port);
+    cli_table_cell(table, "%s%s", node_state(n), n->id == s->cluster->controller_id ? ", controller" : "");
+    cli_table_count(table, n->leads);
+    cli_table_count(table, n->replicas);
+    cli_table_cell(table, "%s", cli_duration(text, sizeof(text), n->answered ? (int64_t)n->uptime_ms : -1));
+}
+
+static json_t *node_json(const struct top_snapshot *s, size_t index)
+{
+    const struct flotilla_node_info *n = s->cluster->nodes[index];
+    return json_pack("{s:I, s:o, s:i, s:s, s:b, s:I, s:I, s:o}", "node", (json_int_t)n->id, "host",
+                     cli_json_text(n->host), "port", n->port, "state", node_state(n), "controller",
+                     n->id == s->cluster->controller_id, "leads", (json_int_t)n->leads, "replicas",
+                     (json_int_t)n->replicas, "uptime_ms",
+                     cli_json_number(n->answered ? (int64_t)n->uptime_ms : -1));
+}
+
+static void topic_row(struct cli_table *table, const struct top_snapshot *s, size_t index)
+{
+    const struct topic_usage *u = &s->topics[index];
+    cli_table_cell(table, "%s", u->topic->name);
+    cli_table_count(table, (int64_t)u->topic->partition_count);
+    topic_usage_cells(table, u);
+    cli_table_cell(table, u->leaderless > 0 ? "%zu" : "", u->leaderless);
+}
+
+static json_t *topic_json(const struct top_snapshot *s, size_t index)
+{
+    const struct topic_usage *u = &s->topics[index];
+    json_t *row = json_pack("{s:s, s:I, s:I}", "topic", u->topic->name, "partitions",
+                            (json_int_t)u->topic->partition_count, "leaderless", (json_int_t)u->leaderless);
+    json_object_update_new(row, topic_usage_json(u));
+    return row;
+}
+
+static void group_row(struct cli_table *table, const struct top_snapshot *s, size_t index)
+{
+    const struct top_group *g = &s->groups[index];
+    cli_table_cell(table, "%s", g->info->group);
+    cli_table_cell(table, "%s", g->info->state);
+    cli_table_count(table, g->info->members);
+    cli_table_count(table, g->lag);
+}
+
+static json_t *group_json(const struct top_snapshot *s, size_t index)
+{
+    const struct top_group *g = &s->groups[index];
+    return json_pack("{s:o, s:s, s:I, s:o}", "group", cli_json_text(g->info->group), "state", g->info->state,
+                     "members", (json_int_t)g->info->members, "lag", cli_json_number(g->lag));
+}
+
+/* Evaluates to a count of the queue, or to -1 if its leader did not respond. */
+#define QUEUE_COUNT(q, field) ((q)->stats != NULL ? (int64_t)(q)->stats->field : -1)
+
+static void queue_row(struct cli_table *table, const struct top_snapshot *s, size_t index)
+{
+    const struct flotilla_queue_info *q = s->queues[index];
+    int64_t age_ms = QUEUE_COUNT(q, oldest_age_ms);
+    char text[32];
+    cli_table_cell(table, "%s", q->name);
+    cli_table_count(table, QUEUE_COUNT(q, ready));
+    cli_table_count(table, QUEUE_COUNT(q, in_flight));
+    cli_table_count(table, QUEUE_COUNT(q, delayed));
+    cli_table_count(table, q->dead_letters);
+    cli_table_count(table, QUEUE_COUNT(q, consumers));
+    cli_table_cell(table, "%s", cli_duration(text, sizeof(text), age_ms > 0 ? age_ms : -1));
+}
+
+static json_t *queue_json(const struct top_snapshot *s, size_t index)
+{
+    const struct flotilla_queue_info *q = s->queues[index];
+    return json_pack(
+        "{s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "queue", cli_json_text(q->name), "ready",
+        cli_json_number(QUEUE_COUNT(q, ready)), "in_flight", cli_json_number(QUEUE_COUNT(q, in_flight)),
+        "delayed", cli_json_number(QUEUE_COUNT(q, delayed)), "dead_letters", cli_json_number(q->dead_letters),
+        "consumers", cli_json_number(QUEUE_COUNT(q, consumers)), "oldest_age_ms",
+        cli_json_number(QUEUE_COUNT(q, oldest_age_ms)));
+}
+
+static const struct section {
+    const char *name;
+    size_t columns;
+    const char *headings[COLUMNS_MAX];
+    bool right[COLUMNS_MAX];
+    void (*row)(struct cli_table *table, const struct top_snapshot *s, size_t index);
+    json_t *(*json)(const struct top_snapshot *s, size_t index);
+} sections[TOP_SECTIONS] = {
+    /* clang-format off */
+    [TOP_NODES] = {"nodes", 6, {"NODE", "ADDRESS", "STATE", "LEADS", "REPLICAS", "UPTIME"},
+                   {false, false, false, true, true, true}, node_row, node_json},
+    [TOP_TOPICS] = {"topics", 6, {"TOPIC", "PARTITIONS", "RECORDS", "SIZE", "RECORDS/S", "LEADERLESS"},
+                    {false, true, true, true, true, true}, topic_row, topic_json},
+    [TOP_GROUPS] = {"groups", 4, {"GROUP", "STATE", "MEMBERS", "LAG"},
+                    {false, false, true, true}, group_row, group_json},
+    [TOP_QUEUES] = {"queues", 7, {"QUEUE", "READY", "IN FLIGHT", "DELAYED", "DEAD", "CONSUMERS", "OLDEST"},
+                    {false, true, true, true, true, true, true}, queue_row, queue_json},
+    /* clang-format on */
+};
+
+/* ---- tables ---- */
+
+/* Prints the cluster's health and its first problems. Returns the number of lines. */
+static size_t print_summary(const struct top_snapshot *s)
+{
+    const struct flotilla_cluster_info *c = s->cluster;
+    time_t seconds = (time_t)(s->time_ms / 1000);
+    struct tm parts;
+    char clock[16];
+    strftime(clock, sizeof(clock), "%H:%M:%S", localtime_r(&seconds, &parts));
+    if (c == NULL) {
+        printf("%s  the cluster's health is unknown\n", clock);
+        return 1;
+    }
+    size_t up = 0, shown = c->problem_count < PROBLEMS_SHOWN_MAX ? c->problem_count : PROBLEMS_SHOWN_MAX;
+    for (size_t i = 0; i < c->node_count; i++) {
+        up += c->nodes[i]->answered != 0;
+    }
+    printf("%s  %s%s%s, %zu of %zu nodes up%s\n", clock, cli_colour(stdout, c->healthy ? CLI_GREEN : CLI_RED),
+           c->healthy ? "healthy" : "unhealthy", cli_colour(stdout, CLI_PLAIN), up, c->node_count,
+           c->problem_count > shown ? "; `flotilla cluster status` lists all problems" : "");
+    for (size_t i = 0; i < shown; i++) {
+        const struct flotilla_problem *p = c->problems[i];
+        if (p->node_id != 0) {
+            cli_line(stdout, "  node %" PRIu32 ": %s", p->node_id, p->message);
+        } else {
+            cli_line(stdout, "  %s", p->message);
+        }
+    }
+    return 1 + shown;
+}
+
+/* Divides `lines` among the sections' rows, one line at a time, so that short tables are complete. */
+static void share_lines(const struct top_snapshot *s, size_t lines, size_t shares[TOP_SECTIONS])
+{
+    size_t used = 0, before;
+    for (size_t i = 0; i < TOP_SECTIONS; i++) {
+        shares[i] = 0;
+        used += s->counts[i] > 0 || s->failures[i].status != 0 ? SECTION_OVERHEAD_LINES : 0;
+    }
+    do {
+        before = used;
+        for (size_t i = 0; i < TOP_SECTIONS && used < lines; i++) {
+            if (shares[i] < s->counts[i]) {
+                shares[i]++;
+                used++;
+            }
+        }
+    } while (used > before);
+}
+
+/* Prints at most `lines` lines below the headings. The last of them counts the omitted rows, if any. */
+static void print_section(const struct top_snapshot *s, size_t index, size_t lines)
+{
+    const struct section *section = &sections[index];
+    size_t count = s->counts[index];
+    if (s->failures[index].status != 0) {
+        putchar('\n');
+        cli_line(stdout, "%s: %s", section->name, s->failures[index].message);
+    }
+    if (lines == 0) {
+        return;
+    }
+    size_t shown = lines < count ? lines - 1 : count;
+    struct cli_table *table = cli_table_create(section->headings, section->right, section->columns);
+    for (size_t i = 0; i < shown; i++) {
+        section->row(table, s, i);
+    }
+    putchar('\n');
+    cli_table_print(table, stdout);
+    cli_table_destroy(table);
+    if (shown < count) {
+        printf("%s%zu more %s%s\n", cli_colour(stdout, CLI_DIM), count - shown, section->name,
+               cli_colour(stdout, CLI_PLAIN));
+    }
+}
+
+void top_print(const struct top_snapshot *s, size_t lines)
+{
+    size_t shares[TOP_SECTIONS], used = print_summary(s);
+    share_lines(s, lines == 0 ? SIZE_MAX : lines > used ? lines - used : 0, shares);
+    for (size_t i = 0; i < TOP_SECTIONS; i++) {
+        print_section(s, i, shares[i]);
+    }
+}
+
+/* ---- JSON ---- */
+
+void top_print_json(const struct top_snapshot *s)
+{
+    json_t *errors = json_object();
+    json_t *root = json_pack("{s:I, s:o}", "time_ms", (json_int_t)s->time_ms, "healthy",
+                             s->cluster != NULL ? json_boolean(s->cluster->healthy) : json_null());
+    for (size_t i = 0; i < TOP_SECTIONS; i++) {
+        json_t *rows = s->failures[i].status == 0 ? json_array() : json_null();
+        for (size_t k = 0; k < s->counts[i]; k++) {
+            json_array_append_new(rows, sections[i].json(s, k));
+        }
+        json_object_set_new(root, sections[i].name, rows);
+        if (s->failures[i].status != 0) {
+            json_object_set_new(errors, sections[i].name, cli_json_text(s->failures[i].message));
+        }
+    }
+    json_object_set_new(root, "errors", errors);
+    cli_print_json(root);
+}

@@ -1,0 +1,127 @@
+/* Fetches and orders the rows of `flotilla top`; see snapshot.h. */
+#include "client/cli/top/snapshot.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define ERROR_OF(failure) (failure)->message, sizeof((failure)->message)
+
+static void *rows_create(size_t count, size_t size)
+{
+    void *rows = calloc(count + 1, size);
+    if (rows == NULL) {
+        abort();
+    }
+    return rows;
+}
+
+/* Orders rows by descending value, and rows with equal values by name. */
+static int compare_rows(double x, const char *x_name, double y, const char *y_name)
+{
+    return x > y ? -1 : x < y ? 1 : strcmp(x_name, y_name);
+}
+
+static int compare_topics(const void *a, const void *b)
+{
+    const struct topic_usage *x = a, *y = b;
+    return compare_rows(x->rate, x->topic->name, y->rate, y->topic->name);
+}
+
+static int compare_groups(const void *a, const void *b)
+{
+    const struct top_group *x = a, *y = b;
+    return compare_rows((double)x->lag, x->info->group, (double)y->lag, y->info->group);
+}
+
+static double depth_of(const struct flotilla_queue_stats *stats)
+{
+    return stats != NULL ? (double)(stats->ready + stats->in_flight + stats->delayed + stats->moving) : -1;
+}
+
+static int compare_queues(const void *a, const void *b)
+{
+    const struct flotilla_queue_info *x = *(const struct flotilla_queue_info *const *)a;
+    const struct flotilla_queue_info *y = *(const struct flotilla_queue_info *const *)b;
+    return compare_rows(depth_of(x->stats), x->name, depth_of(y->stats), y->name);
+}
+
+static void fetch_topics(struct top_snapshot *s, struct flotilla_client *client,
+                         const struct flotilla_topics *before, int timeout_ms)
+{
+    struct top_failure *f = &s->failures[TOP_TOPICS];
+    f->status = flotilla_topic_measure(client, timeout_ms, &s->topic_list, ERROR_OF(f));
+    if (f->status != 0) {
+        return;
+    }
+    s->topics = rows_create(s->topic_list->count, sizeof(*s->topics));
+    for (size_t i = 0; i < s->topic_list->count; i++) {
+        if (!s->topic_list->topics[i]->internal) {
+            s->topics[s->counts[TOP_TOPICS]++] = topic_usage_of(before, s->topic_list, i);
+        }
+    }
+    qsort(s->topics, s->counts[TOP_TOPICS], sizeof(*s->topics), compare_topics);
+}
+
+static void fetch_groups(struct top_snapshot *s, struct flotilla_client *client, int timeout_ms)
+{
+    struct top_failure *f = &s->failures[TOP_GROUPS];
+    f->status = flotilla_group_list(client, timeout_ms, &s->group_list, ERROR_OF(f));
+    if (f->status != 0) {
+        return;
+    }
+    size_t count = s->group_list->count;
+    int64_t *lags = rows_create(count, sizeof(*lags));
+    f->status = flotilla_group_lags(client, s->group_list, s->topic_list, timeout_ms, lags, ERROR_OF(f));
+    s->groups = rows_create(count, sizeof(*s->groups));
+    for (size_t i = 0; f->status == 0 && i < count; i++) {
+        s->groups[s->counts[TOP_GROUPS]++] = (struct top_group){s->group_list->groups[i], lags[i]};
+    }
+    qsort(s->groups, s->counts[TOP_GROUPS], sizeof(*s->groups), compare_groups);
+    free(lags);
+}
+
+static void fetch_queues(struct top_snapshot *s, struct flotilla_client *client, int timeout_ms)
+{
+    struct top_failure *f = &s->failures[TOP_QUEUES];
+    f->status = flotilla_queue_list(client, 1, timeout_ms, &s->queue_list, ERROR_OF(f));
+    if (f->status != 0) {
+        return;
+    }
+    s->queues = rows_create(s->queue_list->count, sizeof(*s->queues));
+    for (size_t i = 0; i < s->queue_list->count; i++) {
+        s->queues[s->counts[TOP_QUEUES]++] = s->queue_list->queues[i];
+    }
+    qsort(s->queues, s->counts[TOP_QUEUES], sizeof(*s->queues), compare_queues);
+}
+
+static void fetch_nodes(struct top_snapshot *s, struct flotilla_client *client, int timeout_ms)
+{
+    struct top_failure *f = &s->failures[TOP_NODES];
+    f->status = flotilla_cluster_status(client, timeout_ms, &s->cluster, ERROR_OF(f));
+    s->counts[TOP_NODES] = f->status == 0 ? s->cluster->node_count : 0;
+}
+
+void top_snapshot_init(struct top_snapshot *s, struct flotilla_client *client,
+                       const struct flotilla_topics *before, int timeout_ms)
+{
+    *s = (struct top_snapshot){.time_ms = cli_wall_ms()};
+    fetch_topics(s, client, before, timeout_ms);
+    if (s->topic_list != NULL) {
+        fetch_groups(s, client, timeout_ms);
+        fetch_queues(s, client, timeout_ms);
+    } else { /* Both need the metadata too, so each would only wait for its timeout. */
+        s->failures[TOP_GROUPS] = s->failures[TOP_QUEUES] = s->failures[TOP_TOPICS];
+    }
+    fetch_nodes(s, client, timeout_ms);
+}
+
+void top_snapshot_close(struct top_snapshot *s)
+{
+    free(s->topics);
+    free(s->groups);
+    free(s->queues);
+    flotilla_result_free(s->cluster);
+    flotilla_result_free(s->topic_list);
+    flotilla_result_free(s->group_list);
+    flotilla_result_free(s->queue_list);
+}

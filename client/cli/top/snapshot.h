@@ -1,0 +1,44 @@
+/* One refresh of `flotilla top`: the state of the nodes, topics, consumer groups and queues. Each section is
+ * fetched separately, so a missing right or a dead coordinator affects only that section. */
+#ifndef CLI_TOP_SNAPSHOT_H
+#define CLI_TOP_SNAPSHOT_H
+
+#include "client/cli/util/topic_usage.h"
+#include "flotilla_queues.h"
+
+enum top_section { TOP_NODES, TOP_TOPICS, TOP_GROUPS, TOP_QUEUES, TOP_SECTIONS };
+
+struct top_failure {
+    int status; /* 0, or the library error for which the section is empty. */
+    char message[512];
+};
+struct top_group {
+    const struct flotilla_group_info *info;
+    int64_t lag; /* -1 if unknown. */
+};
+
+struct top_snapshot {
+    int64_t time_ms;
+    struct top_failure failures[TOP_SECTIONS];
+    size_t counts[TOP_SECTIONS];                 /* The number of rows in each section. */
+    const struct flotilla_cluster_info *cluster; /* NULL after a failure. */
+    struct topic_usage *topics;                  /* The highest rate first, without internal topics. */
+    struct top_group *groups;                    /* The highest lag first. */
+    const struct flotilla_queue_info **queues;   /* The deepest first. */
+
+    /* The results that the rows point into. Each may be NULL. */
+    const struct flotilla_topics *topic_list;
+    const struct flotilla_groups *group_list;
+    const struct flotilla_queues *queue_list;
+};
+
+/* Fills `s`. Rates apply to the time since `before`, which may be NULL. `timeout_ms` limits each call. */
+void top_snapshot_init(struct top_snapshot *s, struct flotilla_client *client,
+                       const struct flotilla_topics *before, int timeout_ms);
+void top_snapshot_close(struct top_snapshot *s);
+
+/* Prints the tables. If `lines` is not 0, omits the last rows of long tables to fit that many lines. */
+void top_print(const struct top_snapshot *s, size_t lines);
+void top_print_json(const struct top_snapshot *s);
+
+#endif
