@@ -89,6 +89,7 @@ static int listen_http(struct node *n, const struct listener_config *l, uint16_t
                                          .port = l->bind.port,
                                          .handler = endpoints_handle,
                                          .data = &n->endpoints,
+                                         .writable_prefix = API_PREFIX,
                                          .logger = n->logger,
                                          .listener = &l->advertised,
                                          .security = l->advertised.security,
@@ -107,6 +108,9 @@ int listeners_open(struct node *n, char *message, size_t message_size)
     n->endpoints.keyring = n->keyring;
     n->endpoints.access_control = n->config.security.access_control;
     http_logins_init(&n->endpoints.logins, http_connections_max(n) / 2);
+    /* Together with the waiting logins, the API leaves an eighth of the connections to health checks. */
+    n->endpoints.api.logins = &n->endpoints.logins;
+    n->endpoints.api.requests_max = (3 * http_connections_max(n) + 2) / 8;
     keyring_on_listener_change(n->keyring, on_keys_changed, n);
     for (unsigned i = 0; i < n->listeners.count; i++) {
         struct listener_config *l = &n->listeners.items[i];

@@ -117,6 +117,7 @@ static void close_cluster(void *data)
 {
     struct node *n = data;
     n->endpoints.service = NULL;
+    api_stop(&n->endpoints.api);
     consumer_lag_stop(&n->consumer_lag);
     if (n->cleaner != NULL)
         cleaner_stop(n->cleaner);

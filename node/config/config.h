@@ -104,6 +104,7 @@ struct node_config {
     char listen_host[ADDRESS_HOST_SIZE]; /* config_complete fills this if it is empty. */
     char advertise_host[ADDRESS_HOST_SIZE]; /* config_complete fills this if it is empty. */
     bool advertise_host_is_derived;         /* True if advertise-host was not set. */
+    char http_hosts[1024];                  /* Host names, separated by commas. */
     /* The `listeners` setting, which may be empty. Use config_listeners to resolve it. */
     struct listener_list listeners;
     /* Used only if `listeners` is empty. 0 selects any free port. */

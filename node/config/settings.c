@@ -75,6 +75,10 @@ static const struct setting table[] = {
      "this node's host in peers; without peers the listen-host",
      "Host that clients should connect to, without a port or a scheme; a listener can advertise another "
      "one. Without peers, the other nodes connect to this host too."},
+    {"http-hosts", SETTING_TEXT, FIELD(http_hosts), 0, 0, "", "none",
+     "Further host names under which clients reach the HTTP API without TLS, such as that of a load "
+     "balancer, "
+     "separated by commas. Other names are rejected, to prevent DNS rebinding."},
     {"insecure", SETTING_SWITCH, FIELD(security.insecure), 0, 1, "false", NULL,
      "Whether the node may bind an address other than loopback without full security: peer-security require "
      "on the peer port, and TLS and access-control enforce on every listener. Anyone who reaches such a port "

@@ -209,6 +209,7 @@ enum rpc_request_type {
     RPC_REQUEST_CLEANER_PROGRESS = 7,   /* level 5: CleanerProgressRequest, CleanerProgressResponse */
     RPC_REQUEST_REPLICA_SIZES = 10,     /* level 7: ReplicaSizesRequest, ReplicaSizesResponse */
     RPC_REQUEST_RECOVERY = 11,          /* level 7: recovery.PeerRequest, recovery.PeerResponse */
+    RPC_REQUEST_RELAY = 12,             /* safe at any feature level: relay.Client, no response header */
     RPC_REQUEST_TYPE_END
 };
 

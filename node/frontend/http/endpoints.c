@@ -1,7 +1,9 @@
-/* The handlers of /livez, /readyz, /metrics and /crl/. */
+/* Routes the requests of the HTTP port, and handles /livez, /readyz, /metrics and /crl/. */
 #include "node/frontend/http/endpoints.h"
 #include "node/base/memory.h"
+#include "node/service/access/authorize.h"
 #include "node/service/metadata_view.h"
+#include "proto/error.h"
 #include <stdlib.h>
 #include <string.h>
 
@@ -97,43 +99,88 @@ static bool serve_crl(struct endpoints *e, const struct http_request *request, s
     return true;
 }
 
+static bool serve_api(struct endpoints *e, const struct http_request *request, struct http_response *response)
+{
+    return api_handle(&e->api, request, response);
+}
+
+static bool serve_openapi(struct endpoints *e, const struct http_request *request,
+                          struct http_response *response)
+{
+    (void)e;
+    (void)request;
+    api_describe(response);
+    if (response->body.size > response->max_body_bytes)
+        reject_for_memory(response);
+    return true;
+}
+
 static bool serve_not_found(struct endpoints *e, const struct http_request *request,
                             struct http_response *response)
 {
     (void)e;
     (void)request;
     response->status = 404;
-    add_text(response, "not found; this port serves /livez, /readyz, /metrics and /crl/\n");
+    add_text(response,
+             "not found; this port serves /livez, /readyz, /metrics, /crl/, /v1/ and /openapi.json\n");
     return true;
 }
 
 struct http_route {
     const char *path; /* A path that ends with a slash is a prefix. NULL matches every path. */
     bool (*handler)(struct endpoints *e, const struct http_request *request, struct http_response *response);
-    bool is_public;
+    bool is_public; /* The API counts as public, because it checks the credentials itself. */
 };
 
-static const struct http_route routes[] = {{"/livez", serve_livez, true},
-                                           {"/readyz", serve_readyz, true},
-                                           {"/metrics", serve_metrics, false},
-                                           {"/crl/", serve_crl, true},
-                                           {NULL, serve_not_found, false}};
+static const struct http_route routes[] = {
+    {"/livez", serve_livez, true}, {"/readyz", serve_readyz, true}, {"/metrics", serve_metrics, false},
+    {"/crl/", serve_crl, true},    {API_PREFIX, serve_api, true},   {"/openapi.json", serve_openapi, true},
+    {NULL, serve_not_found, false}};
 
 const char *endpoints_path(size_t index)
 {
     return routes[index].path;
 }
 
-static enum http_verdict admit(struct endpoints *e, const struct http_request *request,
-                               struct http_response *response)
+static void reject_login(const struct service *s, struct http_response *response, int error)
+{
+    response->status = error == ERR_NOT_READY || error == ERR_OVERLOADED ? 503
+                       : error == ERR_CLUSTER_DENIED                     ? 403
+                                                                         : 401;
+    if (response->status == 401)
+        response->challenge = http_login_challenge(s);
+    add_text(response, http_login_explain(error));
+    add_text(response, "\n");
+}
+
+enum verdict { ADMITTED, REJECTED, WAITING };
+
+/* Checks that the client may describe the cluster. Uses `response->state` while the verdict is WAITING. */
+static enum verdict admit(struct endpoints *e, const struct http_request *request,
+                          struct http_response *response)
 {
     if (e->access_control == ACCESS_OFF)
-        return HTTP_ADMITTED;
-    if (e->service != NULL)
-        return http_login_check(&e->logins, e->service, request, response);
-    response->status = 503;
-    add_text(response, "the node cannot check credentials yet\n");
-    return HTTP_REJECTED;
+        return ADMITTED;
+    if (e->service == NULL) {
+        response->status = 503;
+        add_text(response, "the node cannot check credentials yet\n");
+        return REJECTED;
+    }
+    if (response->state == NULL)
+        response->state = http_login_start(&e->logins, e->service, request, response);
+    struct http_login *login = response->state;
+    if (http_login_is_pending(login)) {
+        http_wait(response);
+        return WAITING;
+    }
+    int rv = http_login_status(login);
+    if (rv == 0)
+        rv = authorize(http_login_session(login), ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    http_login_destroy(login);
+    response->state = NULL;
+    if (rv != 0)
+        reject_login(e->service, response, rv);
+    return rv == 0 ? ADMITTED : REJECTED;
 }
 
 static bool route_matches(const struct http_route *route, const char *path)
@@ -150,9 +197,9 @@ bool endpoints_handle(void *data, const struct http_request *request, struct htt
     while (!route_matches(route, request->path))
         route++;
     if (!route->is_public && !response->is_admitted) {
-        enum http_verdict verdict = admit(data, request, response);
-        if (verdict != HTTP_ADMITTED)
-            return verdict == HTTP_REJECTED;
+        enum verdict verdict = admit(data, request, response);
+        if (verdict != ADMITTED)
+            return verdict == REJECTED;
         response->is_admitted = true;
     }
     return route->handler(data, request, response);

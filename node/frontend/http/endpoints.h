@@ -1,10 +1,11 @@
-/* The HTTP endpoints /livez, /readyz, /metrics and /crl/. They run on the node's event loop. With access
- * control, every path except the two health checks and the signed revocation lists requires a login. */
+/* The paths of the HTTP port: /livez, /readyz, /metrics, /crl/ and the API (api/api.h). They run on the
+ * node's event loop. With access control, every path except the two health checks, the signed revocation
+ * lists and the API's description requires a login. */
 #ifndef FRONTEND_HTTP_ENDPOINTS_H
 #define FRONTEND_HTTP_ENDPOINTS_H
 
 #include "node/base/metrics.h"
-#include "node/frontend/http/http_login.h"
+#include "node/frontend/http/api/api.h"
 
 struct endpoints {
     struct service *service; /* NULL while the metadata log is not open. */
@@ -12,6 +13,7 @@ struct endpoints {
     const struct keyring *keyring;
     enum access_control access_control;
     struct http_logins logins;
+    struct api api;
     bool stopping;
 };
 

@@ -22,10 +22,11 @@ enum {
     CONNECTION_TIMEOUT_S = 30,
     REQUEST_TIMEOUT_MS = 10 * 1000,
     DEADLINE_CHECK_MS = 500,
-    NOTICES_MAX = 64,              /* Further notices are dropped until the event loop has logged these. */
-    TLS_HANDSHAKE_RECORD = 0x16,   /* The first byte that a TLS client sends. */
-    CONNECTION_MEMORY = 16 * 1024, /* Also limits the headers of a request. */
-    BODY_MAX_BYTES = 4096,         /* No endpoint accepts a body. A small one is discarded. */
+    NOTICES_MAX = 64,                /* Further notices are dropped until the event loop has logged these. */
+    TLS_HANDSHAKE_RECORD = 0x16,     /* The first byte that a TLS client sends. */
+    CONNECTION_MEMORY = 16 * 1024,   /* Also limits the headers of a request. */
+    DISCARDED_BODY_MAX_BYTES = 4096, /* For a path that accepts no body. */
+    BODIES_MAX_BYTES = 16 * 1024 * 1024, /* Limit on the total size of the request bodies in memory. */
     /* Limit on the total size of the responses that are being built or sent, possibly to slow readers. */
     RESPONSES_MAX_BYTES = 64 * 1024 * 1024,
 };
@@ -39,6 +40,7 @@ struct http {
     struct env_timer deadline_timer;
     enum tls_name client_name_type;
     struct log_limit log_limit; /* Only the event loop uses this. */
+    size_t body_bytes;          /* The size of all request bodies. Only the HTTP thread uses this. */
 
     pthread_mutex_t lock; /* Protects the fields below. */
     /* Connections, ordered by how long they have been idle or busy, longest first. */
@@ -78,8 +80,8 @@ struct http_call {
     struct http *http;
     struct MHD_Connection *connection;
     bool responded;
-    bool waits; /* Between http_wait and http_resume. */
-    size_t body_bytes;
+    bool is_writable;      /* See http_options.writable_prefix. */
+    size_t received_bytes; /* The size of the body so far, including discarded bytes. */
     struct http_response response;
     size_t held_bytes;
     struct http_request request;
@@ -162,7 +164,7 @@ static void on_post(struct env_post *post)
     struct http *h = call->http;
     call->response.max_body_bytes = set_held_bytes(call, call->response.body.capacity);
     if (!h->options.handler(h->options.data, &call->request, &call->response)) {
-        if (!call->waits)
+        if (!call->response.waits)
             env_post(h->options.env, post, on_post);
         return;
     }
@@ -173,16 +175,37 @@ static void on_post(struct env_post *post)
         finish_stop(h);
 }
 
+static void resume_call(struct http_response *response)
+{
+    struct http_call *call = container_of(response, struct http_call, response);
+    env_post(call->http->options.env, &call->post, on_post);
+}
+
 void http_wait(struct http_response *response)
 {
-    container_of(response, struct http_call, response)->waits = true;
+    response->waits = true;
 }
 
 void http_resume(struct http_response *response)
 {
-    struct http_call *call = container_of(response, struct http_call, response);
-    call->waits = false;
-    env_post(call->http->options.env, &call->post, on_post);
+    response->waits = false;
+    response->resume(response);
+}
+
+bool http_is_read(const struct http_request *request)
+{
+    return strcmp(request->method, MHD_HTTP_METHOD_GET) == 0 ||
+           strcmp(request->method, MHD_HTTP_METHOD_HEAD) == 0;
+}
+
+bool http_decode(const char *encoded, size_t encoded_size, char *out, size_t out_size)
+{
+    if (encoded_size >= out_size)
+        return false;
+    memcpy(out, encoded, encoded_size);
+    out[encoded_size] = '\0';
+    size_t size = MHD_http_unescape(out);
+    return size == strlen(out);
 }
 
 static void log_notice(struct http *h, const struct http_notice *notice)
@@ -405,6 +428,15 @@ static enum MHD_Result queue_response(struct MHD_Connection *connection, struct 
     MHD_add_response_header(reply, MHD_HTTP_HEADER_CONTENT_TYPE, response->content_type);
     if (response->challenge != NULL)
         MHD_add_response_header(reply, MHD_HTTP_HEADER_WWW_AUTHENTICATE, response->challenge);
+    if (response->allow[0] != '\0')
+        MHD_add_response_header(reply, MHD_HTTP_HEADER_ALLOW, response->allow);
+    char seconds[16];
+    snprintf(seconds, sizeof(seconds), "%u", response->retry_after_s);
+    if (response->retry_after_s > 0)
+        MHD_add_response_header(reply, MHD_HTTP_HEADER_RETRY_AFTER, seconds);
+    /* Responses contain names and messages of any client, which a browser must not interpret or keep. */
+    MHD_add_response_header(reply, "X-Content-Type-Options", "nosniff");
+    MHD_add_response_header(reply, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
     enum MHD_Result rv = MHD_queue_response(connection, response->status, reply);
     MHD_destroy_response(reply);
     return rv;
@@ -429,9 +461,37 @@ static bool begin_post(struct http *h)
     return ok;
 }
 
-static struct http_call *call_create(struct http *h, struct MHD_Connection *connection, const char *path)
+/* libmicrohttpd keeps the request line and the headers in place until the request has completed. */
+static const char *header_of(struct MHD_Connection *connection, const char *name)
+{
+    return MHD_lookup_connection_value(connection, MHD_HEADER_KIND, name);
+}
+
+static enum MHD_Result add_parameter(void *data, enum MHD_ValueKind kind, const char *name, const char *value)
+{
+    struct http_request *request = data;
+    (void)kind;
+    if (request->query_count < HTTP_QUERY_MAX)
+        request->query[request->query_count++] = (struct http_parameter){name, value != NULL ? value : ""};
+    return MHD_YES;
+}
+
+/* Leaves the path and the query encoded, so that %2F differs from a separator. */
+static size_t keep_encoded(void *data, struct MHD_Connection *connection, char *text)
+{
+    (void)data;
+    (void)connection;
+    return strlen(text);
+}
+
+static struct http_call *call_create(struct http *h, struct MHD_Connection *connection, const char *method,
+                                     const char *path)
 {
     struct http_call *call = memory_zalloc(sizeof(*call));
+    const char *prefix = h->options.writable_prefix;
+    call->is_writable = prefix != NULL && strncmp(path, prefix, strlen(prefix)) == 0;
+    call->response.resume = resume_call;
+    call->request.method = method;
     call->http = h;
     call->connection = connection;
     call->response.status = MHD_HTTP_OK;
@@ -441,9 +501,12 @@ static struct http_call *call_create(struct http *h, struct MHD_Connection *conn
     memcpy(call->request.peer, client_of(connection)->peer, HTTP_PEER_SIZE);
     call->request.listener = h->options.listener;
     call->request.is_loopback = client_of(connection)->is_loopback;
-    /* libmicrohttpd keeps the headers in place until the request has completed. */
-    call->request.authorization =
-        MHD_lookup_connection_value(connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_AUTHORIZATION);
+    call->request.authorization = header_of(connection, MHD_HTTP_HEADER_AUTHORIZATION);
+    call->request.host = header_of(connection, MHD_HTTP_HEADER_HOST);
+    call->request.origin = header_of(connection, "Origin");
+    call->request.fetch_site = header_of(connection, "Sec-Fetch-Site");
+    call->request.idempotency_key = header_of(connection, "Idempotency-Key");
+    bytes_init(&call->request.body);
     return call;
 }
 
@@ -460,11 +523,46 @@ static bool accept_https_request(struct http *h, const struct http_client *clien
     return reason == NULL && https_session_describe(&client->tls, h->client_name_type, request);
 }
 
-static bool announces_large_body(struct MHD_Connection *connection)
+static void discard_body(struct http_call *call, int status)
 {
-    const char *length =
-        MHD_lookup_connection_value(connection, MHD_HEADER_KIND, MHD_HTTP_HEADER_CONTENT_LENGTH);
-    return length != NULL && strtoull(length, NULL, 10) > BODY_MAX_BYTES;
+    call->http->body_bytes -= call->request.body.size;
+    bytes_close(&call->request.body);
+    call->request.body_status = status;
+}
+
+/* Returns false if the connection must be closed, because no response can be sent in the middle of a body. A
+ * body that is only somewhat too large is read to its end, so that the client gets the reason. */
+static bool receive_body(struct http_call *call, const char *data, size_t size)
+{
+    struct http *h = call->http;
+    call->received_bytes += size;
+    if (!call->is_writable)
+        return call->received_bytes <= DISCARDED_BODY_MAX_BYTES;
+    if (call->received_bytes > HTTP_BODY_MAX_BYTES)
+        discard_body(call, ERR_TOO_LARGE);
+    else if (h->body_bytes + size > BODIES_MAX_BYTES)
+        discard_body(call, ERR_OVERLOADED);
+    if (call->request.body_status == 0) {
+        bytes_append(&call->request.body, data, size);
+        h->body_bytes += size;
+    }
+    return call->received_bytes <= BODIES_MAX_BYTES;
+}
+
+/* Checks a request before its body arrives. */
+static enum MHD_Result on_headers(struct http_call *call, const char *path)
+{
+    struct MHD_Connection *connection = call->connection;
+    const char *length = header_of(connection, MHD_HTTP_HEADER_CONTENT_LENGTH);
+    size_t length_max = call->is_writable ? BODIES_MAX_BYTES : DISCARDED_BODY_MAX_BYTES;
+    if (uses_tls(call->http) && !accept_https_request(call->http, client_of(connection), &call->request))
+        return MHD_NO;
+    if (length != NULL && strtoull(length, NULL, 10) > length_max)
+        return queue_text(connection, MHD_HTTP_CONTENT_TOO_LARGE, "the body is too large for this path\n");
+    int count = MHD_get_connection_values(connection, MHD_GET_ARGUMENT_KIND, add_parameter, &call->request);
+    if (count > HTTP_QUERY_MAX || strlen(path) >= HTTP_PATH_SIZE)
+        return queue_text(connection, MHD_HTTP_URI_TOO_LONG, "the path or the query is too long\n");
+    return MHD_YES;
 }
 
 /* Handles a request. libmicrohttpd calls this after the headers, again after the (usually empty) body, and
@@ -476,23 +574,18 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
     struct http *h = data;
     struct http_call *call = *state;
     (void)version;
-    (void)upload;
     if (call == NULL) {
-        *state = call = call_create(h, connection, path);
-        bool is_accepted = !uses_tls(h) || accept_https_request(h, client_of(connection), &call->request);
-        if (is_accepted && announces_large_body(connection))
-            return queue_text(connection, MHD_HTTP_CONTENT_TOO_LARGE, "no path here accepts a body\n");
-        return is_accepted ? MHD_YES : MHD_NO;
+        *state = call_create(h, connection, method, path);
+        return on_headers(*state, path);
     }
     if (*upload_size > 0) {
-        call->body_bytes += *upload_size;
+        size_t size = *upload_size;
         *upload_size = 0;
-        /* A chunked body announces no size, and no response can be sent in the middle of it. */
-        return call->body_bytes <= BODY_MAX_BYTES ? MHD_YES : MHD_NO;
+        return receive_body(call, upload, size) ? MHD_YES : MHD_NO;
     }
     if (call->responded)
         return queue_response(connection, &call->response);
-    if (strcmp(method, MHD_HTTP_METHOD_GET) != 0 && strcmp(method, MHD_HTTP_METHOD_HEAD) != 0)
+    if (!call->is_writable && !http_is_read(&call->request))
         return queue_text(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET and HEAD are served here\n");
     if (!begin_post(h))
         return queue_text(connection, MHD_HTTP_SERVICE_UNAVAILABLE, "the node is stopping\n");
@@ -511,6 +604,7 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
         return;
     set_busy(data, connection, false);
     (void)set_held_bytes(call, 0);
+    discard_body(call, 0);
     bytes_close(&call->response.body);
     free(call);
     *state = NULL;
@@ -556,12 +650,12 @@ static struct MHD_Daemon *start_daemon(struct http *h, const struct sockaddr *ad
         flags |= MHD_USE_TLS;
     else
         tls_options[0].option = MHD_OPTION_END;
-    return MHD_start_daemon(flags, h->options.port, NULL, NULL, on_request, h, MHD_OPTION_SOCK_ADDR, address,
-                            MHD_OPTION_CONNECTION_LIMIT, h->options.connections_max,
-                            MHD_OPTION_NOTIFY_CONNECTION, on_connection, h, MHD_OPTION_CONNECTION_TIMEOUT,
-                            (unsigned)CONNECTION_TIMEOUT_S, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
-                            (size_t)CONNECTION_MEMORY, MHD_OPTION_NOTIFY_COMPLETED, on_completed, h,
-                            MHD_OPTION_ARRAY, tls_options, MHD_OPTION_END);
+    return MHD_start_daemon(
+        flags, h->options.port, NULL, NULL, on_request, h, MHD_OPTION_SOCK_ADDR, address,
+        MHD_OPTION_CONNECTION_LIMIT, h->options.connections_max, MHD_OPTION_NOTIFY_CONNECTION, on_connection,
+        h, MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)CONNECTION_TIMEOUT_S, MHD_OPTION_CONNECTION_MEMORY_LIMIT,
+        (size_t)CONNECTION_MEMORY, MHD_OPTION_NOTIFY_COMPLETED, on_completed, h, MHD_OPTION_UNESCAPE_CALLBACK,
+        keep_encoded, NULL, MHD_OPTION_ARRAY, tls_options, MHD_OPTION_END);
 }
 
 static int resolve(const struct http_options *options, struct addrinfo **addresses)

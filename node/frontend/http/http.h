@@ -13,13 +13,30 @@
 
 struct http;
 
-enum { HTTP_PATH_SIZE = 256, HTTP_PEER_SIZE = 64 };
+enum {
+    HTTP_PATH_SIZE = 2048,
+    HTTP_PEER_SIZE = 64,
+    HTTP_ALLOW_SIZE = 48,
+    HTTP_QUERY_MAX = 16, /* Limit on the number of query parameters. */
+    HTTP_BODY_MAX_BYTES = 2 * 1024 * 1024,
+};
+
+struct http_parameter {
+    const char *name, *value;
+};
 
 struct http_request {
+    const char *method;
+    /* The path and the query are percent-encoded, as the client sent them; see http_decode. */
     char path[HTTP_PATH_SIZE];
+    struct http_parameter query[HTTP_QUERY_MAX];
+    unsigned query_count;
+    struct bytes body;         /* Empty unless the path begins with http_options.writable_prefix. */
+    int body_status;           /* 0, or ERR_TOO_LARGE or ERR_OVERLOADED if the body was discarded. */
     char peer[HTTP_PEER_SIZE]; /* The client's address, in the form of env_stream_peer. */
     const struct endpoint *listener;
-    const char *authorization; /* The value of that header, or NULL. */
+    /* The values of these headers, or NULL. `fetch_site` is Sec-Fetch-Site. */
+    const char *authorization, *host, *origin, *fetch_site, *idempotency_key;
     bool is_loopback;
     bool is_encrypted;
     /* When the client's verified certificate expires, in milliseconds since the epoch; 0 if there is none. */
@@ -30,13 +47,17 @@ struct http_request {
 };
 
 struct http_response {
-    unsigned status;          /* HTTP status code; 200 by default. */
-    const char *content_type; /* Must point to a static string. */
-    const char *challenge;    /* The WWW-Authenticate header as a static string, or NULL. */
+    unsigned status;             /* HTTP status code; 200 by default. */
+    const char *content_type;    /* Must point to a static string. */
+    const char *challenge;       /* The WWW-Authenticate header as a static string, or NULL. */
+    char allow[HTTP_ALLOW_SIZE]; /* The Allow header, or empty. */
+    unsigned retry_after_s;      /* The Retry-After header, or 0. */
     struct bytes body;
     size_t max_body_bytes; /* Memory that is available for the body. */
     void *state;           /* Handler state for a response that takes several calls. */
     bool is_admitted;      /* Handler state as well: true once the client may make the request. */
+    bool waits;            /* Read-only. True between http_wait and http_resume. */
+    void (*resume)(struct http_response *response); /* Set by the handler's caller. */
 };
 
 struct http_options {
@@ -47,6 +68,8 @@ struct http_options {
      * again: immediately, in a later loop iteration, or after http_resume. */
     bool (*handler)(void *data, const struct http_request *request, struct http_response *response);
     void *data;
+    /* Paths with this prefix accept every method and a body. Others accept only GET and HEAD. May be NULL. */
+    const char *writable_prefix;
     /* Limit on connections, at least 2. When it is reached, an older connection is closed. */
     unsigned connections_max;
     /* Time in which a new connection must complete its handshake and send a request. 0 selects 10 s. */
@@ -65,6 +88,10 @@ uint16_t http_port(const struct http *h);
  * limited time. */
 void http_wait(struct http_response *response);
 void http_resume(struct http_response *response);
+/* Returns true for the methods GET and HEAD. */
+bool http_is_read(const struct http_request *request);
+/* Decodes percent-encoded text. Returns false if the result does not fit, or contains a zero. */
+bool http_decode(const char *encoded, size_t encoded_size, char *out, size_t out_size);
 /* Makes new connections use the keyring's current files. An open connection is closed at its next request if
  * they reject its certificate. Has no effect on a listener without TLS. */
 void http_reload(struct http *h);

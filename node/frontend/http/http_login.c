@@ -1,7 +1,7 @@
 /* Turns the credentials of an HTTP request into a login; see http_login.h. */
 #include "node/frontend/http/http_login.h"
 #include "node/base/memory.h"
-#include "node/service/access/authorize.h"
+#include "node/config/config.h"
 #include "node/service/access/login.h"
 #include "proto/security/base64.h"
 #include <stdio.h>
@@ -126,8 +126,8 @@ static int start_check(struct http_logins *logins, struct http_login *h, const c
     return rv;
 }
 
-static struct http_login *start_login(struct http_logins *logins, struct service *s,
-                                      const struct http_request *request, struct http_response *response)
+struct http_login *http_login_start(struct http_logins *logins, struct service *s,
+                                    const struct http_request *request, struct http_response *response)
 {
     static const struct login_callbacks callbacks = {on_step_done, on_ended};
     struct login_channel channel = {.is_encrypted = request->is_encrypted,
@@ -140,49 +140,42 @@ static struct http_login *start_login(struct http_logins *logins, struct service
     session_init(&h->session, s, request->listener, request->peer);
     login_init(&h->login, &h->session, &callbacks);
     h->status = login_set_channel(&h->login, &channel);
-    if (h->status == 0 && request->authorization != NULL)
+    if (h->status == 0 && request->authorization != NULL && s->config->security.access_control != ACCESS_OFF)
         h->status = start_check(logins, h, request->authorization);
     return h;
 }
 
-/* ---- the verdict ---- */
-
-static void reject(const struct service *s, struct http_response *response, int error)
+bool http_login_is_pending(const struct http_login *h)
 {
-    const char *text = error_text(error);
-    if (error == ERR_NOT_READY || error == ERR_OVERLOADED) {
-        response->status = 503;
-    } else if (error == ERR_CLUSTER_DENIED) {
-        response->status = 403;
-    } else {
-        response->status = 401;
-        response->challenge = s->oauth != NULL ? "Basic realm=\"flotilla\", Bearer realm=\"flotilla\""
-                                               : "Basic realm=\"flotilla\"";
-    }
-    if (error == ERR_UNSUPPORTED_MECHANISM)
-        text = "the authorization scheme is not available: Basic and Bearer require HTTPS, and Bearer also "
-               "requires oauth-issuer";
-    bytes_append(&response->body, text, strlen(text));
-    bytes_append(&response->body, "\n", 1);
+    return !list_empty(&h->node);
 }
 
-enum http_verdict http_login_check(struct http_logins *logins, struct service *s,
-                                   const struct http_request *request, struct http_response *response)
+int http_login_status(struct http_login *h)
 {
-    struct http_login *h =
-        response->state != NULL ? response->state : start_login(logins, s, request, response);
-    if (!list_empty(&h->node)) {
-        response->state = h;
-        http_wait(response);
-        return HTTP_WAITING;
-    }
-    int rv = h->status != 0 ? h->status : login_admit(&h->login);
-    if (rv == 0)
-        rv = authorize(&h->session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    return h->status != 0 ? h->status : login_admit(&h->login);
+}
+
+const struct session *http_login_session(const struct http_login *h)
+{
+    return &h->session;
+}
+
+void http_login_destroy(struct http_login *h)
+{
     login_close(&h->login);
     free(h);
-    response->state = NULL;
-    if (rv != 0)
-        reject(s, response, rv);
-    return rv == 0 ? HTTP_ADMITTED : HTTP_REJECTED;
+}
+
+const char *http_login_explain(int status)
+{
+    if (status != ERR_UNSUPPORTED_MECHANISM)
+        return error_text(status);
+    return "the authorization scheme is not available: Basic and Bearer require HTTPS, and Bearer also "
+           "requires oauth-issuer";
+}
+
+const char *http_login_challenge(const struct service *s)
+{
+    return s->oauth != NULL ? "Basic realm=\"flotilla\", Bearer realm=\"flotilla\""
+                            : "Basic realm=\"flotilla\"";
 }

@@ -1,4 +1,4 @@
-/* Authenticates and authorizes HTTP requests. Each request is a session of its own. Its Authorization header
+/* Authenticates HTTP requests. Each request is a session of its own. Its Authorization header
  * is translated into a PLAIN or OAUTHBEARER message, so it passes the same checks as on any other protocol.
  *
  * Invariant: at most `limit` requests wait for a check. A waiting request occupies a connection that cannot
@@ -17,15 +17,20 @@ struct http_logins {
 
 void http_logins_init(struct http_logins *logins, unsigned limit);
 
-enum http_verdict {
-    HTTP_ADMITTED,
-    HTTP_REJECTED, /* The response is complete. */
-    HTTP_WAITING,  /* The response waits; see http_wait. */
-};
+struct http_login;
 
-/* Checks that the client may describe the cluster. After HTTP_WAITING, the next call of the handler must
- * repeat this call. It uses `response->state` until then. */
-enum http_verdict http_login_check(struct http_logins *logins, struct service *s,
-                                   const struct http_request *request, struct http_response *response);
+/* Starts to check the request's credentials. While the login is pending, the handler must call http_wait, and
+ * this module calls http_resume. */
+struct http_login *http_login_start(struct http_logins *logins, struct service *s,
+                                    const struct http_request *request, struct http_response *response);
+bool http_login_is_pending(const struct http_login *h);
+/* These three require that the login is not pending. The status is 0 if the client may make requests. */
+int http_login_status(struct http_login *h);
+const struct session *http_login_session(const struct http_login *h);
+void http_login_destroy(struct http_login *h);
+
+/* These return static strings: the text for a failed login, and the WWW-Authenticate header. */
+const char *http_login_explain(int status);
+const char *http_login_challenge(const struct service *s);
 
 #endif

@@ -1,0 +1,41 @@
+/* The HTTP API: the paths under /v1/ and their description at /openapi.json (docs/reference/http-api.md,
+ * docs/decisions/0082-the-http-api-is-a-table.md).
+ *
+ *   request --> origin.c --> router.c --> login --> schema.c --> operation --> JSON or problem details
+ *
+ * All functions run on the event loop. */
+#ifndef FRONTEND_HTTP_API_API_H
+#define FRONTEND_HTTP_API_API_H
+
+#include "node/frontend/http/http_login.h"
+#include "node/service/relay.h"
+
+#define API_PREFIX "/v1/"
+
+enum { API_STATUS_CLASSES = 3 }; /* Success, client error and server error. */
+
+struct api {
+    /* Set by the owner before api_start. */
+    struct http_logins *logins;
+    /* Limit on the requests in progress. It leaves connections for health checks and metrics. */
+    unsigned requests_max;
+
+    /* Private. */
+    struct service *service; /* NULL while the API is stopped. */
+    struct relay_server relay;
+    unsigned requests;
+    uint64_t responses[API_STATUS_CLASSES];
+    struct metric response_metrics[API_STATUS_CLASSES];
+};
+
+/* Starts to serve clients and other nodes. Until then, requests get the status 503. */
+void api_start(struct api *api, struct service *service);
+/* No request of a client may be in progress. Has no effect unless the API was started. */
+void api_stop(struct api *api);
+
+/* Works like http_options.handler. */
+bool api_handle(struct api *api, const struct http_request *request, struct http_response *response);
+/* Writes the OpenAPI document. */
+void api_describe(struct http_response *response);
+
+#endif

@@ -1,0 +1,203 @@
+/* The life cycle of a call, on this node or another; see call.h. */
+#include "node/frontend/http/api/call.h"
+#include "node/base/memory.h"
+#include "node/config/config.h"
+#include "node/frontend/http/api/operations.h"
+#include "node/frontend/http/api/problem.h"
+#include <stdlib.h>
+#include <string.h>
+
+/* The other node's own timeout expires first, because its error is more specific. */
+enum { RELAY_TIMEOUT_MS = API_TIMEOUT_MS + 2000 };
+
+struct allocation {
+    struct allocation *next;
+    max_align_t bytes[];
+};
+
+static void start(const struct api_call *prototype)
+{
+    struct api_call *call = memory_alloc(sizeof(*call));
+    *call = *prototype;
+    call->service = call->session->service;
+    call->operation->run(call);
+}
+
+void api_call_start(const struct api_operation *operation, const struct session *session, json_t *arguments,
+                    api_done_cb done, void *data)
+{
+    start(&(struct api_call){operation, session, .arguments = arguments, .done = done, .data = data});
+}
+
+void *api_allocate(struct api_call *call, size_t size)
+{
+    struct allocation *a = memory_zalloc(sizeof(*a) + size);
+    a->next = call->allocations;
+    call->allocations = a;
+    return a->bytes;
+}
+
+/* ---- arguments ---- */
+
+const char *api_string(const struct api_call *call, const char *name, const char *fallback)
+{
+    const json_t *value = json_object_get(call->arguments, name);
+    return value != NULL ? json_string_value(value) : fallback;
+}
+
+int64_t api_integer(const struct api_call *call, const char *name, int64_t fallback)
+{
+    const json_t *value = json_object_get(call->arguments, name);
+    return value != NULL ? json_integer_value(value) : fallback;
+}
+
+bool api_boolean(const struct api_call *call, const char *name)
+{
+    return json_is_true(json_object_get(call->arguments, name));
+}
+
+/* ---- ending a call ---- */
+
+/* Implements api_done_cb for the call in `data`. */
+static void end(void *data, unsigned status, json_t *body)
+{
+    struct api_call *call = data;
+    call->done(call->data, status, body);
+    for (struct allocation *a = call->allocations, *next; a != NULL; a = next) {
+        next = a->next;
+        free(a);
+    }
+    json_decref(call->arguments);
+    free(call);
+}
+
+static void report_error(api_done_cb done, void *data, int error, const char *detail)
+{
+    json_t *problem = problem_create(problem_status(error), error, detail);
+    done(data, problem_status(error), problem);
+    json_decref(problem);
+}
+
+void api_respond(struct api_call *call, json_t *result)
+{
+    end(call, operation_status(call->operation), result);
+    json_decref(result);
+}
+
+void api_fail(struct api_call *call, int error, const char *detail)
+{
+    report_error(end, call, error, detail);
+}
+
+void api_finish(struct api_call *call, int error, const char *detail)
+{
+    if (error != 0)
+        api_fail(call, error, detail);
+    else
+        api_respond(call, NULL);
+}
+
+/* ---- other nodes. A request is [operation id, arguments], and a response is [status, body]. ---- */
+
+/* Takes over `message`. */
+static struct slice encode(json_t *message)
+{
+    char *text = json_dumps(message, JSON_COMPACT);
+    struct slice encoded = text != NULL ? slice_copy(text, strlen(text)) : slice_none();
+    free(text);
+    json_decref(message);
+    return encoded;
+}
+
+static json_t *decode(struct slice encoded)
+{
+    return encoded.size > 0 ? json_loadb((const char *)encoded.data, encoded.size, 0, NULL) : NULL;
+}
+
+struct remote_call {
+    api_done_cb done;
+    void *data;
+};
+
+static void on_relay_response(void *data, int error, struct slice response)
+{
+    struct remote_call remote = *(struct remote_call *)data;
+    json_t *message = decode(response), *body = json_array_get(message, 1);
+    json_int_t status = json_integer_value(json_array_get(message, 0));
+    if (error == ERR_UNSUPPORTED)
+        report_error(remote.done, remote.data, ERR_UPGRADE_BLOCKED,
+                     "the node that must execute the request runs an older version; upgrade all nodes");
+    else if (error == ERR_CONNECTION_LOST)
+        report_error(remote.done, remote.data, ERR_OUTCOME_UNKNOWN,
+                     "the connection to the node that executed the request was lost");
+    else if (error != 0 || status < 200 || status > 599)
+        report_error(remote.done, remote.data, error != 0 ? error : ERR_UNKNOWN, NULL);
+    else
+        remote.done(remote.data, (unsigned)status, json_is_object(body) ? body : NULL);
+    json_decref(message);
+}
+
+void api_run_on(struct api_call *call, uint32_t node_id, const struct api_operation *operation,
+                json_t *arguments, api_done_cb done, void *data)
+{
+    if (node_id == call->service->config->node_id) {
+        start(&(struct api_call){operation, call->session, .arguments = arguments, .is_relayed = true,
+                                 .done = done, .data = data});
+        return;
+    }
+    struct remote_call *remote = api_allocate(call, sizeof(*remote));
+    *remote = (struct remote_call){done, data};
+    int rv = relay_send(call->session, node_id, encode(json_pack("[so]", operation->id, arguments)),
+                        RELAY_TIMEOUT_MS, on_relay_response, remote);
+    if (rv != 0)
+        report_error(done, data, rv, "the node that must execute the request is not available");
+}
+
+void api_forward(struct api_call *call, uint32_t node_id)
+{
+    if (call->is_relayed || node_id == 0)
+        api_fail(call, ERR_LEADER_NOT_AVAILABLE, NULL);
+    else
+        api_run_on(call, node_id, call->operation, json_incref(call->arguments), end, call);
+}
+
+static void respond_to_node(void *data, unsigned status, json_t *body)
+{
+    relay_respond(data, 0, encode(json_pack("[iO?]", (int)status, body)));
+}
+
+void api_serve_relayed(void *data, struct relayed_request *r, const struct session *session,
+                       struct slice request)
+{
+    json_t *message = decode(request), *arguments = json_array_get(message, 1);
+    const char *id = json_string_value(json_array_get(message, 0));
+    const struct api_operation *operation = id != NULL ? operation_by_id(id) : NULL;
+    (void)data;
+    /* The other node may run a newer version, with more operations and arguments. */
+    if (operation == NULL || !operation_accepts(operation, arguments))
+        relay_respond(r, ERR_UNSUPPORTED, slice_none());
+    else
+        start(&(struct api_call){operation, session, .arguments = json_incref(arguments), .is_relayed = true,
+                                 .done = respond_to_node, .data = r});
+    json_decref(message);
+}
+
+/* ---- lists ---- */
+
+struct api_page api_page_start(const struct api_call *call)
+{
+    return (struct api_page){.items = json_array(),
+                             .skip = api_integer(call, "skip", 0),
+                             .limit = api_integer(call, "limit", API_PAGE_DEFAULT)};
+}
+
+bool api_page_includes_next(struct api_page *page)
+{
+    int64_t index = page->total++;
+    return index >= page->skip && index < page->skip + page->limit;
+}
+
+void api_respond_page(struct api_call *call, struct api_page *page)
+{
+    api_respond(call, json_pack("{so sI}", "items", page->items, "total", (json_int_t)page->total));
+}

@@ -1,0 +1,110 @@
+/* The interface between the API and its operations. An operation gets validated JSON arguments, calls the
+ * service, and ends with a status and a JSON result. It never sees HTTP, so it runs unchanged for a client,
+ * for another node, and in the simulator. */
+#ifndef FRONTEND_HTTP_API_CALL_H
+#define FRONTEND_HTTP_API_CALL_H
+
+#include "node/frontend/http/api/schema.h"
+#include "node/service/relay.h"
+#include "proto/error.h"
+
+enum {
+    API_TIMEOUT_MS = 10000, /* Limit on an operation's wait for a leader or for the controller. */
+    API_PAGE_DEFAULT = 100,
+    API_PAGE_MAX = 1000,
+};
+
+#define ARGUMENT_IDEMPOTENCY_KEY "Idempotency-Key"
+
+struct api_call;
+
+/* An array of operations ends with {0}. */
+struct api_operation {
+    const char *id; /* The operationId, such as "createTopic". Nodes exchange it, so it must not change. */
+    const char *method;
+    const char *path; /* Such as "/v1/topics/{topic}". */
+    const char *summary;
+    const char *right; /* The right that the service requires, as text for the description. */
+    /* These three may be NULL. A parameter is in the query unless `path` names it. Parameters and the members
+     * of the body share one name space. */
+    const struct field *parameters, *body, *result;
+    unsigned status;            /* The status of success. 0 selects 200 with a result, and 204 without. */
+    bool takes_idempotency_key; /* The header becomes the argument ARGUMENT_IDEMPOTENCY_KEY. */
+    /* Starts the operation, which must end the call exactly once, possibly before it returns. */
+    void (*run)(struct api_call *call);
+};
+
+/* Receives the outcome of a call. `body` is the result, the problem details if `status` is at least 400, or
+ * NULL. It is valid during the callback. */
+typedef void (*api_done_cb)(void *data, unsigned status, json_t *body);
+
+struct api_call {
+    /* Read-only. */
+    const struct api_operation *operation;
+    const struct session *session;
+    struct service *service;
+    json_t *arguments; /* The parameters and the members of the body. */
+    bool is_relayed;   /* True if another node has passed the call on. */
+
+    void *state; /* For the operation. */
+
+    /* Private. */
+    api_done_cb done;
+    void *data;
+    struct allocation *allocations;
+};
+
+/* Runs an operation, and takes over `arguments`, which must be valid. `session` must stay valid until `done`,
+ * which may run before this function returns. */
+void api_call_start(const struct api_operation *operation, const struct session *session, json_t *arguments,
+                    api_done_cb done, void *data);
+/* Returns zeroed memory that is freed when the call ends. */
+void *api_allocate(struct api_call *call, size_t size);
+
+/* ---- arguments. The fallback applies if the client has omitted an argument. ---- */
+
+const char *api_string(const struct api_call *call, const char *name, const char *fallback);
+int64_t api_integer(const struct api_call *call, const char *name, int64_t fallback);
+bool api_boolean(const struct api_call *call, const char *name);
+
+/* ---- ending a call. Each of these frees it. ---- */
+
+/* Takes over `result`, which is NULL if the operation has none. */
+void api_respond(struct api_call *call, json_t *result);
+/* Responds with the problem details for an error of proto/error.h. `detail` may be NULL or empty. */
+void api_fail(struct api_call *call, int error, const char *detail);
+/* Calls api_fail, or if `error` is 0 api_respond without a result. */
+void api_finish(struct api_call *call, int error, const char *detail);
+/* Has another node execute the call. A call is relayed once at most, and fails with ERR_LEADER_NOT_AVAILABLE
+ * otherwise, as it does if `node_id` is 0. */
+void api_forward(struct api_call *call, uint32_t node_id);
+
+/* ---- other nodes ---- */
+
+/* Runs an operation on a node, which may be this one, for the same client. Takes over `arguments`. `done`
+ * runs exactly once, possibly before this function returns, and the call must not end before that. */
+void api_run_on(struct api_call *call, uint32_t node_id, const struct api_operation *operation,
+                json_t *arguments, api_done_cb done, void *data);
+/* Implements relay_handler. */
+void api_serve_relayed(void *data, struct relayed_request *r, const struct session *session,
+                       struct slice request);
+
+/* ---- lists ---- */
+
+#define PAGE_PARAMETERS                                                                                      \
+    INTEGER_IN("skip", OPTIONAL, 0, INT32_MAX, "The number of items to skip."),                              \
+        INTEGER_IN("limit", OPTIONAL, 1, API_PAGE_MAX, "The most items to return. The default is 100.")
+#define PAGE_RESULT(members)                                                                                 \
+    OBJECT("items", REQUIRED | LIST, members, "The items of this page."),                                    \
+        INTEGER("total", REQUIRED, "The number of items on all pages.")
+
+struct api_page {
+    json_t *items;
+    int64_t skip, limit, total;
+};
+struct api_page api_page_start(const struct api_call *call);
+/* Counts an item. Returns true if it is on the page, and the caller must append it to `items`. */
+bool api_page_includes_next(struct api_page *page);
+void api_respond_page(struct api_call *call, struct api_page *page);
+
+#endif

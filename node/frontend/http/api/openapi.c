@@ -1,0 +1,74 @@
+/* Generates the OpenAPI 3.1 document from the table of operations. */
+#include "node/frontend/http/api/operations.h"
+#include "node/frontend/http/api/problem.h"
+#include <ctype.h>
+#include <stdio.h>
+
+static json_t *describe_parameter(const struct field *f, const char *place)
+{
+    return json_pack("{ss ss sb ss so}", "name", f->name, "in", place, "required", f->flags & REQUIRED,
+                     "description", f->description, "schema", schema_of_field(f));
+}
+
+static json_t *describe_parameters(const struct api_operation *o)
+{
+    static const struct field key =
+        STRING_IN(ARGUMENT_IDEMPOTENCY_KEY, OPTIONAL, 1, IDEMPOTENCY_KEY_MAX,
+                  "A repeated request with the same key stores nothing, within the queue's dedup-window.");
+    json_t *list = json_array();
+    for (const struct field *f = o->parameters; f != NULL && f->name != NULL; f++)
+        json_array_append_new(list,
+                              describe_parameter(f, operation_has_in_path(o, f->name) ? "path" : "query"));
+    if (o->takes_idempotency_key)
+        json_array_append_new(list, describe_parameter(&key, "header"));
+    return list;
+}
+
+/* A result is open, because later versions may add fields. */
+static json_t *describe_content(const char *type, const struct field *fields, bool is_closed)
+{
+    return fields != NULL ? json_pack("{s{so}}", type, "schema", schema_of_object(fields, is_closed)) : NULL;
+}
+
+static json_t *describe_operation(const struct api_operation *o, const char *section)
+{
+    char status[16];
+    snprintf(status, sizeof(status), "%u", operation_status(o));
+    json_t *body = describe_content("application/json", o->body, true);
+    json_t *responses = json_pack("{s{ss so*} s{ss}}", status, "description", "Success.", "content",
+                                  describe_content("application/json", o->result, false), "default", "$ref",
+                                  "#/components/responses/Problem");
+    return json_pack("{ss s[s] ss ss++ so so* so}", "operationId", o->id, "tags", section, "summary",
+                     o->summary, "description", "Required right: ", o->right, ".", "parameters",
+                     describe_parameters(o), "requestBody",
+                     body != NULL ? json_pack("{sb so}", "required", true, "content", body) : NULL,
+                     "responses", responses);
+}
+
+static json_t *describe_paths(void)
+{
+    json_t *paths = json_object();
+    const struct api_operation *o;
+    const char *section;
+    for (size_t i = 0; (o = operation_at(i, &section)) != NULL; i++) {
+        char method[8] = "";
+        for (size_t k = 0; o->method[k] != '\0'; k++)
+            method[k] = (char)tolower((unsigned char)o->method[k]);
+        if (json_object_get(paths, o->path) == NULL)
+            json_object_set_new(paths, o->path, json_object());
+        json_object_set_new(json_object_get(paths, o->path), method, describe_operation(o, section));
+    }
+    return paths;
+}
+
+json_t *openapi_create(void)
+{
+    json_t *problem = json_pack("{ss so}", "description", "An error, as problem details (RFC 9457).",
+                                "content", describe_content(PROBLEM_CONTENT_TYPE, problem_fields, false));
+    json_t *schemes = json_pack("{s{ss ss} s{ss ss}}", "password", "type", "http", "scheme", "basic", "token",
+                                "type", "http", "scheme", "bearer");
+    /* The empty requirement stands for an open cluster and for client certificates. */
+    return json_pack("{ss s{ss ss} s[{} {s[]} {s[]}] so s{s{so} so}}", "openapi", "3.1.0", "info", "title",
+                     "Flotilla", "version", "1", "security", "password", "token", "paths", describe_paths(),
+                     "components", "responses", "Problem", problem, "securitySchemes", schemes);
+}

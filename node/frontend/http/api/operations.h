@@ -1,0 +1,25 @@
+/* The table of all operations. The files in operations/ define its parts. */
+#ifndef FRONTEND_HTTP_API_OPERATIONS_H
+#define FRONTEND_HTTP_API_OPERATIONS_H
+
+#include "node/frontend/http/api/call.h"
+
+enum { IDEMPOTENCY_KEY_MAX = 255 };
+
+extern const struct api_operation cluster_operations[], topic_operations[], record_operations[],
+    queue_operations[], exchange_operations[], message_operations[];
+
+/* Enumerates the operations, from index 0 until the result is NULL. `section`, which may be NULL, receives
+ * the title under which the description lists the operation. */
+const struct api_operation *operation_at(size_t index, const char **section);
+const struct api_operation *operation_by_id(const char *id); /* NULL if it is unknown. */
+/* Returns the HTTP status with which the operation succeeds. */
+unsigned operation_status(const struct api_operation *operation);
+bool operation_has_in_path(const struct api_operation *operation, const char *parameter);
+/* Returns true if `arguments`, which may be NULL, are valid for api_call_start. */
+bool operation_accepts(const struct api_operation *operation, json_t *arguments);
+
+/* Returns a new OpenAPI 3.1 document for all operations. */
+json_t *openapi_create(void);
+
+#endif

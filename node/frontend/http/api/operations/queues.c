@@ -1,0 +1,278 @@
+/* The operations on virtual hosts and queues. */
+#include "node/frontend/http/api/operations/queues.h"
+#include "node/frontend/http/api/values.h"
+
+const struct field queue_parameters[] = {QUEUE_PARAMETER, VHOST_PARAMETER, {0}};
+
+const char *api_vhost(const struct api_call *call)
+{
+    return api_string(call, "vhost", VHOST_DEFAULT);
+}
+
+struct definition_req *api_definition_req(struct api_call *call)
+{
+    struct definition_req *req = api_allocate(call, sizeof(*req));
+    req->data = call;
+    return req;
+}
+
+struct inspect_req *api_inspect_req(struct api_call *call)
+{
+    struct inspect_req *req = api_allocate(call, sizeof(*req));
+    req->data = call;
+    req->timeout_ms = API_TIMEOUT_MS;
+    return req;
+}
+
+void api_find_queue(struct api_call *call, enum acl_operation operation, definition_cb cb)
+{
+    queue_find(call->session, api_definition_req(call), api_vhost(call), api_string(call, "queue", NULL),
+               operation, cb);
+}
+
+bool api_definition_failed(struct definition_req *req, int status)
+{
+    if (status != 0)
+        api_fail(req->data, status, req->message);
+    return status != 0;
+}
+
+void api_finish_definition(struct definition_req *req, int status)
+{
+    api_finish(req->data, status, req->message);
+}
+
+/* ---- virtual hosts ---- */
+
+static const struct field vhost_fields[] = {STRING("name", REQUIRED, "The virtual host's name."), {0}};
+static const struct field vhost_parameter[] = {
+    STRING_IN("vhost", REQUIRED, 1, QUEUE_NAME_MAX, "The virtual host's name."), {0}};
+
+static void add_vhost(void *data, const char *vhost)
+{
+    struct api_page *page = data;
+    if (api_page_includes_next(page))
+        json_array_append_new(page->items, json_pack("{so}", "name", value_of_text(vhost)));
+}
+
+static void on_vhosts_current(struct definition_req *req, int status)
+{
+    struct api_call *call = req->data;
+    if (api_definition_failed(req, status))
+        return;
+    struct api_page page = api_page_start(call);
+    view_each_vhost(call->session, add_vhost, &page);
+    api_respond_page(call, &page);
+}
+
+static void list_vhosts(struct api_call *call)
+{
+    vhost_find(call->session, api_definition_req(call), VHOST_DEFAULT, on_vhosts_current);
+}
+
+static void put_vhost(struct api_call *call)
+{
+    vhost_create(call->session, api_definition_req(call), api_vhost(call), api_finish_definition);
+}
+
+static void delete_vhost(struct api_call *call)
+{
+    vhost_delete(call->session, api_definition_req(call), api_vhost(call), api_finish_definition);
+}
+
+/* ---- describing queues ---- */
+
+#define SUMMARY_FIELDS                                                                                       \
+    STRING("name", REQUIRED, "The queue's name."),                                                           \
+        BOOLEAN("transient", REQUIRED, "True if the queue is only in one node's memory."),                   \
+        MAP("settings", REQUIRED, "The settings that were set for this queue."),                             \
+        STRING("dead_letter_queue", OPTIONAL, "The queue that receives its dead letters.")
+
+static const struct field summary_fields[] = {SUMMARY_FIELDS, {0}};
+
+static const struct field queue_fields[] = {
+    SUMMARY_FIELDS,
+    INTEGER("leader", REQUIRED, "The node that leads the first partition."),
+    INTEGER("consumers", REQUIRED, "The number of consumers."),
+    INTEGER("ready", REQUIRED, "Messages that wait for a consumer. With a filter, this is an upper limit."),
+    INTEGER("in_flight", REQUIRED, "Messages that a consumer holds."),
+    INTEGER("delayed", REQUIRED, "Messages that are not due yet, or wait for a retry."),
+    INTEGER("moving", REQUIRED, "Messages on the way to another queue."),
+    INTEGER("oldest_age_ms", REQUIRED, "The age of the oldest message that is ready or in flight."),
+    INTEGER("acknowledged", REQUIRED, "Acknowledged messages since the queue's creation."),
+    INTEGER("retried", REQUIRED, "Retries since the queue's creation."),
+    INTEGER("dead_lettered", REQUIRED, "Dead letters since the queue's creation."),
+    {0},
+};
+
+static json_t *summarize(const struct queue_meta *q)
+{
+    char dead[QUEUE_NAME_MAX + 1];
+    json_t *settings = json_object();
+    for (size_t i = 0; i < q->set_count; i++)
+        json_object_set_new(settings, q->set[i].name, value_of_text(q->set[i].value));
+    json_t *result = json_pack("{so sb so}", "name", value_of_text(q->name), "transient",
+                               q->storage == QUEUE_TRANSIENT, "settings", settings);
+    if (q->settings.dead_letter == DEAD_LETTER_QUEUE) {
+        queue_dead_letter_name(q->name, &q->settings, dead);
+        json_object_set_new(result, "dead_letter_queue", value_of_text(dead));
+    }
+    return result;
+}
+
+static void add_queue(void *data, const struct queue_meta *q)
+{
+    struct api_page *page = data;
+    if (api_page_includes_next(page))
+        json_array_append_new(page->items, summarize(q));
+}
+
+static void on_queues_current(struct definition_req *req, int status)
+{
+    struct api_call *call = req->data;
+    if (api_definition_failed(req, status))
+        return;
+    struct api_page page = api_page_start(call);
+    view_each_queue(call->session, api_vhost(call), add_queue, &page);
+    api_respond_page(call, &page);
+}
+
+static void list_queues(struct api_call *call)
+{
+    vhost_find(call->session, api_definition_req(call), api_vhost(call), on_queues_current);
+}
+
+static void on_described(struct inspect_req *req, int status)
+{
+    struct api_call *call = req->data;
+    const struct definition_req *found = call->state;
+    const struct queue_stats *s = &req->stats;
+    const struct queue_meta *q = status == 0 ? view_queue(call->session, found->queue_id) : NULL;
+    if (q == NULL) {
+        api_fail(call, status != 0 ? status : ERR_UNKNOWN_QUEUE, req->message);
+        return;
+    }
+    json_t *result = summarize(q);
+    json_object_update_new(
+        result, json_pack("{sI sI sI sI sI sI sI sI sI sI}", "leader", (json_int_t)req->leader_id,
+                          "consumers", (json_int_t)s->consumers, "ready", (json_int_t)s->ready, "in_flight",
+                          (json_int_t)s->in_flight, "delayed", (json_int_t)s->delayed, "moving",
+                          (json_int_t)s->moving, "oldest_age_ms", (json_int_t)s->oldest_age_ms,
+                          "acknowledged", (json_int_t)s->acknowledged, "retried", (json_int_t)s->retried,
+                          "dead_lettered", (json_int_t)s->dead_lettered));
+    api_respond(call, result);
+}
+
+static void on_found_for_describe(struct definition_req *req, int status)
+{
+    struct api_call *call = req->data;
+    call->state = req;
+    if (!api_definition_failed(req, status))
+        queue_describe(call->session, api_inspect_req(call), req->queue_id, false, on_described);
+}
+
+static void get_queue(struct api_call *call)
+{
+    api_find_queue(call, ACL_DESCRIBE, on_found_for_describe);
+}
+
+/* ---- changing queues ---- */
+
+static const struct field settings_body[] = {
+    MAP("settings", OPTIONAL, "Queue settings, such as max-deliveries. A null value selects the default."),
+    {0}};
+
+static const struct queue_setting *decode_settings(struct api_call *call, size_t *count)
+{
+    json_t *map = json_object_get(call->arguments, "settings"), *value;
+    struct queue_setting *settings = api_allocate(call, json_object_size(map) * sizeof(*settings));
+    const char *name;
+    *count = 0;
+    json_object_foreach (map, name, value)
+        settings[(*count)++] = (struct queue_setting){name, json_string_value(value)};
+    return settings;
+}
+
+/* A declaration has no notation for a default, other than leaving the setting out. */
+static void remove_defaults(json_t *map)
+{
+    const char *name;
+    json_t *value;
+    void *next;
+    json_object_foreach_safe (map, next, name, value)
+        if (json_is_null(value))
+            json_object_del(map, name);
+}
+
+static void put_queue(struct api_call *call)
+{
+    struct queue_declaration *d = api_allocate(call, sizeof(*d));
+    remove_defaults(json_object_get(call->arguments, "settings"));
+    d->vhost = api_vhost(call);
+    d->name = api_string(call, "queue", NULL);
+    d->settings = decode_settings(call, &d->setting_count);
+    d->compared_count = d->setting_count;
+    queue_declare(call->session, api_definition_req(call), d, api_finish_definition);
+}
+
+static void alter_queue(struct api_call *call)
+{
+    size_t count;
+    const struct queue_setting *settings = decode_settings(call, &count);
+    queue_alter(call->session, api_definition_req(call), api_vhost(call), api_string(call, "queue", NULL),
+                settings, count, api_finish_definition);
+}
+
+static void on_deleted(struct inspect_req *req, int status)
+{
+    api_finish(req->data, status, req->message);
+}
+
+static void on_found_for_delete(struct definition_req *req, int status)
+{
+    struct api_call *call = req->data;
+    if (!api_definition_failed(req, status))
+        queue_delete_if(call->session, api_inspect_req(call), req->queue_id, api_boolean(call, "if_unused"),
+                        api_boolean(call, "if_empty"), on_deleted);
+}
+
+/* Only a condition needs the queue's leaders, so a queue that has none can still be deleted. */
+static void delete_queue(struct api_call *call)
+{
+    if (api_boolean(call, "if_unused") || api_boolean(call, "if_empty"))
+        api_find_queue(call, ACL_DELETE, on_found_for_delete);
+    else
+        queue_delete(call->session, api_definition_req(call), api_vhost(call),
+                     api_string(call, "queue", NULL), api_finish_definition);
+}
+
+static const struct field delete_parameters[] = {
+    QUEUE_PARAMETER,
+    VHOST_PARAMETER,
+    BOOLEAN("if_unused", OPTIONAL, "Fail if the queue has consumers."),
+    BOOLEAN("if_empty", OPTIONAL, "Fail if the queue has messages."),
+    {0},
+};
+
+const struct api_operation queue_operations[] = {
+    {"listVhosts", "GET", "/v1/vhosts", "List the virtual hosts",
+     "describe on the cluster, or on all queues of each listed one",
+     .parameters = (const struct field[]){PAGE_PARAMETERS, {0}},
+     .result = (const struct field[]){PAGE_RESULT(vhost_fields), {0}}, .run = list_vhosts},
+    {"putVhost", "PUT", "/v1/vhosts/{vhost}", "Create a virtual host, unless it exists",
+     "alter on the cluster", .parameters = vhost_parameter, .run = put_vhost},
+    {"deleteVhost", "DELETE", "/v1/vhosts/{vhost}", "Delete an empty virtual host", "alter on the cluster",
+     .parameters = vhost_parameter, .run = delete_vhost},
+    {"listQueues", "GET", "/v1/queues", "List the queues, by name", "describe on each listed queue",
+     .parameters = (const struct field[]){VHOST_PARAMETER, PAGE_PARAMETERS, {0}},
+     .result = (const struct field[]){PAGE_RESULT(summary_fields), {0}}, .run = list_queues},
+    {"getQueue", "GET", "/v1/queues/{queue}", "Describe a queue and count its messages",
+     "describe on the queue", .parameters = queue_parameters, .result = queue_fields, .run = get_queue},
+    {"putQueue", "PUT", "/v1/queues/{queue}", "Create a queue, unless it exists with these settings",
+     "create on the queue", .parameters = queue_parameters, .body = settings_body, .run = put_queue},
+    {"alterQueue", "PATCH", "/v1/queues/{queue}", "Change a queue's settings, or pause or resume it",
+     "alter on the queue", .parameters = queue_parameters, .body = settings_body, .run = alter_queue},
+    {"deleteQueue", "DELETE", "/v1/queues/{queue}", "Delete a queue with its messages", "delete on the queue",
+     .parameters = delete_parameters, .run = delete_queue},
+    {0},
+};

@@ -1,0 +1,307 @@
+/* The operations that append to a topic and read from it. They run on the partition's leader. */
+#include "node/frontend/http/api/operations/topics.h"
+#include "node/frontend/http/api/values.h"
+#include "node/service/data/fetch.h"
+#include "node/service/data/positions.h"
+#include "node/service/data/produce.h"
+#include "proto/partitioner.h"
+
+enum {
+    READ_BYTES = 1024 * 1024, /* A response ends with the record that exceeds this size. */
+    /* Limit on a batch after decompression, which runs on the event loop. */
+    BATCH_BYTES_MAX = 16 * 1024 * 1024,
+    HEADER_COST_BYTES = 256, /* The memory of a header as a JSON object. */
+};
+
+/* Ends a call that could not run on this node. It has had no effect, so the leader may execute it. */
+static void fail_or_forward(struct api_call *call, int status, const struct route *route, const char *detail)
+{
+    if (status == ERR_NOT_LEADER)
+        api_forward(call, route->leader_id);
+    else
+        api_fail(call, status, detail);
+}
+
+/* Fails the call and returns false if the client has exceeded its quota on this node. */
+static bool check_quota(struct api_call *call, enum quota_kind kind)
+{
+    if (session_charge(call->session, kind, 0) == 0)
+        return true;
+    api_fail(call, ERR_OVERLOADED, "the client has exceeded its quota");
+    return false;
+}
+
+/* ---- appending ---- */
+
+static const struct field produce_fields[] = {
+    NEW_RECORD_FIELDS,
+    INTEGER_IN(
+        "partition", OPTIONAL, 0, INT32_MAX,
+        "The partition. By default the key selects it, as in Kafka's Java client, or else it is random."),
+    {0},
+};
+
+static const struct field produced_fields[] = {
+    INTEGER("partition", REQUIRED, "The partition that has stored the record."),
+    INTEGER("offset", REQUIRED, "The record's position in it."),
+    {0},
+};
+
+static void on_produced(struct produce_call *produce, int status)
+{
+    struct api_call *call = produce->data;
+    slice_unref(&produce->batch);
+    if (status != 0)
+        fail_or_forward(call, status, &produce->partition.route, produce->message);
+    else
+        api_respond(call, json_pack("{sI sI}", "partition", (json_int_t)produce->partition.id.index, "offset",
+                                    (json_int_t)produce->base_offset));
+}
+
+static struct slice encode_batch(const struct record *r)
+{
+    static const struct batch_options options = {
+        .producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
+    struct batch_builder builder;
+    struct bytes encoded;
+    batch_builder_init(&builder);
+    bytes_init(&encoded);
+    batch_builder_add(&builder, r->timestamp_ms, r->key, r->key_size, r->value, r->value_size, r->headers,
+                      r->header_count);
+    struct slice batch = batch_builder_finish_into(&builder, &options, &encoded) == 0
+                             ? slice_copy(encoded.data, encoded.size)
+                             : slice_none();
+    batch_builder_close(&builder);
+    bytes_close(&encoded);
+    return batch;
+}
+
+/* The choice becomes an argument, so that the leader does not choose again. */
+static uint32_t choose_partition(struct api_call *call, const struct record *record, uint32_t count)
+{
+    int64_t index = api_integer(call, "partition", -1);
+    if (index < 0)
+        index = record->key != NULL ? partition_for_key(record->key, record->key_size, count)
+                                    : (uint32_t)(env_random(call->service->env) % count);
+    json_object_set_new(call->arguments, "partition", json_integer(index));
+    return (uint32_t)index;
+}
+
+static void produce_record(struct api_call *call)
+{
+    struct record record;
+    const char *reason = value_to_record(call, call->arguments, &record);
+    if (reason != NULL) {
+        api_fail(call, ERR_INVALID_ARGUMENT, reason);
+        return;
+    }
+    const struct topic_meta *topic = api_find_topic(call, ACL_WRITE);
+    if (topic == NULL || !check_quota(call, QUOTA_PRODUCE))
+        return;
+    struct produce_call *produce = api_allocate(call, sizeof(*produce));
+    partition_call_init(&produce->partition,
+                        partition_id_of(topic->id, choose_partition(call, &record, topic->partition_count)));
+    produce->data = call;
+    produce->batch = encode_batch(&record);
+    produce->acks = ACKS_ALL;
+    produce->quota_bytes = produce->batch.size;
+    (void)service_produce(call->session, produce, on_produced);
+}
+
+/* ---- reading ---- */
+
+static const struct field read_parameters[] = {
+    TOPIC_PARAMETER,
+    INTEGER_IN("partition", REQUIRED, 0, INT32_MAX, "The partition's number."),
+    INTEGER_IN("offset", OPTIONAL, 0, INT64_MAX, "Start at this offset. The default is the oldest record."),
+    INTEGER_IN("time_ms", OPTIONAL, 0, INT64_MAX, "Start at the first record with at least this timestamp."),
+    INTEGER_IN("last", OPTIONAL, 1, INT32_MAX, "Start this many offsets before the end."),
+    INTEGER_IN("limit", OPTIONAL, 1, API_PAGE_MAX, "The most records to return. The default is 100."),
+    INTEGER_IN("wait_ms", OPTIONAL, 0, API_TIMEOUT_MS, "The time to wait if there is no record yet."),
+    {0},
+};
+
+static const struct field read_fields[] = {
+    OBJECT("records", REQUIRED | LIST, ((const struct field[]){RECORD_FIELDS, {0}}),
+           "Committed records, oldest first. There may be fewer than the limit although more follow."),
+    INTEGER("next_offset", REQUIRED, "The offset for the next request."),
+    INTEGER("start_offset", REQUIRED, "The offset at which the partition starts."),
+    INTEGER("end_offset", REQUIRED, "The offset after the last readable record."),
+    {0},
+};
+
+struct reading {
+    struct list_offset_call position;
+    struct fetch_partition partition;
+    struct fetch_call fetch;
+    json_t *records;
+    size_t room, bytes;  /* The number of records that still fit, and the size of the others. */
+    int64_t next_offset; /* The offset after the last record in `records`. */
+};
+
+static bool is_full(const struct reading *r)
+{
+    return r->room == 0 || r->bytes >= READ_BYTES;
+}
+
+static int add_record(struct reading *r, const struct record *record)
+{
+    size_t size =
+        batch_record_size_bound(record->key_size, record->value_size, record->headers, record->header_count) +
+        record->header_count * HEADER_COST_BYTES;
+    if (size > BATCH_BYTES_MAX)
+        return ERR_TOO_LARGE;
+    json_array_append_new(r->records, value_of_record(record));
+    r->room--;
+    r->bytes += size;
+    r->next_offset = record->offset + 1;
+    return 0;
+}
+
+static int add_batch(struct reading *r, const unsigned char *data, size_t size)
+{
+    struct batch_reader reader;
+    struct record record;
+    int rv = batch_reader_init(&reader, data, size, BATCH_BYTES_MAX);
+    while (rv == 0 && !is_full(r) && (rv = batch_reader_next(&reader, &record)) > 0)
+        rv = record.offset >= r->partition.offset ? add_record(r, &record) : 0;
+    batch_reader_close(&reader);
+    return rv;
+}
+
+/* A chunk consists of complete batches. */
+static int add_chunk(struct reading *r, struct slice chunk)
+{
+    struct batch_header header;
+    int rv = 0;
+    for (size_t at = 0; rv == 0 && at < chunk.size && !is_full(r); at += header.size) {
+        rv = batch_header_decode(chunk.data + at, chunk.size - at, chunk.size - at, &header);
+        if (rv != 0)
+            return rv;
+        rv = add_batch(r, chunk.data + at, header.size);
+    }
+    return rv;
+}
+
+static void respond_with_records(struct api_call *call, struct reading *r)
+{
+    int rv = 0;
+    r->records = json_array();
+    r->room = (size_t)api_integer(call, "limit", API_PAGE_DEFAULT);
+    for (unsigned i = 0; i < r->fetch.chunk_count; i++) {
+        rv = rv != 0 ? rv : add_chunk(r, r->fetch.chunks[i]);
+        slice_unref(&r->fetch.chunks[i]);
+    }
+    if (rv != 0 && json_array_size(r->records) == 0) {
+        json_decref(r->records);
+        api_fail(call, rv,
+                 rv == ERR_TOO_LARGE ? "the next batch exceeds 16 MiB; read it with another protocol" : NULL);
+        return;
+    }
+    int64_t next_offset = rv != 0 || is_full(r) ? r->next_offset : r->partition.next_offset;
+    api_respond(call,
+                json_pack("{so sI sI sI}", "records", r->records, "next_offset", (json_int_t)next_offset,
+                          "start_offset", (json_int_t)r->partition.log_start_offset, "end_offset",
+                          (json_int_t)r->partition.readable_end));
+}
+
+static void start_fetch(struct api_call *call, int64_t offset);
+
+static void on_fetched(struct fetch_call *fetch, int status)
+{
+    struct api_call *call = fetch->data;
+    struct reading *r = call->state;
+    const struct fetch_partition *p = &r->partition;
+    status = status != 0 ? status : p->status;
+    if (status == 0)
+        respond_with_records(call, r);
+    else if (status == ERR_OFFSET_OUT_OF_RANGE && p->offset < p->log_start_offset &&
+             api_integer(call, "offset", -1) < 0)
+        start_fetch(call, p->log_start_offset);
+    else
+        fail_or_forward(call, status, &p->route, NULL);
+}
+
+/* The limit on requests in progress also limits their memory, so a fetch needs no further limits. */
+static size_t grant_bytes(void *data, size_t wanted_bytes)
+{
+    (void)data;
+    return wanted_bytes;
+}
+
+static bool grant(void *data)
+{
+    (void)data;
+    return true;
+}
+
+static void release(void *data)
+{
+    (void)data;
+}
+
+static const struct isolation committed_records = {.read_committed = true, .is_filtered = true};
+
+static void start_fetch(struct api_call *call, int64_t offset)
+{
+    static const struct fetch_limits limits = {grant_bytes, grant_bytes, grant, grant, release};
+    struct reading *r = call->state;
+    r->partition = (struct fetch_partition){.id = r->position.partition.id,
+                                            .expected_epoch = LEADER_EPOCH_ANY,
+                                            .offset = offset,
+                                            .max_bytes = READ_BYTES};
+    r->fetch = (struct fetch_call){.data = call,
+                                   .limits = &limits,
+                                   .partitions = &r->partition,
+                                   .partition_count = 1,
+                                   .max_bytes = READ_BYTES,
+                                   .min_bytes = 1,
+                                   .max_wait_ms = (uint64_t)api_integer(call, "wait_ms", 0),
+                                   .isolation = committed_records};
+    service_fetch(call->session, &r->fetch, on_fetched);
+}
+
+static void on_position(struct list_offset_call *position, int status)
+{
+    struct api_call *call = position->data;
+    if (status != 0) {
+        fail_or_forward(call, status, &position->partition.route, NULL);
+        return;
+    }
+    int64_t offset = position->offset >= 0 ? position->offset : position->end_offset;
+    int64_t last = api_integer(call, "last", 0);
+    start_fetch(call, api_integer(call, "offset", offset > last ? offset - last : 0));
+}
+
+/* Even a read at a given offset first asks for the end. That confirms the leadership, so the read sees every
+ * record that was acknowledged before it. */
+static void read_records(struct api_call *call)
+{
+    int64_t time_ms = api_integer(call, "time_ms", -1);
+    int choices =
+        (api_integer(call, "offset", -1) >= 0) + (time_ms >= 0) + (api_integer(call, "last", 0) > 0);
+    if (choices > 1) {
+        api_fail(call, ERR_INVALID_ARGUMENT, "give only one of offset, time_ms and last");
+        return;
+    }
+    const struct topic_meta *topic = api_find_topic(call, ACL_READ);
+    if (topic == NULL || !check_quota(call, QUOTA_FETCH))
+        return;
+    struct reading *r = call->state = api_allocate(call, sizeof(*r));
+    partition_call_init(&r->position.partition,
+                        partition_id_of(topic->id, (uint32_t)api_integer(call, "partition", 0)));
+    r->position.data = call;
+    r->position.target_ms = time_ms >= 0 ? time_ms : choices == 0 ? POSITION_START : POSITION_END;
+    r->position.isolation = committed_records;
+    service_list_offset(call->session, &r->position, on_position);
+}
+
+const struct api_operation record_operations[] = {
+    {"produceRecord", "POST", "/v1/topics/{topic}/records", "Append a record, and wait until a quorum has it",
+     "write on the topic", .parameters = (const struct field[]){TOPIC_PARAMETER, {0}}, .body = produce_fields,
+     .result = produced_fields, .status = 201, .run = produce_record},
+    {"readRecords", "GET", "/v1/topics/{topic}/partitions/{partition}/records",
+     "Read records by offset or time", "read on the topic", .parameters = read_parameters,
+     .result = read_fields, .run = read_records},
+    {0},
+};

@@ -1,0 +1,13 @@
+/* Declarations that the operations on topics and on their records share. */
+#ifndef FRONTEND_HTTP_API_OPERATIONS_TOPICS_H
+#define FRONTEND_HTTP_API_OPERATIONS_TOPICS_H
+
+#include "node/frontend/http/api/operations.h"
+#include "node/service/metadata_view.h"
+
+#define TOPIC_PARAMETER STRING_IN("topic", REQUIRED, 1, TOPIC_NAME_MAX, "The topic's name.")
+
+/* Returns the topic that the argument "topic" names. Otherwise fails the call and returns NULL. */
+const struct topic_meta *api_find_topic(struct api_call *call, enum acl_operation operation);
+
+#endif

@@ -1,0 +1,137 @@
+/* Matches paths, and parses parameters and bodies; see router.h. */
+#include "node/frontend/http/api/router.h"
+#include "node/frontend/http/api/operations.h"
+#include <stdio.h>
+#include <string.h>
+
+static size_t segment_size(const char *path)
+{
+    return strcspn(path, "/");
+}
+
+/* Both paths are still percent-encoded, so a name can contain a slash. */
+static bool path_matches(const char *pattern, const char *path)
+{
+    while (*pattern == '/' && *path == '/') {
+        size_t pattern_size = segment_size(++pattern), size = segment_size(++path);
+        if (*pattern == '{' ? size == 0 : size != pattern_size || memcmp(pattern, path, size) != 0)
+            return false;
+        pattern += pattern_size;
+        path += size;
+    }
+    return *pattern == '\0' && *path == '\0';
+}
+
+const struct api_operation *api_route(const struct http_request *request, char allowed[HTTP_ALLOW_SIZE])
+{
+    const char *method = http_is_read(request) ? "GET" : request->method;
+    const struct api_operation *o;
+    allowed[0] = '\0';
+    for (size_t i = 0; (o = operation_at(i, NULL)) != NULL; i++) {
+        if (!path_matches(o->path, request->path))
+            continue;
+        if (strcmp(o->method, method) == 0)
+            break;
+        size_t used = strlen(allowed);
+        snprintf(allowed + used, HTTP_ALLOW_SIZE - used, "%s%s", used > 0 ? ", " : "", o->method);
+    }
+    return o;
+}
+
+/* ---- arguments ---- */
+
+static bool add_parameter(json_t *parameters, const struct api_operation *o, const char *name,
+                          const char *encoded, size_t encoded_size, char *reason)
+{
+    static const struct field unknown = STRING("", OPTIONAL, "");
+    const struct field *field = schema_find(o->parameters, name);
+    char text[HTTP_PATH_SIZE];
+    const char *problem = NULL;
+    if (json_object_get(parameters, name) != NULL)
+        problem = "is given twice";
+    else if (!http_decode(encoded, encoded_size, text, sizeof(text)))
+        problem = "is too long or contains a zero byte";
+    else if (json_object_set_new(parameters, name, schema_parse_parameter(field ? field : &unknown, text)) !=
+             0)
+        problem = "is not UTF-8";
+    if (problem != NULL)
+        snprintf(reason, SCHEMA_REASON_SIZE, "the parameter \"%.100s\" %s", name, problem);
+    return problem == NULL;
+}
+
+static bool add_path_parameters(json_t *parameters, const struct api_operation *o, const char *path,
+                                char *reason)
+{
+    for (const char *pattern = o->path; *pattern != '\0';) {
+        size_t pattern_size = segment_size(++pattern), size = segment_size(++path);
+        char name[32];
+        if (*pattern == '{') {
+            snprintf(name, sizeof(name), "%.*s", (int)pattern_size - 2, pattern + 1);
+            if (!add_parameter(parameters, o, name, path, size, reason))
+                return false;
+        }
+        pattern += pattern_size;
+        path += size;
+    }
+    return true;
+}
+
+static bool add_query_parameters(json_t *parameters, const struct api_operation *o,
+                                 const struct http_request *request, char *reason)
+{
+    for (unsigned i = 0; i < request->query_count; i++) {
+        const struct http_parameter *p = &request->query[i];
+        if (!add_parameter(parameters, o, p->name, p->value, strlen(p->value), reason))
+            return false;
+    }
+    return true;
+}
+
+/* The Content-Type is not checked, because `curl -d` sends a wrong one. An empty body counts as {}. */
+static bool add_body(json_t *arguments, const struct api_operation *o, const struct bytes *text, char *reason)
+{
+    json_error_t error;
+    json_t *body = text->size == 0
+                       ? json_object()
+                       : json_loadb((const char *)text->data, text->size, JSON_REJECT_DUPLICATES, &error);
+    if (body == NULL) {
+        snprintf(reason, SCHEMA_REASON_SIZE, "the body is not a JSON object: line %d, column %d: %s",
+                 error.line, error.column, error.text);
+        return false;
+    }
+    bool is_valid = schema_check(o->body, body, reason) && json_object_update(arguments, body) == 0;
+    json_decref(body);
+    return is_valid;
+}
+
+/* Other operations reject a key, because the client would wrongly believe that a retry is safe. */
+static bool add_idempotency_key(json_t *arguments, const struct api_operation *o, const char *key,
+                                char *reason)
+{
+    if (key == NULL || strcmp(o->method, "POST") != 0)
+        return true;
+    if (!o->takes_idempotency_key)
+        snprintf(reason, SCHEMA_REASON_SIZE, "this operation does not support the header Idempotency-Key");
+    else if (key[0] == '\0' || strlen(key) > IDEMPOTENCY_KEY_MAX ||
+             json_object_set_new(arguments, ARGUMENT_IDEMPOTENCY_KEY, json_string(key)) != 0)
+        snprintf(reason, SCHEMA_REASON_SIZE, "Idempotency-Key must have 1 to %d bytes of UTF-8",
+                 IDEMPOTENCY_KEY_MAX);
+    else
+        return true;
+    return false;
+}
+
+json_t *api_collect_arguments(const struct api_operation *operation, const struct http_request *request,
+                              char reason[SCHEMA_REASON_SIZE])
+{
+    json_t *arguments = json_object();
+    reason[0] = '\0';
+    if (add_path_parameters(arguments, operation, request->path, reason) &&
+        add_query_parameters(arguments, operation, request, reason) &&
+        schema_check(operation->parameters, arguments, reason) &&
+        add_body(arguments, operation, &request->body, reason) &&
+        add_idempotency_key(arguments, operation, request->idempotency_key, reason))
+        return arguments;
+    json_decref(arguments);
+    return NULL;
+}

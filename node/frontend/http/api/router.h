@@ -1,0 +1,14 @@
+/* Finds the operation for an HTTP request, and collects its arguments. */
+#ifndef FRONTEND_HTTP_API_ROUTER_H
+#define FRONTEND_HTTP_API_ROUTER_H
+
+#include "node/frontend/http/api/call.h"
+#include "node/frontend/http/http.h"
+
+/* Returns the operation, or NULL. In that case, `allowed` lists the methods that the path has, if any. */
+const struct api_operation *api_route(const struct http_request *request, char allowed[HTTP_ALLOW_SIZE]);
+/* Returns new, valid arguments for api_call_start, or NULL and a reason. */
+json_t *api_collect_arguments(const struct api_operation *operation, const struct http_request *request,
+                              char reason[SCHEMA_REASON_SIZE]);
+
+#endif

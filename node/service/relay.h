@@ -1,0 +1,39 @@
+/* Passes a client's request to another node, for a frontend whose clients cannot follow a redirect to a
+ * leader or coordinator. The other node executes the request with a session of the same user and address, so
+ * it applies the ACLs and quotas itself. The frontend defines the content of requests and responses.
+ *
+ * The limits of rpc/rpc.h apply to the requests in flight. */
+#ifndef SERVICE_RELAY_H
+#define SERVICE_RELAY_H
+
+#include "node/base/buf.h"
+#include "node/service/service.h"
+
+/* `status` is 0, the status of relay_respond, or an error of rpc_response_cb. `response` is valid during the
+ * call. */
+typedef void (*relay_cb)(void *data, int status, struct slice response);
+/* Sends `request` to another node, and takes over its reference. Returns 0, and then calls `cb` exactly once,
+ * never from inside this call. Otherwise nothing was sent: ERR_UNREACHABLE, ERR_OVERLOADED or ERR_TOO_LARGE.
+ */
+int relay_send(const struct session *session, uint32_t node_id, struct slice request, uint64_t timeout_ms,
+               relay_cb cb, void *data);
+
+struct relayed_request;
+/* Executes a request of another node, and calls relay_respond exactly once, immediately or later. `session`
+ * is valid until then, and `request` during the call. */
+typedef void (*relay_handler)(void *data, struct relayed_request *r, const struct session *session,
+                              struct slice request);
+/* Takes over the reference of `response`, and frees `r`. */
+void relay_respond(struct relayed_request *r, int status, struct slice response);
+
+/* The caller owns this, and keeps it in place until relay_stop. */
+struct relay_server {
+    struct service *service;
+    relay_handler handler;
+    void *data;
+};
+/* Starts to accept the requests of other nodes. The service's lower layers must be set. */
+void relay_start(struct relay_server *server);
+void relay_stop(struct relay_server *server);
+
+#endif

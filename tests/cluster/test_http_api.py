@@ -1,0 +1,334 @@
+#!/usr/bin/env python3
+"""test_http_api.py BUILD_DIR [CASE...]: tests the HTTP API on real clusters.
+
+Every response is also checked against /openapi.json, and every operation must be called."""
+import base64
+import concurrent.futures
+import contextlib
+import http.client
+import json
+import os
+import re
+import socket
+import ssl
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.parse
+
+os.environ["PATH"] = os.path.realpath(sys.argv[1]) + ":" + os.environ["PATH"]
+TYPES = {"string": str, "integer": int, "boolean": bool, "object": dict, "array": list, "null": type(None)}
+called = set()
+
+
+def check_schema(schema, value, where):
+    types = schema["type"] if isinstance(schema["type"], list) else [schema["type"]]
+    assert type(value) in [TYPES[t] for t in types], f"{where} is {value!r}, not {types}"
+    if isinstance(value, list):
+        for item in value:
+            check_schema(schema["items"], item, where + "[]")
+    elif isinstance(value, dict):
+        assert set(schema.get("required", [])) <= set(value), f"{where} lacks a required field: {value}"
+        for name, member in value.items():
+            member_schema = schema["properties"][name] if "properties" in schema else schema["additionalProperties"]
+            check_schema(member_schema, member, f"{where}.{name}")
+
+
+class Client:
+    def __init__(self, address, tls=None, login=None):
+        self.address, self.tls = address.split("://")[-1], tls
+        self.headers = {"Authorization": "Basic " + base64.b64encode(login.encode()).decode()} if login else {}
+        self.document = json.loads(self.send("GET", "/openapi.json")[2])
+
+    def send(self, method, path, body=None, headers=()):
+        connection = (http.client.HTTPSConnection(self.address, timeout=30, context=self.tls) if self.tls
+                      else http.client.HTTPConnection(self.address, timeout=30))
+        with contextlib.closing(connection):
+            connection.request(method, path, body, {**self.headers, **dict(headers)})
+            response = connection.getresponse()
+            return response.status, response.headers, response.read()
+
+    def find_operation(self, method, path):
+        for pattern, methods in self.document["paths"].items():
+            if re.fullmatch(re.sub(r"{\w+}", "[^/]+", pattern), path.split("?")[0]):
+                return methods.get(method.lower())
+
+    def __call__(self, method, path, body=None, status=None, headers=()):
+        """Returns the result, or with `status` the problem details. Repeats a request that had no effect."""
+        data = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
+        deadline = time.monotonic() + 30
+        while (response := self.send(method, "/v1" + path, data, headers))[0] == 503 and time.monotonic() < deadline:
+            assert response[1]["Retry-After"]
+            time.sleep(0.05)
+        actual, self.response_headers, text = response
+        assert actual == status if status else actual < 300, f"{method} {path}: {actual} {text[:500]}"
+        operation = self.find_operation(method, "/v1" + path)
+        described = self.document["components"]["responses"]["Problem"] if status else operation["responses"][str(actual)]
+        if not status:
+            called.add(operation["operationId"])
+        assert bool(text) == ("content" in described)
+        if text:
+            check_schema(described["content"][self.response_headers["Content-Type"]]["schema"], json.loads(text), path)
+            return json.loads(text)
+
+
+class Cluster:
+    def __init__(self, directory, *options):
+        self.directory = directory
+        self.local("start", *options)
+        script = 'eval "$(flotilla local env --dir "$0")"; env -0'
+        lines = subprocess.check_output(["bash", "-c", script, directory], text=True).split("\0")
+        self.environment = dict(line.split("=", 1) for line in lines if line)
+        self.addresses = self.environment["FLOTILLA_HTTP"].split(",")
+
+    def local(self, *arguments):
+        subprocess.run(["flotilla", "local", *arguments, "--dir", self.directory], check=True, capture_output=True)
+
+    def tool(self, *arguments, input=None):
+        return subprocess.run(["flotilla", *arguments], env=self.environment, input=input, text=True, check=True,
+                              stdout=subprocess.PIPE).stdout
+
+
+@contextlib.contextmanager
+def cluster(*options):
+    with tempfile.TemporaryDirectory() as directory:
+        try:
+            yield Cluster(directory + "/c", *options)
+        finally:
+            subprocess.run(["flotilla", "local", "destroy", "--dir", directory + "/c"], capture_output=True)
+
+
+def eventually(condition):
+    deadline = time.monotonic() + 30
+    while not condition():
+        assert time.monotonic() < deadline, "timed out"
+        time.sleep(0.05)
+
+
+def values(items):
+    return [item.get("value") for item in items]
+
+
+def check_topics(c, nodes):
+    api = nodes[0]
+    assert [node["alive"] for node in api("GET", "/cluster")["nodes"]] == [True] * 3
+    assert api("POST", "/topics", {"name": "t", "partitions": 2, "settings": {"retention.ms": "5000000"}})["replicas"] == 3
+    assert api("POST", "/topics", {"name": "t"}, 409)["code"] == "topic_exists"
+    assert api("GET", "/topics/t")["overridden"] == ["retention.ms"]
+    api("PATCH", "/topics/t", {"partitions": 3, "settings": {"retention.ms": None}})
+    assert api("GET", "/topics/t")["overridden"] == []
+    page = api("GET", "/topics/t/partitions?skip=1&limit=1")
+    assert page["total"] == 3 and [p["partition"] for p in page["items"]] == [1]
+    assert "t" in [topic["name"] for topic in api("GET", "/topics")["items"]]
+    api("DELETE", "/topics/t")
+    assert api("GET", "/topics/t", status=404)["code"] == "unknown_topic"
+
+
+def check_records_through_every_node(c, nodes):
+    nodes[0]("POST", "/topics", {"name": "orders", "partitions": 1, "replicas": 1})
+    path = "/topics/orders/partitions/0/records"
+    for number, api in enumerate(nodes):
+        assert api("POST", "/topics/orders/records", {"value": f"é{number}"}) == {"partition": 0, "offset": number}
+    time.sleep(0.01)
+    nodes[0]("POST", "/topics/orders/records", {"key_base64": "/wA=", "headers": {"h": "v", "n": None}})
+    assert c.tool("consume", "orders", "--from", "beginning", "--count", "3", "--format", "%v\n") == "é0\né1\né2\n"
+    for api in nodes:
+        records = api("GET", path)["records"]
+        assert values(records) == ["é0", "é1", "é2", None] and records[3]["key_base64"] == "/wA="
+        assert records[3]["headers"] == [{"name": "h", "value": "v"}, {"name": "n"}]
+        page = api("GET", path + "?offset=1&limit=2")
+        assert (values(page["records"]), page["next_offset"], page["end_offset"]) == (["é1", "é2"], 3, 4)
+        assert values(api("GET", path + "?last=2")["records"]) == ["é2", None]
+        assert len(api("GET", path + "?last=99")["records"]) == 4
+        assert api("GET", path + f"?time_ms={records[3]['timestamp_ms']}")["records"] == records[3:]
+        assert api("GET", path + "?offset=9", status=400)["code"] == "offset_out_of_range"
+        assert api("POST", "/topics/orders/records", {"partition": 1}, 404)["code"] == "unknown_partition"
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        polls = [pool.submit(api, "GET", path + "?offset=4&wait_ms=10000") for api in nodes]
+        time.sleep(0.2)
+        c.tool("produce", "orders", "--compression", "zstd", input="late\n" * 100)
+        assert [values(poll.result()["records"])[0] for poll in polls] == ["late"] * 3
+
+
+def check_queues_and_exchanges(c, nodes):
+    api, queue, vhost = nodes[1], "/queues/a%2Fb%20c", "?vhost=eu%2Fshop"
+    api("PUT", "/vhosts/eu%2Fshop")
+    assert {"name": "eu/shop"} in api("GET", "/vhosts")["items"]
+    for _ in range(2):
+        api("PUT", queue + vhost, {"settings": {"max-length": "9", "lease": None}})
+    assert api("PUT", queue + vhost, {"settings": {"max-length": "8"}}, 409)["code"] == "definition_differs"
+    assert [q["name"] for q in api("GET", "/queues" + vhost)["items"]][0] == "a/b c"
+    assert api("POST", queue + "/messages", {}, 404)["code"] == "unknown_queue"
+
+    key = {"Idempotency-Key": "order-1"}
+    assert "dedup-window" in api("POST", queue + "/messages" + vhost, {}, 400, key)["detail"]
+    api("PATCH", queue + vhost, {"settings": {"dedup-window": "1h"}})
+    duplicates = [node("POST", queue + "/messages" + vhost, {"value": "one"}, headers=key)["duplicate"] for node in nodes[1:] + nodes[:1]]
+    assert duplicates == [False, True, True]
+
+    binding = {"destination": "a/b c", "routing_key": "eu.#"}
+    api("PUT", "/exchanges/x" + vhost, {"type": "topic"})
+    api("POST", "/exchanges/x/bind" + vhost, binding)
+    assert "x" in [e["name"] for e in api("GET", "/exchanges" + vhost)["items"]]
+    assert api("GET", "/bindings" + vhost)["items"][0]["routing_key"] == "eu.#"
+    api("POST", "/exchanges/x/messages" + vhost, {"value": "two", "routing_key": "eu.de", "delay_ms": 3600000})
+    assert api("POST", "/exchanges/x/messages" + vhost, {"routing_key": "us"}, 409)["code"] == "no_route"
+    api("POST", "/exchanges/x/messages" + vhost, {"routing_key": "us", "allow_unrouted": True})
+    eventually(lambda: [api("GET", queue + vhost)[name] for name in ("ready", "delayed")] == [1, 1])
+    first = api("GET", queue + "/messages" + vhost + "&limit=1")
+    second = api("GET", queue + "/messages" + vhost + "&cursor=" + first["cursor"])
+    assert values(first["messages"] + second["messages"]) == ["one", "two"] and "cursor" not in second
+
+    assert api("DELETE", queue + vhost + "&if_empty=true", status=409)["code"] == "queue_not_empty"
+    assert api("POST", queue + "/purge" + vhost)["count"] == 2
+    api("POST", "/exchanges/x/unbind" + vhost, binding)
+    api("DELETE", "/exchanges/x" + vhost + "&if_unused=true")
+    for q in api("GET", "/queues" + vhost)["items"]:
+        api("DELETE", "/queues/" + urllib.parse.quote(q["name"], safe="") + vhost)
+    api("DELETE", "/vhosts/eu%2Fshop")
+
+
+def check_dead_letters(c, nodes):
+    api = nodes[2]
+    api("PUT", "/queues/mail", {"settings": {"ttl": "1ms"}})
+    for number in range(3):
+        api("POST", "/queues/mail/messages", {"value": str(number), "headers": {"n": str(number)}})
+    dead = "/queues/" + api("GET", "/queues/mail")["dead_letter_queue"]
+    eventually(lambda: api("GET", "/queues/mail")["dead_lettered"] == 3)
+    api("PATCH", "/queues/mail", {"settings": {"ttl": None}})
+    assert api("POST", dead + "/discard", {"filter": "n = '0'"}) == {"count": 1}
+    assert api("POST", dead + "/redrive", {"to": "mail", "filter": "n = '2'"}) == {"count": 1}
+    eventually(lambda: values(api("GET", "/queues/mail/messages")["messages"]) == ["2"])
+    eventually(lambda: values(api("GET", dead + "/messages")["messages"]) == ["1"])
+
+
+def check_bad_input(c, nodes):
+    api = nodes[0]
+    for method, path, body, status, words in [
+        ("POST", "/topics", b"{", 400, "line 1"),
+        ("POST", "/topics", b"[]", 400, "JSON object"),
+        ("POST", "/topics", b"[" * 100000, 400, "depth"),
+        ("POST", "/topics", {}, 400, "name is required"),
+        ("POST", "/topics", {"name": "t", "partition": 1}, 400, "use name, partitions"),
+        ("POST", "/topics", {"name": "t", "partitions": 0}, 400, "partitions must be 1 to"),
+        ("POST", "/topics", {"name": "t", "settings": {"retention.ms": 1}}, 400, "quotes"),
+        ("POST", "/topics", {"name": "t", "settings": {"nope": "1"}}, 400, "nope"),
+        ("POST", "/topics", {"name": "a\0b"}, 400, "JSON"),
+        ("POST", "/topics", b" " * (2 * 1024 * 1024 + 1), 413, "2 MiB"),
+        ("POST", "/topics/orders/records", {"value_base64": "!"}, 400, "base64"),
+        ("GET", "/topics?limit=x", None, 400, "integer"),
+        ("GET", "/topics?limit=1&limit=2", None, 400, "twice"),
+        ("GET", "/queues/a%00b", None, 400, "zero"),
+        ("GET", "/queues/%ff", None, 400, "UTF-8"),
+        ("GET", "/queues/q/messages?cursor=x", None, 400, "cursor"),
+        ("GET", "/nothing", None, 404, "/openapi.json"),
+        ("PUT", "/topics", None, 405, "Allow"),
+    ]:
+        detail = api(method, path, body, status)["detail"]
+        assert words in detail, f"{method} {path}: {detail}"
+    assert api.response_headers["Allow"] == "GET, POST" and api.response_headers["X-Content-Type-Options"] == "nosniff"
+    api("POST", "/topics/orders/records", {}, 400, {"Idempotency-Key": "k"})
+
+
+def check_other_sites_are_rejected(c, nodes):
+    api = nodes[0]
+    for headers in ({"Origin": "http://evil.example"}, {"Origin": "null"}, {"Origin": "http://127.0.0.1:1"},
+                    {"Sec-Fetch-Site": "cross-site"}, {"Sec-Fetch-Site": "same-site"}):
+        api("PUT", "/queues/forged", status=403, headers=headers)
+    api("GET", "/queues/forged", status=404)
+    api("PUT", "/queues/own", headers={"Origin": "http://" + api.address})
+    for host in ("evil.example", "localhost.evil.example", "127.0.0.1.evil.example:80", "lb.example.org"):
+        assert "http-hosts" in api("GET", "/topics", status=403, headers={"Host": host})["detail"]
+    for host in ("localhost:9392", "[::1]:9392", "10.1.2.3", "LB.example:80"):
+        api("GET", "/topics", headers={"Host": host})
+
+
+def check_load_leaves_room_for_health_checks(c, nodes):
+    api = nodes[0]
+    host, port = api.address.split(":")
+    api("POST", "/topics", {"name": "quiet", "partitions": 1})
+    with contextlib.ExitStack() as stack:
+        for _ in range(300):
+            connection = stack.enter_context(socket.create_connection((host, port)))
+            connection.sendall(b"GET /v1/topics/quiet/partitions/0/records?wait_ms=10000 HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        eventually(lambda: api.send("GET", "/v1/topics")[0] == 429)
+        assert api.send("GET", "/livez")[0] == 200
+        assert re.search(rb'flotilla_http_api_responses_total{status="4xx"} [1-9]', api.send("GET", "/metrics")[2])
+        # The waiting requests have not ended, so the health checks did not wait for them.
+        assert api.send("GET", "/v1/topics")[0] == 429
+        nodes[1]("POST", "/topics/quiet/records", {})
+    eventually(lambda: api.send("GET", "/v1/topics")[0] == 200)
+
+
+def check_survivors_serve_after_a_kill(c, nodes):
+    nodes[0]("POST", "/topics", {"name": "safe", "partitions": 1})
+    nodes[0]("POST", "/topics/safe/records", {"value": "before"})
+    leader = nodes[0]("GET", "/topics/safe/partitions")["items"][0]["leader"]
+    c.local("kill", str(leader))
+    survivors = nodes[:leader - 1] + nodes[leader:]
+    for api in survivors:
+        eventually(lambda: not api("GET", "/cluster")["nodes"][leader - 1]["alive"])
+        api("POST", "/topics/safe/records", {"value": "after"})
+    assert values(survivors[0]("GET", "/topics/safe/partitions/0/records")["records"]) == ["before", "after", "after"]
+
+
+def test_open_cluster():
+    with cluster("--node-option=--http-hosts=proxy.example,lb.example") as c:
+        nodes = [Client(address) for address in c.addresses]
+        for check in (check_topics, check_records_through_every_node, check_queues_and_exchanges, check_dead_letters,
+                      check_bad_input, check_other_sites_are_rejected, check_load_leaves_room_for_health_checks,
+                      check_survivors_serve_after_a_kill):
+            print(" ", check.__name__, flush=True)
+            check(c, nodes)
+        described = {operation["operationId"] for methods in nodes[0].document["paths"].values() for operation in methods.values()}
+        assert described == called, f"no test calls {described - called}"
+
+
+def example_of(schema):
+    """Returns a valid value in which every name is that of an existing object."""
+    if "properties" in schema:
+        return {name: "direct" if name == "type" else example_of(schema["properties"][name]) for name in schema["required"]}
+    if schema["type"] == "array":
+        return [example_of(schema["items"])]
+    return {"string": "secret", "integer": schema.get("minimum", 0), "boolean": False, "object": {}}[schema["type"]]
+
+
+def check_every_operation_needs_a_right(anonymous, nobody):
+    """A list is filtered, and everything else is denied."""
+    for pattern, methods in nobody.document["paths"].items():
+        for method, operation in methods.items():
+            examples = {p["name"]: example_of(p["schema"]) for p in operation["parameters"]}
+            path = pattern[len("/v1"):].format(**examples)
+            body = example_of(operation["requestBody"]["content"]["application/json"]["schema"]) if "requestBody" in operation else None
+            anonymous(method.upper(), path, body, 401)
+            assert "Basic" in anonymous.response_headers["WWW-Authenticate"]
+            if "each listed" in operation["description"]:
+                assert "secret" not in json.dumps(nobody(method.upper(), path))
+            else:
+                nobody(method.upper(), path, body, 403)
+
+
+def test_secure_cluster():
+    with cluster("--secure") as c:
+        tls = ssl.create_default_context(cafile=c.environment["FLOTILLA_TLS_CA"])
+        c.tool("topic", "create", "secret", "--partitions", "1", "--replicas", "1")
+        c.tool("queue", "create", "secret")
+        c.tool("exchange", "create", "secret", "--type", "direct")
+        c.tool("exchange", "bind", "secret", "secret")
+        c.tool("vhost", "create", "secret")
+        for user in ("nobody", "writer"):
+            c.tool("user", "create", user, "--password-stdin", input="correct-horse\n")
+        c.tool("acl", "grant", "writer", "--topic", "secret", "--operation", "write")
+        check_every_operation_needs_a_right(Client(c.addresses[0], tls), Client(c.addresses[0], tls, "nobody:correct-horse"))
+        Client(c.addresses[0], tls, "writer:wrong")("GET", "/topics", status=401)
+        # Two of the nodes must relay the user's name to the leader.
+        for number, address in enumerate(c.addresses):
+            writer = Client(address, tls, "writer:correct-horse")
+            assert writer("POST", "/topics/secret/records", {})["offset"] == number
+            writer("GET", "/topics/secret/partitions/0/records", status=403)
+
+
+for name in sys.argv[2:] or [name for name in globals() if name.startswith("test_")]:
+    print(name, flush=True)
+    globals()[name]()
