@@ -37,7 +37,7 @@ def check_schema(schema, value, where):
 
 class Client:
     def __init__(self, address, tls=None, login=None):
-        self.address, self.tls = address.split("://")[-1], tls
+        self.address, self.tls = address, tls
         self.headers = {"Authorization": "Basic " + base64.b64encode(login.encode()).decode()} if login else {}
         self.document = json.loads(self.send("GET", "/openapi.json")[2])
 
@@ -80,7 +80,8 @@ class Cluster:
         script = 'eval "$(flotilla local env --dir "$0")"; env -0'
         lines = subprocess.check_output(["bash", "-c", script, directory], text=True).split("\0")
         self.environment = dict(line.split("=", 1) for line in lines if line)
-        self.addresses = self.environment["FLOTILLA_HTTP"].split(",")
+        # A local node's HTTP port is two above its native port.
+        self.addresses = [f"{host}:{int(port) + 2}" for host, port in re.findall(r"([^,]+):(\d+)", self.environment["FLOTILLA_BOOTSTRAP"])]
 
     def local(self, *arguments):
         subprocess.run(["flotilla", "local", *arguments, "--dir", self.directory], check=True, capture_output=True)
@@ -132,7 +133,7 @@ def check_records_through_every_node(c, nodes):
         assert api("POST", "/topics/orders/records", {"value": f"é{number}"}) == {"partition": 0, "offset": number}
     time.sleep(0.01)
     nodes[0]("POST", "/topics/orders/records", {"key_base64": "/wA=", "headers": {"h": "v", "n": None}})
-    assert c.tool("consume", "orders", "--from", "beginning", "--count", "3", "--format", "%v\n") == "é0\né1\né2\n"
+    assert c.tool("consume", "orders", "--from", "beginning", "--count", "3", "--format", "%s\n") == "é0\né1\né2\n"
     for api in nodes:
         records = api("GET", path)["records"]
         assert values(records) == ["é0", "é1", "é2", None] and records[3]["key_base64"] == "/wA="
@@ -311,14 +312,16 @@ def check_every_operation_needs_a_right(anonymous, nobody):
 
 def test_secure_cluster():
     with cluster("--secure") as c:
-        tls = ssl.create_default_context(cafile=c.environment["FLOTILLA_TLS_CA"])
+        tls = ssl.create_default_context(cafile=c.environment["FLOTILLA_CA_FILE"])
         c.tool("topic", "create", "secret", "--partitions", "1", "--replicas", "1")
         c.tool("queue", "create", "secret")
         c.tool("exchange", "create", "secret", "--type", "direct")
         c.tool("exchange", "bind", "secret", "secret")
         c.tool("vhost", "create", "secret")
+        with open(os.open(c.directory + "/password", os.O_WRONLY | os.O_CREAT, 0o600), "w") as file:
+            file.write("correct-horse")
         for user in ("nobody", "writer"):
-            c.tool("user", "create", user, "--password-stdin", input="correct-horse\n")
+            c.tool("user", "create", user, "--new-password-file", c.directory + "/password")
         c.tool("acl", "grant", "writer", "--topic", "secret", "--operation", "write")
         check_every_operation_needs_a_right(Client(c.addresses[0], tls), Client(c.addresses[0], tls, "nobody:correct-horse"))
         Client(c.addresses[0], tls, "writer:wrong")("GET", "/topics", status=401)

@@ -290,6 +290,8 @@ static const struct {
 } http_rows[] = {
     {"/livez", {0}, 200},
     {"/readyz", {0}, 200},
+    {"/openapi.json", {0}, 200},
+    {"/v1/", {0}, 503}, /* The API is not started here. cluster/http_api checks the rights of its operations. */
     {"/metrics", CLUSTER(DESCRIBE), 200},
     {"/crl/", {0}, 404}, /* This node has no CRL. tests/cluster/test_revocation.py fetches one. */
 };
@@ -681,7 +683,7 @@ static unsigned http_status(const char *path, const char *user)
                                   .keyring = n->keyring,
                                   .access_control = ACCESS_ENFORCE};
     struct http_request request = {
-        .peer = "10.0.0.7:4000", .listener = &n->advertised[0], .is_encrypted = true};
+        .method = "GET", .peer = "10.0.0.7:4000", .listener = &n->advertised[0], .is_encrypted = true};
     struct http_response response = {.status = 200, .max_body_bytes = SIZE_MAX};
     http_logins_init(&endpoints.logins, 1);
     bytes_init(&response.body);

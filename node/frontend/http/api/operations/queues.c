@@ -179,7 +179,7 @@ static void get_queue(struct api_call *call)
 /* ---- changing queues ---- */
 
 static const struct field settings_body[] = {
-    MAP("settings", OPTIONAL, "Queue settings, such as max-deliveries. A null value selects the default."),
+    MAP("settings", OPTIONAL, "Queue settings, such as max-attempts. A null value selects the default."),
     {0}};
 
 static const struct queue_setting *decode_settings(struct api_call *call, size_t *count)
