@@ -17,7 +17,7 @@ struct fixture {
     struct http *http;
     unsigned requests;
     bool stopped;
-    char path[256];
+    char path[HTTP_PATH_SIZE];
     size_t available_bytes;
 };
 
