@@ -22,6 +22,8 @@ enum {
     CONNECTION_TIMEOUT_S = 30,
     REQUEST_TIMEOUT_MS = 10 * 1000,
     DEADLINE_CHECK_MS = 500,
+    FLUSH_TIMEOUT_MS = 1000, /* Limit on a stop's wait for clients to read their responses. */
+    FLUSH_CHECK_MS = 5,
     NOTICES_MAX = 64,                /* Further notices are dropped until the event loop has logged these. */
     TLS_HANDSHAKE_RECORD = 0x16,     /* The first byte that a TLS client sends. */
     CONNECTION_MEMORY = 16 * 1024,   /* Also limits the headers of a request. */
@@ -38,6 +40,7 @@ struct http {
     void (*stopped)(void *data);
     void *stopped_data;
     struct env_timer deadline_timer;
+    unsigned flush_waited_ms;
     enum tls_name client_name_type;
     struct log_limit log_limit; /* Only the event loop uses this. */
     size_t body_bytes;          /* The size of all request bodies. Only the HTTP thread uses this. */
@@ -134,8 +137,25 @@ static void http_free(struct http *h)
     free(h);
 }
 
-static void finish_stop(struct http *h)
+static bool has_busy_client(struct http *h)
 {
+    bool is_busy = false;
+    pthread_mutex_lock(&h->lock);
+    LIST_FOR_EACH (node, &h->clients)
+        is_busy |= LIST_ITEM(node, struct http_client, node)->busy;
+    pthread_mutex_unlock(&h->lock);
+    return is_busy;
+}
+
+/* libmicrohttpd drops the responses that it has not sent yet when it stops, so this waits for them. */
+static void finish_stop(struct env_timer *timer)
+{
+    struct http *h = container_of(timer, struct http, deadline_timer);
+    if (h->flush_waited_ms < FLUSH_TIMEOUT_MS && has_busy_client(h)) {
+        h->flush_waited_ms += FLUSH_CHECK_MS;
+        env_timer_start(h->options.env, timer, FLUSH_CHECK_MS * NS_PER_MS, finish_stop);
+        return;
+    }
     void (*stopped)(void *data) = h->stopped;
     void *data = h->stopped_data;
     MHD_stop_daemon(h->daemon);
@@ -172,7 +192,7 @@ static void on_post(struct env_post *post)
     call->responded = true;
     MHD_resume_connection(call->connection);
     if (end_post(h))
-        finish_stop(h);
+        finish_stop(&h->deadline_timer);
 }
 
 static void resume_call(struct http_response *response)
@@ -236,7 +256,7 @@ static void on_notice(struct env_post *post)
     h->notices--;
     pthread_mutex_unlock(&h->lock);
     if (end_post(h))
-        finish_stop(h);
+        finish_stop(&h->deadline_timer);
 }
 
 void http_reload(struct http *h)
@@ -270,7 +290,7 @@ void http_stop(struct http *h, void (*stopped)(void *data), void *data)
     bool last = h->posted == 0;
     pthread_mutex_unlock(&h->lock);
     if (last)
-        finish_stop(h);
+        finish_stop(&h->deadline_timer);
 }
 
 /* ---- on libmicrohttpd's thread ---- */
@@ -445,6 +465,7 @@ static enum MHD_Result queue_response(struct MHD_Connection *connection, struct 
 static enum MHD_Result queue_text(struct MHD_Connection *connection, unsigned status, const char *text)
 {
     struct http_response response = {.status = status, .content_type = "text/plain; charset=utf-8"};
+    response.retry_after_s = status == MHD_HTTP_SERVICE_UNAVAILABLE;
     bytes_init(&response.body);
     bytes_append(&response.body, text, strlen(text));
     enum MHD_Result rv = queue_response(connection, &response);

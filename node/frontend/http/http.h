@@ -95,8 +95,8 @@ bool http_decode(const char *encoded, size_t encoded_size, char *out, size_t out
 /* Makes new connections use the keyring's current files. An open connection is closed at its next request if
  * they reject its certificate. Has no effect on a listener without TLS. */
 void http_reload(struct http *h);
-/* Completes the pending requests, stops the thread, frees `h` and calls `stopped`, possibly before it
- * returns. */
+/* Completes the pending requests, waits up to a second for their responses to be sent, stops the thread,
+ * frees `h` and calls `stopped`, possibly before it returns. */
 void http_stop(struct http *h, void (*stopped)(void *data), void *data);
 
 #endif
