@@ -38,6 +38,11 @@ static json_t *describe_operation(const struct api_operation *o, const char *sec
     json_t *responses = json_pack("{s{ss so*} s{ss}}", status, "description", "Success.", "content",
                                   describe_content("application/json", o->result, false), "default", "$ref",
                                   "#/components/responses/Problem");
+    /* The HTTP server sends these before the API sees the request. */
+    json_object_update_new(responses,
+                           json_pack("{s{ss} s{ss}}", "414", "description",
+                                     "The URL is too long. The body is not JSON.", "431", "description",
+                                     "The headers are too large. The body is not JSON."));
     return json_pack("{ss s[s] ss ss++ so so* so}", "operationId", o->id, "tags", section, "summary",
                      o->summary, "description", "Required right: ", o->right, ".", "parameters",
                      describe_parameters(o), "requestBody",

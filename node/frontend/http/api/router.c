@@ -4,6 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 
+/* The longest parameter is a filter of 4 KiB, and encoding can triple its size. */
+enum { ENCODED_PARAMETER_SIZE = 3 * 4096 + 1 };
+
 static size_t segment_size(const char *path)
 {
     return strcspn(path, "/");
@@ -45,7 +48,7 @@ static bool add_parameter(json_t *parameters, const struct api_operation *o, con
 {
     static const struct field unknown = STRING("", OPTIONAL, "");
     const struct field *field = schema_find(o->parameters, name);
-    char text[HTTP_PATH_SIZE];
+    char text[ENCODED_PARAMETER_SIZE];
     const char *problem = NULL;
     if (json_object_get(parameters, name) != NULL)
         problem = "is given twice";

@@ -6,6 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+/* A header can take two bytes in a record, and takes HEADER_COST_BYTES as a JSON object. */
+enum { HEADERS_SHOWN_MAX = 1000, HEADER_COST_BYTES = 256 };
+
 const struct field header_fields[] = {
     STRING("name", OPTIONAL, "The name, as text."),
     STRING("name_base64", OPTIONAL, "The name, if it is binary."),
@@ -51,6 +54,18 @@ static void set_bytes(json_t *object, const char *name, const void *data, size_t
     free(text);
 }
 
+static size_t shown_headers(const struct record *record)
+{
+    return record->header_count < HEADERS_SHOWN_MAX ? record->header_count : HEADERS_SHOWN_MAX;
+}
+
+size_t value_record_bytes(const struct record *record)
+{
+    size_t count = shown_headers(record);
+    return batch_record_size_bound(record->key_size, record->value_size, record->headers, count) +
+           count * HEADER_COST_BYTES;
+}
+
 json_t *value_of_record(const struct record *record)
 {
     json_t *object = json_pack("{sI sI}", "offset", (json_int_t)record->offset, "timestamp_ms",
@@ -58,13 +73,16 @@ json_t *value_of_record(const struct record *record)
     json_t *headers = json_array();
     set_bytes(object, "key", record->key, record->key_size);
     set_bytes(object, "value", record->value, record->value_size);
-    for (size_t i = 0; i < record->header_count; i++) {
+    for (size_t i = 0; i < shown_headers(record); i++) {
         json_t *header = json_object();
         set_bytes(header, "name", record->headers[i].key, record->headers[i].key_size);
         set_bytes(header, "value", record->headers[i].value, record->headers[i].value_size);
         json_array_append_new(headers, header);
     }
     json_object_set_new(object, "headers", headers);
+    if (record->header_count > HEADERS_SHOWN_MAX)
+        json_object_set_new(object, "omitted_headers",
+                            json_integer((json_int_t)(record->header_count - HEADERS_SHOWN_MAX)));
     return object;
 }
 

@@ -11,6 +11,8 @@ json_t *value_of_text(const char *text);
 json_t *value_of_ids(const uint32_t *ids, size_t count);
 /* Returns a new object with the members of RECORD_FIELDS. */
 json_t *value_of_record(const struct record *record);
+/* Estimates the memory of that object, in bytes. */
+size_t value_record_bytes(const struct record *record);
 
 extern const struct field header_fields[];
 
@@ -23,7 +25,9 @@ extern const struct field header_fields[];
 #define RECORD_FIELDS                                                                                        \
     INTEGER("offset", REQUIRED, "The position in the partition."),                                           \
         INTEGER("timestamp_ms", REQUIRED, "The time, in milliseconds since 1970."), RECORD_CONTENT_FIELDS,   \
-        OBJECT("headers", REQUIRED | LIST, header_fields, "The headers, in order. A name may repeat.")
+        OBJECT("headers", REQUIRED | LIST, header_fields, "The headers, in order. A name may repeat."),      \
+        INTEGER("omitted_headers", OPTIONAL,                                                                 \
+                "The number of headers after the first 1,000, if there are more.")
 #define NEW_RECORD_FIELDS RECORD_CONTENT_FIELDS, MAP("headers", OPTIONAL, "The headers.")
 
 /* Converts a FIELD_MAP, which may be NULL. The result lives as long as the call and `map`. */

@@ -103,7 +103,7 @@ static void publish_to_exchange(struct api_call *call)
 
 /* ---- scanning. A request performs steps of the scan until it has enough, and returns a cursor. ---- */
 
-enum { SCAN_STEPS_MAX = 64, SCAN_BYTES = 1024 * 1024, HEADER_COST_BYTES = 256 };
+enum { SCAN_STEPS_MAX = 64, SCAN_BYTES = 1024 * 1024 };
 
 #define SELECTION_FIELDS                                                                                     \
     STRING_IN("filter", OPTIONAL, 0, 4096,                                                                   \
@@ -130,7 +130,18 @@ struct scanning {
     uint64_t count;
     size_t bytes;
     json_t *messages; /* Only for SCAN_LIST. */
+    bool is_cut;      /* True if the last step has returned more messages than fit into the response. */
+    struct scan_cursor first_omitted;
 };
+
+/* The request's cursor has no end if the step has completed its partition. */
+static void omit_message(struct scanning *s, const struct scanned_message *m)
+{
+    int64_t end = s->req->cursor.end_offset > 0 ? s->req->cursor.end_offset : s->scan.cursor.end_offset;
+    if (!s->is_cut)
+        s->first_omitted = (struct scan_cursor){m->ref.partition, m->ref.offset, end};
+    s->is_cut = true;
+}
 
 static void on_message(struct inspect_req *req, const struct scanned_message *m)
 {
@@ -139,6 +150,10 @@ static void on_message(struct inspect_req *req, const struct scanned_message *m)
                                          [MESSAGE_DELAYED] = "delayed",
                                          [MESSAGE_MOVING] = "moving"};
     struct scanning *s = ((struct api_call *)req->data)->state;
+    if (s->bytes >= SCAN_BYTES) {
+        omit_message(s, m);
+        return;
+    }
     json_t *message = value_of_record(&m->record);
     bool is_known = m->state >= MESSAGE_READY && m->state <= MESSAGE_MOVING;
     json_object_update_new(message,
@@ -146,15 +161,15 @@ static void on_message(struct inspect_req *req, const struct scanned_message *m)
                                      is_known ? states[m->state] : "unknown", "deliveries",
                                      (json_int_t)m->ref.delivery, "failures", (json_int_t)m->failures));
     json_array_append_new(s->messages, message);
-    s->bytes += m->record.key_size + m->record.value_size + m->record.header_count * HEADER_COST_BYTES;
+    s->bytes += value_record_bytes(&m->record);
 }
 
 static void respond_to_scan(struct api_call *call, struct scanning *s)
 {
-    const struct scan_cursor *c = &s->req->cursor;
+    const struct scan_cursor *c = s->is_cut ? &s->first_omitted : &s->req->cursor;
     json_t *result = s->messages != NULL ? json_pack("{so}", "messages", s->messages)
                                          : json_pack("{sI}", "count", (json_int_t)s->count);
-    if (!s->req->is_complete)
+    if (s->is_cut || !s->req->is_complete)
         json_object_set_new(
             result, "cursor",
             json_sprintf("%" PRIu32 "-%" PRId64 "-%" PRId64, c->partition, c->offset, c->end_offset));

@@ -10,7 +10,6 @@ enum {
     READ_BYTES = 1024 * 1024, /* A response ends with the record that exceeds this size. */
     /* Limit on a batch after decompression, which runs on the event loop. */
     BATCH_BYTES_MAX = 16 * 1024 * 1024,
-    HEADER_COST_BYTES = 256, /* The memory of a header as a JSON object. */
 };
 
 /* Ends a call that could not run on this node. It has had no effect, so the leader may execute it. */
@@ -144,18 +143,12 @@ static bool is_full(const struct reading *r)
     return r->room == 0 || r->bytes >= READ_BYTES;
 }
 
-static int add_record(struct reading *r, const struct record *record)
+static void add_record(struct reading *r, const struct record *record)
 {
-    size_t size =
-        batch_record_size_bound(record->key_size, record->value_size, record->headers, record->header_count) +
-        record->header_count * HEADER_COST_BYTES;
-    if (size > BATCH_BYTES_MAX)
-        return ERR_TOO_LARGE;
     json_array_append_new(r->records, value_of_record(record));
     r->room--;
-    r->bytes += size;
+    r->bytes += value_record_bytes(record);
     r->next_offset = record->offset + 1;
-    return 0;
 }
 
 static int add_batch(struct reading *r, const unsigned char *data, size_t size)
@@ -163,8 +156,11 @@ static int add_batch(struct reading *r, const unsigned char *data, size_t size)
     struct batch_reader reader;
     struct record record;
     int rv = batch_reader_init(&reader, data, size, BATCH_BYTES_MAX);
-    while (rv == 0 && !is_full(r) && (rv = batch_reader_next(&reader, &record)) > 0)
-        rv = record.offset >= r->partition.offset ? add_record(r, &record) : 0;
+    while (rv == 0 && !is_full(r) && (rv = batch_reader_next(&reader, &record)) > 0) {
+        if (record.offset >= r->partition.offset)
+            add_record(r, &record);
+        rv = 0;
+    }
     batch_reader_close(&reader);
     return rv;
 }
