@@ -76,7 +76,7 @@ class Client:
 class Cluster:
     def __init__(self, directory, *options):
         self.directory = directory
-        self.local("start", *options)
+        self.local("start", *options, *(["--port-base", os.environ["PORT_BASE"]] if "PORT_BASE" in os.environ else []))
         script = 'eval "$(flotilla local env --dir "$0")"; env -0'
         lines = subprocess.check_output(["bash", "-c", script, directory], text=True).split("\0")
         self.environment = dict(line.split("=", 1) for line in lines if line)
@@ -332,6 +332,20 @@ def test_secure_cluster():
             writer("GET", "/topics/secret/partitions/0/records", status=403)
 
 
-for name in sys.argv[2:] or [name for name in globals() if name.startswith("test_")]:
-    print(name, flush=True)
-    globals()[name]()
+def test_documented_commands():
+    with open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../docs/reference/http-api.md")) as file:
+        script = re.search(r"```sh\n(.*?)```", file.read(), re.S)[1]
+    with cluster("--nodes", "1") as c:
+        output = subprocess.check_output(["bash", "-ec", 'curl() { command curl -sS --fail-with-body "$@"; }\n' + script],
+                                         env=c.environment, text=True)
+    assert '"value":"2 lamps"' in output and '"duplicate":false' in output, output
+
+
+def run_cases(cases):
+    for name in sys.argv[2:] or [name for name in cases if name.startswith("test_")]:
+        print(name, flush=True)
+        cases[name]()
+
+
+if __name__ == "__main__":
+    run_cases(globals())
