@@ -122,8 +122,8 @@ def check_browsing_limits_each_response(c, api):
 
 
 def check_longest_filter_fits_into_the_query(c, api):
-    api("GET", "/queues/q/messages?filter=" + urllib.parse.quote("n = '" + "x" * 4090 + "'"))
-    api("POST", "/queues/q/discard", {"filter": "(" * 4096}, 400)
+    api("GET", "/queues/q/messages?filter=" + urllib.parse.quote("n = '" + "é" * 509 + "'"))
+    api("POST", "/queues/q/discard", {"filter": "(" * 1024}, 400)
 
 
 def create_objects(api):

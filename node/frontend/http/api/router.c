@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* The longest parameter is a filter of 4 KiB, and encoding can triple its size. */
-enum { ENCODED_PARAMETER_SIZE = 3 * 4096 + 1 };
+/* The longest parameter is a filter of 1 KiB, and encoding can triple its size. */
+enum { ENCODED_PARAMETER_SIZE = 3 * 1024 + 1 };
 
 static size_t segment_size(const char *path)
 {

@@ -106,7 +106,7 @@ static void publish_to_exchange(struct api_call *call)
 enum { SCAN_STEPS_MAX = 64, SCAN_BYTES = 1024 * 1024 };
 
 #define SELECTION_FIELDS                                                                                     \
-    STRING_IN("filter", OPTIONAL, 0, 4096,                                                                   \
+    STRING_IN("filter", OPTIONAL, 0, 1024,                                                                   \
               "Selects messages by their headers, in the SQL syntax of filters."),                           \
         STRING_IN("dead_from", OPTIONAL, 1, QUEUE_NAME_MAX, "Selects only the dead letters of this queue."), \
         STRING_IN("cursor", OPTIONAL, 1, 64, "The cursor of the previous response, to continue."),           \
