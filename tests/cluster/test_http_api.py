@@ -204,6 +204,88 @@ def check_dead_letters(c, nodes):
     eventually(lambda: values(api("GET", dead + "/messages")["messages"]) == ["1"])
 
 
+@contextlib.contextmanager
+def running_tool(c, *arguments):
+    with subprocess.Popen(["flotilla", *arguments], env=c.environment, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def moves(result):
+    return [(p.get("before"), p["after"]) for p in result["partitions"]]
+
+
+def fill_topic(api, name):
+    """Gives each node one partition without other replicas. Partition N gets N + 1 records."""
+    api("POST", "/topics", {"name": name, "partitions": 3, "replicas": 1})
+    for partition in (0, 1, 1, 2, 2, 2):
+        time.sleep(0.002)
+        api("POST", f"/topics/{name}/records", {"partition": partition, "value": "v"})
+
+
+def check_offsets_and_trimming(c, nodes):
+    api, trim = nodes[0], "/topics/log/trim"
+    fill_topic(api, "log")
+    ranges = lambda node: [(p["start_offset"], p["end_offset"]) for p in node("GET", "/topics/log/offsets")["items"]]
+    for node in nodes:
+        assert moves(node("POST", trim, {"to": "end", "dry_run": True})) == [(0, 1), (0, 2), (0, 3)]
+        assert ranges(node) == [(0, 1), (0, 2), (0, 3)]
+    assert api("GET", "/topics/log/offsets?skip=2")["items"][0]["size_bytes"] > 0
+    for body in ({}, {"to": "middle"}, {"to": "end", "offset": 1}, {"offset": 1}, {"offset": 2, "partition": 0}):
+        api("POST", trim, body, 400)
+    api("POST", trim, {"to": "end", "partition": 3}, 404)
+    assert moves(api("POST", trim, {"offset": 1, "partition": 2})) == [(0, 1)]
+    time_ms = api("GET", "/topics/log/partitions/1/records?last=1")["records"][0]["timestamp_ms"]
+    eventually(lambda: ranges(api)[2] == (1, 3))
+    assert moves(api("POST", trim, {"time_ms": time_ms})) == [(0, 1), (0, 1), (1, 1)]
+    eventually(lambda: ranges(api) == [(1, 1), (1, 2), (1, 3)])
+
+
+def check_groups(c, nodes):
+    api, names = nodes[0], [f"g{number}" for number in range(6)]
+    fill_topic(api, "read")
+    api("POST", "/groups/g0/reset", {"to": "end"}, 404)
+    for name in names:
+        assert moves(api("POST", f"/groups/{name}/reset", {"topic": "read", "offset": 2})) == [(None, 1), (None, 2), (None, 2)]
+    for node in nodes:
+        page = node("GET", "/groups?skip=1&limit=2")
+        assert ([g["name"] for g in page["items"]], page["total"]) == (names[1:3], 6)
+        assert moves(node("POST", "/groups/g0/reset", {"to": "start", "dry_run": True})) == [(1, 0), (2, 0), (2, 0)]
+        group = node("GET", "/groups/g0")
+        assert (group["lag"], [p["lag"] for p in group["partitions"]]) == (1, [0, 0, 1])
+    with running_tool(c, "consume", "read", "--group", "g1", "-X", "group.instance.id=till"):
+        eventually(lambda: all("member" in p for p in api("GET", "/groups/g1")["partitions"]))
+        assert [m["instance"] for m in api("GET", "/groups/g1")["members"]] == ["till"]
+        api("POST", "/groups/g1/reset", {"to": "start"}, 409)
+        api("DELETE", "/groups/g1", status=409)
+    api("DELETE", "/groups/g1/members/other", status=404)
+    api("DELETE", "/groups/g1/members/till")
+    for name in names:
+        api("DELETE", "/groups/" + name)
+        api("GET", "/groups/" + name, status=404)
+
+
+def check_transactions(c, nodes):
+    api = nodes[0]
+    api("POST", "/topics", {"name": "prices", "partitions": 1})
+    assert api("GET", "/transactions")["total"] == 0
+    api("GET", "/transactions?state=open", status=400)
+    with running_tool(c, "produce", "prices", "--transactional-id", "import") as producer:
+        producer.stdin.write(b"one\n")
+        producer.stdin.flush()
+        eventually(lambda: api("GET", "/transactions?state=ongoing")["total"] == 1)
+        for node in nodes:
+            assert [t["id"] for t in node("GET", "/transactions")["items"]] == ["import"]
+            assert node("GET", "/transactions/import")["partitions"] == [{"topic": "prices", "partition": 0}]
+        api("POST", "/transactions/import/abort")
+    eventually(lambda: api("GET", "/transactions/import")["state"] == "CompleteAbort")
+    assert api("GET", "/transactions?state=ongoing")["total"] == 0
+    api("POST", "/transactions/import/abort", status=409)
+    api("GET", "/transactions/other", status=404)
+
+
 def check_bad_input(c, nodes):
     api = nodes[0]
     for method, path, body, status, words in [
@@ -278,12 +360,33 @@ def test_open_cluster():
     with cluster("--node-option=--http-hosts=proxy.example,lb.example") as c:
         nodes = [Client(address) for address in c.addresses]
         for check in (check_topics, check_records_through_every_node, check_queues_and_exchanges, check_dead_letters,
+                      check_offsets_and_trimming, check_groups, check_transactions,
                       check_bad_input, check_other_sites_are_rejected, check_load_leaves_room_for_health_checks,
                       check_survivors_serve_after_a_kill):
             print(" ", check.__name__, flush=True)
             check(c, nodes)
         described = {operation["operationId"] for methods in nodes[0].document["paths"].values() for operation in methods.values()}
         assert described == called, f"no test calls {described - called}"
+
+
+def test_dead_leader_gives_partial_offsets_and_no_change():
+    with cluster() as c:
+        api, names = Client(c.addresses[0]), [f"g{number}" for number in range(6)]
+        fill_topic(api, "t")
+        for name in names:
+            api("POST", f"/groups/{name}/reset", {"topic": "t", "to": "start"})
+        is_lost = [p["leader"] == 3 for p in api("GET", "/topics/t/partitions")["items"]]
+        assert any(is_lost)
+        c.local("kill", "3")
+        eventually(lambda: not api("GET", "/cluster")["nodes"][2]["alive"])
+        assert [g["name"] for g in api("GET", "/groups")["items"]] == names
+        for path in ("/v1/groups/g0/reset", "/v1/topics/t/trim"):
+            assert api.send("POST", path, b'{"to": "end"}')[0] == 503
+        group = api("GET", "/groups/g0")
+        assert "lag" not in group and [p["committed_offset"] for p in group["partitions"]] == [0] * 3
+        for rows in (group["partitions"], api("GET", "/topics/t/offsets")["items"]):
+            assert ["error" in p for p in rows] == is_lost
+            assert [p.get("start_offset") for p in rows] == [None if lost else 0 for lost in is_lost]
 
 
 def example_of(schema):
@@ -318,12 +421,20 @@ def test_secure_cluster():
         c.tool("exchange", "create", "secret", "--type", "direct")
         c.tool("exchange", "bind", "secret", "secret")
         c.tool("vhost", "create", "secret")
+        c.tool("group", "reset", "secret", "--topic", "secret", "--to", "end")
+        c.tool("produce", "secret", "--transactional-id", "secret", input="")
         with open(os.open(c.directory + "/password", os.O_WRONLY | os.O_CREAT, 0o600), "w") as file:
             file.write("correct-horse")
         for user in ("nobody", "writer"):
             c.tool("user", "create", user, "--new-password-file", c.directory + "/password")
         c.tool("acl", "grant", "writer", "--topic", "secret", "--operation", "write")
         check_every_operation_needs_a_right(Client(c.addresses[0], tls), Client(c.addresses[0], tls, "nobody:correct-horse"))
+        c.tool("acl", "grant", "writer", "--group", "secret", "--operation", "describe")
+        reader = Client(c.addresses[0], tls, "writer:correct-horse")
+        eventually(lambda: [group["name"] for group in reader("GET", "/groups")["items"]] == ["secret"])
+        assert reader("GET", "/groups/secret")["lag"] == 0
+        reader("POST", "/groups/secret/reset", {"to": "start"}, 403)
+        reader("POST", "/topics/secret/trim", {"to": "end"}, 403)
         Client(c.addresses[0], tls, "writer:wrong")("GET", "/topics", status=401)
         # Two of the nodes must relay the user's name to the leader.
         for number, address in enumerate(c.addresses):

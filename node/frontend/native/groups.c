@@ -37,14 +37,9 @@ static char *borrow(const char *text)
 
 static void encode_summary(const struct group_summary *group, Flotilla__GroupInfo *info)
 {
-    static const char *const phases[] = {[GROUP_PHASE_EMPTY] = "empty",
-                                         [GROUP_PHASE_RECONCILING] = "reconciling",
-                                         [GROUP_PHASE_PREPARING] = "preparing-rebalance",
-                                         [GROUP_PHASE_COMPLETING] = "completing-rebalance",
-                                         [GROUP_PHASE_STABLE] = "stable"};
     flotilla__group_info__init(info);
     info->group = borrow(group->name);
-    info->state = borrow(phases[group->phase]);
+    info->state = borrow(group_phase_name(group->phase));
     info->protocol = borrow(group->kind == GROUP_KIND_CLASSIC ? "classic" : group->protocol_type);
     info->assignor = borrow(group->assignor);
     info->epoch = group->epoch;

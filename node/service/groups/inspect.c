@@ -8,6 +8,16 @@
 #include "proto/util/units.h"
 #include <stdlib.h>
 
+const char *group_phase_name(enum group_phase phase)
+{
+    static const char *const names[] = {[GROUP_PHASE_EMPTY] = "empty",
+                                        [GROUP_PHASE_RECONCILING] = "reconciling",
+                                        [GROUP_PHASE_PREPARING] = "preparing-rebalance",
+                                        [GROUP_PHASE_COMPLETING] = "completing-rebalance",
+                                        [GROUP_PHASE_STABLE] = "stable"};
+    return names[phase];
+}
+
 static struct group_summary summarize_native(const struct group_info *info)
 {
     static const enum group_phase phases[] = {[GROUP_STATE_EMPTY] = GROUP_PHASE_EMPTY,
@@ -81,6 +91,11 @@ static void list_classic(void *data, const struct classic_view *view)
 /* Returns true if the partition has a replica on this node and no coordinator anywhere. */
 static bool lacks_coordinator(const struct service *s, const struct partition_meta *partition)
 {
+    if (view_leader(s, partition, NULL) == s->config->node_id) {
+        /* A new leader has no coordinator until it has applied its log. */
+        struct partition *replica = broker_partition(s->broker, partition->raft_group_id);
+        return replica == NULL || coordinator_of(replica) == NULL;
+    }
     for (unsigned i = 0; i < partition->replica_count; i++)
         if (partition->replicas[i] == s->config->node_id)
             return view_live_leader(s, partition) == 0;

@@ -21,6 +21,9 @@ enum group_phase {
     GROUP_PHASE_STABLE,
 };
 
+/* Returns the name that tools show, such as "preparing-rebalance". */
+const char *group_phase_name(enum group_phase phase);
+
 struct group_summary {
     const char *name;
     enum group_kind kind;

@@ -37,6 +37,14 @@ void *api_allocate(struct api_call *call, size_t size)
     return a->bytes;
 }
 
+json_t *api_keep(struct api_call *call, json_t *value)
+{
+    if (call->kept == NULL)
+        call->kept = json_array();
+    json_array_append_new(call->kept, value);
+    return value;
+}
+
 /* ---- arguments ---- */
 
 const char *api_string(const struct api_call *call, const char *name, const char *fallback)
@@ -68,6 +76,7 @@ static void end(void *data, unsigned status, json_t *body)
         free(a);
     }
     json_decref(call->arguments);
+    json_decref(call->kept);
     free(call);
 }
 
@@ -87,6 +96,11 @@ void api_respond(struct api_call *call, json_t *result)
 void api_fail(struct api_call *call, int error, const char *detail)
 {
     report_error(end, call, error, detail);
+}
+
+void api_fail_with(struct api_call *call, json_t *problem)
+{
+    end(call, (unsigned)json_integer_value(json_object_get(problem, "status")), problem);
 }
 
 void api_finish(struct api_call *call, int error, const char *detail)

@@ -52,6 +52,7 @@ struct api_call {
     api_done_cb done;
     void *data;
     struct allocation *allocations;
+    json_t *kept;
 };
 
 /* Runs an operation, and takes over `arguments`, which must be valid. `session` must stay valid until `done`,
@@ -60,6 +61,8 @@ void api_call_start(const struct api_operation *operation, const struct session 
                     api_done_cb done, void *data);
 /* Returns zeroed memory that is freed when the call ends. */
 void *api_allocate(struct api_call *call, size_t size);
+/* Takes over `value` and returns it. It is released when the call ends. */
+json_t *api_keep(struct api_call *call, json_t *value);
 
 /* ---- arguments. The fallback applies if the client has omitted an argument. ---- */
 
@@ -73,6 +76,8 @@ bool api_boolean(const struct api_call *call, const char *name);
 void api_respond(struct api_call *call, json_t *result);
 /* Responds with the problem details for an error of proto/error.h. `detail` may be NULL or empty. */
 void api_fail(struct api_call *call, int error, const char *detail);
+/* Responds with existing problem details, such as those of another node. */
+void api_fail_with(struct api_call *call, json_t *problem);
 /* Calls api_fail, or if `error` is 0 api_respond without a result. */
 void api_finish(struct api_call *call, int error, const char *detail);
 /* Has another node execute the call. A call is relayed once at most, and fails with ERR_LEADER_NOT_AVAILABLE

@@ -7,8 +7,11 @@ static const struct {
     const char *title;
     const struct api_operation *operations;
 } sections[] = {
-    {"Cluster", cluster_operations}, {"Topics", topic_operations},       {"Records", record_operations},
-    {"Queues", queue_operations},    {"Exchanges", exchange_operations}, {"Messages", message_operations},
+    {"Cluster", cluster_operations},          {"Topics", topic_operations},
+    {"Records", record_operations},           {"Queues", queue_operations},
+    {"Exchanges", exchange_operations},       {"Messages", message_operations},
+    {"Offsets", offset_operations},           {"Groups", group_operations},
+    {"Transactions", transaction_operations},
 };
 
 const struct api_operation *operation_at(size_t index, const char **section)
@@ -26,6 +29,9 @@ const struct api_operation *operation_at(size_t index, const char **section)
 const struct api_operation *operation_by_id(const char *id)
 {
     const struct api_operation *o;
+    for (o = leader_operations; o->id != NULL; o++)
+        if (strcmp(o->id, id) == 0)
+            return o;
     for (size_t i = 0; (o = operation_at(i, NULL)) != NULL && strcmp(o->id, id) != 0; i++)
         ;
     return o;

@@ -8,6 +8,10 @@ enum { IDEMPOTENCY_KEY_MAX = 255 };
 
 extern const struct api_operation cluster_operations[], topic_operations[], record_operations[],
     queue_operations[], exchange_operations[], message_operations[];
+extern const struct api_operation offset_operations[], group_operations[], transaction_operations[];
+/* The operations that nodes run on each other (gather.h). They have no path, and only operation_by_id finds
+ * them. */
+extern const struct api_operation leader_operations[];
 
 /* Enumerates the operations, from index 0 until the result is NULL. `section`, which may be NULL, receives
  * the title under which the description lists the operation. */

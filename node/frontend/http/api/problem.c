@@ -31,6 +31,7 @@ unsigned problem_status(int error)
     case ERR_UNKNOWN_TOPIC:
     case ERR_UNKNOWN_PARTITION:
     case ERR_UNKNOWN_GROUP:
+    case ERR_UNKNOWN_MEMBER:
     case ERR_UNKNOWN_QUEUE:
     case ERR_UNKNOWN_EXCHANGE:
     case ERR_UNKNOWN_VHOST:
@@ -40,6 +41,7 @@ unsigned problem_status(int error)
     case ERR_TOPIC_EXISTS:
     case ERR_DEFINITION_DIFFERS:
     case ERR_GROUP_NOT_EMPTY:
+    case ERR_INVALID_TRANSACTION_STATE:
     case ERR_QUEUE_NOT_EMPTY:
     case ERR_QUEUE_LOCKED:
     case ERR_EXCLUSIVE_CONSUMER:

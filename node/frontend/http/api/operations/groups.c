@@ -1,0 +1,386 @@
+/* The operations on consumer groups. Those on one group run on its coordinator. */
+#include "node/base/memory.h"
+#include "node/frontend/http/api/operations/offsets.h"
+#include "node/frontend/http/api/values.h"
+#include "node/service/groups/inspect.h"
+#include "proto/kafka/consumer_protocol.h"
+#include "proto/kafka/errors.h"
+#include <stdio.h>
+#include <string.h>
+
+/* Returns a zeroed request of `size` bytes that starts with a struct group_req. */
+static void *create_request(struct api_call *call, size_t size)
+{
+    struct group_req *req = api_allocate(call, size);
+    req->data = call;
+    req->group = api_string(call, "group", NULL);
+    return req;
+}
+
+static void finish_or_forward(struct group_req *req, int status)
+{
+    if (status == ERR_NOT_LEADER)
+        api_forward(req->data, req->call.route.leader_id);
+    else
+        api_finish(req->data, status, req->message);
+}
+
+/* ---- listing ---- */
+
+#define SUMMARY_FIELDS                                                                                       \
+    STRING("name", REQUIRED, "The group's name."),                                                           \
+        STRING("state", REQUIRED,                                                                            \
+               "empty, stable, reconciling, preparing-rebalance or completing-rebalance."),                  \
+        STRING("protocol", REQUIRED, "The membership protocol; may be empty."),                              \
+        STRING("assignor", REQUIRED, "The assignment strategy; may be empty."),                              \
+        INTEGER("epoch", REQUIRED, "The group's epoch or generation."),                                      \
+        INTEGER("member_count", REQUIRED, "The number of members.")
+
+static const struct field summary_fields[] = {SUMMARY_FIELDS, {0}};
+
+static json_t *summarize(const struct group_summary *group)
+{
+    return json_pack("{so ss so so sI sI}", "name", value_of_text(group->name), "state",
+                     group_phase_name(group->phase), "protocol",
+                     value_of_text(group->kind == GROUP_KIND_CLASSIC ? "classic" : group->protocol_type),
+                     "assignor", value_of_text(group->assignor), "epoch", (json_int_t)group->epoch,
+                     "member_count", (json_int_t)group->member_count);
+}
+
+static void add_group(void *items, const struct group_summary *group)
+{
+    json_array_append_new(items, summarize(group));
+}
+
+static int list_local_groups(struct api_call *call, json_t *items)
+{
+    return group_list(call->session, add_group, items);
+}
+
+static void list_groups(struct api_call *call)
+{
+    static const struct coordinated_list list = {OFFSETS_TOPIC, "name", list_local_groups};
+    gather_list(call, &list);
+}
+
+/* ---- describing ---- */
+
+static const struct field member_fields[] = {
+    STRING("id", REQUIRED, "The member's id."),
+    STRING("instance", OPTIONAL, "The instance id of a static member."),
+    STRING("client_id", REQUIRED, "The name that the client has given itself."),
+    STRING("host", REQUIRED, "The client's address."),
+    INTEGER("heartbeat_age_ms", REQUIRED, "The time since its last heartbeat."),
+    {0},
+};
+
+static const struct field progress_fields[] = {
+    OFFSET_ROW_FIELDS,
+    STRING("member", OPTIONAL, "The id of the member that owns the partition."),
+    INTEGER("committed_offset", OPTIONAL, "The next offset that the group reads."),
+    INTEGER("commit_time_ms", OPTIONAL, "The time of the commit."),
+    INTEGER("lag", OPTIONAL, "The number of offsets that remain to be read."),
+    {0},
+};
+
+static const struct field group_fields[] = {
+    SUMMARY_FIELDS,
+    OBJECT("members", REQUIRED | LIST, member_fields, "The members."),
+    OBJECT("partitions", REQUIRED | LIST, progress_fields,
+           "The partitions with a committed offset or an owner."),
+    INTEGER("lag", OPTIONAL, "The sum of their lags. It is absent if one of them is unknown."),
+    {0},
+};
+
+/* Builds one row for each partition that a group uses. */
+struct collector {
+    const struct session *session;
+    json_t *rows, *rows_by_name;
+    json_t *member_id; /* The member whose assignment is being read. */
+    size_t budget;     /* The number of topics and partitions that may still be decoded. */
+};
+
+static struct collector collector_create(struct api_call *call)
+{
+    return (struct collector){call->session, api_keep(call, json_array()), api_keep(call, json_object()),
+                              .budget = 2 * view_max_partitions_per_response(call->service)};
+}
+
+/* Returns NULL if `topic` is NULL or lacks the partition. */
+static json_t *find_or_add_row(struct collector *c, const struct topic_meta *topic, uint32_t partition)
+{
+    char name[TOPIC_NAME_MAX + 16];
+    if (topic == NULL || partition >= topic->partition_count)
+        return NULL;
+    snprintf(name, sizeof(name), "%s/%u", topic->name, (unsigned)partition);
+    json_t *row = json_object_get(c->rows_by_name, name);
+    if (row == NULL) {
+        row = row_create(topic->name, partition);
+        json_object_set(c->rows_by_name, name, row);
+        json_array_append_new(c->rows, row);
+    }
+    return row;
+}
+
+static void add_offset(void *data, const struct offset_commit *commit)
+{
+    struct collector *c = data;
+    if (commit->offset < 0)
+        return;
+    json_t *row =
+        find_or_add_row(c, view_visible_topic_by_id(c->session, commit->topic_id), commit->partition);
+    if (row == NULL)
+        return;
+    row_set_integer(row, "committed_offset", commit->offset);
+    row_set_integer(row, "commit_time_ms", commit->commit_time_ms);
+}
+
+static void add_owned(struct collector *c, const struct topic_meta *topic, uint32_t partition)
+{
+    json_t *row = find_or_add_row(c, topic, partition);
+    if (row != NULL)
+        json_object_set(row, "member", c->member_id);
+}
+
+static bool add_classic_assignment(void *data, const struct consumer_topic *assigned)
+{
+    struct collector *c = data;
+    if (assigned->partition_count >= c->budget)
+        return false;
+    c->budget -= 1 + (size_t)assigned->partition_count;
+    const struct topic_meta *topic =
+        view_visible_topic(c->session, assigned->name.data, (size_t)assigned->name.size);
+    for (uint32_t i = 0; i < assigned->partition_count; i++)
+        add_owned(c, topic, consumer_topic_partition(assigned, i));
+    return true;
+}
+
+static json_t *describe_member(struct collector *c, const struct group_summary *group,
+                               const struct group_member_view *m)
+{
+    c->member_id = value_of_text(m->id);
+    if (group->kind != GROUP_KIND_CLASSIC) {
+        for (size_t i = 0; i < m->assigned->count; i++)
+            add_owned(c, view_visible_topic_by_id(c->session, m->assigned->items[i].topic_id),
+                      m->assigned->items[i].partition);
+    } else if (strcmp(group->protocol_type, CONSUMER_PROTOCOL_TYPE) == 0) {
+        (void)consumer_assignment_read(m->assignment.data, m->assignment.size, add_classic_assignment, c);
+    }
+    return json_pack("{so so* so so sI}", "id", c->member_id, "instance",
+                     m->instance_id != NULL ? value_of_text(m->instance_id) : NULL, "client_id",
+                     value_of_text(m->client_id), "host", value_of_text(m->host + (m->host[0] == '/')),
+                     "heartbeat_age_ms", (json_int_t)m->heartbeat_age_ms);
+}
+
+static void respond_with_lag(struct api_call *call, json_t *rows)
+{
+    json_t *result = call->state;
+    int64_t total = 0;
+    bool is_complete = true;
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        json_t *row = json_array_get(rows, i);
+        int64_t start = row_integer(row, "start_offset"), end = row_integer(row, "end_offset");
+        int64_t committed = row_integer(row, "committed_offset");
+        int64_t next = committed > start ? committed : start, lag = end > next ? end - next : 0;
+        if (end >= 0)
+            row_set_integer(row, "lag", lag);
+        is_complete = is_complete && end >= 0;
+        total += lag;
+    }
+    if (is_complete)
+        row_set_integer(result, "lag", total);
+    api_respond(call, result);
+}
+
+static void on_described(struct group_req *base, int status)
+{
+    if (status != 0) {
+        finish_or_forward(base, status);
+        return;
+    }
+    struct api_call *call = base->data;
+    const struct group_read_req *req = container_of(base, struct group_read_req, base);
+    const struct group_description *group = req->description;
+    struct collector c = collector_create(call);
+    json_t *members = json_array(), *result = call->state = summarize(&group->summary);
+    for (size_t i = 0; i < group->summary.member_count; i++)
+        json_array_append_new(members, describe_member(&c, &group->summary, &group->members[i]));
+    group_each_offset(req, add_offset, &c);
+    rows_sort(c.rows);
+    json_object_set_new(result, "members", members);
+    json_object_set(result, "partitions", c.rows);
+    offsets_gather(call, c.rows, respond_with_lag);
+}
+
+static void get_group(struct api_call *call)
+{
+    group_describe(call->session, create_request(call, sizeof(struct group_read_req)), on_described);
+}
+
+/* ---- resetting ---- */
+
+static void on_committed(struct group_req *req, int status)
+{
+    struct api_call *call = req->data;
+    if (status == 0)
+        move_respond(call, call->state);
+    else
+        finish_or_forward(req, status);
+}
+
+static void commit_rows(struct api_call *call, json_t *rows)
+{
+    struct group_commit_req *req = create_request(call, sizeof(*req));
+    struct offset_commit *commits = api_allocate(call, json_array_size(rows) * sizeof(*commits));
+    for (size_t i = 0; i < json_array_size(rows); i++) {
+        const json_t *row = json_array_get(rows, i);
+        const struct topic_meta *topic =
+            view_visible_topic(call->session, row_topic(row), strlen(row_topic(row)));
+        if (topic == NULL) {
+            api_fail(call, view_missing_error(call->service, ERR_UNKNOWN_TOPIC), NULL);
+            return;
+        }
+        commits[i] = (struct offset_commit){
+            .partition = row_partition(row), .offset = row_integer(row, "after"), .leader_epoch = -1};
+        memcpy(commits[i].topic_id, topic->id, TOPIC_ID_SIZE);
+    }
+    req->offsets = commits;
+    req->count = json_array_size(rows);
+    req->member_id = "";
+    call->state = rows;
+    group_commit_offsets(call->session, req, on_committed);
+}
+
+static void on_reset_planned(struct api_call *call, json_t *rows)
+{
+    if (!rows_check(call, rows))
+        return;
+    for (size_t i = 0; i < json_array_size(rows); i++)
+        row_set_integer(json_array_get(rows, i), "after", move_target(call, json_array_get(rows, i)));
+    if (api_boolean(call, "dry_run"))
+        move_respond(call, rows);
+    else
+        commit_rows(call, rows);
+}
+
+static void add_reset_rows(const struct group_read_req *req, const struct topic_meta *topic, json_t *rows)
+{
+    size_t first = json_array_size(rows);
+    struct offset_commit commit;
+    move_add_rows(req->base.data, topic, rows);
+    for (size_t i = first; i < json_array_size(rows); i++)
+        if (group_find_offset(req, topic->id, row_partition(json_array_get(rows, i)), &commit))
+            row_set_integer(json_array_get(rows, i), "before", commit.offset);
+}
+
+/* Adds the rows of each topic in which the group has an offset. */
+static void add_committed_topics(const struct group_read_req *req, json_t *rows)
+{
+    struct api_call *call = req->base.data;
+    struct collector c = collector_create(call);
+    const char *previous = "";
+    group_each_offset(req, add_offset, &c);
+    rows_sort(c.rows);
+    for (size_t i = 0; i < json_array_size(c.rows); i++) {
+        const char *name = row_topic(json_array_get(c.rows, i));
+        if (strcmp(name, previous) != 0)
+            add_reset_rows(req, view_visible_topic(call->session, name, strlen(name)), rows);
+        previous = name;
+    }
+}
+
+static void on_offsets_fetched(struct group_req *base, int status)
+{
+    if (status != 0) {
+        finish_or_forward(base, status);
+        return;
+    }
+    struct api_call *call = base->data;
+    const struct group_read_req *req = container_of(base, struct group_read_req, base);
+    json_t *rows = api_keep(call, json_array());
+    if (api_string(call, "topic", NULL) != NULL) {
+        const struct topic_meta *topic = api_find_topic(call, ACL_READ);
+        if (topic == NULL)
+            return;
+        add_reset_rows(req, topic, rows);
+    } else {
+        add_committed_topics(req, rows);
+    }
+    if (json_array_size(rows) == 0)
+        api_fail(call, ERR_UNKNOWN_GROUP, "the group has no offsets; give a topic to set initial offsets");
+    else if (json_array_size(rows) > OFFSETS_COMMIT_MAX)
+        api_fail(call, ERR_TOO_LARGE, "there are too many partitions for one commit; select fewer");
+    else
+        move_plan(call, rows, on_reset_planned);
+}
+
+static void reset_group(struct api_call *call)
+{
+    int denial = authorize(call->session, ACL_READ, ACL_GROUP, api_string(call, "group", NULL));
+    if (denial != 0)
+        api_fail(call, denial, NULL);
+    else if (move_check(call))
+        group_fetch_offsets(call->session, create_request(call, sizeof(struct group_read_req)),
+                            on_offsets_fetched);
+}
+
+/* ---- deleting ---- */
+
+static void delete_group(struct api_call *call)
+{
+    group_delete(call->session, create_request(call, sizeof(struct group_delete_req)), finish_or_forward);
+}
+
+static void on_removed(struct group_req *base, int status)
+{
+    const struct classic_members_req *req = container_of(base, struct classic_members_req, base);
+    if (status == 0 && req->members->error != KAFKA_ERR_NONE)
+        api_fail(base->data,
+                 req->members->error == KAFKA_ERR_UNKNOWN_MEMBER_ID ? ERR_UNKNOWN_MEMBER
+                                                                    : ERR_LEADER_NOT_AVAILABLE,
+                 NULL);
+    else
+        finish_or_forward(base, status);
+}
+
+/* Unlike group_leave, this call finds the member in a group of any protocol. */
+static void remove_member(struct api_call *call)
+{
+    struct classic_members_req *req = create_request(call, sizeof(*req));
+    req->members = api_allocate(call, sizeof(*req->members));
+    *req->members =
+        (struct classic_member_ref){.member_id = "", .instance_id = api_string(call, "instance", NULL)};
+    req->count = 1;
+    group_classic_leave(call->session, req, on_removed);
+}
+
+#define GROUP_PARAMETER STRING("group", REQUIRED, "The group's name.")
+
+static const struct field group_parameter[] = {GROUP_PARAMETER, {0}};
+
+static const struct field reset_fields[] = {
+    STRING_IN("topic", OPTIONAL, 1, TOPIC_NAME_MAX, "Only this topic. The default is all with an offset."),
+    MOVE_FIELDS,
+    {0},
+};
+
+const struct api_operation group_operations[] = {
+    {"listGroups", "GET", "/v1/groups", "List the consumer groups, by name",
+     "describe on the cluster, or on each listed group",
+     .parameters = (const struct field[]){PAGE_PARAMETERS, {0}},
+     .result = (const struct field[]){PAGE_RESULT(summary_fields), {0}}, .run = list_groups},
+    {"getGroup", "GET", "/v1/groups/{group}", "Describe a group's members, offsets and lag",
+     "describe on the group", .parameters = group_parameter, .result = group_fields, .run = get_group},
+    {"deleteGroup", "DELETE", "/v1/groups/{group}", "Delete a group without members, and its offsets",
+     "delete on the group", .parameters = group_parameter, .run = delete_group},
+    {"resetGroup", "POST", "/v1/groups/{group}/reset", "Move the offsets of a group without members",
+     "read on the group and on its topics", .parameters = group_parameter, .body = reset_fields,
+     .result = move_result_fields, .run = reset_group},
+    {"removeGroupMember", "DELETE", "/v1/groups/{group}/members/{instance}",
+     "Remove a static member without waiting for its session timeout", "read on the group",
+     .parameters = (const struct field[]){GROUP_PARAMETER,
+                                          STRING("instance", REQUIRED, "The member's instance id."),
+                                          {0}},
+     .run = remove_member},
+    {0},
+};
