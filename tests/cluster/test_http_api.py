@@ -279,6 +279,15 @@ def check_transactions(c, nodes):
         for node in nodes:
             assert [t["id"] for t in node("GET", "/transactions")["items"]] == ["import"]
             assert node("GET", "/transactions/import")["partitions"] == [{"topic": "prices", "partition": 0}]
+        path = "/topics/prices/partitions/0/transactions"
+        eventually(lambda: api("GET", path)["total"] == 1)
+        for node in nodes:
+            [transaction] = node("GET", path)["items"]
+            assert transaction["first_offset"] == 0
+        for node in nodes:
+            node("POST", path + "/abort", {"producer_id": transaction["producer_id"] + 1, "producer_epoch": 0}, 409)
+        api("POST", path + "/abort", {name: transaction[name] for name in ("producer_id", "producer_epoch")})
+        assert api("GET", path)["total"] == 0
         api("POST", "/transactions/import/abort")
     eventually(lambda: api("GET", "/transactions/import")["state"] == "CompleteAbort")
     assert api("GET", "/transactions?state=ongoing")["total"] == 0

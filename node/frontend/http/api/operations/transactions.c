@@ -1,9 +1,10 @@
-/* The operations on transactional ids. Those on one id run on its coordinator. */
+/* The operations on transactions. They run on the coordinator of an id, or on the leader of a partition. */
 #include "node/service/transactions/transactions.h"
 #include "node/frontend/http/api/gather.h"
-#include "node/frontend/http/api/operations.h"
+#include "node/frontend/http/api/operations/topics.h"
 #include "node/frontend/http/api/values.h"
 #include "node/service/metadata_view.h"
+#include <string.h>
 #include <strings.h>
 
 #define STATES "Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit or CompleteAbort"
@@ -117,6 +118,62 @@ static void abort_transaction(struct api_call *call)
     transaction_abort(call->session, create_request(call), finish_or_forward);
 }
 
+/* ---- the open transactions of a partition ---- */
+
+#define PARTITION_PARAMETERS                                                                                 \
+    TOPIC_PARAMETER, INTEGER_IN("partition", REQUIRED, 0, INT32_MAX, "The partition's number.")
+#define PRODUCER_FIELDS                                                                                      \
+    INTEGER_IN("producer_id", REQUIRED, 0, INT64_MAX, "The id of the transaction's producer."),              \
+        INTEGER_IN("producer_epoch", REQUIRED, 0, INT16_MAX, "The epoch of that producer.")
+
+static const struct field open_fields[] = {
+    PRODUCER_FIELDS,
+    INTEGER("first_offset", REQUIRED, "The offset at which readers of committed records wait."),
+    INTEGER("last_timestamp_ms", REQUIRED, "The timestamp of the producer's last record."),
+    {0},
+};
+
+static void add_open(void *page, const struct producer_view *view)
+{
+    if (view->first_offset >= 0 && api_page_includes_next(page))
+        json_array_append_new(((struct api_page *)page)->items,
+                              json_pack("{sI si sI sI}", "producer_id", (json_int_t)view->producer_id,
+                                        "producer_epoch", (int)view->epoch, "first_offset",
+                                        (json_int_t)view->first_offset, "last_timestamp_ms",
+                                        (json_int_t)view->last_timestamp_ms));
+}
+
+static void list_open(struct api_call *call)
+{
+    const struct topic_meta *topic = api_find_topic(call, ACL_READ);
+    if (topic == NULL)
+        return;
+    const struct partition_id id = partition_id_of(topic->id, (uint32_t)api_integer(call, "partition", 0));
+    struct api_page page = api_page_start(call);
+    int error = transaction_each_producer(call->session, &id, add_open, &page);
+    if (error == 0) {
+        api_respond_page(call, &page);
+        return;
+    }
+    json_decref(page.items);
+    if (error == ERR_NOT_LEADER && id.index < topic->partition_count)
+        api_forward(call, view_live_leader(call->service, &topic->partitions[id.index]));
+    else
+        api_fail(call, error, NULL);
+}
+
+static void force_abort(struct api_call *call)
+{
+    const char *topic = api_string(call, "topic", NULL);
+    struct partition_id *id = api_allocate(call, sizeof(*id));
+    *id = partition_id_by_name(call->session, ACL_DESCRIBE, topic, strlen(topic),
+                               (uint32_t)api_integer(call, "partition", 0));
+    struct transaction_req *req = create_request(call);
+    req->producer_id = api_integer(call, "producer_id", -1);
+    req->producer_epoch = (int16_t)api_integer(call, "producer_epoch", -1);
+    transaction_force_abort(call->session, req, id, finish_or_forward);
+}
+
 static const struct field id_parameter[] = {
     STRING_IN("id", REQUIRED, 1, TRANSACTIONAL_ID_MAX, "The transactional id."), {0}};
 
@@ -133,5 +190,14 @@ const struct api_operation transaction_operations[] = {
     {"abortTransaction", "POST", "/v1/transactions/{id}/abort",
      "Abort an ongoing transaction, and fence its producer", "write on the transactional id",
      .parameters = id_parameter, .run = abort_transaction},
+    {"listOpenTransactions", "GET", "/v1/topics/{topic}/partitions/{partition}/transactions",
+     "List the transactions that are open in a partition", "read on the topic",
+     .parameters = (const struct field[]){PARTITION_PARAMETERS, PAGE_PARAMETERS, {0}},
+     .result = (const struct field[]){PAGE_RESULT(open_fields), {0}}, .run = list_open},
+    {"forceAbortTransaction", "POST", "/v1/topics/{topic}/partitions/{partition}/transactions/abort",
+     "Abort a transaction in one partition without its coordinator, as a last resort",
+     "alter on the cluster, and describe on the topic",
+     .parameters = (const struct field[]){PARTITION_PARAMETERS, {0}},
+     .body = (const struct field[]){PRODUCER_FIELDS, {0}}, .run = force_abort},
     {0},
 };
