@@ -62,6 +62,7 @@ struct http_client {
     int fd;
     bool busy;            /* True from the end of a request until its response has been sent. */
     uint64_t deadline_ns; /* Unless it is busy, the connection must send a complete request by this time. */
+    bool is_suspended;    /* True while the event loop has its request. */
     char peer[HTTP_PEER_SIZE];
     bool is_loopback;
     bool began_handshake;     /* The client's first byte was that of a TLS handshake. */
@@ -296,21 +297,23 @@ void http_stop(struct http *h, void (*stopped)(void *data), void *data)
 /* ---- on libmicrohttpd's thread ---- */
 
 /* Keeps one connection slot free, so that idle or slow clients cannot block a health check. Evicts the oldest
- * busy connection if at least half are busy, and the oldest idle one otherwise. That way, neither kind can
- * take all slots. Requires the lock. */
-static void evict_if_full(struct http *h)
+ * sending connection if at least as many are sending as idle, and the oldest idle one otherwise. That way,
+ * neither kind can take all slots. A suspended connection would keep its slot until its response, so it is
+ * never evicted, and the check is repeated after every response. `newcomer` may be NULL. Requires the lock.
+ */
+static void evict_if_full(struct http *h, const struct http_client *newcomer)
 {
-    struct http_client *oldest_idle = NULL, *oldest_busy = NULL;
-    unsigned idle = 0, busy = 0;
+    enum { IDLE, SENDING, SUSPENDED, KINDS };
+    struct http_client *oldest[KINDS] = {NULL};
+    unsigned counts[KINDS] = {0};
     LIST_FOR_EACH (node, &h->clients) {
         struct http_client *client = LIST_ITEM(node, struct http_client, node);
-        if (client->busy && busy++ == 0)
-            oldest_busy = client;
-        if (!client->busy && idle++ == 0)
-            oldest_idle = client;
+        unsigned kind = client->is_suspended ? SUSPENDED : client->busy ? SENDING : IDLE;
+        if (counts[kind]++ == 0 && client != newcomer)
+            oldest[kind] = client;
     }
-    struct http_client *victim = idle > busy ? oldest_idle : oldest_busy;
-    if (victim != NULL && idle + busy >= h->options.connections_max)
+    struct http_client *victim = oldest[counts[IDLE] > counts[SENDING] ? IDLE : SENDING];
+    if (victim != NULL && counts[IDLE] + counts[SENDING] + counts[SUSPENDED] >= h->options.connections_max)
         evict(victim);
 }
 
@@ -386,7 +389,7 @@ static struct http_client *client_create(struct http *h, struct MHD_Connection *
     client->deadline_ns = request_deadline_ns(h, 0);
     pthread_mutex_lock(&h->lock);
     list_push(&h->clients, &client->node);
-    evict_if_full(h);
+    evict_if_full(h, client);
     pthread_mutex_unlock(&h->lock);
     return client;
 }
@@ -422,19 +425,24 @@ static struct http_client *client_of(struct MHD_Connection *connection)
     return MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
 }
 
-static void set_busy(struct http *h, struct MHD_Connection *connection, bool busy)
+/* Returns false if the client has been evicted. */
+static bool set_busy(struct http *h, struct MHD_Connection *connection, bool busy)
 {
     struct http_client *client = client_of(connection);
     if (client == NULL)
-        return;
+        return false;
     pthread_mutex_lock(&h->lock);
-    if (!list_empty(&client->node)) { /* An evicted client is no longer linked. */
+    bool is_linked = !list_empty(&client->node);
+    if (is_linked) {
         client->busy = busy;
         client->deadline_ns = request_deadline_ns(h, CONNECTION_TIMEOUT_S);
         list_remove(&client->node);
         list_push(&h->clients, &client->node);
     }
+    if (!busy)
+        evict_if_full(h, NULL);
     pthread_mutex_unlock(&h->lock);
+    return is_linked;
 }
 
 /* Queues the response for sending. On success libmicrohttpd takes ownership of the body. */
@@ -604,13 +612,18 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
         *upload_size = 0;
         return receive_body(call, upload, size) ? MHD_YES : MHD_NO;
     }
-    if (call->responded)
+    if (call->responded) {
+        client_of(connection)->is_suspended = false;
         return queue_response(connection, &call->response);
+    }
     if (!call->is_writable && !http_is_read(&call->request))
         return queue_text(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "only GET and HEAD are served here\n");
+    /* The request of an evicted client can still be read, but must not keep the slot. */
+    if (!set_busy(h, connection, true))
+        return MHD_NO;
     if (!begin_post(h))
         return queue_text(connection, MHD_HTTP_SERVICE_UNAVAILABLE, "the node is stopping\n");
-    set_busy(h, connection, true);
+    client_of(connection)->is_suspended = true;
     MHD_suspend_connection(connection);
     env_post(h->options.env, &call->post, on_post);
     return MHD_YES;
@@ -623,7 +636,7 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
     (void)code;
     if (call == NULL)
         return;
-    set_busy(data, connection, false);
+    (void)set_busy(data, connection, false);
     (void)set_held_bytes(call, 0);
     discard_body(call, 0);
     bytes_close(&call->response.body);
