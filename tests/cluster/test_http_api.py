@@ -295,6 +295,53 @@ def check_transactions(c, nodes):
     api("GET", "/transactions/other", status=404)
 
 
+def check_receive_and_settle(c, nodes):
+    def receive(node, **options):
+        return nodes[node]("POST", "/queues/jobs/receive", options)["messages"]
+
+    def settle(node, message, status=None, queue="jobs", **options):
+        return nodes[node]("POST", f"/queues/{queue}/settle", {"receipt": message["receipt"], **options}, status)
+
+    nodes[0]("PUT", "/queues/jobs")
+    nodes[0]("PUT", "/queues/other")
+    assert receive(0) == [] and receive(1, wait_ms=100) == []
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        poll = pool.submit(receive, 1, wait_ms=10000)
+        time.sleep(0.2)
+        nodes[2]("POST", "/queues/jobs/messages", {"value": "a"})
+        [first] = poll.result()
+    assert receive(0) == []
+    assert settle(2, first, 409, queue="other")["code"] == "lease_lost"
+    settle(2, first, outcome="extend", delay_ms=60000)
+    settle(0, first, outcome="retry", delay_ms=0)
+    assert settle(1, first, 409)["code"] == "lease_lost"
+    [second] = receive(2, wait_ms=10000, lease_ms=100)
+    assert (second["value"], second["deliveries"], second["failures"]) == ("a", 2, 1)
+    [third] = receive(0, wait_ms=10000)
+    assert third["deliveries"] == 3 and settle(0, second, 409)["code"] == "lease_lost"
+    settle(1, third, outcome="dead", error="no such user")
+    eventually(lambda: nodes[0]("GET", "/queues/jobs")["dead_lettered"] == 1)
+    assert "no such user" in values(nodes[0]("GET", "/queues/jobs.dead/messages")["messages"][0]["headers"])
+
+    for value in "bcd":
+        nodes[0]("POST", "/queues/jobs/messages", {"value": value})
+    batch = receive(0, limit=10)
+    assert values(batch) == ["b", "c", "d"]
+    for node in (0, 1):
+        settle(node, batch[node])
+    assert [nodes[2]("GET", "/queues/jobs")[name] for name in ("acknowledged", "in_flight")] == [2, 1]
+    c.local("restart", "1")
+    [returned] = receive(1, wait_ms=10000)
+    assert (returned["value"], returned["deliveries"]) == ("d", 2)
+    assert settle(1, batch[2], 409)["code"] == "lease_lost"
+    for _ in range(2):
+        nodes[1]("POST", "/queues/jobs/messages", {"value": "v" * 600000})
+    nodes[1]("POST", "/queues/jobs/messages", {"value": "beyond the size of a response"})
+    assert len(receive(1, limit=10)) == 2 and receive(1, wait_ms=10000)[0]["deliveries"] == 1
+    nodes[1]("DELETE", "/queues/jobs")
+    settle(1, returned, 404)
+
+
 def check_bad_input(c, nodes):
     api = nodes[0]
     for method, path, body, status, words in [
@@ -371,7 +418,7 @@ def test_open_cluster():
         for check in (check_topics, check_records_through_every_node, check_queues_and_exchanges, check_dead_letters,
                       check_offsets_and_trimming, check_groups, check_transactions,
                       check_bad_input, check_other_sites_are_rejected, check_load_leaves_room_for_health_checks,
-                      check_survivors_serve_after_a_kill):
+                      check_receive_and_settle, check_survivors_serve_after_a_kill):
             print(" ", check.__name__, flush=True)
             check(c, nodes)
         described = {operation["operationId"] for methods in nodes[0].document["paths"].values() for operation in methods.values()}

@@ -126,7 +126,7 @@ static bool start_operation(struct api_request *r, const struct http_request *re
         write_error(r->response, ERR_INVALID_ARGUMENT, reason);
         return false;
     }
-    api_call_start(r->operation, http_login_session(r->login), arguments, on_done, r);
+    api_call_start(r->api, r->operation, http_login_session(r->login), arguments, on_done, r);
     return true;
 }
 
@@ -185,7 +185,7 @@ void api_start(struct api *api, struct service *service)
     static const char *const labels[API_STATUS_CLASSES] = {"status=\"2xx\"", "status=\"4xx\"",
                                                            "status=\"5xx\""};
     api->service = service;
-    api->relay = (struct relay_server){.service = service, .handler = api_serve_relayed};
+    api->relay = (struct relay_server){.service = service, .handler = api_serve_relayed, .data = api};
     relay_start(&api->relay);
     for (unsigned i = 0; i < API_STATUS_CLASSES; i++)
         metrics_add_counter(service->metrics, &api->response_metrics[i], "flotilla_http_api_responses_total",
@@ -197,6 +197,7 @@ void api_stop(struct api *api)
     if (api->service == NULL)
         return;
     relay_stop(&api->relay);
+    api_close_leases(api);
     for (unsigned i = 0; i < API_STATUS_CLASSES; i++)
         metrics_remove(&api->response_metrics[i]);
     api->service = NULL;

@@ -24,6 +24,7 @@ struct api {
     struct service *service; /* NULL while the API is stopped. */
     struct relay_server relay;
     unsigned requests;
+    struct api_lease_set *lease_sets; /* Hash table; see operations/leases.c. */
     uint64_t responses[API_STATUS_CLASSES];
     struct metric response_metrics[API_STATUS_CLASSES];
 };
@@ -32,6 +33,10 @@ struct api {
 void api_start(struct api *api, struct service *service);
 /* No request of a client may be in progress. Has no effect unless the API was started. */
 void api_stop(struct api *api);
+
+/* Returns the messages that clients have received and not settled to their queues. Only api_stop calls this.
+ */
+void api_close_leases(struct api *api);
 
 /* Works like http_options.handler. */
 bool api_handle(struct api *api, const struct http_request *request, struct http_response *response);

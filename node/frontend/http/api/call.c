@@ -23,10 +23,11 @@ static void start(const struct api_call *prototype)
     call->operation->run(call);
 }
 
-void api_call_start(const struct api_operation *operation, const struct session *session, json_t *arguments,
-                    api_done_cb done, void *data)
+void api_call_start(struct api *api, const struct api_operation *operation, const struct session *session,
+                    json_t *arguments, api_done_cb done, void *data)
 {
-    start(&(struct api_call){operation, session, .arguments = arguments, .done = done, .data = data});
+    start(&(struct api_call){operation, session, .api = api, .arguments = arguments, .done = done,
+                             .data = data});
 }
 
 void *api_allocate(struct api_call *call, size_t size)
@@ -111,6 +112,14 @@ void api_finish(struct api_call *call, int error, const char *detail)
         api_respond(call, NULL);
 }
 
+bool api_check_quota(struct api_call *call, enum quota_kind kind)
+{
+    if (session_charge(call->session, kind, 0) == 0)
+        return true;
+    api_fail(call, ERR_OVERLOADED, "the client has exceeded its quota");
+    return false;
+}
+
 /* ---- other nodes. A request is [operation id, arguments], and a response is [status, body]. ---- */
 
 /* Takes over `message`. */
@@ -155,8 +164,8 @@ void api_run_on(struct api_call *call, uint32_t node_id, const struct api_operat
                 json_t *arguments, api_done_cb done, void *data)
 {
     if (node_id == call->service->config->node_id) {
-        start(&(struct api_call){operation, call->session, .arguments = arguments, .is_relayed = true,
-                                 .done = done, .data = data});
+        start(&(struct api_call){operation, call->session, .api = call->api, .arguments = arguments,
+                                 .is_relayed = true, .done = done, .data = data});
         return;
     }
     struct remote_call *remote = api_allocate(call, sizeof(*remote));
@@ -186,13 +195,12 @@ void api_serve_relayed(void *data, struct relayed_request *r, const struct sessi
     json_t *message = decode(request), *arguments = json_array_get(message, 1);
     const char *id = json_string_value(json_array_get(message, 0));
     const struct api_operation *operation = id != NULL ? operation_by_id(id) : NULL;
-    (void)data;
     /* The other node may run a newer version, with more operations and arguments. */
     if (operation == NULL || !operation_accepts(operation, arguments))
         relay_respond(r, ERR_UNSUPPORTED, slice_none());
     else
-        start(&(struct api_call){operation, session, .arguments = json_incref(arguments), .is_relayed = true,
-                                 .done = respond_to_node, .data = r});
+        start(&(struct api_call){operation, session, .api = data, .arguments = json_incref(arguments),
+                                 .is_relayed = true, .done = respond_to_node, .data = r});
     json_decref(message);
 }
 

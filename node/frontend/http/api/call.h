@@ -16,6 +16,7 @@ enum {
 
 #define ARGUMENT_IDEMPOTENCY_KEY "Idempotency-Key"
 
+struct api;
 struct api_call;
 
 /* An array of operations ends with {0}. */
@@ -43,6 +44,7 @@ struct api_call {
     const struct api_operation *operation;
     const struct session *session;
     struct service *service;
+    struct api *api;
     json_t *arguments; /* The parameters and the members of the body. */
     bool is_relayed;   /* True if another node has passed the call on. */
 
@@ -57,8 +59,8 @@ struct api_call {
 
 /* Runs an operation, and takes over `arguments`, which must be valid. `session` must stay valid until `done`,
  * which may run before this function returns. */
-void api_call_start(const struct api_operation *operation, const struct session *session, json_t *arguments,
-                    api_done_cb done, void *data);
+void api_call_start(struct api *api, const struct api_operation *operation, const struct session *session,
+                    json_t *arguments, api_done_cb done, void *data);
 /* Returns zeroed memory that is freed when the call ends. */
 void *api_allocate(struct api_call *call, size_t size);
 /* Takes over `value` and returns it. It is released when the call ends. */
@@ -80,6 +82,8 @@ void api_fail(struct api_call *call, int error, const char *detail);
 void api_fail_with(struct api_call *call, json_t *problem);
 /* Calls api_fail, or if `error` is 0 api_respond without a result. */
 void api_finish(struct api_call *call, int error, const char *detail);
+/* Fails the call and returns false if the client has exceeded its quota on this node. */
+bool api_check_quota(struct api_call *call, enum quota_kind kind);
 /* Has another node execute the call. A call is relayed once at most, and fails with ERR_LEADER_NOT_AVAILABLE
  * otherwise, as it does if `node_id` is 0. */
 void api_forward(struct api_call *call, uint32_t node_id);
@@ -90,7 +94,7 @@ void api_forward(struct api_call *call, uint32_t node_id);
  * runs exactly once, possibly before this function returns, and the call must not end before that. */
 void api_run_on(struct api_call *call, uint32_t node_id, const struct api_operation *operation,
                 json_t *arguments, api_done_cb done, void *data);
-/* Implements relay_handler. */
+/* Implements relay_handler. `data` is the struct api. */
 void api_serve_relayed(void *data, struct relayed_request *r, const struct session *session,
                        struct slice request);
 

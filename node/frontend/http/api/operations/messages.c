@@ -63,9 +63,7 @@ static void publish(struct api_call *call, const char *exchange, const char *rou
     const char *reason = decode_message(call, &publication.record);
     if (reason != NULL) {
         api_fail(call, ERR_INVALID_ARGUMENT, reason);
-    } else if (session_charge(call->session, QUOTA_PRODUCE, 0) > 0) {
-        api_fail(call, ERR_OVERLOADED, "the client has exceeded its quota");
-    } else {
+    } else if (api_check_quota(call, QUOTA_PRODUCE)) {
         call->state =
             publisher_create(call->session, &(struct publisher_options){.vhost = api_vhost(call),
                                                                         .timeout_ms = API_TIMEOUT_MS,

@@ -21,15 +21,6 @@ static void fail_or_forward(struct api_call *call, int status, const struct rout
         api_fail(call, status, detail);
 }
 
-/* Fails the call and returns false if the client has exceeded its quota on this node. */
-static bool check_quota(struct api_call *call, enum quota_kind kind)
-{
-    if (session_charge(call->session, kind, 0) == 0)
-        return true;
-    api_fail(call, ERR_OVERLOADED, "the client has exceeded its quota");
-    return false;
-}
-
 /* ---- appending ---- */
 
 static const struct field produce_fields[] = {
@@ -95,7 +86,7 @@ static void produce_record(struct api_call *call)
         return;
     }
     const struct topic_meta *topic = api_find_topic(call, ACL_WRITE);
-    if (topic == NULL || !check_quota(call, QUOTA_PRODUCE))
+    if (topic == NULL || !api_check_quota(call, QUOTA_PRODUCE))
         return;
     struct produce_call *produce = api_allocate(call, sizeof(*produce));
     partition_call_init(&produce->partition,
@@ -281,7 +272,7 @@ static void read_records(struct api_call *call)
         return;
     }
     const struct topic_meta *topic = api_find_topic(call, ACL_READ);
-    if (topic == NULL || !check_quota(call, QUOTA_FETCH))
+    if (topic == NULL || !api_check_quota(call, QUOTA_FETCH))
         return;
     struct reading *r = call->state = api_allocate(call, sizeof(*r));
     partition_call_init(&r->position.partition,
