@@ -19,7 +19,7 @@ import urllib.parse
 
 os.environ["PATH"] = os.path.realpath(sys.argv[1]) + ":" + os.environ["PATH"]
 TYPES = {"string": str, "integer": int, "boolean": bool, "object": dict, "array": list, "null": type(None)}
-called = set()
+called, documented = set(), set()
 
 
 def check_schema(schema, value, where):
@@ -40,6 +40,7 @@ class Client:
         self.address, self.tls = address, tls
         self.headers = {"Authorization": "Basic " + base64.b64encode(login.encode()).decode()} if login else {}
         self.document = json.loads(self.send("GET", "/openapi.json")[2])
+        documented.update(o["operationId"] for methods in self.document["paths"].values() for o in methods.values())
 
     def send(self, method, path, body=None, headers=()):
         connection = (http.client.HTTPSConnection(self.address, timeout=30, context=self.tls) if self.tls
@@ -342,6 +343,30 @@ def check_receive_and_settle(c, nodes):
     settle(1, returned, 404)
 
 
+def check_defaults_and_upgrade(c, nodes):
+    api = nodes[1]
+    api("PATCH", "/cluster/defaults", {"settings": {"log.retention.ms": "7000000"}})
+    assert api("GET", "/cluster/defaults")["overridden"] == ["log.retention.ms"]
+    assert api("GET", "/topics/orders")["settings"]["retention.ms"] == "7000000"
+    api("PATCH", "/cluster/defaults", {"settings": {"log.retention.ms": None}})
+    assert api("GET", "/cluster/defaults")["settings"]["log.retention.ms"] != "7000000"
+    assert "nope" in api("PATCH", "/cluster/defaults", {"settings": {"nope": "1"}}, 400)["detail"]
+    level = api("GET", "/cluster")["feature_level"]
+    for body in ({"dry_run": True}, {}):
+        assert api("POST", "/cluster/upgrade", body) == {"previous_feature_level": level, "feature_level": level}
+
+
+def check_quotas(c, nodes):
+    api, entity = nodes[2], {"default_user": True, "client_id": "batch"}
+    api("PATCH", "/quotas", {**entity, "produce_bytes_per_s": 1000000})
+    api("PATCH", "/quotas", {**entity, "fetch_bytes_per_s": 2000000})
+    assert api("GET", "/quotas")["items"] == [{**entity, "produce_bytes_per_s": 1000000, "fetch_bytes_per_s": 2000000}]
+    assert "excludes" in api("PATCH", "/quotas", {**entity, "user": "u", "fetch_bytes_per_s": 1}, 400)["detail"]
+    api("PATCH", "/quotas", {"fetch_bytes_per_s": 1}, 400)
+    api("PATCH", "/quotas", {**entity, "produce_bytes_per_s": 0, "fetch_bytes_per_s": 0})
+    assert api("GET", "/quotas")["total"] == 0
+
+
 def check_bad_input(c, nodes):
     api = nodes[0]
     for method, path, body, status, words in [
@@ -416,13 +441,68 @@ def test_open_cluster():
     with cluster("--node-option=--http-hosts=proxy.example,lb.example") as c:
         nodes = [Client(address) for address in c.addresses]
         for check in (check_topics, check_records_through_every_node, check_queues_and_exchanges, check_dead_letters,
-                      check_offsets_and_trimming, check_groups, check_transactions,
+                      check_offsets_and_trimming, check_groups, check_transactions, check_defaults_and_upgrade, check_quotas,
                       check_bad_input, check_other_sites_are_rejected, check_load_leaves_room_for_health_checks,
                       check_receive_and_settle, check_survivors_serve_after_a_kill):
             print(" ", check.__name__, flush=True)
             check(c, nodes)
-        described = {operation["operationId"] for methods in nodes[0].document["paths"].values() for operation in methods.values()}
-        assert described == called, f"no test calls {described - called}"
+
+
+def check_placement_and_balance(api):
+    def placement(query="topic=p"):
+        return api("GET", "/placement?" + query)["items"][0]
+
+    api("POST", "/balance/pause")
+    assert api("GET", "/balance/moves")["paused"]
+    api("POST", "/topics", {"name": "p", "partitions": 1, "replicas": 1})
+    partition, target = {"topic": "p", "partition": 0}, [placement()["leader"] % 3 + 1]
+    api("POST", "/placement/move", {**partition, "replicas": target})
+    eventually(lambda: placement()["replicas"] == target and not placement()["removing"])
+    assert placement()["pinned"]
+    assert api("POST", "/placement/cancel", partition, 400)["code"] == "no_move"
+    api("POST", "/placement/unpin", partition)
+    assert not placement()["pinned"]
+    api("POST", "/placement/move", {**partition, "replicas": [9]}, 400)
+    api("POST", "/placement/replication-factor", {"topic": "p", "replicas": 3})
+    eventually(lambda: len(placement()["in_sync"]) == 3 and not placement()["adding"])
+    api("PUT", "/queues/q")
+    assert len(placement("queue=q")["replicas"]) == 3
+    for query in ("", "topic=p&queue=q", "topic=p&vhost=v"):
+        api("GET", "/placement?" + query, status=400)
+    assert [node["state"] for node in api("GET", "/balance")["nodes"]] == ["up"] * 4
+    assert "planned" in api("GET", "/balance?plan=true") and "plan" not in api("GET", "/balance")
+    api("POST", "/balance/resume")
+    assert not api("GET", "/balance/moves")["paused"]
+
+
+def check_node_removal(c, api):
+    assert api("PUT", "/nodes/2/drain") == {"leaders": 0} and api("GET", "/cluster")["nodes"][1]["draining"]
+    api("DELETE", "/nodes/2/drain")
+    assert not api("GET", "/cluster")["nodes"][1]["draining"]
+    api("GET", "/nodes/9/decommission", status=404)
+    api("POST", "/nodes/4/remove-dead", status=409)
+
+    # A partition whose only replica is down can neither move nor let its node leave.
+    api("POST", "/topics", {"name": "stuck", "partitions": 1, "replicas": 1})
+    partition = {"topic": "stuck", "partition": 0}
+    api("POST", "/placement/move", {**partition, "replicas": [4]})
+    eventually(lambda: api("GET", "/placement?topic=stuck")["items"][0]["replicas"] == [4])
+    c.local("kill", "4")
+    api("POST", "/placement/move", {**partition, "replicas": [1]})
+    eventually(lambda: ("stuck", [4], [1]) in [(m["name"], m["from"], m["to"]) for m in api("GET", "/balance/moves")["moves"]])
+    api("POST", "/placement/cancel", partition)
+    assert api("PUT", "/nodes/4/decommission")["leaving"] and api("GET", "/nodes/4/decommission")["replicas"] > 0
+    assert not api("DELETE", "/nodes/4/decommission")["leaving"]
+    api("DELETE", "/topics/stuck")
+    eventually(lambda: api.send("POST", "/v1/nodes/4/remove-dead")[0] == 200)
+    assert api("POST", "/nodes/4/remove-dead")["retired"]
+
+
+def test_maintenance():
+    with cluster("--nodes", "4") as c:
+        api = Client(c.addresses[0])
+        check_placement_and_balance(api)
+        check_node_removal(c, api)
 
 
 def test_dead_leader_gives_partial_offsets_and_no_change():
@@ -463,10 +543,49 @@ def check_every_operation_needs_a_right(anonymous, nobody):
             body = example_of(operation["requestBody"]["content"]["application/json"]["schema"]) if "requestBody" in operation else None
             anonymous(method.upper(), path, body, 401)
             assert "Basic" in anonymous.response_headers["WWW-Authenticate"]
-            if "each listed" in operation["description"]:
+            if operation["operationId"] == "whoami":
+                assert nobody("GET", path)["user"] == "nobody"
+            elif operation["operationId"] == "explainAccess":
+                nobody("POST", path, {**body, "user": "writer"}, 403)
+            elif "each listed" in operation["description"]:
                 assert "secret" not in json.dumps(nobody(method.upper(), path))
             else:
                 nobody(method.upper(), path, body, 403)
+
+
+def check_users_and_acls(c, tls, admin):
+    def login(password):
+        return Client(admin.address, tls, "ann:" + password)
+
+    admin("POST", "/users", {"name": "ann", "password": "first-horse", "iterations": 5000})
+    admin("POST", "/users", {"name": "ann", "password": "other-horse"}, 409)
+    admin("PUT", "/users/bob/password", {"password": "other-horse"}, 404)
+    assert "horse" not in admin("POST", "/users", b'{"password": "other-horse', 400)["detail"]
+    assert {"name": "ann", "super_user": False, "sha256_iterations": 5000, "sha512_iterations": 5000} in admin("GET", "/users")["items"]
+    assert login("first-horse")("GET", "/whoami")["authenticated"]
+    admin("PUT", "/users/ann/password", {"password": "second-horse"})
+    login("first-horse")("GET", "/whoami", status=401)
+
+    ann, question = login("second-horse"), {"operation": "describe", "resource": "topic", "name": "secret"}
+    allow = {**question, "principal": "User:ann", "name": "sec", "pattern": "prefixed"}
+    deny = {**allow, "permission": "deny"}
+    assert not ann("POST", "/acls/explain", question)["allowed"]
+    admin("POST", "/acls", {"rules": [allow, deny]})
+    assert admin("POST", "/acls/explain", {**question, "user": "ann"})["denied_by_rule"]
+    assert admin("GET", "/acls?principal=User:ann&name=secret&pattern=match")["total"] == 2
+    ann("GET", "/topics/secret", status=403)
+    assert admin("POST", "/acls/revoke", deny)["rules"] == [{**deny, "host": "*"}]
+    ann("GET", "/topics/secret")
+    admin("POST", "/acls", {"rules": [deny]})
+    assert [rule["permission"] for rule in admin("POST", "/acls/revoke", allow)["rules"]] == ["allow"]
+    for path, body in [("/acls", {"rules": [{**allow, "permission": "denny"}]}), ("/acls/revoke", {**allow, "operation": "x"}),
+                       ("/acls/revoke", {"principal": "User:ann", "operation": "any", "resource": "topic"}),
+                       ("/acls/explain", {**question, "resource": "x"})]:
+        admin("POST", path, body, 400)
+    assert "operation" in admin("GET", "/acls?operation=x", status=400)["detail"]
+    admin("DELETE", "/users/ann")
+    ann("GET", "/whoami", status=401)
+    assert subprocess.run(["grep", "-rqE", "(first|second|other)-horse", c.directory]).returncode == 1
 
 
 def test_secure_cluster():
@@ -481,7 +600,7 @@ def test_secure_cluster():
         c.tool("produce", "secret", "--transactional-id", "secret", input="")
         with open(os.open(c.directory + "/password", os.O_WRONLY | os.O_CREAT, 0o600), "w") as file:
             file.write("correct-horse")
-        for user in ("nobody", "writer"):
+        for user in ("nobody", "writer", "operator"):
             c.tool("user", "create", user, "--new-password-file", c.directory + "/password")
         c.tool("acl", "grant", "writer", "--topic", "secret", "--operation", "write")
         check_every_operation_needs_a_right(Client(c.addresses[0], tls), Client(c.addresses[0], tls, "nobody:correct-horse"))
@@ -492,6 +611,10 @@ def test_secure_cluster():
         reader("POST", "/groups/secret/reset", {"to": "start"}, 403)
         reader("POST", "/topics/secret/trim", {"to": "end"}, 403)
         Client(c.addresses[0], tls, "writer:wrong")("GET", "/topics", status=401)
+        c.tool("acl", "grant", "operator", "--cluster", "--operation", "alter")
+        operator = Client(c.addresses[0], tls, "operator:correct-horse")
+        eventually(lambda: operator.send("GET", "/v1/users")[0] == 200)
+        check_users_and_acls(c, tls, operator)
         # Two of the nodes must relay the user's name to the leader.
         for number, address in enumerate(c.addresses):
             writer = Client(address, tls, "writer:correct-horse")
@@ -516,3 +639,4 @@ def run_cases(cases):
 
 if __name__ == "__main__":
     run_cases(globals())
+    assert sys.argv[2:] or documented == called, f"no test calls {documented - called}"

@@ -23,7 +23,7 @@ struct credential_change {
     enum scram_mechanism mechanism;
     bool remove; /* If true, the remaining fields are ignored. */
     uint32_t iterations;
-    const uint8_t *salt, *salted_password; /* Computed by the client, so no node receives the password. */
+    const uint8_t *salt, *salted_password; /* Computed by the client, or by the HTTP API for its client. */
     size_t salt_size, salted_password_size;
 };
 

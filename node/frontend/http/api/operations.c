@@ -7,11 +7,14 @@ static const struct {
     const char *title;
     const struct api_operation *operations;
 } sections[] = {
-    {"Cluster", cluster_operations},    {"Topics", topic_operations},
-    {"Records", record_operations},     {"Queues", queue_operations},
-    {"Exchanges", exchange_operations}, {"Messages", message_operations},
-    {"Receiving", lease_operations},    {"Offsets", offset_operations},
-    {"Groups", group_operations},       {"Transactions", transaction_operations},
+    {"Cluster", cluster_operations},     {"Topics", topic_operations},
+    {"Records", record_operations},      {"Queues", queue_operations},
+    {"Exchanges", exchange_operations},  {"Messages", message_operations},
+    {"Receiving", lease_operations},     {"Offsets", offset_operations},
+    {"Groups", group_operations},        {"Transactions", transaction_operations},
+    {"Users", user_operations},          {"ACLs", acl_operations},
+    {"Quotas", quota_operations},        {"Maintenance", maintenance_operations},
+    {"Placement", placement_operations}, {"Balance", balance_operations},
 };
 
 const struct api_operation *operation_at(size_t index, const char **section)

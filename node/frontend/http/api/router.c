@@ -98,6 +98,10 @@ static bool add_body(json_t *arguments, const struct api_operation *o, const str
                        ? json_object()
                        : json_loadb((const char *)text->data, text->size, JSON_REJECT_DUPLICATES, &error);
     if (body == NULL) {
+        /* The parser's message ends with a quotation of the input, which may be a password. */
+        char *quotation = strstr(error.text, " near '");
+        if (quotation != NULL)
+            *quotation = '\0';
         snprintf(reason, SCHEMA_REASON_SIZE, "the body is not a JSON object: line %d, column %d: %s",
                  error.line, error.column, error.text);
         return false;

@@ -1,8 +1,8 @@
 /* The operations that list, describe, create, change and delete topics. */
 #include "node/frontend/http/api/operations/topics.h"
+#include "node/frontend/http/api/operations/admin.h"
 #include "node/frontend/http/api/values.h"
 #include "node/service/access/authorize.h"
-#include "node/service/admin/admin.h"
 #include <string.h>
 
 const struct topic_meta *api_find_topic(struct api_call *call, enum acl_operation operation)
@@ -39,8 +39,11 @@ static const struct field partition_fields[] = {
     INTEGER("in_sync", REQUIRED | LIST, "The replicas that are in sync."),
     INTEGER("adding", REQUIRED | LIST, "The replicas that a move is adding."),
     INTEGER("removing", REQUIRED | LIST, "The replicas that a move is removing."),
+    BOOLEAN("pinned", REQUIRED, "True if an operator has placed it, so that balancing leaves it alone."),
     {0},
 };
+
+const struct field partition_page_fields[] = {PAGE_RESULT(partition_fields), {0}};
 
 static json_t *summarize(const struct topic_meta *topic)
 {
@@ -98,24 +101,28 @@ static json_t *describe_partition(const struct service *s, const struct partitio
     struct partition_view view;
     struct node_set adding = view_adding(s, p), removing = partition_removing(p);
     view_partition(s, p, &view);
-    return json_pack("{sI sI so so so so}", "partition", (json_int_t)p->index, "leader",
+    return json_pack("{sI sI so so so so sb}", "partition", (json_int_t)p->index, "leader",
                      (json_int_t)(view.leader_is_alive ? view.leader_id : 0), "replicas",
                      value_of_ids(p->replicas, p->replica_count), "in_sync",
                      value_of_ids(view.in_sync, view.in_sync_count), "adding",
                      value_of_ids(adding.ids, adding.count), "removing",
-                     value_of_ids(removing.ids, removing.count));
+                     value_of_ids(removing.ids, removing.count), "pinned", p->is_pinned);
 }
 
-static void list_partitions(struct api_call *call)
+void api_respond_partitions(struct api_call *call, const struct topic_meta *topic)
 {
-    const struct topic_meta *topic = api_find_topic(call, ACL_DESCRIBE);
-    if (topic == NULL)
-        return;
     struct api_page page = api_page_start(call);
     for (uint32_t i = 0; i < topic->partition_count; i++)
         if (api_page_includes_next(&page))
             json_array_append_new(page.items, describe_partition(call->service, &topic->partitions[i]));
     api_respond_page(call, &page);
+}
+
+static void list_partitions(struct api_call *call)
+{
+    const struct topic_meta *topic = api_find_topic(call, ACL_DESCRIBE);
+    if (topic != NULL)
+        api_respond_partitions(call, topic);
 }
 
 /* ---- changing ---- */
@@ -134,26 +141,12 @@ static const struct field alter_fields[] = {
     {0},
 };
 
-static struct admin_req *create_request(struct api_call *call)
-{
-    struct admin_req *req = api_allocate(call, sizeof(*req));
-    req->data = call;
-    req->timeout_ms = API_TIMEOUT_MS;
-    return req;
-}
-
 static struct topic_spec decode_spec(struct api_call *call, const char *topic)
 {
-    json_t *settings = json_object_get(call->arguments, "settings"), *value;
-    struct topic_config_entry *config = api_allocate(call, json_object_size(settings) * sizeof(*config));
     struct topic_spec spec = {.name = topic,
                               .partitions = (uint32_t)api_integer(call, "partitions", 0),
-                              .replicas = (uint32_t)api_integer(call, "replicas", 0),
-                              .config = config};
-    const char *name;
-    json_object_foreach (settings, name, value)
-        config[spec.config_count++] =
-            (struct topic_config_entry){.name = name, .value = json_string_value(value)};
+                              .replicas = (uint32_t)api_integer(call, "replicas", 0)};
+    spec.config = api_settings(call, &spec.config_count);
     return spec;
 }
 
@@ -171,23 +164,18 @@ static void on_created(struct admin_req *req, int status)
 static void create_topic(struct api_call *call)
 {
     const struct topic_spec spec = decode_spec(call, api_string(call, "name", NULL));
-    admin_create_topic(call->session, create_request(call), &spec, on_created);
-}
-
-static void on_changed(struct admin_req *req, int status)
-{
-    api_finish(req->data, status, req->message);
+    admin_create_topic(call->session, api_admin_req(call), &spec, on_created);
 }
 
 static void alter_topic(struct api_call *call)
 {
     const struct topic_spec spec = decode_spec(call, api_string(call, "topic", NULL));
-    admin_alter_topic(call->session, create_request(call), &spec, on_changed);
+    admin_alter_topic(call->session, api_admin_req(call), &spec, api_finish_admin);
 }
 
 static void delete_topic(struct api_call *call)
 {
-    admin_delete_topic(call->session, create_request(call), api_string(call, "topic", NULL), on_changed);
+    admin_delete_topic(call->session, api_admin_req(call), api_string(call, "topic", NULL), api_finish_admin);
 }
 
 static const struct field topic_parameter[] = {TOPIC_PARAMETER, {0}};
@@ -207,6 +195,6 @@ const struct api_operation topic_operations[] = {
      .parameters = topic_parameter, .run = delete_topic},
     {"listPartitions", "GET", "/v1/topics/{topic}/partitions", "List the leaders, replicas and moves",
      "describe on the topic", .parameters = (const struct field[]){TOPIC_PARAMETER, PAGE_PARAMETERS, {0}},
-     .result = (const struct field[]){PAGE_RESULT(partition_fields), {0}}, .run = list_partitions},
+     .result = partition_page_fields, .run = list_partitions},
     {0},
 };

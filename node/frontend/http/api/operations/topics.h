@@ -10,4 +10,8 @@
 /* Returns the topic that the argument "topic" names. Otherwise fails the call and returns NULL. */
 const struct topic_meta *api_find_topic(struct api_call *call, enum acl_operation operation);
 
+extern const struct field partition_page_fields[];
+/* Responds with the page of the topic's partitions that PAGE_PARAMETERS select. */
+void api_respond_partitions(struct api_call *call, const struct topic_meta *topic);
+
 #endif
