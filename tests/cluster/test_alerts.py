@@ -452,8 +452,7 @@ def provoke_compaction_alerts():
         local("restart", "3", environment=preload)
         # Node 3 copies the compacted log, so it needs new records to have anything to rewrite.
         flotilla("produce", "table", "--key-separator", ":", environment=environment, input="key:newer\nkey:newest\n")
-        # The failure may have happened already, and the next attempt follows only after a back-off.
-        expect(Samples().substitute(3, "flotilla_cleaner_failures_total", 0), "FlotillaCompactionFailing")
+        expect(Samples(), "FlotillaCompactionFailing")
         set_disk(None)
     finally:
         local("stop", "--now", check=False)
