@@ -47,9 +47,13 @@ enum feature_level {
     /* Level 7. */
     FEATURE_MEMBERSHIP = 7, /* Nodes join and leave, and Raft groups change their members. */
 
+    /* Level 8. */
+    FEATURE_WEBHOOKS = 8, /* Queues can push their messages to a URL. */
+    FEATURE_EVENTS = 8,   /* The controller publishes alerts to the topic __events. */
+
     /* The range that this binary supports. */
     FEATURE_LEVEL_MIN = 1,
-    FEATURE_LEVEL_MAX = 7,
+    FEATURE_LEVEL_MAX = 8,
 };
 
 /* An inclusive range of levels. */
