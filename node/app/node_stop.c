@@ -146,6 +146,7 @@ static void stop_http(void *data)
 static void drain_clients(struct node *n, uint64_t timeout_ms)
 {
     service_drain(&n->service);
+    api_drain(&n->endpoints.api);
     if (n->server_open)
         server_drain(&n->server, timeout_ms, stop_http, n);
     else

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+enum { CANCEL_TIMEOUT_MS = 1000 };
+
 struct sent_request {
     struct rpc_request rpc;
     relay_cb cb;
@@ -15,35 +17,73 @@ struct sent_request {
 static void on_response(struct rpc_request *req, int status, const struct rpc_received *response)
 {
     struct sent_request *sent = container_of(req, struct sent_request, rpc);
-    sent->cb(req->data, status, status == 0 ? response->payload : slice_none());
+    if (sent->cb != NULL)
+        sent->cb(req->data, status, status == 0 ? response->payload : slice_none());
     free(sent);
 }
 
-int relay_send(const struct session *session, uint32_t node_id, struct slice request, uint64_t timeout_ms,
-               relay_cb cb, void *data)
+static int send_request(struct service *s, uint32_t node_id, const struct rpc_body *body, uint64_t timeout_ms,
+                        relay_cb cb, void *data)
 {
-    Flotilla__Relay__Client client = FLOTILLA__RELAY__CLIENT__INIT;
-    if (session->is_authenticated)
-        client.user = (char *)(uintptr_t)session->user;
-    client.peer = (char *)(uintptr_t)session->peer;
-    const struct rpc_body body = {.header = &client.base, .payload = &request, .payload_count = 1};
     struct sent_request *sent = memory_zalloc(sizeof(*sent));
     sent->cb = cb;
     sent->rpc.data = data;
-    int rv = rpc_request_send(session->service->rpc, &sent->rpc, node_id, RPC_REQUEST_RELAY, &body,
-                              timeout_ms, on_response);
+    int rv = rpc_request_send(s->rpc, &sent->rpc, node_id, RPC_REQUEST_RELAY, body, timeout_ms, on_response);
     if (rv != 0)
         free(sent);
     return rv;
 }
 
+int relay_send(const struct session *session, uint32_t node_id, struct slice request, uint64_t timeout_ms,
+               struct relay_ticket *ticket, relay_cb cb, void *data)
+{
+    Flotilla__Relay__Client client = FLOTILLA__RELAY__CLIENT__INIT;
+    if (session->is_authenticated)
+        client.user = (char *)(uintptr_t)session->user;
+    client.peer = (char *)(uintptr_t)session->peer;
+    env_random_bytes(session->service->env, &client.request_id, sizeof(client.request_id));
+    *ticket = (struct relay_ticket){node_id, client.request_id};
+    const struct rpc_body body = {.header = &client.base, .payload = &request, .payload_count = 1};
+    return send_request(session->service, node_id, &body, timeout_ms, cb, data);
+}
+
+void relay_cancel(struct service *s, struct relay_ticket ticket)
+{
+    Flotilla__Relay__Client client = FLOTILLA__RELAY__CLIENT__INIT;
+    client.request_id = ticket.request_id;
+    client.cancels = true;
+    (void)send_request(s, ticket.node_id, &(struct rpc_body){.header = &client.base}, CANCEL_TIMEOUT_MS, NULL,
+                       NULL);
+}
+
 struct relayed_request {
+    struct list node; /* Link in relay_server.requests. */
+    uint64_t id;
     struct rpc_call *call;
     struct session session;
+    void (*cancel)(void *data);
+    void *cancel_data;
 };
+
+void relay_on_cancel(struct relayed_request *r, void (*cancel)(void *data), void *data)
+{
+    r->cancel = cancel;
+    r->cancel_data = data;
+}
+
+/* Cancels the request with this id, or all requests if `id` is NULL. */
+static void cancel_requests(struct relay_server *server, const uint64_t *id)
+{
+    LIST_FOR_EACH (node, &server->requests) {
+        struct relayed_request *r = LIST_ITEM(node, struct relayed_request, node);
+        if (r->cancel != NULL && (id == NULL || r->id == *id))
+            r->cancel(r->cancel_data);
+    }
+}
 
 void relay_respond(struct relayed_request *r, int status, struct slice response)
 {
+    list_remove(&r->node);
     rpc_respond(r->call, status,
                 &(struct rpc_body){.payload = &response, .payload_count = response.size > 0});
     free(r);
@@ -52,16 +92,21 @@ void relay_respond(struct relayed_request *r, int status, struct slice response)
 static void on_request(void *data, struct rpc_call *call, const struct rpc_received *request)
 {
     static const struct endpoint listener = {.name = "relay", .protocol = LISTENER_HTTP};
-    const struct relay_server *server = data;
+    struct relay_server *server = data;
     Flotilla__Relay__Client *client =
         flotilla__relay__client__unpack(NULL, request->header_size, request->header);
     if (client == NULL || strlen(client->user) > USER_NAME_MAX) {
         rpc_respond(call, ERR_PROTOCOL, NULL);
+    } else if (client->cancels) {
+        cancel_requests(server, &client->request_id);
+        rpc_respond(call, 0, NULL);
     } else if (server->service->draining) {
         rpc_respond(call, ERR_SHUTTING_DOWN, NULL);
     } else {
         struct relayed_request *r = memory_zalloc(sizeof(*r));
         r->call = call;
+        r->id = client->request_id;
+        list_push(&server->requests, &r->node);
         session_init(&r->session, server->service, &listener, client->peer);
         if (client->user[0] != '\0')
             session_set_user(&r->session, client->user);
@@ -72,7 +117,13 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
 
 void relay_start(struct relay_server *server)
 {
+    list_init(&server->requests);
     rpc_set_request_handler(server->service->rpc, RPC_REQUEST_RELAY, on_request, server);
+}
+
+void relay_drain(struct relay_server *server)
+{
+    cancel_requests(server, NULL);
 }
 
 void relay_stop(struct relay_server *server)

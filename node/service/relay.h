@@ -9,6 +9,12 @@
 #include "node/base/buf.h"
 #include "node/service/service.h"
 
+/* Identifies a request that was sent. */
+struct relay_ticket {
+    uint32_t node_id;
+    uint64_t request_id;
+};
+
 /* `status` is 0, the status of relay_respond, or an error of rpc_response_cb. `response` is valid during the
  * call. */
 typedef void (*relay_cb)(void *data, int status, struct slice response);
@@ -16,13 +22,17 @@ typedef void (*relay_cb)(void *data, int status, struct slice response);
  * never from inside this call. Otherwise nothing was sent: ERR_UNREACHABLE, ERR_OVERLOADED or ERR_TOO_LARGE.
  */
 int relay_send(const struct session *session, uint32_t node_id, struct slice request, uint64_t timeout_ms,
-               relay_cb cb, void *data);
+               struct relay_ticket *ticket, relay_cb cb, void *data);
+/* Asks the other node to respond soon. This can get lost, and the request then runs to its normal end. */
+void relay_cancel(struct service *s, struct relay_ticket ticket);
 
 struct relayed_request;
 /* Executes a request of another node, and calls relay_respond exactly once, immediately or later. `session`
  * is valid until then, and `request` during the call. */
 typedef void (*relay_handler)(void *data, struct relayed_request *r, const struct session *session,
                               struct slice request);
+/* Sets the function that relay_cancel and relay_drain call. It must not call relay_respond itself. */
+void relay_on_cancel(struct relayed_request *r, void (*cancel)(void *data), void *data);
 /* Takes over the reference of `response`, and frees `r`. */
 void relay_respond(struct relayed_request *r, int status, struct slice response);
 
@@ -31,9 +41,12 @@ struct relay_server {
     struct service *service;
     relay_handler handler;
     void *data;
+    struct list requests; /* Private. */
 };
 /* Starts to accept the requests of other nodes. The service's lower layers must be set. */
 void relay_start(struct relay_server *server);
+/* Cancels all requests in progress. */
+void relay_drain(struct relay_server *server);
 void relay_stop(struct relay_server *server);
 
 #endif

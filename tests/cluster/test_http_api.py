@@ -421,7 +421,6 @@ def check_load_leaves_room_for_health_checks(c, nodes):
         assert re.search(rb'flotilla_http_api_responses_total{status="4xx"} [1-9]', api.send("GET", "/metrics")[2])
         # The waiting requests have not ended, so the health checks did not wait for them.
         assert api.send("GET", "/v1/topics")[0] == 429
-        nodes[1]("POST", "/topics/quiet/records", {})
     eventually(lambda: api.send("GET", "/v1/topics")[0] == 200)
 
 

@@ -142,13 +142,14 @@ const char *endpoints_path(size_t index)
     return routes[index].path;
 }
 
-static void reject_login(const struct service *s, struct http_response *response, int error)
+static void reject_login(const struct service *s, const struct http_request *request,
+                         struct http_response *response, int error)
 {
     response->status = error == ERR_NOT_READY || error == ERR_OVERLOADED ? 503
                        : error == ERR_CLUSTER_DENIED                     ? 403
                                                                          : 401;
     if (response->status == 401)
-        response->challenge = http_login_challenge(s);
+        http_login_challenge(s, request, response);
     add_text(response, http_login_explain(error));
     add_text(response, "\n");
 }
@@ -179,7 +180,7 @@ static enum verdict admit(struct endpoints *e, const struct http_request *reques
     http_login_destroy(login);
     response->state = NULL;
     if (rv != 0)
-        reject_login(e->service, response, rv);
+        reject_login(e->service, request, response, rv);
     return rv == 0 ? ADMITTED : REJECTED;
 }
 

@@ -1,6 +1,7 @@
 /* Passes requests and responses between libmicrohttpd's thread and the event loop, and limits connections and
  * memory. */
 #include "node/frontend/http/http.h"
+#include "node/base/assert.h"
 #include "node/base/list.h"
 #include "node/base/log_limit.h"
 #include "node/base/memory.h"
@@ -11,6 +12,7 @@
 #include <microhttpd.h>
 #include <netdb.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,6 +24,7 @@ enum {
     CONNECTION_TIMEOUT_S = 30,
     REQUEST_TIMEOUT_MS = 10 * 1000,
     DEADLINE_CHECK_MS = 500,
+    HANGUP_CHECK_MS = 100,
     FLUSH_TIMEOUT_MS = 1000, /* Limit on a stop's wait for clients to read their responses. */
     FLUSH_CHECK_MS = 5,
     NOTICES_MAX = 64,                /* Further notices are dropped until the event loop has logged these. */
@@ -40,6 +43,8 @@ struct http {
     void (*stopped)(void *data);
     void *stopped_data;
     struct env_timer deadline_timer;
+    struct list waiting_calls; /* The calls that can be canceled. Only the event loop uses this. */
+    struct env_timer hangup_timer;
     unsigned flush_waited_ms;
     enum tls_name client_name_type;
     struct log_limit log_limit; /* Only the event loop uses this. */
@@ -83,6 +88,8 @@ struct http_call {
     struct env_post post;
     struct http *http;
     struct MHD_Connection *connection;
+    int fd;
+    struct list node; /* Link in `waiting_calls`. */
     bool responded;
     bool is_writable;      /* See http_options.writable_prefix. */
     size_t received_bytes; /* The size of the body so far, including discarded bytes. */
@@ -122,6 +129,36 @@ static void check_deadlines(struct env_timer *timer)
     env_timer_start(h->options.env, timer, DEADLINE_CHECK_MS * NS_PER_MS, check_deadlines);
 }
 
+static bool has_hung_up(int fd)
+{
+    return poll(&(struct pollfd){.fd = fd, .events = POLLRDHUP}, 1, 0) == 1;
+}
+
+/* libmicrohttpd neither watches nor closes the socket of a suspended connection. */
+static void cancel_abandoned_calls(struct env_timer *timer)
+{
+    struct http *h = container_of(timer, struct http, hangup_timer);
+    for (struct list *node = h->waiting_calls.next, *next; node != &h->waiting_calls; node = next) {
+        struct http_call *call = LIST_ITEM(node, struct http_call, node);
+        next = node->next;
+        if (h->stopping || has_hung_up(call->fd)) {
+            list_remove(node);
+            call->response.cancel(&call->response);
+            call->response.cancel = NULL;
+        }
+    }
+    if (!list_empty(&h->waiting_calls))
+        env_timer_start(h->options.env, timer, HANGUP_CHECK_MS * NS_PER_MS, cancel_abandoned_calls);
+}
+
+static void watch_for_hangup(struct http *h, struct http_call *call)
+{
+    list_push(&h->waiting_calls, &call->node);
+    if (!env_timer_running(&h->hangup_timer))
+        env_timer_start(h->options.env, &h->hangup_timer, HANGUP_CHECK_MS * NS_PER_MS,
+                        cancel_abandoned_calls);
+}
+
 static bool end_post(struct http *h)
 {
     pthread_mutex_lock(&h->lock);
@@ -159,6 +196,7 @@ static void finish_stop(struct env_timer *timer)
     }
     void (*stopped)(void *data) = h->stopped;
     void *data = h->stopped_data;
+    env_timer_stop(h->options.env, &h->hangup_timer);
     MHD_stop_daemon(h->daemon);
     http_free(h);
     stopped(data);
@@ -183,10 +221,13 @@ static void on_post(struct env_post *post)
 {
     struct http_call *call = container_of(post, struct http_call, post);
     struct http *h = call->http;
+    list_remove(&call->node);
     call->response.max_body_bytes = set_held_bytes(call, call->response.body.capacity);
     if (!h->options.handler(h->options.data, &call->request, &call->response)) {
         if (!call->response.waits)
             env_post(h->options.env, post, on_post);
+        else if (call->response.cancel != NULL)
+            watch_for_hangup(h, call);
         return;
     }
     (void)set_held_bytes(call, call->response.body.capacity);
@@ -211,6 +252,15 @@ void http_resume(struct http_response *response)
 {
     response->waits = false;
     response->resume(response);
+}
+
+void http_add_header(struct http_response *response, const char *name, const char *value)
+{
+    size_t name_size = strlen(name) + 1, value_size = strlen(value) + 1;
+    ASSERT(name_size + value_size <= sizeof(response->headers) - response->headers_size);
+    memcpy(response->headers + response->headers_size, name, name_size);
+    memcpy(response->headers + response->headers_size + name_size, value, value_size);
+    response->headers_size += name_size + value_size;
 }
 
 bool http_is_read(const struct http_request *request)
@@ -290,6 +340,7 @@ void http_stop(struct http *h, void (*stopped)(void *data), void *data)
     h->stopping = true;
     bool last = h->posted == 0;
     pthread_mutex_unlock(&h->lock);
+    cancel_abandoned_calls(&h->hangup_timer);
     if (last)
         finish_stop(&h->deadline_timer);
 }
@@ -454,17 +505,15 @@ static enum MHD_Result queue_response(struct MHD_Connection *connection, struct 
         return MHD_NO;
     bytes_init(&response->body);
     MHD_add_response_header(reply, MHD_HTTP_HEADER_CONTENT_TYPE, response->content_type);
-    if (response->challenge != NULL)
-        MHD_add_response_header(reply, MHD_HTTP_HEADER_WWW_AUTHENTICATE, response->challenge);
-    if (response->allow[0] != '\0')
-        MHD_add_response_header(reply, MHD_HTTP_HEADER_ALLOW, response->allow);
-    char seconds[16];
-    snprintf(seconds, sizeof(seconds), "%u", response->retry_after_s);
-    if (response->retry_after_s > 0)
-        MHD_add_response_header(reply, MHD_HTTP_HEADER_RETRY_AFTER, seconds);
+    for (const char *name = response->headers; name < response->headers + response->headers_size;) {
+        const char *value = name + strlen(name) + 1;
+        MHD_add_response_header(reply, name, value);
+        name = value + strlen(value) + 1;
+    }
     /* Responses contain names and messages of any client, which a browser must not interpret or keep. */
     MHD_add_response_header(reply, "X-Content-Type-Options", "nosniff");
-    MHD_add_response_header(reply, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
+    if (MHD_get_response_header(reply, MHD_HTTP_HEADER_CACHE_CONTROL) == NULL)
+        MHD_add_response_header(reply, MHD_HTTP_HEADER_CACHE_CONTROL, "no-store");
     enum MHD_Result rv = MHD_queue_response(connection, response->status, reply);
     MHD_destroy_response(reply);
     return rv;
@@ -473,7 +522,8 @@ static enum MHD_Result queue_response(struct MHD_Connection *connection, struct 
 static enum MHD_Result queue_text(struct MHD_Connection *connection, unsigned status, const char *text)
 {
     struct http_response response = {.status = status, .content_type = "text/plain; charset=utf-8"};
-    response.retry_after_s = status == MHD_HTTP_SERVICE_UNAVAILABLE;
+    if (status == MHD_HTTP_SERVICE_UNAVAILABLE)
+        http_add_header(&response, MHD_HTTP_HEADER_RETRY_AFTER, "1");
     bytes_init(&response.body);
     bytes_append(&response.body, text, strlen(text));
     enum MHD_Result rv = queue_response(connection, &response);
@@ -523,6 +573,8 @@ static struct http_call *call_create(struct http *h, struct MHD_Connection *conn
     call->request.method = method;
     call->http = h;
     call->connection = connection;
+    call->fd = client_of(connection)->fd;
+    list_init(&call->node);
     call->response.status = MHD_HTTP_OK;
     call->response.content_type = "text/plain; charset=utf-8";
     bytes_init(&call->response.body);
@@ -535,6 +587,9 @@ static struct http_call *call_create(struct http *h, struct MHD_Connection *conn
     call->request.origin = header_of(connection, "Origin");
     call->request.fetch_site = header_of(connection, "Sec-Fetch-Site");
     call->request.idempotency_key = header_of(connection, "Idempotency-Key");
+    call->request.if_none_match = header_of(connection, MHD_HTTP_HEADER_IF_NONE_MATCH);
+    call->request.last_event_id = header_of(connection, "Last-Event-ID");
+    call->request.requested_with = header_of(connection, "X-Requested-With");
     bytes_init(&call->request.body);
     return call;
 }
@@ -721,6 +776,7 @@ int http_start(const struct http_options *options, struct http **http)
     if (options->request_timeout_ms == 0)
         h->options.request_timeout_ms = REQUEST_TIMEOUT_MS;
     list_init(&h->clients);
+    list_init(&h->waiting_calls);
     pthread_mutex_init(&h->lock, NULL);
     if (uses_tls(h))
         h->client_name_type = keyring_client_name_type(options->keyring);

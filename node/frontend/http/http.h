@@ -17,6 +17,7 @@ enum {
     HTTP_PATH_SIZE = 2048,
     HTTP_PEER_SIZE = 64,
     HTTP_ALLOW_SIZE = 48,
+    HTTP_HEADERS_SIZE = 1536,
     HTTP_QUERY_MAX = 16, /* Limit on the number of query parameters. */
     HTTP_BODY_MAX_BYTES = 2 * 1024 * 1024,
 };
@@ -35,8 +36,10 @@ struct http_request {
     int body_status;           /* 0, or ERR_TOO_LARGE or ERR_OVERLOADED if the body was discarded. */
     char peer[HTTP_PEER_SIZE]; /* The client's address, in the form of env_stream_peer. */
     const struct endpoint *listener;
-    /* The values of these headers, or NULL. `fetch_site` is Sec-Fetch-Site. */
+    /* The values of these headers, or NULL. `fetch_site` is Sec-Fetch-Site, and `requested_with` is
+     * X-Requested-With. */
     const char *authorization, *host, *origin, *fetch_site, *idempotency_key;
+    const char *if_none_match, *last_event_id, *requested_with;
     bool is_loopback;
     bool is_encrypted;
     /* When the client's verified certificate expires, in milliseconds since the epoch; 0 if there is none. */
@@ -47,16 +50,18 @@ struct http_request {
 };
 
 struct http_response {
-    unsigned status;             /* HTTP status code; 200 by default. */
-    const char *content_type;    /* Must point to a static string. */
-    const char *challenge;       /* The WWW-Authenticate header as a static string, or NULL. */
-    char allow[HTTP_ALLOW_SIZE]; /* The Allow header, or empty. */
-    unsigned retry_after_s;      /* The Retry-After header, or 0. */
+    unsigned status;                 /* HTTP status code; 200 by default. */
+    const char *content_type;        /* Must point to a static string. */
+    char headers[HTTP_HEADERS_SIZE]; /* Private: names and values, each with a terminating zero. */
+    size_t headers_size;
     struct bytes body;
     size_t max_body_bytes; /* Memory that is available for the body. */
     void *state;           /* Handler state for a response that takes several calls. */
     bool is_admitted;      /* Handler state as well: true once the client may make the request. */
     bool waits;            /* Read-only. True between http_wait and http_resume. */
+    /* May be set by a handler that waits. It is called at most once, if the client disconnects or the
+     * listener stops. The handler must still complete the response, and should do so soon. */
+    void (*cancel)(struct http_response *response);
     void (*resume)(struct http_response *response); /* Set by the handler's caller. */
 };
 
@@ -88,6 +93,9 @@ uint16_t http_port(const struct http *h);
  * limited time. */
 void http_wait(struct http_response *response);
 void http_resume(struct http_response *response);
+/* Adds a copy of a header. All headers together must fit into HTTP_HEADERS_SIZE, so the caller must limit a
+ * value that comes from a client. Cache-Control is no-store unless it is added. */
+void http_add_header(struct http_response *response, const char *name, const char *value);
 /* Returns true for the methods GET and HEAD. */
 bool http_is_read(const struct http_request *request);
 /* Decodes percent-encoded text. Returns false if the result does not fit, or contains a zero. */
@@ -95,7 +103,7 @@ bool http_decode(const char *encoded, size_t encoded_size, char *out, size_t out
 /* Makes new connections use the keyring's current files. An open connection is closed at its next request if
  * they reject its certificate. Has no effect on a listener without TLS. */
 void http_reload(struct http *h);
-/* Completes the pending requests, waits up to a second for their responses to be sent, stops the thread,
+/* Cancels the pending requests, waits up to a second for their responses to be sent, stops the thread,
  * frees `h` and calls `stopped`, possibly before it returns. */
 void http_stop(struct http *h, void (*stopped)(void *data), void *data);
 

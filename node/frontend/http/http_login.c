@@ -174,8 +174,12 @@ const char *http_login_explain(int status)
            "requires oauth-issuer";
 }
 
-const char *http_login_challenge(const struct service *s)
+void http_login_challenge(const struct service *s, const struct http_request *request,
+                          struct http_response *response)
 {
-    return s->oauth != NULL ? "Basic realm=\"flotilla\", Bearer realm=\"flotilla\""
-                            : "Basic realm=\"flotilla\"";
+    /* A Basic challenge would make a browser open its own dialog over the login form of a script. */
+    http_add_header(response, "WWW-Authenticate",
+                    request->requested_with != NULL ? "Bearer realm=\"flotilla\""
+                    : s->oauth != NULL              ? "Basic realm=\"flotilla\", Bearer realm=\"flotilla\""
+                                                    : "Basic realm=\"flotilla\"");
 }

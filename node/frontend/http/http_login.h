@@ -29,8 +29,10 @@ int http_login_status(struct http_login *h);
 const struct session *http_login_session(const struct http_login *h);
 void http_login_destroy(struct http_login *h);
 
-/* These return static strings: the text for a failed login, and the WWW-Authenticate header. */
+/* Returns the static text for a failed login. */
 const char *http_login_explain(int status);
-const char *http_login_challenge(const struct service *s);
+/* Adds the WWW-Authenticate header, which a response with the status 401 needs. */
+void http_login_challenge(const struct service *s, const struct http_request *request,
+                          struct http_response *response);
 
 #endif

@@ -15,6 +15,7 @@ struct api_request {
     const struct api_operation *operation;
     struct http_response *response;
     struct http_login *login;
+    struct api_call *call; /* NULL unless the operation is running. */
     bool has_started, is_done;
 };
 
@@ -30,7 +31,8 @@ static void write_json(struct http_response *response, unsigned status, json_t *
 {
     response->status = status;
     response->content_type = status >= 400 ? PROBLEM_CONTENT_TYPE : "application/json";
-    response->retry_after_s = status == 429 || status == 503;
+    if (status == 429 || status == 503)
+        http_add_header(response, "Retry-After", "1");
     if (body != NULL) {
         json_dump_callback(body, append_text, &response->body, JSON_COMPACT);
         bytes_append(&response->body, "\n", 1);
@@ -83,7 +85,7 @@ static const struct api_operation *admit(struct api *api, const struct http_requ
     } else if (operation == NULL && allowed[0] != '\0') {
         write_problem(response, 405, ERR_UNSUPPORTED,
                       "the path does not have this method; see the Allow header");
-        memcpy(response->allow, allowed, sizeof(allowed));
+        http_add_header(response, "Allow", allowed);
     } else if (operation == NULL) {
         write_error(response, ERR_NOT_FOUND, "there is no such path; /openapi.json lists them");
     } else if (request->body_status != 0) {
@@ -103,9 +105,17 @@ static void on_done(void *data, unsigned status, json_t *body)
 {
     struct api_request *r = data;
     write_json(r->response, status, body);
+    r->call = NULL;
     r->is_done = true;
     if (r->response->waits)
         http_resume(r->response);
+}
+
+static void on_abandoned(struct http_response *response)
+{
+    struct api_request *r = response->state;
+    if (r->call != NULL)
+        api_cancel(r->call);
 }
 
 /* Returns false after writing the response if the operation cannot start. The body is parsed only after the
@@ -118,7 +128,7 @@ static bool start_operation(struct api_request *r, const struct http_request *re
     if (rv != 0) {
         write_error(r->response, rv, http_login_explain(rv));
         if (r->response->status == 401)
-            r->response->challenge = http_login_challenge(service);
+            http_login_challenge(service, request, r->response);
         return false;
     }
     json_t *arguments = api_collect_arguments(r->operation, request, reason);
@@ -126,7 +136,8 @@ static bool start_operation(struct api_request *r, const struct http_request *re
         write_error(r->response, ERR_INVALID_ARGUMENT, reason);
         return false;
     }
-    api_call_start(r->api, r->operation, http_login_session(r->login), arguments, on_done, r);
+    r->response->cancel = on_abandoned;
+    r->call = api_call_start(r->api, r->operation, http_login_session(r->login), arguments, on_done, r);
     return true;
 }
 
@@ -172,6 +183,7 @@ bool api_handle(struct api *api, const struct http_request *request, struct http
             return false;
         request_destroy(response->state);
         response->state = NULL;
+        response->cancel = NULL;
     }
     limit_memory(request, response);
     api->responses[(response->status >= 400) + (response->status >= 500)]++;
@@ -190,6 +202,12 @@ void api_start(struct api *api, struct service *service)
     for (unsigned i = 0; i < API_STATUS_CLASSES; i++)
         metrics_add_counter(service->metrics, &api->response_metrics[i], "flotilla_http_api_responses_total",
                             "Responses of the HTTP API, by class of status.", labels[i], &api->responses[i]);
+}
+
+void api_drain(struct api *api)
+{
+    if (api->service != NULL)
+        relay_drain(&api->relay);
 }
 
 void api_stop(struct api *api)

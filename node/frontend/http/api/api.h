@@ -31,6 +31,8 @@ struct api {
 
 /* Starts to serve clients and other nodes. Until then, requests get the status 503. */
 void api_start(struct api *api, struct service *service);
+/* Cancels the calls that this node executes for other nodes. Has no effect unless the API was started. */
+void api_drain(struct api *api);
 /* No request of a client may be in progress. Has no effect unless the API was started. */
 void api_stop(struct api *api);
 

@@ -15,19 +15,35 @@ struct allocation {
     max_align_t bytes[];
 };
 
-static void start(const struct api_call *prototype)
+/* An operation that a call runs through api_run_on. */
+struct part {
+    struct list node;       /* Link in api_call.parts, until the part ends or is canceled. */
+    struct api_call *local; /* NULL if another node executes the part. */
+    struct relay_ticket remote;
+    api_done_cb done;
+    void *data;
+};
+
+/* Returns NULL if the call has ended already. */
+static struct api_call *start(const struct api_call *prototype)
 {
     struct api_call *call = memory_alloc(sizeof(*call));
     *call = *prototype;
     call->service = call->session->service;
+    list_init(&call->parts);
+    call->handle = &call;
     call->operation->run(call);
+    if (call != NULL)
+        call->handle = NULL;
+    return call;
 }
 
-void api_call_start(struct api *api, const struct api_operation *operation, const struct session *session,
-                    json_t *arguments, api_done_cb done, void *data)
+struct api_call *api_call_start(struct api *api, const struct api_operation *operation,
+                                const struct session *session, json_t *arguments, api_done_cb done,
+                                void *data)
 {
-    start(&(struct api_call){operation, session, .api = api, .arguments = arguments, .done = done,
-                             .data = data});
+    return start(&(struct api_call){operation, session, .api = api, .arguments = arguments, .done = done,
+                                    .data = data});
 }
 
 void *api_allocate(struct api_call *call, size_t size)
@@ -72,6 +88,9 @@ static void end(void *data, unsigned status, json_t *body)
 {
     struct api_call *call = data;
     call->done(call->data, status, body);
+    env_task_cancel(call->service->env, &call->cancel_task);
+    if (call->handle != NULL)
+        *call->handle = NULL;
     for (struct allocation *a = call->allocations, *next; a != NULL; a = next) {
         next = a->next;
         free(a);
@@ -120,6 +139,48 @@ bool api_check_quota(struct api_call *call, enum quota_kind kind)
     return false;
 }
 
+/* ---- cancellation ---- */
+
+static void run_cancel(struct env_task *task)
+{
+    struct api_call *call = container_of(task, struct api_call, cancel_task);
+    void (*cancel)(struct api_call *) = call->cancel;
+    call->cancel = NULL;
+    if (cancel != NULL)
+        cancel(call);
+}
+
+void api_on_cancel(struct api_call *call, void (*cancel)(struct api_call *call))
+{
+    call->cancel = cancel;
+    if (call->is_canceled)
+        env_defer(call->service->env, &call->cancel_task, run_cancel);
+}
+
+bool api_is_canceled(const struct api_call *call)
+{
+    return call->is_canceled;
+}
+
+void api_cancel(struct api_call *call)
+{
+    call->is_canceled = true;
+    env_defer(call->service->env, &call->cancel_task, run_cancel);
+    api_cancel_parts(call);
+}
+
+void api_cancel_parts(struct api_call *call)
+{
+    while (!list_empty(&call->parts)) {
+        struct part *part = LIST_ITEM(list_first(&call->parts), struct part, node);
+        list_remove(&part->node);
+        if (part->local != NULL)
+            api_cancel(part->local);
+        else
+            relay_cancel(call->service, part->remote);
+    }
+}
+
 /* ---- other nodes. A request is [operation id, arguments], and a response is [status, body]. ---- */
 
 /* Takes over `message`. */
@@ -137,43 +198,56 @@ static json_t *decode(struct slice encoded)
     return encoded.size > 0 ? json_loadb((const char *)encoded.data, encoded.size, 0, NULL) : NULL;
 }
 
-struct remote_call {
-    api_done_cb done;
-    void *data;
-};
+/* Implements api_done_cb for the part in `data`. */
+static void end_part(void *data, unsigned status, json_t *body)
+{
+    struct part *part = data;
+    list_remove(&part->node);
+    part->done(part->data, status, body);
+    free(part);
+}
 
 static void on_relay_response(void *data, int error, struct slice response)
 {
-    struct remote_call remote = *(struct remote_call *)data;
     json_t *message = decode(response), *body = json_array_get(message, 1);
     json_int_t status = json_integer_value(json_array_get(message, 0));
     if (error == ERR_UNSUPPORTED)
-        report_error(remote.done, remote.data, ERR_UPGRADE_BLOCKED,
+        report_error(end_part, data, ERR_UPGRADE_BLOCKED,
                      "the node that must execute the request runs an older version; upgrade all nodes");
     else if (error == ERR_CONNECTION_LOST)
-        report_error(remote.done, remote.data, ERR_OUTCOME_UNKNOWN,
+        report_error(end_part, data, ERR_OUTCOME_UNKNOWN,
                      "the connection to the node that executed the request was lost");
     else if (error != 0 || status < 200 || status > 599)
-        report_error(remote.done, remote.data, error != 0 ? error : ERR_UNKNOWN, NULL);
+        report_error(end_part, data, error != 0 ? error : ERR_UNKNOWN, NULL);
     else
-        remote.done(remote.data, (unsigned)status, json_is_object(body) ? body : NULL);
+        end_part(data, (unsigned)status, json_is_object(body) ? body : NULL);
     json_decref(message);
 }
 
 void api_run_on(struct api_call *call, uint32_t node_id, const struct api_operation *operation,
                 json_t *arguments, api_done_cb done, void *data)
 {
+    struct part *part = memory_alloc(sizeof(*part));
+    *part = (struct part){.done = done, .data = data};
+    list_init(&part->node);
     if (node_id == call->service->config->node_id) {
-        start(&(struct api_call){operation, call->session, .api = call->api, .arguments = arguments,
-                                 .is_relayed = true, .done = done, .data = data});
-        return;
+        struct api_call *local =
+            start(&(struct api_call){operation, call->session, .api = call->api, .arguments = arguments,
+                                     .is_relayed = true, .done = end_part, .data = part});
+        if (local == NULL)
+            return;
+        part->local = local;
+    } else {
+        int rv = relay_send(call->session, node_id, encode(json_pack("[so]", operation->id, arguments)),
+                            RELAY_TIMEOUT_MS, &part->remote, on_relay_response, part);
+        if (rv != 0) {
+            report_error(end_part, part, rv, "the node that must execute the request is not available");
+            return;
+        }
     }
-    struct remote_call *remote = api_allocate(call, sizeof(*remote));
-    *remote = (struct remote_call){done, data};
-    int rv = relay_send(call->session, node_id, encode(json_pack("[so]", operation->id, arguments)),
-                        RELAY_TIMEOUT_MS, on_relay_response, remote);
-    if (rv != 0)
-        report_error(done, data, rv, "the node that must execute the request is not available");
+    list_push(&call->parts, &part->node);
+    if (call->is_canceled)
+        api_cancel_parts(call);
 }
 
 void api_forward(struct api_call *call, uint32_t node_id)
@@ -189,18 +263,26 @@ static void respond_to_node(void *data, unsigned status, json_t *body)
     relay_respond(data, 0, encode(json_pack("[iO?]", (int)status, body)));
 }
 
+static void cancel_relayed(void *data)
+{
+    api_cancel(data);
+}
+
 void api_serve_relayed(void *data, struct relayed_request *r, const struct session *session,
                        struct slice request)
 {
     json_t *message = decode(request), *arguments = json_array_get(message, 1);
     const char *id = json_string_value(json_array_get(message, 0));
     const struct api_operation *operation = id != NULL ? operation_by_id(id) : NULL;
+    struct api_call *call = NULL;
     /* The other node may run a newer version, with more operations and arguments. */
     if (operation == NULL || !operation_accepts(operation, arguments))
         relay_respond(r, ERR_UNSUPPORTED, slice_none());
     else
-        start(&(struct api_call){operation, session, .api = data, .arguments = json_incref(arguments),
-                                 .is_relayed = true, .done = respond_to_node, .data = r});
+        call = start(&(struct api_call){operation, session, .api = data, .arguments = json_incref(arguments),
+                                        .is_relayed = true, .done = respond_to_node, .data = r});
+    if (call != NULL)
+        relay_on_cancel(r, cancel_relayed, call);
     json_decref(message);
 }
 

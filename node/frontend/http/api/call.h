@@ -55,12 +55,18 @@ struct api_call {
     void *data;
     struct allocation *allocations;
     json_t *kept;
+    struct api_call **handle; /* Cleared if the call ends while it starts. */
+    struct list parts;        /* The pending calls of api_run_on. */
+    bool is_canceled;
+    void (*cancel)(struct api_call *call);
+    struct env_task cancel_task;
 };
 
 /* Runs an operation, and takes over `arguments`, which must be valid. `session` must stay valid until `done`,
- * which may run before this function returns. */
-void api_call_start(struct api *api, const struct api_operation *operation, const struct session *session,
-                    json_t *arguments, api_done_cb done, void *data);
+ * which may run before this function returns. Returns the call, or NULL if it has ended already. */
+struct api_call *api_call_start(struct api *api, const struct api_operation *operation,
+                                const struct session *session, json_t *arguments, api_done_cb done,
+                                void *data);
 /* Returns zeroed memory that is freed when the call ends. */
 void *api_allocate(struct api_call *call, size_t size);
 /* Takes over `value` and returns it. It is released when the call ends. */
@@ -87,6 +93,19 @@ bool api_check_quota(struct api_call *call, enum quota_kind kind);
 /* Has another node execute the call. A call is relayed once at most, and fails with ERR_LEADER_NOT_AVAILABLE
  * otherwise, as it does if `node_id` is 0. */
 void api_forward(struct api_call *call, uint32_t node_id);
+
+/* ---- cancellation. A call is canceled when its client disconnects or the node stops. That only asks it to
+ * stop waiting: the operation must still end the call, and one that never waits for long can ignore it. ----
+ */
+
+/* Sets, replaces or with NULL removes the function that reacts to a cancellation, including an earlier one.
+ * It runs at most once, never from inside a function of this header, and never after the call has ended. */
+void api_on_cancel(struct api_call *call, void (*cancel)(struct api_call *call));
+bool api_is_canceled(const struct api_call *call);
+/* Cancels a call, and all that it runs through api_run_on or api_forward, now or later. */
+void api_cancel(struct api_call *call);
+/* Cancels only the pending calls of api_run_on. */
+void api_cancel_parts(struct api_call *call);
 
 /* ---- other nodes ---- */
 

@@ -152,7 +152,7 @@ static void on_polled(struct receiver_req *req, int status)
     struct api_lease_set *set = container_of(req, struct api_lease_set, poll);
     set->pending--;
     if (set->call != NULL && status == 0 && set->count == 0 && env_now_ns(env_of(set)) < set->deadline_ns &&
-        !set->session.service->draining) {
+        !api_is_canceled(set->call)) {
         env_timer_start(env_of(set), &set->timer, POLL_INTERVAL_MS * NS_PER_MS, start_poll);
         return;
     }

@@ -199,6 +199,7 @@ static void on_fetched(struct fetch_call *fetch, int status)
     struct api_call *call = fetch->data;
     struct reading *r = call->state;
     const struct fetch_partition *p = &r->partition;
+    api_on_cancel(call, NULL);
     status = status != 0 ? status : p->status;
     if (status == 0)
         respond_with_records(call, r);
@@ -227,6 +228,11 @@ static void release(void *data)
     (void)data;
 }
 
+static void stop_waiting(struct api_call *call)
+{
+    service_fetch_expire(&((struct reading *)call->state)->fetch);
+}
+
 static const struct isolation committed_records = {.read_committed = true, .is_filtered = true};
 
 static void start_fetch(struct api_call *call, int64_t offset)
@@ -246,6 +252,7 @@ static void start_fetch(struct api_call *call, int64_t offset)
                                    .max_wait_ms = (uint64_t)api_integer(call, "wait_ms", 0),
                                    .isolation = committed_records};
     service_fetch(call->session, &r->fetch, on_fetched);
+    api_on_cancel(call, stop_waiting);
 }
 
 static void on_position(struct list_offset_call *position, int status)
