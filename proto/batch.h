@@ -32,6 +32,7 @@
  *        89      payload               BARRIER, CHANGE: opaque libraft bytes. START: the offset (8) of the
  *                                      first record kept. EXPIRE_PRODUCERS: an offset (8); producers whose
  *                                      last batch begins below it expire. Both are at most nextOffset.
+ *                                      EXPIRE_KEYS: like EXPIRE_PRODUCERS, for idempotency keys.
  *                                      STATE: a state entry, which only the queue engine interprets.
  *                                      COMPACT: the four numbers (8 each) of struct batch_compact.
  *
@@ -69,9 +70,10 @@ enum batch_control_type {
     BATCH_CONTROL_CHANGE = 2,
     BATCH_CONTROL_START = 3,
     BATCH_CONTROL_EXPIRE_PRODUCERS = 4,
-    BATCH_CONTROL_STATE = 5,   /* level 4 */
-    BATCH_CONTROL_GAP = 6,     /* level 5 */
-    BATCH_CONTROL_COMPACT = 7, /* level 5 */
+    BATCH_CONTROL_STATE = 5,       /* level 4 */
+    BATCH_CONTROL_GAP = 6,         /* level 5 */
+    BATCH_CONTROL_COMPACT = 7,     /* level 5 */
+    BATCH_CONTROL_EXPIRE_KEYS = 8, /* level 8 */
 };
 
 struct batch_header {
@@ -191,7 +193,7 @@ struct batch_control {
     int64_t next_offset;
     const unsigned char *payload; /* Points into the batch. */
     size_t payload_size;
-    int64_t offset; /* The argument of START or EXPIRE_PRODUCERS; set by batch_control_decode. */
+    int64_t offset;               /* The argument of START or EXPIRE_*; set by batch_control_decode. */
     struct batch_compact compact; /* The arguments of COMPACT; set by batch_control_decode. */
 };
 /* Returns true for the types that a leader proposes and the state machine applies. The other types store
@@ -199,11 +201,11 @@ struct batch_control {
 static inline bool batch_control_is_command(enum batch_control_type type)
 {
     return type == BATCH_CONTROL_START || type == BATCH_CONTROL_EXPIRE_PRODUCERS ||
-           type == BATCH_CONTROL_STATE || type == BATCH_CONTROL_COMPACT;
+           type == BATCH_CONTROL_EXPIRE_KEYS || type == BATCH_CONTROL_STATE || type == BATCH_CONTROL_COMPACT;
 }
 /* Appends a complete control batch to `out`. */
 void batch_control_encode(struct bytes *out, const struct batch_control *control);
-/* Appends a START or EXPIRE_PRODUCERS command, of BATCH_COMMAND_SIZE bytes, with its argument `offset`. */
+/* Appends a START or EXPIRE_* command, of BATCH_COMMAND_SIZE bytes, with its argument `offset`. */
 void batch_command_encode(struct bytes *out, enum batch_control_type type, uint64_t index, uint64_t term,
                           int64_t next_offset, int64_t offset);
 /* Appends a COMPACT command, of BATCH_COMPACT_SIZE bytes. */

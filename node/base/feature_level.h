@@ -51,6 +51,8 @@ enum feature_level {
     FEATURE_WEBHOOKS = 8, /* Queues can push their messages to a URL. */
     FEATURE_EVENTS = 8,   /* The controller publishes alerts to the topic __events. */
 
+    FEATURE_IDEMPOTENCY_KEYS = 8, /* Partitions keep idempotency keys, and have EXPIRE_KEYS commands. */
+
     /* The range that this binary supports. */
     FEATURE_LEVEL_MIN = 1,
     FEATURE_LEVEL_MAX = 8,

@@ -211,7 +211,7 @@ int raft_group_propose(struct raft_group *g, struct proposal *p, const struct sl
                        void (*cb)(struct proposal *p, int status));
 /* Returns the result that raft_group_propose would have now for a batch of `size` bytes. */
 int raft_group_check_proposal(const struct raft_group *g, size_t size);
-/* Proposes a START or EXPIRE_PRODUCERS command for the state machines of all replicas. A command is an entry
+/* Proposes a START or EXPIRE_* command for the state machines of all replicas. A command is an entry
  * that consumes no offset. `offset` is its argument, and must not exceed the committed end offset. The errors
  * and the callback are those of raft_group_propose. */
 int raft_group_propose_command(struct raft_group *g, struct proposal *p, enum batch_control_type type,

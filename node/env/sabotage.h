@@ -25,6 +25,9 @@
     X(COMMIT_INDEX_FORGOTTEN, "a replica loses its commit index at a restart")                               \
     X(STALE_LEADER_READS, "a leader reports the end offset without confirming its leadership")               \
     X(UNCOMMITTED_SERVED, "records are served before they are committed")                                    \
+    X(KEY_NOT_REPLICATED, "only the leader remembers an idempotency key")                                    \
+    X(EVENT_SKIPPED, "an event's id resumes its stream one record too late")                                 \
+    X(CANCEL_NOT_RELAYED, "the cancellation of a relayed request is not passed on")                          \
     X(RETRY_ACCEPTED, "a producer's retry is appended twice")                                                \
     X(PRODUCERS_FORGOTTEN, "snapshots omit the producers' sequence numbers")                                 \
     X(PRODUCERS_EXPIRE_EARLY, "a producer's state expires while it may still retry")                         \

@@ -5,6 +5,7 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/env/limits.h"
+#include "node/env/sabotage.h"
 #include "node/partition/internal_topic.h"
 #include <stdio.h>
 #include <stdlib.h>
@@ -81,8 +82,12 @@ static void apply_to_producers(struct partition *p, const struct batch_header *h
 {
     uint64_t now_ns = env_now_ns(p->broker->env);
     struct marker marker;
+    if (header->producer_id >= PRODUCER_ID_FIRST_KEY &&
+        env_sabotaged(p->broker->env, SABOTAGE_KEY_NOT_REPLICATED) &&
+        producer_table_position(p->keys, header->producer_id).epoch < 0)
+        return;
     if (!batch_is_marker(header))
-        producer_table_apply(p->producers, header, now_ns);
+        producer_table_apply(producers_table_of(p, header->producer_id), header, now_ns);
     else if (marker_decode(bytes->data, bytes->size, &marker) == 0)
         producer_table_apply_marker(p->producers, &marker, header->base_offset, now_ns);
 }
@@ -126,6 +131,8 @@ static void on_command(void *data, enum batch_control_type type, int64_t offset)
     struct partition *p = data;
     if (type == BATCH_CONTROL_EXPIRE_PRODUCERS)
         p->broker->metrics.producers_expired += producer_table_expire(p->producers, offset);
+    else if (type == BATCH_CONTROL_EXPIRE_KEYS)
+        (void)producer_table_expire(p->keys, offset);
     else if (offset > p->start_offset)
         p->start_offset = offset;
     retention_note_change(p);
@@ -233,6 +240,7 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     p->config = topic->config;
     p->deleted_below = meta->start_offset;
     p->producers = producer_table_create(topic->inherited_producer_ids, &b->producer_count);
+    p->keys = producer_table_create(0, &b->key_count);
     produce_queue_init(&p->produce_queue);
     list_init(&p->throttled);
     list_init(&p->watchers);
@@ -271,6 +279,7 @@ void partition_destroy(struct partition *p)
     if (p->extension != NULL)
         p->extension->destroy(p->extension_state);
     producer_table_destroy(p->producers);
+    producer_table_destroy(p->keys);
     free(p->topic);
     free(p->name);
     free(p);

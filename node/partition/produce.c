@@ -15,6 +15,7 @@
 struct in_flight {
     struct proposal proposal;
     struct producer_pending sequence; /* Used only if the producer is idempotent. */
+    struct producer_table *table;     /* The table of `sequence`, or NULL. */
     struct partition *partition;
     struct list waiting; /* The produce_reqs that wait for this batch. */
     size_t size;
@@ -22,7 +23,6 @@ struct in_flight {
     int64_t log_append_time_ms;
     uint64_t proposed_ns;
     uint64_t stored_ns;
-    bool idempotent;
     bool stored; /* The batch is durable on the leader's disk. */
 };
 
@@ -120,8 +120,8 @@ static void on_committed(struct proposal *proposal, int status)
         p->metrics.records_in += (uint64_t)f->record_count;
         p->metrics.bytes_in += f->size;
     }
-    if (f->idempotent)
-        producer_table_end(p->producers, &f->sequence);
+    if (f->table != NULL)
+        producer_table_end(f->table, &f->sequence);
     ASSERT(b->in_flight_bytes >= f->size);
     b->in_flight_bytes -= f->size;
     while (!list_empty(&f->waiting))
@@ -227,7 +227,7 @@ static int start_in_flight(struct partition *p, const struct slice *batch, const
     f->size = batch->size;
     f->record_count = header->record_count;
     f->log_append_time_ms = -1;
-    f->idempotent = header->producer_id >= 0;
+    f->table = header->producer_id >= 0 ? producers_table_of(p, header->producer_id) : NULL;
     f->proposal.stored = on_stored;
     list_init(&f->waiting);
     if (sets_append_time) {
@@ -242,10 +242,10 @@ static int start_in_flight(struct partition *p, const struct slice *batch, const
     }
     partition_ref(p);
     b->in_flight_bytes += f->size;
-    if (f->idempotent) {
+    if (f->table != NULL) {
         struct batch_header stamped = *header;
         stamped.base_offset = f->proposal.base_offset;
-        producer_table_begin(p->producers, &stamped, &f->sequence);
+        producer_table_begin(f->table, &stamped, &f->sequence);
     }
     produce_report_proposed(p, batch);
     *out = f;
@@ -409,7 +409,7 @@ static int report_gap_if_leader(struct partition *p, struct produce_req *req)
 static int check_sequence(struct partition *p, const struct produce_req *req,
                           const struct batch_header *header, struct producer_check *found)
 {
-    int verdict = producer_table_check(p->producers, header, found);
+    int verdict = producer_table_check(producers_table_of(p, header->producer_id), header, found);
     /* In version 2 of the protocol, each transaction has its own epoch, and cannot expire while open. */
     if (found->assumes_expiry && req->adds_partition && batch_is_transactional(header))
         verdict = ERR_OUT_OF_ORDER_SEQUENCE;
@@ -454,7 +454,9 @@ static int submit(struct partition *p, struct produce_req *req, const struct sli
         return hold(p, req, batch, header);
     switch (verdict) {
     case PRODUCER_FIRST: {
-        int status = producers_admit(p, req->message, sizeof req->message);
+        int status = header->producer_id >= PRODUCER_ID_FIRST_KEY
+                         ? producers_admit_key(p, req->message, sizeof req->message)
+                         : producers_admit(p, req->message, sizeof req->message);
         return status != 0 ? status : append(p, req, batch, header);
     }
     case PRODUCER_APPEND:

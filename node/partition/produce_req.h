@@ -10,6 +10,10 @@
 
 enum { ACKS_ALL = -1, ACKS_NONE = 0, ACKS_LEADER = 1 };
 
+/* A producer id from here on is the hash of an idempotency key, and has a single batch. The cluster counts
+ * the ids of real producers from 0. */
+#define PRODUCER_ID_FIRST_KEY (INT64_C(1) << 62)
+
 /* Describes a producer's earlier batches that are not acknowledged yet, because they are in flight or were
  * rejected with a retriable error. Only batches with the same epoch, partition and connection count. `first`
  * and `last` are the base sequences of the oldest and the newest one. */

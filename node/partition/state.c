@@ -82,9 +82,10 @@ static void encoder_close(struct encoder *e)
 void partition_state_encode(const struct partition *p, struct bytes *out)
 {
     struct encoder e;
-    encoder_init(&e, producer_table_count(p->producers));
+    encoder_init(&e, producer_table_count(p->producers) + producer_table_count(p->keys));
     e.forgets_open_transactions = env_sabotaged(p->broker->env, SABOTAGE_OPEN_TRANSACTIONS_FORGOTTEN);
     producer_table_each(p->producers, encode_producer, &e);
+    producer_table_each(p->keys, encode_producer, &e);
     struct bytes application;
     bytes_init(&application);
     if (p->machine != NULL)
@@ -158,9 +159,11 @@ static int64_t max_expired_id(const Flotilla__PartitionState *state)
 static int decode_producers(struct partition *p, const Flotilla__PartitionState *state)
 {
     producer_table_reset(p->producers, max_expired_id(state));
+    producer_table_reset(p->keys, -1);
     int status = 0;
     for (size_t i = 0; i < state->n_producers && status == 0; i++)
-        status = decode_producer(p->producers, state->producers[i], env_now_ns(p->broker->env));
+        status = decode_producer(producers_table_of(p, state->producers[i]->producer_id), state->producers[i],
+                                 env_now_ns(p->broker->env));
     return status;
 }
 

@@ -1,6 +1,7 @@
 /* Sends and receives relayed requests; see relay.h. */
 #include "node/service/relay.h"
 #include "node/base/memory.h"
+#include "node/env/sabotage.h"
 #include "node/rpc/rpc.h"
 #include "proto/error.h"
 #include "proto/schema/relay_peer.pb-c.h"
@@ -49,6 +50,8 @@ int relay_send(const struct session *session, uint32_t node_id, struct slice req
 
 void relay_cancel(struct service *s, struct relay_ticket ticket)
 {
+    if (env_sabotaged(s->env, SABOTAGE_CANCEL_NOT_RELAYED))
+        return;
     Flotilla__Relay__Client client = FLOTILLA__RELAY__CLIENT__INIT;
     client.request_id = ticket.request_id;
     client.cancels = true;

@@ -392,7 +392,7 @@ def check_bad_input(c, nodes):
         detail = api(method, path, body, status)["detail"]
         assert words in detail, f"{method} {path}: {detail}"
     assert api.response_headers["Allow"] == "GET, POST" and api.response_headers["X-Content-Type-Options"] == "nosniff"
-    api("POST", "/topics/orders/records", {}, 400, {"Idempotency-Key": "k"})
+    api("POST", "/topics", {"name": "keyed"}, 400, {"Idempotency-Key": "k"})
 
 
 def check_other_sites_are_rejected(c, nodes):

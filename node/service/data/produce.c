@@ -3,10 +3,12 @@
 #include "node/base/memory.h"
 #include "node/config/config.h"
 #include "node/partition/partition.h"
+#include "node/service/metadata_view.h"
 #include "node/service/router.h"
 #include "node/service/service.h"
 #include "proto/batch.h"
 #include "proto/error.h"
+#include <sodium/crypto_hash_sha256.h>
 #include <stdlib.h>
 
 static void on_produced(struct produce_req *req, int status)
@@ -51,6 +53,7 @@ static void done(struct partition_call *base, int status)
         call->base_offset = call->req.base_offset;
         call->log_append_time_ms = call->req.log_append_time_ms;
         call->log_start_offset = partition != NULL ? partition_start_offset(partition) : -1;
+        call->is_duplicate = call->req.duplicate;
         call->durability = call->req.durability;
     } else if (status == call->rejection) {
         call->message = call->req.message;
@@ -75,6 +78,20 @@ uint32_t service_produce(const struct session *session, struct produce_call *cal
 }
 
 /* ---- producer ids ---- */
+
+int service_producer_id_of_key(const struct session *session, const char *key, int64_t *producer_id)
+{
+    if (view_feature_level(session->service) < FEATURE_IDEMPOTENCY_KEYS)
+        return ERR_UPGRADE_BLOCKED;
+    unsigned char digest[crypto_hash_sha256_BYTES];
+    crypto_hash_sha256_state hash;
+    crypto_hash_sha256_init(&hash);
+    crypto_hash_sha256_update(&hash, (const unsigned char *)session->user, strlen(session->user) + 1);
+    crypto_hash_sha256_update(&hash, (const unsigned char *)key, strlen(key));
+    crypto_hash_sha256_final(&hash, digest);
+    *producer_id = PRODUCER_ID_FIRST_KEY + (int64_t)(load_be64(digest) >> 2);
+    return 0;
+}
 
 struct allocation {
     struct cluster_op op;

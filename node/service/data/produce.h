@@ -25,6 +25,7 @@ struct produce_call {
     int64_t log_append_time_ms; /* -1 if the topic uses the producer's timestamps. */
     int64_t log_start_offset;   /* -1 if it is unknown. */
     int durability;             /* The acks level that the write has reached. */
+    bool is_duplicate;          /* True if the partition had the batch already. */
     const char *message;        /* Details of an error, or "". Valid as long as this struct. */
 
     /* Private. */
@@ -43,6 +44,11 @@ struct produce_call {
  * not start another produce call for this connection. */
 uint32_t service_produce(const struct session *session, struct produce_call *call,
                          void (*cb)(struct produce_call *call, int status));
+
+/* Computes the producer id that stands for an idempotency key of the session's user. A partition stores a
+ * batch with this id, epoch 0 and sequence 0 only once in at least 10 minutes. Returns 0 or
+ * ERR_UPGRADE_BLOCKED. */
+int service_producer_id_of_key(const struct session *session, const char *key, int64_t *producer_id);
 
 struct producer_id_call {
     void *data;

@@ -1,4 +1,5 @@
 /* The operations that append to a topic and read from it. They run on the partition's leader. */
+#include "node/config/config.h"
 #include "node/frontend/http/api/operations/topics.h"
 #include "node/frontend/http/api/values.h"
 #include "node/service/data/fetch.h"
@@ -34,6 +35,8 @@ static const struct field produce_fields[] = {
 static const struct field produced_fields[] = {
     INTEGER("partition", REQUIRED, "The partition that has stored the record."),
     INTEGER("offset", REQUIRED, "The record's position in it."),
+    BOOLEAN("duplicate", OPTIONAL,
+            "With an Idempotency-Key: true if an earlier request has stored the record."),
     {0},
 };
 
@@ -41,17 +44,21 @@ static void on_produced(struct produce_call *produce, int status)
 {
     struct api_call *call = produce->data;
     slice_unref(&produce->batch);
-    if (status != 0)
+    if (status != 0) {
         fail_or_forward(call, status, &produce->partition.route, produce->message);
-    else
-        api_respond(call, json_pack("{sI sI}", "partition", (json_int_t)produce->partition.id.index, "offset",
-                                    (json_int_t)produce->base_offset));
+        return;
+    }
+    bool has_key = api_string(call, ARGUMENT_IDEMPOTENCY_KEY, NULL) != NULL;
+    api_respond(call, json_pack("{sI sI so*}", "partition", (json_int_t)produce->partition.id.index, "offset",
+                                (json_int_t)produce->base_offset, "duplicate",
+                                has_key ? json_boolean(produce->is_duplicate) : NULL));
 }
 
-static struct slice encode_batch(const struct record *r)
+static struct slice encode_batch(const struct record *r, int64_t producer_id)
 {
-    static const struct batch_options options = {
-        .producer_id = -1, .producer_epoch = -1, .base_sequence = -1};
+    const int16_t first = producer_id >= 0 ? 0 : -1;
+    const struct batch_options options = {
+        .producer_id = producer_id, .producer_epoch = first, .base_sequence = first};
     struct batch_builder builder;
     struct bytes encoded;
     batch_builder_init(&builder);
@@ -66,15 +73,29 @@ static struct slice encode_batch(const struct record *r)
     return batch;
 }
 
-/* The choice becomes an argument, so that the leader does not choose again. */
-static uint32_t choose_partition(struct api_call *call, const struct record *record, uint32_t count)
+/* The choice becomes an argument, so that the leader does not choose again. A repeated idempotency key must
+ * select the same partition. */
+static uint32_t choose_partition(struct api_call *call, const struct record *record, int64_t producer_id,
+                                 uint32_t count)
 {
     int64_t index = api_integer(call, "partition", -1);
     if (index < 0)
         index = record->key != NULL ? partition_for_key(record->key, record->key_size, count)
+                : producer_id >= 0  ? (uint32_t)(producer_id % count)
                                     : (uint32_t)(env_random(call->service->env) % count);
     json_object_set_new(call->arguments, "partition", json_integer(index));
     return (uint32_t)index;
+}
+
+static void append(struct api_call *call, struct partition_id id, struct slice batch)
+{
+    struct produce_call *produce = api_allocate(call, sizeof(*produce));
+    partition_call_init(&produce->partition, id);
+    produce->data = call;
+    produce->batch = batch;
+    produce->acks = ACKS_ALL;
+    produce->quota_bytes = batch.size;
+    (void)service_produce(call->session, produce, on_produced);
 }
 
 static void produce_record(struct api_call *call)
@@ -86,16 +107,23 @@ static void produce_record(struct api_call *call)
         return;
     }
     const struct topic_meta *topic = api_find_topic(call, ACL_WRITE);
-    if (topic == NULL || !api_check_quota(call, QUOTA_PRODUCE))
+    if (topic == NULL)
         return;
-    struct produce_call *produce = api_allocate(call, sizeof(*produce));
-    partition_call_init(&produce->partition,
-                        partition_id_of(topic->id, choose_partition(call, &record, topic->partition_count)));
-    produce->data = call;
-    produce->batch = encode_batch(&record);
-    produce->acks = ACKS_ALL;
-    produce->quota_bytes = produce->batch.size;
-    (void)service_produce(call->session, produce, on_produced);
+    const char *key = api_string(call, ARGUMENT_IDEMPOTENCY_KEY, NULL);
+    int64_t producer_id = -1;
+    int rv = key != NULL ? service_producer_id_of_key(call->session, key, &producer_id) : 0;
+    if (rv != 0) {
+        api_fail(call, rv, "Idempotency-Key needs feature level 8; run `flotilla cluster upgrade`");
+        return;
+    }
+    /* Routing comes first, so that only the leader charges the quota. */
+    uint32_t index = choose_partition(call, &record, producer_id, topic->partition_count);
+    uint32_t leader =
+        index < topic->partition_count ? view_live_leader(call->service, &topic->partitions[index]) : 0;
+    if (leader != 0 && leader != call->service->config->node_id)
+        api_forward(call, leader);
+    else if (api_check_quota(call, QUOTA_PRODUCE))
+        append(call, partition_id_of(topic->id, index), encode_batch(&record, producer_id));
 }
 
 /* ---- reading ---- */
@@ -293,7 +321,7 @@ static void read_records(struct api_call *call)
 const struct api_operation record_operations[] = {
     {"produceRecord", "POST", "/v1/topics/{topic}/records", "Append a record, and wait until a quorum has it",
      "write on the topic", .parameters = (const struct field[]){TOPIC_PARAMETER, {0}}, .body = produce_fields,
-     .result = produced_fields, .status = 201, .run = produce_record},
+     .result = produced_fields, .status = 201, .takes_idempotency_key = true, .run = produce_record},
     {"readRecords", "GET", "/v1/topics/{topic}/partitions/{partition}/records",
      "Read records by offset or time", "read on the topic", .parameters = read_parameters,
      .result = read_fields, .run = read_records},
