@@ -7,6 +7,7 @@
 #include "node/partition/partition.h"
 #include "node/partition/transactions/transactions.h"
 #include "node/service/access/authorize.h"
+#include "node/service/topic_figures.h"
 #include "node/storage/log/log.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
@@ -359,13 +360,6 @@ static void count_membership(const struct metadata *m, const struct partition_me
         status->on_retired_nodes += names_retired;
 }
 
-/* Returns the number of replicas that should be in sync. Those that a move adds or removes do not count. */
-static unsigned expected_in_sync(const struct partition_meta *partition)
-{
-    unsigned voters = partition_voters(partition).count, factor = partition_target(partition).count;
-    return voters < factor ? voters : factor;
-}
-
 static void count_partition(struct partition_counter *partition_counter,
                             const struct partition_meta *partition)
 {
@@ -375,7 +369,7 @@ static void count_partition(struct partition_counter *partition_counter,
     partition_counter->status->partitions++;
     partition_counter->status->leaderless += leader_id == 0;
     if (leader_id == s->config->node_id &&
-        cluster_in_sync(s->cluster, partition, in_sync) < expected_in_sync(partition))
+        cluster_in_sync(s->cluster, partition, in_sync) < view_expected_in_sync(partition))
         partition_counter->status->under_replicated++;
     count_membership(view_metadata(s), partition, partition_counter->status);
 

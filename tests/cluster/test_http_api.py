@@ -123,6 +123,7 @@ def check_topics(c, nodes):
     page = api("GET", "/topics/t/partitions?skip=1&limit=1")
     assert page["total"] == 3 and [p["partition"] for p in page["items"]] == [1]
     assert "t" in [topic["name"] for topic in api("GET", "/topics")["items"]]
+    assert api("GET", "/topics/t/records")["records"] == api("POST", "/topics/t/search", {})["records"] == []
     api("DELETE", "/topics/t")
     assert api("GET", "/topics/t", status=404)["code"] == "unknown_topic"
 
@@ -178,6 +179,8 @@ def check_queues_and_exchanges(c, nodes):
     assert api("POST", "/exchanges/x/messages" + vhost, {"routing_key": "us"}, 409)["code"] == "no_route"
     api("POST", "/exchanges/x/messages" + vhost, {"routing_key": "us", "allow_unrouted": True})
     eventually(lambda: [api("GET", queue + vhost)[name] for name in ("ready", "delayed")] == [1, 1])
+    assert api("GET", queue + "/dead-letters" + vhost) == {"groups": []}
+    assert "a/b c" in [edge["to"] for edge in api("GET", "/flows" + vhost)["edges"]]
     first = api("GET", queue + "/messages" + vhost + "&limit=1")
     second = api("GET", queue + "/messages" + vhost + "&cursor=" + first["cursor"])
     assert values(first["messages"] + second["messages"]) == ["one", "two"] and "cursor" not in second

@@ -258,3 +258,24 @@ void service_fetch(const struct session *session, struct fetch_call *call,
     else
         schedule_pass(f);
 }
+
+/* ---- fetches without memory limits ---- */
+
+static size_t grant_bytes(void *data, size_t wanted_bytes)
+{
+    (void)data;
+    return wanted_bytes;
+}
+
+static bool grant(void *data)
+{
+    (void)data;
+    return true;
+}
+
+static void release_nothing(void *data)
+{
+    (void)data;
+}
+
+const struct fetch_limits fetch_no_limits = {grant_bytes, grant_bytes, grant, grant, release_nothing};

@@ -102,18 +102,21 @@ static bool lacks_coordinator(const struct service *s, const struct partition_me
     return false;
 }
 
-int group_list(const struct session *session, void (*each)(void *data, const struct group_summary *group),
-               void *data)
+static int check_coordinators(const struct service *s)
+{
+    const struct topic_meta *topic = metadata_topic(view_metadata(s), OFFSETS_TOPIC);
+    for (uint32_t i = 0; topic != NULL && i < topic->partition_count; i++)
+        if (lacks_coordinator(s, &topic->partitions[i]))
+            return ERR_LEADER_NOT_AVAILABLE;
+    return view_is_loaded(s) ? 0 : ERR_LEADER_NOT_AVAILABLE;
+}
+
+int group_list_available(const struct session *session,
+                         void (*each)(void *data, const struct group_summary *group), void *data)
 {
     const struct service *s = session->service;
     const struct topic_meta *topic = metadata_topic(view_metadata(s), OFFSETS_TOPIC);
-    uint32_t partition_count = topic != NULL ? topic->partition_count : 0;
-    if (!view_is_loaded(s))
-        return ERR_LEADER_NOT_AVAILABLE;
-    for (uint32_t i = 0; i < partition_count; i++)
-        if (lacks_coordinator(s, &topic->partitions[i]))
-            return ERR_LEADER_NOT_AVAILABLE;
-
+    uint32_t partition_count = topic != NULL && view_is_loaded(s) ? topic->partition_count : 0;
     bool sees_all = authorize_permits(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
     for (uint32_t i = 0; i < partition_count; i++) {
         struct partition *partition = broker_partition(s->broker, topic->partitions[i].raft_group_id);
@@ -124,7 +127,67 @@ int group_list(const struct session *session, void (*each)(void *data, const str
         classic_each(classic_groups(listing.coordinator), list_classic, &listing);
         coordinator_each_group(listing.coordinator, list_native, &listing);
     }
-    return 0;
+    return check_coordinators(s);
+}
+
+int group_list(const struct session *session, void (*each)(void *data, const struct group_summary *group),
+               void *data)
+{
+    int error = check_coordinators(session->service);
+    return error != 0 ? error : group_list_available(session, each, data);
+}
+
+uint32_t group_visible_coordinator(const struct session *session, const char *group)
+{
+    const struct partition_meta *partition = group_partition(session->service, group);
+    bool is_visible = partition != NULL && authorize_permits(session, ACL_DESCRIBE, ACL_GROUP, group);
+    return is_visible ? view_live_leader(session->service, partition) : 0;
+}
+
+/* ---- the topics of all groups ---- */
+
+enum { READER_OFFSETS_MAX = 100000 }; /* Limits the time on the event loop. */
+
+struct reader_listing {
+    const struct session *session;
+    void (*each)(void *data, const char *group, const struct topic_meta *topic);
+    void *data;
+    size_t offsets;
+    struct partition_set topics; /* Those of the current group, each with partition 0. */
+};
+
+static void note_topic(void *data, const struct offset_commit *commit)
+{
+    struct reader_listing *l = data;
+    l->offsets++;
+    partition_set_append(&l->topics, commit->topic_id, 0);
+}
+
+static void list_topics_of(void *data, const struct group_summary *group)
+{
+    struct reader_listing *l = data;
+    const struct service *s = l->session->service;
+    if (l->offsets > READER_OFFSETS_MAX ||
+        !authorize_permits(l->session, ACL_DESCRIBE, ACL_GROUP, group->name))
+        return;
+    l->topics = (struct partition_set){0};
+    (void)offsets_each(broker_partition(s->broker, group_partition(s, group->name)->raft_group_id),
+                       group->name, NULL, note_topic, l);
+    partition_set_sort(&l->topics);
+    for (size_t i = 0; i < l->topics.count; i++) {
+        const struct topic_meta *topic = view_visible_topic_by_id(l->session, l->topics.items[i].topic_id);
+        if (topic != NULL)
+            l->each(l->data, group->name, topic);
+    }
+    partition_set_close(&l->topics);
+}
+
+bool group_list_readers(const struct session *session,
+                        void (*each)(void *data, const char *group, const struct topic_meta *topic),
+                        void *data)
+{
+    struct reader_listing l = {.session = session, .each = each, .data = data};
+    return group_list_available(session, list_topics_of, &l) == 0 && l.offsets <= READER_OFFSETS_MAX;
 }
 
 /* ---- describe ---- */

@@ -68,6 +68,17 @@ struct group_description {
  * group if the merged list could be incomplete. */
 int group_list(const struct session *session, void (*each)(void *data, const struct group_summary *group),
                void *data);
+/* Works like group_list, but visits the available groups even if it returns the error. */
+int group_list_available(const struct session *session,
+                         void (*each)(void *data, const struct group_summary *group), void *data);
+/* Visits each of those groups once for every visible topic in which it has an offset. The offsets are not
+ * confirmed with a quorum. Returns false if a coordinator is missing, or if there are too many offsets. */
+bool group_list_readers(const struct session *session,
+                        void (*each)(void *data, const char *group, const struct topic_meta *topic),
+                        void *data);
+/* Returns the live coordinator of a listed group. Returns 0, and records no denial, if there is none or if
+ * the session may not describe the group. */
+uint32_t group_visible_coordinator(const struct session *session, const char *group);
 
 /* Works like group_fetch_offsets, and also sets `req->description`, which is valid until the callback
  * returns. Fails with ERR_UNKNOWN_GROUP if the group does not exist. */

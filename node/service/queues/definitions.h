@@ -105,6 +105,9 @@ void binding_remove(const struct session *session, struct definition_req *req, c
  * iteration. */
 
 const struct queue_meta *view_queue(const struct session *session, uint64_t queue_id); /* NULL if unknown. */
+/* Returns false if the session may not describe this name. Otherwise sets `*q` to the queue, or to NULL. */
+bool view_queue_by_name(const struct session *session, const char *vhost, const char *name,
+                        const struct queue_meta **q);
 const struct exchange_meta *view_exchange(const struct session *session, const char *vhost, const char *name);
 void view_each_vhost(const struct session *session, void (*each)(void *data, const char *vhost), void *data);
 void view_each_queue(const struct session *session, const char *vhost,

@@ -238,8 +238,10 @@ void api_run_on(struct api_call *call, uint32_t node_id, const struct api_operat
             return;
         part->local = local;
     } else {
+        unsigned timeout_ms =
+            operation->relay_timeout_ms != 0 ? operation->relay_timeout_ms : RELAY_TIMEOUT_MS;
         int rv = relay_send(call->session, node_id, encode(json_pack("[so]", operation->id, arguments)),
-                            RELAY_TIMEOUT_MS, &part->remote, on_relay_response, part);
+                            timeout_ms, &part->remote, on_relay_response, part);
         if (rv != 0) {
             report_error(end_part, part, rv, "the node that must execute the request is not available");
             return;
@@ -292,13 +294,19 @@ struct api_page api_page_start(const struct api_call *call)
 {
     return (struct api_page){.items = json_array(),
                              .skip = api_integer(call, "skip", 0),
-                             .limit = api_integer(call, "limit", API_PAGE_DEFAULT)};
+                             .limit = api_integer(call, "limit", API_PAGE_DEFAULT),
+                             .search = api_string(call, "search", "")};
 }
 
 bool api_page_includes_next(struct api_page *page)
 {
     int64_t index = page->total++;
     return index >= page->skip && index < page->skip + page->limit;
+}
+
+bool api_page_includes_name(struct api_page *page, const char *name)
+{
+    return strcasestr(name, page->search) != NULL && api_page_includes_next(page);
 }
 
 void api_respond_page(struct api_call *call, struct api_page *page)

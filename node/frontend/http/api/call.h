@@ -31,6 +31,8 @@ struct api_operation {
     const struct field *parameters, *body, *result;
     unsigned status;            /* The status of success. 0 selects 200 with a result, and 204 without. */
     bool takes_idempotency_key; /* The header becomes the argument ARGUMENT_IDEMPOTENCY_KEY. */
+    /* Limit on the wait for another node that runs the operation. 0 selects more than API_TIMEOUT_MS. */
+    unsigned relay_timeout_ms;
     /* Starts the operation, which must end the call exactly once, possibly before it returns. */
     void (*run)(struct api_call *call);
 };
@@ -122,6 +124,8 @@ void api_serve_relayed(void *data, struct relayed_request *r, const struct sessi
 #define PAGE_PARAMETERS                                                                                      \
     INTEGER_IN("skip", OPTIONAL, 0, INT32_MAX, "The number of items to skip."),                              \
         INTEGER_IN("limit", OPTIONAL, 1, API_PAGE_MAX, "The most items to return. The default is 100.")
+#define SEARCH_PARAMETER                                                                                     \
+    STRING_IN("search", OPTIONAL, 0, 255, "Only names that contain this text, in any case.")
 #define PAGE_RESULT(members)                                                                                 \
     OBJECT("items", REQUIRED | LIST, members, "The items of this page."),                                    \
         INTEGER("total", REQUIRED, "The number of items on all pages.")
@@ -129,10 +133,13 @@ void api_serve_relayed(void *data, struct relayed_request *r, const struct sessi
 struct api_page {
     json_t *items;
     int64_t skip, limit, total;
+    const char *search;
 };
 struct api_page api_page_start(const struct api_call *call);
 /* Counts an item. Returns true if it is on the page, and the caller must append it to `items`. */
 bool api_page_includes_next(struct api_page *page);
+/* Works like api_page_includes_next, but ignores an item whose name does not match SEARCH_PARAMETER. */
+bool api_page_includes_name(struct api_page *page, const char *name);
 void api_respond_page(struct api_call *call, struct api_page *page);
 
 #endif

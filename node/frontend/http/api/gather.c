@@ -54,6 +54,12 @@ uint32_t row_partition(const json_t *row)
     return (uint32_t)row_integer(row, "partition");
 }
 
+struct partition_id row_partition_id(const struct api_call *call, const json_t *row, enum acl_operation right)
+{
+    return partition_id_by_name(call->session, right, row_topic(row), strlen(row_topic(row)),
+                                row_partition(row));
+}
+
 int64_t row_integer(const json_t *row, const char *name)
 {
     const json_t *value = json_object_get(row, name);
@@ -136,19 +142,26 @@ static void add_to_share(struct row_gathering *g, uint32_t node_id, json_t *row)
     json_array_append(share->rows, row);
 }
 
+static json_t *select_members(const json_t *object, const struct field *fields)
+{
+    json_t *selected = json_object();
+    for (const struct field *f = fields; f->name != NULL; f++) {
+        json_t *value = json_object_get(object, f->name);
+        if (value != NULL)
+            json_object_set(selected, f->name, value);
+    }
+    return selected;
+}
+
 static json_t *encode_share(const struct share *share, const struct api_operation *operation)
 {
-    json_t *rows = json_array();
-    for (size_t i = 0; i < json_array_size(share->rows); i++) {
-        json_t *row = json_object();
-        for (const struct field *f = schema_find(operation->body, "rows")->members; f->name != NULL; f++) {
-            json_t *value = json_object_get(json_array_get(share->rows, i), f->name);
-            if (value != NULL)
-                json_object_set(row, f->name, value);
-        }
-        json_array_append_new(rows, row);
-    }
-    return json_pack("{so}", "rows", rows);
+    const struct field *row_fields = schema_find(operation->body, "rows")->members;
+    json_t *rows = json_array(),
+           *arguments = select_members(share->gathering->call->arguments, operation->body);
+    for (size_t i = 0; i < json_array_size(share->rows); i++)
+        json_array_append_new(rows, select_members(json_array_get(share->rows, i), row_fields));
+    json_object_set_new(arguments, "rows", rows);
+    return arguments;
 }
 
 static void release_rows(struct row_gathering *g)
@@ -186,6 +199,29 @@ void gather_rows(struct api_call *call, const struct api_operation *operation, j
     release_rows(g);
 }
 
+static void on_node_done(void *data, unsigned status, json_t *body)
+{
+    struct row_gathering *g = data;
+    json_array_append(g->rows, status < 400 && body != NULL ? body : json_null());
+    release_rows(g);
+}
+
+void gather_from_live_nodes(struct api_call *call, const struct api_operation *operation, json_t *arguments,
+                            rows_cb done)
+{
+    struct row_gathering *g = api_allocate(call, sizeof(*g));
+    struct node_view *nodes = api_allocate(call, view_max_nodes(call->service) * sizeof(*nodes));
+    *g = (struct row_gathering){call, api_keep(call, json_array()), done, .pending = 1};
+    for (size_t i = 0, count = view_nodes(call->service, nodes); i < count; i++) {
+        if (!nodes[i].is_alive)
+            continue;
+        g->pending++;
+        api_run_on(call, nodes[i].id, operation, json_incref(arguments), on_node_done, g);
+    }
+    json_decref(arguments);
+    release_rows(g);
+}
+
 /* ---- lists ---- */
 
 #define NO_COORDINATOR "the list would be incomplete, because a coordinator is missing or changing"
@@ -213,7 +249,7 @@ static void respond_with_local_items(struct api_call *call, const struct coordin
 {
     json_t *items = api_keep(call, json_array());
     int error = list->list_local(call, items);
-    if (error != 0) {
+    if (error != 0 && list->respond == NULL) {
         api_fail(call, error, NO_COORDINATOR);
         return;
     }
@@ -222,27 +258,34 @@ static void respond_with_local_items(struct api_call *call, const struct coordin
     sort_items(items, list->key);
     for (size_t i = total; i > wanted; i--)
         json_array_remove(items, i - 1);
+    uint32_t covered = error == 0 ? count_led(call->service, topic, call->service->config->node_id) : 0;
     api_respond(call, json_pack("{sO sI sI}", "items", items, "total", (json_int_t)total, "partitions",
-                                (json_int_t)count_led(call->service, topic, call->service->config->node_id)));
+                                (json_int_t)covered));
+}
+
+static json_t *select_page(struct list_gathering *g)
+{
+    struct api_page page = api_page_start(g->call);
+    sort_items(g->items, g->list->key);
+    for (size_t i = 0; i < json_array_size(g->items); i++)
+        if (api_page_includes_next(&page))
+            json_array_append(page.items, json_array_get(g->items, i));
+    return json_pack("{so sI so*}", "items", page.items, "total", (json_int_t)g->total, "incomplete",
+                     g->uncovered != 0 ? json_true() : NULL);
 }
 
 static void release_list(struct list_gathering *g)
 {
     if (--g->pending > 0)
         return;
-    if (g->problem != NULL) {
+    if (g->list->respond != NULL)
+        g->list->respond(g->call, select_page(g));
+    else if (g->problem != NULL)
         api_fail_with(g->call, g->problem);
-    } else if (g->uncovered != 0) {
+    else if (g->uncovered != 0)
         api_fail(g->call, ERR_LEADER_NOT_AVAILABLE, NO_COORDINATOR);
-    } else {
-        struct api_page page = api_page_start(g->call);
-        sort_items(g->items, g->list->key);
-        for (size_t i = 0; i < json_array_size(g->items); i++)
-            if (api_page_includes_next(&page))
-                json_array_append(page.items, json_array_get(g->items, i));
-        page.total = g->total;
-        api_respond_page(g->call, &page);
-    }
+    else
+        api_respond(g->call, select_page(g));
 }
 
 static void on_listed(void *data, unsigned status, json_t *body)

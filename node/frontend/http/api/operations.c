@@ -15,6 +15,8 @@ static const struct {
     {"Users", user_operations},          {"ACLs", acl_operations},
     {"Quotas", quota_operations},        {"Maintenance", maintenance_operations},
     {"Placement", placement_operations}, {"Balance", balance_operations},
+    {"Records", search_operations},      {"Messages", scan_operations},
+    {"Flows", flow_operations},
 };
 
 const struct api_operation *operation_at(size_t index, const char **section)
@@ -31,10 +33,13 @@ const struct api_operation *operation_at(size_t index, const char **section)
 
 const struct api_operation *operation_by_id(const char *id)
 {
+    static const struct api_operation *const internal[] = {leader_operations, search_leader_operations,
+                                                           figure_leader_operations, group_leader_operations};
     const struct api_operation *o;
-    for (o = leader_operations; o->id != NULL; o++)
-        if (strcmp(o->id, id) == 0)
-            return o;
+    for (size_t i = 0; i < sizeof(internal) / sizeof(internal[0]); i++)
+        for (o = internal[i]; o->id != NULL; o++)
+            if (strcmp(o->id, id) == 0)
+                return o;
     for (size_t i = 0; (o = operation_at(i, NULL)) != NULL && strcmp(o->id, id) != 0; i++)
         ;
     return o;

@@ -11,9 +11,11 @@ extern const struct api_operation cluster_operations[], topic_operations[], reco
 extern const struct api_operation offset_operations[], group_operations[], transaction_operations[];
 extern const struct api_operation user_operations[], acl_operations[], quota_operations[],
     maintenance_operations[], placement_operations[], balance_operations[];
+extern const struct api_operation search_operations[], scan_operations[], flow_operations[];
 /* The operations that nodes run on each other (gather.h). They have no path, and only operation_by_id finds
  * them. */
-extern const struct api_operation leader_operations[];
+extern const struct api_operation leader_operations[], search_leader_operations[], figure_leader_operations[],
+    group_leader_operations[];
 
 /* Enumerates the operations, from index 0 until the result is NULL. `section`, which may be NULL, receives
  * the title under which the description lists the operation. */

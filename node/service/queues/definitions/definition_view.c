@@ -28,6 +28,15 @@ const struct queue_meta *view_queue(const struct session *session, uint64_t queu
     return q != NULL && is_visible(session, ACL_QUEUE, q->vhost, q->name) ? q : NULL;
 }
 
+bool view_queue_by_name(const struct session *session, const char *vhost, const char *name,
+                        const struct queue_meta **q)
+{
+    if (!is_visible(session, ACL_QUEUE, vhost, name))
+        return false;
+    *q = metadata_queue(view_metadata(session->service), vhost, name);
+    return true;
+}
+
 const struct exchange_meta *view_exchange(const struct session *session, const char *vhost, const char *name)
 {
     const struct exchange_meta *e = metadata_exchange(view_metadata(session->service), vhost, name);

@@ -20,7 +20,7 @@ static const struct field exchange_fields[] = {
 static void add_exchange(void *data, const struct exchange_meta *e)
 {
     struct api_page *page = data;
-    if (api_page_includes_next(page))
+    if (api_page_includes_name(page, e->name))
         json_array_append_new(page->items,
                               json_pack("{so ss sb sb so*}", "name", value_of_text(e->name), "type",
                                         exchange_type_name(e->type), "internal", e->is_internal,
@@ -146,9 +146,10 @@ static const struct field delete_parameters[] = {
     {0}};
 
 const struct api_operation exchange_operations[] = {
-    {"listExchanges", "GET", "/v1/exchanges", "List the exchanges", "describe on each listed exchange",
-     .parameters = list_parameters, .result = (const struct field[]){PAGE_RESULT(exchange_fields), {0}},
-     .run = list_exchanges},
+    {"listExchanges", "GET", "/v1/exchanges", "List the exchanges, by name",
+     "describe on each listed exchange",
+     .parameters = (const struct field[]){VHOST_PARAMETER, SEARCH_PARAMETER, PAGE_PARAMETERS, {0}},
+     .result = (const struct field[]){PAGE_RESULT(exchange_fields), {0}}, .run = list_exchanges},
     {"putExchange", "PUT", "/v1/exchanges/{exchange}", "Create an exchange, unless an equal one exists",
      "create on the exchange", .parameters = exchange_parameters,
      .body = (const struct field[]){DEFINITION_FIELDS, {0}}, .run = put_exchange},

@@ -1,5 +1,6 @@
 /* The operations on consumer groups. Those on one group run on its coordinator. */
 #include "node/base/memory.h"
+#include "node/frontend/http/api/operations/browse/figures.h"
 #include "node/frontend/http/api/operations/offsets.h"
 #include "node/frontend/http/api/values.h"
 #include "node/service/groups/inspect.h"
@@ -7,6 +8,7 @@
 #include "proto/kafka/errors.h"
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 /* Returns a zeroed request of `size` bytes that starts with a struct group_req. */
 static void *create_request(struct api_call *call, size_t size)
@@ -36,7 +38,17 @@ static void finish_or_forward(struct group_req *req, int status)
         INTEGER("epoch", REQUIRED, "The group's epoch or generation."),                                      \
         INTEGER("member_count", REQUIRED, "The number of members.")
 
-static const struct field summary_fields[] = {SUMMARY_FIELDS, {0}};
+#define FIGURE_FIELDS                                                                                        \
+    INTEGER("lag", OPTIONAL, "The sum of the partitions' lags. It is absent if one of them is unknown."),    \
+        INTEGER("lag_ms", OPTIONAL, "The age of the oldest unread record. It is absent if one is unknown."), \
+        STRING("topics", OPTIONAL | LIST, "The topics in which the group has an offset or an owner.")
+
+static const struct field summary_fields[] = {SUMMARY_FIELDS, FIGURE_FIELDS, {0}};
+static const struct field list_fields[] = {
+    PAGE_RESULT(summary_fields),
+    BOOLEAN("incomplete", OPTIONAL, "With figures: true if the groups of a missing coordinator are absent."),
+    {0},
+};
 
 static json_t *summarize(const struct group_summary *group)
 {
@@ -47,20 +59,85 @@ static json_t *summarize(const struct group_summary *group)
                      "member_count", (json_int_t)group->member_count);
 }
 
-static void add_group(void *items, const struct group_summary *group)
+static void add_group(void *data, const struct group_summary *group)
 {
-    json_array_append_new(items, summarize(group));
+    struct api_page *all = data;
+    if (api_page_includes_name(all, group->name))
+        json_array_append_new(all->items, summarize(group));
 }
 
 static int list_local_groups(struct api_call *call, json_t *items)
 {
-    return group_list(call->session, add_group, items);
+    struct api_page all = {items, .limit = INT64_MAX, .search = api_string(call, "search", "")};
+    return group_list_available(call->session, add_group, &all);
+}
+
+/* A group can have thousands of partitions, so only a few are measured concurrently. */
+enum { CONCURRENT_MEASUREMENTS = 8 };
+
+struct page_measurement {
+    struct api_call *call;
+    json_t *result;
+    size_t started, pending;
+    uint64_t deadline_ms;
+    bool is_starting; /* A measurement can end before api_run_on returns. */
+};
+
+struct group_measurement {
+    struct page_measurement *page;
+    json_t *item;
+};
+
+static void continue_measuring(struct page_measurement *m);
+
+static void on_measured(void *data, unsigned status, json_t *figures)
+{
+    const struct group_measurement *g = data;
+    if (status < 400)
+        json_object_update(g->item, figures);
+    g->page->pending--;
+    if (!g->page->is_starting)
+        continue_measuring(g->page);
+}
+
+static void start_measurement(struct page_measurement *m, json_t *item)
+{
+    json_t *name = json_object_get(item, "name");
+    uint32_t node_id = group_visible_coordinator(m->call->session, json_string_value(name));
+    if (node_id == 0)
+        return;
+    struct group_measurement *g = api_allocate(m->call, sizeof(*g));
+    *g = (struct group_measurement){m, item};
+    m->pending++;
+    api_run_on(m->call, node_id, group_leader_operations, json_pack("{sO}", "group", name), on_measured, g);
+}
+
+static void continue_measuring(struct page_measurement *m)
+{
+    json_t *items = json_object_get(m->result, "items");
+    m->is_starting = true;
+    while (m->started < json_array_size(items) && m->pending < CONCURRENT_MEASUREMENTS &&
+           env_now_ms(m->call->service->env) < m->deadline_ms)
+        start_measurement(m, json_array_get(items, m->started++));
+    m->is_starting = false;
+    if (m->pending == 0)
+        api_respond(m->call, m->result);
+}
+
+static void respond_with_figures(struct api_call *call, json_t *result)
+{
+    struct page_measurement *m = api_allocate(call, sizeof(*m));
+    *m = (struct page_measurement){call, result,
+                                   .deadline_ms = env_now_ms(call->service->env) + FIGURES_TIMEOUT_MS};
+    continue_measuring(m);
 }
 
 static void list_groups(struct api_call *call)
 {
-    static const struct coordinated_list list = {OFFSETS_TOPIC, "name", list_local_groups};
-    gather_list(call, &list);
+    static const struct coordinated_list plain = {OFFSETS_TOPIC, "name", list_local_groups, NULL};
+    static const struct coordinated_list measured = {OFFSETS_TOPIC, "name", list_local_groups,
+                                                     respond_with_figures};
+    gather_list(call, api_boolean(call, "figures") ? &measured : &plain);
 }
 
 /* ---- describing ---- */
@@ -80,6 +157,7 @@ static const struct field progress_fields[] = {
     INTEGER("committed_offset", OPTIONAL, "The next offset that the group reads."),
     INTEGER("commit_time_ms", OPTIONAL, "The time of the commit."),
     INTEGER("lag", OPTIONAL, "The number of offsets that remain to be read."),
+    INTEGER("lag_ms", OPTIONAL, "The age of the oldest unread record, or 0."),
     {0},
 };
 
@@ -88,7 +166,7 @@ static const struct field group_fields[] = {
     OBJECT("members", REQUIRED | LIST, member_fields, "The members."),
     OBJECT("partitions", REQUIRED | LIST, progress_fields,
            "The partitions with a committed offset or an owner."),
-    INTEGER("lag", OPTIONAL, "The sum of their lags. It is absent if one of them is unknown."),
+    FIGURE_FIELDS,
     {0},
 };
 
@@ -174,21 +252,21 @@ static json_t *describe_member(struct collector *c, const struct group_summary *
 
 static void respond_with_lag(struct api_call *call, json_t *rows)
 {
-    json_t *result = call->state;
-    int64_t total = 0;
-    bool is_complete = true;
+    json_t *result = call->state, *topics = json_array();
+    int64_t total = 0, oldest_ms = 0;
     for (size_t i = 0; i < json_array_size(rows); i++) {
         json_t *row = json_array_get(rows, i);
-        int64_t start = row_integer(row, "start_offset"), end = row_integer(row, "end_offset");
-        int64_t committed = row_integer(row, "committed_offset");
-        int64_t next = committed > start ? committed : start, lag = end > next ? end - next : 0;
-        if (end >= 0)
-            row_set_integer(row, "lag", lag);
-        is_complete = is_complete && end >= 0;
-        total += lag;
+        int64_t lag = row_integer(row, "lag"), lag_ms = row_integer(row, "lag_ms");
+        total = total < 0 || lag < 0 ? -1 : total + lag;
+        oldest_ms = oldest_ms < 0 || lag_ms < 0 ? -1 : MAX(oldest_ms, lag_ms);
+        if (i == 0 || strcmp(row_topic(row), row_topic(json_array_get(rows, i - 1))) != 0)
+            json_array_append(topics, json_object_get(row, "topic"));
     }
-    if (is_complete)
+    if (total >= 0)
         row_set_integer(result, "lag", total);
+    if (oldest_ms >= 0)
+        row_set_integer(result, "lag_ms", oldest_ms);
+    json_object_set_new(result, "topics", topics);
     api_respond(call, result);
 }
 
@@ -202,14 +280,16 @@ static void on_described(struct group_req *base, int status)
     const struct group_read_req *req = container_of(base, struct group_read_req, base);
     const struct group_description *group = req->description;
     struct collector c = collector_create(call);
-    json_t *members = json_array(), *result = call->state = summarize(&group->summary);
+    json_t *members = api_keep(call, json_array()), *result = call->state = summarize(&group->summary);
     for (size_t i = 0; i < group->summary.member_count; i++)
         json_array_append_new(members, describe_member(&c, &group->summary, &group->members[i]));
     group_each_offset(req, add_offset, &c);
     rows_sort(c.rows);
-    json_object_set_new(result, "members", members);
-    json_object_set(result, "partitions", c.rows);
-    offsets_gather(call, c.rows, respond_with_lag);
+    if (call->operation->result == group_fields) { /* A list needs only the figures. */
+        json_object_set(result, "members", members);
+        json_object_set(result, "partitions", c.rows);
+    }
+    figures_gather_lag(call, c.rows, respond_with_lag);
 }
 
 static void get_group(struct api_call *call)
@@ -364,11 +444,17 @@ static const struct field reset_fields[] = {
     {0},
 };
 
+const struct api_operation group_leader_operations[] = {
+    {"measureGroup", .body = group_parameter, .result = summary_fields,
+     .relay_timeout_ms = 2 * FIGURES_TIMEOUT_MS, .run = get_group},
+    {0},
+};
+
 const struct api_operation group_operations[] = {
     {"listGroups", "GET", "/v1/groups", "List the consumer groups, by name",
      "describe on the cluster, or on each listed group",
-     .parameters = (const struct field[]){PAGE_PARAMETERS, {0}},
-     .result = (const struct field[]){PAGE_RESULT(summary_fields), {0}}, .run = list_groups},
+     .parameters = (const struct field[]){SEARCH_PARAMETER, FIGURES_PARAMETER, PAGE_PARAMETERS, {0}},
+     .result = list_fields, .relay_timeout_ms = 2 * FIGURES_TIMEOUT_MS, .run = list_groups},
     {"getGroup", "GET", "/v1/groups/{group}", "Describe a group's members, offsets and lag",
      "describe on the group", .parameters = group_parameter, .result = group_fields, .run = get_group},
     {"deleteGroup", "DELETE", "/v1/groups/{group}", "Delete a group without members, and its offsets",

@@ -68,9 +68,7 @@ static void read_offsets(struct api_call *call)
         int64_t time_ms = row_integer(row, "time_ms");
         struct lookup *l = api_allocate(call, sizeof(*l));
         *l = (struct lookup){{.data = l, .target_ms = time_ms >= 0 ? time_ms : POSITION_END}, call, row};
-        partition_call_init(&l->position.partition,
-                            partition_id_by_name(call->session, ACL_DESCRIBE, row_topic(row),
-                                                 strlen(row_topic(row)), row_partition(row)));
+        partition_call_init(&l->position.partition, row_partition_id(call, row, ACL_DESCRIBE));
         service_list_offset(call->session, &l->position, on_position);
     }
     release_lookups(call);

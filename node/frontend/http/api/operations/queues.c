@@ -1,6 +1,8 @@
 /* The operations on virtual hosts and queues. */
 #include "node/frontend/http/api/operations/queues.h"
+#include "node/frontend/http/api/operations/browse/figures.h"
 #include "node/frontend/http/api/values.h"
+#include <stdio.h>
 
 const struct field queue_parameters[] = {QUEUE_PARAMETER, VHOST_PARAMETER, {0}};
 
@@ -86,24 +88,26 @@ static void delete_vhost(struct api_call *call)
     STRING("name", REQUIRED, "The queue's name."),                                                           \
         BOOLEAN("transient", REQUIRED, "True if the queue is only in one node's memory."),                   \
         MAP("settings", REQUIRED, "The settings that were set for this queue."),                             \
-        STRING("dead_letter_queue", OPTIONAL, "The queue that receives its dead letters.")
+        STRING("topic", OPTIONAL, "The topic to which the queue is attached."),                              \
+        STRING("dead_letter_queue", OPTIONAL, "The queue that receives its dead letters."),                  \
+        STRING("dead_letters_of", OPTIONAL | LIST, "The queues whose dead letters it receives.")
 
-static const struct field summary_fields[] = {SUMMARY_FIELDS, {0}};
+static const struct field summary_fields[] = {SUMMARY_FIELDS, QUEUE_FIGURE_FIELDS(OPTIONAL), {0}};
+static const struct field queue_fields[] = {SUMMARY_FIELDS, QUEUE_FIGURE_FIELDS(REQUIRED), {0}};
 
-static const struct field queue_fields[] = {
-    SUMMARY_FIELDS,
-    INTEGER("leader", REQUIRED, "The node that leads the first partition."),
-    INTEGER("consumers", REQUIRED, "The number of consumers."),
-    INTEGER("ready", REQUIRED, "Messages that wait for a consumer. With a filter, this is an upper limit."),
-    INTEGER("in_flight", REQUIRED, "Messages that a consumer holds."),
-    INTEGER("delayed", REQUIRED, "Messages that are not due yet, or wait for a retry."),
-    INTEGER("moving", REQUIRED, "Messages on the way to another queue."),
-    INTEGER("oldest_age_ms", REQUIRED, "The age of the oldest message that is ready or in flight."),
-    INTEGER("acknowledged", REQUIRED, "Acknowledged messages since the queue's creation."),
-    INTEGER("retried", REQUIRED, "Retries since the queue's creation."),
-    INTEGER("dead_lettered", REQUIRED, "Dead letters since the queue's creation."),
-    {0},
-};
+bool api_dead_letter_queue(const struct queue_meta *q, char name[QUEUE_NAME_MAX + 1])
+{
+    const struct queue_settings *s = &q->settings;
+    bool uses_default_exchange = s->dead_letter == DEAD_LETTER_EXCHANGE &&
+                                 (s->dead_letter_exchange == NULL || s->dead_letter_exchange[0] == '\0');
+    if (s->dead_letter == DEAD_LETTER_QUEUE)
+        queue_dead_letter_name(q->name, s, name);
+    else if (uses_default_exchange && s->dead_letter_routing_key != NULL)
+        snprintf(name, QUEUE_NAME_MAX + 1, "%s", s->dead_letter_routing_key);
+    else
+        return false;
+    return true;
+}
 
 static json_t *summarize(const struct queue_meta *q)
 {
@@ -113,17 +117,39 @@ static json_t *summarize(const struct queue_meta *q)
         json_object_set_new(settings, q->set[i].name, value_of_text(q->set[i].value));
     json_t *result = json_pack("{so sb so}", "name", value_of_text(q->name), "transient",
                                q->storage == QUEUE_TRANSIENT, "settings", settings);
-    if (q->settings.dead_letter == DEAD_LETTER_QUEUE) {
-        queue_dead_letter_name(q->name, &q->settings, dead);
+    if (q->settings.topic != NULL)
+        json_object_set_new(result, "topic", value_of_text(q->settings.topic));
+    if (api_dead_letter_queue(q, dead))
         json_object_set_new(result, "dead_letter_queue", value_of_text(dead));
-    }
     return result;
+}
+
+static void add_origin(void *items_by_name, const struct queue_meta *q)
+{
+    char dead[QUEUE_NAME_MAX + 1];
+    json_t *item = api_dead_letter_queue(q, dead) ? json_object_get(items_by_name, dead) : NULL;
+    if (item == NULL)
+        return;
+    if (json_object_get(item, "dead_letters_of") == NULL)
+        json_object_set_new(item, "dead_letters_of", json_array());
+    json_array_append_new(json_object_get(item, "dead_letters_of"), value_of_text(q->name));
+}
+
+/* Adds "dead_letters_of" to the summaries, in one pass over the virtual host. */
+static void add_origins(struct api_call *call, json_t *items)
+{
+    json_t *items_by_name = api_keep(call, json_object());
+    for (size_t i = 0; i < json_array_size(items); i++) {
+        json_t *item = json_array_get(items, i);
+        json_object_set(items_by_name, json_string_value(json_object_get(item, "name")), item);
+    }
+    view_each_queue(call->session, api_vhost(call), add_origin, items_by_name);
 }
 
 static void add_queue(void *data, const struct queue_meta *q)
 {
     struct api_page *page = data;
-    if (api_page_includes_next(page))
+    if (api_page_includes_name(page, q->name))
         json_array_append_new(page->items, summarize(q));
 }
 
@@ -134,7 +160,12 @@ static void on_queues_current(struct definition_req *req, int status)
         return;
     struct api_page page = api_page_start(call);
     view_each_queue(call->session, api_vhost(call), add_queue, &page);
-    api_respond_page(call, &page);
+    add_origins(call, page.items);
+    if (api_boolean(call, "figures"))
+        figures_respond_queues(call, page.items,
+                               json_pack("{so sI}", "items", page.items, "total", (json_int_t)page.total));
+    else
+        api_respond_page(call, &page);
 }
 
 static void list_queues(struct api_call *call)
@@ -146,21 +177,15 @@ static void on_described(struct inspect_req *req, int status)
 {
     struct api_call *call = req->data;
     const struct definition_req *found = call->state;
-    const struct queue_stats *s = &req->stats;
     const struct queue_meta *q = status == 0 ? view_queue(call->session, found->queue_id) : NULL;
     if (q == NULL) {
         api_fail(call, status != 0 ? status : ERR_UNKNOWN_QUEUE, req->message);
         return;
     }
-    json_t *result = summarize(q);
-    json_object_update_new(
-        result, json_pack("{sI sI sI sI sI sI sI sI sI sI}", "leader", (json_int_t)req->leader_id,
-                          "consumers", (json_int_t)s->consumers, "ready", (json_int_t)s->ready, "in_flight",
-                          (json_int_t)s->in_flight, "delayed", (json_int_t)s->delayed, "moving",
-                          (json_int_t)s->moving, "oldest_age_ms", (json_int_t)s->oldest_age_ms,
-                          "acknowledged", (json_int_t)s->acknowledged, "retried", (json_int_t)s->retried,
-                          "dead_lettered", (json_int_t)s->dead_lettered));
-    api_respond(call, result);
+    json_t *result = summarize(q), *items = api_keep(call, json_pack("[O]", result));
+    add_origins(call, items);
+    figures_set_queue(result, req);
+    figures_respond_queues(call, items, result);
 }
 
 static void on_found_for_describe(struct definition_req *req, int status)
@@ -264,7 +289,8 @@ const struct api_operation queue_operations[] = {
     {"deleteVhost", "DELETE", "/v1/vhosts/{vhost}", "Delete an empty virtual host", "alter on the cluster",
      .parameters = vhost_parameter, .run = delete_vhost},
     {"listQueues", "GET", "/v1/queues", "List the queues, by name", "describe on each listed queue",
-     .parameters = (const struct field[]){VHOST_PARAMETER, PAGE_PARAMETERS, {0}},
+     .parameters =
+         (const struct field[]){VHOST_PARAMETER, SEARCH_PARAMETER, FIGURES_PARAMETER, PAGE_PARAMETERS, {0}},
      .result = (const struct field[]){PAGE_RESULT(summary_fields), {0}}, .run = list_queues},
     {"getQueue", "GET", "/v1/queues/{queue}", "Describe a queue and count its messages",
      "describe on the queue", .parameters = queue_parameters, .result = queue_fields, .run = get_queue},

@@ -1,6 +1,7 @@
 /* The operations that list, describe, create, change and delete topics. */
 #include "node/frontend/http/api/operations/topics.h"
 #include "node/frontend/http/api/operations/admin.h"
+#include "node/frontend/http/api/operations/browse/figures.h"
 #include "node/frontend/http/api/values.h"
 #include "node/service/access/authorize.h"
 #include <string.h>
@@ -24,6 +25,7 @@ const struct topic_meta *api_find_topic(struct api_call *call, enum acl_operatio
         INTEGER("replicas", REQUIRED, "The replication factor of the first partition.")
 
 static const struct field summary_fields[] = {SUMMARY_FIELDS, {0}};
+static const struct field listed_fields[] = {SUMMARY_FIELDS, TOPIC_FIGURE_FIELDS, {0}};
 
 static const struct field topic_fields[] = {
     SUMMARY_FIELDS,
@@ -55,7 +57,7 @@ static json_t *summarize(const struct topic_meta *topic)
 static void add_topic(void *data, const struct topic_meta *topic)
 {
     struct api_page *page = data;
-    if (api_page_includes_next(page))
+    if (api_page_includes_name(page, topic->name))
         json_array_append_new(page->items, summarize(topic));
 }
 
@@ -67,7 +69,10 @@ static void list_topics(struct api_call *call)
     }
     struct api_page page = api_page_start(call);
     view_each_topic(call->session, add_topic, &page);
-    api_respond_page(call, &page);
+    if (api_boolean(call, "figures"))
+        figures_respond_topics(call, &page);
+    else
+        api_respond_page(call, &page);
 }
 
 static void add_settings(json_t *result, const struct service *s, const struct topic_meta *topic)
@@ -182,8 +187,8 @@ static const struct field topic_parameter[] = {TOPIC_PARAMETER, {0}};
 
 const struct api_operation topic_operations[] = {
     {"listTopics", "GET", "/v1/topics", "List the topics, by name", "describe on each listed topic",
-     .parameters = (const struct field[]){PAGE_PARAMETERS, {0}},
-     .result = (const struct field[]){PAGE_RESULT(summary_fields), {0}}, .run = list_topics},
+     .parameters = (const struct field[]){SEARCH_PARAMETER, FIGURES_PARAMETER, PAGE_PARAMETERS, {0}},
+     .result = (const struct field[]){PAGE_RESULT(listed_fields), {0}}, .run = list_topics},
     {"createTopic", "POST", "/v1/topics", "Create a topic, and wait for its leaders", "create on the topic",
      .body = create_fields, .result = summary_fields, .status = 201, .run = create_topic},
     {"getTopic", "GET", "/v1/topics/{topic}", "Describe a topic and its settings", "describe on the topic",

@@ -63,7 +63,7 @@ static bool is_state(const char *name)
 
 static void list_transactions(struct api_call *call)
 {
-    static const struct coordinated_list list = {TRANSACTIONS_TOPIC, "id", list_local_transactions};
+    static const struct coordinated_list list = {TRANSACTIONS_TOPIC, "id", list_local_transactions, NULL};
     const char *state = api_string(call, "state", NULL);
     if (state != NULL && !is_state(state))
         api_fail(call, ERR_INVALID_ARGUMENT, "state must be " STATES);

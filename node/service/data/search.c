@@ -1,0 +1,325 @@
+/* One step of a search: find the partition's range, fetch, examine on a worker, and report. See search.h. */
+#include "node/service/data/search.h"
+#include "node/base/memory.h"
+#include "node/queue/records/selector.h"
+#include "node/service/data/fetch.h"
+#include "node/service/data/positions.h"
+#include "node/service/service.h"
+#include "proto/error.h"
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+enum {
+    FETCH_BYTES = 256 * 1024,
+    PEEK_BYTES = 4 * 1024,
+    DECODED_BYTES = 4 * 1024 * 1024, /* A step ends with the batch that exceeds this size. */
+    MATCH_BYTES = 256 * 1024,        /* Limit on the matches of a step, unless there is only one. */
+    WINDOW_GROWTH = 8,
+};
+
+static const struct isolation committed_records = {.read_committed = true, .is_filtered = true};
+
+/* A copy of a record. Its bytes follow its headers. */
+struct match {
+    struct list node;
+    size_t size;
+    uint64_t ordinal; /* The number of records that the step has examined before this one. */
+    struct record record;
+    struct record_header headers[];
+};
+
+struct search_op {
+    const struct session *session;
+    struct search_step *step;
+    void (*cb)(struct search_step *step, int status);
+    struct list_offset_call lookup;
+    struct fetch_partition partition;
+    struct fetch_call fetch;
+    int64_t start_offset, end_offset; /* The partition's range. */
+
+    /* While the job runs, it owns the remaining fields and the step. */
+    struct env_work job;
+    int status;
+    struct selector *selector;
+    struct slice *chunks;
+    int64_t from, to; /* The offsets to examine. */
+    int64_t reached;  /* The offset after the examined ones. */
+    uint64_t examined;
+    size_t read_bytes, decoded_bytes;
+    int64_t first_ms, last_ms; /* The timestamps of the first and the last examined record. */
+    struct list matches;       /* In the order of the search. */
+    size_t match_count, match_bytes;
+    struct match *excess; /* The first match, in that order, that exceeds the limits. */
+};
+
+static void finish(struct search_op *op, int status)
+{
+    struct search_step *step = op->step;
+    void (*cb)(struct search_step *, int) = op->cb;
+    while (!list_empty(&op->matches)) {
+        struct match *m = LIST_ITEM(list_first(&op->matches), struct match, node);
+        list_remove(&m->node);
+        free(m);
+    }
+    free(op->excess);
+    free(op);
+    cb(step, status);
+}
+
+/* ---- on the worker ---- */
+
+static const void *copy_bytes(unsigned char **to, const void *data, size_t size)
+{
+    if (data == NULL)
+        return NULL;
+    const void *copy = memcpy(*to, data, size);
+    *to += size;
+    return copy;
+}
+
+static struct match *copy_record(const struct record *r, uint64_t ordinal)
+{
+    size_t size = sizeof(struct match) + r->header_count * sizeof(*r->headers) +
+                  batch_record_size_bound(r->key_size, r->value_size, r->headers, r->header_count);
+    struct match *m = memory_alloc(size);
+    unsigned char *at = (unsigned char *)(m->headers + r->header_count);
+    *m = (struct match){.size = size, .ordinal = ordinal, .record = *r};
+    m->record.key = copy_bytes(&at, r->key, r->key_size);
+    m->record.value = copy_bytes(&at, r->value, r->value_size);
+    m->record.headers = m->headers;
+    for (size_t i = 0; i < r->header_count; i++) {
+        struct record_header *h = &m->headers[i];
+        *h = r->headers[i];
+        h->key = copy_bytes(&at, h->key, h->key_size);
+        h->value = copy_bytes(&at, h->value, h->value_size);
+    }
+    return m;
+}
+
+static void add_match(struct search_op *op, struct match *m)
+{
+    (op->step->is_backward ? list_push_front : list_push)(&op->matches, &m->node);
+    op->match_count++;
+    op->match_bytes += m->size;
+    while (op->match_count > op->step->max_records ||
+           (op->match_count > 1 && op->match_bytes > MATCH_BYTES)) {
+        free(op->excess);
+        op->excess = LIST_ITEM(list_last(&op->matches), struct match, node);
+        list_remove(&op->excess->node);
+        op->match_count--;
+        op->match_bytes -= op->excess->size;
+    }
+}
+
+static bool has_key(const struct record *r, const char *key)
+{
+    return r->key != NULL && r->key_size == strlen(key) && memcmp(r->key, key, r->key_size) == 0;
+}
+
+static void examine_record(struct search_op *op, const struct record *r)
+{
+    if ((op->step->key == NULL || has_key(r, op->step->key)) && selector_matches(op->selector, r))
+        add_match(op, copy_record(r, op->examined));
+    if (op->examined++ == 0)
+        op->first_ms = r->timestamp_ms;
+    op->last_ms = r->timestamp_ms;
+}
+
+static bool has_enough(const struct search_op *op)
+{
+    return !op->step->is_backward && op->excess != NULL;
+}
+
+static int examine_batch(struct search_op *op, const unsigned char *data, const struct batch_header *header)
+{
+    struct batch_reader reader;
+    struct record r;
+    /* The window grows to the start of its first batch, so that the next step need not decode it again. */
+    if (op->step->is_backward && op->step->max_records > 0 && header->base_offset < op->from)
+        op->from = MAX(header->base_offset, op->start_offset);
+    op->read_bytes += header->size;
+    int rv = header->size <= SEARCH_BATCH_BYTES_MAX
+                 ? batch_reader_init(&reader, data, header->size, SEARCH_BATCH_BYTES_MAX)
+                 : ERR_TOO_LARGE;
+    if (rv != 0)
+        return rv;
+    while (!has_enough(op) && (rv = batch_reader_next(&reader, &r)) > 0 && r.offset < op->to) {
+        op->decoded_bytes += batch_record_size_bound(r.key_size, r.value_size, r.headers, r.header_count);
+        if (r.offset >= op->from)
+            examine_record(op, &r);
+    }
+    batch_reader_close(&reader);
+    return MIN(rv, 0);
+}
+
+static int examine_chunks(struct search_op *op)
+{
+    struct batch_header header;
+    for (const struct slice *c = op->chunks; c < op->chunks + op->fetch.chunk_count; c++) {
+        for (size_t at = 0; at < c->size; at += header.size) {
+            int rv = batch_header_decode(c->data + at, c->size - at, c->size - at, &header);
+            if (rv != 0)
+                return rv;
+            op->reached = header.base_offset;
+            if (op->reached >= op->to || op->decoded_bytes >= DECODED_BYTES || has_enough(op))
+                return 0;
+            if ((rv = examine_batch(op, c->data + at, &header)) != 0)
+                return rv;
+        }
+    }
+    op->reached = op->partition.next_offset;
+    return 0;
+}
+
+static void examine(struct env_work *job)
+{
+    struct search_op *op = container_of(job, struct search_op, job);
+    char message[128];
+    op->status = selector_compile(op->step->filter, &op->selector, message, sizeof(message));
+    if (op->status == 0)
+        op->status = examine_chunks(op);
+    selector_destroy(op->selector);
+}
+
+/* ---- the result ---- */
+
+static bool is_at_end(const struct search_op *op)
+{
+    return op->step->is_backward ? op->step->position <= op->start_offset
+                                 : op->step->position >= op->end_offset;
+}
+
+/* Returns a window that fills three quarters of a step, if the earlier records are like the examined ones. */
+static int64_t next_window(const struct search_op *op)
+{
+    double used =
+        MAX((double)op->read_bytes / (double)op->fetch.max_bytes, (double)op->decoded_bytes / DECODED_BYTES);
+    double window = (double)(op->to - op->from) / MAX(used / 0.75, 1.0 / WINDOW_GROWTH);
+    return (int64_t)MIN(window, (double)op->from) + 1;
+}
+
+static void advance(const struct search_op *op, struct search_step *step)
+{
+    const struct match *excess = op->excess;
+    step->has_timestamp = op->examined > 0;
+    if (step->is_backward) {
+        step->position = excess != NULL ? excess->record.offset + 1 : op->from;
+        step->scanned = op->examined - (excess != NULL ? excess->ordinal + 1 : 0);
+        step->timestamp_ms = excess != NULL ? excess->record.timestamp_ms : op->first_ms;
+        step->window = next_window(op);
+    } else {
+        step->position = excess != NULL ? excess->record.offset : MIN(op->reached, op->to);
+        step->scanned = op->examined - (excess != NULL);
+        step->timestamp_ms = op->last_ms;
+    }
+    step->is_complete = is_at_end(op);
+    LIST_FOR_EACH (node, &op->matches)
+        step->each(step, &LIST_ITEM(node, struct match, node)->record);
+}
+
+static void on_examined(struct env_work *job)
+{
+    struct search_op *op = container_of(job, struct search_op, job);
+    for (unsigned i = 0; i < op->fetch.chunk_count; i++)
+        slice_unref(&op->chunks[i]);
+    free(op->chunks);
+    if (op->status == 0 && op->step->is_backward && op->reached < op->to)
+        op->step->window = MIN(op->to - op->reached, (op->reached - op->from) / 2 + 1);
+    else if (op->status == 0)
+        advance(op, op->step);
+    finish(op, op->status);
+}
+
+/* ---- reading ---- */
+
+static void on_fetched(struct fetch_call *fetch, int status)
+{
+    struct search_op *op = container_of(fetch, struct search_op, fetch);
+    status = status != 0 ? status : op->partition.status;
+    if (status != 0) {
+        /* If retention has just deleted the records, the next step finds the new range. */
+        finish(op, status == ERR_OFFSET_OUT_OF_RANGE ? 0 : status);
+        return;
+    }
+    op->chunks = memory_alloc((fetch->chunk_count + 1) * sizeof(*op->chunks));
+    for (unsigned i = 0; i < fetch->chunk_count; i++)
+        op->chunks[i] = fetch->chunks[i];
+    env_work(op->session->service->env, &op->job, examine, on_examined);
+}
+
+static void read_from(struct search_op *op, int64_t position)
+{
+    struct search_step *step = op->step;
+    step->position = MIN(MAX(position, op->start_offset), op->end_offset);
+    step->is_complete = is_at_end(op);
+    if (step->is_complete) {
+        finish(op, 0);
+        return;
+    }
+    int64_t window = step->window > 0 ? step->window : (int64_t)step->max_records + 1;
+    size_t max_bytes = step->max_records > 0 ? FETCH_BYTES : PEEK_BYTES;
+    op->from = step->is_backward ? MAX(step->position - window, op->start_offset) : step->position;
+    op->to = step->is_backward ? step->position : op->end_offset;
+    op->partition = (struct fetch_partition){
+        .id = step->id, .expected_epoch = LEADER_EPOCH_ANY, .offset = op->from, .max_bytes = max_bytes};
+    op->fetch = (struct fetch_call){.limits = &fetch_no_limits,
+                                    .partitions = &op->partition,
+                                    .partition_count = 1,
+                                    .max_bytes = max_bytes,
+                                    .isolation = committed_records};
+    service_fetch(op->session, &op->fetch, on_fetched);
+}
+
+static void look_up(struct search_op *op, int64_t target_ms, void (*cb)(struct list_offset_call *, int))
+{
+    op->lookup =
+        (struct list_offset_call){.data = op, .target_ms = target_ms, .isolation = committed_records};
+    partition_call_init(&op->lookup.partition, op->step->id);
+    op->lookup.partition.may_wait = false;
+    service_list_offset(op->session, &op->lookup, cb);
+}
+
+static void on_time_found(struct list_offset_call *lookup, int status)
+{
+    if (status != 0)
+        finish(lookup->data, status);
+    else
+        read_from(lookup->data, lookup->offset >= 0 ? lookup->offset : lookup->end_offset);
+}
+
+static void on_range_found(struct list_offset_call *lookup, int status)
+{
+    struct search_op *op = lookup->data;
+    const struct search_step *step = op->step;
+    op->start_offset = lookup->offset;
+    op->end_offset = lookup->end_offset;
+    if (status != 0)
+        finish(op, status);
+    else if (step->position != SEARCH_UNSTARTED)
+        read_from(op, step->position);
+    else if (step->start_ms >= 0 && op->start_offset < op->end_offset)
+        look_up(op, MIN(step->start_ms, INT64_MAX - 1) + step->is_backward, on_time_found);
+    else
+        read_from(op, step->is_backward ? op->end_offset : op->start_offset);
+}
+
+void service_search(const struct session *session, struct search_step *step,
+                    void (*cb)(struct search_step *step, int status))
+{
+    struct search_op *op = memory_alloc(sizeof(*op));
+    *op = (struct search_op){.session = session, .step = step, .cb = cb};
+    list_init(&op->matches);
+    step->is_complete = step->has_timestamp = false;
+    step->scanned = 0;
+    /* Unlike POSITION_END, this lookup returns both ends without waking an idle partition. */
+    look_up(op, POSITION_START, on_range_found);
+}
+
+int search_check_filter(const char *filter, char *message, size_t message_size)
+{
+    struct selector *selector = NULL;
+    int rv = selector_compile(filter, &selector, message, message_size);
+    selector_destroy(selector);
+    return rv;
+}

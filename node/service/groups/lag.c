@@ -1,0 +1,81 @@
+/* Measures the lag in one partition; see lag.h. */
+#include "node/service/groups/lag.h"
+#include "node/base/memory.h"
+#include "node/partition/partition.h"
+#include "node/service/router.h"
+#include "node/service/service.h"
+#include "proto/batch.h"
+#include "proto/util/lag.h"
+#include <stdlib.h>
+
+enum {
+    ONE_BATCH = 1, /* A read returns at least one batch, regardless of the size limit. */
+    READS_MAX = 8, /* Limits the search for a record behind markers and aborted batches. */
+};
+
+struct age_lookup {
+    struct fetch_req fetch;
+    struct lag_call *call;
+    unsigned reads;
+};
+
+static int64_t batch_age_ms(struct slice batch, int64_t now_ms)
+{
+    struct batch_header h;
+    if (batch_header_decode(batch.data, batch.size, batch.size, &h) != 0)
+        return -1;
+    int64_t time_ms = batch_is_log_append_time(&h) ? h.max_timestamp_ms : h.base_timestamp_ms;
+    return time_ms < 0 ? -1 : time_ms < now_ms ? now_ms - time_ms : 0;
+}
+
+/* A failed read leaves the age unknown, and the other results stay valid. */
+static void on_read(struct fetch_req *fetch, int status)
+{
+    struct age_lookup *lookup = container_of(fetch, struct age_lookup, fetch);
+    struct lag_call *call = lookup->call;
+    struct partition *partition = router_replica(&call->partition);
+    if (fetch->read.n > 0) {
+        call->lag_ms = batch_age_ms(fetch->read.slices[0], env_wall_ms(call->partition.service->env));
+    } else if (status == 0 && fetch->read.next_offset >= fetch->readable_end) {
+        call->lag_ms = 0;
+    } else if (status == 0 && partition != NULL && ++lookup->reads < READS_MAX) {
+        partition_fetch(partition, fetch, fetch->read.next_offset, ONE_BATCH, NULL, on_read);
+        return;
+    }
+    for (unsigned i = 0; i < fetch->read.n; i++)
+        slice_unref(&fetch->read.slices[i]);
+    free(lookup);
+    router_finish(&call->partition, 0);
+}
+
+static void run(struct partition_call *base, struct partition *partition)
+{
+    struct lag_call *call = container_of(base, struct lag_call, partition);
+    call->start_offset = partition_start_offset(partition);
+    call->end_offset = partition_high_watermark(partition);
+    call->size_bytes = log_size_bytes(raft_group_log(partition_group(partition)));
+    call->lag = lag_offsets(call->committed_offset, call->start_offset, call->end_offset);
+    call->lag_ms = call->lag == 0 ? 0 : -1;
+    if (call->lag == 0 || !call->may_read) {
+        router_finish_later(base, 0);
+        return;
+    }
+    struct age_lookup *lookup = memory_zalloc(sizeof(*lookup));
+    lookup->call = call;
+    lookup->fetch.isolation = (struct isolation){.read_committed = true, .is_filtered = true};
+    partition_fetch(partition, &lookup->fetch, call->end_offset - call->lag, ONE_BATCH, NULL, on_read);
+}
+
+static void done(struct partition_call *base, int status)
+{
+    struct lag_call *call = container_of(base, struct lag_call, partition);
+    call->cb(call, status);
+}
+
+void service_measure_lag(const struct session *session, struct lag_call *call,
+                         void (*cb)(struct lag_call *call, int status))
+{
+    static const struct partition_call_ops ops = {.operation = ACL_DESCRIBE, .run = run, .done = done};
+    call->cb = cb;
+    router_start(&call->partition, session, &ops);
+}

@@ -1,0 +1,30 @@
+/* Measures how far a committed offset is behind its partition. partition_call.h has the rules and errors.
+ *
+ * The result is for display. It is not confirmed with a quorum, which would wake idle partitions, so a
+ * deposed leader may report old values. */
+#ifndef SERVICE_GROUPS_LAG_H
+#define SERVICE_GROUPS_LAG_H
+
+#include "node/service/partition_call.h"
+
+struct lag_call {
+    /* Set by the caller. */
+    struct partition_call partition;
+    int64_t committed_offset; /* -1 if the group has none. */
+    bool may_read;            /* False if `lag_ms` is not worth reading a batch. */
+
+    /* Results. */
+    int64_t start_offset, end_offset, lag;
+    uint64_t size_bytes;
+    /* The age of the batch that holds the oldest unread record; 0 if there is none, and -1 if it is unknown.
+     */
+    int64_t lag_ms;
+
+    void (*cb)(struct lag_call *call, int status); /* Private. */
+};
+
+/* Needs the right to describe the topic. */
+void service_measure_lag(const struct session *session, struct lag_call *call,
+                         void (*cb)(struct lag_call *call, int status));
+
+#endif
