@@ -106,6 +106,7 @@ const struct cli_command *const cli_commands[] = {
     &cmd_local_stop,
     &cmd_local_destroy,
     &cmd_local_logs,
+    &cmd_local_traffic,
     &cmd_bench_produce,
     &cmd_bench_consume,
     &cmd_bench_e2e,

@@ -38,7 +38,7 @@ extern const struct cli_command cmd_context_create, cmd_context_import, cmd_cont
     cmd_context_use, cmd_context_delete;
 extern const struct cli_command cmd_local_start, cmd_local_status, cmd_local_env, cmd_local_kill,
     cmd_local_add, cmd_local_pause, cmd_local_resume, cmd_local_restart, cmd_local_stop, cmd_local_destroy,
-    cmd_local_logs;
+    cmd_local_logs, cmd_local_traffic;
 extern const struct cli_command cmd_bench_produce, cmd_bench_consume, cmd_bench_e2e, cmd_bench_failover,
     cmd_bench_groups;
 extern const struct cli_command cmd_log_dump, cmd_log_verify;

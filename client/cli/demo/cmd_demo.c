@@ -7,6 +7,7 @@
 #include "client/cli/local/guard.h"
 #include "client/cli/local/local.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <jansson.h>
 #include <signal.h>
@@ -295,11 +296,14 @@ static void print_mails(const struct mail_result *m)
 
 static bool prepare(struct demo *d)
 {
-    char error[512] = "", count[32];
+    char error[512] = "", count[32], url[64];
     demo_view_event(&d->view, "starting %d nodes", NODES);
     if (!(d->keep ? local_scratch_kept : local_scratch)(&d->cluster, NODES)) {
         cli_error(d->command, "%s", d->cluster.error);
         return false;
+    }
+    if (local_console_url(&d->cluster, url, sizeof(url))) {
+        demo_view_event(&d->view, "console: %s", url);
     }
     local_bootstrap(&d->cluster, d->bootstrap, sizeof(d->bootstrap));
     int status = flotilla_client_create(&d->client, d->bootstrap, NULL, error, sizeof(error));
@@ -410,6 +414,29 @@ static void on_interrupt(void *data)
     destroy_cluster(data);
 }
 
+/* A failed demo gets no traffic, so that its cluster can be examined. Returns the exit status. */
+static int leave_running(struct demo *d, int status)
+{
+    FILE *out = d->json ? stderr : stdout;
+    char url[64];
+    pid_t traffic = 0;
+    if (status == CLI_OK && !local_start_traffic(&d->cluster, &traffic)) {
+        cli_error(d->command, "%s", d->cluster.error);
+        status = CLI_FAILED;
+    }
+    if (!local_console_url(&d->cluster, url, sizeof(url))) {
+        return status;
+    }
+    fprintf(out, "\nThe cluster is still running.\n  Console:  %s\n", url);
+    if (status == CLI_OK) {
+        fprintf(out, "  Traffic:  a small shop (process %d), until the cluster stops\n", (int)traffic);
+    }
+    fprintf(out, "  Use it:   eval \"$(%s local env --dir %s)\"\n", program_invocation_name,
+            d->cluster.directory);
+    fprintf(out, "  Stop it:  %s local destroy --dir %s\n", program_invocation_name, d->cluster.directory);
+    return status;
+}
+
 static int run_guarded(struct demo *d)
 {
     if (!guard_start(&d->guard, on_interrupt, d)) {
@@ -421,8 +448,7 @@ static int run_guarded(struct demo *d)
     flotilla_client_destroy(d->client);
     guard_stop(&d->guard);
     if (d->keep) {
-        fprintf(stderr, "the cluster is still running: flotilla local status --dir %s\n",
-                d->cluster.directory);
+        status = leave_running(d, status);
     }
     destroy_cluster(d);
     return status;
@@ -440,7 +466,7 @@ static int run(const struct cli_command *self, int argc, char **argv)
         {"file", 'f', CLI_TEXT, &path, "PATH", "send this file line by line instead of orders", 0, 0},
         {"messages", 'n', CLI_NUMBER, &messages, "N", "number of orders", 100, 100000000},
         {"rate", 0, CLI_NUMBER, &rate, "N", "maximum messages per second", 1, 10000000},
-        {"keep", 'k', CLI_FLAG, &d->keep, NULL, "leave the cluster running and print its directory", 0, 0},
+        {"keep", 'k', CLI_FLAG, &d->keep, NULL, "leave the cluster running, with traffic to watch", 0, 0},
         {"json", 0, CLI_FLAG, &d->json, NULL, "print only the result, as one line of JSON", 0, 0},
     };
     char **rest = NULL;
@@ -460,7 +486,8 @@ const struct cli_command cmd_demo = {
     .name = "demo",
     .arguments = "",
     .summary = "Kill a node during 200,000 orders, then retry and redrive a failing mail",
-    .examples = "  flotilla demo\n  flotilla demo --file /var/log/syslog --rate 5000\n  flotilla demo --json "
+    .examples = "  flotilla demo\n  flotilla demo --keep\n  flotilla demo --file /var/log/syslog --rate "
+                "5000\n  flotilla demo --json "
                 "| tail -n 1",
     .run = run,
 };

@@ -1,5 +1,6 @@
 /* The `flotilla local` commands, which run a cluster on this machine and inject faults into it. */
 #include "client/cli/commands/commands.h"
+#include "client/cli/demo/shop.h"
 #include "client/cli/init/cluster_files.h"
 #include "client/cli/local/local_internal.h"
 #include "client/cli/usage/deletion.h"
@@ -155,6 +156,10 @@ static void print_status_json(const struct local_cluster *c)
     }
     json_t *root = json_pack("{s:s, s:s, s:b, s:o}", "directory", c->directory, "cluster_id", c->cluster_id,
                              "secure", c->secure, "nodes", nodes);
+    char url[64];
+    if (local_console_url(c, url, sizeof(url))) {
+        json_object_set_new(root, "console", json_string(url));
+    }
     json_dumpf(root, stdout, JSON_COMPACT);
     putchar('\n');
     json_decref(root);
@@ -186,6 +191,10 @@ static void print_status(const struct local_cluster *c)
     }
     cli_table_print(table, stdout);
     cli_table_destroy(table);
+    char url[64];
+    if (local_console_url(c, url, sizeof(url))) {
+        printf("\nConsole: %s\n", url);
+    }
 }
 
 /* Warns if the options differ from the existing cluster, whose layout they do not change. */
@@ -522,6 +531,53 @@ static int logs(const struct cli_command *self, int argc, char **argv)
     cli_error(self, "cannot run tail; the log is in %s", path);
     return CLI_FAILED;
 }
+
+static bool is_stopped(const struct local_cluster *c)
+{
+    for (unsigned id = 1; id <= c->count; id++) {
+        if (local_node_state(c, id, NULL) != LOCAL_DOWN) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static int traffic(const struct cli_command *self, int argc, char **argv)
+{
+    struct local_target t;
+    struct local_cluster *c = &t.cluster;
+    char url[64];
+    int parsed = parse_target(self, argc, argv, 0, &t);
+    if (parsed >= 0) {
+        return parsed;
+    }
+    if (!local_console_url(c, url, sizeof(url))) {
+        cli_error(self, "no node is running; run `flotilla local start --dir %s` first", c->directory);
+        return CLI_FAILED;
+    }
+    struct flotilla_client *client = local_connect_as_admin(c);
+    struct shop *shop = client != NULL ? shop_open(client, c->error, sizeof(c->error)) : NULL;
+    if (shop == NULL) {
+        cli_error(self, "%s", c->error);
+        flotilla_client_destroy(client);
+        return CLI_FAILED;
+    }
+    printf("Sending orders until Ctrl-C, or until the cluster stops.\nConsole: %s\n", url);
+    fflush(stdout);
+    for (; !is_stopped(c); cli_sleep_ms(SHOP_TICK_MS)) {
+        shop_tick(shop);
+    }
+    /* Closing the clients would wait for their last commits, which no node can accept. */
+    _exit(CLI_OK);
+}
+
+const struct cli_command cmd_local_traffic = {
+    .name = "local traffic",
+    .arguments = "",
+    .summary = "Send a small shop's orders through topics, groups and queues, to watch them",
+    .examples = "  flotilla local traffic --dir /tmp/cluster",
+    .run = traffic,
+};
 
 const struct cli_command cmd_local_start = {
     .name = "local start",

@@ -103,6 +103,10 @@ void local_program(const char *name, char *out, size_t size);
 /* Writes the nodes' client addresses as a bootstrap list, such as "127.0.0.1:9192,127.0.0.1:9202". It omits
  * retired nodes, and those that do not fit. */
 void local_bootstrap(const struct local_cluster *c, char *out, size_t size);
+/* Writes the address of the console on the first running node. Returns false if no node is running. */
+bool local_console_url(const struct local_cluster *c, char *out, size_t size);
+/* Runs `flotilla local traffic` in the background, with its output in DIR/traffic.log. */
+bool local_start_traffic(struct local_cluster *c, pid_t *pid);
 void local_node_path(const struct local_cluster *c, unsigned id, const char *file, char *out, size_t size);
 /* Returns the parent directory of scratch clusters: $TMPDIR, or /tmp. */
 const char *local_scratch_parent(void);

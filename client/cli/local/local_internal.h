@@ -12,5 +12,7 @@ bool local_save(struct local_cluster *c);
 /* Writes the peer ports through which the node can join, as the value of the setting `join`. */
 enum { LOCAL_CONTACTS_SIZE = LOCAL_FOUNDERS_MAX * 24 };
 void local_contacts(const struct local_cluster *c, unsigned id, char out[LOCAL_CONTACTS_SIZE]);
+/* Returns a new client, or NULL after a failure. */
+struct flotilla_client *local_connect_as_admin(struct local_cluster *c);
 
 #endif

@@ -4,12 +4,16 @@
 
 #include "flotilla.h"
 #include <errno.h>
+#include <fcntl.h>
 #include <ftw.h>
 #include <inttypes.h>
+#include <signal.h>
+#include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#define TRAFFIC_LOG "traffic.log"
 enum { POLL_MS = 10 };
 
 /* ---- readiness ---- */
@@ -76,7 +80,7 @@ static bool all_running(struct local_cluster *c)
     return true;
 }
 
-static struct flotilla_client *connect_as_admin(struct local_cluster *c)
+struct flotilla_client *local_connect_as_admin(struct local_cluster *c)
 {
     char bootstrap[LOCAL_NODES_MAX * 24];
     struct cli_profile profile;
@@ -89,7 +93,7 @@ static struct flotilla_client *connect_as_admin(struct local_cluster *c)
 
 bool local_wait_ready(struct local_cluster *c, int64_t timeout_ms)
 {
-    struct flotilla_client *client = connect_as_admin(c);
+    struct flotilla_client *client = local_connect_as_admin(c);
     if (client == NULL) {
         return false;
     }
@@ -153,6 +157,43 @@ bool local_scratch_kept(struct local_cluster *c, unsigned count)
     return start_scratch(c, count, false, false);
 }
 
+/* ---- the console, and traffic to show in it ---- */
+
+bool local_console_url(const struct local_cluster *c, char *out, size_t size)
+{
+    for (const struct local_node *n = c->nodes; n < c->nodes + c->count; n++) {
+        if (local_node_state(c, n->id, NULL) == LOCAL_RUNNING) {
+            snprintf(out, size, "%s://%s:%u/", c->secure ? "https" : "http", n->host, n->http_port);
+            return true;
+        }
+    }
+    return false;
+}
+
+bool local_start_traffic(struct local_cluster *c, pid_t *pid)
+{
+    char program[4096], log[4300];
+    char *arguments[] = {program,           (char[]){"local"}, (char[]){"traffic"},
+                         (char[]){"--dir"}, c->directory,      NULL};
+    posix_spawn_file_actions_t files;
+    posix_spawnattr_t attributes;
+    sigset_t no_signals;
+    local_program("flotilla", program, sizeof(program));
+    snprintf(log, sizeof(log), "%s/" TRAFFIC_LOG, c->directory);
+    sigemptyset(&no_signals);
+    posix_spawnattr_init(&attributes);
+    posix_spawnattr_setsigmask(&attributes, &no_signals);
+    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID | POSIX_SPAWN_SETSIGMASK);
+    posix_spawn_file_actions_init(&files);
+    posix_spawn_file_actions_addopen(&files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
+    posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, log, O_WRONLY | O_CREAT | O_TRUNC, 0644);
+    posix_spawn_file_actions_adddup2(&files, STDOUT_FILENO, STDERR_FILENO);
+    int error = posix_spawnp(pid, program, &files, &attributes, arguments, environ);
+    posix_spawn_file_actions_destroy(&files);
+    posix_spawnattr_destroy(&attributes);
+    return error == 0 || local_fail(c, "cannot start the traffic with %s: %s", program, strerror(error));
+}
+
 /* ---- removal ---- */
 
 static int remove_one(const char *path, const struct stat *status, int type, struct FTW *walk)
@@ -183,6 +224,8 @@ bool local_destroy(struct local_cluster *c)
         local_security_path(c, "", path, sizeof(path));
         ok = remove_tree(c, path);
     }
+    snprintf(path, sizeof(path), "%s/" TRAFFIC_LOG, c->directory);
+    ok = ok && remove_tree(c, path);
     snprintf(path, sizeof(path), "%s/cluster.json", c->directory);
     if (!ok || !remove_tree(c, path)) {
         return false;
@@ -227,7 +270,7 @@ static void remove_rejected_node(struct local_cluster *c)
 
 bool local_wait_joined(struct local_cluster *c, unsigned id, int64_t timeout_ms)
 {
-    struct flotilla_client *client = connect_as_admin(c);
+    struct flotilla_client *client = local_connect_as_admin(c);
     if (client == NULL) {
         return false;
     }
