@@ -303,7 +303,7 @@ static void on_committed(struct group_req *req, int status)
 {
     struct api_call *call = req->data;
     if (status == 0)
-        move_respond(call, call->state);
+        position_respond(call, call->state);
     else
         finish_or_forward(req, status);
 }
@@ -336,9 +336,9 @@ static void on_reset_planned(struct api_call *call, json_t *rows)
     if (!rows_check(call, rows))
         return;
     for (size_t i = 0; i < json_array_size(rows); i++)
-        row_set_integer(json_array_get(rows, i), "after", move_target(call, json_array_get(rows, i)));
+        row_set_integer(json_array_get(rows, i), "after", position_target(call, json_array_get(rows, i)));
     if (api_boolean(call, "dry_run"))
-        move_respond(call, rows);
+        position_respond(call, rows);
     else
         commit_rows(call, rows);
 }
@@ -347,7 +347,7 @@ static void add_reset_rows(const struct group_read_req *req, const struct topic_
 {
     size_t first = json_array_size(rows);
     struct offset_commit commit;
-    move_add_rows(req->base.data, topic, rows);
+    position_add_rows(req->base.data, topic, rows);
     for (size_t i = first; i < json_array_size(rows); i++)
         if (group_find_offset(req, topic->id, row_partition(json_array_get(rows, i)), &commit))
             row_set_integer(json_array_get(rows, i), "before", commit.offset);
@@ -391,7 +391,7 @@ static void on_offsets_fetched(struct group_req *base, int status)
     else if (json_array_size(rows) > OFFSETS_COMMIT_MAX)
         api_fail(call, ERR_TOO_LARGE, "there are too many partitions for one commit; select fewer");
     else
-        move_plan(call, rows, on_reset_planned);
+        position_plan(call, rows, on_reset_planned);
 }
 
 static void reset_group(struct api_call *call)
@@ -399,7 +399,7 @@ static void reset_group(struct api_call *call)
     int denial = authorize(call->session, ACL_READ, ACL_GROUP, api_string(call, "group", NULL));
     if (denial != 0)
         api_fail(call, denial, NULL);
-    else if (move_check(call))
+    else if (position_check(call))
         group_fetch_offsets(call->session, create_request(call, sizeof(struct group_read_req)),
                             on_offsets_fetched);
 }
@@ -440,7 +440,7 @@ static const struct field group_parameter[] = {GROUP_PARAMETER, {0}};
 
 static const struct field reset_fields[] = {
     STRING_IN("topic", OPTIONAL, 1, TOPIC_NAME_MAX, "Only this topic. The default is all with an offset."),
-    MOVE_FIELDS,
+    POSITION_FIELDS,
     {0},
 };
 
@@ -461,7 +461,7 @@ const struct api_operation group_operations[] = {
      "delete on the group", .parameters = group_parameter, .run = delete_group},
     {"resetGroup", "POST", "/v1/groups/{group}/reset", "Move the offsets of a group without members",
      "read on the group and on its topics", .parameters = group_parameter, .body = reset_fields,
-     .result = move_result_fields, .run = reset_group},
+     .result = position_result_fields, .run = reset_group},
     {"removeGroupMember", "DELETE", "/v1/groups/{group}/members/{instance}",
      "Remove a static member without waiting for its session timeout", "read on the group",
      .parameters = (const struct field[]){GROUP_PARAMETER,

@@ -100,22 +100,22 @@ static void list_offsets(struct api_call *call)
     offsets_gather(call, page->items, on_listed);
 }
 
-/* ---- moving a position ---- */
+/* ---- changing a position ---- */
 
-static const struct field moved_fields[] = {
+static const struct field changed_fields[] = {
     ROW_FIELDS,
     INTEGER("before", OPTIONAL, "The previous offset, if there was one."),
     INTEGER("after", REQUIRED, "The new offset."),
     {0},
 };
 
-const struct field move_result_fields[] = {
+const struct field position_result_fields[] = {
     BOOLEAN("dry_run", REQUIRED, "True if nothing was changed."),
-    OBJECT("partitions", REQUIRED | LIST, moved_fields, "The selected partitions."),
+    OBJECT("partitions", REQUIRED | LIST, changed_fields, "The selected partitions."),
     {0},
 };
 
-bool move_check(struct api_call *call)
+bool position_check(struct api_call *call)
 {
     const char *to = api_string(call, "to", NULL);
     if ((to != NULL) + (api_integer(call, "offset", -1) >= 0) + (api_integer(call, "time_ms", -1) >= 0) != 1)
@@ -127,7 +127,7 @@ bool move_check(struct api_call *call)
     return false;
 }
 
-void move_add_rows(const struct api_call *call, const struct topic_meta *topic, json_t *rows)
+void position_add_rows(const struct api_call *call, const struct topic_meta *topic, json_t *rows)
 {
     int64_t selected = api_integer(call, "partition", -1);
     if (selected >= 0)
@@ -136,7 +136,7 @@ void move_add_rows(const struct api_call *call, const struct topic_meta *topic, 
         json_array_append_new(rows, row_create(topic->name, i));
 }
 
-void move_plan(struct api_call *call, json_t *rows, rows_cb done)
+void position_plan(struct api_call *call, json_t *rows, rows_cb done)
 {
     int64_t time_ms = api_integer(call, "time_ms", -1);
     for (size_t i = 0; time_ms >= 0 && i < json_array_size(rows); i++)
@@ -144,7 +144,7 @@ void move_plan(struct api_call *call, json_t *rows, rows_cb done)
     offsets_gather(call, rows, done);
 }
 
-int64_t move_target(const struct api_call *call, const json_t *row)
+int64_t position_target(const struct api_call *call, const json_t *row)
 {
     int64_t start = row_integer(row, "start_offset"), end = row_integer(row, "end_offset");
     const char *to = api_string(call, "to", NULL);
@@ -154,15 +154,15 @@ int64_t move_target(const struct api_call *call, const json_t *row)
     return offset < start ? start : offset > end ? end : offset;
 }
 
-void move_respond(struct api_call *call, json_t *rows)
+void position_respond(struct api_call *call, json_t *rows)
 {
     json_t *partitions = json_array();
     for (size_t i = 0; i < json_array_size(rows); i++) {
-        json_t *row = json_array_get(rows, i), *moved = row_create(row_topic(row), row_partition(row));
+        json_t *row = json_array_get(rows, i), *change = row_create(row_topic(row), row_partition(row));
         if (row_integer(row, "before") >= 0)
-            row_set_integer(moved, "before", row_integer(row, "before"));
-        row_set_integer(moved, "after", row_integer(row, "after"));
-        json_array_append_new(partitions, moved);
+            row_set_integer(change, "before", row_integer(row, "before"));
+        row_set_integer(change, "after", row_integer(row, "after"));
+        json_array_append_new(partitions, change);
     }
     api_respond(call,
                 json_pack("{sb so}", "dry_run", api_boolean(call, "dry_run"), "partitions", partitions));
@@ -214,7 +214,7 @@ static void trim_partitions(struct api_call *call)
 static void on_trimmed(struct api_call *call, json_t *rows)
 {
     if (rows_check(call, rows))
-        move_respond(call, rows);
+        position_respond(call, rows);
 }
 
 /* No record is deleted unless the new start of every partition is known. */
@@ -229,10 +229,10 @@ static void on_trim_planned(struct api_call *call, json_t *rows)
             return;
         }
         row_set_integer(row, "before", row_integer(row, "start_offset"));
-        row_set_integer(row, "after", move_target(call, row));
+        row_set_integer(row, "after", position_target(call, row));
     }
     if (api_boolean(call, "dry_run"))
-        move_respond(call, rows);
+        position_respond(call, rows);
     else
         gather_rows(call, &leader_operations[TRIM_PARTITIONS], rows, on_trimmed);
 }
@@ -240,15 +240,15 @@ static void on_trim_planned(struct api_call *call, json_t *rows)
 static void trim_topic(struct api_call *call)
 {
     const struct topic_meta *topic = api_find_topic(call, ACL_DELETE);
-    if (topic == NULL || !move_check(call))
+    if (topic == NULL || !position_check(call))
         return;
     json_t *rows = api_keep(call, json_array());
-    move_add_rows(call, topic, rows);
+    position_add_rows(call, topic, rows);
     if (api_integer(call, "offset", -1) >= 0 && json_array_size(rows) > 1)
         api_fail(call, ERR_INVALID_ARGUMENT,
                  "each partition has its own offsets: add partition, or use time_ms");
     else
-        move_plan(call, rows, on_trim_planned);
+        position_plan(call, rows, on_trim_planned);
 }
 
 static const struct field lookup_fields[] = {
@@ -275,6 +275,6 @@ const struct api_operation offset_operations[] = {
      .result = (const struct field[]){PAGE_RESULT(offset_fields), {0}}, .run = list_offsets},
     {"trimTopic", "POST", "/v1/topics/{topic}/trim", "Delete the records before an offset or a time",
      "delete on the topic", .parameters = (const struct field[]){TOPIC_PARAMETER, {0}},
-     .body = (const struct field[]){MOVE_FIELDS, {0}}, .result = move_result_fields, .run = trim_topic},
+     .body = (const struct field[]){POSITION_FIELDS, {0}}, .result = position_result_fields, .run = trim_topic},
     {0},
 };

@@ -15,9 +15,9 @@
 /* Adds the members of OFFSET_ROW_FIELDS to each row. Works like gather_rows. */
 void offsets_gather(struct api_call *call, json_t *rows, rows_cb done);
 
-/* ---- moving a position: a group's offset, or the start of a partition ---- */
+/* ---- changing a position: a group's offset, or the start of a partition ---- */
 
-#define MOVE_FIELDS                                                                                          \
+#define POSITION_FIELDS                                                                                          \
     STRING("to", OPTIONAL, "start or end. Give exactly one of to, offset and time_ms."),                     \
         INTEGER_IN("offset", OPTIONAL, 0, INT64_MAX, "Move to this offset."),                                \
         INTEGER_IN("time_ms", OPTIONAL, 0, INT64_MAX,                                                        \
@@ -25,18 +25,18 @@ void offsets_gather(struct api_call *call, json_t *rows, rows_cb done);
         INTEGER_IN("partition", OPTIONAL, 0, INT32_MAX, "Only this partition. The default is all."),         \
         BOOLEAN("dry_run", OPTIONAL, "Return the result, and change nothing.")
 
-extern const struct field move_result_fields[];
+extern const struct field position_result_fields[];
 
-/* Fails the call and returns false if the arguments of MOVE_FIELDS contradict each other. */
-bool move_check(struct api_call *call);
+/* Fails the call and returns false if the arguments of POSITION_FIELDS contradict each other. */
+bool position_check(struct api_call *call);
 /* Appends a row for each of the topic's partitions that the arguments select. */
-void move_add_rows(const struct api_call *call, const struct topic_meta *topic, json_t *rows);
-/* Calls offsets_gather, so that move_target can be used. */
-void move_plan(struct api_call *call, json_t *rows, rows_cb done);
+void position_add_rows(const struct api_call *call, const struct topic_meta *topic, json_t *rows);
+/* Calls offsets_gather, so that position_target can be used. */
+void position_plan(struct api_call *call, json_t *rows, rows_cb done);
 /* Returns the offset that the arguments select in a row without an error, limited to the partition's range.
  */
-int64_t move_target(const struct api_call *call, const json_t *row);
+int64_t position_target(const struct api_call *call, const json_t *row);
 /* Responds with the rows' members "before" and "after". */
-void move_respond(struct api_call *call, json_t *rows);
+void position_respond(struct api_call *call, json_t *rows);
 
 #endif
