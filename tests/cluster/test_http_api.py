@@ -543,6 +543,8 @@ def check_every_operation_needs_a_right(anonymous, nobody):
             examples = {p["name"]: example_of(p["schema"]) for p in operation["parameters"]}
             path = pattern[len("/v1"):].format(**examples)
             body = example_of(operation["requestBody"]["content"]["application/json"]["schema"]) if "requestBody" in operation else None
+            if body is not None:  # A schema cannot express that these operations need more.
+                body |= {"resetGroup": {"to": "end"}, "revokeAcl": {"name": "secret"}}.get(operation["operationId"], {})
             anonymous(method.upper(), path, body, 401)
             assert "Basic" in anonymous.response_headers["WWW-Authenticate"]
             if operation["operationId"] == "whoami":

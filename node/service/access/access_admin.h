@@ -23,7 +23,7 @@ struct credential_change {
     enum scram_mechanism mechanism;
     bool remove; /* If true, the remaining fields are ignored. */
     uint32_t iterations;
-    const uint8_t *salt, *salted_password; /* Computed by the client, or by the HTTP API for its client. */
+    const uint8_t *salt, *salted_password; /* Computed by the client, or by admin_set_password. */
     size_t salt_size, salted_password_size;
 };
 
@@ -37,6 +37,16 @@ enum user_condition { USER_ANY, USER_MUST_BE_NEW, USER_MUST_EXIST };
 void admin_alter_user(const struct session *session, struct admin_req *req, const char *name,
                       enum user_condition condition, const struct credential_change *changes, size_t count,
                       admin_cb cb);
+
+struct password_change {
+    const char *user, *password;
+    enum user_condition condition;
+    uint32_t iterations; /* At most SCRAM_ITERATIONS_MAX. */
+};
+/* Calls admin_alter_user with credentials for all mechanisms. Unlike in the other calls, the session and the
+ * strings must stay valid until the callback. */
+void admin_set_password(const struct session *session, struct admin_req *req,
+                        const struct password_change *change, admin_cb cb);
 /* Deletes a user with all credentials. The user's ACLs and quotas remain. */
 void admin_delete_user(const struct session *session, struct admin_req *req, const char *name, admin_cb cb);
 

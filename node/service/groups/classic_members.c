@@ -144,3 +144,32 @@ void group_classic_leave(const struct session *session, struct classic_members_r
         .operation = ACL_READ, .run = run_leave, .responded = on_native_removed};
     group_req_start(session, &req->base, &op, cb);
 }
+
+/* ---- removal by an operator ---- */
+
+static void on_static_removed(struct group_req *base, int status, const char *message, int64_t epoch)
+{
+    (void)message, (void)epoch;
+    group_req_finish(base, status);
+}
+
+static void run_removal(struct group_req *base, struct partition *partition, struct coordinator *coordinator)
+{
+    const char *instance_id = container_of(base, struct static_member_req, base)->instance_id;
+    (void)partition;
+    if (coordinator_is_native(coordinator, base->group)) {
+        coordinator_leave(coordinator, base->group, "", instance_id, base);
+        return;
+    }
+    int16_t error = classic_coordinator_leave(coordinator_classic(coordinator), base->group, "", instance_id);
+    group_req_finish(base, error == KAFKA_ERR_NONE                ? 0
+                           : error == KAFKA_ERR_UNKNOWN_MEMBER_ID ? ERR_UNKNOWN_MEMBER
+                                                                  : ERR_LEADER_NOT_AVAILABLE);
+}
+
+void group_remove_static_member(const struct session *session, struct static_member_req *req, group_cb cb)
+{
+    static const struct group_op op = {
+        .operation = ACL_READ, .run = run_removal, .responded = on_static_removed};
+    group_req_start(session, &req->base, &op, cb);
+}

@@ -46,4 +46,12 @@ void group_classic_heartbeat(const struct session *session, struct classic_membe
 /* Also removes members of a native group. */
 void group_classic_leave(const struct session *session, struct classic_members_req *req, group_cb cb);
 
+struct static_member_req {
+    struct group_req base;
+    const char *instance_id;
+};
+/* Removes a static member from a group of any protocol, for an operator. Unlike the calls above, it reports
+ * the coordinator's decision in the status, which can be ERR_UNKNOWN_MEMBER. */
+void group_remove_static_member(const struct session *session, struct static_member_req *req, group_cb cb);
+
 #endif

@@ -179,9 +179,7 @@ static void revoke_acl(struct api_call *call)
 {
     const struct acl filter = decode_rule(call->arguments);
     if (filter.name[0] == '\0') {
-        int denial = authorize(call->session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
-        api_fail(call, denial != 0 ? denial : ERR_INVALID_ARGUMENT,
-                 denial != 0 ? NULL : "name is required unless the resource is the cluster");
+        api_fail(call, ERR_INVALID_ARGUMENT, "name is required unless the resource is the cluster");
         return;
     }
     call->state = json_array();

@@ -4,8 +4,8 @@
 #include "node/frontend/http/api/operations/offsets.h"
 #include "node/frontend/http/api/values.h"
 #include "node/service/groups/inspect.h"
+#include "node/service/groups/reset.h"
 #include "proto/kafka/consumer_protocol.h"
-#include "proto/kafka/errors.h"
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
@@ -299,109 +299,69 @@ static void get_group(struct api_call *call)
 
 /* ---- resetting ---- */
 
+struct resetting {
+    struct group_reset_req req;
+    json_t *rows; /* One for each of req.resets. */
+};
+
 static void on_committed(struct group_req *req, int status)
 {
     struct api_call *call = req->data;
+    struct resetting *r = call->state;
+    group_reset_close(&r->req);
     if (status == 0)
-        position_respond(call, call->state);
+        position_respond(call, r->rows);
     else
         finish_or_forward(req, status);
 }
 
-static void commit_rows(struct api_call *call, json_t *rows)
+static void on_ranges_found(struct api_call *call, json_t *rows)
 {
-    struct group_commit_req *req = create_request(call, sizeof(*req));
-    struct offset_commit *commits = api_allocate(call, json_array_size(rows) * sizeof(*commits));
-    for (size_t i = 0; i < json_array_size(rows); i++) {
-        const json_t *row = json_array_get(rows, i);
-        const struct topic_meta *topic =
-            view_visible_topic(call->session, row_topic(row), strlen(row_topic(row)));
-        if (topic == NULL) {
-            api_fail(call, view_missing_error(call->service, ERR_UNKNOWN_TOPIC), NULL);
-            return;
+    struct resetting *r = call->state;
+    bool commits = !api_boolean(call, "dry_run");
+    for (size_t i = 0; i < r->req.count; i++) {
+        json_t *row = json_array_get(rows, i);
+        if (json_object_get(row, "error") != NULL) {
+            commits = false;
+            break;
         }
-        commits[i] = (struct offset_commit){
-            .partition = row_partition(row), .offset = row_integer(row, "after"), .leader_epoch = -1};
-        memcpy(commits[i].topic_id, topic->id, TOPIC_ID_SIZE);
+        r->req.resets[i].after = position_target(call, row);
+        row_set_integer(row, "after", r->req.resets[i].after);
     }
-    req->offsets = commits;
-    req->count = json_array_size(rows);
-    req->member_id = "";
-    call->state = rows;
-    group_commit_offsets(call->session, req, on_committed);
-}
-
-static void on_reset_planned(struct api_call *call, json_t *rows)
-{
-    if (!rows_check(call, rows))
+    if (commits) {
+        group_reset_commit(call->session, &r->req, on_committed);
         return;
-    for (size_t i = 0; i < json_array_size(rows); i++)
-        row_set_integer(json_array_get(rows, i), "after", position_target(call, json_array_get(rows, i)));
-    if (api_boolean(call, "dry_run"))
-        position_respond(call, rows);
-    else
-        commit_rows(call, rows);
-}
-
-static void add_reset_rows(const struct group_read_req *req, const struct topic_meta *topic, json_t *rows)
-{
-    size_t first = json_array_size(rows);
-    struct offset_commit commit;
-    position_add_rows(req->base.data, topic, rows);
-    for (size_t i = first; i < json_array_size(rows); i++)
-        if (group_find_offset(req, topic->id, row_partition(json_array_get(rows, i)), &commit))
-            row_set_integer(json_array_get(rows, i), "before", commit.offset);
-}
-
-/* Adds the rows of each topic in which the group has an offset. */
-static void add_committed_topics(const struct group_read_req *req, json_t *rows)
-{
-    struct api_call *call = req->base.data;
-    struct collector c = collector_create(call);
-    const char *previous = "";
-    group_each_offset(req, add_offset, &c);
-    rows_sort(c.rows);
-    for (size_t i = 0; i < json_array_size(c.rows); i++) {
-        const char *name = row_topic(json_array_get(c.rows, i));
-        if (strcmp(name, previous) != 0)
-            add_reset_rows(req, view_visible_topic(call->session, name, strlen(name)), rows);
-        previous = name;
     }
+    group_reset_close(&r->req);
+    if (rows_check(call, rows))
+        position_respond(call, rows);
 }
 
-static void on_offsets_fetched(struct group_req *base, int status)
+static void on_reset_planned(struct group_req *base, int status)
 {
+    struct api_call *call = base->data;
+    struct resetting *r = call->state;
     if (status != 0) {
         finish_or_forward(base, status);
         return;
     }
-    struct api_call *call = base->data;
-    const struct group_read_req *req = container_of(base, struct group_read_req, base);
-    json_t *rows = api_keep(call, json_array());
-    if (api_string(call, "topic", NULL) != NULL) {
-        const struct topic_meta *topic = api_find_topic(call, ACL_READ);
-        if (topic == NULL)
-            return;
-        add_reset_rows(req, topic, rows);
-    } else {
-        add_committed_topics(req, rows);
+    r->rows = api_keep(call, json_array());
+    for (const struct offset_reset *p = r->req.resets; p < r->req.resets + r->req.count; p++) {
+        json_t *row = row_create(p->topic->name, p->partition);
+        row_set_integer(row, "before", p->before);
+        json_array_append_new(r->rows, row);
     }
-    if (json_array_size(rows) == 0)
-        api_fail(call, ERR_UNKNOWN_GROUP, "the group has no offsets; give a topic to set initial offsets");
-    else if (json_array_size(rows) > OFFSETS_COMMIT_MAX)
-        api_fail(call, ERR_TOO_LARGE, "there are too many partitions for one commit; select fewer");
-    else
-        position_plan(call, rows, on_reset_planned);
+    position_plan(call, r->rows, on_ranges_found);
 }
 
 static void reset_group(struct api_call *call)
 {
-    int denial = authorize(call->session, ACL_READ, ACL_GROUP, api_string(call, "group", NULL));
-    if (denial != 0)
-        api_fail(call, denial, NULL);
-    else if (position_check(call))
-        group_fetch_offsets(call->session, create_request(call, sizeof(struct group_read_req)),
-                            on_offsets_fetched);
+    if (!position_check(call))
+        return;
+    struct resetting *r = call->state = create_request(call, sizeof(*r));
+    r->req.topic = api_string(call, "topic", NULL);
+    r->req.partition = api_integer(call, "partition", -1);
+    group_reset_plan(call->session, &r->req, on_reset_planned);
 }
 
 /* ---- deleting ---- */
@@ -411,27 +371,11 @@ static void delete_group(struct api_call *call)
     group_delete(call->session, create_request(call, sizeof(struct group_delete_req)), finish_or_forward);
 }
 
-static void on_removed(struct group_req *base, int status)
-{
-    const struct classic_members_req *req = container_of(base, struct classic_members_req, base);
-    if (status == 0 && req->members->error != KAFKA_ERR_NONE)
-        api_fail(base->data,
-                 req->members->error == KAFKA_ERR_UNKNOWN_MEMBER_ID ? ERR_UNKNOWN_MEMBER
-                                                                    : ERR_LEADER_NOT_AVAILABLE,
-                 NULL);
-    else
-        finish_or_forward(base, status);
-}
-
-/* Unlike group_leave, this call finds the member in a group of any protocol. */
 static void remove_member(struct api_call *call)
 {
-    struct classic_members_req *req = create_request(call, sizeof(*req));
-    req->members = api_allocate(call, sizeof(*req->members));
-    *req->members =
-        (struct classic_member_ref){.member_id = "", .instance_id = api_string(call, "instance", NULL)};
-    req->count = 1;
-    group_classic_leave(call->session, req, on_removed);
+    struct static_member_req *req = create_request(call, sizeof(*req));
+    req->instance_id = api_string(call, "instance", NULL);
+    group_remove_static_member(call->session, req, finish_or_forward);
 }
 
 #define GROUP_PARAMETER STRING("group", REQUIRED, "The group's name.")

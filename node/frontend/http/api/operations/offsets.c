@@ -127,7 +127,7 @@ bool position_check(struct api_call *call)
     return false;
 }
 
-void position_add_rows(const struct api_call *call, const struct topic_meta *topic, json_t *rows)
+static void add_selected_rows(const struct api_call *call, const struct topic_meta *topic, json_t *rows)
 {
     int64_t selected = api_integer(call, "partition", -1);
     if (selected >= 0)
@@ -243,7 +243,7 @@ static void trim_topic(struct api_call *call)
     if (topic == NULL || !position_check(call))
         return;
     json_t *rows = api_keep(call, json_array());
-    position_add_rows(call, topic, rows);
+    add_selected_rows(call, topic, rows);
     if (api_integer(call, "offset", -1) >= 0 && json_array_size(rows) > 1)
         api_fail(call, ERR_INVALID_ARGUMENT,
                  "each partition has its own offsets: add partition, or use time_ms");
@@ -275,6 +275,7 @@ const struct api_operation offset_operations[] = {
      .result = (const struct field[]){PAGE_RESULT(offset_fields), {0}}, .run = list_offsets},
     {"trimTopic", "POST", "/v1/topics/{topic}/trim", "Delete the records before an offset or a time",
      "delete on the topic", .parameters = (const struct field[]){TOPIC_PARAMETER, {0}},
-     .body = (const struct field[]){POSITION_FIELDS, {0}}, .result = position_result_fields, .run = trim_topic},
+     .body = (const struct field[]){POSITION_FIELDS, {0}}, .result = position_result_fields,
+     .run = trim_topic},
     {0},
 };

@@ -17,7 +17,7 @@ void offsets_gather(struct api_call *call, json_t *rows, rows_cb done);
 
 /* ---- changing a position: a group's offset, or the start of a partition ---- */
 
-#define POSITION_FIELDS                                                                                          \
+#define POSITION_FIELDS                                                                                      \
     STRING("to", OPTIONAL, "start or end. Give exactly one of to, offset and time_ms."),                     \
         INTEGER_IN("offset", OPTIONAL, 0, INT64_MAX, "Move to this offset."),                                \
         INTEGER_IN("time_ms", OPTIONAL, 0, INT64_MAX,                                                        \
@@ -29,8 +29,6 @@ extern const struct field position_result_fields[];
 
 /* Fails the call and returns false if the arguments of POSITION_FIELDS contradict each other. */
 bool position_check(struct api_call *call);
-/* Appends a row for each of the topic's partitions that the arguments select. */
-void position_add_rows(const struct api_call *call, const struct topic_meta *topic, json_t *rows);
 /* Calls offsets_gather, so that position_target can be used. */
 void position_plan(struct api_call *call, json_t *rows, rows_cb done);
 /* Returns the offset that the arguments select in a row without an error, limited to the partition's range.

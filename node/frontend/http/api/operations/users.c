@@ -62,56 +62,11 @@ static void get_session(struct api_call *call)
         INTEGER_IN("iterations", OPTIONAL, SCRAM_ITERATIONS_MIN, SCRAM_ITERATIONS_MAX,                       \
                    "The SCRAM iterations. More make each login slower. The default is the minimum.")
 
-/* Derives the credentials on a worker thread, because that takes milliseconds. The call owns the job and the
- * strings, and cannot end before the job does. */
-struct password_job {
-    struct env_work work;
-    struct api_call *call;
-    const char *user, *password;
-    enum user_condition condition;
-    struct credential_change changes[SCRAM_MECHANISMS];
-    uint8_t salts[SCRAM_MECHANISMS][SCRAM_SALT_SIZE], salted_passwords[SCRAM_MECHANISMS][SCRAM_KEY_MAX];
-};
-
-static void salt_password(struct env_work *work)
-{
-    struct password_job *job = container_of(work, struct password_job, work);
-    for (unsigned i = 0; i < SCRAM_MECHANISMS; i++) {
-        const struct credential_change *c = &job->changes[i];
-        scram_salt_password(c->mechanism, job->password, strlen(job->password), c->salt, c->salt_size,
-                            c->iterations, job->salted_passwords[i]);
-    }
-}
-
-static void on_password_salted(struct env_work *work)
-{
-    struct password_job *job = container_of(work, struct password_job, work);
-    admin_alter_user(job->call->session, api_admin_req(job->call), job->user, job->condition, job->changes,
-                     SCRAM_MECHANISMS, api_finish_admin);
-    explicit_bzero(job->salted_passwords, sizeof(job->salted_passwords));
-}
-
 static void store_password(struct api_call *call, const char *user, enum user_condition condition)
 {
-    /* The service checks the right too, but only after the client has occupied a worker. */
-    int denial = authorize(call->session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME);
-    if (denial != 0) {
-        api_fail(call, denial, NULL);
-        return;
-    }
-    struct password_job *job = api_allocate(call, sizeof(*job));
-    *job = (struct password_job){
-        .call = call, .user = user, .password = api_string(call, "password", NULL), .condition = condition};
-    env_random_bytes(call->service->env, job->salts, sizeof(job->salts));
-    for (unsigned i = 0; i < SCRAM_MECHANISMS; i++)
-        job->changes[i] = (struct credential_change){
-            .mechanism = SCRAM_SHA_256 + i,
-            .iterations = (uint32_t)api_integer(call, "iterations", SCRAM_ITERATIONS_MIN),
-            .salt = job->salts[i],
-            .salt_size = SCRAM_SALT_SIZE,
-            .salted_password = job->salted_passwords[i],
-            .salted_password_size = scram_key_size(SCRAM_SHA_256 + i)};
-    env_work(call->service->env, &job->work, salt_password, on_password_salted);
+    const struct password_change change = {user, api_string(call, "password", NULL), condition,
+                                           (uint32_t)api_integer(call, "iterations", SCRAM_ITERATIONS_MIN)};
+    admin_set_password(call->session, api_admin_req(call), &change, api_finish_admin);
 }
 
 static void create_user(struct api_call *call)

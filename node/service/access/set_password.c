@@ -1,0 +1,59 @@
+/* Derives a user's credentials from a password on a worker thread, because that takes milliseconds. */
+#include "node/base/memory.h"
+#include "node/service/access/access_admin.h"
+#include "node/service/access/authorize.h"
+#include <stdlib.h>
+#include <string.h>
+
+struct password_job {
+    struct env_work work;
+    const struct session *session;
+    struct admin_req *req;
+    admin_cb cb;
+    struct password_change request;
+    struct credential_change changes[SCRAM_MECHANISMS];
+    uint8_t salts[SCRAM_MECHANISMS][SCRAM_SALT_SIZE], salted_passwords[SCRAM_MECHANISMS][SCRAM_KEY_MAX];
+};
+
+static void salt_password(struct env_work *work)
+{
+    struct password_job *job = container_of(work, struct password_job, work);
+    const char *password = job->request.password;
+    for (unsigned i = 0; i < SCRAM_MECHANISMS; i++) {
+        const struct credential_change *c = &job->changes[i];
+        scram_salt_password(c->mechanism, password, strlen(password), c->salt, c->salt_size, c->iterations,
+                            job->salted_passwords[i]);
+    }
+}
+
+static void on_password_salted(struct env_work *work)
+{
+    struct password_job *job = container_of(work, struct password_job, work);
+    admin_alter_user(job->session, job->req, job->request.user, job->request.condition, job->changes,
+                     SCRAM_MECHANISMS, job->cb);
+    explicit_bzero(job->salted_passwords, sizeof(job->salted_passwords));
+    free(job);
+}
+
+void admin_set_password(const struct session *session, struct admin_req *req,
+                        const struct password_change *change, admin_cb cb)
+{
+    /* A client without the right must not occupy a worker. The empty change records and reports the denial.
+     */
+    if (!authorize_permits(session, ACL_ALTER, ACL_CLUSTER, ACL_CLUSTER_NAME)) {
+        admin_alter_user(session, req, change->user, change->condition, NULL, 0, cb);
+        return;
+    }
+    struct password_job *job = memory_alloc(sizeof(*job));
+    *job = (struct password_job){.session = session, .req = req, .cb = cb, .request = *change};
+    env_random_bytes(session->service->env, job->salts, sizeof(job->salts));
+    for (unsigned i = 0; i < SCRAM_MECHANISMS; i++)
+        job->changes[i] =
+            (struct credential_change){.mechanism = SCRAM_SHA_256 + i,
+                                       .iterations = change->iterations,
+                                       .salt = job->salts[i],
+                                       .salt_size = SCRAM_SALT_SIZE,
+                                       .salted_password = job->salted_passwords[i],
+                                       .salted_password_size = scram_key_size(SCRAM_SHA_256 + i)};
+    env_work(session->service->env, &job->work, salt_password, on_password_salted);
+}
