@@ -1,6 +1,7 @@
 /* Implements flotilla_topic_measure and flotilla_group_lags. Both need a request for each topic or group, so
  * they keep CLIENT_REQUESTS_MAX requests in flight. */
 #include "client/api/client.h"
+#include "proto/util/lag.h"
 
 enum { NODE_TIMEOUT_MS = 1000, RESPONSES_LIMIT_BYTES = 256 * 1024 * 1024 };
 
@@ -195,11 +196,10 @@ static int64_t lag_of(struct lag_survey *s, const Flotilla__DescribeGroupRespons
         qsort(positions, count, sizeof(*positions), compare_positions);
     for (size_t i = 0; i < count; i++) {
         const struct flotilla_partition_info *p = positions[i].partition;
-        int64_t from = positions[i].offset > p->log_start_offset ? positions[i].offset : p->log_start_offset;
         if (p->high_watermark < 0)
             return -1;
-        if ((i == 0 || p != positions[i - 1].partition) && p->high_watermark > from)
-            lag += p->high_watermark - from;
+        if (i == 0 || p != positions[i - 1].partition)
+            lag += lag_offsets(positions[i].offset, p->log_start_offset, p->high_watermark);
     }
     return lag;
 }

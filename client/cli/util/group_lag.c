@@ -1,5 +1,6 @@
 /* Combines a group's committed offsets with the partitions' end offsets and record timestamps. */
 #include "client/cli/util/group_lag.h"
+#include "proto/util/lag.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -78,11 +79,7 @@ static void fetch_log_ranges(struct group_lag *lag, struct flotilla_client *clie
 
 int64_t group_lag_records(const struct group_lag_row *row)
 {
-    int64_t from = row->committed > row->start ? row->committed : row->start;
-    if (row->end < 0) {
-        return -1;
-    }
-    return row->end > from ? row->end - from : 0;
+    return lag_offsets(row->committed, row->start, row->end);
 }
 
 int64_t group_lag_total(const struct group_lag *lag)
