@@ -94,6 +94,7 @@ static int listen_http(struct node *n, const struct listener_config *l, uint16_t
                                          .listener = &l->advertised,
                                          .security = l->advertised.security,
                                          .keyring = n->keyring,
+                                         .streams_max = 3 * http_connections_max(n) / 16,
                                          .connections_max = http_connections_max(n)};
     int rv = http_start(&options, &n->http[n->http_count]);
     if (rv == 0)
@@ -107,8 +108,9 @@ int listeners_open(struct node *n, char *message, size_t message_size)
     n->endpoints.metrics = &n->metrics;
     n->endpoints.keyring = n->keyring;
     n->endpoints.access_control = n->config.security.access_control;
-    http_logins_init(&n->endpoints.logins, http_connections_max(n) / 2);
-    /* Together with the waiting logins, the API leaves an eighth of the connections to health checks. */
+    /* Waiting logins, API requests and streams together leave a sixteenth of the connections to health
+     * checks. */
+    http_logins_init(&n->endpoints.logins, (3 * http_connections_max(n) + 2) / 8);
     n->endpoints.api.logins = &n->endpoints.logins;
     n->endpoints.api.requests_max = (3 * http_connections_max(n) + 2) / 8;
     keyring_on_listener_change(n->keyring, on_keys_changed, n);

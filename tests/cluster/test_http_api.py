@@ -9,6 +9,7 @@ import http.client
 import json
 import os
 import re
+import signal
 import socket
 import ssl
 import subprocess
@@ -42,10 +43,12 @@ class Client:
         self.document = json.loads(self.send("GET", "/openapi.json")[2])
         documented.update(o["operationId"] for methods in self.document["paths"].values() for o in methods.values())
 
+    def connect(self):
+        return (http.client.HTTPSConnection(self.address, timeout=30, context=self.tls) if self.tls
+                else http.client.HTTPConnection(self.address, timeout=30))
+
     def send(self, method, path, body=None, headers=()):
-        connection = (http.client.HTTPSConnection(self.address, timeout=30, context=self.tls) if self.tls
-                      else http.client.HTTPConnection(self.address, timeout=30))
-        with contextlib.closing(connection):
+        with contextlib.closing(self.connect()) as connection:
             connection.request(method, path, body, {**self.headers, **dict(headers)})
             response = connection.getresponse()
             return response.status, response.headers, response.read()
@@ -74,6 +77,41 @@ class Client:
             return json.loads(text)
 
 
+class Stream(contextlib.closing):
+    """Follows a topic. `id` is the last event id."""
+
+    def __init__(self, api, topic, query="", last_id=None):
+        super().__init__(api.connect())
+        path, self.id = f"/v1/topics/{topic}/events?{query}", last_id
+        self.thing.request("GET", path, headers={**api.headers, **({"Last-Event-ID": last_id} if last_id else {})})
+        self.response = self.thing.getresponse()
+        assert self.response.status == 200, self.response.read()
+        operation = api.find_operation("GET", path)
+        self.schema = operation["responses"]["200"]["content"][self.response.headers["Content-Type"]]["schema"]
+        called.add(operation["operationId"])
+
+    def __enter__(self):
+        return self
+
+    def next_event(self):
+        """Returns the fields of the next event or heartbeat, and none at the end."""
+        fields = dict(line.split(": ", 1) for line in iter(lambda: self.response.readline().decode().rstrip("\n"), ""))
+        self.id = fields.get("id", self.id)
+        return fields
+
+    def next_data(self, kind):
+        deadline = time.monotonic() + 30
+        while list(event := self.next_event()) == ["id"]:
+            assert time.monotonic() < deadline, "timed out"
+        assert event and event.get("event") == kind, event
+        return json.loads(event["data"])
+
+    def take(self, count):
+        records = [self.next_data(None) for _ in range(count)]
+        check_schema({"type": "array", "items": self.schema}, records, "events")
+        return records
+
+
 class Cluster:
     def __init__(self, directory, *options):
         self.directory = directory
@@ -86,6 +124,17 @@ class Cluster:
 
     def local(self, *arguments):
         subprocess.run(["flotilla", "local", *arguments, "--dir", self.directory], check=True, capture_output=True)
+
+    def pid(self, node):
+        return json.loads(self.tool("local", "status", "--json"))["nodes"][node - 1]["pid"]
+
+    @contextlib.contextmanager
+    def frozen(self, node):
+        os.kill(pid := self.pid(node), signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            os.kill(pid, signal.SIGCONT)
 
     def tool(self, *arguments, input=None):
         return subprocess.run(["flotilla", *arguments], env=self.environment, input=input, text=True, check=True,
@@ -142,6 +191,8 @@ def check_records_through_every_node(c, nodes):
         assert records[3]["headers"] == [{"name": "h", "value": "v"}, {"name": "n"}]
         page = api("GET", path + "?offset=1&limit=2")
         assert (values(page["records"]), page["next_offset"], page["end_offset"]) == (["é1", "é2"], 3, 4)
+        with Stream(api, "orders", "from=start") as stream:
+            assert stream.take(4) == [{**record, "partition": 0} for record in records]
         assert values(api("GET", path + "?last=2")["records"]) == ["é2", None]
         assert len(api("GET", path + "?last=99")["records"]) == 4
         assert api("GET", path + f"?time_ms={records[3]['timestamp_ms']}")["records"] == records[3:]
@@ -416,9 +467,15 @@ def check_load_leaves_room_for_health_checks(c, nodes):
     host, port = api.address.split(":")
     api("POST", "/topics", {"name": "quiet", "partitions": 1})
     with contextlib.ExitStack() as stack:
-        for _ in range(300):
-            connection = stack.enter_context(socket.create_connection((host, port)))
-            connection.sendall(b"GET /v1/topics/quiet/partitions/0/records?wait_ms=10000 HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        for _ in range(24):
+            stack.enter_context(Stream(api, "quiet"))
+        assert "streams" in api("GET", "/topics/quiet/events", status=429)["detail"]
+        api("GET", "/topics")
+        # The requests queue up while the node is frozen, so that all of them compete for the connections.
+        with c.frozen(1):
+            for _ in range(300):
+                connection = stack.enter_context(socket.create_connection((host, port)))
+                connection.sendall(b"GET /v1/topics/quiet/partitions/0/records?wait_ms=10000 HTTP/1.1\r\nHost: localhost\r\n\r\n")
         eventually(lambda: api.send("GET", "/v1/topics")[0] == 429)
         assert api.send("GET", "/livez")[0] == 200
         assert re.search(rb'flotilla_http_api_responses_total{status="4xx"} [1-9]', api.send("GET", "/metrics")[2])

@@ -39,7 +39,9 @@ def fuzz(c, configuration, *options):
     subprocess.run([VENV + "/bin/schemathesis", "run", f"http://{c.addresses[0]}/openapi.json", "--checks", CHECKS,
                     "--seed", os.environ.get("SEED", "1"), "--max-examples", os.environ.get("EXAMPLES", "30"),
                     "--generation-database", "none", "--suppress-health-check", "all", "--warnings", "off",
-                    "--request-timeout", "30", "--no-shrink", "--no-color", *options], cwd=c.directory, check=True)
+                    "--request-timeout", "30", "--no-shrink", "--no-color",
+                    "--exclude-operation-id", "followTopic",  # Its response has no end.
+                    *options], cwd=c.directory, check=True)
 
 
 try:

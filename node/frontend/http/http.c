@@ -27,10 +27,11 @@ enum {
     HANGUP_CHECK_MS = 100,
     FLUSH_TIMEOUT_MS = 1000, /* Limit on a stop's wait for clients to read their responses. */
     FLUSH_CHECK_MS = 5,
-    NOTICES_MAX = 64,                /* Further notices are dropped until the event loop has logged these. */
-    TLS_HANDSHAKE_RECORD = 0x16,     /* The first byte that a TLS client sends. */
-    CONNECTION_MEMORY = 16 * 1024,   /* Also limits the headers of a request. */
-    DISCARDED_BODY_MAX_BYTES = 4096, /* For a path that accepts no body. */
+    NOTICES_MAX = 64,              /* Further notices are dropped until the event loop has logged these. */
+    TLS_HANDSHAKE_RECORD = 0x16,   /* The first byte that a TLS client sends. */
+    CONNECTION_MEMORY = 16 * 1024, /* Also limits the headers of a request. */
+    STREAM_BLOCK_BYTES = 16 * 1024,
+    DISCARDED_BODY_MAX_BYTES = 4096,     /* For a path that accepts no body. */
     BODIES_MAX_BYTES = 16 * 1024 * 1024, /* Limit on the total size of the request bodies in memory. */
     /* Limit on the total size of the responses that are being built or sent, possibly to slow readers. */
     RESPONSES_MAX_BYTES = 64 * 1024 * 1024,
@@ -55,6 +56,7 @@ struct http {
     struct list clients;
     unsigned posted; /* Number of requests and notices that the event loop has not completed yet. */
     bool stopping;
+    unsigned streams;
     size_t held_bytes;                     /* Memory held by all responses. */
     unsigned notices;                      /* Number of notices that the event loop has not logged yet. */
     struct https_credentials *credentials; /* NULL without TLS. */
@@ -91,6 +93,9 @@ struct http_call {
     int fd;
     struct list node; /* Link in `waiting_calls`. */
     bool responded;
+    bool continues; /* True if another part follows the body; see http_continue. */
+    bool is_canceled;
+    size_t sent_bytes;     /* The part of a stream's body that libmicrohttpd has taken. */
     bool is_writable;      /* See http_options.writable_prefix. */
     size_t received_bytes; /* The size of the body so far, including discarded bytes. */
     struct http_response response;
@@ -143,6 +148,7 @@ static void cancel_abandoned_calls(struct env_timer *timer)
         next = node->next;
         if (h->stopping || has_hung_up(call->fd)) {
             list_remove(node);
+            call->is_canceled = true;
             call->response.cancel(&call->response);
             call->response.cancel = NULL;
         }
@@ -252,6 +258,24 @@ void http_resume(struct http_response *response)
 {
     response->waits = false;
     response->resume(response);
+}
+
+bool http_continue(struct http_response *response, const char *cursor)
+{
+    struct http_call *call = container_of(response, struct http_call, response);
+    struct http *h = call->http;
+    if (response->continuation == NULL) {
+        pthread_mutex_lock(&h->lock);
+        bool fits = h->streams < h->options.streams_max;
+        h->streams += fits;
+        pthread_mutex_unlock(&h->lock);
+        if (!fits)
+            return false;
+    }
+    free(response->continuation);
+    response->continuation = memory_strdup(cursor);
+    call->continues = true;
+    return true;
 }
 
 void http_add_header(struct http_response *response, const char *name, const char *value)
@@ -496,14 +520,12 @@ static bool set_busy(struct http *h, struct MHD_Connection *connection, bool bus
     return is_linked;
 }
 
-/* Queues the response for sending. On success libmicrohttpd takes ownership of the body. */
-static enum MHD_Result queue_response(struct MHD_Connection *connection, struct http_response *response)
+/* Takes over `reply`, which may be NULL, and queues it with the status and the headers of `response`. */
+static enum MHD_Result queue_reply(struct MHD_Connection *connection, const struct http_response *response,
+                                   struct MHD_Response *reply)
 {
-    struct MHD_Response *reply =
-        MHD_create_response_from_buffer(response->body.size, response->body.data, MHD_RESPMEM_MUST_FREE);
     if (reply == NULL)
         return MHD_NO;
-    bytes_init(&response->body);
     MHD_add_response_header(reply, MHD_HTTP_HEADER_CONTENT_TYPE, response->content_type);
     for (const char *name = response->headers; name < response->headers + response->headers_size;) {
         const char *value = name + strlen(name) + 1;
@@ -519,6 +541,16 @@ static enum MHD_Result queue_response(struct MHD_Connection *connection, struct 
     return rv;
 }
 
+/* Queues the response for sending. On success libmicrohttpd takes ownership of the body. */
+static enum MHD_Result queue_response(struct MHD_Connection *connection, struct http_response *response)
+{
+    struct MHD_Response *reply =
+        MHD_create_response_from_buffer(response->body.size, response->body.data, MHD_RESPMEM_MUST_FREE);
+    if (reply != NULL)
+        bytes_init(&response->body);
+    return queue_reply(connection, response, reply);
+}
+
 static enum MHD_Result queue_text(struct MHD_Connection *connection, unsigned status, const char *text)
 {
     struct http_response response = {.status = status, .content_type = "text/plain; charset=utf-8"};
@@ -531,12 +563,19 @@ static enum MHD_Result queue_text(struct MHD_Connection *connection, unsigned st
     return rv;
 }
 
-static bool begin_post(struct http *h)
+/* Passes the call to the event loop. Returns false if the listener is stopping. */
+static bool post_call(struct http_call *call)
 {
+    struct http *h = call->http;
     pthread_mutex_lock(&h->lock);
     bool ok = !h->stopping;
     h->posted += ok;
     pthread_mutex_unlock(&h->lock);
+    if (ok) {
+        client_of(call->connection)->is_suspended = true;
+        MHD_suspend_connection(call->connection);
+        env_post(h->options.env, &call->post, on_post);
+    }
     return ok;
 }
 
@@ -649,6 +688,32 @@ static enum MHD_Result on_headers(struct http_call *call, const char *path)
     return MHD_YES;
 }
 
+/* libmicrohttpd calls this only when the socket has taken the previous bytes, so a slow client holds one
+ * part. */
+static ssize_t read_stream(void *data, uint64_t position, char *out, size_t capacity)
+{
+    struct http_call *call = data;
+    struct http_client *client = client_of(call->connection);
+    struct bytes *body = &call->response.body;
+    (void)position;
+    client->is_suspended = false;
+    if (call->sent_bytes < body->size) {
+        size_t left = body->size - call->sent_bytes, size = left < capacity ? left : capacity;
+        memcpy(out, body->data + call->sent_bytes, size);
+        call->sent_bytes += size;
+        return (ssize_t)size;
+    }
+    if (!call->continues || call->is_canceled)
+        return MHD_CONTENT_READER_END_OF_STREAM;
+    if (!set_busy(call->http, call->connection, true) ||
+        (uses_tls(call->http) && !accept_https_request(call->http, client, &call->request)))
+        return MHD_CONTENT_READER_END_WITH_ERROR;
+    bytes_close(body);
+    call->sent_bytes = call->response.headers_size = 0;
+    call->continues = false;
+    return post_call(call) ? 0 : MHD_CONTENT_READER_END_OF_STREAM;
+}
+
 /* Handles a request. libmicrohttpd calls this after the headers, again after the (usually empty) body, and
  * again after each resume. */
 static enum MHD_Result on_request(void *data, struct MHD_Connection *connection, const char *path,
@@ -669,6 +734,10 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
     }
     if (call->responded) {
         client_of(connection)->is_suspended = false;
+        if (call->continues)
+            return queue_reply(connection, &call->response,
+                               MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, STREAM_BLOCK_BYTES,
+                                                                 read_stream, call, NULL));
         return queue_response(connection, &call->response);
     }
     if (!call->is_writable && !http_is_read(&call->request))
@@ -676,11 +745,8 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
     /* The request of an evicted client can still be read, but must not keep the slot. */
     if (!set_busy(h, connection, true))
         return MHD_NO;
-    if (!begin_post(h))
+    if (!post_call(call))
         return queue_text(connection, MHD_HTTP_SERVICE_UNAVAILABLE, "the node is stopping\n");
-    client_of(connection)->is_suspended = true;
-    MHD_suspend_connection(connection);
-    env_post(h->options.env, &call->post, on_post);
     return MHD_YES;
 }
 
@@ -695,6 +761,10 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
     (void)set_held_bytes(call, 0);
     discard_body(call, 0);
     bytes_close(&call->response.body);
+    pthread_mutex_lock(&call->http->lock);
+    call->http->streams -= call->response.continuation != NULL;
+    pthread_mutex_unlock(&call->http->lock);
+    free(call->response.continuation);
     free(call);
     *state = NULL;
 }

@@ -59,6 +59,8 @@ struct http_response {
     void *state;           /* Handler state for a response that takes several calls. */
     bool is_admitted;      /* Handler state as well: true once the client may make the request. */
     bool waits;            /* Read-only. True between http_wait and http_resume. */
+    char
+        *continuation; /* Read-only. The cursor of http_continue, or NULL for the first part of a response. */
     /* May be set by a handler that waits. It is called at most once, if the client disconnects or the
      * listener stops. The handler must still complete the response, and should do so soon. */
     void (*cancel)(struct http_response *response);
@@ -77,6 +79,7 @@ struct http_options {
     const char *writable_prefix;
     /* Limit on connections, at least 2. When it is reached, an older connection is closed. */
     unsigned connections_max;
+    unsigned streams_max; /* Limit on the responses that use http_continue. */
     /* Time in which a new connection must complete its handshake and send a request. 0 selects 10 s. */
     unsigned request_timeout_ms;
     struct logger *logger;
@@ -93,6 +96,10 @@ uint16_t http_port(const struct http *h);
  * limited time. */
 void http_wait(struct http_response *response);
 void http_resume(struct http_response *response);
+/* Makes the body one part of a stream. When the client has taken that part, the handler gets the request
+ * again, with a copy of `cursor`, and only its body counts. The connection may close instead, so the handler
+ * must keep no other state. The body must not be empty. Returns false if there are too many streams. */
+bool http_continue(struct http_response *response, const char *cursor);
 /* Adds a copy of a header. All headers together must fit into HTTP_HEADERS_SIZE, so the caller must limit a
  * value that comes from a client. Cache-Control is no-store unless it is added. */
 void http_add_header(struct http_response *response, const char *name, const char *value);

@@ -94,13 +94,22 @@ static void on_ended(struct login *login, const char *reason)
     complete(container_of(login, struct http_login, login), ERR_AUTHENTICATION_FAILED);
 }
 
+/* A stream logs in again for each part. Streams have a limit of their own. */
+static bool is_of_stream(const struct http_login *h)
+{
+    return h->response->continuation != NULL;
+}
+
 static bool may_wait(const struct http_logins *logins, const struct session *session)
 {
     char host[SESSION_PEER_SIZE], other[SESSION_PEER_SIZE];
     unsigned all = 0, from_host = 0;
     session_peer_host(session, host);
     LIST_FOR_EACH (node, &logins->waiting) {
-        session_peer_host(&LIST_ITEM(node, struct http_login, node)->session, other);
+        const struct http_login *h = LIST_ITEM(node, struct http_login, node);
+        if (is_of_stream(h))
+            continue;
+        session_peer_host(&h->session, other);
         all++;
         from_host += strcmp(host, other) == 0;
     }
@@ -110,7 +119,7 @@ static bool may_wait(const struct http_logins *logins, const struct session *ses
 /* Starts the check of the Authorization header. Returns 0 or an error. */
 static int start_check(struct http_logins *logins, struct http_login *h, const char *header)
 {
-    if (!may_wait(logins, &h->session))
+    if (!is_of_stream(h) && !may_wait(logins, &h->session))
         return ERR_OVERLOADED;
     struct bytes message;
     bytes_init(&message);

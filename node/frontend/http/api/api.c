@@ -16,6 +16,7 @@ struct api_request {
     struct http_response *response;
     struct http_login *login;
     struct api_call *call; /* NULL unless the operation is running. */
+    bool continues_stream; /* If true, the request does not count against requests_max. */
     bool has_started, is_done;
 };
 
@@ -27,9 +28,33 @@ static int append_text(const char *text, size_t size, void *data)
     return 0;
 }
 
+static void write_text(struct http_response *response, const char *text)
+{
+    bytes_append(&response->body, text, strlen(text));
+}
+
+/* Writes a server-sent event (HTML Standard, section 9.2) with one field, and with `data` unless that is
+ * NULL. */
+static void write_event(struct http_response *response, const char *field, const char *value,
+                        const json_t *data)
+{
+    write_text(response, field);
+    write_text(response, ": ");
+    write_text(response, value);
+    if (data != NULL) {
+        write_text(response, "\ndata: ");
+        json_dump_callback(data, append_text, &response->body, JSON_COMPACT);
+    }
+    write_text(response, "\n\n");
+}
+
 static void write_json(struct http_response *response, unsigned status, json_t *body)
 {
     response->status = status;
+    if (response->continuation != NULL) {
+        write_event(response, "event", "problem", body); /* A stream has sent its status already. */
+        return;
+    }
     response->content_type = status >= 400 ? PROBLEM_CONTENT_TYPE : "application/json";
     if (status == 429 || status == 503)
         http_add_header(response, "Retry-After", "1");
@@ -51,13 +76,42 @@ static void write_error(struct http_response *response, int error, const char *d
     write_problem(response, problem_status(error), error, detail);
 }
 
-/* Only the result of a read can be dropped, because a client must learn the outcome of a change. */
-static void limit_memory(const struct http_request *request, struct http_response *response)
+/* Replaces a body that is too large with an error, and then returns false. */
+static bool limit_memory(struct http_response *response)
 {
-    if (response->body.size <= response->max_body_bytes || !http_is_read(request))
-        return;
+    if (response->body.size <= response->max_body_bytes)
+        return true;
     bytes_close(&response->body);
     write_error(response, ERR_OVERLOADED, "unread responses to other clients have used up the memory limit");
+    return false;
+}
+
+static const char *id_of(const json_t *object)
+{
+    return json_string_value(json_object_get(object, "id"));
+}
+
+/* Writes the result of a stream's operation. Without events, the id serves as a heartbeat. */
+static void write_events(struct api *api, struct http_response *response, json_t *result)
+{
+    size_t i;
+    json_t *event, *events = json_object_get(result, "events");
+    json_array_foreach(events, i, event)
+    {
+        write_event(response, "id", id_of(event), json_object_get(event, "data"));
+    }
+    if (json_array_size(events) == 0)
+        write_event(response, "id", id_of(result), NULL);
+    if (!limit_memory(response))
+        return;
+    if (!http_continue(response, id_of(result))) {
+        bytes_close(&response->body);
+        write_error(response, ERR_OVERLOADED, "too many streams are open on this node; use another node");
+        return;
+    }
+    response->content_type = "text/event-stream";
+    http_add_header(response, "X-Accel-Buffering", "no"); /* nginx would otherwise hold events back. */
+    api->events += json_array_size(events);
 }
 
 void api_describe(struct http_response *response)
@@ -93,7 +147,7 @@ static const struct api_operation *admit(struct api *api, const struct http_requ
                     request->body_status == ERR_TOO_LARGE
                         ? "a body may have 2 MiB; send larger messages with another protocol"
                         : "the bodies of other requests have used up the memory limit");
-    } else if (api->requests >= api->requests_max) {
+    } else if (api->requests >= api->requests_max && response->continuation == NULL) {
         write_error(response, ERR_OVERLOADED, "too many requests are in progress on this node");
     } else {
         return operation;
@@ -104,7 +158,12 @@ static const struct api_operation *admit(struct api *api, const struct http_requ
 static void on_done(void *data, unsigned status, json_t *body)
 {
     struct api_request *r = data;
-    write_json(r->response, status, body);
+    if (!r->operation->is_stream || status >= 400)
+        write_json(r->response, status, body);
+    else if (http_login_status(r->login) != 0)
+        write_error(r->response, ERR_LOGIN_REQUIRED, "the session has expired, or its user was deleted");
+    else
+        write_events(r->api, r->response, body);
     r->call = NULL;
     r->is_done = true;
     if (r->response->waits)
@@ -131,13 +190,17 @@ static bool start_operation(struct api_request *r, const struct http_request *re
             http_login_challenge(service, request, r->response);
         return false;
     }
-    json_t *arguments = api_collect_arguments(r->operation, request, reason);
+    const char *last_event_id = r->continues_stream ? r->response->continuation : request->last_event_id;
+    json_t *arguments = api_collect_arguments(r->operation, request, last_event_id, reason);
     if (arguments == NULL) {
         write_error(r->response, ERR_INVALID_ARGUMENT, reason);
         return false;
     }
     r->response->cancel = on_abandoned;
     r->call = api_call_start(r->api, r->operation, http_login_session(r->login), arguments, on_done, r);
+    /* The first part of a stream must not wait, because it carries the status. */
+    if (r->call != NULL && r->operation->is_stream && !r->continues_stream)
+        api_cancel(r->call);
     return true;
 }
 
@@ -163,30 +226,36 @@ static struct api_request *request_create(struct api *api, const struct http_req
     struct api_request *r = memory_alloc(sizeof(*r));
     *r = (struct api_request){api, operation, response,
                               .login = http_login_start(api->logins, api->service, request, response)};
-    api->requests++;
+    r->continues_stream = response->continuation != NULL;
+    api->requests += !r->continues_stream;
     return r;
 }
 
 static void request_destroy(struct api_request *r)
 {
-    r->api->requests--;
+    r->api->requests -= !r->continues_stream;
     http_login_destroy(r->login);
     free(r);
 }
 
 bool api_handle(struct api *api, const struct http_request *request, struct http_response *response)
 {
+    bool continues_stream = response->continuation != NULL;
     if (response->state == NULL)
         response->state = request_create(api, request, response);
     if (response->state != NULL) {
+        continues_stream = ((struct api_request *)response->state)->continues_stream;
         if (!advance(response->state, request))
             return false;
         request_destroy(response->state);
         response->state = NULL;
         response->cancel = NULL;
     }
-    limit_memory(request, response);
-    api->responses[(response->status >= 400) + (response->status >= 500)]++;
+    /* Only the result of a read can be dropped, because a client must learn the outcome of a change. */
+    if (http_is_read(request) && response->continuation == NULL)
+        (void)limit_memory(response);
+    if (!continues_stream)
+        api->responses[(response->status >= 400) + (response->status >= 500)]++;
     return true;
 }
 
@@ -199,6 +268,8 @@ void api_start(struct api *api, struct service *service)
     api->service = service;
     api->relay = (struct relay_server){.service = service, .handler = api_serve_relayed, .data = api};
     relay_start(&api->relay);
+    metrics_add_counter(service->metrics, &api->events_metric, "flotilla_http_api_events_total",
+                        "Records sent as server-sent events.", "", &api->events);
     for (unsigned i = 0; i < API_STATUS_CLASSES; i++)
         metrics_add_counter(service->metrics, &api->response_metrics[i], "flotilla_http_api_responses_total",
                             "Responses of the HTTP API, by class of status.", labels[i], &api->responses[i]);
@@ -215,6 +286,7 @@ void api_stop(struct api *api)
     if (api->service == NULL)
         return;
     relay_stop(&api->relay);
+    metrics_remove(&api->events_metric);
     api_close_leases(api);
     for (unsigned i = 0; i < API_STATUS_CLASSES; i++)
         metrics_remove(&api->response_metrics[i]);

@@ -25,6 +25,8 @@ struct api {
     struct relay_server relay;
     unsigned requests;
     struct api_lease_set *lease_sets; /* Hash table; see operations/leases.c. */
+    uint64_t events;
+    struct metric events_metric;
     uint64_t responses[API_STATUS_CLASSES];
     struct metric response_metrics[API_STATUS_CLASSES];
 };

@@ -15,6 +15,7 @@ enum {
 };
 
 #define ARGUMENT_IDEMPOTENCY_KEY "Idempotency-Key"
+#define ARGUMENT_LAST_EVENT_ID   "Last-Event-ID" /* A parameter with this name is a header. */
 
 struct api;
 struct api_call;
@@ -33,6 +34,10 @@ struct api_operation {
     bool takes_idempotency_key; /* The header becomes the argument ARGUMENT_IDEMPOTENCY_KEY. */
     /* Limit on the wait for another node that runs the operation. 0 selects more than API_TIMEOUT_MS. */
     unsigned relay_timeout_ms;
+    /* If true, the response is a stream of server-sent events, and `result` describes the data of one. The
+     * operation waits for the events after ARGUMENT_LAST_EVENT_ID, and returns {"events": [{"id", "data"}],
+     * "id"}. It is then run again with that last id. */
+    bool is_stream;
     /* Starts the operation, which must end the call exactly once, possibly before it returns. */
     void (*run)(struct api_call *call);
 };

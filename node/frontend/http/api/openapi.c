@@ -3,6 +3,7 @@
 #include "node/frontend/http/api/problem.h"
 #include <ctype.h>
 #include <stdio.h>
+#include <string.h>
 
 static json_t *describe_parameter(const struct field *f, const char *place)
 {
@@ -17,8 +18,10 @@ static json_t *describe_parameters(const struct api_operation *o)
                                               "queue's dedup-window, or for a topic within 10 minutes.");
     json_t *list = json_array();
     for (const struct field *f = o->parameters; f != NULL && f->name != NULL; f++)
-        json_array_append_new(list,
-                              describe_parameter(f, operation_has_in_path(o, f->name) ? "path" : "query"));
+        json_array_append_new(list, describe_parameter(f, operation_has_in_path(o, f->name) ? "path"
+                                                          : strcmp(f->name, ARGUMENT_LAST_EVENT_ID) == 0
+                                                              ? "header"
+                                                              : "query"));
     if (o->takes_idempotency_key)
         json_array_append_new(list, describe_parameter(&key, "header"));
     return list;
@@ -35,9 +38,11 @@ static json_t *describe_operation(const struct api_operation *o, const char *sec
     char status[16];
     snprintf(status, sizeof(status), "%u", operation_status(o));
     json_t *body = describe_content("application/json", o->body, true);
-    json_t *responses = json_pack("{s{ss so*} s{ss}}", status, "description", "Success.", "content",
-                                  describe_content("application/json", o->result, false), "default", "$ref",
-                                  "#/components/responses/Problem");
+    json_t *responses = json_pack(
+        "{s{ss so*} s{ss}}", status, "description",
+        o->is_stream ? "Server-sent events. The schema describes the data of one." : "Success.", "content",
+        describe_content(o->is_stream ? "text/event-stream" : "application/json", o->result, false),
+        "default", "$ref", "#/components/responses/Problem");
     /* The HTTP server sends these before the API sees the request. */
     json_object_update_new(responses,
                            json_pack("{s{ss} s{ss}}", "414", "description",

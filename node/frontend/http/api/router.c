@@ -128,13 +128,23 @@ static bool add_idempotency_key(json_t *arguments, const struct api_operation *o
     return false;
 }
 
+static bool add_last_event_id(json_t *arguments, const struct api_operation *o, const char *id, char *reason)
+{
+    if (id == NULL || !o->is_stream ||
+        json_object_set_new(arguments, ARGUMENT_LAST_EVENT_ID, json_string(id)) == 0)
+        return true;
+    snprintf(reason, SCHEMA_REASON_SIZE, "Last-Event-ID must be UTF-8");
+    return false;
+}
+
 json_t *api_collect_arguments(const struct api_operation *operation, const struct http_request *request,
-                              char reason[SCHEMA_REASON_SIZE])
+                              const char *last_event_id, char reason[SCHEMA_REASON_SIZE])
 {
     json_t *arguments = json_object();
     reason[0] = '\0';
     if (add_path_parameters(arguments, operation, request->path, reason) &&
         add_query_parameters(arguments, operation, request, reason) &&
+        add_last_event_id(arguments, operation, last_event_id, reason) &&
         schema_check(operation->parameters, arguments, reason) &&
         add_body(arguments, operation, &request->body, reason) &&
         add_idempotency_key(arguments, operation, request->idempotency_key, reason))

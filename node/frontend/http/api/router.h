@@ -9,6 +9,6 @@
 const struct api_operation *api_route(const struct http_request *request, char allowed[HTTP_ALLOW_SIZE]);
 /* Returns new, valid arguments for api_call_start, or NULL and a reason. */
 json_t *api_collect_arguments(const struct api_operation *operation, const struct http_request *request,
-                              char reason[SCHEMA_REASON_SIZE]);
+                              const char *last_event_id, char reason[SCHEMA_REASON_SIZE]);
 
 #endif

@@ -1,8 +1,7 @@
 /* The operations that append to a topic and read from it. They run on the partition's leader. */
+#include "node/frontend/http/api/operations/records.h"
 #include "node/config/config.h"
 #include "node/frontend/http/api/operations/topics.h"
-#include "node/frontend/http/api/values.h"
-#include "node/service/data/fetch.h"
 #include "node/service/data/positions.h"
 #include "node/service/data/produce.h"
 #include "proto/partitioner.h"
@@ -126,58 +125,26 @@ static void produce_record(struct api_call *call)
         append(call, partition_id_of(topic->id, index), encode_batch(&record, producer_id));
 }
 
-/* ---- reading ---- */
+/* ---- fetching ---- */
 
-static const struct field read_parameters[] = {
-    TOPIC_PARAMETER,
-    INTEGER_IN("partition", REQUIRED, 0, INT32_MAX, "The partition's number."),
-    INTEGER_IN("offset", OPTIONAL, 0, INT64_MAX, "Start at this offset. The default is the oldest record."),
-    INTEGER_IN("time_ms", OPTIONAL, 0, INT64_MAX, "Start at the first record with at least this timestamp."),
-    INTEGER_IN("last", OPTIONAL, 1, INT32_MAX, "Start this many offsets before the end."),
-    INTEGER_IN("limit", OPTIONAL, 1, API_PAGE_MAX, "The most records to return. The default is 100."),
-    INTEGER_IN("wait_ms", OPTIONAL, 0, API_TIMEOUT_MS, "The time to wait if there is no record yet."),
-    {0},
-};
-
-static const struct field read_fields[] = {
-    OBJECT("records", REQUIRED | LIST, ((const struct field[]){RECORD_FIELDS, {0}}),
-           "Committed records, oldest first. There may be fewer than the limit although more follow."),
-    INTEGER("next_offset", REQUIRED, "The offset for the next request."),
-    INTEGER("start_offset", REQUIRED, "The offset at which the partition starts."),
-    INTEGER("end_offset", REQUIRED, "The offset after the last readable record."),
-    {0},
-};
-
-struct reading {
-    struct list_offset_call position;
-    struct fetch_partition partition;
-    struct fetch_call fetch;
-    json_t *records;
-    size_t room, bytes;  /* The number of records that still fit, and the size of the others. */
-    int64_t next_offset; /* The offset after the last record in `records`. */
-};
-
-static bool is_full(const struct reading *r)
+static bool is_full(const struct record_fetch *r)
 {
     return r->room == 0 || r->bytes >= READ_BYTES;
 }
 
-static void add_record(struct reading *r, const struct record *record)
-{
-    json_array_append_new(r->records, value_of_record(record));
-    r->room--;
-    r->bytes += value_record_bytes(record);
-    r->next_offset = record->offset + 1;
-}
-
-static int add_batch(struct reading *r, const unsigned char *data, size_t size)
+static int add_batch(struct record_fetch *r, const unsigned char *data, size_t size, json_t *records,
+                     int64_t *next_offset)
 {
     struct batch_reader reader;
     struct record record;
     int rv = batch_reader_init(&reader, data, size, BATCH_BYTES_MAX);
     while (rv == 0 && !is_full(r) && (rv = batch_reader_next(&reader, &record)) > 0) {
-        if (record.offset >= r->partition.offset)
-            add_record(r, &record);
+        if (record.offset >= *next_offset) {
+            json_array_append_new(records, value_of_record(&record));
+            r->room--;
+            r->bytes += value_record_bytes(&record);
+            *next_offset = record.offset + 1;
+        }
         rv = 0;
     }
     batch_reader_close(&reader);
@@ -185,7 +152,7 @@ static int add_batch(struct reading *r, const unsigned char *data, size_t size)
 }
 
 /* A chunk consists of complete batches. */
-static int add_chunk(struct reading *r, struct slice chunk)
+static int add_chunk(struct record_fetch *r, struct slice chunk, json_t *records, int64_t *next_offset)
 {
     struct batch_header header;
     int rv = 0;
@@ -193,49 +160,40 @@ static int add_chunk(struct reading *r, struct slice chunk)
         rv = batch_header_decode(chunk.data + at, chunk.size - at, chunk.size - at, &header);
         if (rv != 0)
             return rv;
-        rv = add_batch(r, chunk.data + at, header.size);
+        rv = add_batch(r, chunk.data + at, header.size, records, next_offset);
     }
     return rv;
 }
 
-static void respond_with_records(struct api_call *call, struct reading *r)
+/* Converts the partition's chunks, and advances `*chunk` past them. */
+static json_t *convert_partition(struct record_fetch *r, struct fetch_partition *p,
+                                 const struct slice **chunk)
 {
+    json_t *records = json_array();
+    int64_t next_offset = p->offset;
     int rv = 0;
-    r->records = json_array();
-    r->room = (size_t)api_integer(call, "limit", API_PAGE_DEFAULT);
-    for (unsigned i = 0; i < r->fetch.chunk_count; i++) {
-        rv = rv != 0 ? rv : add_chunk(r, r->fetch.chunks[i]);
-        slice_unref(&r->fetch.chunks[i]);
-    }
-    if (rv != 0 && json_array_size(r->records) == 0) {
-        json_decref(r->records);
-        api_fail(call, rv,
-                 rv == ERR_TOO_LARGE ? "the next batch exceeds 16 MiB; read it with another protocol" : NULL);
-        return;
-    }
-    int64_t next_offset = rv != 0 || is_full(r) ? r->next_offset : r->partition.next_offset;
-    api_respond(call,
-                json_pack("{so sI sI sI}", "records", r->records, "next_offset", (json_int_t)next_offset,
-                          "start_offset", (json_int_t)r->partition.log_start_offset, "end_offset",
-                          (json_int_t)r->partition.readable_end));
+    for (size_t size = 0; size < p->size_bytes; size += (*chunk)++->size)
+        rv = rv != 0 ? rv : add_chunk(r, **chunk, records, &next_offset);
+    if (rv != 0 || is_full(r))
+        p->next_offset = next_offset;
+    if (rv != 0 && json_array_size(records) == 0)
+        p->status = rv;
+    return records;
 }
-
-static void start_fetch(struct api_call *call, int64_t offset);
 
 static void on_fetched(struct fetch_call *fetch, int status)
 {
     struct api_call *call = fetch->data;
-    struct reading *r = call->state;
-    const struct fetch_partition *p = &r->partition;
+    const struct slice *chunk = fetch->chunks;
+    struct record_fetch *r = call->state;
+    json_t *records = api_keep(call, json_array());
+    (void)status; /* The fetch is never canceled. */
     api_on_cancel(call, NULL);
-    status = status != 0 ? status : p->status;
-    if (status == 0)
-        respond_with_records(call, r);
-    else if (status == ERR_OFFSET_OUT_OF_RANGE && p->offset < p->log_start_offset &&
-             api_integer(call, "offset", -1) < 0)
-        start_fetch(call, p->log_start_offset);
-    else
-        fail_or_forward(call, status, &p->route, NULL);
+    for (unsigned i = 0; i < fetch->partition_count; i++)
+        json_array_append_new(records, convert_partition(r, &fetch->partitions[i], &chunk));
+    for (unsigned i = 0; i < fetch->chunk_count; i++)
+        slice_unref(&fetch->chunks[i]);
+    r->done(call, records);
 }
 
 /* The limit on requests in progress also limits their memory, so a fetch needs no further limits. */
@@ -258,29 +216,80 @@ static void release(void *data)
 
 static void stop_waiting(struct api_call *call)
 {
-    service_fetch_expire(&((struct reading *)call->state)->fetch);
+    service_fetch_expire(&((struct record_fetch *)call->state)->fetch);
 }
 
 static const struct isolation committed_records = {.read_committed = true, .is_filtered = true};
 
-static void start_fetch(struct api_call *call, int64_t offset)
+void records_fetch(struct api_call *call, struct record_fetch *r)
 {
     static const struct fetch_limits limits = {grant_bytes, grant_bytes, grant, grant, release};
-    struct reading *r = call->state;
-    r->partition = (struct fetch_partition){.id = r->position.partition.id,
-                                            .expected_epoch = LEADER_EPOCH_ANY,
-                                            .offset = offset,
-                                            .max_bytes = READ_BYTES};
-    r->fetch = (struct fetch_call){.data = call,
-                                   .limits = &limits,
-                                   .partitions = &r->partition,
-                                   .partition_count = 1,
-                                   .max_bytes = READ_BYTES,
-                                   .min_bytes = 1,
-                                   .max_wait_ms = (uint64_t)api_integer(call, "wait_ms", 0),
-                                   .isolation = committed_records};
+    call->state = r;
+    r->fetch.data = call;
+    r->fetch.limits = &limits;
+    r->fetch.min_bytes = 1;
+    r->fetch.isolation = committed_records;
     service_fetch(call->session, &r->fetch, on_fetched);
     api_on_cancel(call, stop_waiting);
+}
+
+const char *records_explain(int status)
+{
+    return status == ERR_TOO_LARGE ? "the next batch exceeds 16 MiB; read it with another protocol" : NULL;
+}
+
+/* ---- reading ---- */
+
+static const struct field read_parameters[] = {
+    TOPIC_PARAMETER,
+    INTEGER_IN("partition", REQUIRED, 0, INT32_MAX, "The partition's number."),
+    INTEGER_IN("offset", OPTIONAL, 0, INT64_MAX, "Start at this offset. The default is the oldest record."),
+    INTEGER_IN("time_ms", OPTIONAL, 0, INT64_MAX, "Start at the first record with at least this timestamp."),
+    INTEGER_IN("last", OPTIONAL, 1, INT32_MAX, "Start this many offsets before the end."),
+    INTEGER_IN("limit", OPTIONAL, 1, API_PAGE_MAX, "The most records to return. The default is 100."),
+    INTEGER_IN("wait_ms", OPTIONAL, 0, API_TIMEOUT_MS, "The time to wait if there is no record yet."),
+    {0},
+};
+
+static const struct field read_fields[] = {
+    OBJECT("records", REQUIRED | LIST, ((const struct field[]){RECORD_FIELDS, {0}}),
+           "Committed records, oldest first. There may be fewer than the limit although more follow."),
+    INTEGER("next_offset", REQUIRED, "The offset for the next request."),
+    INTEGER("start_offset", REQUIRED, "The offset at which the partition starts."),
+    INTEGER("end_offset", REQUIRED, "The offset after the last readable record."),
+    {0},
+};
+
+static void start_fetch(struct api_call *call, struct partition_id id, int64_t offset);
+
+static void on_read(struct api_call *call, json_t *records)
+{
+    const struct fetch_partition *p = ((struct record_fetch *)call->state)->fetch.partitions;
+    if (p->status == 0)
+        api_respond(call,
+                    json_pack("{sO sI sI sI}", "records", json_array_get(records, 0), "next_offset",
+                              (json_int_t)p->next_offset, "start_offset", (json_int_t)p->log_start_offset,
+                              "end_offset", (json_int_t)p->readable_end));
+    else if (p->status == ERR_OFFSET_OUT_OF_RANGE && p->offset < p->log_start_offset &&
+             api_integer(call, "offset", -1) < 0)
+        start_fetch(call, p->id, p->log_start_offset);
+    else
+        fail_or_forward(call, p->status, &p->route, records_explain(p->status));
+}
+
+static void start_fetch(struct api_call *call, struct partition_id id, int64_t offset)
+{
+    struct fetch_partition *p = api_allocate(call, sizeof(*p));
+    struct record_fetch *r = api_allocate(call, sizeof(*r));
+    *p = (struct fetch_partition){
+        .id = id, .expected_epoch = LEADER_EPOCH_ANY, .offset = offset, .max_bytes = READ_BYTES};
+    r->fetch = (struct fetch_call){.partitions = p,
+                                   .partition_count = 1,
+                                   .max_bytes = READ_BYTES,
+                                   .max_wait_ms = (uint64_t)api_integer(call, "wait_ms", 0)};
+    r->room = (size_t)api_integer(call, "limit", API_PAGE_DEFAULT);
+    r->done = on_read;
+    records_fetch(call, r);
 }
 
 static void on_position(struct list_offset_call *position, int status)
@@ -292,7 +301,7 @@ static void on_position(struct list_offset_call *position, int status)
     }
     int64_t offset = position->offset >= 0 ? position->offset : position->end_offset;
     int64_t last = api_integer(call, "last", 0);
-    start_fetch(call, api_integer(call, "offset", offset > last ? offset - last : 0));
+    start_fetch(call, position->partition.id, api_integer(call, "offset", offset > last ? offset - last : 0));
 }
 
 /* Even a read at a given offset first asks for the end. That confirms the leadership, so the read sees every
@@ -309,13 +318,13 @@ static void read_records(struct api_call *call)
     const struct topic_meta *topic = api_find_topic(call, ACL_READ);
     if (topic == NULL || !api_check_quota(call, QUOTA_FETCH))
         return;
-    struct reading *r = call->state = api_allocate(call, sizeof(*r));
-    partition_call_init(&r->position.partition,
+    struct list_offset_call *position = api_allocate(call, sizeof(*position));
+    partition_call_init(&position->partition,
                         partition_id_of(topic->id, (uint32_t)api_integer(call, "partition", 0)));
-    r->position.data = call;
-    r->position.target_ms = time_ms >= 0 ? time_ms : choices == 0 ? POSITION_START : POSITION_END;
-    r->position.isolation = committed_records;
-    service_list_offset(call->session, &r->position, on_position);
+    position->data = call;
+    position->target_ms = time_ms >= 0 ? time_ms : choices == 0 ? POSITION_START : POSITION_END;
+    position->isolation = committed_records;
+    service_list_offset(call->session, position, on_position);
 }
 
 const struct api_operation record_operations[] = {
