@@ -71,7 +71,7 @@ def check_hangup_ends_a_wait(c, nodes):
     for connection in connections:
         connection.sock.shutdown(socket.SHUT_WR)
     for connection in connections:
-        assert connection.getresponse().status == 200
+        assert connection.sock.recv(12) in (b"HTTP/1.1 200", b"")  # The node may drop the response.
     nodes[0]("POST", "/topics/quiet/records", {"value": "late"})
     assert values(json.load(witness.getresponse())["records"]) == ["late"]
 

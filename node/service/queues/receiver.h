@@ -51,6 +51,8 @@ struct receiver_options {
     /* Reports a lease that ended before it was settled: with ERR_TIMED_OUT at its deadline, otherwise with
      * ERR_LEASE_LOST. The message counts against the prefetch until the client settles it. May be NULL. */
     void (*lease_lost)(void *data, struct message_ref ref, int cause);
+    /* Reports, repeatedly until the next receiver_poll, that a poll may find messages. May be NULL. */
+    void (*available)(void *data);
     /* Reports, possibly instead of `opened`, that no more messages will come: ERR_UNKNOWN_QUEUE,
      * ERR_EXCLUSIVE_CONSUMER, ERR_QUEUE_DENIED, ERR_QUEUE_LOCKED, ERR_OVERLOADED at the limit on receivers,
      * or ERR_SHUTTING_DOWN. Later calls complete without an effect. The owner must still close the receiver.

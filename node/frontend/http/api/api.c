@@ -287,7 +287,7 @@ void api_stop(struct api *api)
         return;
     relay_stop(&api->relay);
     metrics_remove(&api->events_metric);
-    api_close_leases(api);
+    lease_table_close(&api->leases);
     for (unsigned i = 0; i < API_STATUS_CLASSES; i++)
         metrics_remove(&api->response_metrics[i]);
     api->service = NULL;

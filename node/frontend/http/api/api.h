@@ -8,6 +8,7 @@
 #define FRONTEND_HTTP_API_API_H
 
 #include "node/frontend/http/http_login.h"
+#include "node/service/queues/lease_table.h"
 #include "node/service/relay.h"
 
 #define API_PREFIX "/v1/"
@@ -24,7 +25,7 @@ struct api {
     struct service *service; /* NULL while the API is stopped. */
     struct relay_server relay;
     unsigned requests;
-    struct api_lease_set *lease_sets; /* Hash table; see operations/leases.c. */
+    struct lease_table leases;
     uint64_t events;
     struct metric events_metric;
     uint64_t responses[API_STATUS_CLASSES];
@@ -37,10 +38,6 @@ void api_start(struct api *api, struct service *service);
 void api_drain(struct api *api);
 /* No request of a client may be in progress. Has no effect unless the API was started. */
 void api_stop(struct api *api);
-
-/* Returns the messages that clients have received and not settled to their queues. Only api_stop calls this.
- */
-void api_close_leases(struct api *api);
 
 /* Works like http_options.handler. */
 bool api_handle(struct api *api, const struct http_request *request, struct http_response *response);

@@ -257,6 +257,23 @@ void queue_find(const struct session *session, struct definition_req *req, const
     definition_op_start(session, req, &call, cb);
 }
 
+static int evaluate_find_deduplicating(struct definition_op *op)
+{
+    const struct queue_meta *q;
+    int rc = find_queue(op, op->operation, &q);
+    if (rc != 0 || q->settings.dedup_window_ms != QUEUE_NO_LIMIT)
+        return rc;
+    return op_fail(op, ERR_UNSUPPORTED, "an idempotency key needs a queue with the setting dedup-window");
+}
+
+void queue_find_deduplicating(const struct session *session, struct definition_req *req, const char *vhost,
+                              const char *name, definition_cb cb)
+{
+    const struct definition_op call = {evaluate_find_deduplicating, "queue", vhost, name,
+                                       .operation = ACL_WRITE};
+    definition_op_start(session, req, &call, cb);
+}
+
 static bool has_other_dead_letter_target(const struct queue_settings *a, const struct queue_settings *b)
 {
     return a->dead_letter != b->dead_letter || !queue_settings_agree(a, b, "dead-letter-queue") ||

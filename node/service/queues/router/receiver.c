@@ -189,13 +189,23 @@ static void advance_poll(struct receiver *r)
     for (uint32_t i = 0; i < r->holder_count && wants_delivery(r); i++) {
         struct holder *h = r->holders[r->next_poll++ % r->holder_count];
         if (h->is_attached && !h->was_polled) {
-            holder_poll(h, wanted, credit_window_bytes(r), false);
+            holder_poll(h, wanted, credit_window_bytes(r), r->options.available != NULL);
             return;
         }
     }
     /* Only an empty result has to wait for the quota, or for partitions without a leader. */
     if (delivered > 0)
         complete_poll(r, 0);
+}
+
+static void report_available(struct receiver *r)
+{
+    for (uint32_t i = 0; i < r->holder_count; i++) {
+        if (r->holders[i]->is_attached && r->holders[i]->has_work) {
+            r->options.available(r->options.data);
+            return;
+        }
+    }
 }
 
 /* ---- other requests ---- */
@@ -296,6 +306,8 @@ static void on_run(struct env_task *task)
     credit_replenish(r);
     if (r->poll != NULL)
         advance_poll(r);
+    else if (r->options.available != NULL && r->goal == HOLDER_STAY)
+        report_available(r);
     complete_requests(r);
     if (have_ended && r->is_closed && list_empty(&r->requests) && r->poll == NULL)
         free_receiver(r);

@@ -76,19 +76,15 @@ static void publish(struct api_call *call, const char *exchange, const char *rou
 static void on_found_for_key(struct definition_req *req, int status)
 {
     struct api_call *call = req->data;
-    if (api_definition_failed(req, status))
-        return;
-    const struct queue_meta *q = view_queue(call->session, req->queue_id);
-    if (q != NULL && q->settings.dedup_window_ms == QUEUE_NO_LIMIT)
-        api_fail(call, ERR_UNSUPPORTED, "Idempotency-Key needs a queue with the setting dedup-window");
-    else
+    if (!api_definition_failed(req, status))
         publish(call, "", api_string(call, "queue", NULL));
 }
 
 static void publish_to_queue(struct api_call *call)
 {
     if (api_string(call, ARGUMENT_IDEMPOTENCY_KEY, NULL) != NULL)
-        api_find_queue(call, ACL_WRITE, on_found_for_key);
+        queue_find_deduplicating(call->session, api_definition_req(call), api_vhost(call),
+                                 api_string(call, "queue", NULL), on_found_for_key);
     else
         publish(call, "", api_string(call, "queue", NULL));
 }
