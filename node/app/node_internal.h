@@ -2,7 +2,6 @@
 #ifndef APP_NODE_INTERNAL_H
 #define APP_NODE_INTERNAL_H
 
-#include "node/app/consumer_lag.h"
 #include "node/app/initial_users.h"
 #include "node/app/node.h"
 #include "node/consensus/consensus.h"
@@ -14,6 +13,7 @@
 #include "node/security/audit.h"
 #include "node/security/keyring.h"
 #include "node/security/oauth.h"
+#include "node/service/monitor/consumer_lag.h"
 #include "node/storage/journal/journal.h"
 #include "node/storage/log/log.h"
 #include "node/storage/throttle.h"

@@ -1,5 +1,5 @@
 /* Periodically refreshes the consumer lag series, and exchanges high watermarks with peers. */
-#include "node/app/consumer_lag.h"
+#include "node/service/monitor/consumer_lag.h"
 #include "node/base/memory.h"
 #include "node/coordinator/coordinator.h"
 #include "proto/error.h"

@@ -4,8 +4,8 @@
  * queries the partition's leader.
  *
  * Clients choose group names, so the number of series is limited. All functions run on the event loop. */
-#ifndef APP_CONSUMER_LAG_H
-#define APP_CONSUMER_LAG_H
+#ifndef SERVICE_MONITOR_CONSUMER_LAG_H
+#define SERVICE_MONITOR_CONSUMER_LAG_H
 
 #include "node/base/metrics.h"
 #include "node/cluster/metadata/metadata.h"
