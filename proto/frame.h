@@ -110,7 +110,11 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(PEER_QUEUE, 71)      /* level 4 */                                                                     \
     X(PEER_QUIESCENCE, 72) /* level 6 */                                                                     \
     X(PEER_ADDRESSES, 73)  /* level 7 */                                                                     \
-    X(PEER_JOIN, 74)       /* level 7 */
+    X(PEER_JOIN, 74)       /* level 7 */                                                                     \
+    /* The numbers up to 95 are reserved for peers. */                                                       \
+    X(LIST_ALERTS, 96)                                                                                       \
+    X(LIST_CONNECTIONS, 97)                                                                                  \
+    X(DISCONNECT, 98)
 
 enum frame_type {
 #define X(name, number) FRAME_##name = number,

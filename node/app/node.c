@@ -8,6 +8,8 @@
 #include "node/config/memory_budget.h"
 #include "node/queue/host.h"
 #include "node/service/groups/coordinators.h"
+#include "node/service/monitor/clients.h"
+#include "node/service/monitor/monitor.h"
 #include "node/service/queues/queue_router.h"
 #include "node/transaction/host.h"
 #include "proto/batch.h"
@@ -491,7 +493,8 @@ int node_start(struct env *env, const struct node_config *config, struct node **
         return rv;
     }
     node_metrics_add(s.node);
-    consumer_lag_start(&s.node->consumer_lag, &s.node->service, s.node->rpc);
+    s.node->service.monitor = monitor_create(&s.node->service);
+    clients_start(&s.node->service);
     s.node->started = true;
     log_started(s.node);
     listeners_log(s.node);

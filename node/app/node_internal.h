@@ -13,7 +13,6 @@
 #include "node/security/audit.h"
 #include "node/security/keyring.h"
 #include "node/security/oauth.h"
-#include "node/service/monitor/consumer_lag.h"
 #include "node/storage/journal/journal.h"
 #include "node/storage/log/log.h"
 #include "node/storage/throttle.h"
@@ -49,7 +48,6 @@ struct node {
     struct service service;
     struct server server;
     bool server_open;
-    struct consumer_lag consumer_lag;
     struct cleaner *cleaner;
     struct listener_list listeners; /* The resolved listeners, with the ports in use. */
     struct endpoint advertised[LISTENERS_MAX];

@@ -7,6 +7,8 @@
 #include "node/app/node_internal.h"
 #include "node/queue/host.h"
 #include "node/service/groups/coordinators.h"
+#include "node/service/monitor/clients.h"
+#include "node/service/monitor/monitor.h"
 #include "node/service/queues/queue_router.h"
 #include "node/transaction/host.h"
 #include <inttypes.h>
@@ -19,6 +21,8 @@ static void free_node(void *data)
     struct node *n = data;
     void (*stopped)(void *data) = n->stopped;
     void *stopped_data = n->stopped_data;
+    if (n->started)
+        monitor_destroy(n->service.monitor);
     if (n->flusher != NULL)
         flusher_destroy(n->flusher);
     if (n->log_cache != NULL)
@@ -118,7 +122,10 @@ static void close_cluster(void *data)
     struct node *n = data;
     n->endpoints.service = NULL;
     api_stop(&n->endpoints.api);
-    consumer_lag_stop(&n->consumer_lag);
+    if (n->started) {
+        clients_stop(&n->service);
+        monitor_stop(n->service.monitor);
+    }
     if (n->cleaner != NULL)
         cleaner_stop(n->cleaner);
     if (n->serves_queues)

@@ -49,7 +49,7 @@ enum feature_level {
 
     /* Level 8. */
     FEATURE_WEBHOOKS = 8, /* Queues can push their messages to a URL. */
-    FEATURE_EVENTS = 8,   /* The controller publishes alerts to the topic __events. */
+    FEATURE_EVENTS = 8,   /* Alerts are events in the topic __events. */
 
     FEATURE_IDEMPOTENCY_KEYS = 8, /* Partitions keep idempotency keys, and have EXPIRE_KEYS commands. */
 

@@ -33,6 +33,17 @@ uint64_t histogram_quantile(const struct histogram *h, double quantile);
 /* Returns the index in `counts` of the bucket that contains `ns`. */
 unsigned histogram_bucket_of(uint64_t ns);
 
+/* A count of records and of their bytes. */
+struct traffic {
+    uint64_t records, bytes;
+};
+
+static inline void traffic_add(struct traffic *t, uint64_t records, uint64_t bytes)
+{
+    t->records += records;
+    t->bytes += bytes;
+}
+
 struct metric {
     struct list node;      /* private */
     enum metric_kind kind; /* private from here */

@@ -77,6 +77,7 @@
     X(EPOCH_KEPT, "a version 2 transaction ends without a new epoch")                                        \
     X(PENDING_OFFSET_VISIBLE, "a transaction's offsets take effect before its marker")                       \
     X(REVOCATION_UNCONFIRMED, "a partition is reassigned before its Kafka owner has released it")            \
+    X(EVENTS_UNREAD, "a new leader of __events ignores the events of its predecessors")                      \
     X(WAL_NOT_SYNCED, "an append is acknowledged before the WAL is synced")                                  \
     X(WAL_FREED_EARLY, "a WAL file is freed before the segments that it covers are synced")                  \
     X(WAL_FENCE_SKIPPED, "a truncation leaves the log's records in the WAL valid")                           \

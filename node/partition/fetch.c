@@ -58,6 +58,8 @@ static void count_result(struct partition *p, const struct fetch_req *req)
         return;
     p->metrics.records_out += (uint64_t)(req->read.next_offset - req->offset);
     p->metrics.bytes_out += req->read.size;
+    if (!p->is_internal)
+        traffic_add(&m->fetched, (uint64_t)(req->read.next_offset - req->offset), req->read.size);
 }
 
 /* Stores the result and defers the callback. The request does not access the partition after this call. */

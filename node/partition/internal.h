@@ -77,6 +77,7 @@ struct partition {
     /* The offset up to which deletions have been reported in the node's log messages. */
     int64_t retention_logged_offset;
     bool is_private;             /* The topic belongs to a queue, and keeps only the records that it holds. */
+    bool is_internal;            /* Only the nodes write to the topic. */
     struct env_timer trim_timer; /* Runs while a private partition applies entries. */
     uint64_t trim_checked_index; /* The applied index at the last check of a private partition. */
     struct cleaner_replica cleaner;

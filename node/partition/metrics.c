@@ -122,6 +122,11 @@ void broker_metrics_close(struct broker_metrics *m)
     error_counters_close(&m->fetch_errors);
 }
 
+const struct broker_metrics *broker_metrics_of(const struct broker *b)
+{
+    return &b->metrics;
+}
+
 /* ---- per-partition metrics ---- */
 
 static double high_watermark(void *data)

@@ -54,12 +54,14 @@ struct broker_metrics {
     uint64_t headers_repaired;
     uint64_t recompressed;
     uint64_t fetches;
+    struct traffic produced, fetched; /* The sums over all partitions, except internal ones. */
     struct error_counters produce_errors;
     struct error_counters fetch_errors;
     struct metric metrics[BROKER_METRICS]; /* Private registry entries. */
 };
 void broker_metrics_init(struct broker_metrics *m, struct broker *b, struct metrics *registry);
 void broker_metrics_close(struct broker_metrics *m);
+const struct broker_metrics *broker_metrics_of(const struct broker *b);
 
 enum { PARTITION_METRICS = 13 };
 struct partition_metrics {

@@ -246,6 +246,7 @@ struct partition *partition_create(struct broker *b, const struct topic_meta *to
     list_init(&p->watchers);
     /* An older binary may have let a client create a topic whose name is now reserved. */
     p->machine = topic->internal ? broker_state_machine(b, topic->name) : NULL;
+    p->is_internal = topic->internal;
     if (p->machine != NULL) {
         internal_topic_configure(p->broker->env, &p->config);
         p->state = p->machine->create(p->machine->data, p);
@@ -448,7 +449,7 @@ struct env *partition_env(const struct partition *p)
 
 bool partition_is_internal(const struct partition *p)
 {
-    return p->machine != NULL;
+    return p->is_internal;
 }
 
 void *partition_state(const struct partition *p)

@@ -119,6 +119,8 @@ static void on_committed(struct proposal *proposal, int status)
             histogram_record(&b->metrics.stages[STAGE_REPLICATE], now_ns - f->stored_ns);
         p->metrics.records_in += (uint64_t)f->record_count;
         p->metrics.bytes_in += f->size;
+        if (!p->is_internal)
+            traffic_add(&b->metrics.produced, (uint64_t)f->record_count, f->size);
     }
     if (f->table != NULL)
         producer_table_end(f->table, &f->sequence);
@@ -157,8 +159,9 @@ static int check_admission(const struct partition *p, struct produce_req *req, s
     if (exceeds_in_flight_limit(b, size))
         return produce_fail(req, ERR_OVERLOADED, "%zu bytes are in flight on this node, the limit is %llu",
                             b->in_flight_bytes, (unsigned long long)b->options.produce_bytes);
-    /* Internal topics may use the reserve, because consumers commit their offsets there. */
-    if (p->machine == NULL && raft_group_lacks_space(p->group, DISK_SPACE_LOW))
+    /* Internal topics may use the reserve, because consumers commit their offsets there, and a full disk is
+     * an event. */
+    if (!p->is_internal && raft_group_lacks_space(p->group, DISK_SPACE_LOW))
         return produce_fail(
             req, ERR_READ_ONLY,
             "too few replicas have free disk space above disk-reserve; consume or delete records");

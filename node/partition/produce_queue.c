@@ -155,7 +155,7 @@ static int validate_inline(struct partition *p, const struct slice *batch, struc
 {
     struct broker *b = p->broker;
     /* The group coordinator relies on its uncompressed batches being proposed immediately. */
-    if (!partition_is_internal(p) && !fits_inline(b, batch))
+    if (p->machine == NULL && !fits_inline(b, batch))
         return VALIDATION_GAVE_UP;
     const struct validation_options options = options_of(p, INLINE_DECOMPRESS_BYTES);
     int status = validation_run(v, batch, &options);

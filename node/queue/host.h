@@ -6,6 +6,7 @@
 #ifndef QUEUE_HOST_H
 #define QUEUE_HOST_H
 
+#include "node/base/metrics.h"
 #include "node/queue/engine.h"
 
 struct broker;
@@ -38,5 +39,15 @@ struct queue_link *queue_host_link(struct queue_host *host);
 struct queue_log_leader queue_host_leader(const struct queue_host *host, uint64_t log_id);
 /* Reports that metadata_queues_version, or the partitions of a topic, may have changed. */
 void queue_host_definitions_changed(struct queue_host *host);
+
+/* Visits the queue partitions in this node's metrics that have ready messages, or in which messages have
+ * become dead letters since the env_now_ms `since_ms`. The messages in a dead-letter queue do not count as
+ * ready. */
+void queue_host_each_backlog(const struct queue_host *host, uint64_t since_ms,
+                             void (*each)(void *data, const struct queue_meta *q, uint64_t ready,
+                                          bool has_dead_letters),
+                             void *data);
+/* Returns the messages that this node's transient queues have stored. */
+struct traffic queue_host_transient_traffic(const struct queue_host *host);
 
 #endif

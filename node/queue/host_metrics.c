@@ -61,6 +61,7 @@ struct queue_series {
     uint64_t generation; /* The last refresh that found the partition. */
     double gauges[GAUGES];
     uint64_t counters[COUNTERS];
+    uint64_t dead_letter_ms; /* The last refresh that found new dead letters, or 0. */
     struct metric metrics[GAUGES + COUNTERS];
     UT_hash_handle hh;
 };
@@ -169,6 +170,9 @@ static void update_series(void *data, uint64_t queue_id, const struct queue_stat
     }
     if (series == NULL)
         series = series_create(walk->host, q, walk->log);
+    if (stats->dead_lettered > stats->inherited_dead_lettered &&
+        stats->dead_lettered > series->counters[COUNTER_dead_lettered])
+        series->dead_letter_ms = env_now_ms(walk->host->options.env);
     series->generation = metrics->generation;
     series_set(series, stats, q, k);
 }
@@ -192,7 +196,28 @@ void host_metrics_wake(struct queue_host *host)
         env_timer_start(host->options.env, &host->metrics.refresh, REFRESH_MS * NS_PER_MS, on_refresh);
 }
 
+void queue_host_each_backlog(const struct queue_host *host, uint64_t since_ms,
+                             void (*each)(void *data, const struct queue_meta *q, uint64_t ready,
+                                          bool has_dead_letters),
+                             void *data)
+{
+    for (const struct queue_series *s = host->metrics.series; s != NULL; s = s->hh.next) {
+        uint64_t ready = s->gauges[GAUGE_DEAD] > 0 ? 0 : (uint64_t)s->gauges[GAUGE_READY];
+        bool has_dead_letters = s->dead_letter_ms != 0 && s->dead_letter_ms >= since_ms;
+        if (ready == 0 && !has_dead_letters)
+            continue;
+        const struct queue_meta *q = metadata_queue_by_id(host_metadata(host), s->key.queue_id);
+        if (q != NULL)
+            each(data, q, ready, has_dead_letters);
+    }
+}
+
 /* ---- the node's totals ---- */
+
+struct traffic queue_host_transient_traffic(const struct queue_host *host)
+{
+    return host->transient_budget.appended;
+}
 
 static double read_cache_bytes(void *data)
 {

@@ -214,6 +214,11 @@ static void send_response(const struct rpc_call *call, int status, const struct 
     send_in_envelope(call->peer, FRAME_RESPONSE, call->correlation, &envelope.base, &envelope.header, body);
 }
 
+uint32_t rpc_call_sender(const struct rpc_call *call)
+{
+    return call->peer->id;
+}
+
 void rpc_respond(struct rpc_call *call, int status, const struct rpc_body *body)
 {
     ASSERT(status <= 0);

@@ -210,6 +210,10 @@ enum rpc_request_type {
     RPC_REQUEST_REPLICA_SIZES = 10,     /* level 7: ReplicaSizesRequest, ReplicaSizesResponse */
     RPC_REQUEST_RECOVERY = 11,          /* level 7: recovery.PeerRequest, recovery.PeerResponse */
     RPC_REQUEST_RELAY = 12,             /* safe at any feature level: relay.Client, no response header */
+    RPC_REQUEST_REPORT = 16,            /* safe at any feature level: monitor.Report, no response header */
+    RPC_REQUEST_HISTORY = 17,           /* safe at any feature level: no request header, monitor.History */
+    RPC_REQUEST_CONNECTIONS = 18,       /* safe at any feature level: those of LIST_CONNECTIONS */
+    RPC_REQUEST_DISCONNECT = 19,        /* safe at any feature level: DisconnectRequest, no response header */
     RPC_REQUEST_TYPE_END
 };
 
@@ -249,6 +253,8 @@ int rpc_request_send(struct rpc *rpc, struct rpc_request *req, uint32_t node_id,
 
 /* A received request. It counts against its sender's limits until rpc_respond. */
 struct rpc_call;
+/* Returns the sender's node id. Only the handler may call this, before it returns. */
+uint32_t rpc_call_sender(const struct rpc_call *call);
 /* The handler must call rpc_respond exactly once, immediately or later. */
 typedef void (*rpc_request_handler)(void *data, struct rpc_call *call, const struct rpc_received *request);
 /* Sets or, with NULL, removes the handler of a request type. */

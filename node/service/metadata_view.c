@@ -393,20 +393,23 @@ static void count_topic(void *data, const struct topic_meta *topic)
         count_partition(partition_counter, &topic->partitions[i]);
 }
 
-int view_cluster_status(const struct session *session, struct cluster_status *status, struct node_view *nodes,
-                        size_t node_count)
+void view_health(const struct service *s, struct cluster_status *status, struct node_view *nodes,
+                 size_t node_count)
 {
-    const struct service *s = session->service;
-    const struct metadata *metadata;
-    int denial = view_whole_cluster(session, ACL_DESCRIBE, &metadata);
-    if (denial != 0)
-        return denial;
     struct partition_counter partition_counter = {s, status, {nodes, node_count}};
     *status = (struct cluster_status){.uptime_ms = (env_now_ns(s->env) - s->started_ns) / NS_PER_MS};
     if (view_is_loaded(s))
-        metadata_each_stored_topic(metadata, count_topic, &partition_counter);
+        metadata_each_stored_topic(view_metadata(s), count_topic, &partition_counter);
     view_problems(s, &status->problems);
-    return 0;
+}
+
+int view_cluster_status(const struct session *session, struct cluster_status *status, struct node_view *nodes,
+                        size_t node_count)
+{
+    int denial = authorize(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+    if (denial == 0)
+        view_health(session->service, status, nodes, node_count);
+    return denial;
 }
 
 void view_problems(const struct service *s, struct problem_list *list)

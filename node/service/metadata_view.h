@@ -188,6 +188,9 @@ struct cluster_status {
  * All counts are 0 until the view is loaded. Returns 0 or ERR_CLUSTER_DENIED. */
 int view_cluster_status(const struct session *session, struct cluster_status *status, struct node_view *nodes,
                         size_t node_count);
+/* Works like view_cluster_status for the node itself, without a check. */
+void view_health(const struct service *s, struct cluster_status *status, struct node_view *nodes,
+                 size_t node_count);
 /* Lists this node's problems without a check, for health probes. The messages name topics and groups, so they
  * must not reach a client while access control is enforced. */
 void view_problems(const struct service *s, struct problem_list *list);

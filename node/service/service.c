@@ -23,6 +23,7 @@ void service_init(struct service *s)
     s->draining = false;
     s->started_ns = env_now_ns(s->env);
     list_init(&s->access_observers);
+    list_init(&s->clients);
     s->authorizer = authorizer_create(s);
     logins_open(s);
     s->queue_definitions = queue_definitions_create();

@@ -25,6 +25,7 @@ struct env;
 struct logger;
 struct logins;
 struct metrics;
+struct monitor;
 struct node_config;
 struct oauth;
 struct queue_definitions;
@@ -69,6 +70,8 @@ struct service {
     /* Private to the service layer. */
     struct list access_observers; /* See access/access.h. */
     struct authorizer *authorizer;
+    struct list clients;                         /* See monitor/clients.h. */
+    struct monitor *monitor;                     /* See monitor/monitor.h. */
     uint64_t sessions;                           /* Number of sessions so far. */
     struct logins *logins;                       /* See access/login.h. */
     struct queue_definitions *queue_definitions; /* See queues/definitions.h. */

@@ -19,7 +19,8 @@ struct queue_stats {
      * `acknowledged` (or redriven), `dead_lettered`, `dropped` (a dead letter that no queue received),
      * `purged` and `lost`. `retried` and `expired` count events. */
     uint64_t acknowledged, retried, dead_lettered, expired, dropped, purged;
-    uint64_t lost; /* Deleted from an attached topic before they were settled. */
+    uint64_t inherited_dead_lettered; /* Known only on the leader: `dead_lettered` at its election. */
+    uint64_t lost;                    /* Deleted from an attached topic before they were settled. */
 
     bool is_state_full; /* True while the limit on unsettled ranges keeps new messages from being leased. */
     char hot_key[64];   /* With is_state_full and order by key: the key that blocks the most ranges. */

@@ -19,7 +19,7 @@ import time
 import urllib.parse
 
 os.environ["PATH"] = os.path.realpath(sys.argv[1]) + ":" + os.environ["PATH"]
-TYPES = {"string": str, "integer": int, "boolean": bool, "object": dict, "array": list, "null": type(None)}
+TYPES = {"string": str, "integer": int, "number": float, "boolean": bool, "object": dict, "array": list, "null": type(None)}
 called, documented = set(), set()
 
 
@@ -175,6 +175,19 @@ def check_topics(c, nodes):
     assert api("GET", "/topics/t/records")["records"] == api("POST", "/topics/t/search", {})["records"] == []
     api("DELETE", "/topics/t")
     assert api("GET", "/topics/t", status=404)["code"] == "unknown_topic"
+
+
+def check_monitoring(c, nodes):
+    """test_monitor.py has the cases that must wait for samples and alerts."""
+    api = nodes[0]
+    eventually(lambda: [node.get("memory_bytes", 0) > 0 for node in api("GET", "/nodes")["items"]] == [True] * 3)
+    assert api("GET", "/history")["interval_ms"] == 5000
+    eventually(lambda: "node_down" not in [alert["code"] for alert in api("GET", "/alerts")["items"]])
+    with socket.create_connection(c.environment["FLOTILLA_BOOTSTRAP"].split(",")[1].split(":")) as connection:
+        path = "/connections?search=%s:%d" % connection.getsockname()[:2]
+        eventually(lambda: api("GET", path)["total"] == 1)
+        api("DELETE", "/connections/" + api("GET", path)["items"][0]["id"])
+        assert b"administrator" in connection.recv(1000)
 
 
 def check_records_through_every_node(c, nodes):
@@ -502,7 +515,7 @@ def test_open_cluster():
         for check in (check_topics, check_records_through_every_node, check_queues_and_exchanges, check_dead_letters,
                       check_offsets_and_trimming, check_groups, check_transactions, check_defaults_and_upgrade, check_quotas,
                       check_bad_input, check_other_sites_are_rejected, check_load_leaves_room_for_health_checks,
-                      check_receive_and_settle, check_survivors_serve_after_a_kill):
+                      check_receive_and_settle, check_monitoring, check_survivors_serve_after_a_kill):
             print(" ", check.__name__, flush=True)
             check(c, nodes)
 

@@ -172,4 +172,5 @@ def test_nodes_stop_with_pending_requests():
         pending += [send(api, request) for api in nodes[1:] for request in requests]
 
 
-run_cases(globals())
+if __name__ == "__main__":
+    run_cases(globals())

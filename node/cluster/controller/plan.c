@@ -245,7 +245,8 @@ static int check_create(struct controller_request *r, const Flotilla__CreateTopi
     if (topic_name_check(request->name) != 0) {
         return controller_reject(r, ERR_INVALID_TOPIC, "%s", error_text(ERR_INVALID_TOPIC));
     }
-    if (topic_name_is_internal(request->name)) {
+    if (topic_name_is_internal(request->name) ||
+        metadata_lacks_events_topic(r->cluster->metadata_log.metadata, request->name)) {
         return controller_reject(r, ERR_INVALID_TOPIC, "%s is internal: the cluster creates it automatically",
                                  request->name);
     }
@@ -295,6 +296,25 @@ static enum plan_result respond_to_existing(struct controller_request *r, const 
     return PLAN_RESPOND;
 }
 
+/* Each leader of the topic reads all of it, so its size is limited as well as its age. */
+static void limit_events(Flotilla__TopicRecord *topic)
+{
+#define SETTING(key, text)                                                                                   \
+    {                                                                                                        \
+        PROTOBUF_C_MESSAGE_INIT(&flotilla__topic_config_record__descriptor), .name = (char *)key,            \
+                                                                             .value = (char *)text           \
+    }
+    static const Flotilla__TopicConfigRecord settings[] = {
+        SETTING("retention.ms", "604800000"),
+        SETTING("retention.bytes", "16777216"),
+        SETTING("segment.bytes", "1048576"),
+    };
+#undef SETTING
+    static const Flotilla__TopicConfigRecord *const list[] = {&settings[0], &settings[1], &settings[2]};
+    topic->config = (Flotilla__TopicConfigRecord **)list;
+    topic->n_config = sizeof list / sizeof list[0];
+}
+
 /* Several nodes may request an internal topic concurrently, so an existing one is a success. */
 static enum plan_result plan_create_internal(struct controller_request *r, struct plan *plan,
                                              Flotilla__MetadataCommand *command)
@@ -313,6 +333,9 @@ static enum plan_result plan_create_internal(struct controller_request *r, struc
         (void)controller_reject(r, rc, "%s", error_text(rc));
         return PLAN_RESPOND;
     }
+    if (strcmp(request->name, EVENTS_TOPIC) == 0) {
+        limit_events(&plan->topic);
+    }
     fill_reply(r, plan->topic_id, request->partitions, plan->partitions[0].replica_count);
     (void)snprintf(r->summary, sizeof r->summary, "change=create_topic topic=%s partitions=%" PRIu32,
                    request->name, request->partitions);
@@ -324,7 +347,8 @@ enum plan_result plan_create(struct controller_request *r, struct plan *plan,
 {
     const struct cluster *c = r->cluster;
     const Flotilla__CreateTopicPlan *request = r->request->create_topic;
-    if (request->internal && strcmp(request->name, TRANSACTIONS_TOPIC) == 0) {
+    if (request->internal &&
+        (strcmp(request->name, TRANSACTIONS_TOPIC) == 0 || strcmp(request->name, EVENTS_TOPIC) == 0)) {
         return plan_create_internal(r, plan, command);
     }
     if (check_create(r, request) != 0) {
@@ -486,7 +510,7 @@ static int check_alter(struct controller_request *r, const struct topic_meta *to
     }
     if (request->partitions > topic->partition_count && topic->internal) {
         return controller_reject(r, ERR_INVALID_PARTITIONS,
-                                 "%s is internal: coordinators are assigned by the number of its partitions",
+                                 "%s is internal: the nodes depend on the number of its partitions",
                                  topic->name);
     }
     uint32_t added = request->partitions > 0 ? request->partitions - topic->partition_count : 0;

@@ -534,6 +534,17 @@ bool topic_name_is_internal(const char *name)
     return strcmp(name, OFFSETS_TOPIC) == 0 || strcmp(name, TRANSACTIONS_TOPIC) == 0;
 }
 
+bool topic_holds_events(const struct topic_meta *topic)
+{
+    return topic->internal && strcmp(topic->name, EVENTS_TOPIC) == 0;
+}
+
+bool metadata_lacks_events_topic(const struct metadata *m, const char *name)
+{
+    return strcmp(name, EVENTS_TOPIC) == 0 && metadata_feature_level(m) >= FEATURE_EVENTS &&
+           metadata_topic(m, name) == NULL;
+}
+
 int topic_name_check(const char *name)
 {
     static const char allowed[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";

@@ -8,7 +8,10 @@ const char *topic_setting(const struct topic_meta *topic, const char *name)
     const char *value = settings_get(&topic->settings, name);
     /* Kafka's tools expect this value. An internal topic does keep the latest state of each key, but in its
      * snapshot (partition/internal_topic.h). */
-    return value == NULL && topic->internal && strcmp(name, "cleanup.policy") == 0 ? "compact" : value;
+    return value == NULL && topic->internal && !topic_holds_events(topic) &&
+                   strcmp(name, "cleanup.policy") == 0
+               ? "compact"
+               : value;
 }
 
 static bool follows_defaults(const struct topic_meta *topic)

@@ -45,6 +45,14 @@ static struct env_stream *secure_stream(const struct listener *listener, struct 
     return tls_stream_wrap(context, TLS_ACCEPT, stream, NULL, 0);
 }
 
+static void disconnect(struct client_entry *entry, const char *reason)
+{
+    struct connection *c = container_of(entry, struct connection, entry);
+    if (connection_is_open(c))
+        c->protocol->send_error(c, ERR_CLOSED, reason);
+    connection_finish(c);
+}
+
 struct connection *connection_create(struct listener *listener, struct env_stream *stream)
 {
     struct server *s = listener->server;
@@ -57,6 +65,8 @@ struct connection *connection_create(struct listener *listener, struct env_strea
     session_init(&c->session, s->service, &listener->config->advertised, env_stream_peer(stream));
     if (env_stream_is_loopback(stream))
         session_set_local(&c->session);
+    c->entry = (struct client_entry){.session = &c->session, .disconnect = disconnect};
+    clients_add(&c->entry);
     list_init(&c->writes);
     list_init(&c->input_node);
     list_init(&c->overflow_node);
@@ -101,6 +111,7 @@ void connection_close(struct connection *c)
     if (!c->parsing)
         frame_reader_close(&c->input);
     list_remove(&c->node);
+    clients_remove(&c->entry);
     list_remove(&c->overflow_node);
     s->admitted[c->admission]--;
     c->listener->connection_count--;
@@ -451,6 +462,7 @@ static void on_read(void *data, ssize_t n)
         return;
     }
     c->server->counters.received_bytes += (uint64_t)n;
+    c->entry.bytes_in += (uint64_t)n;
     frame_reader_filled(&c->input, (size_t)n);
     if (!c->has_received && connection_is_open(c))
         connection_login_start(c);

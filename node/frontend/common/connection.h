@@ -22,6 +22,7 @@
 
 #include "node/frontend/common/server.h"
 #include "node/service/access/login.h"
+#include "node/service/monitor/clients.h"
 
 enum {
     CONNECTION_FINISH_TIMEOUT_MS = 2000,
@@ -88,6 +89,7 @@ struct connection {
     struct listener *listener;
     struct env_stream *stream;
     struct session session;
+    struct client_entry entry;
     struct list node;
     enum connection_state state;
     enum admission admission;

@@ -102,6 +102,7 @@ void connection_login_start(struct connection *c)
     struct login_channel channel = {.is_encrypted = tls_stream_is_encrypted(c->stream),
                                     .is_loopback = env_stream_is_loopback(c->stream),
                                     .certificate_expiry_ms = tls_stream_certificate_expiry_ms(c->stream)};
+    c->entry.is_encrypted = channel.is_encrypted;
     if (channel.is_encrypted &&
         tls_stream_certificate_name(c->stream, keyring_client_name_type(c->server->keyring), 0,
                                     channel.certificate_name) != 0)

@@ -99,6 +99,7 @@ static void write_output(struct connection *c)
     size_t size = w->size;
     list_push(&c->writes, &w->node);
     c->server->counters.sent_bytes += size;
+    c->entry.bytes_out += size;
     int rv = env_stream_write(c->stream, &w->req, w->slices, n, on_written);
     if (rv == 0)
         return;

@@ -170,9 +170,10 @@ static bool create_missing_topics(struct request *r, const Flotilla__MetadataReq
 {
     struct auto_create_req *creation = request_state(r, sizeof(*creation));
     creation->data = r;
-    auto_create_init(creation, request_session(r), &r->arena, true);
+    auto_create_init(creation, request_session(r), &r->arena, m->create_missing);
     for (size_t i = 0; i < m->n_topics; i++)
-        auto_create_add(creation, m->topics[i], strlen(m->topics[i]));
+        if (m->create_missing || admin_must_create_events_topic(r->server->service, m->topics[i]))
+            auto_create_add(creation, m->topics[i], strlen(m->topics[i]));
     return auto_create_start(creation, on_topics_created);
 }
 
@@ -185,6 +186,6 @@ void native_metadata(struct request *r, const ProtobufCMessage *message)
             "the list of topics may be incomplete without a controller: is a majority of the nodes up?");
         return;
     }
-    if (!m->create_missing || m->all_topics || !create_missing_topics(r, m))
+    if (m->all_topics || !create_missing_topics(r, m))
         respond(r);
 }

@@ -52,6 +52,7 @@ struct served_queue *served_queue_create(struct leader *l, const struct queue_me
     q->leader = l;
     q->id = meta->id;
     q->state = state;
+    q->inherited_dead_lettered = state->totals[TOTAL_DEAD_LETTERED];
     q->filter = filter;
     q->partitions = partitions > 0 ? partitions : 1;
     q->last_pass_ms = l->now_ms;

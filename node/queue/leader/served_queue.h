@@ -52,9 +52,10 @@ struct served_queue {
     struct leader *leader;
     uint64_t id;
     const struct queue_state *state; /* In the table `ahead`. */
-    struct queue_settings settings;  /* Without its strings. */
-    struct selector *filter;         /* May be NULL. */
-    uint64_t changed;                /* As in struct queue_meta. */
+    uint64_t inherited_dead_lettered;
+    struct queue_settings settings; /* Without its strings. */
+    struct selector *filter;        /* May be NULL. */
+    uint64_t changed;               /* As in struct queue_meta. */
     uint32_t partitions;
 
     unsigned reads_left; /* In the current step. */

@@ -80,6 +80,7 @@ void stats_collect(struct served_queue *q, struct queue_stats *stats)
         .acknowledged = s->totals[TOTAL_ACKNOWLEDGED],
         .retried = s->totals[TOTAL_RETRIED],
         .dead_lettered = s->totals[TOTAL_DEAD_LETTERED],
+        .inherited_dead_lettered = q->inherited_dead_lettered,
         .expired = s->totals[TOTAL_EXPIRED],
         .dropped = s->totals[TOTAL_DROPPED],
         .purged = s->totals[TOTAL_PURGED],

@@ -235,6 +235,7 @@ static int append_new(struct memory_log *m, struct produce_req *req, const struc
     if (status != 0)
         return status;
     struct batch_header stored = propose_batch(m, batch);
+    traffic_add(&m->options.budget->appended, (uint64_t)header->record_count, batch->size);
     req->base_offset = stored.base_offset;
     req->log_append_time_ms = stored.max_timestamp_ms;
     return 0;

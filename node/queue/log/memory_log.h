@@ -4,12 +4,14 @@
 #ifndef QUEUE_LOG_MEMORY_LOG_H
 #define QUEUE_LOG_MEMORY_LOG_H
 
+#include "node/base/metrics.h"
 #include "node/queue/log/queue_log.h"
 
 /* The memory that all transient queues of a node share. */
 struct memory_log_budget {
     size_t limit_bytes;
-    size_t used_bytes; /* Read-only. */
+    size_t used_bytes;       /* Read-only. */
+    struct traffic appended; /* Read-only. */
 };
 
 struct memory_log_options {

@@ -97,9 +97,19 @@ static bool has_leg_to(const struct mover *m, const struct routed *r, const stru
     return false;
 }
 
+/* Returns true if the message would pass for one of the cluster's own events. */
+static bool forges_event(const struct mover *m, const struct routed *r, const struct queue_meta *q)
+{
+    if (q->storage != QUEUE_ATTACHED || only_queue_of(r, q) != 0)
+        return false;
+    const struct topic_meta *topic = metadata_topic_by_id(mover_metadata(m), q->topic_id);
+    return topic != NULL && topic->internal;
+}
+
 static void choose_queue(struct mover *m, const struct routed *r, const struct queue_meta *q)
 {
-    if (has_leg_to(m, r, q) || (r->departure->reason != 0 && letter_completes_cycle(&m->letter, q->name)))
+    if (has_leg_to(m, r, q) || forges_event(m, r, q) ||
+        (r->departure->reason != 0 && letter_completes_cycle(&m->letter, q->name)))
         return;
     struct leg_assignment leg = {.log_id = choose_log(m, q), .only_queue_id = only_queue_of(r, q)};
     bytes_append(&m->legs, &leg, sizeof(leg));

@@ -158,6 +158,18 @@ void admin_probe_topic(const struct session *session, struct admin_req *req, con
                              admin_timeout_ms(req->timeout_ms), on_done);
 }
 
+void admin_create_events_topic(const struct session *session, struct admin_req *req, admin_cb cb)
+{
+    if (begin(session, req, ACL_DESCRIBE, ACL_TOPIC, EVENTS_TOPIC, cb))
+        cluster_create_internal_topic(session->service->cluster, &req->op, EVENTS_TOPIC, 1,
+                                      admin_timeout_ms(req->timeout_ms), on_done);
+}
+
+bool admin_must_create_events_topic(const struct service *s, const char *name)
+{
+    return metadata_lacks_events_topic(view_metadata(s), name);
+}
+
 static bool spec_has_setting(const struct topic_spec *spec, const char *name)
 {
     for (size_t i = 0; i < spec->config_count; i++)

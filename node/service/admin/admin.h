@@ -77,6 +77,10 @@ void admin_create_topic(const struct session *session, struct admin_req *req, co
 /* Asks the controller whether a topic exists, which needs only the right to describe it. Fails with
  * ERR_TOPIC_EXISTS if it does. */
 void admin_probe_topic(const struct session *session, struct admin_req *req, const char *name, admin_cb cb);
+/* The cluster creates EVENTS_TOPIC when a client first names it, which needs only the right to describe it.
+ * The first function returns true if a request for the topic `name` must wait for the second. */
+bool admin_must_create_events_topic(const struct service *s, const char *name);
+void admin_create_events_topic(const struct session *session, struct admin_req *req, admin_cb cb);
 /* Changes settings and adds partitions. Completes once every partition has a leader. */
 void admin_alter_topic(const struct session *session, struct admin_req *req, const struct topic_spec *spec,
                        admin_cb cb);

@@ -38,10 +38,11 @@ void auto_create_init(struct auto_create_req *req, const struct session *session
 
 /* Returns true if a missing topic should be sent to the controller. The controller itself needs no existence
  * check, because its metadata has every topic. */
-static bool should_ask_controller(const struct auto_create_req *req)
+static bool should_ask_controller(const struct auto_create_req *req, const char *name)
 {
     const struct service *s = req->service;
-    return view_is_current(s) && (req->may_create || view_controller(s) != s->config->node_id);
+    return view_is_current(s) && (req->may_create || admin_must_create_events_topic(s, name) ||
+                                  view_controller(s) != s->config->node_id);
 }
 
 static const struct missing_topic *find_topic(const struct auto_create_req *req, const char *name,
@@ -63,7 +64,8 @@ void auto_create_add(struct auto_create_req *req, const char *name, size_t size)
     memcpy(text, name, size);
     text[size] = '\0';
     if (strlen(text) != size || metadata_topic(view_metadata(req->service), text) != NULL ||
-        topic_name_check(text) != 0 || !should_ask_controller(req) || find_topic(req, name, size) != NULL)
+        topic_name_check(text) != 0 || !should_ask_controller(req, text) ||
+        find_topic(req, name, size) != NULL)
         return;
     if (!authorize_permits(req->session, ACL_DESCRIBE, ACL_TOPIC, text))
         return;
@@ -88,6 +90,11 @@ static void on_topic_done(struct admin_req *admin, int status)
 static void start_topic(struct auto_create_req *req, struct missing_topic *topic)
 {
     topic->admin.data = req;
+    if (admin_must_create_events_topic(req->service, topic->name)) {
+        topic->admin.timeout_ms = CREATE_TIMEOUT_MS;
+        admin_create_events_topic(req->session, &topic->admin, on_topic_done);
+        return;
+    }
     if (req->may_create && authorize_permits(req->session, ACL_CREATE, ACL_TOPIC, topic->name)) {
         topic->admin.timeout_ms = CREATE_TIMEOUT_MS;
         admin_create_topic(req->session, &topic->admin, &(struct topic_spec){.name = topic->name},
@@ -115,7 +122,7 @@ int auto_create_error(const struct auto_create_req *req, const char *name, size_
     const struct missing_topic *topic = find_topic(req, name, size);
     if (topic == NULL)
         return 0;
-    if (topic->status == ERR_TOPIC_EXISTS)
+    if (topic->status == ERR_TOPIC_EXISTS || admin_must_create_events_topic(req->service, topic->name))
         return ERR_LEADER_NOT_AVAILABLE;
     if (!req->may_create)
         return 0;

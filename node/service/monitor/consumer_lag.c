@@ -31,6 +31,7 @@ struct lag_series {
     struct metric metric;
     const struct lag_watermark *watermark;
     int64_t committed;
+    char *group;
     uint64_t generation; /* Last refresh that found the committed offset. */
     UT_hash_handle hh;
     char labels[];
@@ -150,6 +151,7 @@ struct walk {
     struct partition *coordinator;
     unsigned budget;   /* Number of offsets that may still be visited. */
     bool is_truncated; /* True if offsets of the current group were omitted. */
+    const char *name;
     char group[GROUP_LABEL_SIZE];
 };
 
@@ -175,6 +177,7 @@ static void visit_offset(void *data, const struct offset_commit *commit)
     if (series == NULL) {
         series = memory_zalloc(sizeof(*series) + length + 1);
         memcpy(series->labels, labels, length);
+        series->group = memory_strdup(walk->name);
         HASH_ADD(hh, lag->series, labels, length, series);
         metrics_add_gauge(
             lag->service->metrics, &series->metric, "flotilla_consumer_lag_records",
@@ -189,6 +192,7 @@ static void visit_offset(void *data, const struct offset_commit *commit)
 static void visit_group(void *data, const struct group_info *info)
 {
     struct walk *walk = data;
+    walk->name = info->name;
     walk->is_truncated =
         walk->budget == 0 || !metrics_encode_label(info->name, walk->group, sizeof walk->group);
     if (!walk->is_truncated)
@@ -205,6 +209,7 @@ static void sweep(struct consumer_lag *lag)
             continue;
         metrics_remove(&series->metric);
         HASH_DEL(lag->series, series);
+        free(series->group);
         free(series);
     }
     struct lag_watermark *w, *next_watermark;
@@ -257,4 +262,12 @@ void consumer_lag_stop(struct consumer_lag *lag)
     lag->generation++;
     sweep(lag);
     lag->service = NULL;
+}
+
+void consumer_lag_each(const struct consumer_lag *lag,
+                       void (*each)(void *data, const char *group, uint64_t records), void *data)
+{
+    for (const struct lag_series *series = lag->series; series != NULL; series = series->hh.next)
+        if (series->watermark->offset > series->committed)
+            each(data, series->group, (uint64_t)(series->watermark->offset - series->committed));
 }

@@ -40,5 +40,8 @@ struct consumer_lag {
 void consumer_lag_start(struct consumer_lag *lag, struct service *s, struct rpc *rpc);
 /* Removes the metrics. Has no effect if it was not started. */
 void consumer_lag_stop(struct consumer_lag *lag);
+/* Visits each partition in which a group lags, as of the last refresh. */
+void consumer_lag_each(const struct consumer_lag *lag,
+                       void (*each)(void *data, const char *group, uint64_t records), void *data);
 
 #endif

@@ -17,5 +17,7 @@ void queue_router_destroy(struct queue_router *r);
 
 void queue_router_leader_changed(struct queue_router *r, uint64_t raft_group_id);
 void queue_router_definitions_changed(struct queue_router *r);
+/* Returns the messages that this node's clients have received. Their bytes are an upper estimate. */
+struct traffic queue_router_delivered(const struct queue_router *r);
 
 #endif

@@ -84,7 +84,7 @@ static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change,
 
     if (settings.topic != NULL) {
         const struct topic_meta *topic = metadata_topic(m, settings.topic);
-        if (topic == NULL || topic->internal)
+        if (topic == NULL || (topic->internal && !topic_holds_events(topic)))
             return topic == NULL ? ERR_UNKNOWN_TOPIC : ERR_INVALID_TOPIC;
         if (tables_topic_by_id(m, topic->id, TOPIC_ID_SIZE)->queues.count >= TOPIC_QUEUES_MAX)
             return ERR_TOO_LARGE;

@@ -16,7 +16,8 @@ static const struct {
     {"Quotas", quota_operations},        {"Maintenance", maintenance_operations},
     {"Placement", placement_operations}, {"Balance", balance_operations},
     {"Records", search_operations},      {"Messages", scan_operations},
-    {"Flows", flow_operations},          {"Records", follow_operations},
+    {"Records", follow_operations},      {"Flows", flow_operations},
+    {"Monitoring", monitor_operations},
 };
 
 const struct api_operation *operation_at(size_t index, const char **section)

@@ -9,6 +9,7 @@ enum { IDEMPOTENCY_KEY_MAX = 255 };
 extern const struct api_operation cluster_operations[], topic_operations[], record_operations[],
     queue_operations[], exchange_operations[], message_operations[], lease_operations[];
 extern const struct api_operation follow_operations[];
+extern const struct api_operation monitor_operations[];
 extern const struct api_operation offset_operations[], group_operations[], transaction_operations[];
 extern const struct api_operation user_operations[], acl_operations[], quota_operations[],
     maintenance_operations[], placement_operations[], balance_operations[];

@@ -62,6 +62,8 @@ static bool check_value(const struct field *f, json_t *value, const char *path, 
             return reject(reason, "%s must be an integer", path);
         return is_in_range(f, json_integer_value(value)) ||
                reject(reason, "%s must be %" PRId64 " to %" PRId64, path, f->min, f->max);
+    case FIELD_NUMBER:
+        return json_is_number(value) || reject(reason, "%s must be a number", path);
     case FIELD_BOOLEAN:
         return json_is_boolean(value) || reject(reason, "%s must be true or false", path);
     case FIELD_MAP:
@@ -158,6 +160,8 @@ static json_t *schema_of_value(const struct field *f, bool is_closed)
         return max == 0 ? json_pack("{ss ss}", "type", "integer", "format", "int64")
                         : json_pack("{ss ss sI sI}", "type", "integer", "format", "int64", "minimum", min,
                                     "maximum", max);
+    case FIELD_NUMBER:
+        return json_pack("{ss}", "type", "number");
     case FIELD_BOOLEAN:
         return json_pack("{ss}", "type", "boolean");
     case FIELD_MAP:

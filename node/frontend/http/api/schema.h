@@ -10,6 +10,7 @@
 enum field_type {
     FIELD_STRING,
     FIELD_INTEGER,
+    FIELD_NUMBER,
     FIELD_BOOLEAN,
     FIELD_MAP, /* An object with any names, whose values are strings or null. */
     FIELD_OBJECT,
@@ -42,6 +43,7 @@ struct field {
 #define STRING_IN(name, flags, min, max, text)  FIELD_OF(FIELD_STRING, name, flags, text, min, max, NULL)
 #define INTEGER(name, flags, text)              FIELD_OF(FIELD_INTEGER, name, flags, text, 0, 0, NULL)
 #define INTEGER_IN(name, flags, min, max, text) FIELD_OF(FIELD_INTEGER, name, flags, text, min, max, NULL)
+#define NUMBER(name, flags, text)               FIELD_OF(FIELD_NUMBER, name, flags, text, 0, 0, NULL)
 #define BOOLEAN(name, flags, text)              FIELD_OF(FIELD_BOOLEAN, name, flags, text, 0, 0, NULL)
 #define MAP(name, flags, text)                  FIELD_OF(FIELD_MAP, name, flags, text, 0, 0, NULL)
 #define OBJECT(name, flags, members, text)      FIELD_OF(FIELD_OBJECT, name, flags, text, 0, 0, members)

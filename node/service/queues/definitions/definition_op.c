@@ -117,6 +117,12 @@ int op_confirm(struct definition_op *op, int status)
     return OP_PENDING;
 }
 
+int op_create_events_topic(struct definition_op *op)
+{
+    cluster_create_internal_topic(op->service->cluster, &op->change, EVENTS_TOPIC, 1, 0, on_caught_up);
+    return OP_PENDING;
+}
+
 int op_missing(struct definition_op *op, int error, const char *name)
 {
     if (error == ERR_UNKNOWN_VHOST)

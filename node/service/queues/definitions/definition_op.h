@@ -55,6 +55,8 @@ __attribute__((format(printf, 3, 4))) int op_fail(struct definition_op *op, int 
 /* Returns `status`, which depends on something being absent, if the node has caught up during this call.
  * Otherwise starts to catch up and returns OP_PENDING. */
 int op_confirm(struct definition_op *op, int status);
+/* Creates EVENTS_TOPIC, evaluates the call again, and returns OP_PENDING. */
+int op_create_events_topic(struct definition_op *op);
 /* Works like op_confirm, with a message for ERR_UNKNOWN_QUEUE, ERR_UNKNOWN_EXCHANGE or ERR_UNKNOWN_VHOST. */
 int op_missing(struct definition_op *op, int error, const char *name);
 /* Returns 0 if `name` may be given to a new object, and otherwise works like op_confirm. */

@@ -151,12 +151,16 @@ static int check_attachment(struct definition_op *op, const struct queue_setting
         (rc = selector_compile(settings->filter, &selector, reason, sizeof(reason))) != 0)
         return fail_for_queue(op, rc, reason);
     selector_destroy(selector);
+    if (metadata_lacks_events_topic(op_metadata(op), settings->topic))
+        return op_create_events_topic(op);
     const struct topic_meta *topic = metadata_topic(op_metadata(op), settings->topic);
     if (topic == NULL)
         return op_confirm(op, op_fail(op, ERR_UNKNOWN_TOPIC,
                                       "no topic '%s' for queue '%s'; create the topic first", settings->topic,
                                       op->name));
-    return topic->internal ? fail_for_queue(op, ERR_INVALID_CONFIG, "the topic is internal") : 0;
+    return topic->internal && !topic_holds_events(topic)
+               ? fail_for_queue(op, ERR_INVALID_CONFIG, "the topic is internal")
+               : 0;
 }
 
 static int check_new_queue(struct definition_op *op, const struct queue_settings *settings)

@@ -99,6 +99,10 @@ static int authorize_source(struct attempt *a)
 
 static int authorize_topic(struct attempt *a, const struct queue_meta *q, const struct topic_meta *topic)
 {
+    if (topic->internal)
+        return reject(a, ERR_INVALID_TOPIC,
+                      "queue '%s' reads the internal topic '%s', to which only the nodes write", q->name,
+                      topic->name);
     int status = authorize_again(a->session, cached_decision(a->rights, ACL_TOPIC, topic->name), ACL_WRITE,
                                  ACL_TOPIC, topic->name);
     return status == 0 ? 0

@@ -94,6 +94,11 @@ static void add_metrics(struct queue_router *r)
     ASSERT(next == r->metrics + ROUTER_METRICS);
 }
 
+struct traffic queue_router_delivered(const struct queue_router *r)
+{
+    return (struct traffic){r->counters.delivered, r->counters.delivered_bytes};
+}
+
 /* ---- lifecycle ---- */
 
 struct queue_router *queue_router_create(struct service *s)

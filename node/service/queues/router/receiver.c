@@ -131,6 +131,7 @@ static size_t deliver_from(struct receiver *r, struct holder *h)
         if (r->options.settles_on_delivery)
             holder_settle(h, delivery.ref, OUTCOME_DONE, -1, NULL);
     }
+    r->owner.router->counters.delivered_bytes += bytes;
     holder_release_taken(h);
     return bytes;
 }

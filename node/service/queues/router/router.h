@@ -16,7 +16,7 @@ enum { ROUTER_METRICS = 10 };
 
 struct router_counters {
     uint64_t published, confirmed, rejected, unroutable;
-    uint64_t delivered, resends, dropped_replies;
+    uint64_t delivered, delivered_bytes, resends, dropped_replies;
 };
 
 struct queue_router {

@@ -6,12 +6,23 @@
 #include "node/service/access/authorize.h"
 #include <string.h>
 
+static void on_events_topic_created(struct admin_req *req, int status)
+{
+    struct api_call *call = req->data;
+    if (status != 0)
+        api_fail(call, status, req->message);
+    else
+        call->operation->run(call);
+}
+
 const struct topic_meta *api_find_topic(struct api_call *call, enum acl_operation operation)
 {
     const char *name = api_string(call, "topic", NULL);
     const struct topic_meta *topic;
     int rv = view_topic_by_name(call->session, operation, name, strlen(name), &topic);
-    if (topic == NULL)
+    if (rv == 0 && admin_must_create_events_topic(call->service, name))
+        admin_create_events_topic(call->session, api_admin_req(call), on_events_topic_created);
+    else if (topic == NULL)
         api_fail(call, rv != 0 ? rv : view_missing_error(call->service, ERR_UNKNOWN_TOPIC), NULL);
     return topic;
 }

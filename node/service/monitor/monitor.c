@@ -1,0 +1,414 @@
+/* Exchanges the reports, and feeds them to the history and the alerts; see monitor.h. */
+#include "node/service/monitor/monitor.h"
+#include "node/base/memory.h"
+#include "node/cluster/cluster.h"
+#include "node/service/access/authorize.h"
+#include "node/service/monitor/events.h"
+#include "node/service/monitor/observer.h"
+#include "proto/error.h"
+#include "proto/schema/monitor_peer.pb-c.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    TICK_MS = 500,
+    REQUEST_TIMEOUT_MS = 3000,
+    REPORT_EXPIRY_MS = 3 * HISTORY_INTERVAL_MS,
+    /* After its start, a node needs this long to connect to the others and to receive their reports. */
+    STARTUP_MS = 5000,
+    HISTORY_BYTES_MAX = HISTORY_SAMPLES * 256,
+};
+
+/* A node of the cluster, which may be this one. */
+struct member {
+    uint32_t id;
+    Flotilla__Monitor__Report *report; /* Its last report, or NULL. */
+    uint64_t received_ms;
+    int64_t sample_time_ms; /* Reports repeat the last sample, which must count once. */
+    bool needs_report;      /* True until this node's last report has been sent to it. */
+    bool is_sending;
+    struct rpc_request request;
+    UT_hash_handle hh;
+};
+
+struct monitor {
+    struct service *service;
+    struct env_timer tick;
+    struct observer observer;
+    struct member *members; /* Hash table, keyed by id. */
+
+    struct history_ring history;
+    bool has_requested_history;
+    struct rpc_request history_request;
+
+    struct alert_table alerts;
+    struct event_writer *events;
+    unsigned firing[2]; /* Indexed by is_error. */
+    struct metric firing_metrics[2];
+};
+
+static uint64_t uptime_ms(const struct monitor *m)
+{
+    return (env_now_ns(m->service->env) - m->service->started_ns) / NS_PER_MS;
+}
+
+/* ---- members ---- */
+
+static struct member *member_of(struct monitor *m, uint32_t id)
+{
+    struct member *member;
+    HASH_FIND(hh, m->members, &id, sizeof(id), member);
+    if (member == NULL) {
+        member = memory_zalloc(sizeof(*member));
+        member->id = id;
+        HASH_ADD(hh, m->members, id, sizeof(member->id), member);
+    }
+    return member;
+}
+
+static struct member *member_at(struct monitor *m, unsigned index)
+{
+    return member_of(m, cluster_peer_at(m->service->cluster, index).id);
+}
+
+static void remove_member(struct monitor *m, struct member *member)
+{
+    HASH_DEL(m->members, member);
+    flotilla__monitor__report__free_unpacked(member->report, NULL);
+    free(member);
+}
+
+static void remove_retired_members(struct monitor *m)
+{
+    struct member *member, *next;
+    HASH_ITER (hh, m->members, member, next)
+        if (!member->is_sending && !cluster_has_peer(m->service->cluster, member->id))
+            remove_member(m, member);
+}
+
+/* Returns the report of the member's running process, or NULL. */
+static const Flotilla__Monitor__Report *current_report(const struct monitor *m, const struct member *member)
+{
+    const struct service *s = m->service;
+    bool is_current = member->report != NULL && view_node_is_alive(s, member->id) &&
+                      env_now_ms(s->env) - member->received_ms < REPORT_EXPIRY_MS &&
+                      !rpc_session_has_ended(s->rpc, member->id, member->report->session);
+    return is_current ? member->report : NULL;
+}
+
+/* ---- the history before this node's start, which it copies from the node that has run longest ---- */
+
+static bool precedes_start(const struct monitor *m, int64_t time_ms)
+{
+    return time_ms <= cluster_time_ms(m->service->cluster) - (int64_t)uptime_ms(m);
+}
+
+static struct sample unpack_sample(const Flotilla__Monitor__Sample *packed)
+{
+    struct sample sample = {.time_ms = packed->time_ms};
+    for (size_t i = 0; i < packed->n_values && i < SAMPLE_VALUES; i++)
+        sample.values[i] = packed->values[i];
+    return sample;
+}
+
+struct packed_history {
+    Flotilla__Monitor__History message;
+    Flotilla__Monitor__Sample *pointers[HISTORY_SAMPLES], samples[HISTORY_SAMPLES];
+};
+
+static void pack_sample(void *data, const struct sample *sample)
+{
+    struct packed_history *h = data;
+    Flotilla__Monitor__Sample *packed = &h->samples[h->message.n_samples];
+    flotilla__monitor__sample__init(packed);
+    packed->time_ms = sample->time_ms;
+    packed->values = (uint64_t *)(uintptr_t)sample->values;
+    packed->n_values = SAMPLE_VALUES;
+    h->pointers[h->message.n_samples++] = packed;
+}
+
+static void on_history_request(void *data, struct rpc_call *call, const struct rpc_received *request)
+{
+    (void)request;
+    const struct monitor *m = data;
+    struct packed_history h = {.message = FLOTILLA__MONITOR__HISTORY__INIT};
+    h.message.samples = h.pointers;
+    history_ring_each(&m->history, cluster_time_ms(m->service->cluster), 0, pack_sample, &h);
+    rpc_respond(call, 0, &(struct rpc_body){.header = &h.message.base});
+}
+
+static void on_history(struct rpc_request *req, int status, const struct rpc_received *response)
+{
+    struct monitor *m = container_of(req, struct monitor, history_request);
+    m->has_requested_history = status == 0;
+    if (status != 0 || !env_timer_running(&m->tick) || response->header_size > HISTORY_BYTES_MAX)
+        return;
+    Flotilla__Monitor__History *h =
+        flotilla__monitor__history__unpack(NULL, response->header_size, response->header);
+    for (size_t i = 0; h != NULL && i < h->n_samples; i++) {
+        struct sample sample = unpack_sample(h->samples[i]);
+        if (precedes_start(m, sample.time_ms))
+            history_ring_restore(&m->history, &sample);
+    }
+    flotilla__monitor__history__free_unpacked(h, NULL);
+}
+
+static void request_history(struct monitor *m)
+{
+    const struct member *oldest = NULL;
+    if (m->has_requested_history || uptime_ms(m) < 2 * HISTORY_SETTLE_MS)
+        return;
+    for (const struct member *member = m->members; member != NULL; member = member->hh.next)
+        if (member->id != m->service->config->node_id && current_report(m, member) != NULL &&
+            (oldest == NULL || member->report->uptime_ms > oldest->report->uptime_ms))
+            oldest = member;
+    m->has_requested_history =
+        oldest != NULL &&
+        rpc_request_send(m->service->rpc, &m->history_request, oldest->id, RPC_REQUEST_HISTORY,
+                         &(struct rpc_body){0}, REQUEST_TIMEOUT_MS, on_history) == 0;
+}
+
+/* ---- reports ---- */
+
+static int accept_report(struct monitor *m, uint32_t node_id, const void *packed, size_t size)
+{
+    Flotilla__Monitor__Report *report =
+        size <= REPORT_BYTES_MAX ? flotilla__monitor__report__unpack(NULL, size, packed) : NULL;
+    if (report == NULL || report->sample == NULL || report->n_conditions > REPORT_CONDITIONS_MAX) {
+        flotilla__monitor__report__free_unpacked(report, NULL);
+        return ERR_PROTOCOL;
+    }
+    struct member *member = member_of(m, node_id);
+    struct sample share = unpack_sample(report->sample);
+    flotilla__monitor__report__free_unpacked(member->report, NULL);
+    member->report = report;
+    member->received_ms = env_now_ms(m->service->env);
+    if (share.time_ms != member->sample_time_ms && !precedes_start(m, share.time_ms))
+        history_ring_add(&m->history, cluster_time_ms(m->service->cluster), &share, report->latency_counts,
+                         report->n_latency_counts);
+    member->sample_time_ms = share.time_ms;
+    return 0;
+}
+
+static void on_report(void *data, struct rpc_call *call, const struct rpc_received *request)
+{
+    rpc_respond(call, accept_report(data, rpc_call_sender(call), request->header, request->header_size),
+                NULL);
+}
+
+/* A lost report is not repeated, because the next one follows within an interval. */
+static void on_report_sent(struct rpc_request *req, int status, const struct rpc_received *response)
+{
+    (void)status, (void)response;
+    container_of(req, struct member, request)->is_sending = false;
+}
+
+static void update_own_report(struct monitor *m)
+{
+    size_t size;
+    void *packed = observer_pack_report(&m->observer, &size);
+    (void)accept_report(m, m->service->config->node_id, packed, size);
+    free(packed);
+}
+
+static void send_reports(struct monitor *m, bool has_changed)
+{
+    const struct service *s = m->service;
+    const struct member *self = member_of(m, s->config->node_id);
+    for (unsigned i = 0; self->report != NULL && i < cluster_peer_count(s->cluster); i++) {
+        struct member *member = member_at(m, i);
+        member->needs_report |= has_changed;
+        if (member == self || !member->needs_report || member->is_sending)
+            continue;
+        member->is_sending = rpc_request_send(s->rpc, &member->request, member->id, RPC_REQUEST_REPORT,
+                                              &(struct rpc_body){.header = &self->report->base},
+                                              REQUEST_TIMEOUT_MS, on_report_sent) == 0;
+        member->needs_report = !member->is_sending;
+    }
+}
+
+/* ---- alerts ---- */
+
+static void observe_partitions(struct monitor *m, const char *code, uint64_t count, const char *lack)
+{
+    char message[ALERT_MESSAGE_SIZE];
+    if (count == 0)
+        return;
+    snprintf(message, sizeof(message), "%" PRIu64 " %s %s", count,
+             count == 1 ? "partition has" : "partitions have", lack);
+    alert_table_observe(&m->alerts, &(struct alert_condition){code, .message = message});
+}
+
+static bool is_down(const struct monitor *m, const struct member *member)
+{
+    const struct service *s = m->service;
+    const struct node_meta *node = view_node(s, member->id);
+    if (view_node_is_alive(s, member->id))
+        return false;
+    bool was_up = rpc_peer_session(s->rpc, member->id) != 0;
+    return was_up || (uptime_ms(m) >= STARTUP_MS && (node == NULL || node->state != NODE_JOINING));
+}
+
+static void evaluate_alerts(struct monitor *m)
+{
+    const struct service *s = m->service;
+    const struct cluster_status *status = &m->observer.status;
+    uint64_t under_replicated = 0;
+    for (unsigned i = 0; i < cluster_peer_count(s->cluster); i++) {
+        const struct member *member = member_at(m, i);
+        const Flotilla__Monitor__Report *report = current_report(m, member);
+        if (is_down(m, member))
+            alert_table_observe(&m->alerts,
+                                &(struct alert_condition){"node_down", "the node is down or unreachable",
+                                                          .node_id = member->id});
+        if (report == NULL)
+            continue;
+        under_replicated += report->under_replicated;
+        for (size_t k = 0; k < report->n_conditions; k++) {
+            const Flotilla__Monitor__Condition *c = report->conditions[k];
+            alert_table_observe(
+                &m->alerts, &(struct alert_condition){c->code, c->message, member->id, c->vhost, c->name});
+        }
+    }
+    observe_partitions(m, "leaderless", status->leaderless, "no leader");
+    observe_partitions(m, "under_replicated", under_replicated, "too few replicas in sync");
+    observe_partitions(m, "replica_missing", status->on_retired_nodes, "a replica on a removed node");
+    observe_partitions(m, "majority_lost", status->without_majority, "no majority without the removed nodes");
+    alert_table_evaluate(&m->alerts, env_now_ms(s->env), cluster_time_ms(s->cluster));
+}
+
+static void on_alert_changed(void *data, const struct alert *alert, bool fires)
+{
+    struct monitor *m = data;
+    char subject[ALERT_SUBJECT_SIZE];
+    logger_quote(subject, sizeof(subject), alert->subject);
+    if (fires) {
+        m->firing[alert->rule->is_error]++;
+        LOG(m->service->logger, LOG_INFO, "an alert fires", "code=%s subject=%s", alert->rule->code, subject);
+    } else {
+        m->firing[alert->rule->is_error]--;
+        LOG(m->service->logger, LOG_INFO, "an alert is resolved", "code=%s subject=%s", alert->rule->code,
+            subject);
+    }
+}
+
+/* ---- life cycle ---- */
+
+static void on_tick(struct env_timer *timer)
+{
+    struct monitor *m = container_of(timer, struct monitor, tick);
+    const struct service *s = m->service;
+    bool has_changed = observer_update(&m->observer);
+    if (has_changed)
+        update_own_report(m);
+    send_reports(m, has_changed);
+    request_history(m);
+    evaluate_alerts(m);
+    event_writer_update(m->events, uptime_ms(m) >= STARTUP_MS && view_is_loaded(s));
+    remove_retired_members(m);
+    /* The ticks follow the cluster's clock, so that all nodes take their samples together. */
+    uint64_t delay_ms = TICK_MS + 1 - (uint64_t)cluster_time_ms(s->cluster) % TICK_MS;
+    env_timer_start(s->env, &m->tick, delay_ms * NS_PER_MS, on_tick);
+}
+
+static double read_firing(void *data)
+{
+    return *(const unsigned *)data;
+}
+
+struct monitor *monitor_create(struct service *s)
+{
+    struct monitor *m = memory_zalloc(sizeof(*m));
+    m->service = s;
+    m->alerts = (struct alert_table){.changed = on_alert_changed, .data = m};
+    m->events = event_writer_create(s, &m->alerts);
+    observer_start(&m->observer, s, &m->alerts);
+    update_own_report(m);
+    for (int is_error = 0; is_error < 2; is_error++)
+        metrics_add_gauge(s->metrics, &m->firing_metrics[is_error], "flotilla_alerts_firing",
+                          "Built-in alerts of the whole cluster that fire, by severity.",
+                          is_error ? "severity=\"error\"" : "severity=\"warning\"", read_firing,
+                          &m->firing[is_error]);
+    rpc_set_request_handler(s->rpc, RPC_REQUEST_REPORT, on_report, m);
+    rpc_set_request_handler(s->rpc, RPC_REQUEST_HISTORY, on_history_request, m);
+    env_timer_start(s->env, &m->tick, TICK_MS * NS_PER_MS, on_tick);
+    return m;
+}
+
+void monitor_stop(struct monitor *m)
+{
+    env_timer_stop(m->service->env, &m->tick);
+    rpc_set_request_handler(m->service->rpc, RPC_REQUEST_REPORT, NULL, NULL);
+    rpc_set_request_handler(m->service->rpc, RPC_REQUEST_HISTORY, NULL, NULL);
+    observer_stop(&m->observer);
+    event_writer_stop(m->events);
+}
+
+void monitor_destroy(struct monitor *m)
+{
+    while (m->members != NULL)
+        remove_member(m, m->members);
+    metrics_remove(&m->firing_metrics[false]);
+    metrics_remove(&m->firing_metrics[true]);
+    event_writer_destroy(m->events);
+    alert_table_close(&m->alerts);
+    free(m);
+}
+
+/* ---- queries ---- */
+
+static int authorize_query(const struct session *session)
+{
+    return authorize(session, ACL_DESCRIBE, ACL_CLUSTER, ACL_CLUSTER_NAME);
+}
+
+static struct node_figures figures_of(const struct monitor *m, const struct member *member)
+{
+    const Flotilla__Monitor__Report *r = current_report(m, member);
+    if (r == NULL)
+        return (struct node_figures){.id = member->id,
+                                     .is_reachable = view_node_is_alive(m->service, member->id)};
+    return (struct node_figures){.id = member->id,
+                                 .is_reachable = true,
+                                 .has_reported = true,
+                                 .uptime_ms =
+                                     r->uptime_ms + env_now_ms(m->service->env) - member->received_ms,
+                                 .disk_bytes = r->disk_bytes,
+                                 .disk_used_bytes = r->disk_used_bytes,
+                                 .memory_bytes = r->memory_bytes,
+                                 .memory_limit_bytes = r->memory_limit_bytes,
+                                 .connections = r->connections};
+}
+
+int monitor_each_node(const struct session *session,
+                      void (*each)(void *data, const struct node_figures *node), void *data)
+{
+    const struct service *s = session->service;
+    int denial = authorize_query(session);
+    for (unsigned i = 0; denial == 0 && i < cluster_peer_count(s->cluster); i++) {
+        struct node_figures figures = figures_of(s->monitor, member_at(s->monitor, i));
+        each(data, &figures);
+    }
+    return denial;
+}
+
+int monitor_each_sample(const struct session *session, int64_t since_ms, sample_visitor each, void *data)
+{
+    const struct service *s = session->service;
+    int denial = authorize_query(session);
+    if (denial == 0)
+        history_ring_each(&s->monitor->history, cluster_time_ms(s->cluster), since_ms, each, data);
+    return denial;
+}
+
+int monitor_each_alert(const struct session *session, void (*each)(void *data, const struct alert *alert),
+                       void *data)
+{
+    int denial = authorize_query(session);
+    for (const struct alert_entry *e = session->service->monitor->alerts.entries; denial == 0 && e != NULL;
+         e = e->hh.next)
+        if (alert_is_shown(e))
+            each(data, &e->alert);
+    return denial;
+}

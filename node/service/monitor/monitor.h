@@ -1,0 +1,43 @@
+/* The monitor gives every node the figures of all nodes, an hour of the cluster's traffic, and the alerts
+ * (docs/reference/alerts.md, docs/decisions/0087-every-node-monitors.md).
+ *
+ *   observer.c --report--> monitor.c of every node --> history.c
+ *                                                  --> alert_table.c --> events.c --> the topic __events
+ *
+ * Each node sends its report to all others. A query therefore reads only local memory: it never waits for a
+ * node, and it needs no majority. The queries return 0, or ERR_CLUSTER_DENIED without the right to describe
+ * the cluster. All functions run on the event loop. */
+#ifndef SERVICE_MONITOR_MONITOR_H
+#define SERVICE_MONITOR_MONITOR_H
+
+#include "node/service/monitor/alert.h"
+#include "node/service/monitor/history.h"
+#include "node/service/service.h"
+
+/* The service's lower layers and its queue router must be set. */
+struct monitor *monitor_create(struct service *s);
+/* Stops using the lower layers. No query may follow. */
+void monitor_stop(struct monitor *m);
+/* The lower layers must have closed, which completes the monitor's requests. */
+void monitor_destroy(struct monitor *m);
+
+struct node_figures {
+    uint32_t id;
+    bool is_reachable;
+    bool has_reported; /* If false, the following fields are 0. */
+    uint64_t uptime_ms;
+    uint64_t disk_bytes, disk_used_bytes;
+    uint64_t memory_bytes, memory_limit_bytes;
+    uint32_t connections;
+};
+/* Visits the nodes in id order. */
+int monitor_each_node(const struct session *session,
+                      void (*each)(void *data, const struct node_figures *node), void *data);
+/* Visits the samples after `since_ms`, oldest first. */
+int monitor_each_sample(const struct session *session, int64_t since_ms, sample_visitor each, void *data);
+/* Visits at most ALERTS_MAX firing alerts: the errors and then the warnings, each oldest first. They stay
+ * valid until control returns to the event loop. */
+int monitor_each_alert(const struct session *session, void (*each)(void *data, const struct alert *alert),
+                       void *data);
+
+#endif

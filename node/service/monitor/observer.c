@@ -1,0 +1,260 @@
+/* Builds this node's report; see observer.h. */
+#include "node/service/monitor/observer.h"
+#include "node/base/memory.h"
+#include "node/partition/metrics.h"
+#include "node/partition/partition.h"
+#include "node/queue/host.h"
+#include "node/service/queues/queue_router.h"
+#include "proto/schema/monitor_peer.pb-c.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+/* A health check visits every partition. In a stable cluster, its interval grows with their number, so that
+ * the cost of an idle node does not. */
+enum { CHECK_MIN_MS = 900, CHECK_MS_PER_PARTITION = 3 };
+
+/* A queue or a consumer group. The counts of a queue cover the partitions that this node leads. */
+struct watched {
+    char *key, *vhost, *name; /* The key is that of its backlog alert. */
+    bool is_group;
+    uint64_t backlog;
+    bool has_dead_letters;
+    struct backlog_trend trend;
+    UT_hash_handle hh;
+};
+
+/* ---- queues and groups ---- */
+
+static struct watched *watch(struct observer *o, bool is_group, const char *vhost, const char *name)
+{
+    char key[ALERT_KEY_SIZE];
+    struct watched *w;
+    alert_table_key(
+        &(struct alert_condition){is_group ? "group_backlog" : "queue_backlog", .vhost = vhost, .name = name},
+        key);
+    HASH_FIND_STR(o->watched, key, w);
+    if (w != NULL)
+        return w;
+    w = memory_alloc(sizeof(*w));
+    *w =
+        (struct watched){memory_strdup(key), memory_strdup(vhost), memory_strdup(name), .is_group = is_group};
+    HASH_ADD_KEYPTR(hh, o->watched, w->key, strlen(w->key), w);
+    /* After an election, the alert of the previous leader continues. */
+    w->trend.has_grown = alert_is_shown(alert_table_find(o->alerts, key));
+    w->trend.peak = BACKLOG_ALERT_MIN;
+    return w;
+}
+
+static void unwatch(struct observer *o, struct watched *w)
+{
+    HASH_DEL(o->watched, w);
+    free(w->key);
+    free(w->vhost);
+    free(w->name);
+    free(w);
+}
+
+static void count_queue(void *data, const struct queue_meta *q, uint64_t ready, bool has_dead_letters)
+{
+    struct observer *o = data;
+    struct watched *w = watch(o, false, q->vhost, q->name);
+    w->backlog += ready;
+    w->has_dead_letters |= has_dead_letters;
+    o->sample.values[SAMPLE_QUEUE_READY] += ready;
+}
+
+static void count_group(void *data, const char *group, uint64_t lag)
+{
+    struct observer *o = data;
+    watch(o, true, "", group)->backlog += lag;
+    o->sample.values[SAMPLE_LAG_RECORDS] += lag;
+}
+
+static void sample_backlogs(struct observer *o)
+{
+    struct watched *w, *next;
+    for (w = o->watched; w != NULL; w = w->hh.next) {
+        w->backlog = 0;
+        w->has_dead_letters = false;
+    }
+    queue_host_each_backlog(o->service->queue_host, o->sampled_ms, count_queue, o);
+    consumer_lag_each(&o->lag, count_group, o);
+    HASH_ITER (hh, o->watched, w, next) {
+        backlog_trend_add(&w->trend, w->backlog);
+        if (w->backlog == 0 && !w->has_dead_letters)
+            unwatch(o, w);
+    }
+}
+
+/* ---- samples and health checks ---- */
+
+static void sample_traffic(struct observer *o, uint64_t elapsed_ms)
+{
+    const struct service *s = o->service;
+    const struct broker_metrics *broker = broker_metrics_of(s->broker);
+    struct traffic transient = queue_host_transient_traffic(s->queue_host),
+                   delivered = queue_router_delivered(s->queue_router);
+    const uint64_t totals[SAMPLE_COUNTS] = {
+        [SAMPLE_RECORDS_IN] = broker->produced.records + transient.records,
+        [SAMPLE_BYTES_IN] = broker->produced.bytes + transient.bytes,
+        [SAMPLE_RECORDS_OUT] = broker->fetched.records + delivered.records,
+        [SAMPLE_BYTES_OUT] = broker->fetched.bytes + delivered.bytes,
+    };
+    /* After a pause of the process, the counts cover several intervals. */
+    uint64_t intervals = elapsed_ms > HISTORY_INTERVAL_MS ? elapsed_ms / HISTORY_INTERVAL_MS : 1;
+    for (size_t i = 0; i < SAMPLE_COUNTS; i++) {
+        o->sample.values[i] = (totals[i] - o->totals[i]) / intervals;
+        o->totals[i] = totals[i];
+    }
+    for (size_t i = 0; i < HISTOGRAM_BUCKETS; i++) {
+        o->latencies[i] = broker->stages[STAGE_ACK].counts[i] - o->latency_totals[i];
+        o->latency_totals[i] += o->latencies[i];
+    }
+}
+
+static bool sample_if_due(struct observer *o, uint64_t now_ms)
+{
+    const struct service *s = o->service;
+    struct env_disk_usage disk;
+    int64_t time_ms = sample_time_at(cluster_time_ms(s->cluster));
+    /* The estimate of the cluster's time can step back across the end of an interval. */
+    if (time_ms == o->sample.time_ms || time_ms == o->sample.time_ms - HISTORY_INTERVAL_MS)
+        return false;
+    o->sample = (struct sample){.time_ms = time_ms};
+    sample_traffic(o, now_ms - o->sampled_ms);
+    sample_backlogs(o);
+    if (env_disk_usage(s->env, s->config->data_dir, &disk) == 0)
+        disk_trend_add(&o->disk, disk.free_bytes, disk.size_bytes);
+    o->sampled_ms = now_ms;
+    return true;
+}
+
+static bool is_stable(const struct observer *o)
+{
+    const struct cluster_status *status = &o->status;
+    for (unsigned i = 0; i < status->problems.count; i++)
+        if (status->problems.items[i].severity != SEVERITY_WARNING)
+            return false;
+    return o->checked_version == view_version(o->service) && view_controller(o->service) != 0 &&
+           status->leaderless == 0 && status->under_replicated == 0;
+}
+
+bool observer_update(struct observer *o)
+{
+    uint64_t now_ms = env_now_ms(o->service->env), age_ms = now_ms - o->checked_ms;
+    bool has_sampled = sample_if_due(o, now_ms);
+    bool checks = is_stable(o)
+                      ? has_sampled && age_ms >= (uint64_t)o->status.partitions * CHECK_MS_PER_PARTITION
+                      : age_ms >= CHECK_MIN_MS;
+    if (checks) {
+        view_health(o->service, &o->status, NULL, 0);
+        o->checked_ms = now_ms;
+        o->checked_version = view_version(o->service);
+    }
+    return has_sampled || checks;
+}
+
+/* ---- the report ---- */
+
+struct condition_list {
+    size_t count;
+    Flotilla__Monitor__Condition *pointers[REPORT_CONDITIONS_MAX], items[REPORT_CONDITIONS_MAX];
+    char messages[REPORT_CONDITIONS_MAX][ALERT_MESSAGE_SIZE];
+};
+
+/* `w` is NULL for a condition of the node. */
+__attribute__((format(printf, 4, 5))) static void
+add_condition(struct condition_list *list, const char *code, const struct watched *w, const char *format, ...)
+{
+    if (list->count == REPORT_CONDITIONS_MAX)
+        return;
+    Flotilla__Monitor__Condition *c = list->pointers[list->count] = &list->items[list->count];
+    flotilla__monitor__condition__init(c);
+    c->code = (char *)(uintptr_t)code;
+    c->message = list->messages[list->count++];
+    if (w != NULL) {
+        c->vhost = w->vhost;
+        c->name = w->name;
+    }
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(c->message, ALERT_MESSAGE_SIZE, format, arguments);
+    va_end(arguments);
+}
+
+static void list_conditions(const struct observer *o, struct condition_list *list)
+{
+    const struct problem_list *problems = &o->status.problems;
+    list->count = 0;
+    for (unsigned i = 0; i < problems->count; i++)
+        add_condition(list, problems->items[i].code, NULL, "%s", problems->items[i].message);
+    if (o->disk.is_filling)
+        add_condition(list, "disk_filling", NULL,
+                      "at its present rate, the disk will be full in %" PRIu64 " minutes",
+                      o->disk.minutes_left);
+    for (const struct watched *w = o->watched; w != NULL; w = w->hh.next) {
+        if (w->has_dead_letters)
+            add_condition(list, "dead_letters", w, "messages are becoming dead letters");
+        if (w->trend.has_grown && w->is_group)
+            add_condition(list, "group_backlog", w, "the lag has grown to %" PRIu64 " records", w->backlog);
+        else if (w->trend.has_grown)
+            add_condition(list, "queue_backlog", w, "the backlog has grown to at least %" PRIu64 " messages",
+                          w->backlog);
+    }
+}
+
+static void measure_node(const struct service *s, Flotilla__Monitor__Report *report)
+{
+    struct env_disk_usage disk;
+    struct env_process_usage process;
+    if (env_disk_usage(s->env, s->config->data_dir, &disk) == 0) {
+        report->disk_bytes = disk.size_bytes;
+        report->disk_used_bytes = disk.size_bytes - disk.free_bytes;
+    }
+    env_process_usage(s->env, &process);
+    report->session = rpc_session(s->rpc);
+    report->uptime_ms = (env_now_ns(s->env) - s->started_ns) / NS_PER_MS;
+    report->memory_bytes = process.resident_bytes;
+    report->memory_limit_bytes = env_memory_bytes(s->env);
+    report->connections = (uint32_t)metrics_gauge_sum(s->metrics, "flotilla_connections");
+}
+
+void *observer_pack_report(struct observer *o, size_t *size)
+{
+    Flotilla__Monitor__Report report = FLOTILLA__MONITOR__REPORT__INIT;
+    Flotilla__Monitor__Sample sample = FLOTILLA__MONITOR__SAMPLE__INIT;
+    struct condition_list conditions;
+    measure_node(o->service, &report);
+    list_conditions(o, &conditions);
+    report.conditions = conditions.pointers;
+    report.n_conditions = conditions.count;
+    report.under_replicated = o->status.under_replicated;
+    sample.time_ms = o->sample.time_ms;
+    sample.values = o->sample.values;
+    sample.n_values = SAMPLE_VALUES;
+    report.sample = &sample;
+    report.latency_counts = o->latencies;
+    /* Offset commits have latencies too, which would appear as traffic. */
+    report.n_latency_counts = o->sample.values[SAMPLE_RECORDS_IN] > 0 ? HISTOGRAM_BUCKETS : 0;
+    void *packed = memory_alloc(flotilla__monitor__report__get_packed_size(&report));
+    *size = flotilla__monitor__report__pack(&report, packed);
+    return packed;
+}
+
+void observer_start(struct observer *o, struct service *s, const struct alert_table *alerts)
+{
+    o->service = s;
+    o->alerts = alerts;
+    o->sampled_ms = env_now_ms(s->env);
+    o->sample.time_ms = sample_time_at(cluster_time_ms(s->cluster));
+    consumer_lag_start(&o->lag, s, s->rpc);
+}
+
+void observer_stop(struct observer *o)
+{
+    consumer_lag_stop(&o->lag);
+    while (o->watched != NULL)
+        unwatch(o, o->watched);
+}

@@ -1,0 +1,38 @@
+/* Measures this node, and the queues and consumer groups that it leads, for the node's report. Private to the
+ * monitor. */
+#ifndef SERVICE_MONITOR_OBSERVER_H
+#define SERVICE_MONITOR_OBSERVER_H
+
+#include "node/service/metadata_view.h"
+#include "node/service/monitor/alert_table.h"
+#include "node/service/monitor/consumer_lag.h"
+#include "node/service/monitor/history.h"
+#include "node/service/monitor/trend.h"
+
+enum { REPORT_CONDITIONS_MAX = 100, REPORT_BYTES_MAX = 128 * 1024 };
+
+struct observer {
+    struct cluster_status status; /* Read-only: the result of the last health check. */
+
+    struct service *service; /* The remaining fields are private. */
+    const struct alert_table *alerts;
+    struct consumer_lag lag;
+    uint64_t checked_ms, checked_version;
+
+    struct sample sample;
+    uint64_t sampled_ms;
+    uint64_t latencies[HISTOGRAM_BUCKETS];
+    uint64_t totals[SAMPLE_COUNTS], latency_totals[HISTOGRAM_BUCKETS]; /* At the last sample. */
+    struct watched *watched; /* Hash table of the queues and groups with a backlog or new dead letters. */
+    struct disk_trend disk;
+};
+
+/* `o` must be zeroed, and stay in place until the RPC layer has closed. */
+void observer_start(struct observer *o, struct service *s, const struct alert_table *alerts);
+void observer_stop(struct observer *o);
+/* Takes a sample and checks the health, if they are due. Returns true if either was. */
+bool observer_update(struct observer *o);
+/* Returns a packed Report (monitor_peer.proto), which the caller must free. */
+void *observer_pack_report(struct observer *o, size_t *size);
+
+#endif

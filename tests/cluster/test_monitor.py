@@ -1,0 +1,119 @@
+#!/usr/bin/env python3
+"""test_monitor.py BUILD_DIR [CASE...]: tests the history, the alerts, their events and the connections on real clusters."""
+import json
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+import amqp_client
+from test_http_api import Client, cluster, eventually, run_cases
+from test_http_faults import checked_cluster
+
+
+def alerts(api):
+    return {(alert["code"], alert["subject"]): alert for alert in api("GET", "/alerts")["items"]}
+
+
+def total(api, rate):
+    history = api("GET", "/history")
+    return round(sum(sample[rate] for sample in history["samples"]) * history["interval_ms"] / 1000)
+
+
+def settle_next(api, queue, outcome="done"):
+    messages = []
+    eventually(lambda: messages.extend(api("POST", f"/queues/{queue}/receive", {"wait_ms": 1000})["messages"]) or messages)
+    api("POST", f"/queues/{queue}/settle", {"receipt": messages[0]["receipt"], "outcome": outcome})
+    return messages[0]["value"]
+
+
+def events(api, code):
+    records = api("GET", "/topics/__events/partitions/0/records")["records"]
+    return [event for event in (json.loads(record["value"]) for record in records) if event["code"] == code]
+
+
+def test_history_counts_topics_and_queues_and_survives_a_restart():
+    with cluster() as c:
+        nodes = [Client(address) for address in c.addresses]
+        c.tool("topic", "create", "t", "--partitions", "3")
+        c.tool("group", "reset", "g", "--topic", "t", "--to", "end")
+        c.tool("queue", "create", "q")
+        for number in range(30):
+            nodes[0]("POST", "/topics/t/records", {"partition": number % 3})
+        for api in nodes:
+            api("POST", "/queues/q/messages", {"value": "x" * 10000})
+        c.tool("consume", "t", "--from", "beginning", "--count", "30")
+        settle_next(nodes[0], "q", "dead")
+        for api in nodes:
+            eventually(lambda: (total(api, "records_in_per_s"), total(api, "records_out_per_s")) == (34, 31))
+            eventually(lambda: ("dead_letters", "queue q") in alerts(api))
+        assert 40000 < total(api, "bytes_in_per_s") < 50000 and 10000 < total(api, "bytes_out_per_s") < 20000
+        eventually(lambda: [api("GET", "/history")["samples"][-1][name] for name in ("lag_records", "queue_ready")] == [30, 2])
+        samples = api("GET", "/history")["samples"]
+        assert all(("produce_p99_us" in sample) == (sample["records_in_per_s"] > 0) for sample in samples), samples
+        assert samples[-1] not in api("GET", f"/history?since_ms={samples[-1]['time_ms']}")["samples"]
+        eventually(lambda: [(event["state"], event["queue"]) for event in events(api, "dead_letters")] == [("firing", "q")])
+        c.local("kill", "3")
+        c.local("restart", "3")
+        for api in nodes:
+            eventually(lambda: total(api, "records_in_per_s") == 34)
+
+
+def test_queue_receives_the_failures_of_the_controller_and_the_writer():
+    with cluster() as c:
+        nodes = [Client(address) for address in c.addresses]
+        nodes[0]("PUT", "/queues/pager", {"settings": {"topic": "__events", "filter": "code = 'node_down'"}})
+        for find in (lambda: nodes[0]("GET", "/cluster")["controller"],
+                     lambda: nodes[0]("GET", "/topics/__events/partitions")["items"][0]["leader"]):
+            victim = find()
+            api = nodes[victim % 3]
+            for command, state in ("kill", "firing"), ("restart", "resolved"):
+                c.local(command, str(victim))
+                event = json.loads(settle_next(api, "pager"))
+                assert (event["state"], event["node"]) == (state, victim), event
+                eventually(lambda: ("disk_bytes" in api("GET", "/nodes")["items"][victim - 1]) == (state == "resolved"))
+        assert len(events(api, "node_down")) == 4
+        c.local("kill", "2")
+        with c.frozen(3):
+            assert nodes[0]("GET", "/connections")["missing_nodes"] == [2, 3]
+            eventually(lambda: {("node_down", "node 2"), ("node_down", "node 3"), ("no_majority", "node 1"),
+                                ("leaderless", "cluster")} <= set(alerts(nodes[0])))
+
+
+def test_clients_cannot_write_events():
+    with checked_cluster("--nodes", "1") as c:
+        api = Client(c.addresses[0])
+        api("POST", "/topics", {"name": "__events"}, 400)
+        c.tool("topic", "describe", "__events")
+        settings = api("GET", "/topics/__events")["settings"]
+        assert (settings["retention.bytes"], settings["cleanup.policy"]) == ("16777216", "delete")
+        api("POST", "/topics/__events/records", {"value": "forged"}, 400)
+        api("DELETE", "/topics/__events", status=400)
+        api("PUT", "/queues/pager", {"settings": {"topic": "__events", "filter": "code = 'dead_letters'"}})
+        api("POST", "/queues/pager/messages", {"value": "forged"}, 400)
+        for queue, settings in ("indirect", {"dead-letter-queue": "pager"}), ("q", {}):
+            api("PUT", "/queues/" + queue, {"settings": settings})
+            api("POST", f"/queues/{queue}/messages", {"value": "forged"})
+            settle_next(api, queue, "dead")
+        assert [json.loads(settle_next(api, "pager"))] == events(api, "dead_letters")
+
+
+def test_connections_are_listed_and_closed_through_any_node():
+    with checked_cluster() as c:
+        api = Client(c.addresses[0])
+        # A local node's AMQP port is two above its HTTP port.
+        clients = [amqp_client.Client(int(address.split(":")[1]) + 2) for address in c.addresses for _ in range(2)]
+        items = api("GET", "/connections?search=AMQP")["items"]
+        assert [item["node"] for item in items] == [1, 1, 2, 2, 3, 3]
+        assert all(item["bytes_in"] > 0 and item["bytes_out"] > 0 and not item["encrypted"] for item in items)
+        assert api("GET", "/connections?search=amqp&skip=3&limit=2") == {"items": items[3:5], "total": 6, "missing_nodes": []}
+        for client, item in zip(clients, items):
+            api("DELETE", "/connections/" + item["id"])
+            assert "CONNECTION_FORCED" in str(client.read_frame())
+            client.close()
+        eventually(lambda: api("GET", "/connections?search=amqp")["total"] == 0)
+        for unknown in items[0]["id"], items[5]["id"], "9-0-1", "x":
+            api("DELETE", "/connections/" + unknown, status=404)
+
+
+if __name__ == "__main__":
+    run_cases(globals())
