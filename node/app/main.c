@@ -9,6 +9,7 @@
 #include "node/env/heap_trim_timer.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
+#include <jansson.h>
 #include <malloc.h>
 #include <signal.h>
 #include <stddef.h>
@@ -230,10 +231,19 @@ static int repair(const struct node_config *config)
     return rv == 0 ? EXIT_STOPPED : EXIT_NOT_STARTED;
 }
 
+/* JSON values and the parser's buffers can hold passwords. */
+static void wipe_and_free(void *block)
+{
+    if (block != NULL)
+        explicit_bzero(block, malloc_usable_size(block));
+    free(block);
+}
+
 int main(int argc, char **argv)
 {
     struct node_config config;
     char message[1024];
+    json_set_alloc_funcs(malloc, wipe_and_free);
     if (config_load(&config, argc, argv, environ, message, sizeof(message)) != 0) {
         fprintf(stderr, "flotillad: %s\n", message);
         return EXIT_CONFIGURATION;

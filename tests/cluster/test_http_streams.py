@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
 """test_http_streams.py BUILD_DIR [CASE...]: tests server-sent events, cancellation, idempotency keys and quotas over HTTP."""
+import contextlib
+import glob
 import json
 import os
 import re
@@ -138,6 +140,35 @@ def check_host_rule_applies_to_the_client(c, admin, clients):
         assert status_from(api, "127.0.0.1") == 403
 
 
+def check_repeated_login_is_not_hashed_or_audited(c, admin, clients):
+    def costs():
+        """A change marks the point up to which the audit log has been written."""
+        admin("POST", "/acls", {"rules": [{"principal": "User:x", "operation": "read", "resource": "topic", "name": (mark := os.urandom(8).hex())}]})
+        log = lambda: "".join(open(path).read() for path in glob.glob(c.directory + "/**/audit*", recursive=True))
+        eventually(lambda: mark in log())
+        return metric(admin, "flotilla_password_hashes_total"), log().count('"login"')
+
+    before = costs()
+    for _ in range(20):
+        clients[0]("GET", "/whoami")
+    # The entries of both users may expire meanwhile.
+    assert all(0 < old <= new <= old + 2 for old, new in zip(before, costs()))
+
+
+def check_password_does_not_stay_in_memory(c, admin, clients):
+    def memory_has(text):
+        with open(f"/proc/{pid}/maps") as maps, open(f"/proc/{pid}/mem", "rb", 0) as memory:
+            regions = [(int(start, 16), int(end, 16)) for start, end in re.findall(r"^(\w+)-(\w+) rw-p", maps.read(), re.M)]
+            # Larger regions are the shadow memory of a sanitizer.
+            return any(text.encode() in os.pread(memory.fileno(), end - start, start) for start, end in regions if end - start < 1 << 27)
+
+    pid, password = c.pid(1), os.urandom(40).hex()
+    admin("POST", "/users", {"name": "forgetful", "password": password})
+    with contextlib.suppress(PermissionError):
+        eventually(lambda: not memory_has(password[40:]))
+        assert memory_has("forgetful")
+
+
 def check_stream_ends_with_its_right_or_user(c, admin, clients):
     rule = {"principal": "User:ann", "operation": "read", "resource": "topic", "name": "t"}
     for change, status in [(("POST", "/acls/revoke", rule), 403), (("DELETE", "/users/ann"), 401)]:
@@ -164,7 +195,8 @@ def test_secure_cluster():
         c.tool("topic", "create", "t", "--partitions", "1")
         admin = Client(c.addresses[0], tls, "operator:" + password)
         eventually(lambda: admin.send("GET", "/v1/users")[0] == 200)
-        for check in (check_host_rule_applies_to_the_client, check_stream_ends_with_its_right_or_user):
+        for check in (check_host_rule_applies_to_the_client, check_repeated_login_is_not_hashed_or_audited,
+                      check_password_does_not_stay_in_memory, check_stream_ends_with_its_right_or_user):
             print(" ", check.__name__, flush=True)
             check(c, admin, [Client(address, tls, "ann:" + password) for address in c.addresses])
 

@@ -646,8 +646,16 @@ static bool accept_https_request(struct http *h, const struct http_client *clien
     return reason == NULL && https_session_describe(&client->tls, h->client_name_type, request);
 }
 
+/* Erases a part of the request in libmicrohttpd's buffer, which frees it as it is. It may hold a password. */
+static void wipe(const char *input, size_t size)
+{
+    explicit_bzero((char *)(uintptr_t)input, size);
+}
+
 static void discard_body(struct http_call *call, int status)
 {
+    if (call->request.body.size > 0)
+        explicit_bzero(call->request.body.data, call->request.body.size);
     call->http->body_bytes -= call->request.body.size;
     bytes_close(&call->request.body);
     call->request.body_status = status;
@@ -666,6 +674,9 @@ static bool receive_body(struct http_call *call, const char *data, size_t size)
     else if (h->body_bytes + size > BODIES_MAX_BYTES)
         discard_body(call, ERR_OVERLOADED);
     if (call->request.body_status == 0) {
+        /* A body with a password fits into this, so growing leaves no copy behind. */
+        if (call->request.body.capacity == 0)
+            bytes_reserve(&call->request.body, CONNECTION_MEMORY);
         bytes_append(&call->request.body, data, size);
         h->body_bytes += size;
     }
@@ -730,7 +741,9 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
     if (*upload_size > 0) {
         size_t size = *upload_size;
         *upload_size = 0;
-        return receive_body(call, upload, size) ? MHD_YES : MHD_NO;
+        bool ok = receive_body(call, upload, size);
+        wipe(upload, size);
+        return ok ? MHD_YES : MHD_NO;
     }
     if (call->responded) {
         client_of(connection)->is_suspended = false;
@@ -757,6 +770,9 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
     (void)code;
     if (call == NULL)
         return;
+    const char *authorization = header_of(connection, MHD_HTTP_HEADER_AUTHORIZATION);
+    if (authorization != NULL)
+        wipe(authorization, strlen(authorization));
     (void)set_busy(data, connection, false);
     (void)set_held_bytes(call, 0);
     discard_body(call, 0);

@@ -141,6 +141,7 @@ struct http_login *http_login_start(struct http_logins *logins, struct service *
     static const struct login_callbacks callbacks = {on_step_done, on_ended};
     struct login_channel channel = {.is_encrypted = request->is_encrypted,
                                     .is_loopback = request->is_loopback,
+                                    .is_per_request = true,
                                     .certificate_expiry_ms = request->certificate_expiry_ms};
     struct http_login *h = memory_zalloc(sizeof(*h));
     snprintf(channel.certificate_name, sizeof(channel.certificate_name), "%s", request->certificate_name);

@@ -318,6 +318,7 @@ int login_set_channel(struct login *l, const struct login_channel *channel)
     struct env *env = service_of(l)->env;
     l->is_encrypted = channel->is_encrypted;
     l->is_loopback = channel->is_loopback;
+    l->is_per_request = channel->is_per_request;
     if (channel->certificate_expiry_ms == 0 || access_control_of(l) == ACCESS_OFF)
         return 0;
     /* The certificate may have expired since the handshake. */

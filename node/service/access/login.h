@@ -31,6 +31,10 @@ enum {
 struct login_channel {
     bool is_encrypted;
     bool is_loopback;
+    /* If true, a login that repeats a recent one needs no password hash and is not audited. The frontend must
+     * limit the pending logins and never abandon one, or a client could guess passwords without waiting for
+     * the failures. */
+    bool is_per_request;
     /* When the client's verified certificate expires, in milliseconds since the epoch; 0 if there is none. */
     int64_t certificate_expiry_ms;
     /* The part of the certificate that tls-client-user selects; empty if it is missing or unusable. */
@@ -64,7 +68,7 @@ struct login {
     enum login_state state; /* Read-only. The remaining fields are private. */
     struct session *session;
     const struct login_callbacks *callbacks;
-    bool is_encrypted, is_loopback;
+    bool is_encrypted, is_loopback, is_per_request;
     bool is_final;                    /* True once the session's user can no longer change. */
     bool has_unusable_certificate;    /* True until that has been reported. */
     unsigned method;                  /* The session's enum sasl_mechanism, or LOGIN_CERTIFICATE. */

@@ -5,6 +5,7 @@
 #include "node/security/oauth.h"
 #include "node/security/scram_server.h"
 #include "node/service/access/login.h"
+#include "node/service/access/recent_logins.h"
 
 #define PASSWORD_CHANGED_REASON "the password changed during the exchange"
 
@@ -19,6 +20,10 @@ struct logins {
      * cannot take the threads and the CPU time that disk syncs and the event loop need. */
     struct password_job *job;
     struct list password_queue; /* Exchanges that wait for the job, ordered by `password_round`. */
+
+    struct recent_logins correct_passwords, audited;
+    uint64_t password_hashes;
+    struct metric password_hashes_metric;
 
     struct log_limit failure_log;
     uint64_t outcomes[LOGIN_METHODS][LOGIN_OUTCOMES];

@@ -18,6 +18,9 @@ void logins_open(struct service *s)
                                                    "reason=\"certificate_revoked\""};
     struct logins *logins = s->logins = memory_zalloc(sizeof(*logins));
     list_init(&logins->password_queue);
+    metrics_add_counter(s->metrics, &logins->password_hashes_metric, "flotilla_password_hashes_total",
+                        "Passwords that were hashed for a login with PLAIN or over HTTP.", "",
+                        &logins->password_hashes);
     for (unsigned method = 0; method < LOGIN_METHODS; method++) {
         for (unsigned outcome = 0; outcome < LOGIN_OUTCOMES; outcome++) {
             char labels[64];
@@ -40,6 +43,7 @@ void logins_close(struct service *s)
 {
     struct logins *logins = s->logins;
     mechanism_abandon_job(logins);
+    metrics_remove(&logins->password_hashes_metric);
     for (unsigned method = 0; method < LOGIN_METHODS; method++)
         for (unsigned outcome = 0; outcome < LOGIN_OUTCOMES; outcome++)
             metrics_remove(&logins->outcome_metrics[method][outcome]);
@@ -49,6 +53,21 @@ void logins_close(struct service *s)
     s->logins = NULL;
 }
 
+/* Returns true if the audit log has a recent success of the same user, method, address and listener. */
+static bool repeats_audited_login(const struct session *session, const char *method)
+{
+    struct env *env = session->service->env;
+    struct recent_logins *audited = &session->service->logins->audited;
+    char host[SESSION_PEER_SIZE];
+    session_peer_host(session, host);
+    const struct sasl_text texts[] = {{session->user, strlen(session->user)},
+                                      {method, strlen(method)},
+                                      {host, strlen(host)},
+                                      {session->listener, strlen(session->listener)}};
+    return !recent_logins_add(audited, env,
+                              recent_logins_hash(audited, env, texts, sizeof(texts) / sizeof(texts[0])));
+}
+
 void login_record(const struct login *l, unsigned method, enum login_outcome outcome, const char *user,
                   const char *reason)
 {
@@ -56,6 +75,8 @@ void login_record(const struct login *l, unsigned method, enum login_outcome out
     struct service *s = session->service;
     char quoted[2 * SASL_NAME_SIZE];
     s->logins->outcomes[method][outcome]++;
+    if (outcome == LOGIN_SUCCESS && l->is_per_request && repeats_audited_login(session, method_name(method)))
+        return;
     access_audit(session, (struct audit_event){.kind = AUDIT_LOGIN,
                                                .user = user,
                                                .operation = method_name(method),

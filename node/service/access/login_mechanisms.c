@@ -105,6 +105,25 @@ struct password_job {
 
 static void start_next_job(struct logins *logins);
 
+/* The fact includes the verifier, so a new password invalidates it. */
+static struct login_fact password_fact(const struct login_exchange *x)
+{
+    char host[SESSION_PEER_SIZE];
+    session_peer_host(x->login->session, host);
+    const struct sasl_text texts[] = {
+        token_of(x),
+        {(const char *)x->verifier.stored_key, scram_key_size(x->verifier.mechanism)},
+        {host, strlen(host)}};
+    return recent_logins_hash(&x->service->logins->correct_passwords, x->service->env, texts,
+                              sizeof(texts) / sizeof(texts[0]));
+}
+
+static bool was_recently_correct(struct login_exchange *x)
+{
+    load_verifier(x);
+    return recent_logins_contain(&x->service->logins->correct_passwords, x->service->env, password_fact(x));
+}
+
 static void check_password(struct env_work *work)
 {
     struct password_job *job = container_of(work, struct password_job, work);
@@ -115,8 +134,11 @@ static void check_password(struct env_work *work)
 static void on_password_checked(struct env_work *work)
 {
     struct password_job *job = container_of(work, struct password_job, work);
-    if (job->exchange != NULL)
-        conclude_password_check(job->exchange, job->matches ? NULL : "wrong password");
+    struct login_exchange *x = job->exchange;
+    if (x != NULL && job->matches && x->login->is_per_request)
+        (void)recent_logins_add(&x->service->logins->correct_passwords, x->service->env, password_fact(x));
+    if (x != NULL)
+        conclude_password_check(x, job->matches ? NULL : "wrong password");
     if (job->logins != NULL) {
         job->logins->job = NULL;
         start_next_job(job->logins);
@@ -162,6 +184,7 @@ static void start_next_job(struct logins *logins)
     *job = (struct password_job){
         .logins = logins, .exchange = x, .verifier = x->verifier, .password_size = plain.password.size};
     memcpy(job->password, plain.password.data, plain.password.size);
+    logins->password_hashes++;
     env_work(x->service->env, &job->work, check_password, on_password_checked);
 }
 
@@ -172,6 +195,10 @@ static void plain_step(struct login_exchange *x)
     strcpy(x->user, plain.user);
     if (reason != NULL) {
         exchange_reject(x, reason);
+        return;
+    }
+    if (x->login->is_per_request && was_recently_correct(x)) {
+        conclude_password_check(x, NULL);
         return;
     }
     enqueue_password(&x->service->logins->password_queue, x);
