@@ -6,6 +6,7 @@
 #include "node/cluster/cluster.h"
 #include "node/env/limits.h"
 #include "node/env/sabotage.h"
+#include "tests/sim/api/api_workload.h"
 #include "tests/sim/checkers/access_changes.h"
 #include "tests/sim/checkers/checks.h"
 #include "tests/sim/checkers/metadata_checks.h"
@@ -43,6 +44,8 @@ static const sabotage_mask TRANSACTION_SABOTAGES = 2 * SABOTAGE_BIT(SABOTAGE_PEN
                                                    SABOTAGE_BIT(SABOTAGE_ABORTED_QUEUED);
 static const sabotage_mask MEMBERSHIP_SABOTAGES =
     2 * SABOTAGE_BIT(SABOTAGE_RETIRED_ACCEPTED) - SABOTAGE_BIT(SABOTAGE_NEWCOMER_BOOTSTRAPS);
+static const sabotage_mask API_SABOTAGES =
+    2 * SABOTAGE_BIT(SABOTAGE_CANCEL_NOT_RELAYED) - SABOTAGE_BIT(SABOTAGE_KEY_NOT_REPLICATED);
 static const sabotage_mask WAL_SABOTAGES =
     2 * SABOTAGE_BIT(SABOTAGE_WAL_LOSS_IGNORED) - SABOTAGE_BIT(SABOTAGE_WAL_NOT_SYNCED);
 
@@ -57,6 +60,7 @@ struct run {
     struct queue_workload *queues;          /* NULL if the run has no queues. */
     struct txn_workload *transactions;      /* NULL if the run has no transactions. */
     struct compaction_workload *compaction; /* NULL if the run has no compacted topic. */
+    struct api_workload *api;               /* NULL if the run does not use the HTTP API. */
     struct operator_plan plan;              /* All zero if the run has no cluster operator. */
     struct cluster_operator *cluster_operator;
     struct nemesis nemesis;
@@ -89,6 +93,7 @@ static bool step(struct run *r)
     queue_workload_step(r->queues);
     txn_workload_step(r->transactions);
     compaction_workload_step(r->compaction);
+    api_workload_step(r->api);
     checks_step(&r->checks, r->nemesis.faulty_disk);
     metadata_checks_step(&r->metadata_checks);
     placement_checks_step(&r->placement_checks);
@@ -165,6 +170,15 @@ static bool has_compaction(const struct run_options *o)
     if (o->sabotage != 0 || o->guards_off != 0)
         return (o->sabotage & COMPACTION_SABOTAGES) != 0;
     return o->seed % 3 != 0 && o->seed / 16 % 2 == 0;
+}
+
+/* Returns true if the run uses the HTTP API, as two fifths of those without a deliberate bug or old binaries
+ * do. */
+static bool has_api(const struct run_options *o)
+{
+    if (o->sabotage != 0 || o->guards_off != 0)
+        return (o->sabotage & API_SABOTAGES) != 0;
+    return o->seed % 3 != 0 && o->seed % 5 < 2;
 }
 
 /* Returns true if an operator changes the nodes and replicas. By default, it does in half of the runs that
@@ -344,6 +358,8 @@ static void set_up(struct run *r, struct run_result *result)
         r->transactions = txn_workload_create(&r->cluster, &r->workload, r->queues == NULL);
     if (has_compaction(r->options))
         r->compaction = compaction_workload_create(&r->cluster, &r->workload);
+    if (has_api(r->options))
+        r->api = api_workload_create(&r->cluster, &r->workload);
 }
 
 /* In every fourth run, nodes lose power while they bootstrap the cluster. */
@@ -442,6 +458,15 @@ static void prepare_for_membership(struct run *r)
     history_fail(&r->history, "no progress: after %d s, %s", START_MS / 1000, why);
 }
 
+static void prepare_for_api(struct run *r)
+{
+    char why[256] = "the topic of the HTTP API does not exist";
+    for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);)
+        if (api_workload_set_up(r->api) && upgrader_finish(&r->upgrader, why, sizeof(why)))
+            return;
+    history_fail(&r->history, "no progress: after %d s, %s", START_MS / 1000, why);
+}
+
 static void await_compacted_topic(struct run *r)
 {
     for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);)
@@ -474,6 +499,8 @@ static void start(struct run *r)
         prepare_for_transactions(r);
     if (r->compaction != NULL)
         await_compacted_topic(r);
+    if (r->api != NULL)
+        prepare_for_api(r);
     if (has_membership(r->options))
         prepare_for_membership(r);
 }
@@ -547,6 +574,7 @@ static void heal(struct run *r)
     nemesis_heal(&r->nemesis);
     access_workload_end(&r->security);
     compaction_workload_end(r->compaction);
+    api_workload_end(r->api);
     restart_failed(r);
     uint64_t end_ms = now_ms(r) + HEAL_MS;
     while (now_ms(r) < end_ms && step(r))
@@ -596,6 +624,7 @@ static void converge(struct run *r)
                  workload_kafka_is_idle(&r->workload, why, sizeof(why)) &&
                  members_are_settled(&r->members, why, sizeof(why)) &&
                  txn_workload_is_settled(r->transactions, why, sizeof(why)) &&
+                 api_workload_is_settled(r->api, why, sizeof(why)) &&
                  compaction_workload_is_settled(r->compaction, why, sizeof(why))) {
             counters_add(r->counters, "convergence_ms", now_ms(r) - begin_ms);
             checks_compare_replicas(&r->checks, r->nemesis.faulty_disk);
