@@ -17,6 +17,7 @@ import urllib.parse
 
 sys.dont_write_bytecode = True
 from test_http_api import Client, cluster, eventually, run_cases, values
+from test_http_streams import check_all
 
 BUILD = os.path.realpath(sys.argv[1])
 APPEND, POLL = "POST /v1/topics/t/records", "GET /v1/topics/quiet/partitions/0/records?wait_ms=10000"
@@ -130,6 +131,11 @@ def create_objects(api):
     api("POST", "/topics", {"name": "t", "partitions": 1})
     api("POST", "/topics", {"name": "quiet", "partitions": 1})
     api("PUT", "/queues/q")
+
+
+def test_streams_and_cancellations_free_their_memory():
+    with checked_cluster() as c:
+        check_all(c)
 
 
 def test_unusual_requests():

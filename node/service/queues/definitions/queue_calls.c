@@ -267,7 +267,7 @@ static int evaluate_find_deduplicating(struct definition_op *op)
     int rc = find_queue(op, op->operation, &q);
     if (rc != 0 || q->settings.dedup_window_ms != QUEUE_NO_LIMIT)
         return rc;
-    return op_fail(op, ERR_UNSUPPORTED, "an idempotency key needs a queue with the setting dedup-window");
+    return op_confirm(op, op_fail(op, ERR_UNSUPPORTED, "an idempotency key needs a queue with the setting dedup-window"));
 }
 
 void queue_find_deduplicating(const struct session *session, struct definition_req *req, const char *vhost,
