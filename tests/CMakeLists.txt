@@ -154,7 +154,10 @@ set_tests_properties(cluster/instructions PROPERTIES TIMEOUT 600)
 set_tests_properties(cluster/monitor PROPERTIES LABELS long)
 set_tests_properties(cluster/testssl PROPERTIES TIMEOUT 1800 LABELS long)
 set_tests_properties(cluster/queue_limits cluster/memory PROPERTIES TIMEOUT 900 LABELS long)
-set_tests_properties(cluster/http_fuzz cluster/http_faults PROPERTIES TIMEOUT 600 LABELS long)
+set_tests_properties(cluster/http_fuzz cluster/http_faults cluster/http_streams PROPERTIES TIMEOUT 600 LABELS long)
+add_test(NAME cluster/http_streams_sample COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_http_streams.py
+                                                  ${CMAKE_BINARY_DIR} test_open_cluster)
+set_tests_properties(cluster/http_streams_sample PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
 set_tests_properties(cluster/demo_keep PROPERTIES LABELS long)
 set_tests_properties(cluster/many_partitions PROPERTIES TIMEOUT 900 LABELS long)
 add_test(NAME cluster/many_partitions_sample COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_many_partitions.py
