@@ -120,8 +120,9 @@ layer(service node/service transaction queue)
 layer(frontend node/frontend service PkgConfig::MICROHTTPD PkgConfig::GNUTLS)
 layer(app node/app frontend)
 
+include(client/console/embed.cmake)
 add_executable(flotillad node/app/main.c)
-target_link_libraries(flotillad PRIVATE app)
+target_link_libraries(flotillad PRIVATE app console_files)
 optimise_across_files(flotillad)
 
 file(GLOB_RECURSE CLIENT_SOURCES CONFIGURE_DEPENDS client/core/*.c client/driver/*.c client/api/*.c)

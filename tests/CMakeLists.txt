@@ -163,7 +163,7 @@ set_tests_properties(cluster/many_partitions PROPERTIES TIMEOUT 900 LABELS long)
 add_test(NAME cluster/many_partitions_sample COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/test_many_partitions.py
                                                      ${CMAKE_BINARY_DIR} --partitions 600 --file-limit 256)
 set_tests_properties(cluster/many_partitions_sample PROPERTIES TIMEOUT 300 RUN_SERIAL ON)
-set_tests_properties(cluster/dashboard cluster/operator_mistakes cluster/revocation PROPERTIES LABELS long)
+set_tests_properties(cluster/console cluster/dashboard cluster/operator_mistakes cluster/revocation PROPERTIES LABELS long)
 set_tests_properties(cluster/cli cluster/disk_snapshot cluster/instructions cluster/keyed_bench cluster/namespaces cluster/overload
                      cluster/init cluster/secure_running cluster/users_and_acls PROPERTIES LABELS long)
 
@@ -354,6 +354,7 @@ set_tests_properties(differential/kafka PROPERTIES LABELS long TIMEOUT 900 RUN_S
 # Rules that the compiler cannot check.
 add_test(NAME style/includes COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_includes.sh)
 add_test(NAME style/feature_levels COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_feature_levels.py)
+add_test(NAME style/console COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_console.sh)
 add_test(NAME style/links COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_links.py)
 add_test(NAME style/log_lines COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_log_lines.py)
 add_test(NAME style/man COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/style/test_man.sh ${CMAKE_BINARY_DIR})

@@ -7,6 +7,7 @@
 #include "node/config/config.h"
 #include "node/env/env.h"
 #include "node/env/heap_trim_timer.h"
+#include "node/frontend/http/console.h"
 #include "proto/error.h"
 #include "proto/util/units.h"
 #include <jansson.h>
@@ -175,6 +176,7 @@ static void start_node(struct daemon *d)
         return;
     }
     node_on_fatal(d->node, on_fatal, d);
+    node_set_console(d->node, console_files);
     handle_signals(d);
     notify_systemd();
 }

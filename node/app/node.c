@@ -509,6 +509,11 @@ void node_reload(struct node *n)
 
 /* ---- accessors ---- */
 
+void node_set_console(struct node *n, const struct console_file *files)
+{
+    n->endpoints.console = files;
+}
+
 void node_on_fatal(struct node *n, void (*fatal)(void *data, int status, const char *message), void *data)
 {
     n->fatal = fatal;

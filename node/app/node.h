@@ -8,6 +8,7 @@
 #include "node/config/config.h"
 #include "node/env/env.h"
 
+struct console_file;
 struct node;
 
 /* Opens the data directory, the listeners and the journal, and starts consensus, the broker and the cluster
@@ -25,6 +26,8 @@ void node_reload(struct node *n);
  * should then stop the node. After the statuses ERR_NODE_RETIRED and ERR_NODE_MISMATCH (another process runs
  * as this node), the node must not be restarted automatically. */
 void node_on_fatal(struct node *n, void (*fatal)(void *data, int status, const char *message), void *data);
+/* Makes the HTTP listeners serve the web console. `files` must be static. */
+void node_set_console(struct node *n, const struct console_file *files);
 
 uint16_t node_peer_port(const struct node *n);
 /* These functions return the bound port of the first listener of each protocol, or 0 if there is none. */

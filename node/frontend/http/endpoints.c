@@ -115,6 +115,15 @@ static bool serve_openapi(struct endpoints *e, const struct http_request *reques
     return true;
 }
 
+static bool serve_console(struct endpoints *e, const struct http_request *request,
+                          struct http_response *response)
+{
+    console_serve(e->console, request, response);
+    if (response->body.size > response->max_body_bytes)
+        reject_for_memory(response);
+    return true;
+}
+
 static bool serve_not_found(struct endpoints *e, const struct http_request *request,
                             struct http_response *response)
 {
@@ -122,19 +131,21 @@ static bool serve_not_found(struct endpoints *e, const struct http_request *requ
     (void)request;
     response->status = 404;
     add_text(response,
-             "not found; this port serves /livez, /readyz, /metrics, /crl/, /v1/ and /openapi.json\n");
+             "not found; this port serves /, /livez, /readyz, /metrics, /crl/, /v1/ and /openapi.json\n");
     return true;
 }
 
 struct http_route {
-    const char *path; /* A path that ends with a slash is a prefix. NULL matches every path. */
+    const char *path; /* Except for /, a final slash marks a prefix. NULL matches every path. */
     bool (*handler)(struct endpoints *e, const struct http_request *request, struct http_response *response);
     bool is_public; /* The API counts as public, because it checks the credentials itself. */
 };
 
 static const struct http_route routes[] = {
-    {"/livez", serve_livez, true}, {"/readyz", serve_readyz, true}, {"/metrics", serve_metrics, false},
-    {"/crl/", serve_crl, true},    {API_PREFIX, serve_api, true},   {"/openapi.json", serve_openapi, true},
+    {"/livez", serve_livez, true},      {"/readyz", serve_readyz, true},
+    {"/metrics", serve_metrics, false}, {"/crl/", serve_crl, true},
+    {API_PREFIX, serve_api, true},      {"/openapi.json", serve_openapi, true},
+    {"/", serve_console, true},         {CONSOLE_PREFIX, serve_console, true},
     {NULL, serve_not_found, false}};
 
 const char *endpoints_path(size_t index)
@@ -189,7 +200,8 @@ static bool route_matches(const struct http_route *route, const char *path)
     if (route->path == NULL)
         return true;
     size_t size = strlen(route->path);
-    return strncmp(route->path, path, size) == 0 && (path[size] == '\0' || route->path[size - 1] == '/');
+    bool is_prefix = size > 1 && route->path[size - 1] == '/';
+    return strncmp(route->path, path, size) == 0 && (is_prefix || path[size] == '\0');
 }
 
 bool endpoints_handle(void *data, const struct http_request *request, struct http_response *response)

@@ -1,11 +1,12 @@
-/* The paths of the HTTP port: /livez, /readyz, /metrics, /crl/ and the API (api/api.h). They run on the
- * node's event loop. With access control, every path except the two health checks, the signed revocation
- * lists and the API's description requires a login. */
+/* The paths of the HTTP port: /livez, /readyz, /metrics, /crl/, the API (api/api.h) and the console. They run
+ * on the node's event loop. With access control, every path except the two health checks, the signed
+ * revocation lists, the console's files and the API's description requires a login. */
 #ifndef FRONTEND_HTTP_ENDPOINTS_H
 #define FRONTEND_HTTP_ENDPOINTS_H
 
 #include "node/base/metrics.h"
 #include "node/frontend/http/api/api.h"
+#include "node/frontend/http/console.h"
 
 struct endpoints {
     struct service *service; /* NULL while the metadata log is not open. */
@@ -14,6 +15,7 @@ struct endpoints {
     enum access_control access_control;
     struct http_logins logins;
     struct api api;
+    const struct console_file *console; /* May be NULL. */
     bool stopping;
 };
 

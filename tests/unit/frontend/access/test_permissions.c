@@ -290,6 +290,8 @@ static const struct {
 } http_rows[] = {
     {"/livez", {0}, 200},
     {"/readyz", {0}, 200},
+    {"/", {0}, 404}, /* Only flotillad has the console's files. */
+    {"/console/", {0}, 404},
     {"/openapi.json", {0}, 200},
     {"/v1/", {0}, 503}, /* The API is not started here. cluster/http_api checks the rights of its operations. */
     {"/metrics", CLUSTER(DESCRIBE), 200},

@@ -91,8 +91,9 @@ static json_t *describe_arguments(const struct binding_meta *b)
 
 static void add_binding(void *data, const struct binding_meta *b)
 {
-    struct api_page *page = data;
-    if (api_page_includes_next(page))
+    struct api_call *call = data;
+    struct api_page *page = call->state;
+    if (strcmp(api_string(call, "source", b->source), b->source) == 0 && api_page_includes_next(page))
         json_array_append_new(page->items,
                               json_pack("{so so sb so so}", "source", value_of_text(b->source), "destination",
                                         value_of_text(b->destination), "to_exchange", b->to_exchange,
@@ -106,7 +107,8 @@ static void on_bindings_current(struct definition_req *req, int status)
     if (api_definition_failed(req, status))
         return;
     struct api_page page = api_page_start(call);
-    view_each_binding(call->session, api_vhost(call), add_binding, &page);
+    call->state = &page;
+    view_each_binding(call->session, api_vhost(call), add_binding, call);
     api_respond_page(call, &page);
 }
 
@@ -138,7 +140,8 @@ static void unbind_exchange(struct api_call *call)
                    api_finish_definition);
 }
 
-static const struct field list_parameters[] = {VHOST_PARAMETER, PAGE_PARAMETERS, {0}};
+static const struct field list_parameters[] = {
+    VHOST_PARAMETER, STRING("source", OPTIONAL, "Only the bindings of this exchange."), PAGE_PARAMETERS, {0}};
 static const struct field delete_parameters[] = {
     EXCHANGE_PARAMETER,
     VHOST_PARAMETER,

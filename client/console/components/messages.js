@@ -1,0 +1,153 @@
+// Shows, searches and publishes messages, for topics and queues alike.
+import { change, session } from '../core/api.js';
+import { hexDump, jsonTokens } from '../core/format.js';
+import { ask } from './dialog.js';
+
+const SHOWN_BYTES_MAX = 64 * 1024; // A larger value would make the page slow. The user can download it.
+const PAGE_MESSAGES = 25;
+const PAGE_REQUESTS_MAX = 20; // A search pauses after this many steps, so that a forgotten tab does not read a whole topic.
+
+/** Returns the id by which a header's message can be traced, or undefined. */
+function traceId({ name = '', value }) {
+  if (/^traceparent$/i.test(name)) return value?.split('-')[1];
+  return /correlation[-_]?id$/i.test(name) ? value : undefined;
+}
+
+/** The headers and the value of a message. The slot holds further actions. */
+export const MessageDetail = {
+  props: ['message'],
+  computed: {
+    binary() { return this.message.value_base64 && atob(this.message.value_base64); },
+    blob() { return new Blob([this.binary ? Uint8Array.from(this.binary, c => c.charCodeAt(0)) : this.message.value ?? '']); },
+    size() { return this.message.value_bytes ?? this.blob.size; },
+    isCut() { return this.size > this.blob.size || (this.binary ?? this.message.value)?.length > SHOWN_BYTES_MAX; },
+    tokens() {
+      if (this.binary) return [{ text: hexDump(this.binary.slice(0, SHOWN_BYTES_MAX)) }];
+      const text = this.message.value?.slice(0, SHOWN_BYTES_MAX);
+      if (!text) return [{ text: text === '' ? 'The value is empty.' : 'The value is null.', kind: 'muted' }];
+      return jsonTokens(text) ?? [{ text }];
+    },
+    traceId() { return this.message.headers.map(traceId).find(Boolean); },
+  },
+  methods: {
+    download() {
+      const href = URL.createObjectURL(new Blob([this.blob], { type: 'application/octet-stream' }));
+      const download = `message-${this.message.partition}-${this.message.offset}.bin`;
+      Object.assign(document.createElement('a'), { href, download }).click();
+      URL.revokeObjectURL(href);
+    },
+  },
+  template: `
+    <div class="message-detail">
+      <pre tabindex="0" :class="{ wrap: !binary }"><span v-for="token in tokens" :class="token.kind">{{ token.text }}</span></pre>
+      <div class="stack">
+        <dl class="pairs">
+          <dt>Size</dt><dd>{{ fmt.bytes(size) }}{{ isCut ? ', of which the beginning is shown' : '' }}</dd>
+          <template v-if="fmt.excerpt(message, 'key')"><dt>Key</dt><dd>{{ fmt.excerpt(message, 'key', 2000) }}</dd></template>
+          <template v-if="message.state">
+            <dt>State</dt>
+            <dd>{{ fmt.words(message.state) }}, delivered {{ fmt.plural(message.deliveries, 'time') }}, {{ fmt.plural(message.failures, 'failure') }}</dd>
+          </template>
+          <template v-for="header in message.headers">
+            <dt class="mono">{{ fmt.excerpt(header, 'name') }}</dt><dd class="mono">{{ fmt.excerpt(header, 'value', 2000) }}</dd>
+          </template>
+          <template v-if="message.omitted_headers"><dt>Not shown</dt><dd>{{ fmt.plural(message.omitted_headers, 'header') }}</dd></template>
+        </dl>
+        <div class="actions">
+          <a v-if="traceId && route.section !== 'trace'" class="button" :href="link('trace', traceId)">Trace this message</a>
+          <button v-if="size && size === blob.size" @click="download">Download</button>
+          <slot/>
+        </div>
+      </div>
+    </div>`,
+};
+
+const MessageRow = {
+  components: { MessageDetail },
+  props: ['message'],
+  data: () => ({ open: false }),
+  template: `
+    <details @toggle="open = $event.target.open">
+      <summary class="message-line">
+        <span class="muted">{{ fmt.time(message.timestamp_ms) }}</span>
+        <span>{{ message.partition }} / {{ message.offset }}</span>
+        <span class="mono">{{ fmt.excerpt(message, 'key') }}</span>
+        <span class="mono">{{ fmt.excerpt(message, 'value') }}</span>
+      </summary>
+      <message-detail v-if="open" :message="message"><slot/></message-detail>
+    </details>`,
+};
+
+/**
+ * The results of a search. `step({cursor, limit}, signal)` returns {messages, scanned, cursor}, and a new function
+ * starts a new search. The slots are "empty", "actions" for one message, and "selection", which adds check boxes.
+ */
+export const MessageList = {
+  components: { MessageRow },
+  props: ['step'],
+  data: () => ({ messages: [], selected: [], cursor: undefined, scanned: 0, busy: false, error: null, controller: null }),
+  created() { this.$watch(() => [this.step, session.changes], this.restart, { immediate: true }); },
+  beforeDestroy() { this.controller.abort(); },
+  methods: {
+    restart() {
+      this.controller?.abort();
+      Object.assign(this, { messages: [], selected: [], cursor: undefined, scanned: 0, controller: new AbortController() });
+      this.more();
+    },
+    async more() {
+      const { signal } = this.controller, wanted = this.messages.length + PAGE_MESSAGES;
+      Object.assign(this, { busy: true, error: null });
+      try {
+        for (let i = 0; i < PAGE_REQUESTS_MAX && this.messages.length < wanted; i++) {
+          const result = await this.step({ cursor: this.cursor, limit: wanted - this.messages.length }, signal);
+          signal.throwIfAborted();
+          this.messages.push(...result.messages.map(Object.freeze));
+          this.scanned += result.scanned ?? 0;
+          this.cursor = result.cursor;
+          if (!this.cursor) break;
+        }
+      } catch (error) {
+        if (signal.aborted) return;
+        this.error = error;
+      }
+      this.busy = false;
+    },
+  },
+  template: `
+    <div class="stack">
+      <error-note :error="error"/>
+      <div v-if="messages.length || cursor" class="card flush messages" :class="{ selectable: $scopedSlots.selection }">
+        <div class="message-line heading"><span>Time</span><span>Partition / offset</span><span>Key</span><span>Value</span></div>
+        <div v-for="m in messages" :key="m.partition + '/' + m.offset" class="message">
+          <input v-if="$scopedSlots.selection" type="checkbox" v-model="selected" :value="m" :aria-label="'Select offset ' + m.offset">
+          <message-row :message="m"><slot name="actions" :message="m"/></message-row>
+        </div>
+        <footer>
+          <span class="muted">{{ fmt.plural(messages.length, 'message') }}{{ scanned > messages.length ? ', ' + fmt.count(scanned) + ' read' : '' }}</span>
+          <slot v-if="selected.length" name="selection" :selected="selected"/>
+          <button v-if="cursor" :disabled="busy" @click="more">{{ busy ? 'Searching…' : 'Load more' }}</button>
+        </footer>
+      </div>
+      <p v-else-if="busy" class="loading">Loading…</p>
+      <slot v-else-if="!error" name="empty"/>
+    </div>`,
+};
+
+/** Opens the form that publishes to `url`. `fields` are specific to the destination. */
+export function askToPublish(name, url, ...fields) {
+  ask({
+    title: `Publish to ${name}`, action: 'Publish',
+    fields: [
+      { name: 'content', label: 'Value', type: 'textarea' },
+      { name: 'member', label: 'Encoding', options: { value: 'Text', value_base64: 'Base64', none: 'No value (tombstone)' } },
+      { name: 'key', label: 'Key' },
+      { name: 'headers', label: 'Headers', type: 'pairs', hint: 'One per line. With correlation-id=ID, you can trace the message.' },
+      ...fields,
+    ],
+    async submit({ content = '', member, ...message }) {
+      const result = await change('POST', url, member === 'none' ? message : { ...message, [member]: content });
+      if (result.duplicate) return 'The message was dropped as a duplicate.';
+      return 'offset' in result ? `Published to partition ${result.partition} at offset ${result.offset}.` : 'Published.';
+    },
+  });
+}

@@ -1,0 +1,39 @@
+// The address of the current view: #/SECTION/NAME?QUERY. It holds all state that is worth sharing.
+import { path, withQuery } from './api.js';
+
+function parse() {
+  const [, section, name, query] = location.hash.match(/^#?\/?([^/?]*)\/?([^?]*)\??(.*)$/);
+  try {
+    return { section, name: decodeURIComponent(name), query: Object.fromEntries(new URLSearchParams(query)) };
+  } catch {
+    return { section: 'malformed', name: '', query: {} };
+  }
+}
+
+export const route = Vue.observable(parse());
+addEventListener('hashchange', () => Object.assign(route, parse()));
+
+/** Returns the address of a view. It keeps the current virtual host unless `query` names another. */
+export function link(section, name = '', query = {}) {
+  const vhost = query.vhost ?? route.query.vhost;
+  return withQuery(name ? path`#/${section}/${name}` : `#/${section}`, { ...query, vhost: vhost === '/' ? '' : vhost });
+}
+
+/** Returns the address of a page of the manual, such as "how-to/monitor.md#runbook". */
+export function manualLink(target) {
+  const [file, at] = target.split('#');
+  return link('docs', file, { at });
+}
+
+export const go = (...view) => location.assign(link(...view));
+
+/** Changes parameters of the current view, without a new entry in the browser's history. */
+export const setQuery = query => location.replace(link(route.section, route.name, { ...route.query, ...query }));
+
+/** Returns a URL of the API for the current virtual host. */
+export const inVhost = (url, parameters) => withQuery(url, { vhost: route.query.vhost, ...parameters });
+
+export const PAGE_SIZE = 50;
+
+/** Returns the API's parameters for the current page of a list. */
+export const page = () => ({ skip: route.query.skip, limit: PAGE_SIZE, search: route.query.search });

@@ -1,0 +1,21 @@
+// The color scheme. It follows the system until the user chooses one.
+
+const KEY = 'flotilla.theme';
+const system = matchMedia('(prefers-color-scheme: dark)');
+
+export const theme = Vue.observable({ name: '' });
+
+function apply() {
+  theme.name = document.documentElement.dataset.theme = localStorage.getItem(KEY) ?? (system.matches ? 'dark' : 'light');
+}
+
+export function toggleTheme() {
+  localStorage.setItem(KEY, theme.name === 'dark' ? 'light' : 'dark');
+  apply();
+}
+
+/** Returns the current value of a color in console.css. */
+export const color = name => getComputedStyle(document.documentElement).getPropertyValue(`--${name}`);
+
+system.addEventListener('change', apply);
+apply();

@@ -1,0 +1,110 @@
+// The graph of the routes from exchanges and topics to queues and groups.
+import { inVhost, route } from '../core/route.js';
+
+const BOX = { width: 180, height: 48 }, STEP = { x: 310, y: 68 }, MARGIN = 24; // In pixels.
+const EDGES_MAX = 300;
+
+/** Returns the nodes, each with the edges that leave it. Parallel edges become one. */
+function buildGraph(edges) {
+  const nodes = new Map();
+  const node = (kind, name) => {
+    const id = `${kind}:${name}`;
+    if (!nodes.has(id)) nodes.set(id, { id, kind, name, column: 0, edges: [], isTarget: false });
+    return nodes.get(id);
+  };
+  for (const { from_kind, from: source, to_kind, to: target, kind, label } of edges) {
+    const from = node(from_kind, source), to = Object.assign(node(to_kind, target), { isTarget: true });
+    const parallel = from.edges.find(edge => edge.to === to);
+    if (parallel) parallel.label += `, ${label}`;
+    else from.edges.push({ from, to, kind, label: label || (kind === 'dead_letter' ? 'dead letters' : '') });
+  }
+  return [...nodes.values()];
+}
+
+/**
+ * Sets `x` and `y` of each node. The column is the longest path from a source, as in Sugiyama's layered drawing. A
+ * depth-first search breaks the cycles, gives each leaf its own row, and centers each node on its children.
+ */
+function layOut(nodes) {
+  const finished = [], seen = new Set();
+  let rows = 0;
+  const visit = node => {
+    seen.add(node);
+    const first = rows;
+    for (const { to } of node.edges) if (!seen.has(to)) visit(to);
+    rows = Math.max(rows, first + 1);
+    node.y = MARGIN + STEP.y * (first + rows - 1) / 2;
+    node.rank = finished.push(node);
+  };
+  for (const node of nodes.toSorted((a, b) => a.isTarget - b.isTarget)) if (!seen.has(node)) visit(node);
+  for (const node of finished.reverse()) {
+    node.x = MARGIN + STEP.x * node.column;
+    for (const { to } of node.edges) if (to.rank < node.rank) to.column = Math.max(to.column, node.column + 1);
+  }
+  return nodes;
+}
+
+/** Returns the edges that lead to or from a name that contains `text`, directly or indirectly. */
+function edgesAround(edges, text) {
+  const follow = (near, far) => {
+    const byNode = Map.groupBy(edges, edge => `${edge[`${near}_kind`]}:${edge[near]}`);
+    const found = new Set(edges.filter(edge => edge[near].includes(text)));
+    for (const edge of found) byNode.get(`${edge[`${far}_kind`]}:${edge[far]}`)?.forEach(next => found.add(next));
+    return found;
+  };
+  return [...new Set([...follow('to', 'from'), ...follow('from', 'to')])];
+}
+
+export const Flows = {
+  resources: { flows: { everyMs: 10000, url: () => inVhost('flows') } },
+  data: () => ({ box: BOX, active: null }),
+  computed: {
+    matching() { return route.query.search ? edgesAround(this.flows.data.edges, route.query.search) : this.flows.data.edges; },
+    isPartial() { return this.flows.data.truncated || this.matching.length > EDGES_MAX; },
+    nodes() { return layOut(buildGraph(this.matching.slice(0, EDGES_MAX))); },
+    size() {
+      const end = axis => Math.max(...this.nodes.map(node => node[axis]));
+      return { width: end('x') + BOX.width + MARGIN, height: end('y') + BOX.height + MARGIN };
+    },
+  },
+  methods: {
+    cut: (text, limit) => (text.length > limit ? `${text.slice(0, limit - 1)}…` : text),
+    curve({ from, to }) {
+      if (to.x <= from.x) { // An edge that closes a cycle runs below the boxes.
+        const x1 = from.x + BOX.width * 0.6, y1 = from.y + BOX.height, x2 = to.x + BOX.width * 0.4, y2 = to.y + BOX.height;
+        return `M${x1} ${y1}C${x1} ${y1 + MARGIN} ${x2} ${y2 + MARGIN} ${x2} ${y2}`;
+      }
+      const x = from.x + BOX.width, y1 = from.y + BOX.height / 2, y2 = to.y + BOX.height / 2;
+      return `M${x} ${y1}C${x + 24} ${y1} ${x + 12} ${y2} ${x + 36} ${y2}H${to.x}`;
+    },
+  },
+  template: `
+    <div class="stack">
+      <page-header title="Flows" summary="The routes from exchanges and topics to queues and consumer groups">
+        <vhost-select/><search-box label="Search flows"/>
+      </page-header>
+      <when-loaded :resource="flows" v-slot="{ data }">
+        <p v-if="isPartial" class="note warn">The graph is incomplete. Search for a name to see its routes.</p>
+        <div v-if="nodes.length" class="card flush scroll">
+          <svg class="flows" v-bind="size" role="group" aria-label="Routes of messages">
+            <marker id="arrow" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="5" markerHeight="5" orient="auto"><path d="M0 0l8 4-8 4z"/></marker>
+            <g v-for="edge in nodes.flatMap(node => node.edges)" class="edge" :class="[edge.kind, { active: [edge.from.id, edge.to.id].includes(active) }]">
+              <title>{{ edge.from.name }} to {{ edge.to.name }}: {{ edge.label }}</title>
+              <path :d="curve(edge)" marker-end="url(#arrow)"/>
+              <text v-if="edge.to.x > edge.from.x" :x="edge.to.x - 10" :y="edge.to.y + box.height / 2 - 7">{{ cut(edge.label, 15) }}</text>
+            </g>
+            <a v-for="node in nodes" :key="node.id" :href="link(node.kind + 's', node.name)" :class="node.kind"
+               @mouseenter="active = node.id" @mouseleave="active = null">
+              <title>{{ node.kind }} {{ node.name }}</title>
+              <rect :x="node.x" :y="node.y" v-bind="box" rx="8"/>
+              <text class="kind" :x="node.x + 12" :y="node.y + 18">{{ node.kind }}</text>
+              <text :x="node.x + 12" :y="node.y + 37">{{ cut(node.name || '(default)', 20) }}</text>
+            </a>
+          </svg>
+        </div>
+        <empty-state v-else :title="data.edges.length ? 'No matches' : 'No routes yet'">
+          A route appears when you bind a queue to an exchange, or when a queue or a consumer group reads a topic.
+        </empty-state>
+      </when-loaded>
+    </div>`,
+};

@@ -1,0 +1,81 @@
+"""Drives the console in the system's Chromium, through Playwright."""
+import contextlib
+import glob
+import os
+import shutil
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "compat"))
+from install import CACHE, NotInstalled, pip
+
+CHROMIUM = os.environ.get("CHROMIUM") or shutil.which("chromium")
+VENV = os.path.join(CACHE, "venv-playwright")
+
+try:
+    if not CHROMIUM:
+        raise NotInstalled("chromium is not on the PATH; install it, or set CHROMIUM")
+    pip("playwright", "playwright", version="1.66.1", venv=VENV)()
+except NotInstalled as reason:
+    print("skipped:", reason)
+    sys.exit(77)
+sys.path[:0] = glob.glob(VENV + "/lib/python*/site-packages")
+from playwright.sync_api import expect, sync_playwright
+
+expect.set_options(timeout=60000)
+
+
+class Console:
+    """A browser tab. It finds elements by their roles and labels, as a screen reader does."""
+
+    def __init__(self, page, url):
+        self.page, self.url, self.faults = page, url, []
+        self.main, self.dialog = page.get_by_role("main"), page.get_by_role("dialog")
+        page.on("pageerror", lambda error: self.faults.append(error.stack))
+        page.on("console", self.check_log_message)
+        page.on("request", lambda r: r.url.startswith(url) or self.faults.append("request to " + r.url))
+
+    def check_log_message(self, message):
+        # Vue logs the exceptions of templates, and the browser logs violations of the security policy.
+        if message.type == "error" and not message.text.startswith("Failed to load resource"):
+            self.faults.append(message.text)
+
+    def open(self, address):
+        self.page.goto(f"{self.url}/#/{address}")
+
+    def click(self, name, within=None):
+        scope = within or self.page
+        scope.get_by_role("button", name=name, exact=True).or_(scope.get_by_role("link", name=name, exact=True)).first.click()
+
+    def fill(self, values, within=None):
+        for label, value in values.items():
+            field = (within or self.dialog).get_by_label(label, exact=True)
+            if field.evaluate("field => field.tagName") == "SELECT":
+                field.select_option(value)
+            else:
+                field.fill(value)
+
+    def submit(self, action, values=None):
+        self.fill(values or {})
+        self.click(action, self.dialog)
+        expect(self.dialog).to_be_hidden()
+
+    def row(self, text):
+        return self.main.get_by_role("row").filter(has_text=text)
+
+    def shows(self, text):
+        expect(self.main).to_contain_text(text)
+
+
+@contextlib.contextmanager
+def console(url, **options):
+    """Yields a Console. Fails if the page raised an exception or contacted another host."""
+    with sync_playwright() as playwright:
+        browser = playwright.chromium.launch(executable_path=CHROMIUM, args=[
+            "--disable-gpu", "--disable-quic", "--host-resolver-rules=MAP attacker.test 127.0.0.1"])
+        tab = Console(browser.new_context(ignore_https_errors=True, **options).new_page(), url)
+        try:
+            yield tab
+        except Exception:
+            print("The page showed:", tab.page.inner_text("body"), *tab.faults, sep="\n")
+            raise
+        assert not tab.faults, "\n".join(tab.faults)

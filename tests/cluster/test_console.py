@@ -1,0 +1,302 @@
+#!/usr/bin/env python3
+"""test_console.py BUILD_DIR [CASE...]: uses the console in headless Chromium, on real clusters."""
+import json
+import re
+import socket
+import sys
+import time
+import urllib.parse
+
+sys.dont_write_bytecode = True
+from browser import console, expect
+from test_http_api import Client, cluster, eventually
+
+ORDER = '{"order":9007199254740993,"item":"lamp"}'  # JavaScript's numbers would round this id.
+HOSTILE = '<img id=injected src=x>{{7*7}}"/?#%41+&'
+PAGES = ["", "topics", "groups", "queues", "exchanges", "flows", "trace", "connections", "access", "docs"]
+
+
+def quote(name):
+    return urllib.parse.quote(name, safe="")
+
+
+def fail_next(api, queue, error):
+    [message] = api("POST", f"/queues/{quote(queue)}/receive", {"limit": 1, "wait_ms": 10000})["messages"]
+    api("POST", f"/queues/{quote(queue)}/settle", {"receipt": message["receipt"], "outcome": "retry", "error": error})
+
+
+def waiting(api, queue):
+    return sorted(message["value"] for message in api("GET", f"/queues/{queue}/messages")["messages"])
+
+
+def create_and_publish(tab):
+    tab.click("Topics")
+    tab.shows("Create your first topic")
+    tab.click("Create topic")
+    tab.submit("Create", {"Name": "orders", "Partitions": "3", "Settings": "retention.ms=7d"})
+    tab.shows("This topic is empty")
+    tab.click("Publish")
+    tab.submit("Publish", {"Value": ORDER, "Key": "A17", "Headers": "correlation-id=order-17"})
+    tab.main.get_by_text("A17").click()
+    assert tab.main.locator("pre").inner_text() == '{\n  "order": 9007199254740993,\n  "item": "lamp"\n}'
+    tab.click("Queues")
+    tab.click("Create queue")
+    tab.submit("Create", {"Name": "mail", "Attempts": "1"})
+    tab.click("Publish")
+    tab.submit("Publish", {"Value": "Your lamp is on its way", "Headers": "correlation-id=order-17"})
+    tab.shows("Your lamp is on its way")
+
+
+def find_trace_and_redrive(tab, api):
+    tab.click("Queues")
+    tab.click("1 dead letter")
+    expect(tab.row("mailbox is full")).to_contain_text("Too many attempts")
+    tab.main.get_by_text("Your lamp is on its way").click()
+    tab.click("Trace this message")
+    steps = tab.main.get_by_role("listitem")
+    expect(steps.first).to_contain_text("Published to topic orders")
+    expect(steps.first).to_contain_text(re.compile(r"Group\s+billing\s+passed"))
+    expect(steps.last).to_contain_text("Dead-lettered to queue mail.dead")
+    expect(steps.last).to_contain_text("mailbox is full")
+    tab.click("mail.dead", steps.last)
+    tab.click("Redrive all")
+    tab.submit("Redrive")
+    tab.shows("No dead letters")
+    eventually(lambda: waiting(api, "mail") == ["Your lamp is on its way"])
+
+
+def report_delay(tab, text):
+    start = time.monotonic()
+    tab.main.get_by_role("heading", name=text).wait_for()
+    print(f"'{text}' appeared after {time.monotonic() - start:.1f} s")
+
+
+def test_story():
+    with cluster() as c, console("http://" + c.addresses[0]) as tab:
+        api = Client(c.addresses[0])
+        tab.open("")
+        tab.shows("All 3 nodes are up")
+        create_and_publish(tab)
+        assert c.tool("consume", "orders", "--group", "billing", "--from", "beginning", "--count", "1") == ORDER + "\n"
+
+        tab.click("Overview")
+        expect(tab.row("Node 2")).to_contain_text("iB of")
+        c.local("kill", "2")
+        report_delay(tab, "Node 2 is down")
+        tab.click("Runbook")
+        expect(tab.main.get_by_role("article").get_by_role("heading", level=2).first).to_be_visible()
+
+        fail_next(api, "mail", "mailbox is full")
+        find_trace_and_redrive(tab, api)
+
+        tab.click("Overview")
+        tab.shows("Node 2 is down")
+        c.local("restart", "2")
+        report_delay(tab, "All 3 nodes are up")
+        c.local("kill", "1")
+        tab.shows("The node that serves this console does not respond")
+        tab.shows("The state of the cluster is unknown")
+        c.local("restart", "1")
+        tab.shows("All 3 nodes are up")
+
+
+def check_browser(c, tab, api):
+    api("POST", "/topics", {"name": "t", "partitions": 1})
+    c.tool("produce", "t", "--key-separator", "=", input="".join(f'k{n % 10}={{"n":{n}}}\n' for n in range(40)))
+    api("POST", "/topics/t/records", {"value_base64": "/wBB"})
+    lines = tab.main.locator("summary")
+    tab.open("topics/t")
+    lines.first.click()
+    tab.shows(re.compile(r"000000\s+ff 00 41\s+\.\.A"))
+    tab.click("Load more")
+    expect(lines).to_have_count(41)
+    tab.fill({"With key": "k3", "Filter": "body.n + 1 > 20"}, tab.main)
+    tab.click("Search")
+    for _ in range(2):  # The address alone restores the search.
+        expect(lines).to_have_text([re.compile('"n":33'), re.compile('"n":23')])
+        tab.page.reload()
+    tab.open("topics/t?order=oldest&partition=0&offset=38")
+    expect(lines).to_have_count(3)
+    tab.open("topics/t?filter=" + quote("n = = 1"))
+    tab.shows("position 5")
+
+
+def check_reset_has_preview(c, tab, api):
+    c.tool("group", "reset", "g", "--topic", "t", "--to", "end")
+    tab.open("groups/g")
+    tab.click("Reset offsets")
+    tab.click("Preview")
+    expect(tab.dialog).to_contain_text("-41")
+    tab.fill({"Position": "offset", "Offset": "30"})
+    tab.click("Preview")
+    expect(tab.dialog).to_contain_text("-11")
+    assert api("GET", "/groups/g")["lag"] == 0
+    tab.submit("Reset offsets")
+    assert api("GET", "/groups/g")["lag"] == 11
+
+
+def check_change_and_delete(c, tab, api):
+    tab.open("topics/t?tab=settings")
+    tab.click("Change retention.ms")
+    tab.fill({"Value": "soon"})
+    tab.click("Save")
+    expect(tab.dialog.get_by_role("alert")).to_contain_text("retention.ms")
+    tab.submit("Save", {"Value": "1h"})
+    assert api("GET", "/topics/t")["settings"]["retention.ms"] == "3600000"
+    tab.click("Resize")
+    tab.submit("Resize", {"Partitions": "52"})
+    tab.click("Partitions")
+    tab.click("Next")
+    expect(tab.row("Node 1")).to_have_count(2)
+    tab.click("Delete")
+    expect(tab.dialog.get_by_role("button", name="Delete")).to_be_disabled()
+    tab.submit("Delete", {"Type t to confirm": "t"})
+    api("GET", "/topics/t", status=404)
+
+
+def check_redrive_of_one_and_some(c, tab, api):
+    api("PUT", "/queues/q", {"settings": {"max-attempts": "1"}})
+    for value, error in zip("abcdef", ["timeout"] * 4 + ["it's invalid"] * 2):
+        api("POST", "/queues/q/messages", {"value": value})
+        fail_next(api, "q", error)
+        eventually(lambda: waiting(api, "q") == [])
+    tab.open("queues/q?tab=dead")
+    tab.shows("6 dead letters")
+    tab.click("Redrive", tab.row("it's invalid"))
+    tab.submit("Redrive")
+    tab.shows("4 dead letters")
+    expect(tab.main.locator("summary")).to_have_count(4)
+    for offset in (0, 2):
+        tab.main.get_by_label(f"Select offset {offset}").check()
+    tab.click("Redrive 2 selected")
+    tab.submit("Redrive")
+    expect(tab.main.locator("summary")).to_have_count(2)
+    tab.main.get_by_text("b", exact=True).click()
+    tab.click("Redrive this message")
+    tab.submit("Redrive")
+    eventually(lambda: (waiting(api, "q"), waiting(api, "q.dead")) == (list("abcef"), ["d"]))
+    tab.click("Discard all")
+    tab.submit("Discard")
+    eventually(lambda: waiting(api, "q.dead") == [])
+
+
+def check_hostile_text_stays_text(c, tab, api):
+    name = quote(HOSTILE)
+    api("PUT", f"/queues/{name}", {"settings": {"max-attempts": "1"}})
+    tab.open("exchanges")
+    tab.click("Create exchange")
+    tab.submit("Create", {"Name": HOSTILE})
+    api("POST", "/exchanges/amq.direct/bind", {"destination": "q"})
+    tab.click("Add binding")
+    tab.submit("Bind", {"Name": HOSTILE, "Routing key": HOSTILE})
+    expect(tab.row("Unbind")).to_have_text([re.compile("injected")])
+    tab.click("Publish")
+    tab.submit("Publish", {"Value": json.dumps({HOSTILE: HOSTILE}), "Key": HOSTILE, "Routing key": HOSTILE, "Headers": "correlation-id=" + HOSTILE})
+    fail_next(api, HOSTILE, HOSTILE)
+    eventually(lambda: waiting(api, name + ".dead"))
+    for address in ["queues", "exchanges", f"exchanges/{name}", "flows", f"topics?search={name}", f"queues/{name}?tab=dead", f"trace/{name}"]:
+        tab.open(address)
+        tab.page.reload()
+        tab.shows(HOSTILE)
+        if "dead" in address or "trace" in address:
+            tab.main.locator("summary").last.click()
+            tab.shows("correlation-id" + HOSTILE)
+        assert tab.page.locator("#injected").count() == 0, address
+    tab.open("docs/" + quote("../../v1/queues?.md"))
+    tab.shows("could not be loaded")
+
+
+def check_connection_can_be_closed(c, tab, api):
+    host, port = c.environment["KAFKA_BOOTSTRAP"].split(":")
+    with socket.create_connection((host, int(port)), timeout=5) as client:
+        client.sendall(b"\0\0\0\x10\0\x12\0\0\0\0\0\1\0\6victim")  # ApiVersions with the client id "victim"
+        assert client.recv(65536)
+        tab.open("connections")
+        tab.click("Close", tab.row("victim"))
+        tab.submit("Close connection")
+        assert client.recv(65536) == b""
+
+
+def check_keyboard(c, tab, api):
+    tab.open("topics")
+    tab.shows("Create topic")
+    for key in ["/", "Tab", "Enter", "k", "Enter"]:
+        tab.page.keyboard.press(key)
+    tab.shows("This topic is empty")
+    assert api("GET", "/topics/k")["name"] == "k"
+
+
+def check_narrow_screen(c, tab, api):
+    tab.page.set_viewport_size({"width": 360, "height": 700})
+    for address in PAGES + ["topics/k", "queues/q", "trace/" + quote(HOSTILE)]:
+        tab.open(address)
+        tab.page.reload()
+        expect(tab.main.get_by_role("heading").first).to_be_visible()
+        expect(tab.main).not_to_contain_text("Loading…")
+        assert tab.page.evaluate("document.documentElement.scrollWidth") <= 360, address
+    tab.click("Menu")
+    tab.click("Dark theme")
+    tab.page.reload()
+    expect(tab.page.locator("html")).to_have_css("color-scheme", "dark")
+
+
+def check_other_site_cannot_attack(c, tab, api):
+    # The name resolves to the node, as it would after DNS rebinding.
+    page = tab.page.context.new_page()
+    page.goto(tab.url.replace("127.0.0.1", "attacker.test") + "/livez")
+    assert page.evaluate("fetch('/v1/topics').then(response => response.status)") == 403
+    with page.expect_response("**/purge") as forged:
+        page.evaluate("url => fetch(url, {method: 'POST', mode: 'no-cors'}).catch(() => {})", tab.url + "/v1/queues/q/purge")
+    assert forged.value.status == 403 and waiting(api, "q")
+    _, headers, _ = api.send("GET", "/")
+    assert "frame-ancestors 'none'" in headers["Content-Security-Policy"]
+    assert api.send("GET", "/", headers={"If-None-Match": headers["ETag"]})[0] == 304
+    assert api.send("GET", "/console/../metrics")[0] == 404
+
+
+def test_pages():
+    with cluster("--nodes", "1") as c, console("http://" + c.addresses[0]) as tab:
+        for check in (check_browser, check_reset_has_preview, check_change_and_delete, check_redrive_of_one_and_some,
+                      check_hostile_text_stays_text, check_connection_can_be_closed, check_keyboard, check_narrow_screen,
+                      check_other_site_cannot_attack):
+            check(c, tab, Client(c.addresses[0]))
+
+
+def log_in(tab, user, password):
+    tab.fill({"User": user, "Password": password}, tab.main)
+    tab.click("Log in")
+
+
+def test_login():
+    with cluster("--nodes", "1", "--secure") as c, console("https://" + c.addresses[0]) as tab:
+        for topic in ("visible", "secret"):
+            c.tool("topic", "create", topic)
+        tab.open("access")
+        log_in(tab, "admin", "wrong")
+        expect(tab.main.get_by_role("alert")).to_be_visible()
+        with open(c.environment["FLOTILLA_PASSWORD_FILE"]) as file:
+            log_in(tab, "admin", file.read().strip())
+        tab.click("Create user")
+        tab.submit("Create", {"Name": "ada", "Password": "correct:horsé"})
+        tab.click("ACLs")
+        for topic in ("visible", "secret"):
+            tab.click("Add rule")
+            tab.submit("Add", {"User": "ada", "Name": topic})
+        tab.click("Delete", tab.row("secret"))
+        tab.submit("Delete")
+        tab.click("Log out admin")
+
+        log_in(tab, "ada", "correct:horsé")
+        tab.click("Overview")
+        tab.shows("needs the right to describe the cluster")
+        tab.click("Topics")
+        tab.page.reload()
+        tab.shows("visible")
+        expect(tab.main).not_to_contain_text("secret")
+        c.tool("user", "delete", "ada")
+        tab.shows("Log in to Flotilla")
+
+
+for case in sys.argv[2:] or ["story", "pages", "login"]:
+    globals()["test_" + case]()
+    print("passed:", case, flush=True)

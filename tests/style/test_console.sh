@@ -1,0 +1,17 @@
+#!/usr/bin/env bash
+# Checks that the console cannot interpret data as HTML or as a template, and loads nothing from another host.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../../client/console"
+
+failures=0
+forbid() {
+    if grep -rlzP --include='*.js' --include='*.html' --include='*.css' "$1" .; then
+        echo "these files $2" >&2
+        failures=$((failures + 1))
+    fi
+}
+forbid 'v-html|domProps|(inner|outer|insertAdjacent)HTML|document\.write|srcdoc|marked\.parse' "interpret text as HTML"
+forbid '\beval\(|new Function|Vue\.compile' "run text as code"
+forbid 'template: ([^`\x27]|`[^`]*\$\{)' "have a template that is not a constant"
+forbid 'https?://' "refer to another host"
+exit $((failures > 0))
