@@ -21,7 +21,7 @@ except NotInstalled as reason:
 sys.path[:0] = glob.glob(VENV + "/lib/python*/site-packages")
 from playwright.sync_api import expect, sync_playwright
 
-expect.set_options(timeout=60000)
+expect.set_options(timeout=30000)
 
 
 class Console:

@@ -1,37 +1,5 @@
 #include "client/cli/usage/setting_units.h"
 
-#include "proto/util/units.h"
-#include <ctype.h>
-#include <inttypes.h>
-#include <string.h>
-
-static bool has_suffix(const char *name, const char *suffix)
-{
-    const char *last = strrchr(name, '.');
-    return last != NULL && strcmp(last, suffix) == 0;
-}
-
-const char *setting_convert(const char *name, const char *value, char number[SETTING_NUMBER_SIZE],
-                            char *reason, size_t reason_size)
-{
-    bool is_duration = has_suffix(name, ".ms");
-    size_t size = strlen(value);
-    bool has_unit = size > 0 && isalpha((unsigned char)value[size - 1]);
-    int64_t plain;
-    if (!has_unit || !(is_duration || has_suffix(name, ".bytes"))) {
-        return value;
-    }
-    if (!(is_duration ? units_parse_duration : units_parse_size)(value, &plain)) {
-        snprintf(reason, reason_size, "%s takes %s, not \"%s\"", name,
-                 is_duration ? "milliseconds or a duration such as 30s, 5min, 1h or 7d"
-                             : "bytes or a size such as 64KiB, 500MB or 10GiB",
-                 value);
-        return NULL;
-    }
-    snprintf(number, SETTING_NUMBER_SIZE, "%" PRId64, plain);
-    return number;
-}
-
 const char *setting_plain_value(const struct cli_command *command, const char *name, const char *value,
                                 char number[SETTING_NUMBER_SIZE])
 {
