@@ -67,6 +67,17 @@ def check_search_of_mixed_sizes_finds_each_record_once(c, api):
     assert [t["name"] for t in api("GET", "/topics?search=IXE")["items"]] == ["mixed"]
 
 
+def check_search_ignores_markers_and_disordered_times(c, api):
+    api("POST", "/topics", {"name": "odd", "partitions": 3, "replicas": 1})
+    for first in (0, 50):
+        lines = [json.dumps({"key": str(n), "value": "v", "timestamp": 1700000000000 + n * 37 % 11}) for n in range(first, first + 50)]
+        c.tool("produce", "odd", "--from-json", "--transactional-id", "t", input="\n".join(lines))
+    eventually(lambda: len(api("GET", "/topics/odd/records")["records"]) == 100)
+    for order in ("oldest", "newest"):
+        found = pages(api, "/topics/odd/records", "records", order=order, limit=3)
+        assert sorted((int(r["key"]), r["timestamp_ms"] % 100) for r in found) == [(n, n * 37 % 11) for n in range(100)]
+
+
 def check_lag(c, api):
     api("POST", "/groups/behind/reset", {"topic": "few", "offset": 5})
     api("POST", "/groups/current/reset", {"topic": "few", "to": "end"})
@@ -148,7 +159,8 @@ def check_missing_leader_omits_only_its_figures(c, api):
 def test_open_cluster():
     with cluster() as c:
         api = Client(c.addresses[0])
-        for check in (check_search_merges_partitions, check_search_of_mixed_sizes_finds_each_record_once, check_lag, check_dead_letters,
+        for check in (check_search_merges_partitions, check_search_of_mixed_sizes_finds_each_record_once,
+                      check_search_ignores_markers_and_disordered_times, check_lag, check_dead_letters,
                       check_queue_browses_newest_first, check_flows, check_missing_leader_omits_only_its_figures):
             print(" ", check.__name__, flush=True)
             check(c, api)

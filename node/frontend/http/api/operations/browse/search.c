@@ -176,7 +176,7 @@ static void sort_sources(struct search *s)
     qsort(s->active, s->active_count, sizeof(*s->active), compare_sources);
 }
 
-/* ---- cursors: the tag, and then three varints for each unfinished source, in base64 that is safe in URLs
+/* ---- cursors: the tag, and then four varints for each unfinished source, in base64 that is safe in URLs
  * ---- */
 
 #define BASE64_SIGNS "+/="
@@ -207,6 +207,7 @@ static json_t *encode_cursor(const struct search *s)
         put_varint(&out, i);
         put_varint(&out, source->next != NULL ? row_integer(source->next, "offset") + s->is_backward
                                               : source->position);
+        put_varint(&out, source->window); /* A request may have time only to shrink it. */
         put_varint(&out, source->rank ^ rank);
         rank = source->rank;
     }
@@ -217,9 +218,9 @@ static json_t *encode_cursor(const struct search *s)
     return json_string(text);
 }
 
-static void open_source(struct search *s, int64_t partition, int64_t position, int64_t rank)
+static void open_source(struct search *s, int64_t partition, int64_t position, int64_t window, int64_t rank)
 {
-    s->sources[partition] = (struct source){SOURCE_OPEN, position, .step_rank = rank, .rank = rank};
+    s->sources[partition] = (struct source){SOURCE_OPEN, position, window, .step_rank = rank, .rank = rank};
 }
 
 static bool decode_cursor(struct search *s, const char *cursor)
@@ -234,11 +235,11 @@ static bool decode_cursor(struct search *s, const char *cursor)
     if (reader_u32(&r) != s->tag)
         return false;
     for (int64_t rank = 0; !r.failed && reader_left(&r) > 0;) {
-        int64_t partition = reader_varint(&r), position = reader_varint(&r);
+        int64_t partition = reader_varint(&r), position = reader_varint(&r), window = reader_varint(&r);
         rank ^= reader_varint(&r);
-        if (partition < 0 || partition >= s->source_count || position < SEARCH_UNSTARTED)
+        if (partition < 0 || partition >= s->source_count || position < SEARCH_UNSTARTED || window < 0)
             return false;
-        open_source(s, partition, position, rank);
+        open_source(s, partition, position, window, rank);
     }
     return !r.failed;
 }
@@ -381,7 +382,7 @@ static const char *open_sources(struct search *s)
                    : "cursor must come from an earlier response for this topic and order";
     for (uint32_t i = 0; i < s->source_count; i++)
         if (partition < 0 || partition == i)
-            open_source(s, i, offset >= 0 ? offset + s->is_backward : SEARCH_UNSTARTED, RANK_UNKNOWN);
+            open_source(s, i, offset >= 0 ? offset + s->is_backward : SEARCH_UNSTARTED, 0, RANK_UNKNOWN);
     return NULL;
 }
 
@@ -428,7 +429,7 @@ static void search_topic(struct api_call *call)
 
 static const struct field step_fields[] = {
     ROW_FIELDS,
-    INTEGER_IN("position", REQUIRED, SEARCH_UNSTARTED, INT64_MAX, ""),
+    INTEGER_IN("position", REQUIRED, SEARCH_UNSTARTED, INT64_MAX, "See struct search_step."),
     INTEGER_IN("window", REQUIRED, 0, INT64_MAX, ""),
     INTEGER_IN("limit", REQUIRED, 0, API_PAGE_MAX, ""),
     {0},
