@@ -85,6 +85,7 @@
     X(WAL_LOSS_IGNORED, "the replicas that lost records in a corrupt WAL keep voting")                       \
     X(QUIET_FOREVER, "a quiescent follower does not notice that its leader's node is silent")                \
     X(QUIET_TOO_EARLY, "a leader becomes quiescent while a follower lacks the commit index")                 \
+    X(SEARCH_SKIPS, "a backward search skips the match that did not fit into a step")                        \
     X(CHANGE_BEFORE_READY, "a leader changes the members before it has committed an entry of its term")      \
     X(LEADER_REMOVED, "a leader removes itself from its Raft group")                                         \
     X(START_COMMITS_MEMBERS, "a restarted replica treats its newest configuration as committed")             \

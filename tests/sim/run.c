@@ -14,6 +14,7 @@
 #include "tests/sim/checkers/quiescent_groups.h"
 #include "tests/sim/checkers/votes.h"
 #include "tests/sim/clients/members.h"
+#include "tests/sim/clients/search_audit.h"
 #include "tests/sim/compaction/compaction_workload.h"
 #include "tests/sim/faults/lost_majority.h"
 #include "tests/sim/faults/nemesis.h"
@@ -75,6 +76,7 @@ struct run {
     struct votes votes;
     struct quiescent_groups quiescent_groups;
     struct upgrader upgrader;
+    unsigned pending_searches;
 };
 
 static uint64_t now_ms(const struct run *r)
@@ -648,6 +650,15 @@ static void await_members(struct run *r)
                      AUDIT_MS / 1000);
 }
 
+static void audit_searches(struct run *r)
+{
+    search_audit_start(&r->cluster, &r->history, &r->pending_searches);
+    for (uint64_t end_ms = now_ms(r) + AUDIT_MS; now_ms(r) < end_ms && step(r);)
+        if (r->pending_searches == 0)
+            return;
+    history_fail(&r->history, "no progress: a search did not end within %d s", AUDIT_MS / 1000);
+}
+
 static void audit(struct run *r)
 {
     note(r, "audit");
@@ -658,6 +669,8 @@ static void audit(struct run *r)
                      AUDIT_MS / 1000);
     workload_check_complete(&r->workload);
     await_members(r);
+    if (r->options->seed % 5 == 0)
+        audit_searches(r);
 }
 
 static void lose_majority(struct run *r)

@@ -1,6 +1,7 @@
 /* One step of a search: find the partition's range, fetch, examine on a worker, and report. See search.h. */
 #include "node/service/data/search.h"
 #include "node/base/memory.h"
+#include "node/env/sabotage.h"
 #include "node/queue/records/selector.h"
 #include "node/service/data/fetch.h"
 #include "node/service/data/positions.h"
@@ -208,6 +209,8 @@ static void advance(const struct search_op *op, struct search_step *step)
         step->scanned = op->examined - (excess != NULL ? excess->ordinal + 1 : 0);
         step->timestamp_ms = excess != NULL ? excess->record.timestamp_ms : op->first_ms;
         step->window = next_window(op);
+        if (excess != NULL && env_sabotaged(op->session->service->env, SABOTAGE_SEARCH_SKIPS))
+            step->position--;
     } else {
         step->position = excess != NULL ? excess->record.offset : MIN(op->reached, op->to);
         step->scanned = op->examined - (excess != NULL);
