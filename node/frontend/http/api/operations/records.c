@@ -196,24 +196,6 @@ static void on_fetched(struct fetch_call *fetch, int status)
     r->done(call, records);
 }
 
-/* The limit on requests in progress also limits their memory, so a fetch needs no further limits. */
-static size_t grant_bytes(void *data, size_t wanted_bytes)
-{
-    (void)data;
-    return wanted_bytes;
-}
-
-static bool grant(void *data)
-{
-    (void)data;
-    return true;
-}
-
-static void release(void *data)
-{
-    (void)data;
-}
-
 static void stop_waiting(struct api_call *call)
 {
     service_fetch_expire(&((struct record_fetch *)call->state)->fetch);
@@ -223,10 +205,9 @@ static const struct isolation committed_records = {.read_committed = true, .is_f
 
 void records_fetch(struct api_call *call, struct record_fetch *r)
 {
-    static const struct fetch_limits limits = {grant_bytes, grant_bytes, grant, grant, release};
     call->state = r;
     r->fetch.data = call;
-    r->fetch.limits = &limits;
+    r->fetch.limits = &fetch_no_limits;
     r->fetch.min_bytes = 1;
     r->fetch.isolation = committed_records;
     service_fetch(call->session, &r->fetch, on_fetched);
