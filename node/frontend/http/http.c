@@ -374,7 +374,8 @@ void http_stop(struct http *h, void (*stopped)(void *data), void *data)
 /* Keeps one connection slot free, so that idle or slow clients cannot block a health check. Evicts the oldest
  * sending connection if at least as many are sending as idle, and the oldest idle one otherwise. That way,
  * neither kind can take all slots. A suspended connection would keep its slot until its response, so it is
- * never evicted, and the check is repeated after every response. `newcomer` may be NULL. Requires the lock.
+ * never evicted, and the check is repeated before and after every response. `newcomer` may be NULL. Requires
+ * the lock.
  */
 static void evict_if_full(struct http *h, const struct http_client *newcomer)
 {
@@ -384,7 +385,8 @@ static void evict_if_full(struct http *h, const struct http_client *newcomer)
     LIST_FOR_EACH (node, &h->clients) {
         struct http_client *client = LIST_ITEM(node, struct http_client, node);
         unsigned kind = client->is_suspended ? SUSPENDED : client->busy ? SENDING : IDLE;
-        if (counts[kind]++ == 0 && client != newcomer)
+        counts[kind]++;
+        if (oldest[kind] == NULL && client != newcomer)
             oldest[kind] = client;
     }
     struct http_client *victim = oldest[counts[IDLE] > counts[SENDING] ? IDLE : SENDING];
@@ -518,6 +520,14 @@ static bool set_busy(struct http *h, struct MHD_Connection *connection, bool bus
         evict_if_full(h, NULL);
     pthread_mutex_unlock(&h->lock);
     return is_linked;
+}
+
+static void note_resumed(struct http *h, struct http_client *client)
+{
+    client->is_suspended = false;
+    pthread_mutex_lock(&h->lock);
+    evict_if_full(h, client);
+    pthread_mutex_unlock(&h->lock);
 }
 
 /* Takes over `reply`, which may be NULL, and queues it with the status and the headers of `response`. */
@@ -707,7 +717,8 @@ static ssize_t read_stream(void *data, uint64_t position, char *out, size_t capa
     struct http_client *client = client_of(call->connection);
     struct bytes *body = &call->response.body;
     (void)position;
-    client->is_suspended = false;
+    if (client->is_suspended)
+        note_resumed(call->http, client);
     if (call->sent_bytes < body->size) {
         size_t left = body->size - call->sent_bytes, size = left < capacity ? left : capacity;
         memcpy(out, body->data + call->sent_bytes, size);
@@ -746,7 +757,7 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
         return ok ? MHD_YES : MHD_NO;
     }
     if (call->responded) {
-        client_of(connection)->is_suspended = false;
+        note_resumed(h, client_of(connection));
         if (call->continues)
             return queue_reply(connection, &call->response,
                                MHD_create_response_from_callback(MHD_SIZE_UNKNOWN, STREAM_BLOCK_BYTES,

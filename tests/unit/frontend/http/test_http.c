@@ -33,6 +33,12 @@ static bool handle_request(void *data, const struct http_request *request, struc
         bytes_append(&out->body, "oh, ", 4);
         return false;
     }
+    if (strcmp(path, "/wait") == 0 && out->state == NULL) {
+        out->state = f;
+        out->cancel = http_resume;
+        http_wait(out);
+        return false;
+    }
     if (strcmp(path, "/large") == 0)
         memset(bytes_extend(&out->body, LARGE), 'x', LARGE);
     snprintf(f->path, sizeof(f->path), "%s", path);
@@ -259,6 +265,7 @@ static void test_health_check_passes_despite_unread_responses(void **state)
         while (f.requests <= i)
             env_run_once(f.env, true);
     }
+    assert_int_equal(recv(sockets[1], c.input, 1, MSG_PEEK), 1);
     size_t total = 0;
     for (ssize_t n; (n = read(sockets[0], c.input, sizeof(c.input))) > 0;)
         total += (size_t)n;
@@ -268,6 +275,35 @@ static void test_health_check_passes_despite_unread_responses(void **state)
     close(sockets[0]);
     close(sockets[1]);
     stop(&f);
+}
+
+/* A waiting connection cannot give up its slot, so the last slot must be freed after each of its responses.
+ */
+static void test_health_check_passes_despite_waiting_requests(void **state)
+{
+    enum { WAITING = 2, BELOW_IDLE_TIMEOUT_S = 20 };
+    struct fixture f;
+    struct client waiting[WAITING], probe;
+    (void)state;
+    alarm(BELOW_IDLE_TIMEOUT_S);
+    start_with_limits(&f, WAITING + 1, 0);
+    for (unsigned i = 0; i < WAITING; i++)
+        client_open(&waiting[i], &f, "GET /wait HTTP/1.1\r\nHost: a\r\n\r\n");
+    while (f.requests < WAITING)
+        env_run_once(f.env, true);
+    for (unsigned i = 0; i < 3; i++) {
+        exchange(&probe, &f, "GET /livez HTTP/1.1\r\nHost: a\r\n\r\n");
+        assert_non_null(strstr(probe.input, "200 OK"));
+    }
+    unsigned requests = f.requests;
+    for (unsigned i = 0; i < WAITING; i++) {
+        assert_false(waiting[i].ended);
+        env_stream_close(waiting[i].stream, NULL, NULL);
+    }
+    while (f.requests < requests + WAITING) /* Each hangup resumes its request. */
+        env_run_once(f.env, true);
+    stop(&f);
+    alarm(0);
 }
 
 static void test_response_built_in_steps_is_complete(void **state)
@@ -409,6 +445,7 @@ int main(void)
         cmocka_unit_test(test_readyz_gives_no_reason_when_access_control_is_enforced),
         cmocka_unit_test(test_health_check_passes_despite_idle_connections),
         cmocka_unit_test(test_health_check_passes_despite_unread_responses),
+        cmocka_unit_test(test_health_check_passes_despite_waiting_requests),
         cmocka_unit_test(test_response_built_in_steps_is_complete),
         cmocka_unit_test(test_unread_response_counts_against_memory_limit),
         cmocka_unit_test(test_metrics_endpoint_returns_503_when_memory_limit_is_reached),
