@@ -104,7 +104,7 @@ endfunction()
 layer(proto proto messages PkgConfig::LZ4 PkgConfig::ZSTD PkgConfig::ZLIB ${SNAPPY_LIBRARY} ${ISAL_LIBRARY}
       PkgConfig::CRYPTO)
 layer(base node/base proto m PkgConfig::SODIUM)
-layer(env node/env base PkgConfig::UV PkgConfig::SSL Threads::Threads)
+layer(env node/env base PkgConfig::UV PkgConfig::SSL PkgConfig::CURL Threads::Threads)
 layer(net node/net env)
 layer(storage node/storage env)
 layer(config node/config storage PkgConfig::YAML)

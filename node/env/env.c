@@ -1,6 +1,7 @@
 /* Dispatches the env functions to the implementation, and runs timers and deferred tasks. */
 #include "node/base/assert.h"
 #include "node/env/env_ops.h"
+#include "node/env/http/http_client.h"
 #include "node/env/sabotage.h"
 #include <string.h>
 
@@ -350,4 +351,16 @@ int env_on_signal(struct env *env, int signal, void (*cb)(void *data, int signal
 void env_destroy(struct env *env)
 {
     env->ops->destroy(env);
+}
+
+/* ---- outgoing HTTP requests ---- */
+
+struct http_transfer *env_http_post(struct env *env, const struct http_post *post)
+{
+    return env->http->post(env->http, post);
+}
+
+void env_http_cancel(struct env *env, struct http_transfer *transfer)
+{
+    env->http->cancel(env->http, transfer);
 }

@@ -49,6 +49,7 @@ struct env_ops {
 /* The first member of every implementation's environment. */
 struct env {
     const struct env_ops *ops;
+    struct http_client *http; /* See http/http_client.h. */
     struct timer_heap timers;
     struct list deferred;   /* Queue of struct env_task. */
     sabotage_mask sabotage; /* Bit mask indexed by enum sabotage; 0 outside the simulator. */

@@ -3,6 +3,7 @@
 #include "node/base/assert.h"
 #include "node/base/memory.h"
 #include "node/env/env_posix.h"
+#include "node/env/http/curl_client.h"
 #include "proto/util/units.h"
 #include <errno.h>
 #include <signal.h>
@@ -238,6 +239,7 @@ static void destroy(struct env *env)
 {
     struct env_uv *e = env_uv_of(env);
     ASSERT(e->open == 0);
+    curl_client_destroy(env->http);
     while (uv_loop_alive(&e->loop) || env_has_deferred(env) || work_pool_outstanding(e->pool) > 0)
         run_iteration(e, true);
     signals_close(e);
@@ -300,6 +302,7 @@ struct env *env_uv_create(uint64_t seed)
     e->pool = work_pool_create(&e->loop);
     e->posts = post_box_create(&e->loop);
     e->remover = remover_create();
+    e->base.http = curl_client_create(&e->base);
     if (seed == 0)
         random_bytes(&e->base, &seed, sizeof(seed));
     prng_init(&e->prng, seed);

@@ -1,0 +1,12 @@
+/* Implements http_client.h with libcurl's multi interface. The transfers run on one thread, which starts with
+ * the first request, because loading CAs and TLS handshakes would delay the event loop. */
+#ifndef ENV_HTTP_CURL_CLIENT_H
+#define ENV_HTTP_CURL_CLIENT_H
+
+#include "node/env/http/http_client.h"
+
+struct http_client *curl_client_create(struct env *env);
+/* Every transfer must have completed or been canceled. Runs the loop until the canceled ones are freed. */
+void curl_client_destroy(struct http_client *client);
+
+#endif
