@@ -11,6 +11,7 @@
 #include "node/service/monitor/clients.h"
 #include "node/service/monitor/monitor.h"
 #include "node/service/queues/queue_router.h"
+#include "node/service/webhooks/webhooks.h"
 #include "node/transaction/host.h"
 #include "proto/batch.h"
 #include "proto/error.h"
@@ -403,6 +404,7 @@ static int start_cluster(struct start *s)
     queue_host_set_cluster(n->service.queue_host, n->cluster);
     n->service.queue_router = queue_router_create(&n->service);
     n->serves_queues = true;
+    n->webhooks = webhooks_create(&n->service, n->files.webhook_requests);
     return 0;
 }
 

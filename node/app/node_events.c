@@ -6,6 +6,7 @@
 #include "node/service/metadata_view.h"
 #include "node/service/queues/queue_router.h"
 #include "node/service/session.h"
+#include "node/service/webhooks/webhooks.h"
 #include "node/transaction/host.h"
 #include "proto/error.h"
 #include <stdio.h>
@@ -64,6 +65,8 @@ void node_on_leader_changed(void *data, uint64_t group_id, uint32_t node_id, uin
     service_leader_changed(&n->service, group_id);
     if (n->serves_queues)
         queue_router_leader_changed(n->service.queue_router, group_id);
+    if (n->webhooks != NULL)
+        webhooks_review(n->webhooks);
 }
 
 void node_on_peer_changed(void *data, uint32_t node_id, bool up)
@@ -120,6 +123,8 @@ void node_on_queues_changed(void *data)
         return;
     queue_host_definitions_changed(n->service.queue_host);
     queue_router_definitions_changed(n->service.queue_router);
+    if (n->webhooks != NULL)
+        webhooks_review(n->webhooks);
 }
 
 void node_on_cluster_started(void *data, int status, const char *message)

@@ -10,6 +10,7 @@
 #include "node/service/monitor/clients.h"
 #include "node/service/monitor/monitor.h"
 #include "node/service/queues/queue_router.h"
+#include "node/service/webhooks/webhooks.h"
 #include "node/transaction/host.h"
 #include <inttypes.h>
 #include <stdlib.h>
@@ -153,6 +154,9 @@ static void stop_http(void *data)
 static void drain_clients(struct node *n, uint64_t timeout_ms)
 {
     service_drain(&n->service);
+    if (n->webhooks != NULL)
+        webhooks_destroy(n->webhooks);
+    n->webhooks = NULL;
     api_drain(&n->endpoints.api);
     if (n->server_open)
         server_drain(&n->server, timeout_ms, stop_http, n);

@@ -4,6 +4,7 @@
 #include "node/base/feature_level.h"
 #include "node/config/security_rules.h"
 #include "node/config/settings.h"
+#include "node/config/webhook_hosts.h"
 #include "proto/error.h"
 #include <ctype.h>
 #include <inttypes.h>
@@ -443,6 +444,8 @@ int config_complete(struct node_config *config, char *message, size_t message_si
     int rv = check_join(config, message, message_size);
     if (rv == 0)
         rv = check_listeners(config, message, message_size);
+    if (rv == 0)
+        rv = webhook_hosts_validate(config->webhook_hosts, message, message_size);
     return rv != 0 ? rv : security_config_check(config, message, message_size);
 }
 

@@ -105,6 +105,8 @@ struct node_config {
     char advertise_host[ADDRESS_HOST_SIZE]; /* config_complete fills this if it is empty. */
     bool advertise_host_is_derived;         /* True if advertise-host was not set. */
     char http_hosts[1024];                  /* Host names, separated by commas. */
+    char webhook_hosts[1024];               /* See webhook_hosts.h. */
+    char webhook_ca_file[1024];
     /* The `listeners` setting, which may be empty. Use config_listeners to resolve it. */
     struct listener_list listeners;
     /* Used only if `listeners` is empty. 0 selects any free port. */

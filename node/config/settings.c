@@ -79,6 +79,12 @@ static const struct setting table[] = {
      "Further host names under which clients reach the HTTP API without TLS, such as that of a load "
      "balancer, "
      "separated by commas. Other names are rejected, to prevent DNS rebinding."},
+    {"webhook-hosts", SETTING_TEXT, FIELD(webhook_hosts), 0, 0, "", "none",
+     "Hosts that webhooks and callbacks may call, separated by commas: HOST for the default ports, "
+     "HOST:PORT, or an asterisk as the port. A host that begins with an asterisk is a wildcard, which "
+     "reaches only public addresses."},
+    {"webhook-ca-file", SETTING_TEXT, FIELD(webhook_ca_file), 0, 0, "", "the system's CAs",
+     "PEM file with the CAs that webhooks and callbacks trust."},
     {"insecure", SETTING_SWITCH, FIELD(security.insecure), 0, 1, "false", NULL,
      "Whether the node may bind an address other than loopback without full security: peer-security require "
      "on the peer port, and TLS and access-control enforce on every listener. Anyone who reaches such a port "

@@ -20,6 +20,16 @@ void session_init(struct session *session, struct service *service, const struct
     snprintf(session->peer, sizeof(session->peer), "%s", peer);
 }
 
+void session_init_internal(struct session *session, struct service *service)
+{
+    *session = (struct session){.service = service,
+                                .id = ++service->sessions,
+                                .user = "(node)",
+                                .is_internal = true,
+                                .frontend = "internal",
+                                .listener = "internal"};
+}
+
 void session_set_user(struct session *session, const char *user)
 {
     snprintf(session->user, sizeof(session->user), "%s", user);
@@ -67,6 +77,8 @@ struct limit {
 static struct limit find_limit(const struct session *session, enum quota_kind kind)
 {
     const struct service *s = session->service;
+    if (session->is_internal)
+        return (struct limit){0};
     const struct quota_meta *quota =
         metadata_quota_for(view_metadata(s), kind, session->user, session->client_id);
     if (quota == NULL)

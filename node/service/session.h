@@ -26,6 +26,7 @@ struct session {
     uint64_t id;                  /* Unique among the sessions of this process. */
     char user[USER_NAME_MAX + 1]; /* The authenticated user, or SESSION_ANONYMOUS. */
     bool is_authenticated;        /* Set together with `user`, only by a successful login. */
+    bool is_internal;             /* See session_init_internal. */
     const char *frontend;         /* Name of the listener's protocol, such as "kafka". */
     const char *listener;         /* Name of the listener that accepted the connection. */
     char peer[SESSION_PEER_SIZE]; /* The client's address, as host:port. */
@@ -40,6 +41,8 @@ struct session {
  */
 void session_init(struct session *session, struct service *service, const struct endpoint *listener,
                   const char *peer);
+/* Starts a session for the node's own work. It has every right and no quota. */
+void session_init_internal(struct session *session, struct service *service);
 /* Marks the session as authenticated. Only access/login.h and tests call this. */
 void session_set_user(struct session *session, const char *user);
 /* Records that the client runs on this node's machine. */

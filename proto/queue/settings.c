@@ -3,13 +3,15 @@
 #include "proto/queue/settings.h"
 #include "proto/crc32c.h"
 #include "proto/error.h"
+#include "proto/security/webhook_signature.h"
 #include "proto/util/nearest.h"
 #include "proto/util/units.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-#define MS_PER_DAY INT64_C(86400000)
+#define MS_PER_MINUTE INT64_C(60000)
+#define MS_PER_DAY    INT64_C(86400000)
 /* A hundred years. In nanoseconds and added to the current time, it still fits into 63 bits. */
 #define DURATION_MAX_MS (36500 * MS_PER_DAY)
 
@@ -21,6 +23,7 @@ struct key {
     size_t offset, size; /* Of the field in struct queue_settings. */
     int64_t min, max;    /* The range of the value, or of a text's length. */
     bool allows_none;
+    bool is_secret, needs_webhooks;
     const char *choices[5]; /* In the order of the field's enum, followed by NULL. */
 };
 
@@ -29,6 +32,7 @@ struct key {
 #define RANGE(low, high) .min = (low), .max = (high)
 #define LIMIT(low, high) RANGE(low, high), .allows_none = true
 #define BOOLEAN          .choices = {"false", "true"}
+#define SECRET           RANGE(1, QUEUE_NAME_MAX), .is_secret = true
 
 /* clang-format off */
 static const struct key keys[] = {
@@ -99,6 +103,17 @@ static const struct key keys[] = {
      NUMBER, FIELD(breaker_window), RANGE(1, 10000)},
     {{"paused", "false", "Stops deliveries. The breaker sets the value breaker.", false},
      CHOICE, FIELD(paused), .choices = {"false", "true", "breaker"}},
+
+    {{"webhook-url", "", "The URL to which the cluster posts each message. The nodes' webhook-hosts must allow it.", false},
+     TEXT, FIELD(webhook_url), RANGE(1, QUEUE_SETTING_VALUE_MAX), .needs_webhooks = true},
+    {{"webhook-secret", "", "Signs the webhook's requests. It is never shown.", false},
+     TEXT, FIELD(webhook_secret), SECRET, .needs_webhooks = true},
+    {{"webhook-timeout", "15s", "The time that the webhook has to respond.", false},
+     DURATION, FIELD(webhook_timeout_ms), RANGE(1, 15 * MS_PER_MINUTE), .needs_webhooks = true},
+    {{"webhook-concurrency", "8", "The limit on the webhook's requests in flight.", false},
+     NUMBER, FIELD(webhook_concurrency), RANGE(1, 64), .needs_webhooks = true},
+    {{"callback-secret", "", "Lets HTTP requests name a callback URL, and signs the callbacks. It is never shown.", false},
+     TEXT, FIELD(callback_secret), SECRET, .needs_webhooks = true},
 };
 /* clang-format on */
 
@@ -122,6 +137,23 @@ const struct queue_setting_key *queue_setting_find(const char *name)
 {
     const struct key *key = find_key(name);
     return key != NULL ? &key->public : NULL;
+}
+
+bool queue_setting_needs_webhooks(const char *name)
+{
+    const struct key *key = find_key(name);
+    return key != NULL && key->needs_webhooks;
+}
+
+bool queue_setting_is_secret(const char *name)
+{
+    const struct key *key = find_key(name);
+    return key != NULL && key->is_secret;
+}
+
+const char *queue_setting_shown(const char *name, const char *value)
+{
+    return value != NULL && queue_setting_is_secret(name) ? "(hidden)" : value;
 }
 
 /* ---- one setting ---- */
@@ -160,7 +192,7 @@ static bool assign(struct queue_settings *settings, const struct key *key, const
     int64_t value = (int64_t)strlen(text);
     if (key->syntax == TEXT) {
         memcpy(field, &text, sizeof text);
-        return value >= key->min && value <= key->max;
+        return value >= key->min && value <= key->max && (!key->is_secret || webhook_secrets_are_valid(text));
     }
     if (value > QUEUE_NAME_MAX || !parse_value(key, text, &value))
         return false;
@@ -179,7 +211,10 @@ void queue_setting_allowed(const struct queue_setting_key *public, char *text, s
     const char *none = key->allows_none ? ", or none" : "";
     switch (key->syntax) {
     case TEXT:
-        snprintf(text, size, "%" PRId64 " to %" PRId64 " bytes", key->min, key->max);
+        if (key->is_secret)
+            snprintf(text, size, "whsec_ and 24 to 64 bytes in base64");
+        else
+            snprintf(text, size, "%" PRId64 " to %" PRId64 " bytes", key->min, key->max);
         break;
     case CHOICE:
         for (size_t i = 0, used = 0; key->choices[i] != NULL && used < size; i++)
@@ -195,7 +230,10 @@ void queue_setting_allowed(const struct queue_setting_key *public, char *text, s
         snprintf(text, size, "a size such as 64MiB%s", none);
         break;
     case DURATION:
-        snprintf(text, size, "%" PRId64 "ms to %" PRId64 "d%s", key->min, key->max / MS_PER_DAY, none);
+        if (key->max < MS_PER_DAY)
+            snprintf(text, size, "%" PRId64 "ms to %" PRId64 "m%s", key->min, key->max / MS_PER_MINUTE, none);
+        else
+            snprintf(text, size, "%" PRId64 "ms to %" PRId64 "d%s", key->min, key->max / MS_PER_DAY, none);
         break;
     }
 }
@@ -218,7 +256,8 @@ static int reject_value(const struct key *key, const char *value, char *reason, 
 {
     char allowed[96];
     queue_setting_allowed(&key->public, allowed, sizeof allowed);
-    snprintf(reason, reason_size, "%s=%.64s is invalid; allowed: %s%s", key->public.name, value,
+    snprintf(reason, reason_size, "%s=%.64s is invalid; allowed: %s%s", key->public.name,
+             queue_setting_shown(key->public.name, value),
              key->syntax == DURATION ? "a duration with a unit, " : "", allowed);
     return ERR_INVALID_CONFIG;
 }
@@ -248,6 +287,8 @@ static const char *check_delivery(const struct queue_settings *s)
         return "default-priority must be below priorities";
     if (s->backoff_min_ms > s->backoff_max_ms)
         return "backoff-min must not exceed backoff-max";
+    if (s->webhook_url != NULL && s->auto_delete)
+        return "webhook-url excludes auto-delete, because an election would delete the queue";
     return NULL;
 }
 

@@ -65,6 +65,13 @@ struct queue_settings {
         breaker_percent; /* breaker: pause when more than this share of a window is dead-lettered [none] */
     uint32_t breaker_window;  /* breaker-window: number of recently settled messages [100] */
     enum queue_paused paused; /* paused: false, true, breaker [false] */
+
+    /* These settings can be changed too, and need feature level 8. */
+    const char *webhook_url;      /* webhook-url */
+    const char *webhook_secret;   /* webhook-secret: see proto/security/webhook_signature.h [unsigned] */
+    int64_t webhook_timeout_ms;   /* webhook-timeout [15s] */
+    uint32_t webhook_concurrency; /* webhook-concurrency [8] */
+    const char *callback_secret;  /* callback-secret [no callbacks] */
 };
 
 struct queue_setting {
@@ -83,6 +90,12 @@ const struct queue_setting_key *queue_setting_key(size_t index);
 const struct queue_setting_key *queue_setting_find(const char *name); /* NULL for an unknown name. */
 /* Writes a description of the values that the key allows, such as "1 to 32". */
 void queue_setting_allowed(const struct queue_setting_key *key, char *text, size_t size);
+/* These accept any name. */
+bool queue_setting_needs_webhooks(const char *name); /* True if it needs FEATURE_WEBHOOKS. */
+bool queue_setting_is_secret(const char *name);
+/* Returns `value`, which may be NULL, or a placeholder for a secret. Every value that is sent to a client,
+ * printed or logged must pass through this function. */
+const char *queue_setting_shown(const char *name, const char *value);
 
 /* Parses the settings on top of the defaults, and checks the rules that involve several of them. The strings
  * of `set` must outlive `settings`. Returns 0, or ERR_INVALID_CONFIG with a reason that names the setting and

@@ -258,6 +258,14 @@ def check_queues_and_exchanges(c, nodes):
     api("DELETE", "/vhosts/eu%2Fshop")
 
 
+def check_request_is_known_to_every_node(c, nodes):
+    nodes[0]("PUT", "/queues/calls", {})
+    accepted = nodes[1]("POST", "/queues/calls/requests", {"value": "x"})
+    assert all(api("GET", accepted["url"][len("/v1"):]) == accepted for api in nodes)
+    for queue in ("calls", "amq.flotilla.results"):
+        nodes[0]("DELETE", f"/queues/{queue}")
+
+
 def check_dead_letters(c, nodes):
     api = nodes[2]
     api("PUT", "/queues/mail", {"settings": {"ttl": "1ms"}})
@@ -513,6 +521,7 @@ def test_open_cluster():
     with cluster("--node-option=--http-hosts=proxy.example,lb.example") as c:
         nodes = [Client(address) for address in c.addresses]
         for check in (check_topics, check_records_through_every_node, check_queues_and_exchanges, check_dead_letters,
+                      check_request_is_known_to_every_node,
                       check_offsets_and_trimming, check_groups, check_transactions, check_defaults_and_upgrade, check_quotas,
                       check_bad_input, check_other_sites_are_rejected, check_load_leaves_room_for_health_checks,
                       check_receive_and_settle, check_monitoring, check_survivors_serve_after_a_kill):
@@ -621,6 +630,8 @@ def check_every_operation_needs_a_right(anonymous, nobody):
                 assert nobody("GET", path)["user"] == "nobody"
             elif operation["operationId"] == "explainAccess":
                 nobody("POST", path, {**body, "user": "writer"}, 403)
+            elif operation["operationId"] == "getResult":
+                nobody("GET", path, status=404)
             elif "each listed" in operation["description"]:
                 assert "secret" not in json.dumps(nobody(method.upper(), path))
             else:

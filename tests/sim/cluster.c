@@ -53,6 +53,7 @@ static void configure(struct sim_node *n, const struct sim_cluster_options *opti
     if ((options->old_binaries >> (n->id - 1) & 1) != 0)
         c->max_feature_level = FEATURE_BASE;
     configure_listeners(c);
+    snprintf(c->webhook_hosts, sizeof(c->webhook_hosts), CLUSTER_WEBHOOK_HOST);
     c->peer_port = CLUSTER_PEER_PORT;
     c->log_level = options->log_level;
     /* At the default limits, the throttle would never delay the small amount of data in a run. */

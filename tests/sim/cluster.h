@@ -12,7 +12,8 @@
 #include "tests/sim/env/env_sim.h"
 #include "tests/sim/wal_coverage.h"
 
-#define CLUSTER_RACK_FORMAT "rack%u" /* Each node has its own rack, which is named after its id. */
+#define CLUSTER_WEBHOOK_HOST "endpoint"
+#define CLUSTER_RACK_FORMAT  "rack%u" /* Each node has its own rack, which is named after its id. */
 
 enum {
     CLUSTER_MAX_FOUNDERS = 7,

@@ -23,6 +23,7 @@
 #include "tests/sim/queues/queue_workload.h"
 #include "tests/sim/security/access_workload.h"
 #include "tests/sim/transactions/transaction_workload.h"
+#include "tests/sim/webhooks/webhook_workload.h"
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -59,6 +60,7 @@ struct run {
     struct workload workload;
     struct members members;
     struct queue_workload *queues;          /* NULL if the run has no queues. */
+    struct webhook_workload *webhooks;      /* NULL if the run has no webhooks. */
     struct txn_workload *transactions;      /* NULL if the run has no transactions. */
     struct compaction_workload *compaction; /* NULL if the run has no compacted topic. */
     struct api_workload *api;               /* NULL if the run does not use the HTTP API. */
@@ -93,6 +95,7 @@ static bool step(struct run *r)
     workload_step(&r->workload);
     members_step(&r->members);
     queue_workload_step(r->queues);
+    webhook_workload_step(r->webhooks);
     txn_workload_step(r->transactions);
     compaction_workload_step(r->compaction);
     api_workload_step(r->api);
@@ -150,6 +153,17 @@ static bool has_queues(const struct run_options *o)
     if (o->sabotage != 0 || o->guards_off != 0)
         return (o->sabotage & QUEUE_SABOTAGES) != 0;
     return o->seed / 4 % 2 == 0;
+}
+
+/* Returns true if the run has webhooks. By default, half of the runs that have neither queues nor a
+ * deliberate bug do. */
+static bool has_webhooks(const struct run_options *o)
+{
+    const sabotage_mask own =
+        SABOTAGE_BIT(SABOTAGE_WEBHOOK_UNCONFIRMED) | SABOTAGE_BIT(SABOTAGE_RESULT_SKIPPED);
+    if (has_queues(o))
+        return false;
+    return o->sabotage != 0 || o->guards_off != 0 ? (o->sabotage & own) != 0 : o->seed / 2 % 2 == 0;
 }
 
 /* Returns true if the run has transactions. By default, they are in half of the runs that have neither a
@@ -360,6 +374,8 @@ static void set_up(struct run *r, struct run_result *result)
         r->transactions = txn_workload_create(&r->cluster, &r->workload, r->queues == NULL);
     if (has_compaction(r->options))
         r->compaction = compaction_workload_create(&r->cluster, &r->workload);
+    if (has_webhooks(r->options))
+        r->webhooks = webhook_workload_create(&r->cluster, &r->history);
     if (has_api(r->options))
         r->api = api_workload_create(&r->cluster, &r->workload);
 }
@@ -529,6 +545,7 @@ static void run_faults(struct run *r)
     workload_start(&r->workload);
     members_start(&r->members);
     queue_workload_start(r->queues);
+    webhook_workload_start(r->webhooks);
     txn_workload_start(r->transactions);
     access_workload_start(&r->security);
     nemesis_init(&r->nemesis, &r->cluster, &r->workload, r->faults, r->options->profile, r->scenario);
@@ -584,6 +601,7 @@ static void heal(struct run *r)
     workload_end(&r->workload);
     members_end(&r->members);
     queue_workload_end(r->queues);
+    webhook_workload_end(r->webhooks);
     txn_workload_end(r->transactions);
 }
 
@@ -620,6 +638,7 @@ static void converge(struct run *r)
         if (!workload_is_idle(&r->workload))
             snprintf(why, sizeof(why), "clients are still waiting for responses");
         else if (queue_workload_is_drained(r->queues, why, sizeof(why)) &&
+                 webhook_workload_is_settled(r->webhooks, why, sizeof(why)) &&
                  checks_converged(&r->checks, why, sizeof(why)) &&
                  placement_checks_settled(&r->placement_checks, why, sizeof(why)) &&
                  metadata_checks_listeners_published(&r->metadata_checks, why, sizeof(why)) &&

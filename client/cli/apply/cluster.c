@@ -134,7 +134,8 @@ static int add_queue(struct survey *v, const char *vhost, const struct flotilla_
         const struct flotilla_config_entry *setting = queue->settings[i];
         if (strcmp(setting->name, "replicas") == 0)
             d->has_default_replicas = is_default(setting);
-        else if (strcmp(setting->name, "paused") != 0 && !is_default(setting))
+        else if (strcmp(setting->name, "paused") != 0 && !is_default(setting) &&
+                 !queue_setting_is_secret(setting->name))
             add_text(v, d, setting->name, setting->value);
     }
     bool needs_replicas = v->wanted != NULL || !d->has_default_replicas;

@@ -5,6 +5,7 @@
 #include "client/cli/apply/plan.h"
 #include "client/cli/commands/commands.h"
 
+#include "proto/queue/settings.h"
 #include <errno.h>
 #include <string.h>
 
@@ -66,9 +67,10 @@ static void add_rows(struct cli_table *table, const struct step *step)
         if (c == NULL)
             cli_table_cell(table, "%s", "");
         else if (step->action == STEP_CREATE)
-            cli_table_cell(table, "%s: %s", c->name, shown(c->new_value));
+            cli_table_cell(table, "%s: %s", c->name, shown(queue_setting_shown(c->name, c->new_value)));
         else
-            cli_table_cell(table, "%s: %s -> %s", c->name, shown(c->old_value), shown(c->new_value));
+            cli_table_cell(table, "%s: %s -> %s", c->name, shown(c->old_value),
+                           shown(queue_setting_shown(c->name, c->new_value)));
     }
 }
 
@@ -106,7 +108,8 @@ static json_t *step_json(const struct step *step)
     for (size_t i = 0; i < step->change_count; i++) {
         const struct change *c = &step->changes[i];
         json_array_append_new(changes, json_pack("{s:o, s:o, s:o}", "setting", value_json(c->name), "old",
-                                                 value_json(c->old_value), "new", value_json(c->new_value)));
+                                                 value_json(c->old_value), "new",
+                                                 value_json(queue_setting_shown(c->name, c->new_value))));
     }
     bool has_vhost = d->kind != KIND_TOPIC && d->kind != KIND_ACL;
     return json_pack("{s:s, s:s, s:o, s:o, s:I, s:o}", "action", action_names[step->action], "kind",

@@ -210,6 +210,15 @@ static void memory_argument(const struct local_cluster *c, struct arguments *a)
     argument(a, "--memory-bytes=%" PRIu64 "MiB", mib < MIN_MIB ? MIN_MIB : (mib > MAX_MIB ? MAX_MIB : mib));
 }
 
+/* Only the programs of this machine reach an open loopback cluster, so its webhooks may call them. */
+static void webhook_argument(const struct local_cluster *c, const struct local_node *n, struct arguments *a)
+{
+    bool is_set = strstr(c->extra, "--webhook-hosts") != NULL || getenv("FLOTILLA_WEBHOOK_HOSTS") != NULL;
+    if (!is_set && !c->secure && strncmp(n->host, "127.", 4) == 0) {
+        argument(a, "--webhook-hosts=localhost:*,127.0.0.1:*");
+    }
+}
+
 static void node_arguments(const struct local_cluster *c, const struct local_node *n, struct arguments *a)
 {
     char program[4200], data[4300];
@@ -232,7 +241,8 @@ static void node_arguments(const struct local_cluster *c, const struct local_nod
     } else {
         join_arguments(c, n, a);
     }
-    if (!is_other) { /* An older program does not know memory-bytes. */
+    if (!is_other) { /* An older program does not know these settings. */
+        webhook_argument(c, n, a);
         memory_argument(c, a);
     }
     if (c->secure) {

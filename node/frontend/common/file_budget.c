@@ -19,6 +19,7 @@ enum {
     /* Besides its socket, an HTTP listener has an epoll descriptor and an eventfd. */
     HTTP_LISTENER_EXTRA_FILES = 2,
     HTTP_LISTENER_CONNECTIONS_MIN = 2,
+    FILES_PER_WEBHOOK = 3, /* Two during the name lookup or the connect, and an idle connection. */
     DEFAULT_LISTENER_FILES = 3 + HTTP_LISTENER_EXTRA_FILES,
 };
 
@@ -65,11 +66,13 @@ struct file_budget file_budget_divide(const struct node_config *config)
         .peer_handshakes = small_share(limit, 64),
         .overflow_connections = small_share(limit, 64),
         .admin_connections = small_share(limit, 16),
+        .webhook_requests = config->webhook_hosts[0] != '\0' ? small_share(limit / 2, 128) : 0,
     };
     uint64_t peers = max_u64(config->peer_count, min_u64(limit / LIMIT_PER_PEER, PEERS_MAX));
     uint64_t reserved = PROCESS_FILES + WAL_FILES + FOREGROUND_FLUSHES + BACKGROUND_FLUSHES +
                         additional_files(config) + FILES_PER_PEER * peers + limit / ENV_REMOVAL_FILES_PART +
-                        b.http_connections + b.peer_handshakes + b.overflow_connections + b.admin_connections;
+                        b.http_connections + b.peer_handshakes + b.overflow_connections +
+                        b.admin_connections + FILES_PER_WEBHOOK * b.webhook_requests;
     ASSERT(reserved < limit);
     /* The segments get a large share, because a segment that cannot stay open costs a sync per write. */
     uint64_t shared = limit - reserved;

@@ -16,6 +16,7 @@ struct file_budget {
     /* Connections beyond client_connections, kept until their HELLO shows whether they are administrative. */
     uint32_t overflow_connections;
     uint32_t admin_connections; /* Additional connections that are reserved for administration. */
+    uint32_t webhook_requests;  /* 0 if webhook-hosts is empty. */
     uint32_t segment_files;     /* Segments that stay open between flushes; see flusher_limit_files. */
 };
 

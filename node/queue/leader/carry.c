@@ -83,6 +83,8 @@ static bool has_follower(const struct served_queue *q, const struct range *r)
 
 static bool can_carry_range(const struct served_queue *q, const struct range *r)
 {
+    if (q->has_webhook && r->deliveries > 0) /* The id that its endpoint has seen contains the offset. */
+        return false;
     /* A late acknowledgement names the old offset, so a back-off that has just begun stays in place. */
     bool is_recent =
         r->duration_ms > 0 && r->time_ms - r->duration_ms > q->leader->now_ms - limits_of(q)->wait_ms;

@@ -57,6 +57,7 @@ struct served_queue {
     struct selector *filter;        /* May be NULL. */
     uint64_t changed;               /* As in struct queue_meta. */
     uint32_t partitions;
+    bool has_webhook;
 
     unsigned reads_left; /* In the current step. */
     bool is_waiting;

@@ -5,6 +5,7 @@
 #include "node/env/sabotage.h"
 #include "node/service/access/access.h"
 #include "node/service/metadata_view.h"
+#include "node/service/requests/result_address.h"
 #include "proto/error.h"
 #include <stdarg.h>
 #include <stdio.h>
@@ -51,7 +52,7 @@ enum cause {
     CAUSE_NO_LOGIN,
     CAUSE_SUPER_USER,
     CAUSE_NOT_READY,
-    CAUSE_INTERNAL_TOPIC,
+    CAUSE_INTERNAL,
     CAUSE_RULE,
     CAUSE_WRITES_A_TOPIC,
     CAUSE_NO_RULE,
@@ -87,6 +88,9 @@ bool authorize_is_super_user(const struct service *s, const char *user)
 
 static bool needs_super_user(const struct access_request *r)
 {
+    if (r->resource == ACL_QUEUE)
+        return r->operation != ACL_DESCRIBE &&
+               strncmp(r->name, INTERNAL_QUEUE_PREFIX, strlen(INTERNAL_QUEUE_PREFIX)) == 0;
     return r->resource == ACL_TOPIC && r->operation != ACL_DESCRIBE && r->operation != ACL_DESCRIBE_CONFIGS &&
            topic_name_is_internal(r->name);
 }
@@ -118,7 +122,7 @@ static struct verdict decide(const struct service *s, const struct access_reques
     if (!access_is_ready(s))
         return (struct verdict){false, CAUSE_NOT_READY, NULL};
     if (needs_super_user(r))
-        return (struct verdict){false, CAUSE_INTERNAL_TOPIC, NULL};
+        return (struct verdict){false, CAUSE_INTERNAL, NULL};
     struct verdict verdict = ask_table(metadata_acls(view_metadata(s)), r);
     if (!verdict.allowed && r->operation == ACL_WRITE)
         verdict.allowed = env_sabotaged(s->env, SABOTAGE_WRITE_UNCHECKED);
@@ -157,7 +161,7 @@ static struct verdict decide_for_session(const struct session *session, enum acl
 bool authorize_permits(const struct session *session, enum acl_operation operation,
                        enum acl_resource resource, const char *name)
 {
-    return !authorize_is_enforced(session->service) ||
+    return !authorize_is_enforced(session->service) || session->is_internal ||
            decide_for_session(session, operation, resource, name).allowed;
 }
 
@@ -213,7 +217,7 @@ static const char *denial_detail(enum cause cause)
     static const char *const details[] = {
         [CAUSE_NO_LOGIN] = "the client has not logged in",
         [CAUSE_NOT_READY] = "the node has not loaded its ACLs yet",
-        [CAUSE_INTERNAL_TOPIC] = "the topic is internal",
+        [CAUSE_INTERNAL] = "the topic or queue is internal",
         [CAUSE_RULE] = "a rule denies it",
         [CAUSE_NO_RULE] = "no rule allows it",
     };
@@ -241,6 +245,8 @@ static int denial_of(enum acl_resource resource)
 static int decide_and_record(const struct session *session, enum acl_operation operation,
                              enum acl_resource resource, const char *name)
 {
+    if (session->is_internal)
+        return 0;
     struct authorizer *a = session->service->authorizer;
     struct verdict verdict = decide_for_session(session, operation, resource, name);
     bool is_enforced = authorize_is_enforced(session->service);
@@ -327,8 +333,9 @@ static void append_cause(struct access_explanation *e, const struct access_reque
     case CAUSE_NOT_READY:
         append(e, "this node has not loaded the ACLs since it started; try again or ask another node");
         break;
-    case CAUSE_INTERNAL_TOPIC:
-        append(e, "only super users may read or change the internal topic %s", r->name);
+    case CAUSE_INTERNAL:
+        append(e, "only super users may read or change the internal %s %s", acl_resource_name(r->resource),
+               r->name);
         break;
     case CAUSE_RULE:
         append(e, "a rule %s ", verdict.allowed ? "allows" : "denies");

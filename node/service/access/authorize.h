@@ -7,7 +7,7 @@
  *   1. A client that has not logged in is denied.
  *   2. A super user is allowed.
  *   3. Everything is denied until access_is_ready.
- *   4. An internal topic may only be described.
+ *   4. An internal topic or queue may only be described.
  *   5. The ACLs decide (security/acl_table.h). As in Kafka, the right to create on the cluster covers every
  *      topic, and the right to write to any topic includes idempotent-write on the cluster.
  *

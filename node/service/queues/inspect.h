@@ -30,6 +30,7 @@ struct inspect_req {
     uint32_t leader_id;        /* The node that leads the first partition. */
     uint64_t count;            /* Messages that were purged, deleted or selected. */
     struct scan_cursor cursor; /* Where a scan continues. */
+    int64_t end_offset;        /* The offset at which the scan of the step's partition ends. */
     bool is_complete;          /* True if the scan has reached the end. */
     char message[512];
 

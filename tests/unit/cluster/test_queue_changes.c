@@ -332,6 +332,15 @@ static void test_definitions_beyond_the_size_limits_are_rejected(void **state)
     assert_int_equal(count - 1, DEFINITIONS_BYTES_MAX / sizeof large);
 }
 
+static void test_webhook_setting_is_rejected_below_its_feature_level(void **state)
+{
+    (void)state;
+    assert_int_equal(create("q", SETTINGS({"webhook-url", "http://a"})), ERR_INVALID_CONFIG);
+    assert_int_equal(create("q", NULL, 0), 0);
+    cluster_alter_queue(cluster_of(f, 1), &o.op, o.op.queue_id, SETTINGS({"webhook-url", NULL}), on_done);
+    assert_int_equal(await_operation(f, &o), ERR_INVALID_CONFIG);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, fixture_close)
@@ -349,6 +358,7 @@ int main(void)
         TEST(test_snapshot_restores_every_kind_of_definition),
         TEST(test_bindings_beyond_the_limit_are_rejected),
         TEST(test_definitions_beyond_the_size_limits_are_rejected),
+        TEST(test_webhook_setting_is_rejected_below_its_feature_level),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -235,6 +235,16 @@ static void test_carried_message_does_not_count_towards_the_length(void **state)
     rig_stop(r);
 }
 
+static void test_message_keeps_its_offset_after_webhook_attempt(void **state)
+{
+    (void)state;
+    struct rig *r = start("webhook-url=http://a");
+    add_backed_off(r, MESSAGE(0));
+    add_settled(r);
+    assert_received_after(r, HOUR_MS + 1000, 1, "0#2");
+    rig_stop(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -250,6 +260,7 @@ int main(void)
         cmocka_unit_test(test_carried_message_still_blocks_its_key),
         cmocka_unit_test(test_carry_neither_shortens_nor_renews_the_window_of_duplicates),
         cmocka_unit_test(test_carried_message_does_not_count_towards_the_length),
+        cmocka_unit_test(test_message_keeps_its_offset_after_webhook_attempt),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

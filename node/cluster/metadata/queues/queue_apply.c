@@ -43,6 +43,15 @@ static bool merge_settings(struct setting_list *list, Flotilla__QueueSettingReco
     return true;
 }
 
+/* Below its feature level, a setting must fail as it does on a node that does not know it. */
+static bool are_enabled(const struct metadata *m, Flotilla__QueueSettingRecord *const *settings, size_t count)
+{
+    for (size_t i = 0; i < count && metadata_feature_level(m) < FEATURE_WEBHOOKS; i++)
+        if (queue_setting_needs_webhooks(settings[i]->name))
+            return false;
+    return true;
+}
+
 /* ---- queues ---- */
 
 static int add_private_topic(struct metadata *m, const Flotilla__CreateQueue *change, uint64_t queue_id)
@@ -79,6 +88,8 @@ static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change,
         *queue_id = metadata_queue(m, record.vhost, record.name)->id;
     if (rc != 0)
         return rc;
+    if (!are_enabled(m, set.items, set.count))
+        return ERR_INVALID_CONFIG;
     if (t->queues.count >= QUEUES_MAX || !has_space(t, &record.base))
         return ERR_TOO_LARGE;
 
@@ -98,8 +109,9 @@ static int create_queue(struct metadata *m, const Flotilla__CreateQueue *change,
     return tables_add_queue(m, &record);
 }
 
-static int alter_queue(struct queue_tables *t, const Flotilla__AlterQueue *change)
+static int alter_queue(struct metadata *m, const Flotilla__AlterQueue *change)
 {
+    struct queue_tables *t = &m->queues;
     struct queue_entry *q = tables_queue_by_id(t, change->id);
     struct setting_list set = {.count = 0};
     if (q == NULL)
@@ -109,7 +121,8 @@ static int alter_queue(struct queue_tables *t, const Flotilla__AlterQueue *chang
         if (key == NULL || key->is_fixed)
             return ERR_INVALID_CONFIG;
     }
-    if (!merge_settings(&set, q->record->settings, q->record->n_settings) ||
+    if (!are_enabled(m, change->settings, change->n_settings) ||
+        !merge_settings(&set, q->record->settings, q->record->n_settings) ||
         !merge_settings(&set, change->settings, change->n_settings))
         return ERR_INVALID_CONFIG;
     Flotilla__QueueRecord record = *q->record;
@@ -214,7 +227,7 @@ static int apply_change(struct metadata *m, const Flotilla__QueueChange *change,
     case FLOTILLA__QUEUE_CHANGE__CHANGE_CREATE_QUEUE:
         return create_queue(m, change->create_queue, queue_id);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_ALTER_QUEUE:
-        return alter_queue(t, change->alter_queue);
+        return alter_queue(m, change->alter_queue);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_DELETE_QUEUE:
         return delete_queue(m, change->delete_queue);
     case FLOTILLA__QUEUE_CHANGE__CHANGE_END_OWNER:

@@ -164,6 +164,9 @@ static void on_done(void *data, unsigned status, json_t *body)
         write_error(r->response, ERR_LOGIN_REQUIRED, "the session has expired, or its user was deleted");
     else
         write_events(r->api, r->response, body);
+    const char *location = status == 202 ? json_string_value(json_object_get(body, "url")) : NULL;
+    if (location != NULL)
+        http_add_header(r->response, "Location", location);
     r->call = NULL;
     r->is_done = true;
     if (r->response->waits)

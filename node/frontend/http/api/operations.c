@@ -17,7 +17,7 @@ static const struct {
     {"Placement", placement_operations}, {"Balance", balance_operations},
     {"Records", search_operations},      {"Messages", scan_operations},
     {"Records", follow_operations},      {"Flows", flow_operations},
-    {"Monitoring", monitor_operations},
+    {"Monitoring", monitor_operations},  {"Requests", request_operations},
 };
 
 const struct api_operation *operation_at(size_t index, const char **section)

@@ -41,7 +41,7 @@ static const char *explicit_value(const struct queue_meta *q, const char *name)
 {
     for (size_t i = 0; i < q->set_count; i++)
         if (strcmp(q->set[i].name, name) == 0)
-            return q->set[i].value;
+            return queue_setting_shown(name, q->set[i].value);
     return NULL;
 }
 

@@ -133,7 +133,7 @@ int op_missing(struct definition_op *op, int error, const char *name)
 
 int op_check_new_name(struct definition_op *op)
 {
-    if (strncmp(op->name, RESERVED_PREFIX, strlen(RESERVED_PREFIX)) != 0)
+    if (strncmp(op->name, RESERVED_PREFIX, strlen(RESERVED_PREFIX)) != 0 || op->session->is_internal)
         return 0;
     return op_confirm(op, op_fail(op, ERR_RESERVED_NAME,
                                   "%s name '%s' contains reserved prefix '" RESERVED_PREFIX "*'", op->kind,

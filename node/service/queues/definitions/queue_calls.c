@@ -1,4 +1,6 @@
 /* Declares, finds, changes and deletes queues; see definitions.h. */
+#include "node/config/config.h"
+#include "node/config/webhook_hosts.h"
 #include "node/queue/records/selector.h"
 #include "node/service/queues/definitions/definition_op.h"
 #include "proto/error.h"
@@ -29,7 +31,26 @@ static int parse_settings(struct definition_op *op, const struct queue_setting *
         return fail_for_queue(op, rc, reason);
     if (settings->dead_letter_queue != NULL && strcmp(settings->dead_letter_queue, op->name) == 0)
         return fail_for_queue(op, ERR_INVALID_CONFIG, "dead-letter-queue must be another queue");
+    for (size_t i = 0; i < count && metadata_feature_level(op_metadata(op)) < FEATURE_WEBHOOKS; i++)
+        if (queue_setting_needs_webhooks(set[i].name))
+            return op_confirm(
+                op, fail_for_queue(op, ERR_UNSUPPORTED,
+                                   "webhooks need feature level 8; run `flotilla cluster upgrade`"));
     return 0;
+}
+
+/* A webhook reads the queue on behalf of the user who sets its URL. */
+static int check_webhook(struct definition_op *op, const char *url, bool is_transient_queue)
+{
+    struct url_verdict verdict;
+    if (url == NULL)
+        return 0;
+    if (is_transient_queue)
+        return fail_for_queue(op, ERR_INVALID_CONFIG, "a transient queue cannot have webhook-url");
+    int rc = op_require(op, ACL_READ, ACL_QUEUE, op->name);
+    if (rc == 0 && !webhook_hosts_allow(op->service->config->webhook_hosts, url, &verdict))
+        return fail_for_queue(op, ERR_INVALID_CONFIG, verdict.reason);
+    return rc;
 }
 
 static int require_dead_letter_target(struct definition_op *op, const struct queue_settings *settings)
@@ -79,8 +100,9 @@ static void describe_settings(const struct queue_setting *set, size_t count, cha
 {
     detail[0] = '\0';
     for (size_t i = 0, used = 0; i < count && used < AUDITED_DETAIL_SIZE; i++)
-        used += (size_t)snprintf(detail + used, AUDITED_DETAIL_SIZE - used, "%s%s=%s", i > 0 ? " " : "",
-                                 set[i].name, set[i].value != NULL ? set[i].value : "default");
+        used += (size_t)snprintf(
+            detail + used, AUDITED_DETAIL_SIZE - used, "%s%s=%s", i > 0 ? " " : "", set[i].name,
+            set[i].value != NULL ? queue_setting_shown(set[i].name, set[i].value) : "default");
 }
 
 /* Returns the value that was set for the queue, or NULL. */
@@ -132,7 +154,7 @@ static int compare_existing(struct definition_op *op, const struct queue_meta *q
         return 0;
     if (name == NULL)
         return fail_for_queue(op, ERR_DEFINITION_DIFFERS, "it exists with inequivalent flags or arguments");
-    const char *value = explicit_value(q, name);
+    const char *value = queue_setting_shown(name, explicit_value(q, name));
     return op_fail(op, ERR_DEFINITION_DIFFERS,
                    "inequivalent setting '%s' for queue '%s' in vhost '%s': its value is '%s'", name,
                    op->name, op->vhost, value != NULL ? value : queue_setting_find(name)->default_value);
@@ -171,6 +193,8 @@ static int check_new_queue(struct definition_op *op, const struct queue_settings
     int rc = op->queue.name[0] != '\0' ? op_check_new_name(op) : 0;
     if (rc == 0)
         rc = require_dead_letter_target(op, settings);
+    if (rc == 0)
+        rc = check_webhook(op, settings->webhook_url, is_transient(&op->queue));
     return rc == 0 && settings->topic != NULL ? check_attachment(op, settings) : rc;
 }
 
@@ -267,7 +291,8 @@ static int evaluate_find_deduplicating(struct definition_op *op)
     int rc = find_queue(op, op->operation, &q);
     if (rc != 0 || q->settings.dedup_window_ms != QUEUE_NO_LIMIT)
         return rc;
-    return op_confirm(op, op_fail(op, ERR_UNSUPPORTED, "an idempotency key needs a queue with the setting dedup-window"));
+    return op_confirm(
+        op, op_fail(op, ERR_UNSUPPORTED, "an idempotency key needs a queue with the setting dedup-window"));
 }
 
 void queue_find_deduplicating(const struct session *session, struct definition_req *req, const char *vhost,
@@ -302,6 +327,8 @@ static int check_changes(struct definition_op *op, const struct queue_meta *q)
         all[q->set_count + i] = op->alter.changes[i];
     }
     rc = parse_settings(op, all, q->set_count + op->alter.count, &settings);
+    if (rc == 0 && !queue_settings_agree(&q->settings, &settings, "webhook-url"))
+        rc = check_webhook(op, settings.webhook_url, q->storage == QUEUE_TRANSIENT);
     if (rc != 0 || !has_other_dead_letter_target(&q->settings, &settings))
         return rc;
     return require_dead_letter_target(op, &settings);

@@ -217,6 +217,7 @@ static void finish_scan(struct inspect_op *op, const Flotilla__QueueResult *resu
         return;
     struct inspect_req *req = op->req;
     uint32_t partition = op->scan.cursor.partition;
+    req->end_offset = result->end_offset;
     if (result->next_offset < result->end_offset)
         req->cursor = (struct scan_cursor){partition, result->next_offset, result->end_offset};
     else

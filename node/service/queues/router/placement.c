@@ -3,6 +3,7 @@
 #include "node/base/memory.h"
 #include "node/config/config.h"
 #include "node/service/queues/queue_access.h"
+#include "node/service/requests/result_address.h"
 #include "proto/partitioner.h"
 #include "proto/queue/death.h"
 #include <inttypes.h>
@@ -22,7 +23,7 @@ struct placer {
     struct bytes keys;    /* An array of pointers to the routing keys. */
     struct bytes cc_text; /* The values of HEADER_CC, each with a terminating zero. */
     struct bytes targets; /* An array of struct append_target. */
-    char due[24];
+    char due[24], ttl[24];
     char error[1024];
 
     uint32_t sticky;
@@ -172,6 +173,18 @@ static bool routing_key_is_implied(const struct attempt *a)
            a->placer->routing.queues[0]->storage != QUEUE_ATTACHED;
 }
 
+/* Stores the record in the placement, with the placer's headers. */
+static void set_record(struct attempt *a, struct record record)
+{
+    const struct placer *p = a->placer;
+    record.headers = (const struct record_header *)p->headers.data;
+    record.header_count = p->headers.size / sizeof *record.headers;
+
+    a->placement->record = record;
+    a->placement->size =
+        batch_record_size_bound(record.key_size, record.value_size, record.headers, record.header_count);
+}
+
 static void build_record(struct attempt *a)
 {
     struct placer *p = a->placer;
@@ -199,12 +212,7 @@ static void build_record(struct attempt *a)
         snprintf(p->due, sizeof p->due, "%" PRId64, due_ms);
         add_header(p, HEADER_DUE, p->due);
     }
-    record.headers = (const struct record_header *)p->headers.data;
-    record.header_count = p->headers.size / sizeof *record.headers;
-
-    a->placement->record = record;
-    a->placement->size =
-        batch_record_size_bound(record.key_size, record.value_size, record.headers, record.header_count);
+    set_record(a, record);
 }
 
 /* ---- routing ---- */
@@ -363,13 +371,65 @@ static int place_in_queues(struct attempt *a)
     return status;
 }
 
+/* ---- the replies to stored requests ---- */
+
+static void build_result(struct attempt *a, const struct result_address *address)
+{
+    struct placer *p = a->placer;
+    struct record record = a->publication->record;
+    bytes_clear(&p->headers);
+    result_strip_reply(&record, &p->headers);
+    record.timestamp_ms = cluster_time_ms(p->router->service->cluster);
+    record.key = (const unsigned char *)a->publication->routing_key;
+    record.key_size = strlen(a->publication->routing_key);
+    int64_t ttl_ms = address->expires_ms - record.timestamp_ms;
+    snprintf(p->ttl, sizeof p->ttl, "%" PRId64, ttl_ms > 0 ? ttl_ms : 0);
+    add_header(p, HEADER_TTL, p->ttl);
+    set_record(a, record);
+}
+
+static int add_internal_target(struct attempt *a, const char *name)
+{
+    const struct queue_meta *q = metadata_queue(a->metadata, VHOST_DEFAULT, name);
+    return q != NULL ? add_target(a, q) : reject(a, ERR_NO_ROUTE, "queue '%s' has been deleted", name);
+}
+
+static int place_result(struct attempt *a)
+{
+    struct placer *p = a->placer;
+    const char *key = a->publication->routing_key;
+    struct result_address address;
+    const struct queue_meta *q = result_address_parse(key, strlen(key), &address)
+                                     ? metadata_queue_by_id(a->metadata, address.queue_id)
+                                     : NULL;
+    if (q == NULL)
+        return reject(a, ERR_NO_ROUTE, "the reply's address is invalid, or its queue has been deleted");
+    int status = authorize_queue(a->session, NULL, ACL_READ, q->vhost, q->name);
+    if (status != 0)
+        return reject(a, status, "user '%s' may not reply, which needs the right to read the request's queue",
+                      a->session->user);
+    build_result(a, &address);
+    bytes_clear(&p->targets);
+    status = add_internal_target(a, RESULTS_QUEUE);
+    if (status == 0 && address.callback_url[0] != '\0')
+        status = add_internal_target(a, CALLBACKS_QUEUE);
+    a->placement->targets = (const struct append_target *)p->targets.data;
+    a->placement->target_count = p->targets.size / sizeof(struct append_target);
+    return status;
+}
+
+/* ---- the interface ---- */
+
+static bool is_addressed_to(const struct publication *pub, const char *prefix)
+{
+    return pub->exchange[0] == '\0' && strncmp(pub->routing_key, prefix, strlen(prefix)) == 0;
+}
+
 int placer_place(struct placer *p, const struct session *session, struct write_rights *rights,
                  const char *vhost, const struct publication *publication, struct placement *placement)
 {
-    *placement = (struct placement){.error = p->error,
-                                    .is_reply = publication->exchange[0] == '\0' &&
-                                                strncmp(publication->routing_key, REPLY_ADDRESS_PREFIX,
-                                                        strlen(REPLY_ADDRESS_PREFIX)) == 0};
+    *placement =
+        (struct placement){.error = p->error, .is_reply = is_addressed_to(publication, REPLY_ADDRESS_PREFIX)};
     struct attempt a = {
         .placer = p,
         .metadata = router_metadata(p->router),
@@ -381,6 +441,8 @@ int placer_place(struct placer *p, const struct session *session, struct write_r
     int status = check_message(&a);
     if (status != 0)
         return status;
+    if (is_addressed_to(publication, RESULT_ADDRESS_PREFIX))
+        return place_result(&a);
     if (!placement->is_reply)
         return place_in_queues(&a);
     build_record(&a);

@@ -114,7 +114,8 @@ static json_t *summarize(const struct queue_meta *q)
     char dead[QUEUE_NAME_MAX + 1];
     json_t *settings = json_object();
     for (size_t i = 0; i < q->set_count; i++)
-        json_object_set_new(settings, q->set[i].name, value_of_text(q->set[i].value));
+        json_object_set_new(settings, q->set[i].name,
+                            value_of_text(queue_setting_shown(q->set[i].name, q->set[i].value)));
     json_t *result = json_pack("{so sb so}", "name", value_of_text(q->name), "transient",
                                q->storage == QUEUE_TRANSIENT, "settings", settings);
     if (q->settings.topic != NULL)

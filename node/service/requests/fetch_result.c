@@ -1,0 +1,101 @@
+/* Scans RESULTS_QUEUE from a ticket's offset. A waiting fetch scans again from where it has stopped. */
+#include "node/base/memory.h"
+#include "node/cluster/cluster.h"
+#include "node/service/requests/requests.h"
+#include "proto/util/units.h"
+#include <stdio.h>
+#include <sys/param.h>
+
+/* The pause between two scans is a share of the time waited, so a quick reply is seen soon and a slow one
+ * costs few scans. */
+enum { PAUSE_DIVISOR = 4, PAUSE_MIN_MS = 5, PAUSE_MAX_MS = 250 };
+
+static void scan_next(struct result_req *req);
+
+static void finish(struct result_req *req, int status, const char *message)
+{
+    req->message = message;
+    req->cb(req, status);
+}
+
+static void on_reply(struct inspect_req *scan, const struct scanned_message *message)
+{
+    struct result_req *req = container_of(scan, struct result_req, scan);
+    struct record reply = message->record;
+    struct bytes headers = {0};
+    result_strip_reply(&reply, &headers);
+    session_charge(req->session, QUOTA_FETCH, reply.value_size);
+    req->found(req, &reply);
+    bytes_close(&headers);
+}
+
+static void on_pause_ended(struct env_timer *timer)
+{
+    scan_next(container_of(timer, struct result_req, timer));
+}
+
+static void on_scanned(struct inspect_req *scan, int status)
+{
+    struct result_req *req = container_of(scan, struct result_req, scan);
+    struct env *env = req->session->service->env;
+    uint64_t waited_ms = env_now_ms(env) - req->started_ms;
+    if (status != 0 || scan->count > 0 || (scan->is_complete && waited_ms >= req->wait_ms)) {
+        finish(req, status, scan->message);
+    } else if (!scan->is_complete || req->is_canceled) {
+        req->cursor = scan->cursor;
+        scan_next(req);
+    } else {
+        uint64_t pause_ms = MIN(PAUSE_MIN_MS + waited_ms / PAUSE_DIVISOR, PAUSE_MAX_MS);
+        req->cursor = (struct scan_cursor){.offset = scan->end_offset};
+        env_timer_start(env, &req->timer, MIN(pause_ms, req->wait_ms - waited_ms) * NS_PER_MS,
+                        on_pause_ended);
+    }
+}
+
+static void scan_next(struct result_req *req)
+{
+    const struct scan scan = {SCAN_LIST, req->cursor, req->selector, .max_messages = 1, .each = on_reply};
+    if (req->is_canceled)
+        finish(req, ERR_CANCELED, error_text(ERR_CANCELED));
+    else if (cluster_time_ms(req->session->service->cluster) >= req->address.expires_ms)
+        finish(req, ERR_NOT_FOUND, "the result has expired");
+    else
+        queue_scan(&req->internal, &req->scan, req->definition.queue_id, &scan, on_scanned);
+}
+
+static void on_queue_found(struct definition_req *definition, int status)
+{
+    struct result_req *req = container_of(definition, struct result_req, definition);
+    struct ticket ticket;
+    char address[QUEUE_NAME_MAX + 1];
+    if (!ticket_decode(req->ticket, req->session->user, &ticket, &req->address) ||
+        status == ERR_UNKNOWN_QUEUE) {
+        finish(req, ERR_NOT_FOUND, "this user has made no such request");
+    } else if (status != 0) {
+        finish(req, status, definition->message);
+    } else {
+        result_address_format(&req->address, address);
+        snprintf(req->selector, sizeof(req->selector), "key LIKE '%s%%'", address); /* With any callback. */
+        req->cursor.offset = ticket.offset;
+        scan_next(req);
+    }
+}
+
+void result_fetch(const struct session *session, struct result_req *req,
+                  void (*cb)(struct result_req *req, int status))
+{
+    req->session = session;
+    req->cb = cb;
+    req->started_ms = env_now_ms(session->service->env);
+    req->scan.timeout_ms = req->timeout_ms;
+    session_init_internal(&req->internal, session->service);
+    queue_find(&req->internal, &req->definition, VHOST_DEFAULT, RESULTS_QUEUE, ACL_READ, on_queue_found);
+}
+
+void result_req_cancel(struct result_req *req)
+{
+    req->is_canceled = true;
+    inspect_req_cancel(&req->scan);
+    if (env_timer_running(&req->timer))
+        env_timer_start(req->session->service->env, &req->timer, 0, on_pause_ended);
+}

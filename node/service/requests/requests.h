@@ -1,0 +1,78 @@
+/* Requests whose replies are stored, for callers that keep no connection
+ * (docs/decisions/0085-results-are-messages.md).
+ *
+ *      request_submit --> queue --> worker --> result address --> RESULTS_QUEUE   <-- result_fetch
+ *                                                             --> CALLBACKS_QUEUE --> webhooks.h
+ *
+ * The caller zeroes a call's struct, sets the arguments, and keeps it, all that it points to, and the session
+ * in place until the callback. The callback runs exactly once, never from inside a function of this header.
+ */
+#ifndef SERVICE_REQUESTS_REQUESTS_H
+#define SERVICE_REQUESTS_REQUESTS_H
+
+#include "node/service/queues/definitions.h"
+#include "node/service/queues/inspect.h"
+#include "node/service/requests/ticket.h"
+
+enum { RESULT_TTL_DEFAULT_MS = 3600 * 1000, RESULT_TTL_MAX_MS = 24 * 3600 * 1000 };
+
+struct submit_req {
+    void *data;
+    const char *vhost, *queue;
+    struct record record;     /* The call adds HEADER_REPLY_TO and, if it is absent, HEADER_CORRELATION_ID. */
+    const char *callback_url; /* May be NULL. */
+    int64_t result_ttl_ms;    /* From now on; at most RESULT_TTL_MAX_MS. */
+    uint64_t timeout_ms;      /* Limit on each wait for a leader. */
+
+    /* Results. */
+    char ticket[TICKET_LENGTH + 1];
+    struct result_address address;
+    char message[512]; /* Explains an error. */
+
+    /* Private. */
+    void (*cb)(struct submit_req *req, int status);
+    const struct session *session;
+    struct session internal;
+    struct definition_req definition;
+    struct inspect_req scan;
+    struct publisher *publisher;
+    uint64_t queue_id;
+};
+/* Publishes a request, which needs the right to write to the queue. After ERR_TIMED_OUT and
+ * ERR_OUTCOME_UNKNOWN it may have been stored. Other errors: those of queue_find and of a publisher,
+ * ERR_INVALID_ARGUMENT, ERR_EXISTS for a duplicate, and ERR_UNSUPPORTED below FEATURE_WEBHOOKS. */
+void request_submit(const struct session *session, struct submit_req *req,
+                    void (*cb)(struct submit_req *req, int status));
+
+struct result_req {
+    void *data;
+    const char *ticket;
+    uint64_t wait_ms;    /* Limit on the wait for the reply. */
+    uint64_t timeout_ms; /* Limit on each wait for a leader. */
+    /* Receives the first reply, if there is one, before the callback. The record is valid during the call. */
+    void (*found)(struct result_req *req, const struct record *reply);
+
+    /* Results. */
+    struct result_address address;
+    const char *message; /* Explains an error. */
+
+    /* Private. */
+    void (*cb)(struct result_req *req, int status);
+    const struct session *session;
+    struct session internal;
+    struct definition_req definition;
+    struct inspect_req scan;
+    struct env_timer timer;
+    struct scan_cursor cursor;
+    uint64_t started_ms;
+    bool is_canceled;
+    char selector[QUEUE_NAME_MAX + sizeof("key LIKE '%'")];
+};
+/* Reads a result without removing it. Succeeds also if there is no reply yet. Fails with ERR_NOT_FOUND if the
+ * ticket is invalid, expired or another user's, and with the errors of queue_scan. */
+void result_fetch(const struct session *session, struct result_req *req,
+                  void (*cb)(struct result_req *req, int status));
+/* Makes a pending fetch complete soon, possibly with ERR_CANCELED. */
+void result_req_cancel(struct result_req *req);
+
+#endif

@@ -1,0 +1,41 @@
+#include "node/service/requests/result_address.h"
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+/* The numbers have 48 bits, and are hexadecimal. */
+#define NUMBER_MASK UINT64_C(0xffffffffffff)
+
+void result_address_format(const struct result_address *a, char text[QUEUE_NAME_MAX + 1])
+{
+    snprintf(text, QUEUE_NAME_MAX + 1, RESULT_ADDRESS_PREFIX "%" PRIx64 ".%s.%" PRIx64 ".%s",
+             a->queue_id & NUMBER_MASK, a->id, (uint64_t)a->expires_ms & NUMBER_MASK, a->callback_url);
+}
+
+bool result_address_parse(const void *bytes, size_t size, struct result_address *a)
+{
+    _Static_assert(REQUEST_ID_LENGTH == 32 && CALLBACK_URL_MAX == 180, "the format has these widths");
+    char text[QUEUE_NAME_MAX + 1] = "";
+    uint64_t expires_ms = 0;
+    if (size == 0 || size > QUEUE_NAME_MAX)
+        return false;
+    memcpy(text, bytes, size);
+    *a = (struct result_address){0};
+    if (sscanf(text, RESULT_ADDRESS_PREFIX "%12" SCNx64 ".%32[0-9a-f].%12" SCNx64 ".%180s", &a->queue_id,
+               a->id, &expires_ms, a->callback_url) < 3)
+        return false;
+    a->expires_ms = (int64_t)expires_ms;
+    result_address_format(a, text); /* The comparison rejects signs, spaces and a remainder. */
+    return strlen(text) == size && memcmp(text, bytes, size) == 0;
+}
+
+void result_strip_reply(struct record *reply, struct bytes *headers)
+{
+    for (size_t i = 0; i < reply->header_count; i++)
+        if (!message_header_is_reserved(&reply->headers[i]))
+            bytes_append(headers, &reply->headers[i], sizeof(reply->headers[i]));
+    reply->headers = (const struct record_header *)headers->data;
+    reply->header_count = headers->size / sizeof(struct record_header);
+    reply->key = NULL;
+    reply->key_size = 0;
+}

@@ -1,0 +1,155 @@
+/* Accepts a request in these steps: find its queue, declare the internal queues, read the end of
+ * RESULTS_QUEUE, and publish. Each step is the callback of the function below it. */
+#include "node/base/memory.h"
+#include "node/cluster/cluster.h"
+#include "node/config/config.h"
+#include "node/config/webhook_hosts.h"
+#include "node/env/sabotage.h"
+#include "node/service/metadata_view.h"
+#include "node/service/queues/publisher.h"
+#include "node/service/requests/requests.h"
+#include <stdio.h>
+#include <string.h>
+
+static void finish(struct submit_req *req, int status, const char *message)
+{
+    snprintf(req->message, sizeof(req->message), "%s", message);
+    if (req->publisher != NULL)
+        publisher_destroy(req->publisher);
+    req->cb(req, status);
+}
+
+/* Ends the call and returns true if a step before the publication has failed, or the node is stopping. */
+static bool has_ended(struct submit_req *req, int status, const char *message)
+{
+    if (req->session->service->draining)
+        finish(req, ERR_SHUTTING_DOWN, error_text(ERR_SHUTTING_DOWN));
+    else if (status != 0) /* The request is certainly not stored, which ERR_TIMED_OUT would leave open. */
+        finish(req, status == ERR_TIMED_OUT ? ERR_LEADER_NOT_AVAILABLE : status, message);
+    else
+        return false;
+    return true;
+}
+
+static void on_published(void *data, const struct publish_result *result)
+{
+    if (result->status == 0 && result->is_duplicate) /* The reply goes to the address of the original. */
+        finish(data, ERR_EXISTS, "the queue has already accepted a message with this " HEADER_MESSAGE_ID);
+    else
+        finish(data, result->status == ERR_SHUTTING_DOWN ? ERR_OUTCOME_UNKNOWN : result->status,
+               result->message);
+}
+
+static void on_writable(void *data)
+{
+    (void)data;
+}
+
+static void add_header(struct bytes *headers, const char *name, const char *value)
+{
+    struct record_header header = {name, strlen(name), (const unsigned char *)value, strlen(value)};
+    bytes_append(headers, &header, sizeof(header));
+}
+
+static void publish(struct submit_req *req)
+{
+    char reply_to[QUEUE_NAME_MAX + 1];
+    struct bytes headers = {0};
+    result_address_format(&req->address, reply_to);
+    bytes_append(&headers, req->record.headers, req->record.header_count * sizeof(struct record_header));
+    add_header(&headers, HEADER_REPLY_TO, reply_to);
+    if (message_header(&req->record, HEADER_CORRELATION_ID) == NULL)
+        add_header(&headers, HEADER_CORRELATION_ID, req->address.id);
+
+    struct publication publication = {"", req->queue, .record = req->record, .is_mandatory = true};
+    publication.record.headers = (const struct record_header *)headers.data;
+    publication.record.header_count = headers.size / sizeof(struct record_header);
+    const struct publisher_options options = {req->vhost, req->timeout_ms, .data = req,
+                                              .completed = on_published, .writable = on_writable};
+    req->publisher = publisher_create(req->session, &options);
+    publisher_send(req->publisher, &publication);
+    bytes_close(&headers);
+}
+
+static void on_end_read(struct inspect_req *scan, int status)
+{
+    struct submit_req *req = container_of(scan, struct submit_req, scan);
+    struct service *s = req->session->service;
+    if (has_ended(req, status, scan->message))
+        return;
+    struct ticket ticket = {.queue_id = req->queue_id,
+                            .expires_ms = cluster_time_ms(s->cluster) + req->result_ttl_ms,
+                            .offset = scan->end_offset + env_sabotaged(s->env, SABOTAGE_RESULT_SKIPPED)};
+    env_random_bytes(s->env, ticket.nonce, sizeof(ticket.nonce));
+    ticket_encode(&ticket, req->session->user, req->ticket, &req->address);
+    if (req->callback_url != NULL)
+        snprintf(req->address.callback_url, sizeof(req->address.callback_url), "%s", req->callback_url);
+    publish(req);
+}
+
+static void on_results_declared(struct definition_req *definition, int status)
+{
+    static const struct scan nothing = {.action = SCAN_COUNT, .cursor.offset = INT64_MAX / 2};
+    struct submit_req *req = container_of(definition, struct submit_req, definition);
+    req->scan.timeout_ms = req->timeout_ms;
+    if (!has_ended(req, status, definition->message))
+        queue_scan(&req->internal, &req->scan, definition->queue_id, &nothing, on_end_read);
+}
+
+/* The declarations compare no settings, so the operator may change them. */
+static void declare_results(struct submit_req *req)
+{
+    static const struct queue_setting settings[] = {{"dead-letter", "drop"}, {"ttl", "1d"}};
+    static const struct queue_declaration results = {VHOST_DEFAULT, RESULTS_QUEUE, settings,
+                                                     .setting_count = 2};
+    queue_declare(&req->internal, &req->definition, &results, on_results_declared);
+}
+
+static void on_callbacks_declared(struct definition_req *definition, int status)
+{
+    struct submit_req *req = container_of(definition, struct submit_req, definition);
+    if (!has_ended(req, status, definition->message))
+        declare_results(req);
+}
+
+static void prepare_callback(struct submit_req *req)
+{
+    static const struct queue_setting settings[] = {{"webhook-concurrency", "32"}};
+    static const struct queue_declaration callbacks = {VHOST_DEFAULT, CALLBACKS_QUEUE, settings,
+                                                       .setting_count = 1};
+    const struct queue_meta *q = view_queue(&req->internal, req->queue_id);
+    struct url_verdict verdict;
+    if (q == NULL || q->settings.callback_secret == NULL)
+        finish(req, ERR_INVALID_ARGUMENT, "a callback needs a queue with the setting callback-secret");
+    else if (strlen(req->callback_url) > CALLBACK_URL_MAX)
+        finish(req, ERR_INVALID_ARGUMENT, "the callback's URL is too long");
+    else if (!webhook_hosts_allow(req->session->service->config->webhook_hosts, req->callback_url, &verdict))
+        finish(req, ERR_INVALID_ARGUMENT, verdict.reason);
+    else
+        queue_declare(&req->internal, &req->definition, &callbacks, on_callbacks_declared);
+}
+
+static void on_queue_found(struct definition_req *definition, int status)
+{
+    struct submit_req *req = container_of(definition, struct submit_req, definition);
+    req->queue_id = definition->queue_id;
+    if (has_ended(req, status, definition->message))
+        return;
+    if (view_feature_level(req->session->service) < FEATURE_WEBHOOKS)
+        finish(req, ERR_UNSUPPORTED, "stored results need feature level 8; run `flotilla cluster upgrade`");
+    else if (message_header(&req->record, HEADER_REPLY_TO) != NULL)
+        finish(req, ERR_INVALID_ARGUMENT, "the node sets the header " HEADER_REPLY_TO "; remove it");
+    else if (req->callback_url != NULL)
+        prepare_callback(req);
+    else
+        declare_results(req);
+}
+
+void request_submit(const struct session *session, struct submit_req *req,
+                    void (*cb)(struct submit_req *req, int status))
+{
+    req->session = session;
+    req->cb = cb;
+    session_init_internal(&req->internal, session->service);
+    queue_find(session, &req->definition, req->vhost, req->queue, ACL_WRITE, on_queue_found);
+}

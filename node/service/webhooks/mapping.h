@@ -1,0 +1,37 @@
+/* Maps a message to the headers of an HTTP request, and the response to a settlement
+ * (docs/queues/webhooks.md). All functions are pure. */
+#ifndef SERVICE_WEBHOOKS_MAPPING_H
+#define SERVICE_WEBHOOKS_MAPPING_H
+
+#include "node/env/http/http_client.h"
+#include "proto/queue/message.h"
+
+enum {
+    WEBHOOK_BODY_MAX = 1024 * 1024,
+    /* Limits on the key and the message's own headers. Common servers reject 8 KiB or 100 headers. */
+    WEBHOOK_HEADER_BYTES_MAX = 6 * 1024,
+    WEBHOOK_HEADERS_MAX = 64,
+    WEBHOOK_RETRY_AFTER_MAX_S = 3600,
+};
+
+struct webhook_message {
+    const char *id;
+    const char *queue;
+    const char *secrets; /* NULL if the request is not signed. */
+    int64_t now_ms;
+    uint32_t attempt;
+    const struct record *record;
+};
+/* Appends the text for http_post.headers, with a terminating zero. Whatever the record contains, it cannot
+ * add a line, or set a header that controls the request. */
+void webhook_write_headers(const struct webhook_message *message, struct bytes *out);
+
+/* The arguments of receiver_settle. */
+struct webhook_settlement {
+    enum message_outcome outcome;
+    int64_t delay_ms;
+    char error[384];
+};
+struct webhook_settlement webhook_settlement_of(const struct http_outcome *response);
+
+#endif

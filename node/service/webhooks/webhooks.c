@@ -1,0 +1,339 @@
+#include "node/service/webhooks/webhooks.h"
+#include "node/base/hash.h"
+#include "node/base/memory.h"
+#include "node/cluster/cluster.h"
+#include "node/config/config.h"
+#include "node/config/webhook_hosts.h"
+#include "node/env/sabotage.h"
+#include "node/queue/host.h"
+#include "node/service/queues/receiver.h"
+#include "node/service/requests/result_address.h"
+#include "node/service/webhooks/mapping.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    REVIEW_DELAY_MS = 50, /* A review visits every queue, so a burst of elections shares one. */
+    REOPEN_DELAY_MS = 1000,
+    LEASE_MARGIN_MS = 10000, /* The time to commit a settlement after the request's timeout. */
+    ID_SIZE = 96,
+};
+
+enum result { RESULT_DELIVERED, RESULT_FAILED, RESULT_REJECTED, RESULTS };
+
+struct webhooks {
+    struct service *service;
+    struct session session;
+    struct prefetch_pool *pool;
+    struct hook *hooks; /* By queue id. */
+    struct env_timer review;
+    struct log_limit failure_log;
+    size_t in_flight;
+    uint64_t results[RESULTS];
+    struct histogram durations_ns;
+    struct metric result_metrics[RESULTS], duration_metric, in_flight_metric;
+};
+
+struct hook {
+    struct webhooks *owner;
+    uint64_t queue_id;
+    uint32_t concurrency; /* The settings with which the receiver was opened. */
+    int64_t timeout_ms;
+    struct receiver *receiver;
+    struct list attempts;
+    bool is_retiring; /* True if the hook takes no more messages, and closes after its last attempt. */
+    UT_hash_handle hh;
+    char queue[QUEUE_NAME_MAX + 1];
+};
+
+/* A request in flight. */
+struct attempt {
+    struct hook *hook;
+    struct list node;
+    struct message_ref ref;
+    struct http_transfer *transfer;
+    uint64_t started_ns;
+};
+
+static void on_review(struct env_timer *timer);
+
+static const struct queue_meta *find_queue(const struct webhooks *w, uint64_t id)
+{
+    return metadata_queue_by_id(cluster_metadata(w->service->cluster), id);
+}
+
+static bool holds_callbacks(const struct queue_meta *q)
+{
+    return strcmp(q->name, CALLBACKS_QUEUE) == 0 && strcmp(q->vhost, VHOST_DEFAULT) == 0;
+}
+
+static bool has_webhook(const struct queue_meta *q)
+{
+    return q != NULL && (q->settings.webhook_url != NULL || holds_callbacks(q));
+}
+
+/* ---- attempts ---- */
+
+static void settle(struct hook *h, struct message_ref ref, const struct webhook_settlement *s)
+{
+    struct webhooks *w = h->owner;
+    char queue[QUEUE_NAME_MAX + 3], reason[sizeof(s->error) + 2];
+    if (s->outcome == OUTCOME_DONE) {
+        w->results[RESULT_DELIVERED]++;
+        receiver_settle(h->receiver, ref, OUTCOME_DONE, -1, NULL);
+        return;
+    }
+    w->results[s->outcome == OUTCOME_RETRY ? RESULT_FAILED : RESULT_REJECTED]++;
+    receiver_settle(h->receiver, ref, s->outcome, s->delay_ms, s->error);
+    LOG_LIMITED(&w->failure_log, env_now_ms(w->service->env), h->queue, w->service->logger, LOG_WARN,
+                "a webhook has failed", "queue=%s reason=%s", logger_quote(queue, sizeof(queue), h->queue),
+                logger_quote(reason, sizeof(reason), s->error));
+}
+
+static void fail(struct hook *h, struct message_ref ref, enum message_outcome outcome, const char *reason)
+{
+    struct webhook_settlement s = {outcome, -1, ""};
+    snprintf(s.error, sizeof(s.error), "%s", reason);
+    settle(h, ref, &s);
+}
+
+static void attempt_destroy(struct attempt *a)
+{
+    a->hook->owner->in_flight--;
+    list_remove(&a->node);
+    free(a);
+}
+
+static void on_response(void *data, const struct http_outcome *response)
+{
+    struct attempt *a = data;
+    struct hook *h = a->hook;
+    struct env *env = h->owner->service->env;
+    struct webhook_settlement settlement = webhook_settlement_of(response);
+    if (response->status == 0 && env_sabotaged(env, SABOTAGE_WEBHOOK_UNCONFIRMED))
+        settlement.outcome = OUTCOME_DONE;
+    histogram_record(&h->owner->durations_ns, env_now_ns(env) - a->started_ns);
+    settle(h, a->ref, &settlement);
+    attempt_destroy(a);
+    if (h->is_retiring)
+        webhooks_review(h->owner);
+}
+
+static void post(struct hook *h, struct message_ref ref, const char *url, struct webhook_message message)
+{
+    struct service *s = h->owner->service;
+    struct url_verdict verdict;
+    /* The node that accepted the URL may have had another list. */
+    if (!webhook_hosts_allow(s->config->webhook_hosts, url, &verdict)) {
+        fail(h, ref, OUTCOME_RETRY, verdict.reason);
+        return;
+    }
+    struct bytes headers = {0};
+    message.now_ms = cluster_time_ms(s->cluster);
+    message.attempt = ref.delivery;
+    webhook_write_headers(&message, &headers);
+    struct attempt *a = memory_alloc(sizeof(*a));
+    *a = (struct attempt){.hook = h, .ref = ref, .started_ns = env_now_ns(s->env)};
+    const struct http_post request = {.url = url,
+                                      .headers = (const char *)headers.data,
+                                      .body = message.record->value,
+                                      .body_size = message.record->value_size,
+                                      .timeout_ms = (uint64_t)h->timeout_ms,
+                                      .ca_file = s->config->webhook_ca_file,
+                                      .needs_public_address = verdict.needs_public_address,
+                                      .done = on_response,
+                                      .data = a};
+    a->transfer = env_http_post(s->env, &request);
+    list_push(&h->attempts, &a->node);
+    h->owner->in_flight++;
+    bytes_close(&headers);
+}
+
+/* The topic's random id keeps the ids of different clusters apart. */
+static void post_message(struct hook *h, const struct queue_meta *q, const struct delivery *d)
+{
+    char topic[2 * TOPIC_ID_SIZE + 1], id[ID_SIZE];
+    snprintf(id, sizeof(id), "msg_%s_%" PRIu64 "_%" PRIu32 "_%" PRId64,
+             sodium_bin2hex(topic, sizeof(topic), q->topic_id, TOPIC_ID_SIZE), q->id, d->ref.partition,
+             d->ref.offset);
+    post(h, d->ref, q->settings.webhook_url,
+         (struct webhook_message){id, q->name, q->settings.webhook_secret, .record = &d->record});
+}
+
+static void post_callback(struct hook *h, const struct delivery *d)
+{
+    struct result_address address;
+    if (!result_address_parse(d->record.key, d->record.key_size, &address)) {
+        fail(h, d->ref, OUTCOME_DEAD, "the message is not the reply to a request");
+        return;
+    }
+    const struct queue_meta *q = find_queue(h->owner, address.queue_id);
+    struct record reply = d->record;
+    struct bytes headers = {0};
+    result_strip_reply(&reply, &headers);
+    if (q == NULL || q->settings.callback_secret == NULL)
+        fail(h, d->ref, OUTCOME_RETRY, "the request's queue has been deleted, or has no callback-secret");
+    else
+        post(h, d->ref, address.callback_url,
+             (struct webhook_message){address.id, q->name, q->settings.callback_secret, .record = &reply});
+    bytes_close(&headers);
+}
+
+static void on_delivery(void *data, const struct delivery *d)
+{
+    struct hook *h = data;
+    const struct queue_meta *q = find_queue(h->owner, h->queue_id);
+    if (!has_webhook(q)) /* The pending review closes the hook. */
+        receiver_settle(h->receiver, d->ref, OUTCOME_UNSENT, -1, NULL);
+    else if (d->record.value_size > WEBHOOK_BODY_MAX)
+        fail(h, d->ref, OUTCOME_DEAD, "the message is larger than 1 MiB, which is the limit for webhooks");
+    else if (holds_callbacks(q))
+        post_callback(h, d);
+    else
+        post_message(h, q, d);
+}
+
+/* ---- hooks ---- */
+
+static void hook_close(struct hook *h)
+{
+    while (!list_empty(&h->attempts)) {
+        struct attempt *a = LIST_ITEM(list_first(&h->attempts), struct attempt, node);
+        env_http_cancel(h->owner->service->env, a->transfer);
+        attempt_destroy(a);
+    }
+    receiver_close(h->receiver, NULL, NULL);
+    HASH_DEL(h->owner->hooks, h);
+    free(h);
+}
+
+/* The queue may still exist, for example with an exclusive consumer. */
+static void on_ended(void *data, int status, const char *message)
+{
+    struct webhooks *w = ((struct hook *)data)->owner;
+    (void)status, (void)message;
+    hook_close(data);
+    if (!env_timer_running(&w->review))
+        env_timer_start(w->service->env, &w->review, REOPEN_DELAY_MS * NS_PER_MS, on_review);
+}
+
+static void hook_open(struct webhooks *w, const struct queue_meta *q)
+{
+    struct hook *h = memory_alloc(sizeof(*h));
+    *h = (struct hook){.owner = w,
+                       .queue_id = q->id,
+                       .concurrency = q->settings.webhook_concurrency,
+                       .timeout_ms = q->settings.webhook_timeout_ms};
+    snprintf(h->queue, sizeof(h->queue), "%s", q->name);
+    list_init(&h->attempts);
+    HASH_ADD(hh, w->hooks, queue_id, sizeof(h->queue_id), h);
+    const struct receiver_options options = {.queue_id = q->id,
+                                             .is_consumer = true,
+                                             .prefetch = h->concurrency,
+                                             .pool = w->pool,
+                                             .lease_ms = h->timeout_ms + LEASE_MARGIN_MS,
+                                             .data = h,
+                                             .deliver = on_delivery,
+                                             .ended = on_ended};
+    h->receiver = receiver_open(&w->session, &options);
+}
+
+static void on_canceled(struct receiver_req *req, int status)
+{
+    (void)status;
+    free(req);
+}
+
+/* Lets the requests in flight complete, because canceling them would deliver their messages twice. */
+static void hook_retire(struct hook *h)
+{
+    if (list_empty(&h->attempts)) {
+        hook_close(h);
+    } else if (!h->is_retiring) {
+        h->is_retiring = true;
+        receiver_cancel(h->receiver, memory_zalloc(sizeof(struct receiver_req)), on_canceled);
+    }
+}
+
+static bool runs_here(const struct webhooks *w, const struct queue_meta *q)
+{
+    const struct service *s = w->service;
+    if (!has_webhook(q))
+        return false;
+    uint64_t log_id = queue_log_id(cluster_metadata(s->cluster), q, 0);
+    return queue_host_leader(s->queue_host, log_id).node_id == cluster_self(s->cluster);
+}
+
+static void open_if_missing(void *data, const struct queue_meta *q)
+{
+    struct webhooks *w = data;
+    struct hook *h;
+    if (!runs_here(w, q))
+        return;
+    HASH_FIND(hh, w->hooks, &q->id, sizeof(q->id), h);
+    if (h == NULL)
+        hook_open(w, q);
+}
+
+static void on_review(struct env_timer *timer)
+{
+    struct webhooks *w = container_of(timer, struct webhooks, review);
+    struct hook *h, *next;
+    HASH_ITER (hh, w->hooks, h, next) {
+        const struct queue_meta *q = find_queue(w, h->queue_id);
+        if (h->is_retiring || !runs_here(w, q) || q->settings.webhook_concurrency != h->concurrency ||
+            q->settings.webhook_timeout_ms != h->timeout_ms)
+            hook_retire(h);
+    }
+    metadata_each_queue(cluster_metadata(w->service->cluster), open_if_missing, w);
+}
+
+void webhooks_review(struct webhooks *w)
+{
+    if (!env_timer_running(&w->review))
+        env_timer_start(w->service->env, &w->review, REVIEW_DELAY_MS * NS_PER_MS, on_review);
+}
+
+/* ---- life cycle ---- */
+
+static double read_in_flight(void *data)
+{
+    return (double)((const struct webhooks *)data)->in_flight;
+}
+
+struct webhooks *webhooks_create(struct service *s, uint32_t requests_max)
+{
+    static const char *const labels[RESULTS] = {"result=\"delivered\"", "result=\"failed\"",
+                                                "result=\"rejected\""};
+    struct webhooks *w = memory_zalloc(sizeof(*w));
+    w->service = s;
+    session_init_internal(&w->session, s);
+    w->pool = prefetch_pool_create(s);
+    prefetch_pool_set_limit(w->pool, requests_max);
+    for (size_t i = 0; i < RESULTS; i++)
+        metrics_add_counter(
+            s->metrics, &w->result_metrics[i], "flotilla_webhook_attempts_total",
+            "Attempts of webhooks and callbacks. A failed one may be repeated, and a rejected one is final.",
+            labels[i], &w->results[i]);
+    metrics_add_histogram(s->metrics, &w->duration_metric, "flotilla_webhook_request_seconds",
+                          "Durations of the requests of webhooks and callbacks.", "", &w->durations_ns);
+    metrics_add_gauge(s->metrics, &w->in_flight_metric, "flotilla_webhook_requests_in_flight",
+                      "Requests of webhooks and callbacks that wait for a response.", "", read_in_flight, w);
+    return w;
+}
+
+void webhooks_destroy(struct webhooks *w)
+{
+    while (w->hooks != NULL)
+        hook_close(w->hooks);
+    prefetch_pool_destroy(w->pool);
+    env_timer_stop(w->service->env, &w->review);
+    for (size_t i = 0; i < RESULTS; i++)
+        metrics_remove(&w->result_metrics[i]);
+    metrics_remove(&w->duration_metric);
+    metrics_remove(&w->in_flight_metric);
+    free(w);
+}
