@@ -20,7 +20,8 @@
     X(PRIVATE_LOG, "private_log_trims")                                                                      \
     X(SIDE_RUN, "side_runs_sealed")                                                                          \
     X(OPEN_MESSAGES, "queue_states_full")                                                                    \
-    X(KEY_MAP, "key_maps_full")
+    X(KEY_MAP, "key_maps_full")                                                                              \
+    X(TRACE_BLOCK, "trace_blocks_filled")
 
 enum scaled_limit {
 #define X(name, text) SCALED_LIMIT_##name,

@@ -31,6 +31,8 @@ enum {
 
 /* ---- names ---- */
 
+#define FORMAT_TRACE_SUFFIX ".trace"
+
 void format_path(char out[FORMAT_PATH_MAX], const char *directory, const char *name);
 /* Writes the directory that contains `path`, which must not end with a slash. */
 void format_parent_path(char out[FORMAT_PATH_MAX], const char *path);

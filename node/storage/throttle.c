@@ -80,6 +80,7 @@ void throttle_record_append(struct throttle *t, uint64_t latency_ns)
 {
     if (env_now_ns(t->env) - t->interval.began_ns >= interval_ns)
         update(t);
+    t->appends++;
     t->interval.appends++;
     t->interval.append_sum_ns += latency_ns;
 }

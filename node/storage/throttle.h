@@ -38,6 +38,7 @@ struct throttle_bucket {
 struct throttle {
     struct throttle_limits limits; /* The limits in effect; read-only. */
     uint64_t configured_min;       /* The minimum as it was set, even if above the maximum; read-only. */
+    uint64_t appends;              /* Number of foreground appends so far; read-only. */
     struct env *env;               /* private from here */
     uint64_t rate;                 /* Rate of normal I/O, in bytes per second. */
     struct throttle_bucket buckets[THROTTLE_PRIORITIES];

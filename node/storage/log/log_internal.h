@@ -101,6 +101,7 @@ struct log {
     uint64_t cursor_clock;
 
     struct rewrite *rewrite; /* The rewrite in progress, or NULL. */
+    bool extends_trace;      /* True while log_trace_extend is in progress. */
 
     /* Closing. */
     bool closing;

@@ -69,7 +69,8 @@ static void list_entry(void *data, const char *name)
     if (format_segment_name_parse(name, ".log", &base_index)) {
         r->files = memory_realloc(r->files, (r->file_count + 1) * sizeof(*r->files));
         r->files[r->file_count++] = (struct recovery_file){.base_index = base_index};
-    } else if (format_segment_name_parse(name, ".idx", &base_index)) {
+    } else if (format_segment_name_parse(name, ".idx", &base_index) ||
+               format_segment_name_parse(name, FORMAT_TRACE_SUFFIX, &base_index)) {
         r->orphans = memory_realloc(r->orphans, (r->orphan_count + 1) * sizeof(*r->orphans));
         r->orphans[r->orphan_count++] = base_index;
     } else if (strcmp(name, "clean") == 0) {

@@ -30,7 +30,7 @@ struct recovery {
     struct recovery_file *files; /* The .log files in ascending order. */
     unsigned file_count;
     unsigned kept_count; /* Number of leading files to keep. The others are renamed to *.damaged. */
-    uint64_t *orphans;   /* Base indexes of .idx files that have no .log file. */
+    uint64_t *orphans;   /* Base indexes of .idx and .trace files that have no .log file. */
     unsigned orphan_count;
     bool needs_truncation; /* True if the last kept file must be truncated at the end of the log. */
     bool marker_found;

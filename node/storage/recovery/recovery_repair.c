@@ -226,6 +226,8 @@ static int repair_leftovers(struct recovery *r)
     char path[FORMAT_PATH_MAX];
 
     for (unsigned i = 0; i < r->orphan_count; i++) {
+        format_segment_path(path, r->directory, r->orphans[i], FORMAT_TRACE_SUFFIX);
+        (void)env_remove(r->env, path);
         format_segment_path(path, r->directory, r->orphans[i], ".idx");
         if (repair_discard(r, path) != 0)
             return r->status;

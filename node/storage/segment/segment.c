@@ -99,6 +99,8 @@ void segment_note_truncation(struct segment *s, uint64_t position)
 
     segment_index_truncate(&s->index, position);
     segment_aborts_truncate(&s->aborts, s->end.offset);
+    if (position < s->trace.end.position)
+        s->trace = (struct trace_extent){0};
     w->has_first = w->has_first && position > 0;
     w->has_last = w->has_last && position > w->last_position;
 }
@@ -436,10 +438,19 @@ static int remove_if_there(struct env *env, const char *path)
     return status == ERR_NOT_FOUND ? 0 : status;
 }
 
+void segment_remove_trace(const struct segment *s, const char *directory)
+{
+    char path[FORMAT_PATH_MAX];
+
+    format_segment_path(path, directory, s->header.base_index, FORMAT_TRACE_SUFFIX);
+    (void)env_remove(s->env, path);
+}
+
 int segment_file_remove(struct segment *s, const char *directory)
 {
     char path[FORMAT_PATH_MAX];
 
+    segment_remove_trace(s, directory);
     segment_writer_close(s);
     format_segment_path(path, directory, s->header.base_index, ".log");
     int status = remove_if_there(s->env, path);

@@ -31,6 +31,13 @@ enum segment_place {
     SEGMENT_REPLACED, /* The name may already belong to the segment that replaces this one. */
 };
 
+/* The valid part of a segment's trace index (trace/trace_file.h). */
+struct trace_extent {
+    struct log_position end; /* After the last batch that it covers. */
+    uint64_t file_bytes;
+    uint32_t crc; /* Of the last block. */
+};
+
 struct segment {
     struct list node;             /* Links the segment into the log's list, sorted by base index. */
     struct segment_header header; /* Immutable. */
@@ -38,7 +45,8 @@ struct segment {
     struct segment_index index;
     struct segment_aborts aborts;
     struct segment_fingerprint fingerprint;
-    uint64_t written; /* Number of bytes written to the file. */
+    struct trace_extent trace; /* All zeros until the file has been checked. */
+    uint64_t written;          /* Number of bytes written to the file. */
     /* Monotonic time of the last append of records, or of the log's opening if that was later. */
     uint64_t appended_ns;
     enum segment_place place;
@@ -106,6 +114,8 @@ int segment_file_close_clean(struct segment *s, const char *directory, const str
 /* Truncates the file to `size`, removes the body of a finalized index, and syncs both. */
 int segment_file_truncate(struct segment *s, const char *directory, uint64_t size);
 int segment_file_remove(struct segment *s, const char *directory);
+/* Removes the trace index. A failure is harmless, because the file is checked before each use. */
+void segment_remove_trace(const struct segment *s, const char *directory);
 /* Opens the file with a segment's batches for reading, and writes its name to `path`. If `is_swapping` is
  * true, the temporary name is tried first. */
 int segment_open_batches(struct env *env, const char *directory, uint64_t base_index, bool is_swapping,

@@ -121,6 +121,9 @@ static void list_merged(void *data, const char *name)
 
     if (format_segment_name_parse(name, ".log.new", &index) && index == f->swap.base_index)
         f->has_new_file = true;
+    if (format_segment_name_parse(name, FORMAT_TRACE_SUFFIX, &index) && index >= f->swap.base_index &&
+        index < f->swap.end_index)
+        doom(f, name);
     if ((format_segment_name_parse(name, ".log", &index) ||
          format_segment_name_parse(name, ".idx", &index)) &&
         index > f->swap.base_index && index < f->swap.end_index)

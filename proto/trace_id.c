@@ -1,0 +1,101 @@
+/* Finds and normalizes trace ids; see trace_id.h. */
+#include "proto/trace_id.h"
+#include "proto/crc32c.h"
+
+enum {
+    NAME_SIZE_MAX = 24,
+    UUID_SIZE = 16,
+    /* VERSION-TRACE_ID-PARENT_ID-FLAGS (W3C Trace Context, section 3.2). Later versions may be longer. */
+    TRACEPARENT_SIZE = 55,
+    TRACEPARENT_ID_AT = 3,
+    TRACEPARENT_ID_SIZE = 32,
+};
+
+static bool is_id_name(const char *name, size_t size)
+{
+    static const char names[][NAME_SIZE_MAX] = {
+        "correlationid",     "traceparent",      "xcorrelationid", "kafkacorrelationid",
+        "amqpcorrelationid", "jmscorrelationid", "requestid",      "xrequestid",
+    };
+    char folded[NAME_SIZE_MAX] = {0};
+    if (size > sizeof(folded))
+        return false;
+    for (size_t i = 0, n = 0; i < size; i++)
+        if (name[i] != '-' && name[i] != '_' && name[i] != '.')
+            folded[n++] = name[i] | ('a' - 'A');
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
+        if (memcmp(folded, names[i], sizeof(folded)) == 0)
+            return true;
+    return false;
+}
+
+static bool is_traceparent(const unsigned char *value, size_t size)
+{
+    return size >= TRACEPARENT_SIZE && value[TRACEPARENT_ID_AT - 1] == '-' &&
+           value[TRACEPARENT_ID_AT + TRACEPARENT_ID_SIZE] == '-' && value[TRACEPARENT_SIZE - 3] == '-' &&
+           memchr(value + TRACEPARENT_ID_AT, '-', TRACEPARENT_ID_SIZE) == NULL &&
+           (size == TRACEPARENT_SIZE || value[TRACEPARENT_SIZE] == '-');
+}
+
+/* Spring's ReplyingKafkaTemplate sends these. The variant bits (RFC 9562, section 4.1) rule out ASCII text.
+ */
+static bool is_binary_uuid(const unsigned char *value, size_t size)
+{
+    return size == UUID_SIZE && (value[8] & 0xc0) == 0x80;
+}
+
+static void format_uuid(const unsigned char *uuid, struct trace_id *id)
+{
+    static const unsigned char digits[] = "0123456789abcdef";
+    id->size = 0;
+    for (size_t i = 0; i < UUID_SIZE; i++) {
+        if (i == 4 || i == 6 || i == 8 || i == 10)
+            id->data[id->size++] = '-';
+        id->data[id->size++] = digits[uuid[i] >> 4];
+        id->data[id->size++] = digits[uuid[i] & 15];
+    }
+}
+
+bool trace_id_parse(const void *value, size_t size, struct trace_id *id)
+{
+    const unsigned char *at = value;
+    /* Spring's JSON header mapper quotes strings. */
+    if (size >= 2 && at[0] == '"' && at[size - 1] == '"' && !is_binary_uuid(at, size)) {
+        at++;
+        size -= 2;
+    }
+    if (is_binary_uuid(at, size)) {
+        format_uuid(at, id);
+        return true;
+    }
+    if (is_traceparent(at, size)) {
+        at += TRACEPARENT_ID_AT;
+        size = TRACEPARENT_ID_SIZE;
+    }
+    if (size == 0 || size > TRACE_ID_MAX)
+        return false;
+    memcpy(id->data, at, size);
+    id->size = size;
+    return true;
+}
+
+bool trace_id_of_header(const struct record_header *header, struct trace_id *id)
+{
+    return header->value != NULL && is_id_name(header->key, header->key_size) &&
+           trace_id_parse(header->value, header->value_size, id);
+}
+
+bool trace_id_is_in_record(const struct trace_id *id, const struct record *record)
+{
+    struct trace_id found;
+    for (size_t i = 0; i < record->header_count; i++)
+        if (trace_id_of_header(&record->headers[i], &found) && found.size == id->size &&
+            memcmp(found.data, id->data, id->size) == 0)
+            return true;
+    return false;
+}
+
+uint32_t trace_id_hash(const struct trace_id *id)
+{
+    return crc32c(0, id->data, id->size);
+}

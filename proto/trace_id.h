@@ -1,0 +1,27 @@
+/* The ids by which messages are traced (docs/how-to/trace.md#which-headers-count). The trace index stores
+ * their hashes, so a change of these rules needs a new TRACE_FILE_VERSION.
+ *
+ * All functions are pure and may be called on any thread. */
+#ifndef PROTO_TRACE_ID_H
+#define PROTO_TRACE_ID_H
+
+#include "proto/batch.h"
+
+enum { TRACE_ID_MAX = 255 };
+
+/* An id in its canonical form. */
+struct trace_id {
+    size_t size;
+    unsigned char data[TRACE_ID_MAX];
+};
+
+/* Converts a header's value or a user's query: surrounding quotes are removed, a W3C traceparent becomes its
+ * trace id, and a binary UUID becomes text. Returns false if the result is empty or too long. */
+bool trace_id_parse(const void *value, size_t size, struct trace_id *id);
+/* Returns false if the header does not carry an id. */
+bool trace_id_of_header(const struct record_header *header, struct trace_id *id);
+bool trace_id_is_in_record(const struct trace_id *id, const struct record *record);
+/* The hash needs no secret, because a collision only causes a needless read. */
+uint32_t trace_id_hash(const struct trace_id *id);
+
+#endif
