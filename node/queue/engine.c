@@ -574,6 +574,12 @@ bool queue_engine_serves(const struct queue_engine *e, uint64_t queue_id)
     return e->leader != NULL && leader_serves(e->leader, queue_id);
 }
 
+struct message_fate queue_engine_fate(const struct queue_engine *e, uint64_t queue_id,
+                                      const struct record *record)
+{
+    return e->leader != NULL ? leader_fate(e->leader, queue_id, record) : (struct message_fate){0};
+}
+
 void queue_engine_each_stats(struct queue_engine *e,
                              void (*each)(void *data, uint64_t queue_id, const struct queue_stats *stats),
                              void *data)

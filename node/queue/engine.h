@@ -13,6 +13,7 @@
 
 #include "node/base/logger.h"
 #include "node/cluster/metadata/metadata_queues.h"
+#include "node/queue/fate.h"
 #include "node/queue/link.h"
 #include "node/queue/log/queue_log.h"
 #include "proto/queue/stats.h"
@@ -89,6 +90,10 @@ void queue_engine_node_died(struct queue_engine *e, uint32_t node_id, uint64_t l
 
 /* Returns true if this engine leads and knows the queue. */
 bool queue_engine_serves(const struct queue_engine *e, uint64_t queue_id);
+/* Returns the state of a record of this log, as the leader has planned it. The record must not belong to an
+ * undecided or aborted transaction. */
+struct message_fate queue_engine_fate(const struct queue_engine *e, uint64_t queue_id,
+                                      const struct record *record);
 /* Returns true if this engine would ask for the queue's deletion now, because of `auto-delete` or `expires`.
  */
 bool queue_engine_is_unused(const struct queue_engine *e, uint64_t queue_id);

@@ -214,6 +214,19 @@ struct queue_log_leader queue_host_leader(const struct queue_host *host, uint64_
     return (struct queue_log_leader){node_id, (uint64_t)epoch};
 }
 
+struct message_fate queue_host_fate(const struct queue_host *host, uint64_t log_id, uint64_t queue_id,
+                                    const struct record *record)
+{
+    const struct hosted_engine *hosted = host_find_engine(host, log_id);
+    return hosted != NULL ? queue_engine_fate(hosted->engine, queue_id, record) : (struct message_fate){0};
+}
+
+const struct queue_log *queue_host_transient_log(const struct queue_host *host, uint64_t log_id)
+{
+    const struct hosted_engine *hosted = log_id & QUEUE_LOG_TRANSIENT ? host_find_engine(host, log_id) : NULL;
+    return hosted != NULL ? hosted->log : NULL;
+}
+
 static struct queue_log_leader get_leader(void *data, uint64_t log_id)
 {
     return queue_host_leader(data, log_id);

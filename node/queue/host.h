@@ -37,6 +37,12 @@ void queue_host_destroy(struct queue_host *host);
 struct queue_link *queue_host_link(struct queue_host *host);
 /* Returns the leader of a queue log, as far as this node knows. */
 struct queue_log_leader queue_host_leader(const struct queue_host *host, uint64_t log_id);
+/* Calls queue_engine_fate on the engine of that log. */
+struct message_fate queue_host_fate(const struct queue_host *host, uint64_t log_id, uint64_t queue_id,
+                                    const struct record *record);
+/* Returns the log of a transient queue of this process, or NULL. It is valid until control returns to the
+ * event loop. */
+const struct queue_log *queue_host_transient_log(const struct queue_host *host, uint64_t log_id);
 /* Reports that metadata_queues_version, or the partitions of a topic, may have changed. */
 void queue_host_definitions_changed(struct queue_host *host);
 

@@ -31,13 +31,38 @@ static enum record_kind classify(struct served_queue *q, unsigned level, const s
     return record->facts.due_ms > q->leader->now_ms ? EARLY : READY;
 }
 
-bool backlog_contains(struct served_queue *q, const struct cached_record *record)
+static bool awaits_take_up(const struct served_queue *q, int64_t offset, const struct message_facts *facts)
 {
     const struct queue_state *s = q->state;
-    int64_t offset = record->run.first_offset;
-    bool is_passed = offset < s->next[served_queue_level(q, record->facts.priority)];
-    return offset >= s->floor && (!is_passed || timer_defers(q, offset, &record->facts)) &&
-           range_set_at(&s->skipped, offset) == NULL && served_queue_matches(q, record);
+    bool is_passed = offset < s->next[served_queue_level(q, facts->priority)];
+    return offset >= s->floor && (!is_passed || timer_defers(q, offset, facts)) &&
+           range_set_at(&s->skipped, offset) == NULL;
+}
+
+bool backlog_contains(struct served_queue *q, const struct cached_record *record)
+{
+    return awaits_take_up(q, record->run.first_offset, &record->facts) && served_queue_matches(q, record);
+}
+
+struct message_fate backlog_fate(const struct served_queue *q, const struct record *record)
+{
+    const struct queue_log *log = q->leader->log;
+    const struct range *open = range_set_at(&q->state->open, record->offset);
+    if (open != NULL)
+        return (struct message_fate){FATE_UNSETTLED, open->state, open->deliveries, open->failures,
+                                     open->state == MESSAGE_DELAYED ? open->time_ms : 0};
+    if (!log->is_private && !served_queue_selects(q, record))
+        return (struct message_fate){.kind = FATE_FILTERED};
+    if (!log->is_private && record->offset < q->state->floor)
+        return (struct message_fate){.kind = FATE_SKIPPED};
+    struct message_facts facts;
+    message_facts_of(record, &facts);
+    if (!awaits_take_up(q, record->offset, &facts))
+        return (struct message_fate){.kind = FATE_SETTLED};
+    if (facts.due_ms > log->ops->time_ms(log))
+        return (struct message_fate){
+            .kind = FATE_UNSETTLED, .state = MESSAGE_DELAYED, .due_ms = facts.due_ms};
+    return (struct message_fate){.kind = FATE_UNSETTLED, .state = MESSAGE_READY};
 }
 
 struct range backlog_skip_range(const struct served_queue *q, int64_t offset,

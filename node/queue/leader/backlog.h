@@ -42,6 +42,9 @@ struct range backlog_skip_range(const struct served_queue *q, int64_t offset,
 /* Takes up such a record out of order. The caller must then open or settle it. */
 void backlog_skip(struct served_queue *q, int64_t offset, const struct message_facts *facts);
 
+/* Implements queue_engine_fate. */
+struct message_fate backlog_fate(const struct served_queue *q, const struct record *record);
+
 /* Moves the cursors past the records that retention has deleted. */
 void backlog_note_losses(struct served_queue *q);
 /* Moves each cursor to a ready message, and dead-letters the expired messages at the heads. */

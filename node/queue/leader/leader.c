@@ -1,5 +1,6 @@
 #include "node/queue/leader/leader.h"
 #include "node/base/memory.h"
+#include "node/queue/leader/backlog.h"
 #include "node/queue/leader/carry.h"
 #include "node/queue/leader/holders.h"
 #include "node/queue/leader/limits.h"
@@ -43,6 +44,12 @@ bool leader_has_queues(const struct leader *l)
 bool leader_serves(const struct leader *l, uint64_t queue_id)
 {
     return find_queue(l, queue_id) != NULL;
+}
+
+struct message_fate leader_fate(const struct leader *l, uint64_t queue_id, const struct record *record)
+{
+    const struct served_queue *q = find_queue(l, queue_id);
+    return q != NULL ? backlog_fate(q, record) : (struct message_fate){0};
 }
 
 bool leader_is_unused(const struct leader *l, uint64_t queue_id)

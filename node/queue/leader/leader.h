@@ -44,6 +44,7 @@ void leader_read_definitions(struct leader *l);
 void leader_receive(struct leader *l, struct queue_peer from, const Flotilla__QueueFrame *frame);
 bool leader_has_queues(const struct leader *l);
 bool leader_serves(const struct leader *l, uint64_t queue_id);
+struct message_fate leader_fate(const struct leader *l, uint64_t queue_id, const struct record *record);
 bool leader_is_unused(const struct leader *l, uint64_t queue_id);
 void leader_link_reset(struct leader *l, uint32_t node_id);
 void leader_node_died(struct leader *l, uint32_t node_id, uint64_t live_boot);

@@ -182,11 +182,15 @@ bool served_queue_matches(struct served_queue *q, const struct cached_record *re
         return true;
     struct record decoded;
     record_cache_decode(q->leader->records, record, &decoded);
+    return served_queue_selects(q, &decoded);
+}
+
+bool served_queue_selects(const struct served_queue *q, const struct record *record)
+{
     int64_t only_queue_id;
-    if (record->facts.names_queue &&
-        message_header_number(message_header(&decoded, HEADER_ONLY_QUEUE), &only_queue_id))
+    if (message_header_number(message_header(record, HEADER_ONLY_QUEUE), &only_queue_id))
         return (uint64_t)only_queue_id == q->id;
-    return q->filter == NULL || selector_matches(q->filter, &decoded);
+    return q->filter == NULL || selector_matches(q->filter, record);
 }
 
 unsigned served_queue_level(const struct served_queue *q, int16_t priority)

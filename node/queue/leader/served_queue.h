@@ -131,6 +131,8 @@ enum read_result served_queue_read(struct served_queue *q, int64_t offset, struc
 /* Returns false if the filter or HEADER_ONLY_QUEUE excludes the record, which is never so in a private log.
  */
 bool served_queue_matches(struct served_queue *q, const struct cached_record *record);
+/* Works like served_queue_matches, for a decoded record of a log that is not private. */
+bool served_queue_selects(const struct served_queue *q, const struct record *record);
 unsigned served_queue_level(const struct served_queue *q, int16_t priority);
 /* Returns the state in which the queue takes up the record. */
 struct range served_queue_new_range(const struct served_queue *q, int64_t offset,

@@ -321,21 +321,29 @@ static void op_cancel_read(struct queue_log *log, struct queue_read *read)
     read->private_ = NULL;
 }
 
-static void complete_read(struct memory_log *m, struct pending_read *pending)
+unsigned memory_log_peek(const struct queue_log *log, int64_t offset, size_t max_bytes, struct slice *slices,
+                         unsigned max_slices)
 {
-    struct slice slices[READ_SLICES_MAX];
+    struct memory_log *m = memory_log_of(log);
     unsigned count = 0;
     size_t size = 0;
-    struct memory_entry key = {.header.base_offset = pending->offset, .gap_offset = pending->offset};
+    struct memory_entry key = {.header.base_offset = offset, .gap_offset = offset};
     struct memory_entry **found = tfind(&key, &m->by_offset, compare_offsets);
     struct list *node = found != NULL ? &(*found)->node : &m->committed;
-    for (; node != &m->committed && count < READ_SLICES_MAX; node = node->next) {
+    for (; node != &m->committed && count < max_slices; node = node->next) {
         struct slice batch = LIST_ITEM(node, struct memory_entry, node)->bytes;
         size += batch.size;
-        if (count > 0 && size > pending->max_bytes)
+        if (count > 0 && size > max_bytes)
             break;
         slices[count++] = slice_ref(batch);
     }
+    return count;
+}
+
+static void complete_read(struct memory_log *m, struct pending_read *pending)
+{
+    struct slice slices[READ_SLICES_MAX];
+    unsigned count = memory_log_peek(&m->log, pending->offset, pending->max_bytes, slices, READ_SLICES_MAX);
     struct queue_read *read = pending->read;
     op_cancel_read(&m->log, read);
     read->cb(read, count > 0 ? 0 : ERR_OFFSET_OUT_OF_RANGE, count > 0 ? slices : NULL, count);

@@ -29,6 +29,10 @@ struct memory_log_options {
 struct queue_log *memory_log_create(const struct memory_log_options *options);
 /* Reports leadership to the listener. */
 void memory_log_start(struct queue_log *log);
+/* Stores new references to the committed batches from `offset` on: about `max_bytes`, and at least one if
+ * there is any. Returns their number. */
+unsigned memory_log_peek(const struct queue_log *log, int64_t offset, size_t max_bytes, struct slice *slices,
+                         unsigned max_slices);
 /* Reports the end of leadership to the listener, and fails the pending appends with ERR_UNKNOWN_QUEUE from
  * inside this call. */
 void memory_log_stop(struct queue_log *log);

@@ -1,0 +1,23 @@
+/* What has become of a record in one queue. */
+#ifndef QUEUE_FATE_H
+#define QUEUE_FATE_H
+
+#include "proto/queue/message.h"
+
+enum fate_kind {
+    FATE_UNKNOWN, /* This replica does not serve the queue. */
+    FATE_UNSETTLED,
+    FATE_SETTLED,  /* The table keeps neither the outcome nor the counts. */
+    FATE_FILTERED, /* The record of a topic is not for this queue. */
+    FATE_SKIPPED,  /* The record of a topic precedes the queue's start or its last purge. */
+};
+
+struct message_fate {
+    enum fate_kind kind;
+    /* The remaining fields are 0 unless the message is unsettled. */
+    enum message_state state;
+    uint32_t deliveries, failures;
+    int64_t due_ms;
+};
+
+#endif
