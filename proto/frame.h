@@ -100,6 +100,7 @@ enum frame_flag { FRAME_RESPONSE = 1 };
     X(REASSIGN, 60)                                                                                          \
     X(RECOVER, 61)                                                                                           \
     X(DELETE_RECORDS, 62)                                                                                    \
+    X(TRACE, 63)                                                                                             \
     X(PEER_HELLO, 64)                                                                                        \
     X(PEER_RAFT, 65)                                                                                         \
     X(PEER_LEADERS, 66)                                                                                      \

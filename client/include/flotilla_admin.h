@@ -612,6 +612,55 @@ int flotilla_quota_set(struct flotilla_client *client, const struct flotilla_quo
 int flotilla_quota_list(struct flotilla_client *client, int timeout_ms, const struct flotilla_quotas **quotas,
                         char *error, size_t error_size);
 
+/* ---- traces. docs/how-to/trace.md lists the values of `event`, `transaction` and `state`. ---- */
+
+struct flotilla_trace_group {
+    const char *name;
+    int passed; /* Nonzero if the group has committed an offset beyond the message. */
+};
+struct flotilla_trace_queue {
+    const char *vhost;
+    const char *name;
+    const char *state;
+    int64_t deliveries; /* -1 if it is no longer known, like `failures`. */
+    int64_t failures;
+    int64_t due_ms; /* 0 unless the message is delayed. */
+};
+/* The message was dead-lettered `count` times by this queue for this reason, first at `time_ms`. */
+struct flotilla_trace_death {
+    const char *queue;
+    const char *reason;
+    int64_t count;
+    int64_t time_ms;
+};
+struct flotilla_trace_message {
+    /* The key, the value and each header are cut after 2 KiB. `is_append_time` is not set. */
+    const struct flotilla_record *record;
+    const char *vhost;    /* If it is not empty, the record's `topic` is the name of a queue. */
+    uint64_t value_bytes; /* The full size of the value. */
+    uint32_t omitted_headers;
+    const char *event;
+    const char *transaction; /* Empty if the message is not part of one. */
+    const char *dead_error;  /* For a dead letter, the consumer's error text; otherwise empty. */
+    int64_t dead_deliveries; /* For a dead letter, its deliveries in the queue that it has left. */
+    const struct flotilla_trace_death *const *deaths; /* Newest first. */
+    size_t death_count;
+    const struct flotilla_trace_group *const *groups;
+    size_t group_count;
+    const struct flotilla_trace_queue *const *queues;
+    size_t queue_count;
+};
+struct flotilla_trace_result {
+    const struct flotilla_trace_message *const *messages; /* Sorted by time. */
+    size_t count;
+    const char *const *problems; /* The result is complete if there are none. */
+    size_t problem_count;
+};
+/* Finds the stored messages with a correlation id or W3C trace id of 1 to 255 bytes, in all topics and queues
+ * that the user may read. If a node is down or a limit is reached, the call succeeds and lists problems. */
+int flotilla_trace(struct flotilla_client *client, const void *id, size_t id_size, int timeout_ms,
+                   const struct flotilla_trace_result **out, char *error, size_t error_size);
+
 #ifdef __cplusplus
 }
 #endif

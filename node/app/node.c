@@ -11,6 +11,7 @@
 #include "node/service/monitor/clients.h"
 #include "node/service/monitor/monitor.h"
 #include "node/service/queues/queue_router.h"
+#include "node/service/trace/trace.h"
 #include "node/service/webhooks/webhooks.h"
 #include "node/transaction/host.h"
 #include "proto/batch.h"
@@ -495,6 +496,7 @@ int node_start(struct env *env, const struct node_config *config, struct node **
         return rv;
     }
     node_metrics_add(s.node);
+    tracer_start(&s.node->service);
     s.node->service.monitor = monitor_create(&s.node->service);
     clients_start(&s.node->service);
     s.node->started = true;

@@ -10,6 +10,7 @@
 #include "node/service/monitor/clients.h"
 #include "node/service/monitor/monitor.h"
 #include "node/service/queues/queue_router.h"
+#include "node/service/trace/trace.h"
 #include "node/service/webhooks/webhooks.h"
 #include "node/transaction/host.h"
 #include <inttypes.h>
@@ -123,6 +124,7 @@ static void close_cluster(void *data)
     struct node *n = data;
     n->endpoints.service = NULL;
     api_stop(&n->endpoints.api);
+    tracer_stop(&n->service);
     if (n->started) {
         clients_stop(&n->service);
         monitor_stop(n->service.monitor);

@@ -143,6 +143,7 @@ struct node_config {
     uint64_t cleaner_check_ms;
     uint64_t scrub_interval_ms; /* 0 disables scrubbing. */
     uint64_t scrub_bytes_per_s;
+    uint32_t trace_index_percent; /* 0 leaves the indexing to the traces. */
     uint64_t group_initial_delay_ms;
     uint64_t group_session_timeout_ms;
     uint64_t group_heartbeat_ms;

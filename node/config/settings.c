@@ -250,6 +250,9 @@ static const struct setting table[] = {
      "client reads. The first scrub starts a tenth of the interval after startup. 0 disables scrubbing."},
     {"scrub-bytes-per-second", SETTING_SIZE, FIELD(scrub_bytes_per_s), 64 * KIB, 64 * GIB, "8MiB", NULL,
      "Maximum read rate of scrubbing."},
+    {"trace-index-percent", SETTING_NUMBER, FIELD(trace_index_percent), 0, 100, "5", NULL,
+     "Share of one thread's time that is used to index correlation ids while the node receives records. "
+     "With 0, each trace first indexes the records since the previous one."},
     {"group-initial-delay", SETTING_DURATION, FIELD(group_initial_delay_ms), 0, MINUTE, "500ms", NULL,
      "How long a group of Kafka clients waits for more members before its first assignment."},
     {"group-session-timeout", SETTING_DURATION, FIELD(group_session_timeout_ms), 100, HOUR, "10s", NULL,

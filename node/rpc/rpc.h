@@ -210,6 +210,7 @@ enum rpc_request_type {
     RPC_REQUEST_REPLICA_SIZES = 10,     /* level 7: ReplicaSizesRequest, ReplicaSizesResponse */
     RPC_REQUEST_RECOVERY = 11,          /* level 7: recovery.PeerRequest, recovery.PeerResponse */
     RPC_REQUEST_RELAY = 12,             /* safe at any feature level: relay.Client, no response header */
+    RPC_REQUEST_TRACE = 15,             /* safe at any feature level: like RPC_REQUEST_RELAY */
     RPC_REQUEST_REPORT = 16,            /* safe at any feature level: monitor.Report, no response header */
     RPC_REQUEST_HISTORY = 17,           /* safe at any feature level: no request header, monitor.History */
     RPC_REQUEST_CONNECTIONS = 18,       /* safe at any feature level: those of LIST_CONNECTIONS */

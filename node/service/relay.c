@@ -10,6 +10,9 @@
 
 enum { CANCEL_TIMEOUT_MS = 1000 };
 
+static const enum rpc_request_type request_types[] = {
+    [RELAY_API] = RPC_REQUEST_RELAY, [RELAY_TRACE] = RPC_REQUEST_TRACE};
+
 struct sent_request {
     struct rpc_request rpc;
     relay_cb cb;
@@ -23,29 +26,31 @@ static void on_response(struct rpc_request *req, int status, const struct rpc_re
     free(sent);
 }
 
-static int send_request(struct service *s, uint32_t node_id, const struct rpc_body *body, uint64_t timeout_ms,
-                        relay_cb cb, void *data)
+static int send_request(struct service *s, struct relay_ticket to, const struct rpc_body *body,
+                        uint64_t timeout_ms, relay_cb cb, void *data)
 {
     struct sent_request *sent = memory_zalloc(sizeof(*sent));
     sent->cb = cb;
     sent->rpc.data = data;
-    int rv = rpc_request_send(s->rpc, &sent->rpc, node_id, RPC_REQUEST_RELAY, body, timeout_ms, on_response);
+    int rv = rpc_request_send(s->rpc, &sent->rpc, to.node_id, request_types[to.channel], body, timeout_ms,
+                              on_response);
     if (rv != 0)
         free(sent);
     return rv;
 }
 
-int relay_send(const struct session *session, uint32_t node_id, struct slice request, uint64_t timeout_ms,
-               struct relay_ticket *ticket, relay_cb cb, void *data)
+int relay_send(const struct session *session, enum relay_channel channel, uint32_t node_id,
+               struct slice request, uint64_t timeout_ms, struct relay_ticket *ticket, relay_cb cb,
+               void *data)
 {
     Flotilla__Relay__Client client = FLOTILLA__RELAY__CLIENT__INIT;
     if (session->is_authenticated)
         client.user = (char *)(uintptr_t)session->user;
     client.peer = (char *)(uintptr_t)session->peer;
     env_random_bytes(session->service->env, &client.request_id, sizeof(client.request_id));
-    *ticket = (struct relay_ticket){node_id, client.request_id};
+    *ticket = (struct relay_ticket){channel, node_id, client.request_id};
     const struct rpc_body body = {.header = &client.base, .payload = &request, .payload_count = 1};
-    return send_request(session->service, node_id, &body, timeout_ms, cb, data);
+    return send_request(session->service, *ticket, &body, timeout_ms, cb, data);
 }
 
 void relay_cancel(struct service *s, struct relay_ticket ticket)
@@ -55,8 +60,7 @@ void relay_cancel(struct service *s, struct relay_ticket ticket)
     Flotilla__Relay__Client client = FLOTILLA__RELAY__CLIENT__INIT;
     client.request_id = ticket.request_id;
     client.cancels = true;
-    (void)send_request(s, ticket.node_id, &(struct rpc_body){.header = &client.base}, CANCEL_TIMEOUT_MS, NULL,
-                       NULL);
+    (void)send_request(s, ticket, &(struct rpc_body){.header = &client.base}, CANCEL_TIMEOUT_MS, NULL, NULL);
 }
 
 struct relayed_request {
@@ -121,7 +125,7 @@ static void on_request(void *data, struct rpc_call *call, const struct rpc_recei
 void relay_start(struct relay_server *server)
 {
     list_init(&server->requests);
-    rpc_set_request_handler(server->service->rpc, RPC_REQUEST_RELAY, on_request, server);
+    rpc_set_request_handler(server->service->rpc, request_types[server->channel], on_request, server);
 }
 
 void relay_drain(struct relay_server *server)
@@ -131,5 +135,5 @@ void relay_drain(struct relay_server *server)
 
 void relay_stop(struct relay_server *server)
 {
-    rpc_set_request_handler(server->service->rpc, RPC_REQUEST_RELAY, NULL, NULL);
+    rpc_set_request_handler(server->service->rpc, request_types[server->channel], NULL, NULL);
 }

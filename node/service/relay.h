@@ -1,6 +1,6 @@
 /* Passes a client's request to another node, for a frontend whose clients cannot follow a redirect to a
  * leader or coordinator. The other node executes the request with a session of the same user and address, so
- * it applies the ACLs and quotas itself. The frontend defines the content of requests and responses.
+ * it applies the ACLs and quotas itself. Traces reach the other nodes in the same way.
  *
  * The limits of rpc/rpc.h apply to the requests in flight. */
 #ifndef SERVICE_RELAY_H
@@ -9,8 +9,12 @@
 #include "node/base/buf.h"
 #include "node/service/service.h"
 
+/* Each channel has its own server and its own format of requests. */
+enum relay_channel { RELAY_API, RELAY_TRACE };
+
 /* Identifies a request that was sent. */
 struct relay_ticket {
+    enum relay_channel channel;
     uint32_t node_id;
     uint64_t request_id;
 };
@@ -21,8 +25,9 @@ typedef void (*relay_cb)(void *data, int status, struct slice response);
 /* Sends `request` to another node, and takes over its reference. Returns 0, and then calls `cb` exactly once,
  * never from inside this call. Otherwise nothing was sent: ERR_UNREACHABLE, ERR_OVERLOADED or ERR_TOO_LARGE.
  */
-int relay_send(const struct session *session, uint32_t node_id, struct slice request, uint64_t timeout_ms,
-               struct relay_ticket *ticket, relay_cb cb, void *data);
+int relay_send(const struct session *session, enum relay_channel channel, uint32_t node_id,
+               struct slice request, uint64_t timeout_ms, struct relay_ticket *ticket, relay_cb cb,
+               void *data);
 /* Asks the other node to respond soon. This can get lost, and the request then runs to its normal end. */
 void relay_cancel(struct service *s, struct relay_ticket ticket);
 
@@ -39,6 +44,7 @@ void relay_respond(struct relayed_request *r, int status, struct slice response)
 /* The caller owns this, and keeps it in place until relay_stop. */
 struct relay_server {
     struct service *service;
+    enum relay_channel channel;
     relay_handler handler;
     void *data;
     struct list requests; /* Private. */

@@ -33,6 +33,7 @@ struct queue_host;
 struct queue_router;
 struct rpc;
 struct throttle;
+struct tracer;
 struct transaction_host;
 
 /* The quota of one kind of traffic, for all protocols. */
@@ -74,6 +75,7 @@ struct service {
     struct monitor *monitor;                     /* See monitor/monitor.h. */
     uint64_t sessions;                           /* Number of sessions so far. */
     struct logins *logins;                       /* See access/login.h. */
+    struct tracer *tracer;                       /* See trace/trace.h. */
     struct queue_definitions *queue_definitions; /* See queues/definitions.h. */
     struct queue_router *queue_router;           /* See queues/queue_router.h. */
     struct wait_queues waits;

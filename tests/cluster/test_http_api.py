@@ -173,6 +173,7 @@ def check_topics(c, nodes):
     assert page["total"] == 3 and [p["partition"] for p in page["items"]] == [1]
     assert "t" in [topic["name"] for topic in api("GET", "/topics")["items"]]
     assert api("GET", "/topics/t/records")["records"] == api("POST", "/topics/t/search", {})["records"] == []
+    assert api("GET", "/traces/none")["messages"] == []
     api("DELETE", "/topics/t")
     assert api("GET", "/topics/t", status=404)["code"] == "unknown_topic"
 

@@ -5,6 +5,7 @@
 const struct cli_command *const cli_commands[] = {
     &cmd_demo,
     &cmd_top,
+    &cmd_trace,
     &cmd_topic_create,
     &cmd_topic_list,
     &cmd_topic_describe,

@@ -45,7 +45,7 @@ extern const struct cli_command cmd_log_dump, cmd_log_verify;
 extern const struct cli_command cmd_init, cmd_cert_node, cmd_cert_issue, cmd_cert_renew, cmd_cert_revoke,
     cmd_cert_ca, cmd_cert_show;
 extern const struct cli_command cmd_demo;
-extern const struct cli_command cmd_top;
+extern const struct cli_command cmd_top, cmd_trace;
 extern const struct cli_command cmd_doctor;
 extern const struct cli_command cmd_completion;
 

@@ -8,6 +8,7 @@
 #include "proto/schema/client_reassign.pb-c.h"
 #include "proto/schema/client_records.pb-c.h"
 #include "proto/schema/client_recovery.pb-c.h"
+#include "proto/schema/client_trace.pb-c.h"
 #include "proto/schema/client_transactions.pb-c.h"
 #include <stdio.h>
 
@@ -52,6 +53,7 @@ static const struct handler handlers[NATIVE_REQUEST_TYPES] = {
     [FRAME_DESCRIBE_BALANCE] = {&flotilla__balance__describe_request__descriptor, native_describe_balance},
     [FRAME_PAUSE_BALANCER] = {&flotilla__balance__pause_request__descriptor, native_pause_balancer},
     [FRAME_RECOVER] = {&flotilla__recovery__request__descriptor, native_recover},
+    [FRAME_TRACE] = {&flotilla__trace__request__descriptor, native_trace},
     [FRAME_ALTER_USER] = {&flotilla__alter_user_request__descriptor, native_alter_user},
     [FRAME_DELETE_USER] = {&flotilla__delete_user_request__descriptor, native_delete_user},
     [FRAME_DESCRIBE_USERS] = {&flotilla__describe_users_request__descriptor, native_describe_users},

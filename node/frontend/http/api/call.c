@@ -240,8 +240,9 @@ void api_run_on(struct api_call *call, uint32_t node_id, const struct api_operat
     } else {
         unsigned timeout_ms =
             operation->relay_timeout_ms != 0 ? operation->relay_timeout_ms : RELAY_TIMEOUT_MS;
-        int rv = relay_send(call->session, node_id, encode(json_pack("[so]", operation->id, arguments)),
-                            timeout_ms, &part->remote, on_relay_response, part);
+        int rv =
+            relay_send(call->session, RELAY_API, node_id, encode(json_pack("[so]", operation->id, arguments)),
+                       timeout_ms, &part->remote, on_relay_response, part);
         if (rv != 0) {
             report_error(end_part, part, rv, "the node that must execute the request is not available");
             return;

@@ -18,6 +18,7 @@ static const struct {
     {"Records", search_operations},      {"Messages", scan_operations},
     {"Records", follow_operations},      {"Flows", flow_operations},
     {"Monitoring", monitor_operations},  {"Requests", request_operations},
+    {"Traces", trace_operations},
 };
 
 const struct api_operation *operation_at(size_t index, const char **section)

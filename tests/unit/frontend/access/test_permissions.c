@@ -119,6 +119,7 @@ static const struct rule_row native_rows[] = {
     {FRAME_REMOVE_NODE, "node_id=1 action=2", {CLUSTER(ALTER)}},
     {FRAME_REMOVE_NODE, "node_id=1 action=3", {CLUSTER(ALTER)}, .result = ERR_UNSAFE},
     {FRAME_RECOVER, "", {CLUSTER(ALTER)}, .result = ERR_INVALID_ARGUMENT},
+    {FRAME_TRACE, "id=none", LOGIN_ONLY}, /* cluster/trace checks what the result omits. */
     {FRAME_UPGRADE_CLUSTER, "dry_run=1", {CLUSTER(ALTER)}},
     {FRAME_NODE_CONTROL, "log_level=error", {CLUSTER(ALTER)}},
     {FRAME_ALTER_USER, "name=$GROUP create=1 changes.mechanism=1 changes.iterations=4096 changes.salt=$KEY "

@@ -1,0 +1,234 @@
+/* Searches the logs that this node leads; see node_search.h. */
+#include "node/service/trace/node_search.h"
+#include "node/base/memory.h"
+#include "node/config/config.h"
+#include "node/coordinator/coordinator.h"
+#include "node/service/access/authorize.h"
+#include "node/service/metadata_view.h"
+#include "node/service/trace/log_search.h"
+#include "node/service/trace/traced_log.h"
+#include "node/service/trace/tracer.h"
+#include "proto/util/units.h"
+#include <stdlib.h>
+
+enum {
+    SEARCHES_MAX = 4,
+    LANES = 2, /* The logs that one search reads concurrently. All lanes together leave half of the workers
+                  free. */
+    LOGS_PER_STEP = 256,
+    OFFSET_LOOKUPS_PER_LOG_MAX = 50000,
+    REQUEST_BYTES_MAX = 2 * 1024 * 1024,
+};
+
+struct lane {
+    struct node_search *owner;
+    uint64_t log_id;
+    struct log_search *search; /* NULL if the lane is free. */
+};
+
+struct node_search {
+    struct list node; /* Link in tracer.searches. */
+    struct session session;
+    Flotilla__Trace__PeerRequest *request;
+    struct trace_id id;
+    size_t next_log;
+    struct lane lanes[LANES];
+    struct env_timer step, deadline;
+    struct findings findings;
+    relay_cb cb;
+    void *data;
+};
+
+static void on_step(struct env_timer *timer);
+
+static void finish(struct node_search *n)
+{
+    struct service *s = n->session.service;
+    for (unsigned i = 0; i < LANES; i++)
+        if (n->lanes[i].search != NULL)
+            log_search_abandon(n->lanes[i].search);
+    env_timer_stop(s->env, &n->step);
+    env_timer_stop(s->env, &n->deadline);
+    list_remove(&n->node);
+    s->tracer->search_count--;
+    struct slice response = trace_pack(&n->findings.found.base);
+    findings_close(&n->findings);
+    n->cb(n->data, 0, response);
+    slice_unref(&response);
+    flotilla__trace__peer_request__free_unpacked(n->request, NULL);
+    free(n);
+}
+
+static void on_deadline(struct env_timer *timer)
+{
+    struct node_search *n = container_of(timer, struct node_search, deadline);
+    findings_add_problem(
+        &n->findings,
+        "node %u did not finish its search in time; a new trace continues with the index that it has built",
+        (unsigned)n->session.service->config->node_id);
+    finish(n);
+}
+
+/* ---- messages ---- */
+
+/* The requesting node has found the log readable, so a failure means that the metadata differs. */
+static bool find_log(struct lane *lane, struct traced_log *log)
+{
+    struct node_search *n = lane->owner;
+    if (traced_log_find(log, &n->session, lane->log_id))
+        return true;
+    findings_add_problem(&n->findings, "a topic, a queue or an ACL has changed during the trace");
+    return false;
+}
+
+static bool on_found(void *data, const struct batch_header *batch, const struct record *record)
+{
+    struct lane *lane = data;
+    struct traced_log log;
+    if (lane->owner->findings.is_full || !find_log(lane, &log))
+        return false;
+    traced_log_add_record(&log, batch, record, &lane->owner->findings);
+    return !lane->owner->findings.is_full;
+}
+
+static void report_status(struct lane *lane, int status)
+{
+    struct traced_log log;
+    if (status != 0 && find_log(lane, &log))
+        traced_log_add_problem(&log, status == ERR_NOT_LEADER ? "its leader is changing" : error_text(status),
+                               &lane->owner->findings);
+}
+
+static void on_searched(void *data, int status)
+{
+    struct lane *lane = data;
+    lane->search = NULL;
+    report_status(lane, status);
+    on_step(&lane->owner->step);
+}
+
+static void start_lanes(struct node_search *n)
+{
+    static const struct log_search_callbacks callbacks = {on_found, on_searched};
+    size_t end = n->next_log + LOGS_PER_STEP;
+    for (struct lane *lane = n->lanes; lane < n->lanes + LANES; lane++) {
+        while (lane->search == NULL && n->next_log < end && n->next_log < n->request->n_log_ids) {
+            *lane = (struct lane){.owner = n, .log_id = n->request->log_ids[n->next_log++]};
+            report_status(lane, log_search_start(n->session.service, lane->log_id, &n->id, &callbacks, lane,
+                                                 &lane->search));
+        }
+    }
+}
+
+/* ---- committed offsets ---- */
+
+struct group_walk {
+    struct node_search *search;
+    struct partition *replica;
+    size_t lookups;
+};
+
+static void add_commits_of_group(void *data, const struct group_info *group)
+{
+    struct group_walk *walk = data;
+    struct node_search *n = walk->search;
+    walk->lookups += n->request->n_partitions;
+    for (uint32_t i = 0; i < n->request->n_partitions && walk->lookups <= OFFSET_LOOKUPS_PER_LOG_MAX; i++) {
+        const Flotilla__Trace__Partition *p = n->request->partitions[i];
+        const struct topic_meta *topic = metadata_topic(view_metadata(n->session.service), p->topic);
+        struct offset_commit commit;
+        if (topic != NULL && offsets_find(walk->replica, group->name, topic->id, p->index, &commit) &&
+            authorize_permits(&n->session, ACL_DESCRIBE, ACL_GROUP, group->name))
+            findings_add_commit(&n->findings, group->name, i, commit.offset);
+    }
+}
+
+static void add_commits(struct node_search *n, uint64_t log_id)
+{
+    struct group_walk walk = {.search = n, .replica = broker_partition(n->session.service->broker, log_id)};
+    bool stores_offsets = walk.replica != NULL && strcmp(partition_topic(walk.replica), OFFSETS_TOPIC) == 0;
+    const struct coordinator *c = stores_offsets ? coordinator_of(walk.replica) : NULL;
+    if (c != NULL)
+        coordinator_each_group(c, add_commits_of_group, &walk);
+    else
+        findings_add_problem(&n->findings, COORDINATOR_MISSING);
+    if (walk.lookups > OFFSET_LOOKUPS_PER_LOG_MAX)
+        findings_add_problem(&n->findings, TOO_MANY_GROUPS);
+}
+
+/* ---- life cycle ---- */
+
+static void on_step(struct env_timer *timer)
+{
+    struct node_search *n = container_of(timer, struct node_search, step);
+    if (n->request->n_partitions == 0)
+        start_lanes(n);
+    else if (n->next_log < n->request->n_log_ids)
+        add_commits(n, n->request->log_ids[n->next_log++]);
+
+    unsigned busy = 0;
+    for (unsigned i = 0; i < LANES; i++)
+        busy += n->lanes[i].search != NULL;
+    bool has_more = n->next_log < n->request->n_log_ids;
+    if (n->findings.is_full || (!has_more && busy == 0))
+        finish(n);
+    else if (has_more && busy < LANES)
+        env_timer_start(n->session.service->env, timer, 0, on_step);
+}
+
+int node_search_start(const struct session *session, struct slice request, struct node_search **search,
+                      relay_cb cb, void *data)
+{
+    struct service *s = session->service;
+    struct trace_id id;
+    if (s->tracer->search_count == SEARCHES_MAX)
+        return ERR_OVERLOADED;
+    Flotilla__Trace__PeerRequest *m =
+        request.size <= REQUEST_BYTES_MAX
+            ? flotilla__trace__peer_request__unpack(NULL, request.size, request.data)
+            : NULL;
+    if (m == NULL || !trace_id_parse(m->id.data, m->id.len, &id)) {
+        flotilla__trace__peer_request__free_unpacked(m, NULL);
+        return ERR_PROTOCOL;
+    }
+    struct node_search *n = *search = memory_alloc(sizeof(*n));
+    *n = (struct node_search){.session = *session, .request = m, .id = id, .cb = cb, .data = data};
+    findings_init(&n->findings);
+    list_push(&s->tracer->searches, &n->node);
+    s->tracer->search_count++;
+    env_timer_start(s->env, &n->step, 0, on_step);
+    env_timer_start(s->env, &n->deadline, m->timeout_ms * NS_PER_MS, on_deadline);
+    return 0;
+}
+
+void node_search_cancel(void *search)
+{
+    struct node_search *n = search;
+    env_timer_start(n->session.service->env, &n->deadline, 0, on_deadline);
+}
+
+void node_search_end_all(struct service *s)
+{
+    while (!list_empty(&s->tracer->searches)) {
+        struct node_search *n = LIST_ITEM(list_first(&s->tracer->searches), struct node_search, node);
+        findings_add_problem(&n->findings, "node %u is stopping", (unsigned)s->config->node_id);
+        finish(n);
+    }
+}
+
+static void respond_to_peer(void *relayed, int status, struct slice response)
+{
+    relay_respond(relayed, status, slice_ref(response));
+}
+
+void node_search_serve(void *data, struct relayed_request *r, const struct session *session,
+                       struct slice request)
+{
+    struct node_search *n;
+    (void)data;
+    int status = node_search_start(session, request, &n, respond_to_peer, r);
+    if (status == 0)
+        relay_on_cancel(r, node_search_cancel, n);
+    else
+        relay_respond(r, status, slice_none());
+}

@@ -1,0 +1,28 @@
+/* A log as the user of a trace sees it. The right to read a topic shows all its records. The right to read a
+ * queue shows their state in that queue and, by itself, only the records that the queue receives. */
+#ifndef SERVICE_TRACE_TRACED_LOG_H
+#define SERVICE_TRACE_TRACED_LOG_H
+
+#include "node/cluster/metadata/metadata_queues.h"
+#include "node/service/service.h"
+#include "node/service/trace/findings.h"
+
+/* It points into the metadata, so it is valid until control returns to the event loop. */
+struct traced_log {
+    const struct session *session;
+    uint64_t id; /* As in queue_log_id. */
+    uint32_t partition;
+    const struct topic_meta *topic;                    /* NULL unless the user may read it. */
+    const struct queue_meta *queues[TOPIC_QUEUES_MAX]; /* Those that the user may read. */
+    size_t queue_count;
+};
+
+/* Returns false if the log does not exist, or the user may see nothing of it. */
+bool traced_log_find(struct traced_log *log, const struct session *session, uint64_t log_id);
+/* Adds a record of a log that this node leads, if the user may see it. */
+void traced_log_add_record(const struct traced_log *log, const struct batch_header *batch,
+                           const struct record *record, struct findings *f);
+/* Adds the problem that the log was not searched completely. */
+void traced_log_add_problem(const struct traced_log *log, const char *reason, struct findings *f);
+
+#endif

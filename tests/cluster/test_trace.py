@@ -1,0 +1,165 @@
+#!/usr/bin/env python3
+"""test_trace.py BUILD_DIR [CASE...]: traces ids on real clusters, through the HTTP API and the tool."""
+import contextlib
+import glob
+import json
+import os
+import re
+import ssl
+import subprocess
+import sys
+
+sys.dont_write_bytecode = True
+import amqp_client  # noqa: E402
+from test_http_api import Client, cluster, eventually, run_cases, values  # noqa: E402
+
+
+def trace(api, id):
+    """Waits for a complete result, because a new partition has no leader at first."""
+    results = []
+    eventually(lambda: results.append(api("GET", "/traces/" + id)) or results[-1]["complete"])
+    return results[-1]["messages"]
+
+
+def story(api, id):
+    return [(m["event"], m["name"], *(q["state"] for q in m["queues"])) for m in trace(api, id)]
+
+
+def metric(api, name):
+    return float(re.search(rf"(?m)^{name} (\S+)", api.send("GET", "/metrics")[2].decode())[1])
+
+
+def receive(api, queue):
+    return api("POST", f"/queues/{queue}/receive", {"wait_ms": 10000})["messages"][0]["receipt"]
+
+
+def check_dead_letter_is_followed_to_its_end(c, nodes):
+    api = nodes[0]
+    api("PUT", "/queues/mail", {"settings": {"max-attempts": "3"}})
+    api("POST", "/queues/mail/messages", {"value": "hello", "headers": {"correlation-id": "m1"}})
+    assert story(api, "m1") == [("published", "mail", "ready")]
+    for failures, node in enumerate(nodes):
+        receipt = receive(api, "mail")
+        assert trace(node, "m1")[0]["queues"] == [
+            {"name": "mail", "vhost": "/", "state": "leased", "deliveries": failures + 1, "failures": failures}]
+        api("POST", "/queues/mail/settle", {"receipt": receipt, "outcome": "retry", "delay_ms": 0, "error": "no \x1b[2J"})
+    died = ("published", "mail", "dead_lettered")
+    eventually(lambda: story(api, "m1") == [died, ("dead_lettered", "mail.dead", "ready")])
+    api("POST", "/queues/mail.dead/redrive", {"to": "mail"})
+    api("POST", "/queues/mail/settle", {"receipt": receive(api, "mail")})
+    eventually(lambda: story(api, "m1") == [died, ("dead_lettered", "mail.dead", "redriven"), ("redriven", "mail", "settled")])
+
+    text = c.tool("trace", "m1")
+    assert "queue mail: dead-lettered, 3 deliveries" in text and "died in mail: delivery_limit" in text, text
+    assert "error: no" in text and "\x1b" not in text, text
+    assert json.loads(c.tool("trace", "m1", "--json"))["messages"] == [{**m, "key": None} for m in trace(api, "m1")]
+
+
+def check_topic_shows_groups_and_attached_queues(c, nodes):
+    api, id = nodes[1], "4bf92f3577b34da6a3ce929d0e0e4736"
+    api("POST", "/topics", {"name": "orders", "partitions": 1})
+    api("PUT", "/queues/eu", {"settings": {"topic": "orders", "filter": "key = 'eu'"}})
+    c.tool("produce", "orders", "--key", "eu", "-z", "zstd", "-H", f"traceparent=00-{id}-00f067aa0ba902b7-01", "€" * 1000)
+    c.tool("group", "reset", "billing", "--topic", "orders", "--to", "end")
+    c.tool("produce", "orders", "-H", f"X-Correlation-ID={id}", "second")
+    c.tool("produce", "orders", "-H", f"other={id}", "-H", f"correlation-id={id}0", "unrelated")
+    for node in nodes:
+        first, second = trace(node, id)
+        assert (first["kind"], first["value"], first["value_bytes"]) == ("topic", "€" * 682, 3000)
+        assert [m["groups"] for m in (first, second)] == [[{"name": "billing", "passed": p}] for p in (True, False)]
+        assert [m["queues"][0]["state"] for m in (first, second)] == ["ready", "filtered"]
+
+
+def check_transient_queue_is_searched_unless_exclusive(c, nodes):
+    with open(c.directory + "/cluster.json") as file:
+        port = json.load(file)["nodes"][2]["amqp_port"]
+    with contextlib.closing(amqp_client.Client(port)) as client:
+        for queue, flags in ("exclusive", b"\x04"), ("auto-delete", b"\x08"):
+            client.call(amqp_client.DECLARE, b"\0\0" + amqp_client.short(queue) + flags + amqp_client.table({}), amqp_client.DECLARE_OK)
+            client.publish(amqp_client.message(queue, b"body", {"x-request-id": "r"}), 1)
+        eventually(lambda: story(nodes[0], "r") == [("published", "auto-delete", "ready")])
+
+
+def check_result_is_limited(c, nodes):
+    c.tool("produce", "orders", "-H", "correlation-id=many", input="x\n" * 1000)
+    assert len({m["offset"] for m in trace(nodes[0], "many")}) == 1000
+    c.tool("produce", "orders", "-H", "correlation-id=many", "x")
+    result = nodes[0]("GET", "/traces/many")
+    assert len(result["messages"]) == 1000 and "more messages" in result["problems"][0]
+    nodes[0]("GET", "/traces/" + "x" * 256, status=400)
+
+
+def check_dead_node_gives_partial_result(c, nodes):
+    c.tool("topic", "create", "single", "--assignment", "1/3")
+    for partition in range(2):
+        nodes[0]("POST", "/topics/single/records", {"partition": partition, "headers": {"correlation-id": "s"}})
+    assert len(trace(nodes[0], "s")) == 2
+    c.local("kill", "3")
+    result = nodes[0]("GET", "/traces/s")
+    assert not result["complete"] and [m["partition"] for m in result["messages"]] == [0], result
+    tool = subprocess.run(["flotilla", "trace", "s"], env=c.environment, text=True, capture_output=True)
+    assert tool.returncode == 1 and "topic single" in tool.stdout and "incomplete" in tool.stderr, tool
+
+
+def test_three_nodes():
+    with cluster() as c:
+        nodes = [Client(address) for address in c.addresses]
+        for check in (check_dead_letter_is_followed_to_its_end, check_topic_shows_groups_and_attached_queues,
+                      check_transient_queue_is_searched_unless_exclusive, check_result_is_limited,
+                      check_dead_node_gives_partial_result):
+            check(c, nodes)
+
+
+def test_index_is_built_in_background_and_rebuilt():
+    def bytes_read_by_trace():
+        before = metric(api, "flotilla_trace_read_bytes_total")
+        assert values(trace(api, "needle")) == ["found"]
+        return metric(api, "flotilla_trace_read_bytes_total") - before
+
+    with cluster("--nodes", "1") as c:
+        api, hay = Client(c.addresses[0]), ("x" * 1000 + "\n") * 20000
+        api("POST", "/topics", {"name": "t", "partitions": 1, "settings": {"segment.bytes": "8000000"}})
+        for id, lines in ("hay", hay), ("needle", "found\n"), ("hay", hay):
+            c.tool("produce", "t", "-H", f"correlation-id={id}", input=lines)
+        eventually(lambda: metric(api, "flotilla_trace_index_backlog_bytes") == 0)
+        assert bytes_read_by_trace() < len(hay) / 4
+
+        c.local("kill", "1")
+        files = glob.glob(c.directory + "/**/*.trace", recursive=True)
+        c.tool("log", "verify", os.path.dirname(files[0]))
+        for path in files:
+            os.truncate(path, 10)
+        c.local("restart", "1")
+        bytes_read_by_trace()
+        assert bytes_read_by_trace() < len(hay) / 4
+
+
+def test_only_readable_messages_are_shown():
+    def visible():
+        return [(m["kind"], m["name"], m["value"], [x["name"] for x in m["groups"] + m["queues"]]) for m in trace(ann, "id")]
+
+    with cluster("--secure") as c:
+        c.tool("topic", "create", "t", "--assignment", "2")
+        c.tool("queue", "create", "eu", "--topic", "t", "--filter", "key = 'eu'")
+        c.tool("queue", "create", "all", "--topic", "t")
+        c.tool("queue", "create", "own")
+        c.tool("queue", "send", "own", "-H", "correlation-id=id", input="secret\n")
+        c.tool("produce", "t", "-K", ":", "-H", "correlation-id=id", input="eu:a\nus:b\n")
+        for group in "g", "hidden":
+            c.tool("group", "reset", group, "--topic", "t", "--to", "end")
+        password = os.urandom(12).hex()
+        with open(os.open(c.directory + "/password", os.O_WRONLY | os.O_CREAT, 0o600), "w") as file:
+            file.write(password)
+        c.tool("user", "create", "ann", "--new-password-file", c.directory + "/password")
+        c.tool("acl", "grant", "ann", "--group", "g", "--operation", "describe")
+        c.tool("acl", "grant", "ann", "--topic", "t", "--operation", "write")
+        ann = Client(c.addresses[0], ssl.create_default_context(cafile=c.environment["FLOTILLA_CA_FILE"]), "ann:" + password)
+        assert visible() == []
+        c.tool("acl", "grant", "ann", "--queue", "eu", "--operation", "read")
+        eventually(lambda: visible() == [("queue", "eu", "a", ["eu"])])
+        c.tool("acl", "grant", "ann", "--topic", "t", "--operation", "read")
+        eventually(lambda: visible() == [("topic", "t", value, ["g", "eu"]) for value in "ab"])
+
+
+if __name__ == "__main__":
+    run_cases(globals())
