@@ -41,7 +41,12 @@ export const MessageDetail = {
     <div class="message-detail">
       <pre tabindex="0" :class="{ wrap: !binary }"><span v-for="token in tokens" :class="token.kind">{{ token.text }}</span></pre>
       <div class="stack">
-        <dl class="pairs">
+        <div class="actions">
+          <a v-if="traceId && route.section !== 'trace'" class="button" :href="link('trace', traceId)">Trace this message</a>
+          <button v-if="size && size === blob.size" @click="download">Download</button>
+          <slot/>
+        </div>
+        <dl class="pairs scroll" tabindex="0">
           <dt>Size</dt><dd>{{ fmt.bytes(size) }}{{ isCut ? ', of which the beginning is shown' : '' }}</dd>
           <template v-if="fmt.excerpt(message, 'key')"><dt>Key</dt><dd>{{ fmt.excerpt(message, 'key', 2000) }}</dd></template>
           <template v-if="message.state">
@@ -53,11 +58,6 @@ export const MessageDetail = {
           </template>
           <template v-if="message.omitted_headers"><dt>Not shown</dt><dd>{{ fmt.plural(message.omitted_headers, 'header') }}</dd></template>
         </dl>
-        <div class="actions">
-          <a v-if="traceId && route.section !== 'trace'" class="button" :href="link('trace', traceId)">Trace this message</a>
-          <button v-if="size && size === blob.size" @click="download">Download</button>
-          <slot/>
-        </div>
       </div>
     </div>`,
 };

@@ -15,7 +15,7 @@ export const SettingsTable = {
   methods: {
     withUnit({ id, value }) {
       const format = id.endsWith('.ms') ? duration : id.endsWith('.bytes') && bytes;
-      return format && value >= 1000 && Number.isSafeInteger(Number(value)) ? format(Number(value)) : '';
+      return format && value >= 1000 && Number.isSafeInteger(Number(value)) ? `(${format(Number(value))})` : '';
     },
     edit(row) {
       ask({

@@ -1,22 +1,21 @@
 // The graph of the routes from exchanges and topics to queues and groups.
 import { inVhost, route } from '../core/route.js';
 
-const BOX = { width: 180, height: 48 }, STEP = { x: 310, y: 68 }, MARGIN = 24; // In pixels.
+const BOX = { width: 180, height: 48 }, STEP = { x: 330, y: 68 }, MARGIN = 24; // In pixels.
 const EDGES_MAX = 300;
 
-/** Returns the nodes, each with the edges that leave it. Parallel edges become one. */
+/** Returns the nodes, each with the edges that leave it and the labels of those that arrive. */
 function buildGraph(edges) {
   const nodes = new Map();
   const node = (kind, name) => {
     const id = `${kind}:${name}`;
-    if (!nodes.has(id)) nodes.set(id, { id, kind, name, column: 0, edges: [], isTarget: false });
+    if (!nodes.has(id)) nodes.set(id, { id, kind, name, column: 0, edges: [], labels: new Set(), isTarget: false });
     return nodes.get(id);
   };
   for (const { from_kind, from: source, to_kind, to: target, kind, label } of edges) {
     const from = node(from_kind, source), to = Object.assign(node(to_kind, target), { isTarget: true });
-    const parallel = from.edges.find(edge => edge.to === to);
-    if (parallel) parallel.label += `, ${label}`;
-    else from.edges.push({ from, to, kind, label: label || (kind === 'dead_letter' ? 'dead letters' : '') });
+    from.edges.push({ from, to, kind, label });
+    if (label || kind === 'dead_letter') to.labels.add(label || 'dead letters');
   }
   return [...nodes.values()];
 }
@@ -48,7 +47,7 @@ function layOut(nodes) {
 function edgesAround(edges, text) {
   const follow = (near, far) => {
     const byNode = Map.groupBy(edges, edge => `${edge[`${near}_kind`]}:${edge[near]}`);
-    const found = new Set(edges.filter(edge => edge[near].includes(text)));
+    const found = new Set(edges.filter(edge => edge[near].toLowerCase().includes(text.toLowerCase())));
     for (const edge of found) byNode.get(`${edge[`${far}_kind`]}:${edge[far]}`)?.forEach(next => found.add(next));
     return found;
   };
@@ -91,11 +90,11 @@ export const Flows = {
             <g v-for="edge in nodes.flatMap(node => node.edges)" class="edge" :class="[edge.kind, { active: [edge.from.id, edge.to.id].includes(active) }]">
               <title>{{ edge.from.name }} to {{ edge.to.name }}: {{ edge.label }}</title>
               <path :d="curve(edge)" marker-end="url(#arrow)"/>
-              <text v-if="edge.to.x > edge.from.x" :x="edge.to.x - 10" :y="edge.to.y + box.height / 2 - 7">{{ cut(edge.label, 15) }}</text>
             </g>
             <a v-for="node in nodes" :key="node.id" :href="link(node.kind + 's', node.name)" :class="node.kind"
                @mouseenter="active = node.id" @mouseleave="active = null">
               <title>{{ node.kind }} {{ node.name }}</title>
+              <text class="label" :x="node.x - 10" :y="node.y + box.height / 2 - 7">{{ cut([...node.labels].join(', '), 18) }}</text>
               <rect :x="node.x" :y="node.y" v-bind="box" rx="8"/>
               <text class="kind" :x="node.x + 12" :y="node.y + 18">{{ node.kind }}</text>
               <text :x="node.x + 12" :y="node.y + 37">{{ cut(node.name || '(default)', 20) }}</text>

@@ -28,6 +28,7 @@ function health({ nodes, controller, partitions, leaderless }, alerts) {
 const AlertList = {
   props: ['alerts'],
   data: () => ({ limit: ALERTS_SHOWN }),
+  computed: { kinds() { return [...Map.groupBy(this.alerts, alert => alert.message).values()]; } },
   methods: {
     subject({ code, queue, vhost, group }) {
       return queue ? link('queues', queue, { vhost, tab: code.includes('dead') ? 'dead' : '' }) : group && link('groups', group);
@@ -35,14 +36,17 @@ const AlertList = {
   },
   template: `
     <section class="card flush" aria-label="Active alerts">
-      <div v-for="alert in alerts.slice(0, limit)" class="alert">
-        <span class="badge" :class="alert.severity === 'error' ? 'bad' : 'warn'">{{ alert.severity }}</span>
-        <div><b>{{ fmt.sentence(alert.message) }}</b><p class="muted">{{ fmt.sentence(alert.advice) }}</p></div>
-        <span class="muted">{{ fmt.ago(alert.since_ms) }}</span>
-        <a v-if="subject(alert)" class="button" :href="subject(alert)">Inspect</a>
-        <a class="button" :href="manualLink(alert.runbook)">Runbook</a>
+      <div v-for="same in kinds.slice(0, limit)" class="alert">
+        <span class="badge" :class="same[0].severity === 'error' ? 'bad' : 'warn'">{{ same[0].severity }}</span>
+        <div>
+          <b>{{ fmt.sentence(same[0].message) }}</b>
+          <a v-for="alert in same.slice(0, limit)" class="badge" :class="{ info: subject(alert) }" :href="subject(alert)">{{ alert.queue || alert.subject }}</a>
+          <p class="muted">{{ fmt.sentence(same[0].advice) }}</p>
+        </div>
+        <span class="muted">{{ fmt.ago(Math.min(...same.map(alert => alert.since_ms))) }}</span>
+        <a class="button" :href="manualLink(same[0].runbook)">Runbook</a>
       </div>
-      <footer v-if="alerts.length > limit"><button @click="limit = Infinity">Show all {{ alerts.length }} alerts</button></footer>
+      <footer v-if="[kinds, ...kinds].some(list => list.length > limit)"><button @click="limit = Infinity">Show all {{ alerts.length }} alerts</button></footer>
     </section>`,
 };
 
@@ -89,7 +93,7 @@ const Charts = {
       <error-note v-if="error && error.status" :error="error"/>
       <div class="charts">
         <time-chart title="Messages" v-bind="shared" :format="fmt.rate" :series="{ records_in_per_s: 'In', records_out_per_s: 'Out' }"/>
-        <time-chart title="Bytes per second" v-bind="shared" :format="fmt.bytes" :series="{ bytes_in_per_s: 'In', bytes_out_per_s: 'Out' }"/>
+        <time-chart title="Throughput" v-bind="shared" :format="fmt.byteRate" :series="{ bytes_in_per_s: 'In', bytes_out_per_s: 'Out' }"/>
         <time-chart title="Publish latency" v-bind="shared" :format="microseconds" :series="{ produce_p50_us: 'Median', produce_p99_us: 'p99' }"/>
         <time-chart title="Backlog" v-bind="shared" :format="fmt.count" :series="{ lag_records: 'Group lag', queue_ready: 'In queues' }"/>
       </div>
