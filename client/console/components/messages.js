@@ -79,19 +79,19 @@ const MessageRow = {
 };
 
 /**
- * The results of a search. `step({cursor, limit}, signal)` returns {messages, scanned, cursor}, and a new function
+ * The results of a search. `step({cursor, limit}, signal)` returns {messages, scanned, skipped, cursor}, and a new function
  * starts a new search. The slots are "empty", "actions" for one message, and "selection", which adds check boxes.
  */
 export const MessageList = {
   components: { MessageRow },
   props: ['step'],
-  data: () => ({ messages: [], selected: [], cursor: undefined, scanned: 0, busy: false, error: null, controller: null }),
+  data: () => ({ messages: [], selected: [], cursor: undefined, scanned: 0, skipped: [], busy: false, error: null, controller: null }),
   created() { this.$watch(() => [this.step, session.changes], this.restart, { immediate: true }); },
   beforeDestroy() { this.controller.abort(); },
   methods: {
     restart() {
       this.controller?.abort();
-      Object.assign(this, { messages: [], selected: [], cursor: undefined, scanned: 0, controller: new AbortController() });
+      Object.assign(this, { messages: [], selected: [], cursor: undefined, scanned: 0, skipped: [], controller: new AbortController() });
       this.more();
     },
     async more() {
@@ -103,6 +103,7 @@ export const MessageList = {
           signal.throwIfAborted();
           this.messages.push(...result.messages.map(Object.freeze));
           this.scanned += result.scanned ?? 0;
+          this.skipped = [...new Set([...this.skipped, ...(result.skipped ?? []).map(row => row.partition)])];
           this.cursor = result.cursor;
           if (!this.cursor) break;
         }
@@ -116,6 +117,7 @@ export const MessageList = {
   template: `
     <div class="stack">
       <error-note :error="error"/>
+      <p v-if="skipped.length" class="note warn">The list is incomplete, because {{ fmt.plural(skipped.length, 'partition') }} could not be read.</p>
       <div v-if="messages.length || cursor" class="card flush messages" :class="{ selectable: $scopedSlots.selection }">
         <div class="message-line heading"><span>Time</span><span>Partition / offset</span><span>Key</span><span>Value</span></div>
         <div v-for="m in messages" :key="m.partition + '/' + m.offset" class="message">
@@ -129,7 +131,7 @@ export const MessageList = {
         </footer>
       </div>
       <p v-else-if="busy" class="loading">Loading…</p>
-      <slot v-else-if="!error" name="empty"/>
+      <slot v-else-if="!error && !skipped.length" name="empty"/>
     </div>`,
 };
 

@@ -36,8 +36,9 @@ export const DeadLetters = {
         do {
           const result = await request('GET', inVhost(`${this.url}/dead-letters`, { cursor }), { signal });
           for (const group of result.groups.filter(({ queue }) => !this.origin || queue === this.origin)) {
-            const { count = 0, newest_ms = 0 } = groups.get(group.filter) ?? {};
-            groups.set(group.filter, { ...group, count: count + group.count, newest_ms: Math.max(newest_ms, group.newest_ms) });
+            const id = group.filter ?? JSON.stringify([group.queue, group.reason, group.error]);
+            const { count = 0, newest_ms = 0 } = groups.get(id) ?? {};
+            groups.set(id, { ...group, count: count + group.count, newest_ms: Math.max(newest_ms, group.newest_ms) });
           }
           cursor = result.cursor;
         } while (cursor && ++requests < SUMMARY_REQUESTS_MAX);
@@ -114,7 +115,8 @@ export const DeadLetters = {
           <td class="long"><a :href="link('queues', row.queue)">{{ row.queue }}</a></td>
           <td class="number">{{ fmt.count(row.count) }}</td>
           <td class="number">{{ fmt.ago(row.newest_ms) }}</td>
-          <td class="number">
+          <td v-if="!row.filter" class="number muted">Select these messages below.</td>
+          <td v-else class="number">
             <a v-if="row.filter !== route.query.filter" class="button" :href="link('queues', route.name, { tab: 'dead', filter: row.filter })">Show</a>
             <button class="danger" @click="discard(ofGroup(row))">Discard</button>
             <button @click="redrive(ofGroup(row))">Redrive</button>
