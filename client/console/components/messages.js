@@ -10,7 +10,7 @@ const PAGE_REQUESTS_MAX = 20; // A search pauses after this many steps, so that 
 /** Returns the id by which a header's message can be traced, or undefined. */
 function traceId({ name = '', value }) {
   if (/^traceparent$/i.test(name)) return value?.split('-')[1];
-  return /correlation[-_]?id$/i.test(name) ? value : undefined;
+  return /(correlation|^(x.?)?request).?id$/i.test(name) ? value : undefined;
 }
 
 /** The headers and the value of a message. The slot holds further actions. */

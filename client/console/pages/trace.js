@@ -4,36 +4,37 @@ import { path } from '../core/api.js';
 import { plural, words } from '../core/format.js';
 import { go, link } from '../core/route.js';
 
-const header = (message, name) => message.headers.find(h => h.name === name)?.value;
+const EVENTS = { published: 'Published to', dead_lettered: 'Dead-lettered to', redriven: 'Redriven to' };
+const TONES = { settled: 'good', committed: 'good', dead_lettered: 'bad', aborted: 'bad', delayed: 'warn', filtered: '', skipped: '' };
 
 const TraceStep = {
   components: { MessageDetail },
   props: ['message', 'startMs'],
   data: () => ({ open: false }),
   computed: {
+    isDead() { return this.message.event === 'dead_lettered'; },
+    verb() { return EVENTS[this.message.event]; },
     death() {
-      const [queue, reason, error, deliveries] = ['queue', 'reason', 'error', 'deliveries'].map(n => header(this.message, `flotilla-dead-${n}`));
-      return queue && `Failed in ${queue} after ${plural(Number(deliveries), 'attempt')} (${words(reason ?? 'unknown')})${error ? `: ${error}` : ''}`;
-    },
-    verb() {
-      if (this.death) return 'Dead-lettered to';
-      return header(this.message, 'flotilla-death') ? 'Redriven to' : 'Published to';
+      const { deaths: [latest], dead_deliveries: attempts, dead_error: error } = this.message;
+      const after = attempts ? ` after ${plural(attempts, 'attempt')}` : '';
+      return latest && `Failed in ${latest.queue}${after} (${words(latest.reason)})${error ? `: ${error}` : ''}`;
     },
     place() {
       const { kind, name, vhost, partition, offset } = this.message;
-      return kind === 'topic' ? link('topics', name, { partition, offset }) : link('queues', name, { vhost, tab: this.death && 'dead' });
+      return kind === 'topic' ? link('topics', name, { partition, offset }) : link('queues', name, { vhost, tab: this.isDead ? 'dead' : '' });
     },
   },
-  methods: { tone: state => ({ acknowledged: 'good', settled: 'good', dead: 'bad', dead_lettered: 'bad', delayed: 'warn' })[state] ?? 'info' },
+  methods: { tone: state => TONES[state] ?? 'info' },
   template: `
-    <li :class="{ failed: death }">
+    <li :class="{ failed: isDead }">
       <span class="elapsed">+{{ fmt.duration(message.timestamp_ms - startMs) }}</span>
       <div class="card stack">
         <div class="section-header">
           <h2>{{ verb }} {{ message.kind }} <a :href="place">{{ message.name }}</a></h2>
           <span class="muted">partition {{ message.partition }}, offset {{ message.offset }} · {{ fmt.time(message.timestamp_ms) }}</span>
         </div>
-        <p v-if="death" class="note bad">{{ death }}</p>
+        <p v-if="death" :class="isDead ? 'note bad' : 'muted'">{{ death }}</p>
+        <p v-if="message.transaction">Transaction <span class="badge" :class="tone(message.transaction)">{{ message.transaction }}</span></p>
         <div v-if="message.groups.length || message.queues.length" class="readers">
           <span v-for="group in message.groups">
             Group <a :href="link('groups', group.name)">{{ group.name }}</a>
@@ -42,7 +43,7 @@ const TraceStep = {
           <span v-for="queue in message.queues">
             Queue <a :href="link('queues', queue.name, { vhost: queue.vhost })">{{ queue.name }}</a>
             <span class="badge" :class="tone(queue.state)">{{ fmt.words(queue.state) }}</span>
-            <span v-if="queue.deliveries" class="muted">delivered {{ fmt.plural(queue.deliveries, 'time') }}, {{ fmt.plural(queue.failures, 'failure') }}</span>
+            <span v-if="queue.deliveries" class="muted">delivered {{ fmt.plural(queue.deliveries, 'time') }}{{ queue.failures ? ', ' + fmt.plural(queue.failures, 'failure') : '' }}</span>
           </span>
         </div>
         <details @toggle="open = $event.target.open">
