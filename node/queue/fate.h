@@ -4,16 +4,16 @@
 
 #include "proto/queue/message.h"
 
-enum fate_kind {
-    FATE_UNKNOWN, /* This replica does not serve the queue. */
-    FATE_UNSETTLED,
-    FATE_SETTLED,  /* The table keeps neither the outcome nor the counts. */
-    FATE_FILTERED, /* The record of a topic is not for this queue. */
-    FATE_SKIPPED,  /* The record of a topic precedes the queue's start or its last purge. */
+enum message_fate_kind {
+    MESSAGE_FATE_UNKNOWN, /* This replica does not serve the queue. */
+    MESSAGE_FATE_UNSETTLED,
+    MESSAGE_FATE_SETTLED,  /* The table keeps neither the outcome nor the counts. */
+    MESSAGE_FATE_FILTERED, /* The record of a topic is not for this queue. */
+    MESSAGE_FATE_SKIPPED,  /* The record of a topic precedes the queue's start or its last purge. */
 };
 
 struct message_fate {
-    enum fate_kind kind;
+    enum message_fate_kind kind;
     /* The remaining fields are 0 unless the message is unsettled. */
     enum message_state state;
     uint32_t deliveries, failures;

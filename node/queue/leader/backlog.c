@@ -49,20 +49,20 @@ struct message_fate backlog_fate(const struct served_queue *q, const struct reco
     const struct queue_log *log = q->leader->log;
     const struct range *open = range_set_at(&q->state->open, record->offset);
     if (open != NULL)
-        return (struct message_fate){FATE_UNSETTLED, open->state, open->deliveries, open->failures,
+        return (struct message_fate){MESSAGE_FATE_UNSETTLED, open->state, open->deliveries, open->failures,
                                      open->state == MESSAGE_DELAYED ? open->time_ms : 0};
     if (!log->is_private && !served_queue_selects(q, record))
-        return (struct message_fate){.kind = FATE_FILTERED};
+        return (struct message_fate){.kind = MESSAGE_FATE_FILTERED};
     if (!log->is_private && record->offset < q->state->floor)
-        return (struct message_fate){.kind = FATE_SKIPPED};
+        return (struct message_fate){.kind = MESSAGE_FATE_SKIPPED};
     struct message_facts facts;
     message_facts_of(record, &facts);
     if (!awaits_take_up(q, record->offset, &facts))
-        return (struct message_fate){.kind = FATE_SETTLED};
+        return (struct message_fate){.kind = MESSAGE_FATE_SETTLED};
     if (facts.due_ms > log->ops->time_ms(log))
         return (struct message_fate){
-            .kind = FATE_UNSETTLED, .state = MESSAGE_DELAYED, .due_ms = facts.due_ms};
-    return (struct message_fate){.kind = FATE_UNSETTLED, .state = MESSAGE_READY};
+            .kind = MESSAGE_FATE_UNSETTLED, .state = MESSAGE_DELAYED, .due_ms = facts.due_ms};
+    return (struct message_fate){.kind = MESSAGE_FATE_UNSETTLED, .state = MESSAGE_READY};
 }
 
 struct range backlog_skip_range(const struct served_queue *q, int64_t offset,

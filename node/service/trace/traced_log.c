@@ -141,9 +141,10 @@ static const char *state_name(const struct message_fate *fate)
                                          [MESSAGE_LEASED] = "leased",
                                          [MESSAGE_DELAYED] = "delayed",
                                          [MESSAGE_MOVING] = "moving"};
-    static const char *const kinds[] = {
-        [FATE_SETTLED] = TRACE_SETTLED, [FATE_FILTERED] = "filtered", [FATE_SKIPPED] = "skipped"};
-    return fate->kind == FATE_UNSETTLED ? states[fate->state] : kinds[fate->kind];
+    static const char *const kinds[] = {[MESSAGE_FATE_SETTLED] = TRACE_SETTLED,
+                                        [MESSAGE_FATE_FILTERED] = "filtered",
+                                        [MESSAGE_FATE_SKIPPED] = "skipped"};
+    return fate->kind == MESSAGE_FATE_UNSETTLED ? states[fate->state] : kinds[fate->kind];
 }
 
 static void describe_queues(const struct traced_log *log, const struct record *record, struct findings *f,
@@ -152,11 +153,11 @@ static void describe_queues(const struct traced_log *log, const struct record *r
     for (size_t i = 0; i < log->queue_count; i++) {
         const struct queue_meta *q = log->queues[i];
         struct message_fate fate = queue_host_fate(log->session->service->queue_host, log->id, q->id, record);
-        if (fate.kind == FATE_UNKNOWN) {
+        if (fate.kind == MESSAGE_FATE_UNKNOWN) {
             findings_add_problem(f, "partition %u of queue %s is still starting", log->partition, q->name);
             continue;
         }
-        if (log->topic == NULL && (fate.kind == FATE_FILTERED || fate.kind == FATE_SKIPPED))
+        if (log->topic == NULL && (fate.kind == MESSAGE_FATE_FILTERED || fate.kind == MESSAGE_FATE_SKIPPED))
             continue;
         m->queues = findings_grow(f, m->queues, m->n_queues);
         Flotilla__Trace__Queue *to = m->queues[m->n_queues++] = findings_allocate(f, sizeof(*to));
@@ -164,8 +165,8 @@ static void describe_queues(const struct traced_log *log, const struct record *r
         to->vhost = findings_text(f, q->vhost);
         to->name = findings_text(f, q->name);
         to->state = findings_text(f, state_name(&fate));
-        to->deliveries = fate.kind == FATE_UNSETTLED ? (int64_t)fate.deliveries : -1;
-        to->failures = fate.kind == FATE_UNSETTLED ? (int64_t)fate.failures : -1;
+        to->deliveries = fate.kind == MESSAGE_FATE_UNSETTLED ? (int64_t)fate.deliveries : -1;
+        to->failures = fate.kind == MESSAGE_FATE_UNSETTLED ? (int64_t)fate.failures : -1;
         to->due_ms = fate.due_ms;
     }
 }
