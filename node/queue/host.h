@@ -47,9 +47,9 @@ const struct queue_log *queue_host_transient_log(const struct queue_host *host, 
 void queue_host_definitions_changed(struct queue_host *host);
 
 /* Visits the queue partitions in this node's metrics that have ready messages, or in which messages have
- * become dead letters since the env_now_ms `since_ms`. The messages in a dead-letter queue do not count as
+ * become dead letters within the last `window_ms`. The messages in a dead-letter queue do not count as
  * ready. */
-void queue_host_each_backlog(const struct queue_host *host, uint64_t since_ms,
+void queue_host_each_backlog(const struct queue_host *host, uint64_t window_ms,
                              void (*each)(void *data, const struct queue_meta *q, uint64_t ready,
                                           bool has_dead_letters),
                              void *data);

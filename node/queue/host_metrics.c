@@ -196,14 +196,15 @@ void host_metrics_wake(struct queue_host *host)
         env_timer_start(host->options.env, &host->metrics.refresh, REFRESH_MS * NS_PER_MS, on_refresh);
 }
 
-void queue_host_each_backlog(const struct queue_host *host, uint64_t since_ms,
+void queue_host_each_backlog(const struct queue_host *host, uint64_t window_ms,
                              void (*each)(void *data, const struct queue_meta *q, uint64_t ready,
                                           bool has_dead_letters),
                              void *data)
 {
     for (const struct queue_series *s = host->metrics.series; s != NULL; s = s->hh.next) {
         uint64_t ready = s->gauges[GAUGE_DEAD] > 0 ? 0 : (uint64_t)s->gauges[GAUGE_READY];
-        bool has_dead_letters = s->dead_letter_ms != 0 && s->dead_letter_ms >= since_ms;
+        bool has_dead_letters =
+            s->dead_letter_ms != 0 && env_now_ms(host->options.env) - s->dead_letter_ms < window_ms;
         if (ready == 0 && !has_dead_letters)
             continue;
         const struct queue_meta *q = metadata_queue_by_id(host_metadata(host), s->key.queue_id);

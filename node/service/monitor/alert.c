@@ -6,17 +6,17 @@
 
 enum { WARNING, ERROR };
 
-#define RUNBOOK(anchor) "reference/alerts.md#" anchor
 #define DISK_RUNBOOK    "how-to/troubleshoot.md#the-disk-is-full"
 #define UPGRADE_RUNBOOK "how-to/upgrade.md#upgrade-the-cluster"
 
 static const struct alert_rule rules[] = {
     {"node_down", ALERT_ON_NODE, ERROR, 400, 400, "how-to/replace-a-disk.md#restart-a-failed-node",
      "Start the node, or repair the network to its peer port. Stop no other node meanwhile."},
-    {"leaderless", ALERT_ON_CLUSTER, ERROR, 3000, 400, RUNBOOK("partitions-lack-a-leader-or-replicas"),
+    {"leaderless", ALERT_ON_CLUSTER, ERROR, 3000, 400,
+     "reference/alerts.md#partitions-lack-a-leader-or-replicas",
      "Start the missing nodes. A partition needs a majority of its replicas."},
     {"under_replicated", ALERT_ON_CLUSTER, WARNING, 5000, 1400,
-     RUNBOOK("partitions-lack-a-leader-or-replicas"),
+     "reference/alerts.md#partitions-lack-a-leader-or-replicas",
      "Start the missing nodes, or wait until they have caught up. Stop no other node meanwhile."},
     {"replica_missing", ALERT_ON_CLUSTER, WARNING, 30000, 5000, "how-to/remove-a-node.md#remove-a-dead-node",
      "Add a node, or lower the replication factor."},
@@ -24,11 +24,11 @@ static const struct alert_rule rules[] = {
      "Run flotilla cluster recover."},
     {"disk_filling", ALERT_ON_NODE, WARNING, 0, 600000, DISK_RUNBOOK,
      "Enlarge the disk or shorten retention before it is full."},
-    {"dead_letters", ALERT_ON_QUEUE, WARNING, 0, 60000, RUNBOOK("dead-letters-arrive"),
+    {"dead_letters", ALERT_ON_QUEUE, WARNING, 0, 10000, "reference/alerts.md#dead-letters-arrive",
      "Read the errors with flotilla queue dead list, fix the cause, and redrive the messages."},
-    {"queue_backlog", ALERT_ON_QUEUE, WARNING, 0, 20000, RUNBOOK("a-backlog-grows"),
+    {"queue_backlog", ALERT_ON_QUEUE, WARNING, 0, 20000, "reference/alerts.md#a-backlog-grows",
      "Start or add consumers, resume the queue, or delete it if it is abandoned."},
-    {"group_backlog", ALERT_ON_GROUP, WARNING, 0, 20000, RUNBOOK("a-backlog-grows"),
+    {"group_backlog", ALERT_ON_GROUP, WARNING, 0, 20000, "reference/alerts.md#a-backlog-grows",
      "Start or add consumers before retention deletes unread records, or delete the group if it is "
      "abandoned."},
 

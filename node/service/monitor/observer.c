@@ -14,6 +14,8 @@
 /* A health check visits every partition. In a stable cluster, its interval grows with their number, so that
  * the cost of an idle node does not. */
 enum { CHECK_MIN_MS = 900, CHECK_MS_PER_PARTITION = 3 };
+/* One dead letter is reported for this long, so that it also reaches a writer of events that starts later. */
+enum { DEAD_LETTER_WINDOW_MS = 50000 };
 
 /* A queue or a consumer group. The counts of a queue cover the partitions that this node leads. */
 struct watched {
@@ -79,7 +81,7 @@ static void sample_backlogs(struct observer *o)
         w->backlog = 0;
         w->has_dead_letters = false;
     }
-    queue_host_each_backlog(o->service->queue_host, o->sampled_ms, count_queue, o);
+    queue_host_each_backlog(o->service->queue_host, DEAD_LETTER_WINDOW_MS, count_queue, o);
     consumer_lag_each(&o->lag, count_group, o);
     HASH_ITER (hh, o->watched, w, next) {
         backlog_trend_add(&w->trend, w->backlog);

@@ -4,7 +4,7 @@
 
 enum {
     BACKLOG_WINDOW = 20000 / HISTORY_INTERVAL_MS,
-    BACKLOG_RISES = 3,
+    BACKLOG_RISES = 4,
     DISK_WINDOW_MINUTES = 5,
     DISK_WINDOW = DISK_WINDOW_MINUTES * 60000 / HISTORY_INTERVAL_MS,
     DISK_HORIZON_MINUTES = 4 * 60,
@@ -12,12 +12,8 @@ enum {
 
 void backlog_trend_add(struct backlog_trend *t, uint64_t backlog)
 {
-    if (t->has_grown) {
-        t->peak = backlog > t->peak ? backlog : t->peak;
-        if (backlog <= t->peak / 2)
-            *t = (struct backlog_trend){.previous_minimum = backlog};
-        return;
-    }
+    if (t->has_grown && backlog <= t->peak / 2)
+        *t = (struct backlog_trend){.previous_minimum = backlog};
     if (t->measurements == 0 || backlog < t->minimum)
         t->minimum = backlog;
     if (++t->measurements < BACKLOG_WINDOW)
@@ -25,8 +21,9 @@ void backlog_trend_add(struct backlog_trend *t, uint64_t backlog)
     t->measurements = 0;
     t->rises = t->minimum > t->previous_minimum ? t->rises + 1 : 0;
     t->previous_minimum = t->minimum;
-    t->has_grown = t->rises >= BACKLOG_RISES && t->minimum >= BACKLOG_ALERT_MIN;
-    t->peak = backlog;
+    t->has_grown |= t->rises >= BACKLOG_RISES && t->minimum >= BACKLOG_ALERT_MIN;
+    if (t->has_grown && t->minimum > t->peak)
+        t->peak = t->minimum;
 }
 
 void disk_trend_add(struct disk_trend *t, uint64_t free_bytes, uint64_t size_bytes)

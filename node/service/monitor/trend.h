@@ -8,12 +8,12 @@
 
 enum { BACKLOG_ALERT_MIN = 1000 };
 
-/* A backlog grows if its minimum has risen in each of three windows of 20 s, and is at least
+/* A backlog grows if its minimum has risen in each of four windows of 20 s, and is at least
  * BACKLOG_ALERT_MIN. The minimum ignores bursts, and the sawtooth of periodic commits. The backlog has
  * recovered at half of its peak. */
 struct backlog_trend {
     bool has_grown;
-    uint64_t peak;
+    uint64_t peak; /* The highest minimum since it has grown. */
     uint64_t minimum, previous_minimum;
     unsigned measurements; /* In the current window. */
     unsigned rises;

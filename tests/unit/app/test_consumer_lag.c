@@ -1,6 +1,8 @@
 /* Tests the consumer lag metrics that group coordinators export for local and remote partitions. */
 #include "node/app/node_internal.h"
 #include "node/coordinator/offsets/offsets.h"
+#include "node/service/monitor/consumer_lag.h"
+#include "node/service/monitor/monitor.h"
 #include "proto/util/units.h"
 #include "tests/unit/support/local_nodes.h"
 #include <setjmp.h>
@@ -165,12 +167,46 @@ static void test_lag_series_are_limited_in_number_and_removed_with_their_topic(v
     assert_int_equal(exported("flotilla_consumer_lag_records{"), 0);
 }
 
+static void count_backlog_alert(void *count, const struct alert *alert)
+{
+    *(unsigned *)count +=
+        strcmp(alert->rule->code, "group_backlog") == 0 && strcmp(alert->name, "billing") == 0;
+}
+
+/* Returns the number of alerts about the group's backlog on a node, a second later. */
+static unsigned backlog_alerts(unsigned index)
+{
+    unsigned count = 0;
+    const struct session session = {.service = &cluster.nodes[index]->service};
+    sim_run_for(cluster.sim, NS_PER_S);
+    assert_int_equal(monitor_each_alert(&session, count_backlog_alert, &count), 0);
+    return count;
+}
+
+static void test_growing_lag_stays_one_alert_across_a_failover(void **state)
+{
+    (void)state;
+    create_orders(1, NODES);
+    uint32_t coordinator = commit("billing", 1, 0), other = coordinator % NODES;
+    int seconds = 0;
+    for (; seconds < 100 && backlog_alerts(other) == 0; seconds++)
+        produce_records(0, 50);
+    assert_in_range(seconds, 70, 90);
+    local_nodes_stop_node(&cluster, coordinator - 1, true);
+    for (int i = 0; i < 40; i++)
+        assert_int_equal(backlog_alerts(other), 1);
+    commit("billing", 1, 50 * seconds);
+    sim_run_for(cluster.sim, 30 * NS_PER_S);
+    assert_int_equal(backlog_alerts(other), 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, local_nodes_tear_down)
     const struct CMUnitTest tests[] = {
         TEST(test_lag_tracks_produces_and_commits_of_partitions_on_other_nodes),
         TEST(test_new_coordinator_exports_lag_after_failover),
+        TEST(test_growing_lag_stays_one_alert_across_a_failover),
         TEST(test_group_name_with_quotes_and_invalid_utf8_is_encoded),
         TEST(test_lag_series_are_limited_in_number_and_removed_with_their_topic),
     };

@@ -4,6 +4,7 @@
 #include "node/frontend/native/node_info.h"
 #include "node/service/access/authorize.h"
 #include "node/service/addresses.h"
+#include "node/service/admin/admin.h"
 #include "proto/error.h"
 #include <stdio.h>
 #include <string.h>
@@ -185,9 +186,26 @@ static bool fill_partitions(struct request *r, const struct topic_meta *topic,
     return response->partitions != NULL;
 }
 
+static void on_events_topic_created(struct admin_req *req, int status)
+{
+    struct request *r = req->data;
+    if (status != 0)
+        request_fail(r, status, req->message);
+    else if ((status = request_check_output(r)) != 0)
+        request_fail(r, status, NULL);
+    else
+        native_describe_topic(r, r->message);
+}
+
 void native_describe_topic(struct request *r, const ProtobufCMessage *message)
 {
     const Flotilla__DescribeTopicRequest *m = (const Flotilla__DescribeTopicRequest *)message;
+    if (admin_must_create_events_topic(r->server->service, m->name)) {
+        struct admin_req *req = request_state(r, sizeof(*req));
+        req->data = r;
+        admin_create_events_topic(request_session(r), req, on_events_topic_created);
+        return;
+    }
     const struct topic_meta *topic;
     int error = view_find_routable_topic(request_session(r), m->name, &topic);
     if (error != 0) {
