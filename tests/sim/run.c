@@ -8,6 +8,7 @@
 #include "node/env/sabotage.h"
 #include "tests/sim/api/api_workload.h"
 #include "tests/sim/checkers/access_changes.h"
+#include "tests/sim/checkers/alert_events.h"
 #include "tests/sim/checkers/checks.h"
 #include "tests/sim/checkers/metadata_checks.h"
 #include "tests/sim/checkers/placement_checks.h"
@@ -76,6 +77,7 @@ struct run {
     bool changes_access;
     struct access_workload security;
     struct votes votes;
+    struct alert_events events;
     struct quiescent_groups quiescent_groups;
     struct upgrader upgrader;
     unsigned pending_searches;
@@ -206,6 +208,17 @@ static bool has_membership(const struct run_options *o)
     if (o->sabotage != 0 || o->guards_off != 0)
         return (o->sabotage & MEMBERSHIP_SABOTAGES) != 0;
     return o->seed % 3 != 0 && o->seed % 7 % 2 == o->seed / 32 % 2 && o->scenario != SCENARIO_LOST_MAJORITY;
+}
+
+/* Returns true if the run has the topic __events. The runs with new binaries and fixed nodes
+ * do. */
+static bool has_events(const struct run *r)
+{
+    const struct run_options *o = r->options;
+    if (o->sabotage != 0 || o->guards_off != 0)
+        return (o->sabotage & SABOTAGE_BIT(SABOTAGE_EVENTS_UNREAD)) != 0;
+    return o->seed % 3 != 0 && !has_membership(o) && r->cluster.count >= 3 &&
+           r->scenario != SCENARIO_LOST_MAJORITY;
 }
 
 /* Returns true if access control is enforced. By default, it is in every third run without a deliberate
@@ -356,6 +369,7 @@ static void set_up(struct run *r, struct run_result *result)
     upgrader_init(&r->upgrader, &r->cluster, old_nodes != 0);
     quiescent_groups_init(&r->quiescent_groups, &r->cluster, &r->history);
     votes_init(&r->votes, &r->cluster, &r->history);
+    r->events = (struct alert_events){.cluster = &r->cluster, .history = &r->history};
     workload_init(&r->workload, r->sim, &r->history, has_membership(r->options) ? r->plan.machines : count,
                   options.is_secure);
     if (r->workload.replicas > count)
@@ -467,7 +481,7 @@ static void prepare_for_transactions(struct run *r)
     history_fail(&r->history, "no progress: after %d s, %s", START_MS / 1000, why);
 }
 
-static void prepare_for_membership(struct run *r)
+static void await_upgrade(struct run *r)
 {
     char why[256] = "";
     for (uint64_t end_ms = now_ms(r) + START_MS; now_ms(r) < end_ms && step(r);)
@@ -491,6 +505,14 @@ static void await_compacted_topic(struct run *r)
         if (compaction_workload_set_up(r->compaction))
             return;
     history_fail(&r->history, "no progress: the compacted topic does not exist after %d s", START_MS / 1000);
+}
+
+static void await_events(struct run *r, bool (*done)(struct alert_events *e), const char *expectation)
+{
+    for (uint64_t end_ms = now_ms(r) + CONVERGE_MS; now_ms(r) < end_ms && step(r);)
+        if (done(&r->events))
+            return;
+    history_fail(&r->history, "after %d s, " EVENTS_TOPIC " does not %s", CONVERGE_MS / 1000, expectation);
 }
 
 static void start(struct run *r)
@@ -519,8 +541,10 @@ static void start(struct run *r)
         await_compacted_topic(r);
     if (r->api != NULL)
         prepare_for_api(r);
-    if (has_membership(r->options))
-        prepare_for_membership(r);
+    if (has_membership(r->options) || has_events(r))
+        await_upgrade(r);
+    if (has_events(r))
+        await_events(r, alert_events_set_up, "exist");
 }
 
 /* Crashes a voter whose vote has elected a leader but may not be durable yet. A correct node almost never
@@ -692,6 +716,23 @@ static void audit(struct run *r)
         audit_searches(r);
 }
 
+/* Checks the events of the faults, and then those of the failure of their writer or of the controller. */
+static void audit_events(struct run *r)
+{
+    if (!has_events(r))
+        return;
+    note(r, "audit the events");
+    await_events(r, alert_events_are_current, "report all nodes as up");
+    struct sim_node *victim =
+        sim_random(r->sim, 2) == 0 ? alert_events_writer(&r->events) : cluster_controller_node(&r->cluster);
+    if (victim == NULL)
+        return;
+    cluster_kill(victim, 2 * CONVERGE_MS * (uint64_t)MS);
+    await_events(r, alert_events_are_current, "report a killed node");
+    victim->restart_ns = sim_now_ns(r->sim);
+    await_events(r, alert_events_are_current, "report the return of a node");
+}
+
 static void lose_majority(struct run *r)
 {
     queue_workload_stop_checks(r->queues);
@@ -701,7 +742,8 @@ static void lose_majority(struct run *r)
 
 void run_seed(const struct run_options *options, struct run_result *result)
 {
-    static void (*const phases[])(struct run * r) = {start, run_faults, heal, converge, audit, lose_majority};
+    static void (*const phases[])(struct run * r) = {start, run_faults,   heal,         converge,
+                                                     audit, audit_events, lose_majority};
     struct run *r = memory_zalloc(sizeof(*r));
     r->options = options;
     set_up(r, result);
