@@ -316,6 +316,48 @@ int flotilla_balance_describe(struct flotilla_client *client, enum flotilla_bala
 int flotilla_balance_pause(struct flotilla_client *client, int paused, int timeout_ms, char *error,
                            size_t error_size);
 
+struct flotilla_alert {
+    const char *code;    /* A stable code such as "node_down". See docs/reference/alerts.md. */
+    const char *subject; /* The affected object, such as "node 2". */
+    const char *message;
+    const char *advice;
+    const char *runbook; /* A path in the documentation. */
+    int64_t since_ms;    /* Milliseconds since 1970. */
+    int warning;         /* Zero for an error. */
+};
+struct flotilla_alert_list {
+    const struct flotilla_alert *const *alerts; /* The errors come first. */
+    size_t count;
+};
+/* Lists the firing alerts of the whole cluster, as one node sees it. The call needs no majority. */
+int flotilla_alert_list(struct flotilla_client *client, int timeout_ms,
+                        const struct flotilla_alert_list **list, char *error, size_t error_size);
+
+struct flotilla_connection_info {
+    const char *id;
+    uint32_t node_id;
+    const char *protocol, *listener, *peer, *user, *client_id;
+    int encrypted;
+    int64_t connected_ms;         /* Milliseconds since 1970. */
+    uint64_t bytes_in, bytes_out; /* Received and sent by the node. */
+};
+struct flotilla_connection_list {
+    const struct flotilla_connection_info *const *connections; /* By node, and then oldest first. */
+    size_t count;
+    size_t total;                  /* The matches on all pages. */
+    const uint32_t *missing_nodes; /* The nodes that did not respond. */
+    size_t missing_node_count;
+};
+enum { FLOTILLA_CONNECTIONS_SKIP_MAX = 20000, FLOTILLA_CONNECTIONS_PAGE_MAX = 1000 };
+/* Lists a page of the client connections of all nodes. `search` is NULL, or a part of the protocol, listener,
+ * peer, user or client id. */
+int flotilla_connection_list(struct flotilla_client *client, const char *search, uint32_t skip,
+                             uint32_t limit, int timeout_ms, const struct flotilla_connection_list **list,
+                             char *error, size_t error_size);
+/* Closes a connection of that list. Its client may connect again. */
+int flotilla_connection_close(struct flotilla_client *client, const char *id, int timeout_ms, char *error,
+                              size_t error_size);
+
 struct flotilla_surviving_replica {
     uint32_t node_id;
     int64_t end_offset; /* -1 if the node cannot open the replica before the metadata log is recovered. */

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """test_monitor.py BUILD_DIR [CASE...]: tests the history, the alerts, their events and the connections on real clusters."""
 import json
-import subprocess
 import sys
+import time
 
 sys.dont_write_bytecode = True
 import amqp_client
@@ -77,6 +77,20 @@ def test_queue_receives_the_failures_of_the_controller_and_the_writer():
             assert nodes[0]("GET", "/connections")["missing_nodes"] == [2, 3]
             eventually(lambda: {("node_down", "node 2"), ("node_down", "node 3"), ("no_majority", "node 1"),
                                 ("leaderless", "cluster")} <= set(alerts(nodes[0])))
+            assert "no_majority" in c.tool("cluster", "alerts")
+
+
+def test_growing_queue_fires_an_alert():
+    with cluster("--nodes", "1") as c:
+        api = Client(c.addresses[0])
+        c.tool("queue", "create", "q")
+        c.tool("queue", "create", "pager", "--topic", "__events", "--filter", "code = 'queue_backlog'")
+        deadline = time.monotonic() + 150
+        while ("queue_backlog", "queue q") not in alerts(api):
+            assert time.monotonic() < deadline, "timed out"
+            c.tool("queue", "send", "q", input="job\n" * 100)
+            time.sleep(1)
+        assert json.loads(settle_next(api, "pager"))["queue"] == "q"
 
 
 def test_clients_cannot_write_events():
@@ -106,8 +120,10 @@ def test_connections_are_listed_and_closed_through_any_node():
         assert [item["node"] for item in items] == [1, 1, 2, 2, 3, 3]
         assert all(item["bytes_in"] > 0 and item["bytes_out"] > 0 and not item["encrypted"] for item in items)
         assert api("GET", "/connections?search=amqp&skip=3&limit=2") == {"items": items[3:5], "total": 6, "missing_nodes": []}
+        assert json.loads(c.tool("connection", "list", "--search", "amqp", "--json")) == items
         for client, item in zip(clients, items):
-            api("DELETE", "/connections/" + item["id"])
+            assert item["id"] in c.tool("connection", "list")
+            c.tool("connection", "close", item["id"])
             assert "CONNECTION_FORCED" in str(client.read_frame())
             client.close()
         eventually(lambda: api("GET", "/connections?search=amqp")["total"] == 0)

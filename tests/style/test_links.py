@@ -67,10 +67,18 @@ def missing_documents(path):
             yield f"the document {name} does not exist"
 
 
+def broken_runbooks():
+    runbooks = re.findall(r'"([\w/-]+\.md)#?([^"]*)"', (ROOT / "node/service/monitor/alert.c").read_text())
+    assert runbooks, "the alerts have no runbooks; update this test"
+    for name, anchor in runbooks:
+        if not (ROOT / "docs" / name).exists() or (anchor and anchor not in anchors(ROOT / "docs" / name)):
+            yield f"the alert runbook {name}#{anchor} does not exist"
+
+
 def main():
     files = project_files()
     suffixes = {"/".join(file.parts[i:]) for file in files for i in range(len(file.parts))}
-    problems = []
+    problems = list(broken_runbooks())
     for file in files:
         path = ROOT / file
         found = list(broken_links(path)) if file.suffix == ".md" else []

@@ -30,6 +30,7 @@ extern const struct cli_command cmd_export, cmd_apply;
 uint32_t cli_parse_node(const struct cli_command *self, const char *text);
 extern const struct cli_command cmd_cluster_decommission, cmd_cluster_remove;
 extern const struct cli_command cmd_cluster_balance, cmd_cluster_moves;
+extern const struct cli_command cmd_cluster_alerts, cmd_connection_list, cmd_connection_close;
 extern const struct cli_command cmd_cluster_recover;
 extern const struct cli_command cmd_cluster_status, cmd_cluster_drain, cmd_cluster_upgrade,
     cmd_cluster_log_level, cmd_cluster_throttle, cmd_cluster_config_get, cmd_cluster_config_set,

@@ -37,6 +37,7 @@ static const struct synonym word_synonyms[] = {
     {"groups", "group"},
     {"queues", "queue"},
     {"quotas", "quota"},
+    {"connections", "connection"},
     {"exchanges", "exchange"},
     {"topics", "topic"},
     {"users", "user"},

@@ -3,6 +3,7 @@
 #include "node/base/memory.h"
 #include "proto/error.h"
 #include "proto/schema/client_balance.pb-c.h"
+#include "proto/schema/client_monitor.pb-c.h"
 #include "proto/schema/client_nodes.pb-c.h"
 #include "proto/schema/client_queues.pb-c.h"
 #include "proto/schema/client_reassign.pb-c.h"
@@ -52,6 +53,9 @@ static const struct handler handlers[NATIVE_REQUEST_TYPES] = {
     [FRAME_UPGRADE_CLUSTER] = {&flotilla__upgrade_cluster_request__descriptor, native_upgrade_cluster},
     [FRAME_DESCRIBE_BALANCE] = {&flotilla__balance__describe_request__descriptor, native_describe_balance},
     [FRAME_PAUSE_BALANCER] = {&flotilla__balance__pause_request__descriptor, native_pause_balancer},
+    [FRAME_LIST_ALERTS] = {&flotilla__monitor__alerts_request__descriptor, native_list_alerts},
+    [FRAME_LIST_CONNECTIONS] = {&flotilla__monitor__connections_request__descriptor, native_list_connections},
+    [FRAME_DISCONNECT] = {&flotilla__monitor__disconnect_request__descriptor, native_disconnect},
     [FRAME_RECOVER] = {&flotilla__recovery__request__descriptor, native_recover},
     [FRAME_TRACE] = {&flotilla__trace__request__descriptor, native_trace},
     [FRAME_ALTER_USER] = {&flotilla__alter_user_request__descriptor, native_alter_user},

@@ -12,6 +12,8 @@ struct native_metrics {
 
 static bool is_request(unsigned type)
 {
+    if (type >= FRAME_PEER_HELLO && type < FRAME_LIST_ALERTS)
+        return false;
     return type >= FRAME_HELLO && type != FRAME_ERROR && type != FRAME_PUSH &&
            type != FRAME_GROUP_ASSIGNMENT && type != FRAME_QUEUE_REPLY && type != FRAME_QUEUE_DELIVER;
 }

@@ -29,7 +29,8 @@ enum { CLIENTS_PAGE_MAX = 1000, CLIENTS_SKIP_MAX = 20000, CLIENTS_TEXT_MAX = 255
 
 struct Flotilla__Monitor__ConnectionsResponse;
 /* `page` (client_monitor.proto) is valid during the call, and NULL after an error. */
-typedef void (*clients_list_cb)(void *data, int status, struct Flotilla__Monitor__ConnectionsResponse *page);
+typedef void (*clients_list_cb)(void *data, int status,
+                                const struct Flotilla__Monitor__ConnectionsResponse *page);
 /* Lists the connections whose protocol, listener, address, user or client id contains `search` in either
  * case, by node and then oldest first. A node that does not respond within half a second is reported as
  * missing. Needs the right to describe the cluster. `cb` runs exactly once, possibly before this function

@@ -183,7 +183,7 @@ static json_t *describe_connection(const Flotilla__Monitor__Connection *c)
                      (json_int_t)c->bytes_in, "bytes_out", (json_int_t)c->bytes_out);
 }
 
-static void on_connections(void *call, int error, Flotilla__Monitor__ConnectionsResponse *page)
+static void on_connections(void *call, int error, const Flotilla__Monitor__ConnectionsResponse *page)
 {
     if (error != 0) {
         api_fail(call, error, NULL);
