@@ -5,11 +5,14 @@
 static void on_traced(void *data, const Flotilla__Trace__Response *result)
 {
     struct request *r = data;
+    Flotilla__Status status = status_make(0, NULL);
+    Flotilla__Trace__Response response = *result;
+    response.status = &status;
     int error = request_check_output(r);
     if (error != 0)
         request_fail(r, error, NULL);
     else
-        request_respond(r, &result->base);
+        request_respond(r, &response.base);
 }
 
 static void cancel(struct request *r)
