@@ -126,7 +126,8 @@ static enum transaction_view transaction_of(const struct traced_log *log, const 
     const struct partition *p = broker_partition(log->session->service->broker, log->id);
     if (p == NULL || !batch_is_transactional(batch))
         return NO_TRANSACTION;
-    if (batch->base_offset >= partition_readable_end(p, (struct isolation){.read_committed = true}))
+    /* A trim can move the last stable offset into an undecided batch. */
+    if (batch_next_offset(batch) > partition_readable_end(p, (struct isolation){.read_committed = true}))
         return PENDING;
     struct abort_set aborts = {0};
     abort_set_load(&aborts, raft_group_log(partition_group(p)), batch->base_offset, batch_next_offset(batch));
