@@ -41,7 +41,8 @@ enum {
 static const sabotage_mask QUEUE_SABOTAGES =
     2 * SABOTAGE_BIT(SABOTAGE_PUBLISH_REPEATED) - SABOTAGE_BIT(SABOTAGE_LEASE_UNCOMMITTED);
 static const sabotage_mask COMPACTION_SABOTAGES =
-    2 * SABOTAGE_BIT(SABOTAGE_TOMBSTONE_REMOVED_EARLY) - SABOTAGE_BIT(SABOTAGE_HORIZON_BY_TIME);
+    2 * SABOTAGE_BIT(SABOTAGE_TOMBSTONE_REMOVED_EARLY) - SABOTAGE_BIT(SABOTAGE_HORIZON_BY_TIME) +
+    SABOTAGE_BIT(SABOTAGE_COMPRESSED_UNTRACED) + SABOTAGE_BIT(SABOTAGE_TRACE_FAILURE_HIDDEN);
 static const sabotage_mask TRANSACTION_SABOTAGES = 2 * SABOTAGE_BIT(SABOTAGE_PENDING_OFFSET_VISIBLE) -
                                                    SABOTAGE_BIT(SABOTAGE_BATCH_UNVERIFIED) +
                                                    SABOTAGE_BIT(SABOTAGE_ABORTED_QUEUED);
@@ -245,8 +246,10 @@ static unsigned small_limits(const struct run_options *o)
     const uint64_t mixed = o->seed * UINT64_C(0x9E3779B97F4A7C15) >> 32;
     const unsigned all = (1u << SCALED_LIMITS) - 1, others = (1u << SCALED_LIMIT_PRIVATE_LOG) - 1;
     const unsigned key_map = 1u << SCALED_LIMIT_KEY_MAP, chunk = 1u << SCALED_LIMIT_CATCHUP_CHUNK;
-    const unsigned of_workloads = (unsigned)(mixed >> 8) & ((has_queues(o) ? all & ~others & ~key_map : 0) |
-                                                            (has_compaction(o) ? key_map | chunk : 0));
+    const unsigned trace = 1u << SCALED_LIMIT_TRACE_BLOCK;
+    const unsigned of_workloads =
+        (unsigned)(mixed >> 8) & ((has_queues(o) ? all & ~others & ~key_map & ~trace : 0) |
+                                  (has_compaction(o) ? key_map | chunk | trace : 0));
     if (o->sabotage != 0 || o->guards_off != 0)
         return of_workloads;
     return of_workloads | (mixed % 8 == 0  ? all

@@ -6,6 +6,7 @@
 #include "proto/util/units.h"
 #include "tests/sim/compaction/faults.h"
 #include "tests/sim/compaction/scanner.h"
+#include "tests/sim/compaction/tracer.h"
 #include "tests/sim/compaction/writer.h"
 #include <inttypes.h>
 
@@ -24,6 +25,7 @@ struct compaction_workload {
     struct key_history history;
     struct compacted_replicas replicas;
     struct compaction_faults faults;
+    struct key_tracer tracer;
     struct key_writer *writers[WRITERS];
     struct key_scanner *scanner; /* NULL until the workload starts. */
     bool deletes_records;
@@ -46,6 +48,7 @@ struct compaction_workload *compaction_workload_create(struct sim_cluster *clust
     w->host = sim_host_create(cluster->sim, "keys");
     w->deletes_records = draw(w, 4) == 0;
     w->history.history = workload->history;
+    w->tracer = (struct key_tracer){.workload = workload, .history = &w->history, .replicas = &w->replicas};
     /* The removal of a tombstone takes about 500 ms anyway, so only a longer retention has an effect. */
     w->history.delete_retention_ms = (draw(w, 3) == 0 ? 800 : 0) + (int64_t)draw(w, 400);
     w->history.min_lag_ms = draw(w, 3) == 0 ? 100 + (int64_t)draw(w, 400) : 0;
@@ -175,6 +178,7 @@ void compaction_workload_step(struct compaction_workload *w)
     if (w == NULL || w->scanner == NULL)
         return;
     compacted_replicas_step(&w->replicas);
+    key_tracer_step(&w->tracer);
     for (unsigned i = 0; i < w->cluster->count; i++)
         if (cluster_node_is_up(&w->cluster->nodes[i]))
             measure_clock(w, &w->cluster->nodes[i]);
@@ -188,7 +192,10 @@ void compaction_workload_inject(struct compaction_workload *w, struct nemesis *n
 
 void compaction_workload_end(struct compaction_workload *w)
 {
-    for (unsigned i = 0; w != NULL && i < WRITERS; i++)
+    if (w == NULL)
+        return;
+    w->tracer.is_stopped = true;
+    for (unsigned i = 0; i < WRITERS; i++)
         key_writer_stop(w->writers[i]);
 }
 

@@ -6,7 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define NUMBER_HEADER "n" /* A tombstone has no value, so a header identifies each record. */
+/* A tombstone has no value, so a header identifies each record. Its name makes the record traceable. */
+#define NUMBER_HEADER "correlation-id"
 
 #define RECORD_FORMAT       "the %s of key %u at offset %" PRId64 " of " COMPACTED_TOPIC
 #define RECORD_ARGUMENTS(r) is_tombstone(r) ? "tombstone" : "value", (r)->key, (r)->offset

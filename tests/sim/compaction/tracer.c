@@ -1,0 +1,97 @@
+/* Sends TRACE requests and checks their results; see tracer.h. */
+#include "tests/sim/compaction/tracer.h"
+#include "proto/schema/client_trace.pb-c.h"
+#include "proto/util/units.h"
+#include <inttypes.h>
+
+enum { PAUSE_MAX_MS = 200, TRACE_MS = 300, CALL_MS = 600, DRAWS = 8 };
+
+static bool must_be_stored(const struct key_history *h, const struct keyed_record *r)
+{
+    if (r->is_aborted || r->value_size < 0 || r->offset < h->deleted_offset)
+        return false;
+    for (uint32_t i = 0; i < h->count; i++)
+        if (h->records[i]->key == r->key && (h->records[i]->offset < 0 || h->records[i]->offset > r->offset))
+            return false;
+    return true;
+}
+
+/* A trace does not confirm leadership, so a node that is behind may omit the record. */
+static bool is_everywhere(const struct compacted_replicas *replicas, const struct keyed_record *r)
+{
+    for (unsigned i = 0; i < replicas->cluster->count; i++) {
+        const struct node *n = replicas->cluster->nodes[i].node;
+        if (n == NULL || n->cluster == NULL)
+            continue;
+        const struct partition *p = broker_partition(n->broker, replicas->raft_group_id);
+        if (metadata_topic(cluster_metadata(n->cluster), COMPACTED_TOPIC) == NULL ||
+            (p != NULL && partition_high_watermark(p) <= r->offset))
+            return false;
+    }
+    return true;
+}
+
+static void check(struct key_tracer *t, const Flotilla__Trace__Response *response)
+{
+    const struct keyed_record *r = t->record;
+    struct history *h = t->history->history;
+    counters_add(h->counters, "traces_incomplete", response->n_problems > 0);
+    if (response->n_messages == 0) {
+        if (response->n_problems == 0 && t->was_everywhere && must_be_stored(t->history, r))
+            history_fail(h, "a complete trace lacks offset %" PRId64 " of " COMPACTED_TOPIC, r->offset);
+        return;
+    }
+    const Flotilla__Trace__Message *m = response->messages[0];
+    bool is_aborted = strcmp(m->transaction, "aborted") == 0;
+    counters_add(h->counters, is_aborted ? "traces_of_aborted_records" : "traces_of_records", 1);
+    if (response->n_messages > 1 || strcmp(m->name, COMPACTED_TOPIC) != 0 || m->offset != r->offset)
+        history_fail(h, "the trace of offset %" PRId64 " of " COMPACTED_TOPIC " has another record",
+                     r->offset);
+    else if (strcmp(m->transaction, "pending") != 0 && (r->is_undecided || is_aborted != r->is_aborted))
+        history_fail(h, "a trace wrongly reports offset %" PRId64 " as \"%s\"", r->offset, m->transaction);
+}
+
+static void on_traced(void *data, int status, const uint8_t *header, size_t size, bool maybe_applied)
+{
+    struct key_tracer *t = data;
+    Flotilla__Trace__Response *response =
+        status == 0 ? flotilla__trace__response__unpack(NULL, size, header) : NULL;
+    (void)maybe_applied;
+    if (response != NULL)
+        check(t, response);
+    flotilla__trace__response__free_unpacked(response, NULL);
+    t->record = NULL;
+}
+
+/* Most records are superseded soon, so those that must be found are preferred. */
+static const struct keyed_record *draw_record(struct sim *sim, const struct key_history *h)
+{
+    const struct keyed_record *r;
+    uint64_t draws = 1 + sim_random(sim, DRAWS);
+    do
+        r = h->records[sim_random(sim, h->acknowledged)];
+    while (--draws > 0 && !must_be_stored(h, r));
+    return r;
+}
+
+void key_tracer_step(struct key_tracer *t)
+{
+    struct sim *sim = t->replicas->cluster->sim;
+    Flotilla__Trace__Request m = FLOTILLA__TRACE__REQUEST__INIT;
+    unsigned char id[4];
+    if (t->is_stopped || t->record != NULL || t->history->acknowledged == 0 || sim_now_ns(sim) < t->due_ns)
+        return;
+    t->due_ns = sim_now_ns(sim) + sim_random(sim, PAUSE_MAX_MS) * NS_PER_MS;
+    t->record = draw_record(sim, t->history);
+    t->was_everywhere = is_everywhere(t->replicas, t->record);
+    store_be32(id, t->record->number);
+    m.id = (ProtobufCBinaryData){sizeof(id), id};
+    m.timeout_ms = TRACE_MS;
+    const struct client_call call = {.target = CORE_ANY,
+                                     .type = FRAME_TRACE,
+                                     .timeout_ns = CALL_MS * NS_PER_MS,
+                                     .message = &m.base,
+                                     .cb = on_traced,
+                                     .data = t};
+    client_call(t->workload->admin, &call);
+}
