@@ -157,6 +157,7 @@ struct bench_load {
     const _Atomic bool *until;
     bool one_in_flight;
     bool has_keys;       /* Whether records have keys and are partitioned by key. */
+    bool has_ids;        /* Whether each record has the correlation id of bench_record_id. */
     bool fail_when_full; /* Whether a record fails instead of waiting when the producer's buffer is full. */
 };
 struct bench_load_result {
@@ -176,6 +177,9 @@ struct bench_load_result {
     struct samples received;
     char error[512];
 };
+enum { BENCH_ID_SIZE = 32 };
+/* Writes the id of the record with this position in its load, without a terminator. */
+void bench_record_id(uint64_t number, char id[BENCH_ID_SIZE]);
 bool bench_produce(struct bench_cluster *b, const char *topic, const struct bench_load *load,
                    struct bench_load_result *result);
 /* Runs an open-loop load while a consumer reads the topic. Returns false if a record failed. */

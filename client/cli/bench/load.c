@@ -13,6 +13,7 @@ enum { FLUSH_TIMEOUT_MS = 60000, CONSUME_IDLE_MS = 5000 };
 
 struct load_run {
     const struct bench_load *load;
+    uint64_t next_id;
     struct bench_load_result *result;
     _Atomic uint64_t delivered;
     uint64_t rejected; /* Records rejected because the buffer was full and `fail_when_full` is set. */
@@ -55,14 +56,28 @@ static struct flotilla_options *load_options(const struct bench_load *load)
     return options;
 }
 
-static int send_record(struct flotilla_producer *producer, const char *topic, const struct bench_load *load,
+void bench_record_id(uint64_t number, char id[BENCH_ID_SIZE])
+{
+    memset(id, '0', BENCH_ID_SIZE);
+    for (char *digit = id + BENCH_ID_SIZE; number > 0; number /= 16) {
+        *--digit = "0123456789abcdef"[number % 16];
+    }
+}
+
+static int send_record(struct load_run *run, struct flotilla_producer *producer, const char *topic,
                        char *value, uint64_t when_ns)
 {
+    const struct bench_load *load = run->load;
+    char id[BENCH_ID_SIZE];
+    const struct flotilla_header header = {"correlation-id", strlen("correlation-id"), id, sizeof(id)};
+    if (load->has_ids) {
+        bench_record_id(run->next_id++, id);
+    }
     memcpy(value, &when_ns, sizeof(when_ns) < load->record_size ? sizeof(when_ns) : load->record_size);
     const void *key = load->has_keys ? &when_ns : NULL;
     return flotilla_produce(producer, topic, FLOTILLA_PARTITION_ANY, FLOTILLA_TIMESTAMP_NOW, key,
-                            key != NULL ? sizeof(when_ns) : 0, value, load->record_size, NULL, 0,
-                            (void *)(uintptr_t)when_ns);
+                            key != NULL ? sizeof(when_ns) : 0, value, load->record_size, &header,
+                            load->has_ids ? 1 : 0, (void *)(uintptr_t)when_ns);
 }
 
 static int send_one_in_flight(struct load_run *run, struct flotilla_producer *producer, const char *topic,
@@ -71,7 +86,7 @@ static int send_one_in_flight(struct load_run *run, struct flotilla_producer *pr
     uint64_t end = cli_now_ns() + (uint64_t)(run->load->seconds * 1e9);
     int status = 0;
     while (status == 0 && cli_now_ns() < end) {
-        status = send_record(producer, topic, run->load, value, cli_now_ns());
+        status = send_record(run, producer, topic, value, cli_now_ns());
         if (status == 0) {
             status = flotilla_producer_flush(producer, FLUSH_TIMEOUT_MS);
         }
@@ -92,10 +107,10 @@ static void wait_until(uint64_t due_ns)
 static int send_or_count(struct load_run *run, struct flotilla_producer *producer, const char *topic,
                          char *value, uint64_t when_ns, bool is_first)
 {
-    int status = send_record(producer, topic, run->load, value, when_ns);
+    int status = send_record(run, producer, topic, value, when_ns);
     while (is_first && status == FLOTILLA_ERR_OVERLOADED && run->load->fail_when_full) {
         cli_sleep_ms(1);
-        status = send_record(producer, topic, run->load, value, when_ns);
+        status = send_record(run, producer, topic, value, when_ns);
     }
     if (status == FLOTILLA_ERR_OVERLOADED && run->load->fail_when_full) {
         run->rejected++;
@@ -126,7 +141,7 @@ static int send_sustained(struct load_run *run, struct flotilla_producer *produc
     uint64_t max_records = run->load->bytes > 0 ? run->load->bytes / run->load->record_size + 1 : UINT64_MAX;
     int status = 0;
     for (uint64_t i = 0; status == 0 && i < max_records && (i % 64 != 0 || cli_now_ns() < end); i++) {
-        status = send_record(producer, topic, run->load, value, 0);
+        status = send_record(run, producer, topic, value, 0);
     }
     return status;
 }

@@ -33,6 +33,15 @@ bool bench_scale(struct bench_cluster *b, struct bench_report *r, uint32_t parti
  * Without valgrind, it succeeds and reports no figure. */
 bool bench_instructions(struct bench_cluster *b, struct bench_report *r, const struct bench_load *load);
 
+struct trace_benchmark {
+    struct bench_load load; /* Each round runs it with and without the index. */
+    unsigned rounds;
+    uint64_t fill_bytes; /* The amount of data to trace. */
+};
+/* Measures the cost of the trace index to producers, and the time of a trace. It starts its own clusters. */
+bool bench_trace(const struct cli_command *command, const struct trace_benchmark *plan,
+                 struct bench_report *r);
+
 enum { SECURITY_ROUNDS_MAX = 25 };
 struct security_benchmark {
     struct bench_load load; /* Each round produces and consumes `load.bytes` on each kind of cluster. */

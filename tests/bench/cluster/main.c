@@ -17,6 +17,8 @@ enum {
     LIGHT_RATE = 100,
     SCALE_PARTITIONS = 1000,
     SECURITY_ROUNDS = 5,
+    TRACE_ROUNDS = 4,
+    TRACE_SECONDS = 5,
     STORM_CLIENTS = 2000
 };
 #define BACKGROUND_BYTES ((int64_t)1 << 30)
@@ -254,10 +256,35 @@ static int run_security(const struct cli_command *self, int argc, char **argv)
     return ok ? CLI_OK : CLI_FAILED;
 }
 
+static int run_trace(const struct cli_command *self, int argc, char **argv)
+{
+    struct bench_options o = bench_default_options();
+    int64_t bytes = START_BYTES, rounds = TRACE_ROUNDS, duration_ms = TRACE_SECONDS * 1000;
+    const struct cli_option options[] = {
+        {"fill", 'F', CLI_SIZE, &bytes, "SIZE", "amount of data to trace", 1 << 20, INT64_MAX},
+        {"partitions", 'p', CLI_NUMBER, &o.partitions, "N", "number of partitions", 1, 10000},
+        {"rounds", 0, CLI_NUMBER, &rounds, "N", "number of throughput comparisons", 0, 100},
+        {"duration", 'd', CLI_DURATION, &duration_ms, "TIME", "duration of each load and its warm-up", 100,
+         3600000},
+        {"json", 0, CLI_FLAG, &o.target.json, NULL, "print JSON instead of text", 0, 0}};
+    char **rest = NULL;
+    int count = 0;
+    int status = cli_parse(self, options, CLI_COUNT(options), argc, argv, &rest, 0, &count, 0);
+    if (status >= 0) {
+        return status;
+    }
+    struct trace_benchmark plan = {bench_load_of(&o), (unsigned)rounds, (uint64_t)bytes};
+    struct bench_report report = {.count = 0};
+    plan.load.seconds = (double)duration_ms / 1000;
+    bool ok = bench_trace(self, &plan, &report);
+    bench_print(&report, o.target.json);
+    return ok ? CLI_OK : CLI_FAILED;
+}
+
 static const struct cli_command cmd_all = {
     .name = "bench all",
     .arguments = "",
-    .summary = "Run every benchmark except security (the default)",
+    .summary = "Run every benchmark except security and trace (the default)",
     .examples = "  ./run bench all\n  ./run bench all --json --kills 10",
     .run = run_all,
 };
@@ -327,11 +354,19 @@ static const struct cli_command cmd_security = {
     .run = run_security,
 };
 
+static const struct cli_command cmd_bench_trace = {
+    .name = "bench trace",
+    .arguments = "",
+    .summary = "Time a trace over 10 GiB, and measure what its index costs producers",
+    .examples = "  ./run bench trace\n  ./run bench trace --fill 1GiB --rounds 0",
+    .run = run_trace,
+};
+
 static const struct cli_command *const commands[] = {&cmd_all,           &cmd_keyed,      &cmd_bench_produce,
                                                      &cmd_bench_consume, &cmd_bench_e2e,  &cmd_bench_failover,
                                                      &cmd_bench_groups,  &cmd_background, &cmd_growth,
                                                      &cmd_sale,          &cmd_start,      &cmd_scale,
-                                                     &cmd_instructions,  &cmd_security};
+                                                     &cmd_instructions,  &cmd_security,   &cmd_bench_trace};
 
 static const char *short_name(const struct cli_command *command)
 {
