@@ -5,6 +5,8 @@ import glob
 import json
 import os
 import re
+import select
+import socket
 import ssl
 import subprocess
 import sys
@@ -132,6 +134,26 @@ def test_index_is_built_in_background_and_rebuilt():
         c.local("restart", "1")
         bytes_read_by_trace()
         assert bytes_read_by_trace() < len(hay) / 4
+
+
+def test_traces_are_limited_and_end_with_their_connection():
+    def start():
+        connection = socket.create_connection(tuple(api.address.split(":")))
+        connection.sendall(f"GET /v1/traces/x?timeout_ms=60000 HTTP/1.1\r\nHost: {api.address}\r\n\r\n".encode())
+        return connection
+
+    with cluster() as c:
+        api = Client(c.addresses[0])
+        c.tool("topic", "create", "t", "--assignment", "1/3")
+        api("POST", "/topics/t/records", {"partition": 1})
+        c.local("pause", "3")
+        connections = [start() for _ in range(5)]
+        assert b" 429 " in select.select(connections, [], [], 30)[0][0].recv(100)
+        for connection in connections:
+            connection.close()
+        eventually(lambda: metric(api, "flotilla_traces_incomplete_total") == 4)
+        c.local("resume", "3")
+        assert trace(api, "x") == []
 
 
 def test_only_readable_messages_are_shown():

@@ -1,0 +1,67 @@
+/* Tests which headers carry a trace id, and the id's canonical form. */
+#include "proto/trace_id.h"
+#include <setjmp.h>
+#include <stdarg.h>
+
+#include <cmocka.h>
+
+#define W3C_ID "4bf92f3577b34da6a3ce929d0e0e4736"
+
+/* `expected` is NULL if the header has no id. */
+static void check(const char *name, const char *value, const char *expected)
+{
+    const struct record_header h = {name, strlen(name), (const unsigned char *)value,
+                                    value != NULL ? strlen(value) : 0};
+    struct trace_id id;
+    assert_int_equal(trace_id_of_header(&h, &id), expected != NULL);
+    if (expected != NULL) {
+        assert_int_equal(id.size, strlen(expected));
+        assert_memory_equal(id.data, expected, id.size);
+    }
+}
+
+static void test_names_match_regardless_of_case_and_separators(void **state)
+{
+    (void)state;
+    check("correlation-id", "A", "A");
+    check("correlationId", "A", "A");
+    check("X-Correlation-ID", "A", "A");
+    check("kafka_correlationId", "A", "A");
+    check("JMSCorrelationID", "A", "A");
+    check("correlation", "A", NULL);
+    check("correlation-ids", "A", NULL);
+    check("correlation-id-of-another-system", "A", NULL);
+    check("", "A", NULL);
+}
+
+static void test_values_are_normalized(void **state)
+{
+    (void)state;
+    check("traceparent", "00-" W3C_ID "-00f067aa0ba902b7-01", W3C_ID);
+    check("traceparent", "\"01-" W3C_ID "-00f067aa0ba902b7-01-future\"", W3C_ID);
+    check("traceparent", "00-" W3C_ID, "00-" W3C_ID);
+    check("correlation-id", "sixteen-bytes-id", "sixteen-bytes-id");
+    check("kafka_correlationId", "\x22\x3e\x45\x67\xe8\x9b\x42\xd3\xa4\x56\x42\x66\x14\x17\x40\x22",
+          "223e4567-e89b-42d3-a456-426614174022");
+}
+
+static void test_empty_and_long_values_are_no_ids(void **state)
+{
+    char value[TRACE_ID_MAX + 2] = "";
+    (void)state;
+    memset(value, 'x', TRACE_ID_MAX + 1);
+    check("correlation-id", value, NULL);
+    check("correlation-id", value + 1, value + 1);
+    check("correlation-id", "\"\"", NULL);
+    check("correlation-id", NULL, NULL);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_names_match_regardless_of_case_and_separators),
+        cmocka_unit_test(test_values_are_normalized),
+        cmocka_unit_test(test_empty_and_long_values_are_no_ids),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
