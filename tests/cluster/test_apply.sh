@@ -150,6 +150,8 @@ exports all.yaml
 prints '0 created, 0 changed, 20 unchanged' apply -f - <exported.yaml
 flotilla export --json | prints '0 created, 0 changed, 20 unchanged' apply -f -
 ! flotilla export >/dev/full 2>out || fail "the export to a full disk succeeded"
+flotilla user create guest --generate --new-password-file guest.password >/dev/null
+prints 'warning: the ACLs are omitted' export --user guest --password-file guest.password
 
 # Other spellings of the same values, defaults, state and internal topics are no difference.
 applies '0 created, 0 changed, 3 unchanged' 'topics: {orders: {cleanup.policy: "delete, compact", retention.ms: 1h}}

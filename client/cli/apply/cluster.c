@@ -259,6 +259,11 @@ static int read_rules(struct survey *v)
         definitions_add_rule(v->set, &rule, 0);
     }
     flotilla_result_free(list);
+    if (rc == FLOTILLA_ERR_CLUSTER_DENIED && v->wanted == NULL) {
+        cli_line(stderr,
+                 "warning: the ACLs are omitted, because they need the right to describe the cluster");
+        return 0;
+    }
     return rc == FLOTILLA_ERR_SECURITY_DISABLED && v->wanted == NULL ? 0 : rc;
 }
 

@@ -20,8 +20,10 @@ static void add_change(struct planner *p, const char *name)
     step->changes = reallocarray(step->changes, step->change_count + 1, sizeof(*step->changes));
     if (step->changes == NULL)
         abort();
-    step->changes[step->change_count++] = (struct change){
-        name, p->old != NULL ? definition_get(p->old, name) : NULL, definition_get(step->definition, name)};
+    const char *old = p->old != NULL ? definition_get(p->old, name) : NULL;
+    if (p->old != NULL && queue_setting_is_secret(name))
+        old = "(unknown)"; /* The cluster never returns a secret. */
+    step->changes[step->change_count++] = (struct change){name, old, definition_get(step->definition, name)};
 }
 
 static const char *value_or(const struct definition *d, const char *name, const char *fallback)
@@ -134,6 +136,8 @@ static void compare_exchange(struct planner *p)
 static void require(struct planner *p, size_t line, struct definition key)
 {
     char title[DEFINITION_TEXT_SIZE];
+    if (key.kind == KIND_TOPIC && strcmp(key.name, "__events") == 0)
+        return; /* The cluster creates it on first use. */
     if (!definition_is_predefined(&key) && definitions_find(p->wanted, &key) == NULL &&
         definitions_find(p->current, &key) == NULL)
         mistake(p->mistakes, line,
