@@ -16,6 +16,8 @@ struct receiver;
 /* A limit on the unsettled messages of several receivers together. A limit of 0 means none. */
 struct prefetch_pool *prefetch_pool_create(struct service *s);
 void prefetch_pool_set_limit(struct prefetch_pool *pool, uint32_t limit);
+/* Keeps this part of the limit for receivers that hold no message, one message for each. */
+void prefetch_pool_set_spare(struct prefetch_pool *pool, uint32_t spare);
 void prefetch_pool_destroy(
     struct prefetch_pool *pool); /* receiver_close must have been called for its users. */
 

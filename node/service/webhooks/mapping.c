@@ -131,9 +131,9 @@ struct webhook_settlement webhook_settlement_of(const struct http_outcome *respo
     if (is_temporary && delay_s > 0)
         s.delay_ms = 1000 * (delay_s < WEBHOOK_RETRY_AFTER_MAX_S ? delay_s : WEBHOOK_RETRY_AFTER_MAX_S);
     if (status == 0)
-        snprintf(s.error, sizeof(s.error), "the webhook did not respond: %s", response->error);
+        snprintf(s.error, sizeof(s.error), "webhook: %s", response->error);
     else
-        snprintf(s.error, sizeof(s.error), "the webhook responded with HTTP status %u%s", status,
+        snprintf(s.error, sizeof(s.error), "webhook: HTTP status %u%s", status,
                  status / 100 == 3 ? "; redirects are not followed, so use the final URL" : "");
     return s;
 }

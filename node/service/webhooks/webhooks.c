@@ -313,6 +313,8 @@ struct webhooks *webhooks_create(struct service *s, uint32_t requests_max)
     session_init_internal(&w->session, s);
     w->pool = prefetch_pool_create(s);
     prefetch_pool_set_limit(w->pool, requests_max);
+    /* A few endpoints that never respond must not stop all other webhooks. */
+    prefetch_pool_set_spare(w->pool, requests_max / 4);
     for (size_t i = 0; i < RESULTS; i++)
         metrics_add_counter(
             s->metrics, &w->result_metrics[i], "flotilla_webhook_attempts_total",

@@ -26,7 +26,7 @@ struct prefetch_pool {
     struct list members; /* The member that has waited longest is first. */
     struct env_task task;
     bool has_more_room; /* A member may be able to deliver a message that it has held back. */
-    uint32_t limit;
+    uint32_t limit, spare;
     size_t unsettled;
     size_t reserved; /* Messages that the members have buffered or polled for. */
 };
@@ -59,6 +59,11 @@ void prefetch_pool_set_limit(struct prefetch_pool *pool, uint32_t limit)
     pool->limit = limit;
     LIST_FOR_EACH (node, &pool->members)
         receiver_wake(LIST_ITEM(node, struct receiver, pool_node));
+}
+
+void prefetch_pool_set_spare(struct prefetch_pool *pool, uint32_t spare)
+{
+    pool->spare = spare;
 }
 
 void prefetch_pool_destroy(struct prefetch_pool *pool)
@@ -230,6 +235,14 @@ static size_t ask(struct receiver *r, size_t limit)
     return 0;
 }
 
+static size_t pool_room_for(const struct receiver *r)
+{
+    size_t unused = room(r->pool->limit, r->pool->unsettled + r->pool->reserved);
+    if (unused > r->pool->spare)
+        return unused - r->pool->spare;
+    return r->unsettled + r->pool_reserved == 0 ? smaller(unused, 1) : 0;
+}
+
 /* Offers the pool's room to its members in turn. Otherwise the member that settles a message would always
  * take the room that this frees. */
 static void on_pool_task(struct env_task *task)
@@ -242,7 +255,7 @@ static void on_pool_task(struct env_task *task)
         struct receiver *r = LIST_ITEM(node, struct receiver, pool_node);
         if (pool->has_more_room && r->pool_reserved > 0)
             receiver_wake(r);
-        size_t asked = pool->limit > 0 ? ask(r, room(pool->limit, pool->unsettled + pool->reserved)) : 0;
+        size_t asked = pool->limit > 0 ? ask(r, pool_room_for(r)) : 0;
         if (asked > 0) {
             set_reserved(r, r->pool_reserved + asked);
             list_remove(node);
