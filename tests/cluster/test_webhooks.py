@@ -96,6 +96,7 @@ def check_responses_settle_messages(c, api):
            backoff_min="1ms", max_attempts="3")
     errors = dead_letters(api, "q", 3)
     assert "500" in errors["down"] and "422" in errors["bad"] and "redirects" in errors["moved"], errors
+    assert "422" in c.tool("queue", "dead", "list", "q")
     eventually(lambda: [(m["value"], m["state"]) for m in messages(api, "q")] == [("later", "delayed")])
     assert {body: len(endpoint.attempts(body)) for body in attempts} == attempts
     assert len({headers["webhook-id"] for _, headers in endpoint.requests}) == len(attempts)
@@ -116,6 +117,26 @@ def check_limits(c, api):
     api("DELETE", "/queues/narrow")
     eventually(lambda: b"flotilla_webhook_requests_in_flight 0" in api.send("GET", "/metrics")[2])
     assert "webhook-hosts" in api("PATCH", "/queues/slow", {"settings": {"webhook-url": "http://10.0.0.1/"}}, 400)["detail"]
+
+
+def check_hanging_endpoints_do_not_stop_others(c, api):
+    hanging, healthy, queues = Endpoint(lambda body, attempt: threading.Event().wait()), Endpoint(), ("h1", "h2")
+    for queue in queues:
+        create(api, queue)
+        c.tool("queue", "send", queue, *[queue] * 64)
+        c.tool("queue", "alter", queue, "--webhook-url", hanging.url, "--webhook-timeout", "15m", "--webhook-concurrency", "64")
+        eventually(lambda: hanging.attempts(queue))
+    create(api, "healthy", *"abc", webhook_url=healthy.url)
+    eventually(lambda: len(healthy.requests) == 3)
+    for queue in queues:
+        api("DELETE", "/queues/" + queue)
+
+
+def check_queue_for_alerts_can_be_applied(c, api):
+    text = f"queues:\n  alerts:\n    topic: __events\n    webhook-secret: {new_secret()}\n"
+    assert "1 created" in c.tool("apply", "-f", "-", input=text)
+    assert "(unknown) -> (hidden)" in c.tool("apply", "-f", "-", "--dry-run", input=text)
+    assert "0 created, 0 changed" in c.tool("apply", "-f", "-", input=c.tool("export"))
 
 
 def check_attached_queue_keeps_its_secret(c, api):
@@ -156,6 +177,23 @@ def check_results(c, api):
     assert "expired" in api("GET", brief + "?wait_ms=10000", status=404)["detail"]
     api("POST", "/queues/jobs/requests", {"headers": {"reply-to": "x"}}, 400)
     api("POST", "/queues/none/requests", {}, 404)
+
+
+def check_repeated_request_gets_the_first_result(c, api):
+    def submit(key, status=None, **body):
+        return api("POST", "/queues/once/requests", body, status, {"Idempotency-Key": key})
+
+    create(api, "once")
+    assert "dedup-window" in submit("a", 400)["detail"]
+    c.tool("queue", "alter", "once", "--dedup-window", "10m")
+    accepted = [submit("a"), submit("a")]
+    api("POST", take_request(api, "once"), {"value": "paid"})
+    accepted.append(submit("a"))
+    assert [a["duplicate"] for a in accepted] == [False, True, True] and not messages(api, "once")
+    for a in accepted:
+        assert a["id"] == accepted[0]["id"] and api("GET", a["url"][len("/v1"):])["reply"]["value"] == "paid"
+    assert not submit("b")["duplicate"] and api("GET", submit("b")["url"][len("/v1"):])["state"] == "pending"
+    submit("c", 400, headers={"message-id": "c"})
 
 
 def check_callbacks(c, api):

@@ -74,8 +74,8 @@ static void on_queue_found(struct definition_req *definition, int status)
     } else if (status != 0) {
         finish(req, status, definition->message);
     } else {
-        result_address_format(&req->address, address);
-        snprintf(req->selector, sizeof(req->selector), "key LIKE '%s%%'", address); /* With any callback. */
+        result_address_format_prefix(&req->address, address);
+        snprintf(req->selector, sizeof(req->selector), "key LIKE '%s%%'", address);
         req->cursor.offset = ticket.offset;
         scan_next(req);
     }

@@ -21,12 +21,16 @@ struct submit_req {
     const char *vhost, *queue;
     struct record record;     /* The call adds HEADER_REPLY_TO and, if it is absent, HEADER_CORRELATION_ID. */
     const char *callback_url; /* May be NULL. */
-    int64_t result_ttl_ms;    /* From now on; at most RESULT_TTL_MAX_MS. */
-    uint64_t timeout_ms;      /* Limit on each wait for a leader. */
+    /* May be NULL. Within the queue's dedup-window, a user's repeated key publishes nothing, and returns a
+     * ticket for the result of the original. */
+    const char *idempotency_key;
+    int64_t result_ttl_ms; /* From now on; at most RESULT_TTL_MAX_MS. */
+    uint64_t timeout_ms;   /* Limit on each wait for a leader. */
 
     /* Results. */
     char ticket[TICKET_LENGTH + 1];
     struct result_address address;
+    bool is_duplicate;
     char message[512]; /* Explains an error. */
 
     /* Private. */
@@ -36,11 +40,12 @@ struct submit_req {
     struct definition_req definition;
     struct inspect_req scan;
     struct publisher *publisher;
-    uint64_t queue_id;
+    struct ticket contents; /* Of `ticket`. */
 };
 /* Publishes a request, which needs the right to write to the queue. After ERR_TIMED_OUT and
  * ERR_OUTCOME_UNKNOWN it may have been stored. Other errors: those of queue_find and of a publisher,
- * ERR_INVALID_ARGUMENT, ERR_EXISTS for a duplicate, and ERR_UNSUPPORTED below FEATURE_WEBHOOKS. */
+ * ERR_INVALID_ARGUMENT, ERR_EXISTS for a repeated HEADER_MESSAGE_ID, and ERR_UNSUPPORTED below
+ * FEATURE_WEBHOOKS or for a key without a dedup-window. */
 void request_submit(const struct session *session, struct submit_req *req,
                     void (*cb)(struct submit_req *req, int status));
 

@@ -6,10 +6,18 @@
 /* The numbers have 48 bits, and are hexadecimal. */
 #define NUMBER_MASK UINT64_C(0xffffffffffff)
 
+void result_address_format_prefix(const struct result_address *a, char text[QUEUE_NAME_MAX + 1])
+{
+    snprintf(text, QUEUE_NAME_MAX + 1, RESULT_ADDRESS_PREFIX "%" PRIx64 ".%s.", a->queue_id & NUMBER_MASK,
+             a->id);
+}
+
 void result_address_format(const struct result_address *a, char text[QUEUE_NAME_MAX + 1])
 {
-    snprintf(text, QUEUE_NAME_MAX + 1, RESULT_ADDRESS_PREFIX "%" PRIx64 ".%s.%" PRIx64 ".%s",
-             a->queue_id & NUMBER_MASK, a->id, (uint64_t)a->expires_ms & NUMBER_MASK, a->callback_url);
+    result_address_format_prefix(a, text);
+    size_t size = strlen(text);
+    snprintf(text + size, QUEUE_NAME_MAX + 1 - size, "%" PRIx64 ".%s", (uint64_t)a->expires_ms & NUMBER_MASK,
+             a->callback_url);
 }
 
 bool result_address_parse(const void *bytes, size_t size, struct result_address *a)

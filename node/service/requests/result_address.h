@@ -30,6 +30,8 @@ struct result_address {
 };
 
 void result_address_format(const struct result_address *address, char text[QUEUE_NAME_MAX + 1]);
+/* Writes the part before EXPIRES_MS, which all repetitions of a request share. */
+void result_address_format_prefix(const struct result_address *address, char text[QUEUE_NAME_MAX + 1]);
 /* Returns false if the bytes, which need not be trusted, are not an address. */
 bool result_address_parse(const void *bytes, size_t size, struct result_address *address);
 /* Removes the key and the reserved headers, which only serve the storage of a reply. The remaining headers

@@ -33,11 +33,18 @@ static bool has_ended(struct submit_req *req, int status, const char *message)
 
 static void on_published(void *data, const struct publish_result *result)
 {
-    if (result->status == 0 && result->is_duplicate) /* The reply goes to the address of the original. */
-        finish(data, ERR_EXISTS, "the queue has already accepted a message with this " HEADER_MESSAGE_ID);
-    else
-        finish(data, result->status == ERR_SHUTTING_DOWN ? ERR_OUTCOME_UNKNOWN : result->status,
+    struct submit_req *req = data;
+    req->is_duplicate = result->status == 0 && result->is_duplicate;
+    if (!req->is_duplicate) {
+        finish(req, result->status == ERR_SHUTTING_DOWN ? ERR_OUTCOME_UNKNOWN : result->status,
                result->message);
+    } else if (req->idempotency_key == NULL) { /* The original has another id. */
+        finish(req, ERR_EXISTS, "the queue has already accepted a message with this " HEADER_MESSAGE_ID);
+    } else {
+        req->contents.offset = 0; /* The original may have its reply already. */
+        ticket_encode(&req->contents, req->session->user, req->ticket, &req->address);
+        finish(req, 0, "");
+    }
 }
 
 static void on_writable(void *data)
@@ -60,6 +67,8 @@ static void publish(struct submit_req *req)
     add_header(&headers, HEADER_REPLY_TO, reply_to);
     if (message_header(&req->record, HEADER_CORRELATION_ID) == NULL)
         add_header(&headers, HEADER_CORRELATION_ID, req->address.id);
+    if (req->idempotency_key != NULL)
+        add_header(&headers, HEADER_MESSAGE_ID, req->address.id);
 
     struct publication publication = {"", req->queue, .record = req->record, .is_mandatory = true};
     publication.record.headers = (const struct record_header *)headers.data;
@@ -77,11 +86,14 @@ static void on_end_read(struct inspect_req *scan, int status)
     struct service *s = req->session->service;
     if (has_ended(req, status, scan->message))
         return;
-    struct ticket ticket = {.queue_id = req->queue_id,
-                            .expires_ms = cluster_time_ms(s->cluster) + req->result_ttl_ms,
-                            .offset = scan->end_offset + env_sabotaged(s->env, SABOTAGE_RESULT_SKIPPED)};
-    env_random_bytes(s->env, ticket.nonce, sizeof(ticket.nonce));
-    ticket_encode(&ticket, req->session->user, req->ticket, &req->address);
+    struct ticket *ticket = &req->contents;
+    ticket->expires_ms = cluster_time_ms(s->cluster) + req->result_ttl_ms;
+    ticket->offset = scan->end_offset + env_sabotaged(s->env, SABOTAGE_RESULT_SKIPPED);
+    if (req->idempotency_key != NULL)
+        ticket_set_key(ticket, req->idempotency_key);
+    else
+        env_random_bytes(s->env, ticket->nonce, sizeof(ticket->nonce));
+    ticket_encode(ticket, req->session->user, req->ticket, &req->address);
     if (req->callback_url != NULL)
         snprintf(req->address.callback_url, sizeof(req->address.callback_url), "%s", req->callback_url);
     publish(req);
@@ -117,7 +129,7 @@ static void prepare_callback(struct submit_req *req)
     static const struct queue_setting settings[] = {{"webhook-concurrency", "32"}};
     static const struct queue_declaration callbacks = {VHOST_DEFAULT, CALLBACKS_QUEUE, settings,
                                                        .setting_count = 1};
-    const struct queue_meta *q = view_queue(&req->internal, req->queue_id);
+    const struct queue_meta *q = view_queue(&req->internal, req->contents.queue_id);
     struct url_verdict verdict;
     if (q == NULL || q->settings.callback_secret == NULL)
         finish(req, ERR_INVALID_ARGUMENT, "a callback needs a queue with the setting callback-secret");
@@ -132,13 +144,16 @@ static void prepare_callback(struct submit_req *req)
 static void on_queue_found(struct definition_req *definition, int status)
 {
     struct submit_req *req = container_of(definition, struct submit_req, definition);
-    req->queue_id = definition->queue_id;
+    req->contents.queue_id = definition->queue_id;
     if (has_ended(req, status, definition->message))
         return;
     if (view_feature_level(req->session->service) < FEATURE_WEBHOOKS)
         finish(req, ERR_UNSUPPORTED, "stored results need feature level 8; run `flotilla cluster upgrade`");
     else if (message_header(&req->record, HEADER_REPLY_TO) != NULL)
         finish(req, ERR_INVALID_ARGUMENT, "the node sets the header " HEADER_REPLY_TO "; remove it");
+    else if (req->idempotency_key != NULL && message_header(&req->record, HEADER_MESSAGE_ID) != NULL)
+        finish(req, ERR_INVALID_ARGUMENT,
+               "the idempotency key sets the header " HEADER_MESSAGE_ID "; remove it");
     else if (req->callback_url != NULL)
         prepare_callback(req);
     else
@@ -151,5 +166,8 @@ void request_submit(const struct session *session, struct submit_req *req,
     req->session = session;
     req->cb = cb;
     session_init_internal(&req->internal, session->service);
-    queue_find(session, &req->definition, req->vhost, req->queue, ACL_WRITE, on_queue_found);
+    if (req->idempotency_key != NULL)
+        queue_find_deduplicating(session, &req->definition, req->vhost, req->queue, on_queue_found);
+    else
+        queue_find(session, &req->definition, req->vhost, req->queue, ACL_WRITE, on_queue_found);
 }

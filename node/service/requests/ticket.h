@@ -1,9 +1,9 @@
 /* A ticket is the text with which a requester asks for a result. It holds all that a node needs to find the
  * result, so no node remembers a request.
  *
- * The request's id is a hash of the ticket and the user's name. Another user therefore cannot derive it from
- * any ticket, even a forged one. The ticket ends with other bytes of the same hash, which only
- * serve to report a foreign or mistyped ticket as unknown. All functions are pure. */
+ * The request's id is a hash of the nonce, the queue and the user's name. Another user therefore cannot
+ * derive it from any ticket, even a forged one. The ticket ends with a checksum, which only serves to report
+ * a foreign or mistyped ticket as unknown. All functions are pure. */
 #ifndef SERVICE_REQUESTS_TICKET_H
 #define SERVICE_REQUESTS_TICKET_H
 
@@ -18,6 +18,8 @@ struct ticket {
     int64_t offset; /* RESULTS_QUEUE had reached this offset before the request was published. */
 };
 
+/* Derives the nonce from an idempotency key, so that each repetition of a request has the same id. */
+void ticket_set_key(struct ticket *ticket, const char *key);
 /* Both also write the request's address, without a callback. */
 void ticket_encode(const struct ticket *ticket, const char *user, char text[TICKET_LENGTH + 1],
                    struct result_address *address);

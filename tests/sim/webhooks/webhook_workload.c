@@ -13,8 +13,8 @@
 
 enum { JOBS_MAX = 100, ROUND_MS = 100, TIMEOUT_MS = 2000, WAIT_MS = 500 };
 
-/* A job's calls, in order. Only the first job declares the queue. A failed submission ends the job, and the
- * other calls are repeated. */
+/* A job's calls, in order. Only the first job declares the queue. A failed call is repeated, except for a
+ * submission without an idempotency key, which ends the job. */
 enum stage { DECLARING, SUBMITTING, REPLYING, FETCHING, FETCHED, ABANDONED };
 
 struct job {
@@ -22,6 +22,8 @@ struct job {
     unsigned char number; /* The body of the request and of its reply. */
     enum stage stage;
     bool awaits_callback;
+    char key[4];                   /* The idempotency key, or empty. */
+    char id[ENDPOINT_HEADER_SIZE]; /* The request's id, as the endpoint has received it. */
     char webhook_id[ENDPOINT_HEADER_SIZE];
     char reply_to[ENDPOINT_HEADER_SIZE]; /* Empty until the endpoint has processed the request. */
 
@@ -53,7 +55,7 @@ static void on_attempted(struct sim_endpoint *e, const struct http_post *post, b
     char id[ENDPOINT_HEADER_SIZE];
     sim_endpoint_header(post, "webhook-id", id);
     if (strcmp(post->url, CALLBACK_URL) == 0) {
-        if (strcmp(id, j->submit.address.id) != 0)
+        if (strcmp(id, j->id) != 0)
             history_fail(w->history, "the callback of request %u has the foreign id %s", j->number, id);
         j->awaits_callback &= !is_processed;
         counters_add(w->cluster->counters, "webhook_callbacks", is_processed);
@@ -65,6 +67,7 @@ static void on_attempted(struct sim_endpoint *e, const struct http_post *post, b
                          other->number, other->webhook_id);
     counters_add(w->cluster->counters, "webhook_retries", j->webhook_id[0] != '\0');
     strcpy(j->webhook_id, id);
+    sim_endpoint_header(post, "flotilla-header-" HEADER_CORRELATION_ID, j->id);
     if (is_processed)
         sim_endpoint_header(post, "flotilla-header-" HEADER_REPLY_TO, j->reply_to);
 }
@@ -76,7 +79,7 @@ static void end_call(struct job *j, bool has_succeeded)
     j->node = NULL;
     if (has_succeeded)
         j->stage++;
-    else if (j->stage == SUBMITTING)
+    else if (j->stage == SUBMITTING && j->key[0] == '\0')
         j->stage = ABANDONED;
 }
 
@@ -92,6 +95,7 @@ static void declare(struct job *j)
         {"webhook-timeout", "200ms"},
         {"callback-secret", "whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"},
         {"partitions", "2"},
+        {"dedup-window", "36500d"},
         {"max-attempts", "none"},
         {"backoff-min", "20ms"},
         {"backoff-max", "500ms"}};
@@ -102,16 +106,22 @@ static void declare(struct job *j)
 
 static void on_submitted(struct submit_req *req, int status)
 {
-    end_call(container_of(req, struct job, submit), status == 0);
+    struct job *j = container_of(req, struct job, submit);
+    bool is_response_lost = req->idempotency_key != NULL && sim_random(j->workload->cluster->sim, 3) == 0;
+    counters_add(j->workload->cluster->counters, "webhook_requests_repeated", req->is_duplicate);
+    end_call(j, status == 0 && !is_response_lost);
 }
 
 static void submit(struct job *j)
 {
     j->awaits_callback = j->number % 2 == 1;
+    if (j->number % 3 != 0)
+        snprintf(j->key, sizeof(j->key), "%u", j->number);
     j->submit = (struct submit_req){.vhost = VHOST_DEFAULT,
                                     .queue = QUEUE,
                                     .record = {.value = &j->number, .value_size = 1},
                                     .callback_url = j->awaits_callback ? CALLBACK_URL : NULL,
+                                    .idempotency_key = j->key[0] != '\0' ? j->key : NULL,
                                     .result_ttl_ms = RESULT_TTL_MAX_MS,
                                     .timeout_ms = TIMEOUT_MS};
     request_submit(&j->session, &j->submit, on_submitted);

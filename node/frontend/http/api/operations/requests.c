@@ -15,10 +15,14 @@ static json_t *describe(const struct result_address *address, const char *ticket
 
 static void on_submitted(struct submit_req *req, int status)
 {
-    if (status != 0)
+    if (status != 0) {
         api_fail(req->data, status, req->message);
-    else
-        api_respond(req->data, describe(&req->address, req->ticket, NULL));
+        return;
+    }
+    json_t *result = describe(&req->address, req->ticket, NULL);
+    if (req->idempotency_key != NULL)
+        json_object_set_new(result, "duplicate", json_boolean(req->is_duplicate));
+    api_respond(req->data, result);
 }
 
 static void submit(struct api_call *call)
@@ -28,6 +32,7 @@ static void submit(struct api_call *call)
                                .vhost = api_vhost(call),
                                .queue = api_string(call, "queue", NULL),
                                .callback_url = api_string(call, "callback_url", NULL),
+                               .idempotency_key = api_string(call, ARGUMENT_IDEMPOTENCY_KEY, NULL),
                                .result_ttl_ms = api_integer(call, "result_ttl_ms", RESULT_TTL_DEFAULT_MS),
                                .timeout_ms = API_TIMEOUT_MS};
     const char *reason = value_to_record(call, call->arguments, &req->record);
@@ -95,6 +100,7 @@ static const struct field request_fields[] = {
     STRING("url", REQUIRED, "The path of the result, on any node."),
     STRING("state", REQUIRED, "pending or done."),
     INTEGER("expires_ms", REQUIRED, "The time at which the result expires, in milliseconds since 1970."),
+    BOOLEAN("duplicate", OPTIONAL, "With an Idempotency-Key: true if the request was accepted before."),
     OBJECT("reply", OPTIONAL, reply_fields, "The worker's reply, if the state is done."),
     {0},
 };
@@ -103,7 +109,7 @@ const struct api_operation request_operations[] = {
     {"submitRequest", "POST", "/v1/queues/{queue}/requests",
      "Publish a request, and get a URL for the worker's reply", "write on the queue",
      .parameters = queue_parameters, .body = submit_body, .result = request_fields, .status = 202,
-     .run = submit},
+     .takes_idempotency_key = true, .run = submit},
     {"getResult", "GET", RESULT_PATH "{ticket}", "Get or wait for the reply to a request",
      "the login of the user who made the request", .parameters = fetch_parameters, .result = request_fields,
      .run = fetch},
